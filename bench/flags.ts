@@ -1,5 +1,5 @@
-import { tmpdir } from 'node:os'
 import type { Command } from 'commander'
+import { diskTmpdir } from '../src/os/disk-tmpdir.js'
 import type { CommandContext } from '../src/cli/context.js'
 import { readBytes, readPositive } from '../src/cli/flags.js'
 
@@ -19,7 +19,7 @@ export function addBenchFlags(command: Command, roundsDefault: number): Command 
     .option(
       '--dir <directory>',
       'directory on the disk to measure; test files are removed',
-      tmpdir(),
+      diskTmpdir(),
     )
     .option('--json', 'print JSON')
 }

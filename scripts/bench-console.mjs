@@ -9,6 +9,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { chromium } from 'playwright-core'
 import { median } from '../dist/bench/cluster/statistics.js'
+import { diskTmpdir } from '../dist/src/os/disk-tmpdir.js'
 import { findProgram } from '../dist/test/support/find-program.js'
 import { packageRoot } from './steps.mjs'
 
@@ -32,7 +33,7 @@ const markContent = `new MutationObserver((_, observer) => {
   requestAnimationFrame(() => setTimeout(() => performance.mark('cluster-shown')))
 }).observe(document, { childList: true, subtree: true })`
 const main = path.join(packageRoot, 'dist/src/cli/main.js')
-const cwd = mkdtempSync(path.join(packageRoot, 'build', 'bench-console-'))
+const cwd = mkdtempSync(path.join(diskTmpdir(), 'bench-console-'))
 const numbers = Array.from({ length: Number(flags.nodes) }, (_, at) => at + 1)
 const origin = 'http://127.0.0.1:19641'
 const clustor = (line) => execFileSync(process.execPath, [main, ...line.split(' ')], { cwd })

@@ -142,7 +142,7 @@ export const rooms = {
   },
   testing: {
     pure: false,
-    imports: ['base', 'options', 'config', 'machine', 'client', 'node'],
+    imports: ['base', 'options', 'config', 'os', 'machine', 'client', 'node'],
     importsTypes: ['apply'],
   },
   cli: {
@@ -154,6 +154,7 @@ export const rooms = {
       'src/key-value/codec.ts',
       'src/key-value/extended-commands.ts',
       'src/machine/describe-entry.ts',
+      'src/os/disk-tmpdir.ts',
       'src/security/certificate.ts',
       'src/security/identity.ts',
       'src/service/local-cluster.ts',
@@ -219,6 +220,7 @@ export const bench = {
   importsFiles: [
     'src/key-value/codec.ts',
     'src/node/observe/mounts.ts',
+    'src/os/disk-tmpdir.ts',
     'src/raft/core.ts',
     'src/raft/messages.ts',
   ],

@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import type { Command } from 'commander'
 import { InvalidArgumentError } from 'commander'
+import { diskTmpdir } from '../../src/os/disk-tmpdir.js'
 import { formatAppendReport } from './format.js'
 import { formatAppendPage } from './html.js'
 import { defaultPeerCache } from './peer-install.js'
@@ -54,7 +54,7 @@ export function addBenchAppend(bench: Command, context: CommandContext): void {
     .option(
       '--dir <directory>',
       'directory on the disk to measure; test files are removed',
-      tmpdir(),
+      diskTmpdir(),
     )
     .option('--html <file>', 'also write an HTML report', readPagePath)
     .option('--json', 'print JSON')

@@ -1,9 +1,9 @@
 /** `npm run bench:cost`: what one replicated write costs in this build and in another (docs/reference/benchmarks.md).
  *  The builds take turns in short slices, so that a change in the machine's speed affects both alike. */
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
+import { diskTmpdir } from '../../src/os/disk-tmpdir.js'
 import { packageRoot } from '../../src/cli/package-root.js'
 import { Build } from './build.js'
 import type { SliceCost } from './build.js'
@@ -38,7 +38,7 @@ const slice = {
   count: clients * (clients < 200 ? 100 : 30),
   isLockstep: flags.instructions,
 }
-const directory = mkdtempSync(join(tmpdir(), 'clustor-cost-'))
+const directory = mkdtempSync(join(diskTmpdir(), 'clustor-cost-'))
 const checkouts = {
   ...(flags.against !== undefined && { other: resolve(flags.against) }),
   this: packageRoot(),

@@ -1,5 +1,5 @@
-import { tmpdir } from 'node:os'
 import type { Command } from 'commander'
+import { diskTmpdir } from '../../src/os/disk-tmpdir.js'
 import { benchDisk } from './run.js'
 import type { CommandContext } from '../../src/cli/context.js'
 import { readBytes } from '../../src/cli/flags.js'
@@ -18,7 +18,11 @@ export function addBenchDisk(bench: Command, { output, signal }: CommandContext)
     .description('measure disk use and restart time while overwriting 1,000 keys')
     .option('--bytes <size>', 'total size of the writes', readBytes, 5 * 2 ** 30)
     .option('--snapshot-log-bytes <size>', "the node's snapshotLogBytes", readBytes, 2 ** 29)
-    .option('--dir <directory>', 'directory on the disk to use; test files are removed', tmpdir())
+    .option(
+      '--dir <directory>',
+      'directory on the disk to use; test files are removed',
+      diskTmpdir(),
+    )
     .option('--json', 'print JSON')
     .action(async ({ bytes, snapshotLogBytes, dir: directory, json }: DiskFlags) => {
       const onProgress = (text: string): void => output.note(text)

@@ -2,8 +2,9 @@
 import { fork } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import path from 'node:path'
+import { diskTmpdir } from '../../src/os/disk-tmpdir.js'
 import { freePortRange } from '../../src/testing.js'
 import { connect, insertion, schema } from './definitions.js'
 import type { Request } from './member.js'
@@ -13,8 +14,7 @@ const seconds = 2
 const roundCount = 3
 const mebibyte = 1024 * 1024
 
-mkdirSync('build', { recursive: true })
-const directory = mkdtempSync(path.resolve('build', 'bench-machines-'))
+const directory = mkdtempSync(path.join(diskTmpdir(), 'bench-machines-'))
 try {
   await withCluster(3, measureRates)
   await withCluster(1, measureLargeState)

@@ -1,9 +1,9 @@
 /** `npm run bench:memory -- [--gib N] [--payload BYTES] [--dir DIR] [--json]`: what a node's memory does while its log
  *  grows. Three node processes take puts on 1,000 keys, so that the state stays small, until each log holds N GiB. */
 import { mkdtemp, readdir, stat } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
+import { diskTmpdir } from '../../src/os/disk-tmpdir.js'
 import { freeAddresses } from '../../src/cli/dev/free-ports.js'
 import { ClustorSystem } from '../cluster/clustor.js'
 import { describeMachine, formatMachine } from '../cluster/machine.js'
@@ -13,7 +13,7 @@ const { values: flags } = parseArgs({
   options: {
     gib: { type: 'string', default: '1' },
     payload: { type: 'string', default: '4096' },
-    dir: { type: 'string', default: tmpdir() },
+    dir: { type: 'string', default: diskTmpdir() },
     json: { type: 'boolean', default: false },
   },
 })

@@ -1,5 +1,5 @@
-import { tmpdir } from 'node:os'
 import type { Command } from 'commander'
+import { diskTmpdir } from '../../src/os/disk-tmpdir.js'
 import { formatOverloadReport } from './format.js'
 import { benchOverload } from './run.js'
 import type { CommandContext } from '../../src/cli/context.js'
@@ -28,7 +28,11 @@ export function addBenchOverload(bench: Command, context: CommandContext): void 
     .option('--factor <count>', 'offered load, as a multiple of the capacity', readPositive, 3)
     .option('--seconds <count>', 'measured seconds of each load', readPositive, 5)
     .option('--admission-ms <count>', 'the option admissionMs of the nodes', readPositive)
-    .option('--dir <directory>', 'directory on the disk to use; test files are removed', tmpdir())
+    .option(
+      '--dir <directory>',
+      'directory on the disk to use; test files are removed',
+      diskTmpdir(),
+    )
     .option('--json', 'print JSON')
     .action(async (flags: OverloadFlags) => {
       const { payload: payloadBytes, dir: directory, admissionMs, ...load } = flags

@@ -1,5 +1,5 @@
-import { tmpdir } from 'node:os'
 import type { Command } from 'commander'
+import { diskTmpdir } from '../../src/os/disk-tmpdir.js'
 import { formatPartitionsReport } from './format.js'
 import { benchPartitions } from './run.js'
 import type { CommandContext } from '../../src/cli/context.js'
@@ -26,7 +26,11 @@ export function addBenchPartitions(bench: Command, context: CommandContext): voi
     .option('--busy <count>', 'how many are written to at the same time', readPositive, 100)
     .option('--clients <count>', 'writers of all busy partitions together', readPositive, 10_000)
     .option('--seconds <count>', 'measured seconds of each part', readPositive, 10)
-    .option('--dir <directory>', 'directory on the disk to use; test files are removed', tmpdir())
+    .option(
+      '--dir <directory>',
+      'directory on the disk to use; test files are removed',
+      diskTmpdir(),
+    )
     .option('--json', 'print JSON')
     .action(async ({ dir: directory, ...flags }: PartitionsFlags) => {
       const onProgress = (text: string): void => context.output.note(text)

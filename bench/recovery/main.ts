@@ -4,10 +4,10 @@
  *  plain large reads beside it. */
 import { spawnSync } from 'node:child_process'
 import { mkdtemp, open, readdir, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
+import { diskTmpdir } from '../../src/os/disk-tmpdir.js'
 import { describeMachine, formatMachine } from '../cluster/machine.js'
 import { spread, type Spread } from '../cluster/statistics.js'
 import { fillLog, type OpenFigures, type RecoveryLog } from './log.js'
@@ -20,7 +20,7 @@ const { values: flags } = parseArgs({
     threads: { type: 'string', default: '2' },
     rounds: { type: 'string', default: '3' },
     plain: { type: 'boolean', default: false },
-    dir: { type: 'string', default: tmpdir() },
+    dir: { type: 'string', default: diskTmpdir() },
     json: { type: 'boolean', default: false },
   },
 })

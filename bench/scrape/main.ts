@@ -2,13 +2,14 @@
 import { mkdir, mkdtemp, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
+import { diskTmpdir } from '../../src/os/disk-tmpdir.js'
 import { KeyValueMachine, Node } from '../../src/index.js'
 import { median, percentile } from '../cluster/statistics.js'
 
 const { values: flags } = parseArgs({
   options: {
     partitions: { type: 'string', default: '500' },
-    directory: { type: 'string', default: 'build' },
+    directory: { type: 'string', default: diskTmpdir() },
   },
 })
 const partitionCount = Number(flags.partitions)

@@ -1,5 +1,5 @@
-import { tmpdir } from 'node:os'
 import type { Command } from 'commander'
+import { diskTmpdir } from '../../src/os/disk-tmpdir.js'
 import { benchSnapshot } from './run.js'
 import type { CommandContext } from '../../src/cli/context.js'
 import { readBytes, readCount } from '../../src/cli/flags.js'
@@ -18,7 +18,11 @@ export function addBenchSnapshot(bench: Command, { output, signal }: CommandCont
     .description('measure a snapshot transfer over a link that breaks')
     .option('--bytes <size>', 'size of the state', readBytes, 2 ** 30)
     .option('--cuts <count>', 'how often the link breaks', readCount, 5)
-    .option('--dir <directory>', 'directory on the disk to use; test files are removed', tmpdir())
+    .option(
+      '--dir <directory>',
+      'directory on the disk to use; test files are removed',
+      diskTmpdir(),
+    )
     .option('--json', 'print JSON')
     .action(async ({ bytes, cuts, dir: directory, json }: SnapshotFlags) => {
       const onProgress = (text: string): void => output.note(text)

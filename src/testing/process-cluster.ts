@@ -1,8 +1,8 @@
 import type { ChildProcess } from 'node:child_process'
 import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import path from 'node:path'
 
+import { diskTmpdir } from '../os/disk-tmpdir.js'
 import { Client } from '../client/client.js'
 import { ClustorError } from '../base/errors.js'
 import { localSocketOf } from '../node/serve/local-listener.js'
@@ -30,7 +30,7 @@ export interface ProcessClusterOptions {
   readonly names?: readonly string[]
   /** Without one, the caller calls `remove`. */
   readonly owner?: TestOwner
-  /** Where the cluster makes its temporary directory; it must be on a disk. Default: `os.tmpdir()`. */
+  /** Where the cluster makes its temporary directory; it must be on a disk. Default: `diskTmpdir()` of `clustor/service`. */
   readonly parentDirectory?: string
   /** A directory to use instead of a temporary one. `remove` leaves it. */
   readonly directory?: string
@@ -82,7 +82,7 @@ export class ProcessCluster extends Layout {
   /** Makes a directory and draws twelve ports for each node, so that tests can run side by side. */
   static async prepare(options: ProcessClusterOptions = {}): Promise<PreparedCluster> {
     warnUnknown('ProcessCluster.prepare', options, clusterKeys)
-    const { names = ['n1', 'n2', 'n3'], parentDirectory = tmpdir() } = options
+    const { names = ['n1', 'n2', 'n3'], parentDirectory = diskTmpdir() } = options
     const ports = await PortRanges.draw(names.length)
     const directory =
       options.directory ?? (await mkdtemp(path.join(parentDirectory, 'clustor-test-')))

@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import path from 'node:path'
 
+import { diskTmpdir } from '../os/disk-tmpdir.js'
 import { ClustorError } from '../base/errors.js'
 import type { NodeOptions } from '../node/node-options.js'
 import { Node } from '../node/node.js'
@@ -16,7 +16,7 @@ export interface TestClusterOptions extends Partial<
 > {
   /** Default: `n1`, `n2`, `n3`. */
   readonly names?: readonly string[]
-  /** Where the cluster makes its temporary directory; it must be on a disk. Default: `os.tmpdir()`. */
+  /** Where the cluster makes its temporary directory; it must be on a disk. Default: `diskTmpdir()` of `clustor/service`. */
   readonly parentDirectory?: string
 }
 
@@ -32,7 +32,7 @@ export class TestCluster extends Layout {
 
   /** Resolves when all nodes are ready. Leaves nothing behind when one cannot start. */
   static async start(options: TestClusterOptions): Promise<TestCluster> {
-    const { names = ['n1', 'n2', 'n3'], parentDirectory = tmpdir(), ...common } = options
+    const { names = ['n1', 'n2', 'n3'], parentDirectory = diskTmpdir(), ...common } = options
     const hosts = await Loopback.open(names.length)
     const directory = await mkdtemp(path.join(parentDirectory, 'clustor-test-'))
     const cluster = new TestCluster(directory, names, hosts, common)

@@ -2,7 +2,7 @@
 import { appendFileSync, mkdtempSync, rmSync } from 'node:fs'
 import path from 'node:path'
 
-import { directoryOnDisk } from '../support/temporary-directory.js'
+import { diskTmpdir } from '../../src/os/disk-tmpdir.js'
 import type { Host } from './host.js'
 import { Journal } from './journal.js'
 import { endpointCount, Nodes } from './nodes.js'
@@ -62,7 +62,7 @@ interface Progress {
 
 /** @param signal kills the nodes at once, for a process that is about to exit. */
 export async function runSeed(host: Host, plan: Plan, signal: AbortSignal): Promise<SeedResult> {
-  const directory = mkdtempSync(path.join(directoryOnDisk(), `clustor-campaign-${plan.seed}-`))
+  const directory = mkdtempSync(path.join(diskTmpdir(), `clustor-campaign-${plan.seed}-`))
   const journalFile = path.join(directory, 'journal.log')
   const journal = new Journal((text) => appendFileSync(journalFile, text))
   const nodes = new Nodes(host, journal, directory, await host.freeAddresses(endpointCount))

@@ -4,9 +4,9 @@ import { existsSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { diskTmpdir } from '../../src/os/disk-tmpdir.js'
 import { freePortRange, TestProcess, until } from '../../src/testing.js'
 import type { Ended } from '../../src/testing.js'
-import { directoryOnDisk } from '../support/temporary-directory.js'
 import { runInProcess } from './in-process-command.js'
 import { patientVariables } from './patient-elections.js'
 
@@ -160,7 +160,7 @@ function isAlive(pid: number): boolean {
 export async function withDirectory<Result>(
   run: (directory: string) => Promise<Result>,
 ): Promise<Result> {
-  const directory = await mkdtemp(join(directoryOnDisk(), 'clustor-test-'))
+  const directory = await mkdtemp(join(diskTmpdir(), 'clustor-test-'))
   try {
     return await run(directory)
   } finally {

@@ -1,11 +1,11 @@
 import { mkdtemp } from 'node:fs/promises'
 import path from 'node:path'
 
+import { diskTmpdir } from '../../src/os/disk-tmpdir.js'
 import { KeyValueMachine } from '../../src/key-value/machine.js'
 import { decodeCommand, encodeCommand } from '../../src/key-value/codec.js'
 import type { NodeOptions } from '../../src/node/node-options.js'
 import type { Partition } from '../../src/replica/replica.js'
-import { directoryOnDisk } from '../support/temporary-directory.js'
 import { TestCluster } from '../../src/testing/test-cluster.js'
 import { Loopback } from '../../src/testing/loopback.js'
 import { until } from '../../src/testing/until.js'
@@ -21,7 +21,7 @@ export const calmElections = { electionTimeoutMsMin: 600, electionTimeoutMsMax: 
 /** A cluster of key-value machines whose nodes a test starts itself. */
 export class LoopbackCluster extends TestCluster {
   static async create(names: readonly string[] = ['n1', 'n2', 'n3']): Promise<LoopbackCluster> {
-    const directory = await mkdtemp(path.join(directoryOnDisk(), 'clustor-node-'))
+    const directory = await mkdtemp(path.join(diskTmpdir(), 'clustor-node-'))
     return new LoopbackCluster(directory, names, await Loopback.open(names.length))
   }
 

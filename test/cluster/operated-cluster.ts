@@ -3,13 +3,13 @@ import { mkdtemp } from 'node:fs/promises'
 import path from 'node:path'
 import type { ExecutionContext } from 'ava'
 
+import { diskTmpdir } from '../../src/os/disk-tmpdir.js'
 import { Client } from '../../src/client.js'
 import type { NodeOptions } from '../../src/node/node-options.js'
 import { readAnyNodeFile } from '../../src/node/members/node-file.js'
 import { Loopback } from '../../src/testing/loopback.js'
 import { TestCluster } from '../../src/testing/test-cluster.js'
 import { until } from '../../src/testing/until.js'
-import { directoryOnDisk } from '../support/temporary-directory.js'
 import { machines } from './loopback-cluster.js'
 
 const names = ['n1', 'n2', 'n3', 'n4', 'n5']
@@ -27,7 +27,7 @@ export class OperatedCluster extends TestCluster {
     t: ExecutionContext,
     more: Partial<NodeOptions> = {},
   ): Promise<OperatedCluster> {
-    const directory = await mkdtemp(path.join(directoryOnDisk(), 'clustor-operated-'))
+    const directory = await mkdtemp(path.join(diskTmpdir(), 'clustor-operated-'))
     const cluster = new OperatedCluster(directory, await Loopback.open(names.length), more)
     t.teardown(() => cluster.remove())
     return cluster

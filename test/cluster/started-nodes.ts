@@ -4,7 +4,6 @@ import type { PartitionStatus } from '../../src/replica/partition-status.js'
 import { until } from '../../src/testing.js'
 import type { Client } from '../../src/client.js'
 import type { LogRepair } from '../../src/node/replicas/repairs.js'
-import { directoryOnDisk } from '../support/temporary-directory.js'
 import { startCommand } from './command.js'
 import type { Surroundings } from './command.js'
 import { KeyValueNodes } from './key-value-nodes.js'
@@ -20,7 +19,7 @@ export class StartedNodes extends KeyValueNodes {
 
   /** @param flags for `clustor start` of every node. */
   static async create(t: ExecutionContext, flags: readonly string[] = []): Promise<StartedNodes> {
-    const options = { owner: t, names, parentDirectory: directoryOnDisk() }
+    const options = { owner: t, names }
     const nodes = new StartedNodes(await StartedNodes.prepare(options))
     nodes.#flags = flags
     return nodes

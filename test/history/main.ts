@@ -1,10 +1,10 @@
 /** npm run history -- --nodes 3 --seconds N --nemesis kill,pause,partition,disk-full --out FILE [--seed S]
  *  [--network namespaces|proxies]: what clients of a real cluster saw, an operation a line, and whether it is linearizable. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { parseArgs } from 'node:util'
 
+import { diskTmpdir } from '../../src/os/disk-tmpdir.js'
 import { isNemesis } from './nemesis.js'
 import { networkNames } from '../cluster/network/network.js'
 import { runHistory } from './run-history.js'
@@ -36,7 +36,7 @@ const interruption = new AbortController()
 process.once('SIGINT', () => {
   interruption.abort()
 })
-const directory = mkdtempSync(path.join(tmpdir(), 'clustor-history-'))
+const directory = mkdtempSync(path.join(diskTmpdir(), 'clustor-history-'))
 try {
   const report = await runHistory({
     nodeCount,

@@ -3,13 +3,11 @@ import type { ExecutionContext } from 'ava'
 
 import type { StateMachine } from '../../src/index.js'
 import { TestCluster } from '../../src/testing.js'
-import { directoryOnDisk } from '../support/temporary-directory.js'
 
 const apply = (batch: readonly unknown[]) => batch.map(() => null)
 
 async function start(t: ExecutionContext, machine: StateMachine, shutdownTimeoutMs = 60_000) {
   const cluster = await TestCluster.start({
-    parentDirectory: directoryOnDisk(),
     names: ['n1'],
     machines: { own: () => machine },
     shutdownTimeoutMs,

@@ -6,7 +6,6 @@ import { Client } from '../../src/client.js'
 import { defineMachine, KeyValueMachine, Node } from '../../src/index.js'
 import type { Leadership, NodeOptions } from '../../src/index.js'
 import { TestCluster, until } from '../../src/testing.js'
-import { directoryOnDisk } from '../support/temporary-directory.js'
 import { counter } from './fixtures/counter.js'
 
 async function start(
@@ -14,7 +13,6 @@ async function start(
   options: Partial<NodeOptions> & { names?: string[] } = {},
 ) {
   const cluster = await TestCluster.start({
-    parentDirectory: directoryOnDisk(),
     machines: { counter },
     requestTimeoutMs: 60_000,
     ...options,

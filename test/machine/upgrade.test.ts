@@ -5,7 +5,6 @@ import { defineMachine } from '../../src/index.js'
 import type { MachineDefinition } from '../../src/index.js'
 import { commonActivation, inactive } from '../../src/machine/machine-code.js'
 import { TestCluster, until } from '../../src/testing.js'
-import { directoryOnDisk } from '../support/temporary-directory.js'
 
 const v1 = defineMachine({
   initial: () => ({ total: 0 }),
@@ -34,7 +33,7 @@ const v2 = defineMachine({
 })
 
 async function start(t: ExecutionContext, names = ['n1', 'n2', 'n3']) {
-  const options = { parentDirectory: directoryOnDisk(), requestTimeoutMs: 60_000 }
+  const options = { requestTimeoutMs: 60_000 }
   const cluster = await TestCluster.start({ ...options, names, machines: { counter: v1 } })
   t.teardown(() => cluster.remove())
   await (await cluster.node('n1').replicate('default', v1)).commands.add(5)

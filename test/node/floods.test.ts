@@ -13,7 +13,6 @@ import {
 } from '../../src/transport/wire/client-codec.js'
 import { frameTypes } from '../../src/transport/wire/frame-types.js'
 import { RawClient } from '../support/raw-client.js'
-import { directoryOnDisk } from '../support/temporary-directory.js'
 
 const question = Buffer.from('?')
 
@@ -26,7 +25,6 @@ async function answering(
   const machines = { answering: () => ({ apply: () => [], query }) }
   const cluster = await TestCluster.start({
     names: ['n1'],
-    parentDirectory: directoryOnDisk(),
     machines,
     ...options,
   })

@@ -1,8 +1,8 @@
 import { test } from '../sim/world/virtual-test.js'
+import { diskTmpdir } from '../../src/os/disk-tmpdir.js'
 import { Client } from '../../src/client.js'
 import type { CommittedBatch, StateMachine } from '../../src/index.js'
 import { TestCluster } from '../../src/testing.js'
-import { directoryOnDisk } from '../support/temporary-directory.js'
 
 class Counter implements StateMachine {
   total = 0
@@ -18,7 +18,7 @@ test('forwarded proposals apply once and in order through a leader change', asyn
   const machines = { counter: () => new Counter() }
   // Under this load a starved machine may not store a vote within the default election timeout.
   const patience = { electionTimeoutMsMin: 1_000, electionTimeoutMsMax: 2_000 }
-  const parentDirectory = directoryOnDisk()
+  const parentDirectory = diskTmpdir()
   const cluster = await TestCluster.start({ parentDirectory, machines, ...patience })
   t.teardown(() => cluster.remove())
   const on = (name: string) => cluster.node(name).whenOpen<Counter>('default')
@@ -45,7 +45,7 @@ test('forwarded proposals apply once and in order through a leader change', asyn
 })
 
 test('a node that closes while clients are connected reports no problem', async (t) => {
-  const options = { parentDirectory: directoryOnDisk(), machines: { counter: () => new Counter() } }
+  const options = { machines: { counter: () => new Counter() } }
   const cluster = await TestCluster.start({ ...options, names: ['n1'] })
   t.teardown(() => cluster.remove())
   const { endpoints } = cluster

@@ -9,7 +9,6 @@ import { Client } from '../../src/client/client.js'
 import { Node } from '../../src/node/node.js'
 import type { NodeOptions } from '../../src/node/node-options.js'
 import { TestCluster } from '../../src/testing.js'
-import { directoryOnDisk } from '../support/temporary-directory.js'
 import { LoopbackCluster, partitionName } from '../cluster/loopback-cluster.js'
 
 /** A client of a cluster of one. */
@@ -42,7 +41,6 @@ async function readyCounter(t: ExecutionContext, options: Partial<NodeOptions>):
   const machines = { counter: () => new Counter() }
   const cluster = await TestCluster.start({
     names: ['n1'],
-    parentDirectory: directoryOnDisk(),
     machines,
     ...options,
   })

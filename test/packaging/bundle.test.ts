@@ -1,10 +1,10 @@
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { runInNewContext } from 'node:vm'
 import test from 'ava'
 import { build } from 'esbuild'
+import { diskTmpdir } from '../../src/os/disk-tmpdir.js'
 import { freeAddresses } from '../../src/cli/dev/free-ports.js'
 import { toClustorError } from '../../src/native/native-error.js'
 import { packageRoot } from '../house/project.js'
@@ -60,7 +60,7 @@ for (const format of ['cjs', 'esm'] as const) {
 
   test(`${format}: a bundle without the package says how to install it`, async (t) => {
     // Not temporaryDirectory, which may lie inside the checkout.
-    const directory = mkdtempSync(path.join(tmpdir(), 'clustor-bundle-'))
+    const directory = mkdtempSync(path.join(diskTmpdir(), 'clustor-bundle-'))
     t.teardown(() => {
       rmSync(directory, { recursive: true })
     })

@@ -1,8 +1,8 @@
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import path from 'node:path'
 import type { ExecutionContext } from 'ava'
+import { diskTmpdir } from '../../src/os/disk-tmpdir.js'
 import { importScript, packageRoot } from '../house/project.js'
 
 interface Pack {
@@ -27,7 +27,7 @@ export interface Consumer {
 
 /** A new temporary folder whose name programs easily trip over. */
 export function awkwardFolder(): string {
-  return mkdtempSync(path.join(tmpdir(), 'clustor schöne Pakete '))
+  return mkdtempSync(path.join(diskTmpdir(), 'clustor schöne Pakete '))
 }
 
 /** Packs the checkout as npm would publish it. */

@@ -9,7 +9,6 @@ import { HttpClient } from '../../src/service.js'
 import { ProcessCluster, until } from '../../src/testing.js'
 import type { PreparedCluster, TestProcess } from '../../src/testing.js'
 import { clustor } from '../cluster/command.js'
-import { directoryOnDisk } from '../support/temporary-directory.js'
 import { roles } from './gate-programs.js'
 import type { Program, Role } from './gate-programs.js'
 
@@ -22,7 +21,7 @@ export class GateSite extends ProcessCluster {
 
   static async create(t: ExecutionContext, program: Program): Promise<GateSite> {
     // The node is named after its data directory.
-    const options = { owner: t, names: ['data'], parentDirectory: directoryOnDisk() }
+    const options = { owner: t, names: ['data'] }
     const site = new GateSite(await GateSite.prepare(options), program)
     t.teardown(() => site.#http.close())
     await createAuthority(site.path('ca'), { cluster: program.cluster, days: 2 })

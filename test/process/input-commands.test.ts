@@ -7,13 +7,13 @@ import path from 'node:path'
 import { json } from 'node:stream/consumers'
 import { gzipSync } from 'node:zlib'
 import test from 'ava'
+import { diskTmpdir } from '../../src/os/disk-tmpdir.js'
 import type { Ended } from '../../src/testing.js'
 import { TestProcess, freePortRange } from '../../src/testing.js'
 import { DevCluster } from '../cluster/command.js'
 import { packageRoot } from '../house/project.js'
-import { directoryOnDisk } from '../support/temporary-directory.js'
 
-const cwd = await mkdtemp(path.join(directoryOnDisk(), 'clustor-input-'))
+const cwd = await mkdtemp(path.join(diskTmpdir(), 'clustor-input-'))
 const port = await freePortRange(20)
 const address = (offset: number): string => `127.0.0.1:${port + offset}`
 

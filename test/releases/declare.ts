@@ -5,7 +5,6 @@ import type { ExecutionContext } from 'ava'
 
 import { missingFrom } from '../house/project.js'
 import type { Declare } from '../support/needs.js'
-import { directoryOnDisk } from '../support/temporary-directory.js'
 import { Build } from './build.js'
 import { fixturePath, recordedList, releases, releasesWith, unpack } from './fixtures.js'
 import { listRoutes } from './lists.js'
@@ -18,7 +17,7 @@ export async function openFixture(
   release: string,
   name: string,
 ): Promise<{ site: Site; expected: unknown }> {
-  const options = { owner: t, names: [], parentDirectory: directoryOnDisk() }
+  const options = { owner: t, names: [] }
   const site = new Site(new Build(), await Site.prepare(options), release)
   unpack(fixturePath(release, `${name}.tar.gz`), site.directory)
   return { site, expected: JSON.parse(await readFile(site.path('expected.json'), 'utf8')) }

@@ -3,7 +3,6 @@
 import { existsSync } from 'node:fs'
 import { cp, mkdir, rm, writeFile } from 'node:fs/promises'
 
-import { directoryOnDisk } from '../support/temporary-directory.js'
 import { Api } from './api.js'
 import { Build } from './build.js'
 import { fixturePath, pack, releases } from './fixtures.js'
@@ -101,7 +100,7 @@ async function writeList(name: string, lines: readonly string[]): Promise<void> 
 }
 
 async function withSite<Result>(use: (site: Site) => Promise<Result>): Promise<Result> {
-  const prepared = await Site.prepare({ names: [], parentDirectory: directoryOnDisk() })
+  const prepared = await Site.prepare({ names: [] })
   const site = new Site(build, prepared, release)
   try {
     return await use(site)

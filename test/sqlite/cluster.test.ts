@@ -3,13 +3,13 @@ import path from 'node:path'
 import ava from 'ava'
 import type { ExecutionContext } from 'ava'
 
+import { diskTmpdir } from '../../src/os/disk-tmpdir.js'
 import { defineMachine, listBackup, Node, restoreCluster } from '../../src/index.js'
 import type { Replica } from '../../src/replica/replica.js'
 import { sqlite } from '../../src/sqlite.js'
 import { TestCluster, until } from '../../src/testing.js'
 import type { TestClusterOptions } from '../../src/testing.js'
 import { testNeeding } from '../support/needs.js'
-import { directoryOnDisk } from '../support/temporary-directory.js'
 import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
 import { shop } from './fixtures/shop.js'
 
@@ -21,7 +21,6 @@ const ballastBytes = 2_000_000
 
 async function start(t: ExecutionContext, options: TestClusterOptions = {}) {
   const cluster = await TestCluster.start({
-    parentDirectory: directoryOnDisk(),
     machines: { shop },
     requestTimeoutMs: 60_000,
     electionTimeoutMsMin: 1_000,
@@ -71,7 +70,7 @@ test('a snapshot copies nothing, and a replica that has lost its database gets a
 })
 
 test('a backup gets one copy, not one for each snapshot, and restores', async (t) => {
-  const root = mkdtempSync(path.join(directoryOnDisk(), 'clustor-sqlite-'))
+  const root = mkdtempSync(path.join(diskTmpdir(), 'clustor-sqlite-'))
   t.teardown(() => rmSync(root, { recursive: true, force: true }))
   const backupTo = path.join(root, 'backup')
   const { cluster, handle, compact } = await start(t, { names: ['n1'], backupTo })

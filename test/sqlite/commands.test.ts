@@ -3,6 +3,7 @@ import path from 'node:path'
 import { Readable } from 'node:stream'
 import type { ExecutionContext } from 'ava'
 
+import { diskTmpdir } from '../../src/os/disk-tmpdir.js'
 import { asIndex } from '../../src/base/ids.js'
 import { defineMachine, memory, syncState } from '../../src/index.js'
 import { assertCapturable } from '../../src/replica/snapshots/capture-machine.js'
@@ -11,7 +12,6 @@ import type { SqliteConnection } from '../../src/sqlite.js'
 import { checkMachine } from '../../src/testing.js'
 import { loneReplica } from '../machine/fixtures/replica.js'
 import { testNeeding } from '../support/needs.js'
-import { directoryOnDisk } from '../support/temporary-directory.js'
 import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
 import { defineShop, shop } from './fixtures/shop.js'
 
@@ -19,7 +19,7 @@ const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void
   testNeeding(neededDriver, hasDriver, title, body)
 
 function newDirectory(t: ExecutionContext): string {
-  const directory = mkdtempSync(path.join(directoryOnDisk(), 'clustor-sqlite-'))
+  const directory = mkdtempSync(path.join(diskTmpdir(), 'clustor-sqlite-'))
   t.teardown(() => rmSync(directory, { recursive: true, force: true }))
   return directory
 }

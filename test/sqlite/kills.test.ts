@@ -5,6 +5,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import path from 'node:path'
 import { Readable } from 'node:stream'
 
+import { diskTmpdir } from '../../src/os/disk-tmpdir.js'
 import { asIndex } from '../../src/base/ids.js'
 import { syncState } from '../../src/index.js'
 import { checkedCode } from '../../src/machine/definition.js'
@@ -14,7 +15,6 @@ import { TypedMachine } from '../../src/machine/typed-machine.js'
 import type { SqliteConnection } from '../../src/sqlite.js'
 import { loneReplica } from '../machine/fixtures/replica.js'
 import { testNeeding } from '../support/needs.js'
-import { directoryOnDisk } from '../support/temporary-directory.js'
 import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
 import { defineShop, shop } from './fixtures/shop.js'
 
@@ -53,7 +53,7 @@ function watchWrites(step: () => void) {
 const title =
   'a kill while creating, applying, syncing, copying or restoring leaves a state of one index'
 testNeeding(neededDriver, hasDriver, title, async (t) => {
-  const root = fs.mkdtempSync(path.join(directoryOnDisk(), 'clustor-sqlite-'))
+  const root = fs.mkdtempSync(path.join(diskTmpdir(), 'clustor-sqlite-'))
   t.teardown(() => fs.rmSync(root, { recursive: true, force: true }))
   const newDirectory = (): string => fs.mkdtempSync(path.join(root, 'replica-'))
   const items = ['a', 'b', 'c', 'd']

@@ -1,9 +1,9 @@
-import { access, constants, mkdir, mkdtemp, rm, statfs } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { mkdir, mkdtemp, rm } from 'node:fs/promises'
 import { basename, join, relative } from 'node:path'
 import type { Command } from 'commander'
 import { Option } from 'commander'
 import { ClustorError } from '../../base/errors.js'
+import { diskTmpdir, isInMemory } from '../../os/disk-tmpdir.js'
 import { waitForLeader } from '../cluster-view.js'
 import type { CommandContext } from '../context.js'
 import type { EncryptionFlags } from '../encryption-flags.js'
@@ -131,7 +131,7 @@ async function createCluster(
     nodeFlags: [
       `--durability=${flags.durability}`,
       ...nodeFlagsOf(flags, flags.keysFile),
-      ...(await placeFlags(flags, directory, output)),
+      ...placeFlags(flags, directory, output),
     ],
     ephemeral: !keep,
     onLine: (name, line) => remarks.add(`${name}: ${line}`),
@@ -235,36 +235,17 @@ async function rejected(signal: AbortSignal): Promise<never> {
 }
 
 async function makeDirectory(given: string | undefined): Promise<string> {
-  if (given === undefined) return mkdtemp(join(await temporaryPlace(), 'clustor-dev-'))
+  if (given === undefined) return mkdtemp(join(diskTmpdir(), 'clustor-dev-'))
   await mkdir(given, { recursive: true })
   return given
 }
 
-/** Where temporary files are on a disk, if there is such a place: /tmp is often in memory, where a sync costs nothing. */
-async function temporaryPlace(): Promise<string> {
-  for (const place of [tmpdir(), '/var/tmp']) {
-    const isOfUse = access(place, constants.W_OK).then(async () => !(await isInMemory(place)))
-    if (await isOfUse.catch(() => false)) return place
-  }
-  return tmpdir()
-}
-
 /** Flags that a temporary directory needs: its data is to be thrown away, so it may be in memory. */
-async function placeFlags(
-  flags: DevFlags,
-  directory: string,
-  output: Output,
-): Promise<readonly string[]> {
-  if (flags.data !== undefined || !(await isInMemory(directory))) return []
+function placeFlags(flags: DevFlags, directory: string, output: Output): readonly string[] {
+  if (flags.data !== undefined || !isInMemory(directory)) return []
   output.note(`${directory} is in memory: fast, and lost with the machine; --data DIR uses a disk`)
   return ['--unsafe-file-system=true']
 }
-
-/** tmpfs and ramfs, as statfs(2) of Linux numbers them. */
-const memoryFileSystems = [0x01021994, 0x858458f6]
-
-const isInMemory = async (directory: string): Promise<boolean> =>
-  memoryFileSystems.includes((await statfs(directory)).type)
 
 function explained(error: unknown): unknown {
   if (!(error instanceof DOMException) || error.name !== 'TimeoutError') return error

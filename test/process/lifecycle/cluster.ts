@@ -9,7 +9,6 @@ import { ProcessCluster, until } from '../../../src/testing.js'
 import type { Ended, PreparedCluster } from '../../../src/testing.js'
 import { clustor } from '../../cluster/command.js'
 import { Build } from '../../releases/build.js'
-import { directoryOnDisk } from '../../support/temporary-directory.js'
 import type { NodePlace, Program } from './program.js'
 
 export const currentBuild = new Build()
@@ -23,7 +22,6 @@ export class ProgramCluster extends ProcessCluster {
     const prepared = await ProgramCluster.prepare({
       owner: t,
       names: ['n1', 'n2', 'n3', 'n4'],
-      parentDirectory: directoryOnDisk(),
       engineDirectory: program.engineDirectory,
     })
     const cluster = new ProgramCluster(prepared, program)

@@ -1,6 +1,6 @@
-import { tmpdir } from 'node:os'
 import { Option } from 'commander'
 import type { Command } from 'commander'
+import { diskTmpdir } from 'clustor/service'
 import type { ChatOptions } from '../bench/chat.js'
 import { readCount } from './flags.js'
 import { print, printTable } from './output.js'
@@ -14,7 +14,7 @@ export function benchCommands(program: Command): void {
     .description(
       'compare agents with NATS request/reply and plain proposals, with 64 requests in flight',
     )
-    .option('--dir <folder>', 'a directory on the disk to measure', tmpdir())
+    .option('--dir <folder>', 'a directory on the disk to measure', diskTmpdir())
     .option('--rounds <count>', 'number of one-second rounds per subject', readCount, 5)
     .addOption(new Option('--only <subjects...>', 'measure only these subjects').choices(subjects))
     .option('--json', 'print the figures as JSON')
@@ -35,7 +35,7 @@ export function benchCommands(program: Command): void {
   bench
     .command('sandboxes')
     .description('measure the processor time and memory of many agents and many keys')
-    .option('--dir <folder>', 'a directory for the log', tmpdir())
+    .option('--dir <folder>', 'a directory for the log', diskTmpdir())
     .option('--agents <count>', 'number of agents', readCount, 4_500)
     .option('--keys <count>', 'number of keys of one agent', readCount, 100_000)
     .option('--json', 'print the figures as JSON')
@@ -45,7 +45,7 @@ export function benchCommands(program: Command): void {
     .description(
       'measure 40 keys that wait for a 2 s model, and many keys with 1 KiB of state each',
     )
-    .option('--dir <folder>', 'a directory for the log', tmpdir())
+    .option('--dir <folder>', 'a directory for the log', diskTmpdir())
     .option('--keys <count>', 'number of keys with state', readCount, 100_000)
     .option('--json', 'print the figures as JSON')
     .action(keys)
@@ -58,7 +58,7 @@ function chatCommand(bench: Command): void {
     .description(
       'measure streamed chats with the OpenAI SDK on three local nodes, and turns that wait for a signal',
     )
-    .option('--dir <folder>', 'a directory for the logs', tmpdir())
+    .option('--dir <folder>', 'a directory for the logs', diskTmpdir())
     .option('--chats <count>', 'number of chats, each of 300 tokens', readCount, 300)
     .option('--waiting <count>', 'number of turns that wait', readCount, 10_000)
     .option('--against <file>', 'the bin/caxton.js of another build, to run the same chats')

@@ -1,8 +1,8 @@
 import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Command } from 'commander'
+import { diskTmpdir } from 'clustor/service'
 import { ApiClient } from './api-client.js'
 import { readApp } from './app-files.js'
 import { planCluster, startNodes } from './dev-cluster.js'
@@ -39,7 +39,8 @@ export function devCommand(program: Command): void {
 }
 
 async function dev(flags: DevFlags): Promise<void> {
-  const directory = flags.dataDir ?? (await mkdtemp(path.join(tmpdir(), 'caxton-')))
+  const directory =
+    flags.dataDir ?? (await mkdtemp(path.join(diskTmpdir({ required: true }), 'caxton-')))
   const cluster = await planCluster(directory, flags.apiPort, {
     electionTimeoutMs: flags.electionTimeout,
   })

@@ -1,14 +1,14 @@
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import path from 'node:path'
 import test from 'ava'
+import { diskTmpdir } from 'clustor/service'
 import { startHarness } from '../index.js'
 import { blocksOf } from './support/pages.js'
 
 const dayMs = 86_400_000
 
 test("the README's saga outlasts a deployment and a kill, and compensates unless it is approved", async (t) => {
-  const folder = await mkdtemp(path.join(tmpdir(), 'caxton-saga-'))
+  const folder = await mkdtemp(path.join(diskTmpdir(), 'caxton-saga-'))
   const requests: { line: string; key: string | null }[] = []
   const harness = await startHarness({
     timeoutMs: 120_000,

@@ -1,7 +1,7 @@
 // What an event costs, in processor time of all threads: `npm run bench:ceptra -- [engine] [log] [http] [backtest] [lanes] [series]`.
 import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import path from 'node:path'
+import { diskTmpdir } from 'clustor/service'
 import { CeptraClient } from '../client.js'
 import { currentFlags } from '../engine/installed.js'
 import type { EventsAnswer } from '../engine/partition.js'
@@ -98,7 +98,7 @@ function engineAlone(): Append {
 async function withNode(appendTo: (services: Services) => Append): Promise<string> {
   // This can block the thread for seconds, after which the node would close the idle connection that the first request reuses.
   const bodies = makeBodies()
-  const dataDir = await mkdtemp(path.join(tmpdir(), 'ceptra-bench-'))
+  const dataDir = await mkdtemp(path.join(diskTmpdir(), 'ceptra-bench-'))
   const addresses = { listen: '127.0.0.1:0', clientListen: '127.0.0.1:0' }
   const ceptra = await Ceptra.open({
     node: { cluster: 'bench', nodeId: 'n1', dataDir, ...addresses },

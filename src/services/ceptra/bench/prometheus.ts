@@ -1,11 +1,11 @@
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { freePortRange } from 'clustor/testing'
+import { diskTmpdir } from 'clustor/service'
 
 /** Debian's Prometheus with samples of our own. */
 export interface Prometheus {
@@ -17,7 +17,7 @@ export interface Prometheus {
 
 /** @param samples in the format of OpenMetrics, with times. */
 export async function startPrometheus(samples: string): Promise<Prometheus> {
-  const folder = await mkdtemp(path.join(tmpdir(), 'ceptra-prometheus-'))
+  const folder = await mkdtemp(path.join(diskTmpdir(), 'ceptra-prometheus-'))
   await writeFile(`${folder}/samples.txt`, samples)
   await writeFile(`${folder}/prometheus.yml`, 'scrape_configs: []\n')
   const blocks = ['tsdb', 'create-blocks-from', 'openmetrics']

@@ -1,8 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { LocalCluster } from 'clustor/service'
+import { diskTmpdir, LocalCluster } from 'clustor/service'
 import { Command } from 'commander'
 import { whyTaken } from '../address.js'
 import { clientAddressOf, partitionsMax, readElections } from '../boot/environment.js'
@@ -41,7 +40,8 @@ export function devCommand(): Command {
     .option('--data-dir <folder>', 'keep the data here; default: a temporary directory')
     .action(async (options: DevOptions) => {
       const stop = signalled()
-      const folder = options.dataDir ?? (await mkdtemp(path.join(tmpdir(), 'ceptra-dev-')))
+      const folder =
+        options.dataDir ?? (await mkdtemp(path.join(diskTmpdir({ required: true }), 'ceptra-dev-')))
       try {
         await runCluster(await plan(options, folder), stop)
       } finally {

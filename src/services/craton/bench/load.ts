@@ -1,8 +1,8 @@
 import { chmod, mkdtemp, rm } from 'node:fs/promises'
 import { createConnection } from 'node:net'
 import type { Socket } from 'node:net'
-import { tmpdir } from 'node:os'
 import path from 'node:path'
+import { diskTmpdir } from 'clustor/service'
 
 /** A load of clients that each wait for their answer before they write again. */
 export interface Load {
@@ -35,7 +35,7 @@ export async function withStore<Started extends Store, Value>(
   start: (directory: string) => Promise<Started>,
   work: (store: Started, directory: string) => Promise<Value>,
 ): Promise<Value> {
-  const directory = await mkdtemp(path.join(tmpdir(), 'craton-bench-'))
+  const directory = await mkdtemp(path.join(diskTmpdir(), 'craton-bench-'))
   await chmod(directory, 0o755)
   const store = await start(directory)
   try {

@@ -2,14 +2,14 @@ import { once } from 'node:events'
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { tmpdir } from 'node:os'
 import path from 'node:path'
 import test from 'ava'
+import { diskTmpdir } from 'clustor/service'
 import { planCluster, startNodes } from '../../cli/dev-cluster.js'
 import { attempt, inPackage, until } from '../support/commands.js'
 import type { Ran } from '../support/commands.js'
 
-const folder = await mkdtemp(path.join(tmpdir(), 'caxton-controls-'))
+const folder = await mkdtemp(path.join(diskTmpdir(), 'caxton-controls-'))
 // These tests kill any node, also the leader, and wait for the election.
 const cluster = await planCluster(folder, 0, { electionTimeoutMs: 1_500 })
 await startNodes(cluster)

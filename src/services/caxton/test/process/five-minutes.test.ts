@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import path from 'node:path'
 import test from 'ava'
+import { diskTmpdir } from 'clustor/service'
 import { until } from '../support/commands.js'
 import { startDev } from '../support/dev.js'
 
@@ -27,7 +27,7 @@ test('the incident desk reads a log, and knows it still when its node is killed'
 })
 
 test('caxton dev starts again on the data of an earlier run', async (t) => {
-  const directory = await mkdtemp(path.join(tmpdir(), 'caxton-test-'))
+  const directory = await mkdtemp(path.join(diskTmpdir(), 'caxton-test-'))
   const first = await startDev('--data-dir', directory)
   await first.stop()
 

@@ -2,16 +2,16 @@ import { once } from 'node:events'
 import { cp, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { tmpdir } from 'node:os'
 import path from 'node:path'
 import test from 'ava'
 import { TestProcess } from 'clustor/testing'
+import { diskTmpdir } from 'clustor/service'
 import { attempt, inPackage, run, until } from '../support/commands.js'
 import { startModel } from '../support/model.js'
 import { blocksOf } from '../support/pages.js'
 
 // A new user's project, with the tarballs in place of the registry's packages.
-const folder = await mkdtemp(path.join(tmpdir(), 'caxton pages '))
+const folder = await mkdtemp(path.join(diskTmpdir(), 'caxton pages '))
 const root = inPackage('../../..')
 const model = await startModel()
 const travel = createServer((_, response) => response.end('{"id":7}'))

@@ -2,19 +2,19 @@ import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { connect } from 'node:net'
-import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import test from 'ava'
 import { freePorts, until } from 'clustor/testing'
+import { diskTmpdir } from 'clustor/service'
 
 const command = fileURLToPath(new URL('../../../bin/caxton.js', import.meta.url))
 const caxton = async (...given: readonly string[]): Promise<string> =>
   (await promisify(execFile)(process.execPath, [command, ...given])).stdout
 
 test('the command speaks TLS to a node that its authority vouches for, and to no other', async (t) => {
-  const folder = await mkdtemp(path.join(tmpdir(), 'caxton-tls-'))
+  const folder = await mkdtemp(path.join(diskTmpdir(), 'caxton-tls-'))
   const [api = 0, gossip = 0, metrics = 0] = await freePorts(3)
   const authority = ['--ca-cert', `${folder}/ca.crt`, '--ca-key', `${folder}/ca.key`]
   await caxton('security', 'init-ca', '--output', folder)

@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import path from 'node:path'
 import test from 'ava'
+import { diskTmpdir } from 'clustor/service'
 import { attempt, inPackage, run } from '../support/commands.js'
 import { scriptOf } from '../support/pages.js'
 
@@ -25,7 +25,7 @@ const declare = canRun ? test : test.skip
 declare(
   'the default hooks upgrade the Debian package as its own user, and take it back (needs root, systemd, dbus, sudo and dpkg-dev)',
   async (t) => {
-    const folder = await mkdtemp(path.join(tmpdir(), 'caxton-apt-'))
+    const folder = await mkdtemp(path.join(diskTmpdir(), 'caxton-apt-'))
     t.teardown(() => rm(folder, { recursive: true, force: true }))
     for (const version of ['1.1.0', '1.2.0'])
       await run([

@@ -1,13 +1,13 @@
 import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test from 'ava'
 import type { Reason } from 'clustor/admin'
+import { diskTmpdir } from 'clustor/service'
 import { planCluster, startNodes } from '../../cli/dev-cluster.js'
 import { attempt, electionTimeoutMs, inPackage, until } from '../support/commands.js'
 
-const folder = await mkdtemp(path.join(tmpdir(), 'caxton-why-'))
+const folder = await mkdtemp(path.join(diskTmpdir(), 'caxton-why-'))
 const program = fileURLToPath(new URL('../support/diverging-node.js', import.meta.url))
 const cluster = await planCluster(folder, 0, { program, electionTimeoutMs })
 await startNodes(cluster)

@@ -1,7 +1,7 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { TestProcess } from 'clustor/testing'
+import { diskTmpdir } from 'clustor/service'
 import { electionTimeoutMs, inPackage, run } from './commands.js'
 
 const command = inPackage('bin/caxton.js')
@@ -17,7 +17,7 @@ export interface Dev {
 }
 
 export async function startDev(...flags: string[]): Promise<Dev> {
-  const folder = await mkdtemp(path.join(tmpdir(), 'caxton-test-'))
+  const folder = await mkdtemp(path.join(diskTmpdir(), 'caxton-test-'))
   const words = ['dev', '--api-port=0', `--election-timeout=${electionTimeoutMs}ms`, ...flags]
   const dev = TestProcess.start([process.execPath, command, ...words])
   process.once('exit', () => dev.child.kill())

@@ -2,9 +2,9 @@ import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { text } from 'node:stream/consumers'
+import { diskTmpdir } from 'clustor/service'
 import { apiRoutes } from '../../api/routes.js'
 import { openHost } from '../../bench/host.js'
 import { addReports } from '../../control/reports.js'
@@ -50,7 +50,7 @@ export class OneNode {
   })
 
   async open(): Promise<void> {
-    this.#folder = await mkdtemp(path.join(tmpdir(), 'caxton-one-node-'))
+    this.#folder = await mkdtemp(path.join(diskTmpdir(), 'caxton-one-node-'))
     // After a stall, the server would close an idle connection just as an agent uses it again.
     this.#server.keepAliveTimeout = 0
     await once(this.#server.listen(0, '127.0.0.1'), 'listening')

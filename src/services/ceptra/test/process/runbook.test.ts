@@ -1,6 +1,6 @@
 import { mkdtemp, readFile, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import test from 'ava'
+import { diskTmpdir } from 'clustor/service'
 import { examples } from '../../cli/help.js'
 import { metricTable } from '../../telemetry/metrics.js'
 import { Cluster } from '../support/cluster.js'
@@ -52,7 +52,7 @@ test('every line of the runbook is shown by its command, and every metric has a 
 })
 
 test('the first lines of the runbook start a node that gets ready, with its files in the default place', async (t) => {
-  const cwd = await mkdtemp(`${tmpdir()}/ceptra-runbook-`)
+  const cwd = await mkdtemp(`${diskTmpdir()}/ceptra-runbook-`)
   t.teardown(() => rm(cwd, { recursive: true }))
   const port = await freePort()
   const env = { CEPTRA_ADMIN_BIND: `127.0.0.1:${port}`, CEPTRA_RAFT_BIND: `127.0.0.1:${port + 1}` }

@@ -1,8 +1,8 @@
 import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import path from 'node:path'
 import type { ExecutionContext } from 'ava'
 import { until } from 'clustor/testing'
+import { diskTmpdir } from 'clustor/service'
 import { CeptraClient } from '../../client.js'
 import type { CeptraOptions } from '../../node/ceptra.js'
 import { Ceptra } from '../../node/ceptra.js'
@@ -21,7 +21,7 @@ export class LocalNode {
     options: Partial<CeptraOptions['node']> = {},
     partitionCount = 1,
   ): Promise<LocalNode> {
-    const dataDir = await mkdtemp(path.join(tmpdir(), 'ceptra-local-'))
+    const dataDir = await mkdtemp(path.join(diskTmpdir(), 'ceptra-local-'))
     const members = { n1: { listen: '127.0.0.1:0', clientListen: '127.0.0.1:0' } }
     const node = new LocalNode(
       { cluster: 'test', nodeId: 'n1', dataDir, members, ...options },

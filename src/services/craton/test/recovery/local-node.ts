@@ -1,9 +1,9 @@
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { forceNodeRecovery } from 'clustor'
 import type { StopMode } from 'clustor'
 import { freePorts, until } from 'clustor/testing'
+import { diskTmpdir } from 'clustor/service'
 import { createArchive } from '../../backup/archive.js'
 import { forgetErased } from '../../backup/forget.js'
 import type { Restored } from '../../backup/restore.js'
@@ -42,7 +42,7 @@ export class LocalNode {
     count: number,
     settings: Settings = {},
   ): Promise<LocalNode[]> {
-    const folder = await mkdtemp(path.join(tmpdir(), 'craton-'))
+    const folder = await mkdtemp(path.join(diskTmpdir(), 'craton-'))
     const ports = await freePorts(count * 2)
     const nodes = Array.from(
       { length: count },

@@ -1,9 +1,9 @@
 import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import path from 'node:path'
 import test from 'ava'
 import type { CommittedEntry } from 'clustor'
 import { ClustorError } from 'clustor'
+import { diskTmpdir } from 'clustor/service'
 import type { Outcome } from '../../core/command.js'
 import { encodeCommand } from '../../core/command.js'
 import { LargeProposals } from '../../server/cluster/propose-parts.js'
@@ -14,7 +14,7 @@ const busy = (): ClustorError =>
   new ClustorError('ERR_BUSY', 'too much waits already', { fields: { retryAfterMs: 1 } })
 
 test('an append of several parts is refused as a whole or takes effect, whichever parts an overloaded leader refuses', async (t) => {
-  const directory = await mkdtemp(path.join(tmpdir(), 'craton-parts-'))
+  const directory = await mkdtemp(path.join(diskTmpdir(), 'craton-parts-'))
   const log = await EventLog.open({
     directory,
     checkpointInterval: 1_000_000,
