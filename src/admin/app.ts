@@ -4,7 +4,8 @@ import { ClustorError } from '../base/errors.js'
 import type { Gate } from '../security/gate.js'
 import { loadOptional } from '../telemetry/optional-package.js'
 import { ConnectionLimit } from '../transport/connection-limit.js'
-import { Entrance } from './entrance.js'
+import { HttpDrain } from '../transport/http-drain.js'
+import { Entrance, probePath } from './entrance.js'
 import type { Authenticate, RouteConfig, Serve } from './entrance.js'
 import { httpErrorOf } from './http-error.js'
 import type { HttpError } from './http-error.js'
@@ -19,6 +20,7 @@ import type { AdminSubject } from './subject.js'
 export interface App {
   /** Of all addresses together. */
   readonly connections: ConnectionLimit
+  readonly drain: HttpDrain
   handle(serve: Serve): RequestListener
   close(): Promise<void>
 }
@@ -40,7 +42,11 @@ export async function createApp(options: AppOptions, subject: AdminSubject): Pro
   const createFastify = await loadFastify()
   const entrance = new Entrance({ ...options, guard: subject.guard })
   const app = createFastify({ routerOptions: { maxParamLength: 256 } })
+  const drain = new HttpDrain()
   app.addHook('onRequest', async (request, reply) => {
+    // A node that is stopping is still alive, so probes are answered.
+    if (!drain.admit(reply.raw) && !probePath.test(request.url))
+      throw new ClustorError('ERR_UNAVAILABLE', 'this node is stopping: use another node')
     // Relative, so that it also works behind a proxy with a path prefix.
     if (request.is404 && request.method === 'GET' && request.url === '/') {
       await reply.redirect('console')
@@ -78,6 +84,7 @@ export async function createApp(options: AppOptions, subject: AdminSubject): Pro
   const limits = new RequestLimits(subject.requestsMax, connections)
   return {
     connections,
+    drain,
     handle: (serve) =>
       limits.around((request, response) => {
         entrance.cameBy(request, serve)

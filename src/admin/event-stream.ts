@@ -6,7 +6,7 @@ const periodMs = 1_000
 /** Answers with server-sent events: what `next` gives, now and once a second, until the reader leaves or `next` fails. */
 export function streamEvents(reply: AdminReply, next: () => Promise<string>): void {
   const { raw: response } = reply.hijack()
-  response.writeHead(200, { 'content-type': 'text/event-stream', 'cache-control': 'no-store' })
+  response.setHeader('content-type', 'text/event-stream').setHeader('cache-control', 'no-store')
   response.flushHeaders()
   const send = async (): Promise<void> => {
     while (!response.destroyed) {

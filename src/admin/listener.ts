@@ -45,8 +45,6 @@ export async function missingAdminPackage(): Promise<ClustorError | null> {
 /** The address of the admin listener when none is configured; loopback only. */
 export const adminListenDefault = '127.0.0.1:26020'
 
-/** How long answers that are under way may still take when the listener closes. */
-const closeGraceMs = 500
 const plainRequestMsMax = 10_000
 
 /** An open admin listener: one application behind any number of addresses. */
@@ -95,9 +93,15 @@ export class AdminListener {
     this.#servers[0]?.emit('connection', socket)
   }
 
+  /** Answers new requests with 503, except probes, and waits up to 5 s for those in progress. `runNode` calls it before it closes
+   *  a node that was told to stop. */
+  drain(): Promise<void> {
+    return this.#app.drain.drain()
+  }
+
   /** Ends what is under way within half a second. */
   async close(): Promise<void> {
-    await Promise.all(this.#servers.map((server) => closeServer(server, this.#app)))
+    await this.#app.drain.close()
     await this.#app.close()
   }
 }
@@ -107,17 +111,6 @@ function readServe(text: string): Serve {
   if (found !== undefined) return found
   const message = `an address serves ${serveKinds.join(', ')}, not ${text}`
   throw new ClustorError('ERR_INVALID_ARGUMENT', message)
-}
-
-async function closeServer(server: Server, { connections }: App): Promise<void> {
-  const closed = new Promise((resolve) => server.close(resolve))
-  server.closeIdleConnections()
-  const timer = setTimeout(() => {
-    server.closeAllConnections()
-    connections.dropUnprotected()
-  }, closeGraceMs)
-  await closed
-  clearTimeout(timer)
 }
 
 /** With certificates an address that other machines reach speaks TLS. This machine's own stays plain, so that nobody needs a
@@ -132,6 +125,7 @@ function listenOn(
   const isPlain = credentials === undefined || serve === 'probes' || isLoopback(parsed.host)
   const server = isPlain ? createServer(app.handle(serve)) : secureServer(app, serve, credentials)
   app.connections.watch(server)
+  app.drain.watch(server)
   return startListening(server, parsed)
 }
 

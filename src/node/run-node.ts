@@ -2,7 +2,7 @@
 import { ClustorError } from '../base/errors.js'
 import { keysOf, warnUnknown } from '../options/check.js'
 import { clearLastError, writeLastError } from './last-error.js'
-import type { Node } from './node.js'
+import { Node } from './node.js'
 import { setAside } from './replicas/copies.js'
 
 /** `drain` transfers the node's leaderships before it closes; `halt` is for a cluster that stops as a whole. */
@@ -113,6 +113,8 @@ async function runOnce(open: RunNodeOptions['open'], stopped: Promise<StopMode>)
     if (early !== null) return early
     const ending = await ended
     if (ending.kind === 'drain') await (program.drain?.() ?? program.node.drain())
+    const isStop = ending.kind === 'drain' || ending.kind === 'halt'
+    if (isStop && program.node instanceof Node) await program.node.admin?.drain()
     return ending
   } finally {
     await program.close()

@@ -50,7 +50,7 @@ function fenceOf(host: Host, id: string): string | null {
 function stream(host: Host, after: number, reply: FastifyReply): void {
   reply.hijack()
   const { raw } = reply
-  raw.writeHead(200, { 'content-type': 'text/event-stream', 'cache-control': 'no-cache' })
+  raw.setHeader('content-type', 'text/event-stream').writeHead(200, { 'cache-control': 'no-cache' })
   const write = (notice: Notice): void => {
     raw.write(`id: ${notice.id}\ndata: ${JSON.stringify(notice)}\n\n`)
   }

@@ -5,7 +5,7 @@ import { json } from 'node:stream/consumers'
 import type { Socket } from 'node:net'
 import { ClustorError } from 'clustor'
 import type { Credentials } from 'clustor/security'
-import { Gate, SharedPort } from 'clustor/service'
+import { Gate, HttpDrain, SharedPort } from 'clustor/service'
 import type { LegacyAccess } from 'clustor/service'
 import { refusalStatuses } from '../api/access.js'
 import { CaxtonError } from '../base/errors.js'
@@ -27,6 +27,7 @@ export class IdleListener {
   readonly #state: string
   readonly #gate: Gate
   readonly #routes: Readonly<Record<string, Handler>>
+  readonly #drain = new HttpDrain()
 
   #door: SharedPort | null = null
 
@@ -41,6 +42,7 @@ export class IdleListener {
         send(response, refusal ?? status ?? 500, { code: code ?? 'ERR_INTERNAL', error: message })
       })
     })
+    this.#drain.watch(this.#server)
   }
 
   static async open(
@@ -63,14 +65,8 @@ export class IdleListener {
   }
 
   async close(): Promise<void> {
-    this.#server.closeAllConnections()
-    if (this.#door !== null) {
-      await this.#door.close()
-      return
-    }
-    const closed = once(this.#server, 'close')
-    this.#server.close()
-    await closed
+    await this.#drain.close()
+    await this.#door?.close()
   }
 
   async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
@@ -78,7 +74,7 @@ export class IdleListener {
     const handle = this.#routes[`${request.method} ${path}`]
     if (path === '/healthz' || path === '/livez') {
       send(response, 200, { status: 'ok' })
-    } else if (handle === undefined) {
+    } else if (!this.#drain.admit(response) || handle === undefined) {
       throw new CaxtonError('ERR_STANDBY', 503, `this node ${this.#state}`)
     } else {
       const call = { call: `${request.method} ${path}`, needed: 'admin', arguments: {} } as const
