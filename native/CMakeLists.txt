@@ -42,11 +42,7 @@ endif()
 target_compile_definitions(clustor_core PUBLIC CLUSTOR_PLANTED_BUGS)
 target_link_libraries(clustor_core PUBLIC Threads::Threads ${CMAKE_DL_LIBS})
 
-# Half of the time of a build went into reading these again for every file. The addon's own build does without, so a file
-# that forgets to include what it uses is found there.
-target_precompile_headers(clustor_core PRIVATE <algorithm> <array> <atomic> <cerrno>
-  <condition_variable> <cstdint> <cstring> <deque> <functional> <map> <memory> <mutex> <optional>
-  <span> <string> <thread> <unordered_map> <utility> <variant> <vector>)
+target_precompile_headers(clustor_core PRIVATE base/precompiled.h)
 # It stands in for what those headers declare.
 set_source_files_properties(base/compat.cc PROPERTIES SKIP_PRECOMPILE_HEADERS ON)
 

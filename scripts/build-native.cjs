@@ -10,19 +10,23 @@
 //
 // It never calls `node-gyp rebuild`: that removes build/, where the compiled tests stand as well.
 
-const { spawnSync } = require('node:child_process')
+const { spawn, spawnSync } = require('node:child_process')
+const { once } = require('node:events')
 const fs = require('node:fs')
 const os = require('node:os')
 const path = require('node:path')
 
 const packageRoot = path.resolve(__dirname, '..')
 const addonPath = path.join(packageRoot, 'build', 'Release', 'clustor.node')
+const logPath = path.join(packageRoot, 'build', 'native.log')
+/** What make prints for each source file. */
+const compileLine = /^ +CXX\(target\) .*\n/gm
 const addonRooms = ['base', 'os', 'crypto', 'wal', 'rows', 'binding']
 const gypText = "{ 'includes': ['native/clustor.gypi'] }\n"
 
 main()
 
-function main() {
+async function main() {
   if (process.argv.includes('--list-sources')) {
     process.stdout.write(addonSources().join('\n') + '\n')
     return
@@ -35,7 +39,7 @@ function main() {
   if (!force && (isUpToDate() || isInstalledWithPrebuild())) return
   const lock = takeLock()
   try {
-    if (force || !isUpToDate()) build(force)
+    if (force || !isUpToDate()) await build(force)
   } finally {
     fs.rmSync(lock, { force: true })
   }
@@ -136,28 +140,72 @@ function isInstalledWithPrebuild() {
   }
 }
 
-function build(force) {
+async function build(force) {
   const gypPath = path.join(packageRoot, 'binding.gyp')
   const outputFolder = path.join(packageRoot, 'build', 'Release')
   if (!fs.existsSync(gypPath)) fs.writeFileSync(gypPath, gypText)
   if (force) fs.rmSync(outputFolder, { recursive: true, force: true })
   const isIncremental = fs.existsSync(outputFolder)
-  if (runNodeGyp()) return
+  console.log('clustor: compiling the addon; the first time takes a minute or two')
+  if (await compile()) return
   // A header that was renamed breaks an incremental make for good; only a build from scratch tells whether the code is wrong.
   if (isIncremental) fs.rmSync(outputFolder, { recursive: true, force: true })
-  if (isIncremental && runNodeGyp()) return
+  if (isIncremental && (await compile())) return
+  console.error(fs.readFileSync(logPath, 'utf8').replaceAll(compileLine, ''))
   console.error('clustor: compiling the addon failed; see above. It needs Python 3, make and a C++20 compiler (gcc 12 or newer).')
   process.exitCode = 1
 }
 
-function runNodeGyp() {
-  const jobs = ['--jobs', String(os.availableParallelism())]
-  const run = spawnSync(
-    process.execPath,
-    [nodeGypPath(), 'configure', 'build', ...jobs, '--loglevel', 'warn', ...headerOptions()],
-    { cwd: packageRoot, stdio: 'inherit' },
-  )
-  return run.status === 0
+/** @returns {Promise<boolean>} whether it succeeded; the tools' output is in the log */
+async function compile() {
+  fs.writeFileSync(logPath, '')
+  const gyp = (...words) => [nodeGypPath(), ...words, '--loglevel', 'warn', ...headerOptions()]
+  if (!(await runLogged(process.execPath, gyp('configure')))) return false
+  const CXXFLAGS = [process.env.CXXFLAGS, await precompileHeader()].join(' ')
+  const total = addonSources().length
+  const progress = setInterval(() => {
+    const started = fs.readFileSync(logPath, 'utf8').match(compileLine)?.length
+    if (started !== undefined) console.log(`clustor: compiling file ${started} of ${total}`)
+  }, 20_000)
+  const words = gyp('build', '--jobs', String(os.availableParallelism()))
+  return runLogged(process.execPath, words, { CXXFLAGS }).finally(() => clearInterval(progress))
+}
+
+/**
+ * gyp cannot precompile a header for gcc, so this does it with the flags in each target's makefile. gcc picks the matching
+ * file from the .gch directory, and reads the header itself if there is none.
+ * @returns {Promise<string>} the flags that make the compiler use it
+ */
+async function precompileHeader() {
+  // With ccache, the release binary reuses these object files, and it is built without the header.
+  if (process.platform !== 'linux' || !hasGcc() || process.env.CXX?.includes('ccache')) return ''
+  const header = 'Release/precompiled.h'
+  fs.mkdirSync(path.join(packageRoot, 'build', `${header}.gch`), { recursive: true })
+  fs.cpSync(path.join(packageRoot, 'native/base/precompiled.h'), path.join(packageRoot, 'build', header), { preserveTimestamps: true })
+  const precompile = (target) => {
+    const output = `${header}.gch/${target}`
+    const flags = '$(DEFS_Release) $(CFLAGS_Release) $(CFLAGS_CC_Release) $(CPPFLAGS) $(CXXFLAGS)'
+    const rule = `${output}: ${header}; $(CXX) ${flags} -x c++-header -c $< -o $@`
+    return runLogged('make', ['-C', 'build', '-f', `${target}.target.mk`, `--eval=${rule}`, output])
+  }
+  await Promise.all(['clustor', 'clustor_small'].map(precompile))
+  // make expands this for each file. compat.cc redefines names that the header declares.
+  return `$(if $(findstring /compat.cc,$<),,-include ${header})`
+}
+
+/**
+ * @param {string} program
+ * @param {string[]} words
+ * @param {Record<string, string>} variables
+ * @returns {Promise<boolean>} whether it succeeded
+ */
+async function runLogged(program, words, variables = {}) {
+  const log = fs.openSync(logPath, 'a')
+  const env = { ...process.env, ...variables }
+  const child = spawn(program, words, { cwd: packageRoot, env, stdio: ['ignore', log, log] })
+  fs.closeSync(log)
+  const [exitCode] = await once(child, 'exit').catch(() => [1])
+  return exitCode === 0
 }
 
 /** Our own node-gyp in a checkout; the one that npm carries in an installed package. */
