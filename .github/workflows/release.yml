@@ -15,27 +15,24 @@ defaults:
 jobs:
   stage:
     name: build and stage
-    runs-on: ubuntu-22.04
+    runs-on: ubuntu-24.04
+    # Debian 12 has gcc 12, and a glibc whose headers keep the binaries usable on older systems.
+    container: node:20-bookworm
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-node@v4
-        with: { node-version: 20 }
+      - uses: actions/checkout@v6
       - uses: mamba-org/setup-micromamba@v2
         with: { environment-name: zig, create-args: -c conda-forge zig=0.15.2, init-shell: none }
-      - name: Put zig and gcc 12 on the PATH
+      - name: Install the cross compilers
         run: |
-          sudo apt-get update
-          sudo apt-get install -y g++-12 g++-12-aarch64-linux-gnu qemu-user
-          for tool in gcc g++ aarch64-linux-gnu-gcc aarch64-linux-gnu-g++; do
-            sudo ln -sf "/usr/bin/$tool-12" "/usr/local/bin/$tool"
-          done
+          apt-get update
+          apt-get install -y cmake g++-aarch64-linux-gnu qemu-user
           echo "$MAMBA_ROOT_PREFIX/envs/zig/bin" >> "$GITHUB_PATH"
       - run: npm ci
       - run: npm run build
       - run: npm run build:release
       - run: npm run test:runtimes
       - run: npm run release:stage
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with: { name: packages, path: artifacts, if-no-files-found: error }
 
   test:
@@ -55,18 +52,18 @@ jobs:
           - darwin-arm64
           - win32-x64-msvc
         include:
-          - { package: linux-x64-gnu, runner: ubuntu-22.04 }
-          - { package: linux-arm64-gnu, runner: ubuntu-22.04-arm }
-          - { package: linux-x64-musl, runner: ubuntu-22.04 }
-          - { package: linux-arm64-musl, runner: ubuntu-22.04-arm }
+          - { package: linux-x64-gnu, runner: ubuntu-24.04 }
+          - { package: linux-arm64-gnu, runner: ubuntu-24.04-arm }
+          - { package: linux-x64-musl, runner: ubuntu-24.04 }
+          - { package: linux-arm64-musl, runner: ubuntu-24.04-arm }
           - { package: darwin-x64, runner: macos-15-intel }
           - { package: darwin-arm64, runner: macos-15 }
           - { package: win32-x64-msvc, runner: windows-2022 }
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/download-artifact@v4
+      - uses: actions/checkout@v6
+      - uses: actions/download-artifact@v7
         with: { name: packages, path: artifacts }
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v6
         with: { node-version: '${{ matrix.node }}' }
       - if: ${{ !endsWith(matrix.package, 'musl') }}
         run: sh scripts/platforms/test-staged.sh ${{ matrix.package }}

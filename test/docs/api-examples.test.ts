@@ -58,7 +58,7 @@ test('docs/examples/inspect-backup.mjs finds a backup intact', async (t) => {
 })
 
 test('docs/examples/completion.mjs prints a script that completes its flags', async (t) => {
-  const complete = `source <("$0" "$1" completion bash)
+  const complete = `eval "$("$0" "$1" completion bash)"
     COMP_WORDS=(shop orders --unp); COMP_CWORD=2; _shop; echo $COMPREPLY`
 
   const { stdout } = await execute('bash', [

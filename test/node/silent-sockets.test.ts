@@ -10,6 +10,7 @@ import { until } from '../../src/testing.js'
 import { ask } from '../admin/admin-client.js'
 import { shop } from '../cluster/certified-shop.js'
 import { RawClient } from '../support/raw-client.js'
+import { testNeeding } from '../support/needs.js'
 
 const handshakeStart = Buffer.of(0x16, 0x03)
 
@@ -43,20 +44,25 @@ test('silent connections keep no node out of the peer port', async (t) => {
   t.true(await isWelcomed(await RawClient.connect(listen, hello, secure)))
 })
 
-test('silent connections keep no client out, and displace neither an idle one nor a slow one from another address', async (t) => {
-  const { open, issue } = await shop(t)
-  await using node = await open({ clientConnectionsMax: 4, connectTimeoutMs: 60_000 })
-  const secure = await clientTls(await issue('client', 'till'))
-  const { clientListen } = node.status()
-  const idle = await RawClient.connect(clientListen, {}, secure)
-  await isWelcomed(idle)
-  const slow = await RawClient.connect(clientListen, null, secure)
+testNeeding(
+  'the address 127.0.0.2, which macOS lacks',
+  process.platform !== 'darwin',
+  'silent connections keep no client out, and displace neither an idle one nor a slow one from another address',
+  async (t) => {
+    const { open, issue } = await shop(t)
+    await using node = await open({ clientConnectionsMax: 4, connectTimeoutMs: 60_000 })
+    const secure = await clientTls(await issue('client', 'till'))
+    const { clientListen } = node.status()
+    const idle = await RawClient.connect(clientListen, {}, secure)
+    await isWelcomed(idle)
+    const slow = await RawClient.connect(clientListen, null, secure)
 
-  await occupy(t, clientListen, 100, '127.0.0.2')
+    await occupy(t, clientListen, 100, '127.0.0.2')
 
-  t.true(await isWelcomed(await RawClient.connect(clientListen, {}, secure)))
-  t.deepEqual([idle.ended, slow.ended], [false, false])
-})
+    t.true(await isWelcomed(await RawClient.connect(clientListen, {}, secure)))
+    t.deepEqual([idle.ended, slow.ended], [false, false])
+  },
+)
 
 test('silent connections to the admin port are bounded, and keep no probe out', async (t) => {
   const { open } = await shop(t)

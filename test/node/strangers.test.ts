@@ -15,6 +15,8 @@ import { RawClient } from '../support/raw-client.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { shop } from '../cluster/certified-shop.js'
 import type { Shop } from '../cluster/certified-shop.js'
+import { findProgram, hasOpenSsl } from '../support/find-program.js'
+import { testNeeding } from '../support/needs.js'
 
 const run = promisify(execFile)
 const machines = { 'key-value': () => new KeyValueMachine() }
@@ -65,39 +67,44 @@ test('nobody speaks as a node without the certificate of that node', async (t) =
   t.is((await claim(await made.issue('node', 'n2'))).countOf(frameTypes.welcome), 1)
 })
 
-test('curl and openssl hear why they are refused, and curl is served with a certificate', async (t) => {
-  const { open, issue } = await shop(t)
-  const node = await open({ machines, admin: { listen: '0.0.0.0:0' } })
-  t.teardown(() => node.close())
-  await node.ready()
-  const wall = await issue('observer', 'wall')
-  const at = (file: string): string => path.join(wall, file)
-  const port = node.admin?.addresses[0]?.split(':').at(-1) ?? ''
-  const curl = (to: string, ...words: readonly string[]): Promise<string> =>
-    printed(
-      'curl',
-      ...['--silent', '--show-error', '--write-out', ' %{http_code}', '--cacert', at('ca.pem')],
-      ...[...words, `https://127.0.0.1:${port}${to}`],
-    )
-  const certified = ['--cert', at('cert.pem'), '--key', at('key.pem')]
+testNeeding(
+  'curl and OpenSSL',
+  findProgram('curl') !== null && hasOpenSsl(),
+  'curl and openssl hear why they are refused, and curl is served with a certificate',
+  async (t) => {
+    const { open, issue } = await shop(t)
+    const node = await open({ machines, admin: { listen: '0.0.0.0:0' } })
+    t.teardown(() => node.close())
+    await node.ready()
+    const wall = await issue('observer', 'wall')
+    const at = (file: string): string => path.join(wall, file)
+    const port = node.admin?.addresses[0]?.split(':').at(-1) ?? ''
+    const curl = (to: string, ...words: readonly string[]): Promise<string> =>
+      printed(
+        'curl',
+        ...['--silent', '--show-error', '--write-out', ' %{http_code}', '--cacert', at('ca.pem')],
+        ...[...words, `https://127.0.0.1:${port}${to}`],
+      )
+    const certified = ['--cert', at('cert.pem'), '--key', at('key.pem')]
 
-  t.regex(await curl('/v1/status'), /ERR_CERTIFICATE.*"check":"missing".* 401$/)
-  t.regex(await curl('/livez'), / 200$/)
-  t.regex(await curl('/v1/status', ...certified), /"node":"n1".* 200$/)
-  t.regex(
-    await curl('/v1/nodes/n1:drain', ...certified, '--request', 'POST'),
-    /ERR_FORBIDDEN.* 403$/,
-  )
-  t.regex(await curl('/livez', '--tls-max', '1.2'), /alert protocol version/)
-  const plain = (to: string): Promise<string> => printed('curl', '-s', `127.0.0.1:${port}${to}`)
-  t.is(await plain('/livez'), '{"status":"ok"}')
-  t.regex(await plain('/v1/status'), /without HTTPS.*only probes and metrics/)
-  const { listen, clientListen } = node.status()
-  for (const address of [listen, clientListen]) {
-    const refusal = { code: 'ERR_CERTIFICATE', message: /--identity/ }
-    await t.throwsAsync(Client.connect({ endpoints: [address] }), refusal)
-    const words = ['s_client', '-connect', address, '-CAfile', at('ca.pem'), '-quiet']
-    t.regex(await printed('openssl', ...words), /the caller presented no certificate/)
-    t.regex(await printed('openssl', ...words, '-tls1_2'), /alert protocol version/)
-  }
-})
+    t.regex(await curl('/v1/status'), /ERR_CERTIFICATE.*"check":"missing".* 401$/)
+    t.regex(await curl('/livez'), / 200$/)
+    t.regex(await curl('/v1/status', ...certified), /"node":"n1".* 200$/)
+    t.regex(
+      await curl('/v1/nodes/n1:drain', ...certified, '--request', 'POST'),
+      /ERR_FORBIDDEN.* 403$/,
+    )
+    t.regex(await curl('/livez', '--tls-max', '1.2'), /alert protocol version/)
+    const plain = (to: string): Promise<string> => printed('curl', '-s', `127.0.0.1:${port}${to}`)
+    t.is(await plain('/livez'), '{"status":"ok"}')
+    t.regex(await plain('/v1/status'), /without HTTPS.*only probes and metrics/)
+    const { listen, clientListen } = node.status()
+    for (const address of [listen, clientListen]) {
+      const refusal = { code: 'ERR_CERTIFICATE', message: /--identity/ }
+      await t.throwsAsync(Client.connect({ endpoints: [address] }), refusal)
+      const words = ['s_client', '-connect', address, '-CAfile', at('ca.pem'), '-quiet']
+      t.regex(await printed('openssl', ...words), /the caller presented no certificate/)
+      t.regex(await printed('openssl', ...words, '-tls1_2'), /alert protocol version/)
+    }
+  },
+)

@@ -16,6 +16,8 @@ import {
 import { Credentials, clientTls, filesIn } from '../../src/security/credentials.js'
 import type { IdentityKind } from '../../src/security/identity.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
+import { hasOpenSsl } from '../support/find-program.js'
+import { testNeeding } from '../support/needs.js'
 
 const run = promisify(execFile)
 const hourMs = 3_600_000
@@ -91,48 +93,53 @@ test('the gate knows whom a certificate is for, and says what is wrong with anot
   t.deepEqual(await ask(credentials, nobody), { code: 'ERR_CERTIFICATE', check: 'missing' })
 })
 
-test('a certificate that openssl made is let in once its name has a role', async (t) => {
-  const at = await certificates(temporaryDirectory(t))
-  await mkdir(at('mesh'))
-  const mesh = (name: string): string => path.join(at('mesh'), name)
-  const ca = path.join(at('ca'), 'ca')
-  await run('openssl', [
-    ...[
-      'req',
-      '-newkey',
-      'ec',
-      '-pkeyopt',
-      'ec_paramgen_curve:P-256',
-      '-nodes',
-      '-subj',
-      '/CN=till',
-    ],
-    ...['-keyout', mesh('key.pem'), '-out', mesh('request.pem')],
-  ])
-  await appendFile(mesh('names.cnf'), 'subjectAltName=DNS:till.shop.example\n')
-  await run('openssl', [
-    ...['x509', '-req', '-in', mesh('request.pem'), '-CA', `${ca}.pem`, '-CAkey', `${ca}.key`],
-    ...['-CAcreateserial', '-days', '1', '-extfile', mesh('names.cnf'), '-out', mesh('cert.pem')],
-  ])
-  await run('cp', [`${ca}.pem`, mesh('ca.pem')])
-  const credentials = await Credentials.open(filesIn(at('n1')), 'shop')
-  t.teardown(() => credentials.close())
+testNeeding(
+  'OpenSSL',
+  hasOpenSsl(),
+  'a certificate that openssl made is let in once its name has a role',
+  async (t) => {
+    const at = await certificates(temporaryDirectory(t))
+    await mkdir(at('mesh'))
+    const mesh = (name: string): string => path.join(at('mesh'), name)
+    const ca = path.join(at('ca'), 'ca')
+    await run('openssl', [
+      ...[
+        'req',
+        '-newkey',
+        'ec',
+        '-pkeyopt',
+        'ec_paramgen_curve:P-256',
+        '-nodes',
+        '-subj',
+        '/CN=till',
+      ],
+      ...['-keyout', mesh('key.pem'), '-out', mesh('request.pem')],
+    ])
+    await appendFile(mesh('names.cnf'), 'subjectAltName=DNS:till.shop.example\n')
+    await run('openssl', [
+      ...['x509', '-req', '-in', mesh('request.pem'), '-CA', `${ca}.pem`, '-CAkey', `${ca}.key`],
+      ...['-CAcreateserial', '-days', '1', '-extfile', mesh('names.cnf'), '-out', mesh('cert.pem')],
+    ])
+    await run('cp', [`${ca}.pem`, mesh('ca.pem')])
+    const credentials = await Credentials.open(filesIn(at('n1')), 'shop')
+    t.teardown(() => credentials.close())
 
-  t.deepEqual(await ask(credentials, await clientTls(at('mesh'))), {
-    code: 'ERR_CERTIFICATE',
-    check: 'identity',
-  })
-  const mesh2 = { ...filesIn(at('n1')), nodes: ['till.shop.example'] }
-  const trusting = await Credentials.open(mesh2, 'shop')
-  t.teardown(() => trusting.close())
-  t.like(await ask(trusting, await clientTls(at('mesh'))), { role: 'admin', node: '*' })
-  credentials.setRoles(new Map([['DNS:till.shop.example', 'observer']]))
-  t.deepEqual(await ask(credentials, await clientTls(at('mesh'))), {
-    name: 'DNS:till.shop.example',
-    role: 'observer',
-    node: null,
-  })
-})
+    t.deepEqual(await ask(credentials, await clientTls(at('mesh'))), {
+      code: 'ERR_CERTIFICATE',
+      check: 'identity',
+    })
+    const mesh2 = { ...filesIn(at('n1')), nodes: ['till.shop.example'] }
+    const trusting = await Credentials.open(mesh2, 'shop')
+    t.teardown(() => trusting.close())
+    t.like(await ask(trusting, await clientTls(at('mesh'))), { role: 'admin', node: '*' })
+    credentials.setRoles(new Map([['DNS:till.shop.example', 'observer']]))
+    t.deepEqual(await ask(credentials, await clientTls(at('mesh'))), {
+      name: 'DNS:till.shop.example',
+      role: 'observer',
+      node: null,
+    })
+  },
+)
 
 test('who trusts the authority before takes a certificate of its successor, too', async (t) => {
   const at = await certificates(temporaryDirectory(t))

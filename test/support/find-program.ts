@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process'
 import { accessSync, constants } from 'node:fs'
 import path from 'node:path'
 
@@ -7,6 +8,10 @@ export function findProgram(name: string): string | null {
   const candidates = folders.map((folder) => path.join(folder, name))
   return candidates.find(isExecutable) ?? null
 }
+
+/** The `openssl` of macOS is LibreSSL, which has other defaults and messages. */
+export const hasOpenSsl = (): boolean =>
+  String(spawnSync('openssl', ['version']).stdout).startsWith('OpenSSL')
 
 function isExecutable(file: string): boolean {
   try {

@@ -1,0 +1,29 @@
+# The README's three commands, on each push. It has been linted but never run.
+name: readme
+
+on: [push, pull_request]
+
+permissions:
+  contents: read
+
+concurrency:
+  group: readme-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  commands:
+    name: ${{ matrix.runner }}, Node.js ${{ matrix.node }}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-24.04, macos-15]
+        node: [20, 22, 24]
+    steps:
+      - uses: actions/checkout@v6
+      - uses: actions/setup-node@v6
+        with: { node-version: '${{ matrix.node }}' }
+      - run: npm install
+      - run: npm start -- --once
+      - run: npm test
