@@ -29,6 +29,7 @@ const patternsBySet = {
   slow: [
     /^test\/deploy\//,
     /^test\/node\/safety-/,
+    /^test\/operations\//,
     /^test\/raft\/(forwarded-reads|high-round-trip|lease|quiescence)\./,
     /^test\/replica\/(batch-window|chaos|replacement)\./,
     /^test\/releases\/cluster\./,

@@ -7,6 +7,8 @@ import { Client } from '../client/client.js'
 import { ClustorError } from '../base/errors.js'
 import { localSocketOf } from '../node/serve/local-listener.js'
 import { keysOf, warnUnknown } from '../options/check.js'
+import { findDisagreement } from './agreement.js'
+import type { ReplicaView } from './agreement.js'
 import { Layout } from './layout.js'
 import type { Hosts } from './layout.js'
 import { PortRanges } from './port-ranges.js'
@@ -50,14 +52,6 @@ export interface PreparedCluster extends ProcessClusterOptions {
   readonly isTemporary: boolean
   /** Twelve loopback ports for each node, which were free when they were chosen. */
   readonly ports: PortRanges
-}
-
-interface Progress {
-  readonly partition: string
-  readonly role: string
-  readonly commitIndex: number
-  readonly appliedIndex: number
-  readonly durableIndex: number
 }
 
 const clusterKeys = keysOf<ProcessClusterOptions>({
@@ -199,7 +193,7 @@ export class ProcessCluster extends Layout {
     // A node that is starting or has not joined knows of no commit.
     const asked = responsive.map((name) => this.#progress(name).catch(() => []))
     const known = (await Promise.all(asked)).flat()
-    const lags = ({ partition, appliedIndex, durableIndex }: Progress): boolean =>
+    const lags = ({ partition, appliedIndex, durableIndex }: ReplicaView): boolean =>
       known.some(
         (other) =>
           other.partition === partition && other.commitIndex > Math.min(appliedIndex, durableIndex),
@@ -208,6 +202,20 @@ export class ProcessCluster extends Layout {
       const hasAll = async (): Promise<boolean> => !(await this.#progress(name)).some(lags)
       await until(hasAll, { what: `${name} to have the committed writes` })
     }
+  }
+
+  /** Resolves when the responsive voters of each partition agree on its leader, term and voters, and have applied what was committed
+   *  then. Any node can be asked afterwards. A partition without a responsive majority needs no leader.
+   *  @throws (rejects) ERR_TIMEOUT, which names the disagreement. */
+  async settled(): Promise<void> {
+    const agreeingNodes = async (): Promise<string[]> => {
+      const names = this.names.filter((name) => this.isResponsive(name))
+      const views = await Promise.all(names.map((name) => this.#progress(name)))
+      const disagreement = findDisagreement(views.flat())
+      if (disagreement === null) return names
+      throw new ClustorError('ERR_UNAVAILABLE', disagreement)
+    }
+    await this.untilCaughtUp(await until(agreeingNodes, { what: 'the cluster to settle' }))
   }
 
   /** Kills all processes, and deletes the temporary directory. */
@@ -223,12 +231,12 @@ export class ProcessCluster extends Layout {
   }
 
   /** Asks through the node's local socket, which every program has and which needs no certificate. */
-  async #progress(name: string): Promise<Progress[]> {
+  async #progress(name: string): Promise<ReplicaView[]> {
     const dataDir = path.join(this.dataDir(name), this.#prepared.engineDirectory ?? '')
     const endpoints = [`unix:${localSocketOf(dataDir)}`]
     await using client = await Client.connect({ endpoints, requestTimeoutMs: 10_000 })
-    const { partitions } = await client.status<{ partitions: Progress[] }>()
-    const control = await client.status<Progress>({ partition: '_control' }).catch(() => [])
+    const { partitions } = await client.status<{ partitions: ReplicaView[] }>()
+    const control = await client.status<ReplicaView>({ partition: '_control' }).catch(() => [])
     return [partitions, control].flat().filter(({ role }) => role !== 'stopped')
   }
 }

@@ -23,6 +23,18 @@ export interface TestClusterOptions extends Partial<
 /** Small segments, so that a test does not wait for them to be filled with zeroes. */
 const segmentBytes = 1024 * 1024
 
+/** A test machine often stalls for longer than the default election timeout, which would change the leader under the test. */
+const patientElections = { electionTimeoutMsMin: 1_000, electionTimeoutMsMax: 1_500 }
+const timingOptions = [
+  'profile',
+  'tickMs',
+  'heartbeatMs',
+  'electionTimeoutMsMin',
+  'electionTimeoutMsMax',
+  'electionBiasMs',
+  'highRoundTripMs',
+] as const
+
 /** Nodes in this process, with real logs in a temporary directory and real connections over loopback. */
 export class TestCluster extends Layout {
   /** What the nodes have reported to `onProblem`. */
@@ -58,6 +70,8 @@ export class TestCluster extends Layout {
 
   /** What a node is opened with. */
   options(name: string, more: Partial<NodeOptions> = {}): NodeOptions {
+    const given = { ...this.#common, ...more }
+    const hasOwnTiming = timingOptions.some((option) => given[option] !== undefined)
     return {
       cluster: 'test',
       nodeId: name,
@@ -69,8 +83,8 @@ export class TestCluster extends Layout {
       // A lone founder listens that long for a former cluster, and a new directory on new ports has none.
       ...(this.names.length === 1 && { reconnectMsMax: 20 }),
       onProblem: (error) => this.problems.push(error),
-      ...this.#common,
-      ...more,
+      ...(this.names.length > 1 && !hasOwnTiming && patientElections),
+      ...given,
     }
   }
 

@@ -21,7 +21,7 @@ export interface Host {
 
 export interface RunOptions {
   readonly env?: Readonly<Record<string, string>>
-  readonly onOutput?: (text: string) => void
+  readonly onOutput?: (text: string, stream: 'stdout' | 'stderr') => void
 }
 
 /** A `clustor` that has been started. */
@@ -73,8 +73,8 @@ export async function processHost(root = ownRoot): Promise<Host> {
 function runProcess(command: readonly string[], { env, onOutput }: RunOptions = {}): Command {
   const started = TestProcess.start(command, { env: { ...ownEnv, ...env } })
   const { child } = started
-  for (const stream of [child.stdout, child.stderr]) {
-    stream?.on('data', (text: string) => onOutput?.(text))
+  for (const stream of ['stdout', 'stderr'] as const) {
+    child[stream]?.on('data', (text: string) => onOutput?.(text, stream))
   }
   return {
     ending: () => child.signalCode ?? child.exitCode,

@@ -87,9 +87,23 @@ export interface ReadyCluster {
 }
 
 /** `dev` withholds the variables `CLUSTOR_*` from its nodes, so each node sets them before it loads. */
-const patientPreload = `--import=data:text/javascript,${encodeURIComponent(
-  `if (process.argv[2] === 'start') Object.assign(process.env, ${JSON.stringify(patientVariables)})`,
-)}`
+const preload = (nodeFlag: string, variables: object): string =>
+  `--import=data:text/javascript,${encodeURIComponent(
+    `if (process.argv.includes('${nodeFlag}')) Object.assign(process.env, ${JSON.stringify(variables)})`,
+  )}`
+const patientPreload = preload('start', patientVariables)
+
+/** For a `DevCluster` whose test stops no node: n1 leads, and a stall of the machine does not change that. */
+export const keepingLeader: Surroundings = {
+  environment: {
+    NODE_OPTIONS: [
+      patientPreload,
+      ...['n2', 'n3'].map((name) =>
+        preload(`--node-id=${name}`, { CLUSTOR_ELECTION_BIAS_MS: '30s' }),
+      ),
+    ].join(' '),
+  },
+}
 
 /** A running `clustor dev`, whose nodes have the election timeouts of the other harnesses. */
 export class DevCluster {

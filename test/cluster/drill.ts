@@ -96,7 +96,7 @@ export class Drill extends KeyValueNodes {
       Promise.all(rows.map((row) => client.keyValue('default').put(...row))),
     )
     for (const row of rows) this.#acknowledged.set(...row)
-    await this.untilCaughtUp(names)
+    await (names.length === this.running.length ? this.settled() : this.untilCaughtUp(names))
   }
 
   /** Types a line into a shell on the machine of a node. */

@@ -7,14 +7,19 @@ import { clustor } from './command.js'
 import type { Ended } from './command.js'
 import { rot } from './rot.js'
 
+const changesCluster = /^(transfer|(nodes|partitions|roles|override) (?!list))/
+
 /** The verbs for nodes whose partition `default` is a key-value store. A subclass starts them. */
 export class KeyValueNodes extends ProcessCluster {
   /** For the test's own clients of a cluster with TLS. */
   identity: string | undefined
 
-  /** Runs a command against some nodes. */
-  command(words: readonly string[], of = this.names): Promise<Ended> {
-    return clustor([...words, '--endpoints', of.map((name) => this.endpoint(name)).join(',')])
+  /** Runs a command against some nodes. After one that has changed the cluster, it waits until the nodes have settled. */
+  async command(words: readonly string[], of = this.names): Promise<Ended> {
+    const endpoints = of.map((name) => this.endpoint(name)).join(',')
+    const ended = await clustor([...words, '--endpoints', endpoints])
+    if (ended.code === 0 && changesCluster.test(words.join(' '))) await this.settled()
+    return ended
   }
 
   /** Runs `repair --forget` until it succeeds: a node keeps its files while their partition has no leader.

@@ -1,3 +1,4 @@
+import type { ChildProcess } from 'node:child_process'
 import type { ExecutionContext } from 'ava'
 
 import type { PartitionStatus } from '../../src/replica/partition-status.js'
@@ -20,9 +21,20 @@ export class StartedNodes extends KeyValueNodes {
   /** @param flags for `clustor start` of every node. */
   static async create(t: ExecutionContext, flags: readonly string[] = []): Promise<StartedNodes> {
     const options = { owner: t, names }
-    const nodes = new StartedNodes(await StartedNodes.prepare(options))
+    const nodes = new this(await StartedNodes.prepare(options))
     nodes.#flags = flags
     return nodes
+  }
+
+  /** Starts `clustor` with these arguments. */
+  spawn(words: readonly string[], environment: Surroundings['environment'] = {}): ChildProcess {
+    return startCommand(words, { environment })
+  }
+
+  /** Starts the nodes of a table of members, and resolves when they have settled. */
+  async found(table: readonly Name[], flags: readonly string[] = []): Promise<void> {
+    await Promise.all(table.map((name) => this.start(name, table, flags)))
+    await this.settled()
   }
 
   /** Resolves when the node takes part in its partitions.
@@ -42,7 +54,7 @@ export class StartedNodes extends KeyValueNodes {
             `--client-listen=${this.endpoint(name)}`,
           ]
         : [`--members=${this.#tableOf(among)}`]
-    const child = startCommand(
+    const child = this.spawn(
       [
         'start',
         '--json',
@@ -56,7 +68,7 @@ export class StartedNodes extends KeyValueNodes {
         ...this.#flags,
         ...flags,
       ],
-      { environment: { ...patientVariables, ...environment } },
+      { ...patientVariables, ...environment },
     )
     await this.adopt(name, child).printed()
   }

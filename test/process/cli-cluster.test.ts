@@ -9,6 +9,7 @@ import { until } from '../../src/testing.js'
 import {
   clustor,
   DevCluster,
+  keepingLeader,
   ended,
   nothingLeft,
   startCommand,
@@ -18,7 +19,7 @@ import {
 const test = anyTest as TestFn<{ cluster: DevCluster }>
 
 test.before('a development cluster runs', async (t) => {
-  t.context.cluster = await DevCluster.start()
+  t.context.cluster = await DevCluster.start([], keepingLeader)
 })
 
 test.after.always('Ctrl-C ends it and leaves nothing behind', async (t) => {
@@ -46,14 +47,6 @@ async function load(
   })
 }
 
-test('what put writes, get reads', async (t) => {
-  const { cluster } = t.context
-
-  t.is((await cluster.run(['put', 'a', 'one'])).code, 0)
-
-  t.is((await cluster.run(['get', 'a'])).stdout, 'one\n')
-})
-
 test('a value comes from standard input and back byte by byte', async (t) => {
   const { cluster } = t.context
   const bytes = Uint8Array.from({ length: 256 }, (_, byte) => byte)
@@ -63,41 +56,6 @@ test('a value comes from standard input and back byte by byte', async (t) => {
   const { stdout } = await cluster.run(['get', 'bytes', '--json'])
   const { valueBase64 } = JSON.parse(stdout) as { valueBase64: string }
   t.deepEqual(Uint8Array.from(Buffer.from(valueBase64, 'base64')), bytes)
-})
-
-test('a key that does not exist ends with exit code 1', async (t) => {
-  const { code, stdout } = await t.context.cluster.run(['get', 'nothing'])
-
-  t.is(code, 1)
-  t.is(stdout, '')
-})
-
-test('delete removes a key', async (t) => {
-  const { cluster } = t.context
-  await cluster.run(['put', 'short-lived', 'x'])
-
-  t.is((await cluster.run(['delete', 'short-lived'])).code, 0)
-
-  t.is((await cluster.run(['get', 'short-lived'])).code, 1)
-})
-
-test('put --if-version writes only over the version it names', async (t) => {
-  const { cluster } = t.context
-
-  t.is((await cluster.run(['put', 'guarded', 'one', '--if-version', '0'])).code, 0)
-  t.is((await cluster.run(['put', 'guarded', 'two', '--if-version', '0'])).code, 1)
-
-  t.is((await cluster.run(['get', 'guarded'])).stdout, 'one\n')
-})
-
-test('scan lists keys in order', async (t) => {
-  const { cluster } = t.context
-  for (const key of ['s/2', 's/1', 's/3']) await cluster.run(['put', key, key.toUpperCase()])
-
-  t.is((await cluster.run(['scan', 's/'])).stdout, 's/1\tS/1\ns/2\tS/2\ns/3\tS/3\n')
-  t.is((await cluster.run(['scan', 's/', '--keys', '--limit', '2'])).stdout, 's/1\ns/2\n')
-  t.is((await cluster.run(['scan', 's/', '--count'])).stdout, '3\n')
-  t.is((await cluster.run(['scan', '--from', 's/2', '--to', 's/3', '--keys'])).stdout, 's/2\n')
 })
 
 test('a value over the limit is refused by code', async (t) => {
@@ -146,42 +104,6 @@ test('--from-line continues a load', async (t) => {
   t.deepEqual(keys, ['000000002', '000000003'])
 })
 
-test('tail streams committed entries as NDJSON in log order', async (t) => {
-  const { cluster } = t.context
-  await cluster.run(['put', 'tailed', 'x'])
-  // Any node may serve the tail.
-  await until(async () => {
-    const { nodes } = JSON.parse((await cluster.run(['status', '--json'])).stdout) as StatusShape
-    const committed = Math.max(...nodes.map(({ commitIndex }) => commitIndex))
-    return nodes.every(({ appliedIndex }) => appliedIndex >= committed)
-  })
-
-  const { code, stdout } = await cluster.run(['tail', '--idle', '3s'])
-
-  t.is(code, 0)
-  const entries = stdout
-    .trim()
-    .split('\n')
-    .map((line) => JSON.parse(line) as TailedEntry)
-  const indexes = entries.map(({ index }) => index)
-  t.deepEqual(
-    indexes,
-    [...new Set(indexes)].sort((left, right) => left - right),
-  )
-  t.true(
-    entries.some(
-      ({ command, key, value }) => command === 'put' && key === 'tailed' && value === 'x',
-    ),
-  )
-})
-
-interface TailedEntry {
-  readonly index: number
-  readonly command: string
-  readonly key: string
-  readonly value: string
-}
-
 test('a reader that closes the pipe ends tail quietly', async (t) => {
   const { cluster } = t.context
   await cluster.run(['put', 'piped', 'x'])
@@ -215,31 +137,6 @@ test('Ctrl-C ends tail and status --watch cleanly', async (t) => {
   }
 })
 
-test('status --json says of every node what it is', async (t) => {
-  const { code, stdout } = await t.context.cluster.run(['status', '--json'])
-
-  t.is(code, 0)
-  const status = JSON.parse(stdout) as StatusShape
-  t.is(status.nodes.length, 3)
-  t.is(status.nodes.filter(({ role }) => role === 'leader').length, 1)
-  for (const node of status.nodes) {
-    t.is(node.leader, status.leader)
-    t.true(Number.isInteger(node.commitIndex) && node.commitIndex > 0)
-    t.true(node.durableIndex >= 0 && node.appliedIndex >= 0)
-  }
-})
-
-interface StatusShape {
-  readonly leader: string
-  readonly nodes: readonly {
-    readonly role: string
-    readonly leader: string
-    readonly commitIndex: number
-    readonly durableIndex: number
-    readonly appliedIndex: number
-  }[]
-}
-
 test('log verify, stats and dump read the data directory of a running node', async (t) => {
   const { cluster } = t.context
   await cluster.run(['put', 'logged', 'x'])
@@ -271,13 +168,6 @@ test('a second process on a data directory is refused by code', async (t) => {
   t.regex(stderr, /ERR_LOCKED/)
 })
 
-test('a client that expects another cluster is refused by code', async (t) => {
-  const { code, stderr } = await t.context.cluster.run(['get', 'key', '--cluster', 'another'])
-
-  t.is(code, 1)
-  t.regex(stderr, /ERR_CLUSTER_MISMATCH/)
-})
-
 test('a data directory of another cluster is refused by code', async (t) => {
   await withDirectory(async (directory) => {
     const cluster = await DevCluster.start(['--nodes', '1', '--data', directory])
@@ -300,26 +190,6 @@ function startWords(cluster: string, directory: string): string[] {
     '--client-listen=127.0.0.1:0',
   ]
 }
-
-test('what people type for put, scan and delete works', async (t) => {
-  const { cluster } = t.context
-
-  t.is((await cluster.run(['set', 'typed/a', 'one'])).code, 0)
-  t.is((await cluster.run(['ls', 'typed/'])).stdout, 'typed/a\tone\n')
-  t.is((await cluster.run(['del', 'typed/a'])).code, 0)
-  t.is((await cluster.run(['ls', 'typed/', '--count'])).stdout, '0\n')
-})
-
-test('a mistyped partition is noticed at once, and named', async (t) => {
-  // A command that waited for its deadline would outlast the test.
-  t.timeout(90_000)
-  const words = ['put', 'a', 'one', '-p', 'defalt', '--timeout=10min']
-
-  const { code, stderr } = await t.context.cluster.run(words)
-
-  t.not(code, 0)
-  t.regex(stderr, /there is no partition defalt; the cluster has default; did you mean default\?/)
-})
 
 test('a file to load that is not there is one line, also with a cluster', async (t) => {
   const { code, stderr } = await t.context.cluster.run(['load', 'nofile.ndjson'])

@@ -7,6 +7,7 @@ import test from 'ava'
 import {
   clustor,
   DevCluster,
+  keepingLeader,
   nothingLeft,
   startCommand,
   withDirectory,
@@ -120,7 +121,7 @@ test('a proof that the command made is checked without log and keys, and a chang
 })
 
 test('a development cluster runs encrypted with keys of the moment', async (t) => {
-  const cluster = await DevCluster.start(['--aead', '--ledger', 'inline'])
+  const cluster = await DevCluster.start(['--aead', '--ledger', 'inline'], keepingLeader)
   try {
     await cluster.run(['put', 'kept', secret])
     const read = await cluster.run(['get', 'kept'])

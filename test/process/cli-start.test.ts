@@ -1,10 +1,12 @@
+import { execFileSync } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
-import { writeFile } from 'node:fs/promises'
+import { open, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import test from 'ava'
 import { clustor, startCommand, withDirectory } from '../cluster/command.js'
+import { countRows, StartedNodes } from '../cluster/started-nodes.js'
 
 interface Listening {
   readonly nodeId: string
@@ -87,4 +89,19 @@ test('a data directory that cannot be made is refused with its path', async (t) 
     t.is(code, 1)
     t.regex(stderr, /node\.toml\/data is not writable.*ERR_NOT_WRITABLE/)
   })
+})
+
+test('SIGHUP does not end a node that is starting', async (t) => {
+  const nodes = await StartedNodes.create(t)
+  const config = `${nodes.dataDir('n1')}.toml`
+  execFileSync('mkfifo', [config])
+  const started = nodes.start('n1', ['n1'], [`--config=${config}`])
+  // A pipe opens when the node begins to read it, and holds the node there until it is closed.
+  const pipe = await open(config, 'w')
+
+  nodes.signal('n1', 'SIGHUP')
+  await pipe.close()
+
+  await started
+  t.is(await nodes.ask(['n1'], countRows), 0)
 })

@@ -11,7 +11,7 @@ const idle = [process.execPath, '-e', 'console.error("idle"); setInterval(() => 
 
 test('stop ends a node only when it has the writes that a majority acknowledged without it', async (t) => {
   const nodes = await StartedNodes.create(t)
-  await Promise.all(names.map((name) => nodes.start(name, names)))
+  await nodes.found(names)
   await nodes.untilCaughtUp()
   nodes.signal('n3', 'SIGSTOP')
   const { version } = await nodes.ask(['n1', 'n2'], (client) =>

@@ -7,7 +7,7 @@ import { packageRoot } from '../../src/cli/package-root.js'
 import { until } from '../../src/testing.js'
 import type { TestProcess } from '../../src/testing.js'
 import type { Ended } from '../cluster/command.js'
-import { DevCluster, clustor, ended, withDirectory } from '../cluster/command.js'
+import { DevCluster, keepingLeader, clustor, ended, withDirectory } from '../cluster/command.js'
 import { startCounters } from '../support/readme-counter.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
@@ -79,7 +79,7 @@ test('the replicated counter of README.md counts on three processes while its le
 })
 
 test('the client of README.md runs', async (t) => {
-  const cluster = await DevCluster.start()
+  const cluster = await DevCluster.start([], keepingLeader)
   const endpoints = cluster.ready.nodes.map(({ client }) => client)
 
   const { code, stdout, stderr } = await runExample('clustor/client', endpoints.slice(0, 2))

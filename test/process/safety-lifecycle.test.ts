@@ -1,4 +1,5 @@
 // The same operations on every program, beginning with a cluster of the previous release.
+import assert from 'node:assert/strict'
 import test from 'ava'
 
 import { until } from '../../src/testing.js'
@@ -9,10 +10,13 @@ import { caxton, ceptra, clustor, craton } from './lifecycle/programs.js'
 
 const founders = ['n1', 'n2', 'n3']
 const release = previousRelease()
+const killInFinalize = {
+  NODE_OPTIONS: `--import=${import.meta.resolve('./lifecycle/kill-in-finalize.js')}`,
+}
 
 async function restart(cluster: ProgramCluster, name: string, build: Build): Promise<void> {
   await cluster.stop(name)
-  cluster.start(name, build)
+  cluster.start(name, build, [], name === 'n1' ? killInFinalize : {})
   await cluster.untilSettled()
 }
 
@@ -29,18 +33,25 @@ async function upgrade(cluster: ProgramCluster): Promise<void> {
   await restart(cluster, 'n1', release)
   for (const name of founders) await restart(cluster, name, currentBuild)
   await untilVersions(cluster, currentBuild, currentBuild, currentBuild)
-  // A node that answers too late refuses the finalize.
-  const interrupted = until(async () => {
-    await cluster.clustor('n1', 'upgrade finalize --timeout 5s')
-    return cluster.hasControlLog('n1')
-  })
-  await until(() => cluster.hasControlLog('n1'))
-  await cluster.kill('n1')
-  await interrupted
-  cluster.start('n1')
-  await cluster.untilSettled()
+  await interruptFinalize(cluster)
   await cluster.untilPrints('n2', 'upgrade finalize', /^(the cluster uses|nothing to finalize)/)
   await cluster.untilControlSettled()
+}
+
+/** @throws unless n1 dies before a gate is open. A program without a new gate has nothing to interrupt. */
+async function interruptFinalize(cluster: ProgramCluster): Promise<void> {
+  const closedGates = async (): Promise<string> =>
+    (await cluster.untilPrints('n2', 'upgrade status --json', /(?<="closedGates":)\[.*?]/))[0]
+  const before = await closedGates()
+  if (before === '[]') return
+  // A node that answers too late refuses the finalize.
+  await until(async () => {
+    await cluster.clustor('n1', 'upgrade finalize --timeout 5s')
+    return !cluster.isRunning('n1')
+  })
+  assert.equal(await closedGates(), before)
+  cluster.start('n1')
+  await cluster.untilSettled()
 }
 
 for (const program of [clustor, craton, ceptra, caxton]) {

@@ -148,7 +148,7 @@ example 'log salvage'
 example 'recover compare' prints 'most advanced'
 example 'recover force' prints 'only voter' confirmed
 example 'recover set-aside' prints damaged-
-# No partition here has a single replica; test/process/safety-recovery puts one back.
+# No partition here has a single replica; test/operations/safety-recovery puts one back.
 example 'recover put-back' fails
 cd
 

@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs'
 import path from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
@@ -9,6 +8,7 @@ import { ProcessCluster, until } from '../../../src/testing.js'
 import type { Ended, PreparedCluster } from '../../../src/testing.js'
 import { clustor } from '../../cluster/command.js'
 import { Build } from '../../releases/build.js'
+import type { Environment } from '../../releases/build.js'
 import type { NodePlace, Program } from './program.js'
 
 export const currentBuild = new Build()
@@ -34,11 +34,19 @@ export class ProgramCluster extends ProcessCluster {
     this.#program = program
   }
 
-  start(name: string, build = currentBuild, words: readonly string[] = []): void {
+  start(
+    name: string,
+    build = currentBuild,
+    words: readonly string[] = [],
+    more: Environment = {},
+  ): void {
     const node = this.#place(name)
     const members = this.#places.slice(0, Math.max(3, node.number))
     const { line, env = {} } = this.#program.launch(node, members, this.directory)
-    this.adopt(name, build.start([line, ...words].join(' '), { cwd: this.directory, env }))
+    this.adopt(
+      name,
+      build.start([line, ...words].join(' '), { cwd: this.directory, env: { ...env, ...more } }),
+    )
   }
 
   async loseDisk(name: string): Promise<void> {
@@ -94,6 +102,7 @@ export class ProgramCluster extends ProcessCluster {
   async untilSettled(): Promise<void> {
     const [names, acknowledged] = [this.running, this.#acknowledged]
     await this.#untilVoters(this.#program.partition, names)
+    await this.settled()
     for (const name of names) {
       const servesAll = async (): Promise<boolean> =>
         (await this.#program.count(this.#place(name))) >= acknowledged
@@ -104,10 +113,6 @@ export class ProgramCluster extends ProcessCluster {
   /** Resolves when exactly the running nodes vote in `_control`. */
   untilControlSettled(): Promise<void> {
     return this.#untilVoters('_control', this.running)
-  }
-
-  hasControlLog(name: string): boolean {
-    return existsSync(path.join(this.#engineDirectory(name), '_control'))
   }
 
   /** How many more keys than were acknowledged each running node serves. */

@@ -111,7 +111,7 @@ class SupervisedCommand implements Command {
 
   #print(stream: 'stdout' | 'stderr', text: string): void {
     this.#output[stream] += text
-    this.#launch.onOutput?.(text)
+    this.#launch.onOutput?.(text, stream)
   }
 
   #exited(exit: Exit): void {

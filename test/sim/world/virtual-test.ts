@@ -29,8 +29,11 @@ export function test(title: string, run: (t: ExecutionContext) => unknown): void
       // ava would run these after the world has ended.
       const teardowns: (() => unknown)[] = []
       const teardown = { value: (step: () => unknown) => teardowns.unshift(step) }
+      let hasEnded = false
+      const passed = { get: () => hasEnded && t.passed }
       try {
-        await run(Object.create(t, { teardown }) as ExecutionContext)
+        await run(Object.create(t, { teardown, passed }) as ExecutionContext)
+        hasEnded = true
       } finally {
         for (const step of teardowns) await step()
       }

@@ -20,7 +20,8 @@ interface WorldAddon extends NativeAddon {
 }
 
 const addonFile = `${packageRoot}/build/clustor_world.node`
-if (!existsSync(addonFile)) throw new Error(`${addonFile} is missing; run npm run build:world`)
+if (!existsSync(addonFile))
+  throw new Error(`${addonFile} is missing; run node scripts/build-world.mjs`)
 const simulated = createRequire(import.meta.url)(addonFile) as WorldAddon
 
 const offlineCalls = [

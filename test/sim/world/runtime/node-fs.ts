@@ -6,8 +6,7 @@ import { packageRoot } from '../../../../src/native/package-files.js'
 import { Directory, File } from './inodes.js'
 import type { Inode } from './inodes.js'
 import { inThreadPool, replace } from './replace.js'
-import { find, list, mkdir, open, remove, rename, stat } from './syscalls.js'
-import type { OpenFile } from './syscalls.js'
+import { find, hardLink, list, mkdir, open, OpenFile, remove, rename, stat } from './syscalls.js'
 import { isSystemError, systemError } from './system-error.js'
 import type { World } from './world.js'
 
@@ -29,6 +28,7 @@ const calls = {
   chmod: (world, file) => void stat(world, file, 'chmod'),
   copyFile: copyAll,
   cp: copyAll,
+  link: hardLink,
   lstat: (world, file) => statsOf(stat(world, file, 'lstat')),
   mkdir: (world, file, options?: Options) =>
     options?.recursive === true ? makeAll(world, file) : mkdir(world, file),
@@ -62,7 +62,7 @@ const calls = {
 export function installFiles(): void {
   const simulated: Record<string, Call> = calls
   for (const [name, call] of Object.entries(simulated)) replaceSync(`${name}Sync`, call)
-  replaceSync('openSync', (_, file) => notSimulated('openSync', file))
+  installDescriptors()
   replaceSync('existsSync', exists)
   const promised: Record<string, Call | undefined> = { ...calls, open: FileHandle.open }
   for (const [name, original] of Object.entries(fs.promises)) {
@@ -73,6 +73,25 @@ export function installFiles(): void {
       if (call === undefined || isReal(file)) return notSimulated(name, file)
       return inThreadPool(world, callMs(world), () => call(world, file, ...rest))
     })
+  }
+}
+
+/** The engine uses descriptors only for key files. An `OpenFile` stands in for the number. */
+function installDescriptors(): void {
+  replaceSync('openSync', open)
+  const descriptorCalls: Record<string, (file: OpenFile, ...rest: never[]) => unknown> = {
+    closeSync: () => undefined,
+    fstatSync: (file) => statsOf(file.inode),
+    fsyncSync: (file) => file.sync(),
+    readFileSync: (file) => file.read(),
+    writeSync: (file, data: Data, offset?: number, length?: number, position?: number) =>
+      file.write(position ?? file.size, Buffer.from(data).subarray(offset).subarray(0, length)),
+  }
+  for (const [name, call] of Object.entries(descriptorCalls)) {
+    const original = Reflect.get(fs, name) as (...given: unknown[]) => unknown
+    replace(fs, name, (_, file: unknown, ...rest: never[]) =>
+      file instanceof OpenFile ? call(file, ...rest) : original(file, ...rest),
+    )
   }
 }
 

@@ -117,6 +117,14 @@ export function remove(world: World, path: string, syscall = 'unlink'): void {
   disk.changeName({ inode, from: link })
 }
 
+export function hardLink(world: World, from: string, to: string): void {
+  const inode = stat(world, from, 'link')
+  const target = resolve(world, to, 'link')
+  if (target.inode !== undefined) throw systemError('EEXIST', 'link', to)
+  target.disk.beginChange('link', to)
+  target.disk.changeName({ inode, to: target.link })
+}
+
 export function rename(world: World, from: string, to: string): void {
   const [source, target] = [resolve(world, from, 'rename'), resolve(world, to, 'rename')]
   if (source.inode === undefined) throw systemError('ENOENT', 'rename', from)

@@ -49,6 +49,7 @@ export class Cluster extends ProcessCluster {
   static async start(t: ExecutionContext, options: ClusterOptions = {}): Promise<Cluster> {
     const cluster = await Cluster.create(t, options)
     await cluster.startNodes(cluster.names)
+    await cluster.settled()
     return cluster
   }
 
@@ -98,7 +99,13 @@ export class Cluster extends ProcessCluster {
       `--role=${peers.length === 0 ? 'standalone' : 'auto'}`,
     ]
     this.launch(name, [process.execPath, ...flags], {
-      env: { ...this.env(name), CEPTRA_PEER_RAFT_ADDRS: addresses.join(), ...env },
+      // CI preloads a library that skips syncs.
+      env: {
+        LD_PRELOAD: process.env['LD_PRELOAD'],
+        ...this.env(name),
+        CEPTRA_PEER_RAFT_ADDRS: addresses.join(),
+        ...env,
+      },
     })
   }
 
@@ -129,7 +136,7 @@ export class Cluster extends ProcessCluster {
         return groups.every((group) => group.length === length)
       })
     }
-    await this.untilCaughtUp()
+    await this.settled()
   }
 
   /** The node that leads `p0`. */
@@ -141,6 +148,7 @@ export class Cluster extends ProcessCluster {
   async transfer(partition: string, to: string): Promise<void> {
     const body = { partition, target_replica_id: to }
     await until(() => this.client(to).post('/admin/transfer-leader', body))
+    await this.settled()
   }
 
   /** How many events a node has taken in all its partitions. */

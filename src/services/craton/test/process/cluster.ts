@@ -91,7 +91,8 @@ export class Cluster extends ProcessCluster {
     })
   }
 
-  untilHealthy(): Promise<ClusterStatus> {
+  async untilHealthy(): Promise<ClusterStatus> {
+    await this.settled()
     return until(async () => {
       const status = await this.status()
       if (status.health !== 'healthy') throw new Error(status.why)

@@ -178,7 +178,7 @@ function commandsOf(block: string): { id: number; command: string }[] {
     .split('\n')
     .flatMap((command) => {
       id = Number(/(?:# On node|--node-id) (\d)/.exec(command)?.[1] ?? id)
-      // Packages are installed by `npm run test:deb`, which needs the whole machine.
+      // Packages are installed by `npm run test:release -- debian`, which needs the whole machine.
       return /^($|#|sudo dpkg)/.test(command) ? [] : [{ id, command }]
     })
 }

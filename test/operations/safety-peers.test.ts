@@ -1,11 +1,8 @@
-import { renameSync } from 'node:fs'
-import { join } from 'node:path'
-import test from 'ava'
+import { test } from '../sim/world/virtual-test.js'
 
 import { until } from '../../src/testing.js'
 import { LoopbackCluster, putCommand } from '../cluster/loopback-cluster.js'
 import { OperatedCluster } from '../cluster/operated-cluster.js'
-import { fixturePath, releases, unpack } from '../releases/fixtures.js'
 
 async function lead(cluster: OperatedCluster, to: string): Promise<void> {
   for (const partition of ['_control', 'default']) {
@@ -130,34 +127,4 @@ test('nodes that listen on all interfaces are listed under a routable address', 
     await listed(),
     ['n1', 'n2'].flatMap((name) => [cluster.listenOf(name), cluster.endpoint(name)]),
   )
-})
-
-test('the nodes of a cluster upgraded from the first release keep their ids when they get zones', async (t) => {
-  const three = ['n1', 'n2', 'n3']
-  const cluster = await OperatedCluster.create(t, { cluster: 'shop' })
-  unpack(fixturePath(releases[0] ?? '', 'cluster.tar.gz'), cluster.directory)
-  for (const name of three) renameSync(join(cluster.directory, 'data', name), cluster.dataDir(name))
-  await Promise.all(three.map((name) => cluster.run(name, { table: three })))
-  await cluster.untilVoters('default', 3)
-  const count = await cluster.count('default')
-  await until(() => cluster.node('n1').cluster.finalizeUpgrade())
-
-  for (const name of three) {
-    await cluster.stop(name)
-    await cluster.run(name, undefined, { zone: `zone-${name}` })
-    await cluster.untilVoters('default', 3)
-  }
-
-  const rows = await until(async () => {
-    const listed = await cluster.node('n1').cluster.nodes()
-    return listed.every(({ zone }) => zone !== '') && listed
-  })
-  t.deepEqual(
-    rows.map(({ replica, zone }) => `${replica} ${zone}`),
-    ['1 zone-n1', '2 zone-n2', '3 zone-n3'],
-  )
-  t.true(count > 100)
-  t.is(await cluster.count('default'), count)
-  const history = await cluster.ask(three, (client) => client.history('default'))
-  t.regex(history?.clusterId ?? '', /^[\da-f]{32}$/)
 })

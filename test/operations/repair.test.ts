@@ -1,8 +1,9 @@
 import { readdirSync } from 'node:fs'
-import test from 'ava'
+import { test } from '../sim/world/virtual-test.js'
 
 import { until } from '../../src/testing.js'
-import { countRows, rowCount, StartedNodes } from '../cluster/started-nodes.js'
+import { countRows, rowCount } from '../cluster/started-nodes.js'
+import { VirtualNodes } from '../cluster/virtual-nodes.js'
 
 const names = ['n1', 'n2', 'n3'] as const
 
@@ -12,7 +13,7 @@ interface Report {
   readonly aside: readonly { readonly bytes: number }[]
 }
 
-function untilDone(nodes: StartedNodes, node: string, partition: string): Promise<Report> {
+function untilDone(nodes: VirtualNodes, node: string, partition: string): Promise<Report> {
   return until(async () => {
     const { stdout, stderr } = await nodes.command(['repair', '--json'], names)
     const reports = stdout
@@ -27,8 +28,8 @@ function untilDone(nodes: StartedNodes, node: string, partition: string): Promis
 }
 
 test('S14: nodes whose logs rotted heal by themselves, and the command does it by hand', async (t) => {
-  const nodes = await StartedNodes.create(t)
-  await Promise.all(names.map((name) => nodes.start(name, names)))
+  const nodes = await VirtualNodes.create(t)
+  await nodes.found(names)
   await nodes.writeEverywhere(names)
   await nodes.corrupt('n3', { default: 'k7', _control: 'n1' })
 

@@ -1,18 +1,19 @@
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import test from 'ava'
+import { test } from '../sim/world/virtual-test.js'
 
 import type { BackupContents } from '../../src/index.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { clustor } from '../cluster/command.js'
-import { countRows, rowCount, StartedNodes, writeRows } from '../cluster/started-nodes.js'
+import { countRows, rowCount, writeRows } from '../cluster/started-nodes.js'
+import { VirtualNodes } from '../cluster/virtual-nodes.js'
 
 const names = ['n1', 'n2', 'n3'] as const
 
 test('a cluster goes back to its backup under its own name, and all its nodes with it', async (t) => {
   const place = temporaryDirectory(t)
-  const nodes = await StartedNodes.create(t, [`--backup-to=${place}`])
-  await Promise.all(names.map((name) => nodes.start(name, names)))
+  const nodes = await VirtualNodes.create(t, [`--backup-to=${place}`])
+  await nodes.found(names)
   await nodes.writeEverywhere(names)
   t.is((await nodes.command(['backup', 'create'], names)).code, 0)
   const listed = await clustor(['backup', 'list', place, '--json'])
@@ -45,8 +46,8 @@ test('a cluster goes back to its backup under its own name, and all its nodes wi
 
 test('a node that lost its disk is given the snapshot of the backup, and joins again', async (t) => {
   const place = temporaryDirectory(t)
-  const nodes = await StartedNodes.create(t, [`--backup-to=${place}`])
-  await Promise.all(names.map((name) => nodes.start(name, names)))
+  const nodes = await VirtualNodes.create(t, [`--backup-to=${place}`])
+  await nodes.found(names)
   await nodes.writeEverywhere(names)
   for (const words of [
     ['snapshot', 'create'],

@@ -1,12 +1,13 @@
-import test from 'ava'
+import { test } from '../sim/world/virtual-test.js'
 import type { ExecutionContext } from 'ava'
 
-import { countRows, rowCount, StartedNodes, writeRows } from '../cluster/started-nodes.js'
+import { countRows, rowCount, writeRows } from '../cluster/started-nodes.js'
+import { VirtualNodes } from '../cluster/virtual-nodes.js'
 
 const names = ['n1', 'n2', 'n3'] as const
 
 test('a node that has data grows to three by starting two more, and no row is lost', async (t) => {
-  const nodes = await StartedNodes.create(t)
+  const nodes = await VirtualNodes.create(t)
   await nodes.start('n1', ['n1'])
   await nodes.ask(['n1'], writeRows)
   // Its own table changes, too: what it was founded with is on its disk.
@@ -27,7 +28,7 @@ test('a node that has data grows to three by starting two more, and no row is lo
 })
 
 test('two empty nodes found nothing while the third, which may have data, does not answer', async (t) => {
-  const nodes = await StartedNodes.create(t)
+  const nodes = await VirtualNodes.create(t)
   await nodes.start('n1', ['n1'])
   await nodes.ask(['n1'], writeRows)
   await nodes.kill('n1')
@@ -51,8 +52,8 @@ for (const partition of ['', 'default']) {
 }
 
 async function comesBack(t: ExecutionContext, partition: string): Promise<void> {
-  const nodes = await StartedNodes.create(t)
-  await Promise.all(names.map((name) => nodes.start(name, names)))
+  const nodes = await VirtualNodes.create(t)
+  await nodes.found(names)
   await nodes.writeEverywhere(names)
   const before = await nodes.untilVoters('n1', 3)
   await nodes.kill('n3')

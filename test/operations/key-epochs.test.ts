@@ -1,11 +1,12 @@
 import { copyFileSync } from 'node:fs'
-import test from 'ava'
+import { test } from '../sim/world/virtual-test.js'
 
 import type { Client } from '../../src/client.js'
 import { createKeyFile, rotateKeyFile } from '../../src/log.js'
 import { until } from '../../src/testing.js'
 import { clustor, untilOutput } from '../cluster/command.js'
-import { countRows, rowCount, StartedNodes, writeRows } from '../cluster/started-nodes.js'
+import { countRows, rowCount, writeRows } from '../cluster/started-nodes.js'
+import { VirtualNodes } from '../cluster/virtual-nodes.js'
 import type { Name } from '../cluster/started-nodes.js'
 
 const three = ['n1', 'n2', 'n3'] as const
@@ -14,7 +15,7 @@ const epochsOf = async ({ cluster }: Client): Promise<string> =>
   (await cluster.keys()).map(({ active }) => active).join()
 
 test('a cluster changes its keys while it runs, and only when every node holds the same ones', async (t) => {
-  const nodes = await StartedNodes.create(t, ['--log-keep-bytes=0'])
+  const nodes = await VirtualNodes.create(t, ['--log-keep-bytes=0'])
   const file = (name: Name): string => `${nodes.dataDir(name)}.keys`
   const start = (name: Name): Promise<void> =>
     nodes.start(name, name === 'n4' ? nodes.listenOf('n1') : three, [`--keys-file=${file(name)}`])
@@ -64,7 +65,7 @@ test('a cluster changes its keys while it runs, and only when every node holds t
   t.is(await countRows(client), 3 * rowCount)
 })
 
-async function verifyStopped(nodes: StartedNodes, name: Name, keys: string): Promise<string> {
+async function verifyStopped(nodes: VirtualNodes, name: Name, keys: string): Promise<string> {
   await nodes.stop(name, 'SIGKILL')
   const { stdout, stderr } = await clustor([
     'log',

@@ -1,12 +1,11 @@
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import test from 'ava'
+import { test } from '../sim/world/virtual-test.js'
 import type { ExecutionContext } from 'ava'
 
 import type { PartitionRow } from '../../src/client.js'
 import { until } from '../../src/testing.js'
-import { startCommand } from '../cluster/command.js'
-import { StartedNodes } from '../cluster/started-nodes.js'
+import { VirtualNodes } from '../cluster/virtual-nodes.js'
 import type { Name } from '../cluster/started-nodes.js'
 
 const founders = ['n1', 'n2', 'n3'] as const
@@ -14,8 +13,8 @@ const all = [...founders, 'n4'] as const
 
 /** Four nodes, of which three have founded the cluster, and a way to run commands on them. */
 async function fourNodes(t: ExecutionContext) {
-  const nodes = await StartedNodes.create(t)
-  await Promise.all(founders.map((name) => nodes.start(name, founders)))
+  const nodes = await VirtualNodes.create(t)
+  await nodes.found(founders)
   await nodes.start('n4', nodes.listenOf('n1'))
   await nodes.ask(['n4'], (client) =>
     until(async () => {
@@ -30,8 +29,6 @@ async function fourNodes(t: ExecutionContext) {
     return stdout
   }
   const rowOf = async (partition: string): Promise<PartitionRow | undefined> => {
-    // Any node may answer, from its own copy of `_control`.
-    await nodes.untilCaughtUp()
     const { partitions } = JSON.parse(await run('partitions', 'list', '--json')) as {
       partitions: PartitionRow[]
     }
@@ -40,7 +37,7 @@ async function fourNodes(t: ExecutionContext) {
   return { nodes, run, rowOf }
 }
 
-const holds = (nodes: StartedNodes, name: Name, partition: string): boolean =>
+const holds = (nodes: VirtualNodes, name: Name, partition: string): boolean =>
   existsSync(join(nodes.dataDir(name), partition))
 
 test('a partition is on the nodes that were chosen, moves with its rows, and comes back after it was deleted', async (t) => {
@@ -140,8 +137,8 @@ test('a node that leaves is replaced in its partitions by another one', async (t
 })
 
 test('a partition that is created while a node is away gets its third copy when that is back', async (t) => {
-  const nodes = await StartedNodes.create(t)
-  await Promise.all(founders.map((name) => nodes.start(name, founders)))
+  const nodes = await VirtualNodes.create(t)
+  await nodes.found(founders)
   await nodes.writeEverywhere(founders)
   await nodes.stop('n3', 'SIGKILL')
   await nodes.ask(['n1', 'n2'], async (client) => {
@@ -168,7 +165,7 @@ test('a move to a node that is down says what it waits for, and can be taken bac
   const endpoints = `--endpoints=${nodes.endpoint(from)}`
   const move = nodes.adopt(
     'move',
-    startCommand(['partitions', 'move', 'orders', from, to, endpoints]),
+    nodes.spawn(['partitions', 'move', 'orders', from, to, endpoints]),
   )
   await move.printed(new RegExp(`waiting: ${to} does not answer`), 'stderr')
   await move.kill()

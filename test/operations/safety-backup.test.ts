@@ -1,17 +1,19 @@
-import { readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import test from 'ava'
+import { test } from '../sim/world/virtual-test.js'
 
 import { until } from '../../src/testing.js'
 import { clustor } from '../cluster/command.js'
-import { countRows, rowCount, StartedNodes, writeRows } from '../cluster/started-nodes.js'
+import { countRows, rowCount, writeRows } from '../cluster/started-nodes.js'
+import { VirtualNodes } from '../cluster/virtual-nodes.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
+import { currentWorld } from '../sim/world/runtime/world.js'
 
 const names = ['n1', 'n2', 'n3'] as const
 
 test('after backup create through one node, a clone serves every partition with the roles and gates', async (t) => {
   const place = temporaryDirectory(t)
-  const nodes = await StartedNodes.create(t, ['--backup-lag-ms=1h'])
+  const nodes = await VirtualNodes.create(t, ['--backup-lag-ms=1h'])
   await Promise.all(names.map((name) => nodes.start(name, names, [`--backup-to=${place}`])))
   await nodes.ask(names, async (client) => {
     await writeRows(client)
@@ -50,7 +52,7 @@ test('after backup create through one node, a clone serves every partition with 
 
 test('verify exits with 1 for a gap, and prune removes it with the objects before the snapshot', async (t) => {
   const place = temporaryDirectory(t)
-  const nodes = await StartedNodes.create(t, [`--backup-to=${place}`, '--backup-lag-ms=1h'])
+  const nodes = await VirtualNodes.create(t, [`--backup-to=${place}`, '--backup-lag-ms=1h'])
   await nodes.start('n1', ['n1'])
   await nodes.ask(['n1'], async (client) => {
     for (const prefix of ['a', 'b', 'c']) {
@@ -78,25 +80,21 @@ test('verify exits with 1 for a gap, and prune removes it with the objects befor
 })
 
 test('a restore to a time includes no write made after the clock of the leader stepped back', async (t) => {
-  const [place, directory] = [temporaryDirectory(t), temporaryDirectory(t)]
-  const [script, step] = [join(directory, 'clock.cjs'), join(directory, 'step')]
-  const offset = `(require('fs').existsSync(${JSON.stringify(step)}) ? 3_600_000 : 0)`
-  writeFileSync(script, `const { now } = Date\nDate.now = () => now() - ${offset}\n`)
-  const around = { environment: { NODE_OPTIONS: `--require ${script}` } }
-  const nodes = await StartedNodes.create(t, [`--backup-to=${place}`, '--backup-lag-ms=1h'])
+  const place = temporaryDirectory(t)
+  const nodes = await VirtualNodes.create(t, [`--backup-to=${place}`, '--backup-lag-ms=1h'])
   const write = async (): Promise<{ index: number; at: string }> => {
     await nodes.ask(['n1'], writeRows)
     const { stdout } = await nodes.command(['backup', 'create', '--json'], ['n1'])
     const { answer } = JSON.parse(stdout) as { answer: { index: number } }
     return { index: answer.index, at: new Date().toISOString() }
   }
-  await nodes.start('n1', ['n1'], [], around)
+  await nodes.start('n1', ['n1'])
   const before = await write()
 
-  writeFileSync(step, '')
+  currentWorld()!.machine('n1').clockOffsetMs = -3_600_000
   const after = await write()
   await nodes.kill('n1')
-  await nodes.start('n1', ['n1'], [], around)
+  await nodes.start('n1', ['n1'])
   await write()
 
   for (const { index, at } of [before, after]) {

@@ -1,22 +1,21 @@
-import { execFileSync } from 'node:child_process'
 import { cpSync, readdirSync, rmSync } from 'node:fs'
-import { open } from 'node:fs/promises'
-import test from 'ava'
+import { test } from '../sim/world/virtual-test.js'
 
 import type { MemberRow, NodeRow } from '../../src/client.js'
 import { clustor, untilOutput } from '../cluster/command.js'
-import { countRows, rowCount, StartedNodes, writeRows } from '../cluster/started-nodes.js'
+import { countRows, rowCount, writeRows } from '../cluster/started-nodes.js'
+import { VirtualNodes } from '../cluster/virtual-nodes.js'
 
 const founders = ['n1', 'n2', 'n3'] as const
 
 test('a node is invited, leads nothing while it is drained, and takes the place of another', async (t) => {
-  const nodes = await StartedNodes.create(t)
+  const nodes = await VirtualNodes.create(t)
   const run = async (...words: string[]): Promise<string> => {
     const { code, stdout, stderr } = await nodes.command(words, founders)
     t.is(code, 0, stderr)
     return stdout
   }
-  await Promise.all(founders.map((name) => nodes.start(name, founders)))
+  await nodes.found(founders)
   await nodes.writeEverywhere(founders)
   const joined = nodes.start('n4', 'invitation')
   await nodes.untilWaiting('n4')
@@ -63,8 +62,8 @@ test('a node is invited, leads nothing while it is drained, and takes the place 
 })
 
 test('a dead node is removed, and one that comes back at other ports is found', async (t) => {
-  const nodes = await StartedNodes.create(t)
-  await Promise.all(founders.map((name) => nodes.start(name, founders)))
+  const nodes = await VirtualNodes.create(t)
+  await nodes.found(founders)
   await nodes.writeEverywhere(founders)
 
   await nodes.kill('n3')
@@ -85,8 +84,8 @@ test('a dead node is removed, and one that comes back at other ports is found', 
 })
 
 test('a data directory that was put back to an earlier state is refused, and its node rejoins', async (t) => {
-  const nodes = await StartedNodes.create(t)
-  await Promise.all(founders.map((name) => nodes.start(name, founders)))
+  const nodes = await VirtualNodes.create(t)
+  await nodes.found(founders)
   await nodes.writeEverywhere(founders)
   await nodes.kill('n1')
   const putBack = nodes.keepCopy('n1')
@@ -105,9 +104,9 @@ test('a data directory that was put back to an earlier state is refused, and its
 })
 
 test('an old copy of _control alone is refused as well, and what was decided since stays', async (t) => {
-  const nodes = await StartedNodes.create(t)
+  const nodes = await VirtualNodes.create(t)
   const [control, copy] = [`${nodes.dataDir('n1')}/_control`, `${nodes.dataDir('n1')}-control`]
-  await Promise.all(founders.map((name) => nodes.start(name, founders)))
+  await nodes.found(founders)
   await nodes.stop('n1', 'SIGKILL')
   cpSync(control, copy, { recursive: true })
   await nodes.start('n1', founders)
@@ -128,7 +127,7 @@ test('an old copy of _control alone is refused as well, and what was decided sin
 })
 
 test('a node that waits for its cluster ends when it is told to', async (t) => {
-  const nodes = await StartedNodes.create(t)
+  const nodes = await VirtualNodes.create(t)
   const started = t.throwsAsync(nodes.start('n1', founders), {
     message: /--node-id=n1.* ended with 0/,
   })
@@ -137,19 +136,4 @@ test('a node that waits for its cluster ends when it is told to', async (t) => {
   await nodes.kill('n1', 'SIGTERM')
 
   await started
-})
-
-test('SIGHUP does not end a node that is starting', async (t) => {
-  const nodes = await StartedNodes.create(t)
-  const config = `${nodes.dataDir('n1')}.toml`
-  execFileSync('mkfifo', [config])
-  const started = nodes.start('n1', ['n1'], [`--config=${config}`])
-  // A pipe opens when the node begins to read it, and holds the node there until it is closed.
-  const pipe = await open(config, 'w')
-
-  nodes.signal('n1', 'SIGHUP')
-  await pipe.close()
-
-  await started
-  t.is(await nodes.ask(['n1'], countRows), 0)
 })

@@ -1,14 +1,15 @@
-import test from 'ava'
+import { test } from '../sim/world/virtual-test.js'
 
 import type { Reason } from '../../src/telemetry/explanations.js'
 import { until } from '../../src/testing.js'
 import { clustor } from '../cluster/command.js'
-import { countRows, rowCount, StartedNodes, writeRows } from '../cluster/started-nodes.js'
+import { countRows, rowCount, writeRows } from '../cluster/started-nodes.js'
+import { VirtualNodes } from '../cluster/virtual-nodes.js'
 
 const names = ['n1', 'n2', 'n3'] as const
 
 /** Resolves with the reasons of a code as soon as `clustor why` reports any. */
-const untilTold = (nodes: StartedNodes, code: string): Promise<readonly Reason[]> =>
+const untilTold = (nodes: VirtualNodes, code: string): Promise<readonly Reason[]> =>
   until(async () => {
     const { stdout } = await nodes.command(['why', code, '--json'], names)
     const { reasons } = JSON.parse(stdout) as { reasons: readonly Reason[] }
@@ -16,8 +17,8 @@ const untilTold = (nodes: StartedNodes, code: string): Promise<readonly Reason[]
   })
 
 test('with two of three copies corrupt, why names the intact one, and its command heals', async (t) => {
-  const nodes = await StartedNodes.create(t)
-  await Promise.all(names.map((name) => nodes.start(name, names)))
+  const nodes = await VirtualNodes.create(t)
+  await nodes.found(names)
   await nodes.ask(names, (client) => writeRows(client, 'rotting'))
   await nodes.writeEverywhere(names)
   await Promise.all(names.map((name) => nodes.kill(name, 'SIGTERM')))

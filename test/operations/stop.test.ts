@@ -1,17 +1,17 @@
-import test from 'ava'
+import { test } from '../sim/world/virtual-test.js'
 import { until } from '../../src/testing.js'
-import { StartedNodes } from '../cluster/started-nodes.js'
+import { VirtualNodes } from '../cluster/virtual-nodes.js'
 
 const names = ['n1', 'n2', 'n3'] as const
 /** Followers wait this long after the last heartbeat, so a leader that appears much sooner was handed the leadership. */
 const electionTimeoutMs = 6_000
 
 test('a leader that is told to stop transfers its leadership, and no write fails', async (t) => {
-  const nodes = await StartedNodes.create(t, [
+  const nodes = await VirtualNodes.create(t, [
     `--election-timeout-ms-min=${electionTimeoutMs}`,
     `--election-timeout-ms-max=${electionTimeoutMs + 2_000}`,
   ])
-  await Promise.all(names.map((name) => nodes.start(name, names)))
+  await nodes.found(names)
   const leader = await nodes.leader()
   const { term } = await nodes.status(leader)
   await using client = await nodes.client(names)

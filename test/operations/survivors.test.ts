@@ -1,6 +1,6 @@
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import test from 'ava'
+import { test } from '../sim/world/virtual-test.js'
 import type { ExecutionContext } from 'ava'
 import { asIndex } from '../../src/base/ids.js'
 import { readAnyNodeFile, writeNodeFile } from '../../src/node/members/node-file.js'
@@ -46,7 +46,7 @@ async function leaveBehind(cluster: LoopbackCluster): Promise<number> {
   return index
 }
 
-test.serial('a survivor with nothing but a new snapshot ranks before an older log', async (t) => {
+test('a survivor with nothing but a new snapshot ranks before an older log', async (t) => {
   const cluster = await started(t, small)
   const index = await leaveBehind(cluster)
   const older = await inspectSurvivor(directoryOf(cluster, 'n3'))
@@ -59,7 +59,7 @@ test.serial('a survivor with nothing but a new snapshot ranks before an older lo
   t.is(mostAdvancedFirst([older, newer])[0], newer)
 })
 
-test.serial('a transfer does not time out because its sender keeps to a low rate', async (t) => {
+test('a transfer does not time out because its sender keeps to a low rate', async (t) => {
   const slow = { ...small, snapshotBytesPerSecondMax: 400_000, peerSilenceMsMax: 1_500 }
   const cluster = await started(t, slow)
   const index = await leaveBehind(cluster)
@@ -74,7 +74,7 @@ test.serial('a transfer does not time out because its sender keeps to a low rate
   t.deepEqual([...errors], [null])
 })
 
-test.serial('a survivor that is forced in the middle of its repair leads', async (t) => {
+test('a survivor that is forced in the middle of its repair leads', async (t) => {
   const cluster = await started(t)
   for (const name of cluster.names) await cluster.stop(name)
   await replaceLog(cluster.dataDir('n1'), partitionName, asIndex(1_000))
@@ -89,7 +89,7 @@ test.serial('a survivor that is forced in the middle of its repair leads', async
   await t.notThrowsAsync(until(() => alone.status().role === 'leader'))
 })
 
-test.serial('a copy that the others could not give back is not closed for a repair', async (t) => {
+test('a copy that the others could not give back is not closed for a repair', async (t) => {
   const cluster = await started(t, { machines })
   const admin = cluster.node('n1').cluster
   await admin.createPartition({ partition: 'single', machine: 'key-value', replicas: 1 })
@@ -102,7 +102,7 @@ test.serial('a copy that the others could not give back is not closed for a repa
   await t.notThrowsAsync(async () => holder?.partition('single')?.propose(putCommand('k', 'v')))
 })
 
-test.serial('every node plans an upgrade with all partitions, held by it or not', async (t) => {
+test('every node plans an upgrade with all partitions, held by it or not', async (t) => {
   const cluster = await started(t, { machines })
   await cluster
     .node('n1')
@@ -118,7 +118,7 @@ test.serial('every node plans an upgrade with all partitions, held by it or not'
   }
 })
 
-test.serial('a node is not replaced by itself', async (t) => {
+test('a node is not replaced by itself', async (t) => {
   const cluster = await started(t, { machines })
 
   for (const by of ['n3', cluster.node('n3').status().listen]) {
@@ -128,26 +128,23 @@ test.serial('a node is not replaced by itself', async (t) => {
   }
 })
 
-test.serial(
-  'a partition that was created while node.json could not be written opens later',
-  async (t) => {
-    const cluster = await started(t, { machines })
-    const obstacle = join(cluster.dataDir('n3'), 'node.json.next')
-    // This fails while the node is writing that file.
-    await until(() => {
-      mkdirSync(obstacle)
-      return true
-    })
-    await cluster.node('n1').cluster.createPartition({ partition: 'late', machine: 'key-value' })
-    await until(() => cluster.problems.some(({ message }) => message.includes('EISDIR')))
+test('a partition that was created while node.json could not be written opens later', async (t) => {
+  const cluster = await started(t, { machines })
+  const obstacle = join(cluster.dataDir('n3'), 'node.json.next')
+  // This fails while the node is writing that file.
+  await until(() => {
+    mkdirSync(obstacle)
+    return true
+  })
+  await cluster.node('n1').cluster.createPartition({ partition: 'late', machine: 'key-value' })
+  await until(() => cluster.problems.some(({ message }) => message.includes('EISDIR')))
 
-    rmSync(obstacle, { recursive: true })
+  rmSync(obstacle, { recursive: true })
 
-    await t.notThrowsAsync(until(() => cluster.node('n3').partition('late') !== undefined))
-  },
-)
+  await t.notThrowsAsync(until(() => cluster.node('n3').partition('late') !== undefined))
+})
 
-test.serial('a node that refuses its node.json leaves no listener behind', async (t) => {
+test('a node that refuses its node.json leaves no listener behind', async (t) => {
   const cluster = await started(t, {}, ['n1'])
   await cluster.stop('n1')
   const files = ['node.json', 'node.copy.json'].map((name) => join(cluster.dataDir('n1'), name))

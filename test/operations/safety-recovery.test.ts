@@ -1,6 +1,6 @@
 import { existsSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
-import test from 'ava'
+import { test } from '../sim/world/virtual-test.js'
 
 import {
   forceRecovery,
