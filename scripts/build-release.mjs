@@ -1,26 +1,14 @@
 // node scripts/build-release.mjs [COMMIT]: prints the folder of a compiled checkout of the previous release, the last of
-// test/releases/releases.json, or of a commit. It is built once from the history, into build/releases.
+// test/releases/releases.json, or of a commit. It is built once from the history, into the user's cache.
 
 import { execFileSync } from 'node:child_process'
-import {
-  cpSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  symlinkSync,
-} from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs'
+import os from 'node:os'
 import path from 'node:path'
 import { packageRoot } from './steps.mjs'
 
-const cache = path.join(packageRoot, 'build', 'releases')
-const addon = 'build/Release/clustor.node'
-const addonSources = [
-  ...['binding.gyp', 'native', ':!native/test', ':!native/fuzz', ':!native/simulation'],
-  ...[':!native/CMakeLists.txt', ':!*.md'],
-]
+const userCache = process.env.XDG_CACHE_HOME ?? path.join(os.homedir(), '.cache')
+const cache = path.join(userCache, 'clustor-releases')
 
 const readJson = (...parts) => JSON.parse(readFileSync(path.join(...parts), 'utf8'))
 const git = (...words) => execFileSync('git', words, { cwd: packageRoot, encoding: 'utf8' }).trim()
@@ -53,33 +41,7 @@ function build(source) {
     maxBuffer: 2 ** 30,
   })
   execFileSync('tar', ['-x'], { cwd: source, input: archive })
-  provideDependencies(source)
-  const isSameAddon = git('diff', '--name-only', commit, '--', ...addonSources) === ''
-  if (isSameAddon && existsSync(path.join(packageRoot, addon))) {
-    cpSync(path.join(packageRoot, addon), path.join(source, addon))
-  } else run(source, process.execPath, 'scripts/build-native.cjs')
+  run(source, 'npm', 'ci', '--ignore-scripts', '--prefer-offline', '--loglevel=error')
+  run(source, process.execPath, 'scripts/build-native.cjs')
   run(source, process.execPath, 'scripts/compile.mjs')
-}
-
-/** Links to the checkout's packages if it has the same versions, which spares the registry. */
-function provideDependencies(source) {
-  const ours = readJson(packageRoot, 'package-lock.json').packages
-  const theirs = Object.entries(readJson(source, 'package-lock.json').packages).filter(([place]) =>
-    place.includes('node_modules/'),
-  )
-  if (theirs.some(([place, { version }]) => ours[place]?.version !== version)) {
-    run(source, 'npm', 'ci', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error')
-    return
-  }
-  for (const [place, { link, resolved }] of theirs) {
-    const isNested = place.split('node_modules/').length > 2
-    if (isNested || !(link || existsSync(path.join(packageRoot, place)))) continue
-    const at = path.join(source, place)
-    // The release's products must import the release's engine.
-    const target = link
-      ? path.relative(path.dirname(at), path.join(source, resolved))
-      : path.join(packageRoot, place)
-    mkdirSync(path.dirname(at), { recursive: true })
-    symlinkSync(target, at)
-  }
 }

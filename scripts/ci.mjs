@@ -9,7 +9,6 @@ import path from 'node:path'
 import { readArguments } from './arguments.mjs'
 import { inMinutes, JobRunner } from './ci/jobs.mjs'
 import { stagesOf } from './ci/plan.mjs'
-import { measureLoad } from './ci/pool.mjs'
 import { packageRoot, printTotal } from './steps.mjs'
 import { stop } from './toolchain.mjs'
 
@@ -35,13 +34,18 @@ async function run() {
   for (const stage of stages) {
     console.log(`\n> ${stage.title}`)
     const startSeconds = process.uptime()
-    const busyShare = measureLoad()
     const hasPassed = await runner.runStage(stage)
-    const title = `${stage.title}, cores ${Math.round(100 * busyShare())} % busy`
-    times.push({ title, seconds: process.uptime() - startSeconds })
+    times.push({ title: stage.title, seconds: process.uptime() - startSeconds })
     if (hasPassed) continue
     console.log(`\nThe run stops here, because ${stage.title} has failed.`)
     break
+  }
+  const measured = runner.results.filter(({ cpuSeconds }) => cpuSeconds > 0)
+  console.log('\nThe most expensive jobs:')
+  for (const { name, cpuSeconds } of measured
+    .sort((a, b) => b.cpuSeconds - a.cpuSeconds)
+    .slice(0, 20)) {
+    console.log(`${cpuSeconds.toFixed(0).padStart(5)} CPU s  ${name}`)
   }
   console.log()
   times.push({ title: 'total', seconds: installSeconds + process.uptime() })
@@ -76,8 +80,7 @@ function chosenStages(words) {
       ...stage,
       title: `stage ${stage.number} (${stage.name})`,
       jobs: stage.jobs.filter((job) => isChosen(stage, job)),
-      ...(atOnce !== undefined &&
-        ['2', '3'].includes(stage.number) && { atOnce, atOnceMax: atOnce }),
+      ...(atOnce !== undefined && ['2', '3'].includes(stage.number) && { atOnce }),
     }))
     .filter(({ jobs }) => jobs.length > 0)
 }

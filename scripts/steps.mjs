@@ -42,7 +42,7 @@ const closingLines = [
  */
 
 /** @typedef {{ passed: number, failed: number, skipped: number }} Counts */
-/** @typedef {{ exitCode: number, text: string }} Ended how a command ended, and all that it printed */
+/** @typedef {{ exitCode: number, text: string, cpuSeconds?: number }} Ended how a command ended, and all that it printed */
 
 /**
  * Runs all steps, also after a failure, and sets the exit code.
@@ -52,16 +52,26 @@ const closingLines = [
 export async function runSteps(steps, atOnce = 1) {
   const results = []
   const ended = new Map()
-  const waiting = steps.values()
+  await runPool(steps, atOnce, async (step) => {
+    const result = Promise.resolve(ended.get(step.after)).then(() => runStep(step))
+    ended.set(step.name, result)
+    results.push(await result)
+  })
+  printTotal(results)
+}
+
+/**
+ * @template Item
+ * @param {Item[]} items in the order in which they start
+ * @param {number} atOnce
+ * @param {(item: Item) => Promise<unknown>} run
+ */
+export async function runPool(items, atOnce, run) {
+  const waiting = items.values()
   const work = async () => {
-    for (const step of waiting) {
-      const result = Promise.resolve(ended.get(step.after)).then(() => runStep(step))
-      ended.set(step.name, result)
-      results.push(await result)
-    }
+    for (const item of waiting) await run(item)
   }
   await Promise.all(Array.from({ length: atOnce }, work))
-  printTotal(results)
 }
 
 /**
@@ -76,14 +86,50 @@ export function printTotal(results) {
 
 /**
  * @param {Step} step
- * @returns {Promise<Counts & { seconds: number }>}
+ * @returns {Promise<Counts & { name: string, seconds: number, cpuSeconds: number }>}
  */
 export async function runStep(step) {
   const startedAtMs = performance.now()
   if (!step.quiet) console.log(`\n> ${step.name}`)
-  const ended = await runCommand(step)
+  const command = step.quiet ? timed(step.command) : step.command
+  const ended = splitCpuTime(await runCommand({ ...step, command }))
   const seconds = (performance.now() - startedAtMs) / 1000
-  return { ...report(step, ended, seconds), seconds }
+  return {
+    ...report(step, ended, seconds),
+    name: step.name,
+    seconds,
+    cpuSeconds: ended.cpuSeconds ?? 0,
+  }
+}
+
+/**
+ * Makes a command end its output with the CPU time of all its processes. Those whose parent was killed count only if tini
+ * is there to adopt them.
+ * @param {string[]} command
+ * @returns {string[]}
+ */
+function timed(command) {
+  const reaper = existsSync('/usr/bin/tini') ? ['/usr/bin/tini', '-s', '--'] : []
+  return [
+    'sh',
+    '-c',
+    '"$@"; status=$?; echo "CPU time:"; times; exit $status',
+    'sh',
+    ...reaper,
+    ...command,
+  ]
+}
+
+/**
+ * @param {Ended} ended of a `timed` command
+ * @returns {Ended}
+ */
+function splitCpuTime({ exitCode, text }) {
+  const [lines, ...fields] = /CPU time:\n.*\n(\d+)m(\S+)s (\d+)m(\S+)s\n/.exec(text) ?? []
+  if (lines === undefined) return { exitCode, text }
+  const [userMinutes, userSeconds, systemMinutes, systemSeconds] = fields.map(parseFloat)
+  const cpuSeconds = 60 * (userMinutes + systemMinutes) + userSeconds + systemSeconds
+  return { exitCode, text: text.replace(lines, ''), cpuSeconds }
 }
 
 /**
@@ -94,9 +140,10 @@ export async function runStep(step) {
  * @param {number} seconds
  * @returns {Counts}
  */
-export function report(step, { exitCode, text }, seconds) {
+export function report(step, { exitCode, text, cpuSeconds }, seconds) {
   if (step.quiet) {
-    console.log(`${exitCode === 0 ? 'ok  ' : 'FAIL'} ${step.name} (${seconds.toFixed(1)} s)`)
+    const cpu = cpuSeconds === undefined ? '' : `, ${cpuSeconds.toFixed(1)} CPU s`
+    console.log(`${exitCode === 0 ? 'ok  ' : 'FAIL'} ${step.name} (${seconds.toFixed(1)} s${cpu})`)
     const notes = [...skipsIn(text), ...(text.match(/^note: .*/gm) ?? [])]
     const details = exitCode === 0 ? notes.join('\n') : withoutPassedTests(text).trimEnd()
     if (details !== '') console.log(details.replace(/^/gm, '     '))

@@ -95,35 +95,16 @@ function requiredClang() {
 
 /** Runs a program in the package's folder, its standard output unseen when quiet; when it fails, this process ends with its exit code. */
 export function run(program, programArguments, { quiet = false } = {}) {
-  const stdio = ['ignore', quiet ? 'ignore' : 'inherit', 'inherit']
+  const stdio = ['ignore', quiet ? 'pipe' : 'inherit', 'inherit']
   const result = spawnSync(program, programArguments, { cwd: packageRoot, stdio })
   if (result.error !== undefined) {
     console.error(
       `clustor: ${program} cannot be run (${result.error.message}); the C++ tests need CMake 3.22`,
     )
   }
-  if (result.status !== 0) process.exit(result.status ?? 1)
-}
-
-/**
- * Builds one program of the native tests and runs it with the arguments of this process. What the build says goes to
- * stderr, so that stdout holds what the program says and nothing else.
- */
-export function runProof(program) {
-  const folder = path.join('build', 'native')
-  const steps = [
-    ['cmake', ['-S', 'native', '-B', folder, ...(prefersNinja(folder) ? ['-G', 'Ninja'] : [])]],
-    ['cmake', ['--build', folder, '--parallel', '2', '--target', program]],
-  ]
-  for (const [command, commandArguments] of steps) {
-    const built = spawnSync(command, commandArguments, { cwd: packageRoot, encoding: 'utf8' })
-    if (built.status === 0) continue
-    process.stderr.write(`${built.stdout ?? ''}${built.stderr ?? ''}`)
-    stop(
-      `${command} failed (${built.error?.message ?? 'see above'}); the C++ tests need CMake 3.22`,
-    )
-  }
-  run(path.join(folder, 'test', program), process.argv.slice(2))
+  if (result.status === 0) return
+  process.stderr.write(result.stdout ?? '')
+  process.exit(result.status ?? 1)
 }
 
 /** Folders of headers, as CMake separates them. */

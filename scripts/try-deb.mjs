@@ -1,4 +1,4 @@
-// npm run test:deb -- [clustor|craton|ceptra|caxton …]: installs each Debian package, has systemd run it, gets a newer
+// node scripts/try-deb.mjs [clustor|craton|ceptra|caxton …]: installs each Debian package, has systemd run it, gets a newer
 // version, goes back, removes and purges it, and looks each time at what is there. It needs root, and leaves the machine as it was.
 
 import { spawnSync } from 'node:child_process'

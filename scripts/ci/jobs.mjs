@@ -1,7 +1,6 @@
 // Runs the jobs of CI and of the release tests: what they need is built once, and each job has a time limit.
 
-import { runCommand, runStep } from '../steps.mjs'
-import { runPool } from './pool.mjs'
+import { runCommand, runPool, runStep } from '../steps.mjs'
 
 /**
  * @typedef {object} JobParts
@@ -15,12 +14,7 @@ import { runPool } from './pool.mjs'
  * @property {string} name
  * @property {Job[]} jobs in the order in which they start
  * @property {number} atOnce how many of them run at the same time
- * @property {number} [atOnceMax] how many may run while the cores are partly idle
  */
-
-/** .ci/run names a caching compiler: the release binary and the previous release share most object files with the addon. */
-export const cachedCompiler =
-  process.env.CI_CACHED_CXX === undefined ? {} : { CXX: process.env.CI_CACHED_CXX }
 
 const builds = {
   addon: { name: 'build the addon', command: ['node', 'scripts/build-native.cjs'] },
@@ -40,12 +34,10 @@ const builds = {
   binary: {
     name: 'build the release binary of this machine',
     command: ['node', 'scripts/build-prebuilds.mjs'],
-    environment: cachedCompiler,
   },
   release: {
     name: 'build the previous release',
     command: ['node', 'scripts/build-release.mjs'],
-    environment: cachedCompiler,
   },
 }
 
@@ -70,7 +62,7 @@ export class JobRunner {
    * @param {Stage} stage
    * @returns {Promise<boolean>} whether nothing failed
    */
-  async runStage({ jobs, atOnce, atOnceMax }) {
+  async runStage({ jobs, atOnce }) {
     const first = this.results.length
     const hasPassed = () => this.results.slice(first).every(({ failed }) => failed === 0)
     for (const name of new Set([
@@ -85,8 +77,7 @@ export class JobRunner {
       this.#built.add(name)
       if (name === 'release') this.#environment.RELEASE_CHECKOUT = await releaseFolder()
     }
-    const runs = jobs.map((job) => () => this.#run(job))
-    await runPool(runs, { atOnce, atOnceMax })
+    await runPool(jobs, atOnce, (job) => this.#run(job))
     return hasPassed()
   }
 

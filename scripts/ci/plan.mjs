@@ -1,10 +1,10 @@
 // The four stages of CI. Every job runs on every commit; scripts/suite/files.mjs says which test files belong where.
 
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
+import { packageRoot } from '../steps.mjs'
 import { filesOf, processStep } from '../suite/files.mjs'
-import { cachedCompiler } from './jobs.mjs'
 
 /** @typedef {import('./jobs.mjs').Job} Job */
 
@@ -12,14 +12,22 @@ const cores = os.availableParallelism()
 const deliveryTest = 'src/services/caxton/test/simulation/delivery.test.ts'
 
 /** @param {string} file */
-const isOfNode = (file) => file.startsWith('test/node/')
+const isOfNode = (file) => /^test\/(node|operations)\//.test(file)
+
+/** @param {string} file a test, of which an ordinary user may have to skip a part */
+const needsRoot = (file) =>
+  /mountingTest|gete?uid/.test(readFileSync(path.join(packageRoot, file), 'utf8'))
 
 /** These take minutes. They start first, so that none of them runs alone at the end of stage 3. */
 const longProcessFiles =
-  /\/(safety-lifecycle|browser-.*|upgrade|drills-.*|partition|backup|placement|procedures|recovery|failover|libraries|campaign|caxton|ceptra|craton)\.test/
+  /\/(safety-lifecycle|browser-.*|upgrade|drills-.*|partition|backup|procedures|recovery|failover|libraries|campaign|caxton|ceptra|craton)\.test/
 
 /** Process tests that run the previous release. One that is missing here builds it by itself, beside other jobs. */
 const usesRelease = /^test\/process\/(safety-lifecycle|upgrade)\.test/
+
+/** Process tests of kills, histories, disks and benchmarks, which keep their syncs. A kill keeps the page cache, so the
+ *  others cannot observe a sync, and would only wait for each other's. */
+const needsSyncs = /kill|history|full-|disks|storage|stall|bench|sync-mode|tour|life-in-node/
 
 /** Process tests that download a package from npm. */
 const usesRegistry = /\/mcp\.test/
@@ -34,7 +42,7 @@ export function stagesOf(seed) {
     { name: 'tests and checks', jobs: checks(), atOnce: 1 },
     { name: 'simulations', jobs: simulations(seed), atOnce: cores },
     // These wait for much of their time. On busy cores, more at once would starve the nodes, whose elections run in real time.
-    { name: 'processes', jobs: processes(), atOnce: cores + 1, atOnceMax: 2 * cores + 1 },
+    { name: 'processes', jobs: processes(), atOnce: 2 * cores },
     // Packing builds the checkout again, under the feet of any other job.
     {
       name: 'package and Node.js 24',
@@ -47,7 +55,7 @@ export function stagesOf(seed) {
 /** @returns {Job[]} */
 function checks() {
   return [
-    testJob('test', []),
+    { name: 'test', command: ['bash', 'scripts/ci/as-user.sh', 'npm', 'test'] },
     { ...nodeJob('verify', 'scripts/verify.mjs'), needs: ['binary'] },
     { ...nodeJob('test:native', 'scripts/test-native.mjs'), needs: ['native'] },
     nodeJob('conformance', 'dist/test/conformance/main.js', '--mode', 'exact'),
@@ -81,14 +89,18 @@ function simulations(seed) {
       filesOf('slow').filter((file) => !isOfNode(file)),
     ),
     fullTests(seed),
+    testJob('root-tests', filesOf('unit').filter(needsRoot)),
     {
       ...testJob('sim:delivery', [deliveryTest]),
       environment: { DELIVERY_SEEDS: `${seed}-${seed + 5}` },
     },
     nodeJob('sim:crash-points', 'dist/test/sim/crash-points/main.js'),
     nodeJob('sim:rot', 'dist/test/sim/rot/main.js', '--trials', 200, '--seed', seed),
-    nodeJob('crash-images', 'scripts/crash-images.mjs', '--images', 20_000, '--seed', seed),
-    nodeJob('tamper', 'scripts/tamper.mjs'),
+    {
+      name: 'crash-images',
+      command: ['build/native/test/crash_images', '--images', '20000', '--seed', String(seed)],
+    },
+    { name: 'tamper', command: ['build/native/test/tamper'] },
   ]
   return jobs.map((job) => ({ ...job, needs: ['native'] }))
 }
@@ -126,8 +138,10 @@ function processes() {
   ]
   // Node.js parses these certificates at every start, which takes a fifth of the time of a short command.
   const offline = { NODE_EXTRA_CA_CERTS: undefined }
+  const withoutSyncs = existsSync('/usr/bin/eatmydata') ? ['/usr/bin/eatmydata'] : []
   return jobs.map((job) => ({
     ...job,
+    command: needsSyncs.test(job.name) ? job.command : [...withoutSyncs, ...job.command],
     needs: usesRelease.test(job.name) ? ['release'] : [],
     environment: usesRegistry.test(job.name) ? {} : offline,
   }))
@@ -147,7 +161,6 @@ function tarball() {
   return filesOf('packaging').map((file) => ({
     ...processStep(file),
     needs: ['binary'],
-    environment: cachedCompiler,
   }))
 }
 

@@ -1,5 +1,6 @@
 // The parts of `npm run test:release`, and what each needs on the machine.
 
+import { randomInt } from 'node:crypto'
 import { compiled, filesOf } from '../suite/files.mjs'
 
 /**
@@ -24,18 +25,31 @@ export const releaseParts = {
   asan: {
     subject: "the C++ tests and the log's JavaScript tests under AddressSanitizer and UBSan",
     // With clang, the C++ tests share their objects with the fuzzers.
-    jobs: [script('test:asan', '--clang'), script('test:addon')],
+    jobs: [
+      script('test-native', '--clang', '--sanitize', 'address,undefined'),
+      script('test-addon'),
+    ],
     debian: clang,
   },
   tsan: {
     subject: 'the threaded C++ tests under ThreadSanitizer',
-    jobs: [script('test:tsan')],
+    jobs: [script('test-native', '--sanitize', 'thread')],
     debian: ['cmake'],
   },
   fuzz: {
     subject: "libFuzzer on the log's decoders, and malformed requests to the admin listener",
-    jobs: [script('fuzz', '--seconds', '20'), script('fuzz:http')],
+    jobs: [script('fuzz', '--seconds', '20'), script('fuzz-http')],
     debian: clang,
+  },
+  world: {
+    subject: 'every crash point of the world simulator, and 1,000 new seeds',
+    jobs: [['--crash-points'], ['--seeds', '1000', '--first-seed', String(randomInt(1, 1e8))]].map(
+      (flags) => ({
+        name: `sim:world ${flags.join(' ')}`,
+        command: ['node', 'dist/test/sim/world/main.js', ...flags],
+        secondsMax: 3 * secondsMax,
+      }),
+    ),
   },
   containers: {
     subject: 'the Dockerfile and the Kubernetes manifests, run by Podman',
@@ -50,7 +64,7 @@ export const releaseParts = {
   },
   debian: {
     subject: 'the Debian packages: install, upgrade, downgrade and removal under systemd',
-    jobs: [{ ...script('test:deb'), needs: ['binaries'] }, ...fileJobs('debian')],
+    jobs: [{ ...script('try-deb'), needs: ['binaries'] }, ...fileJobs('debian')],
     debian: systemd,
     needsRoot: true,
   },
@@ -63,36 +77,36 @@ export const releaseParts = {
   },
   runtimes: {
     subject: 'the tarball under other runtimes and npm versions, and equal traces on each Node.js',
-    jobs: [...fileJobs('runtimes', 'ava.runtimes.config.js'), script('sim:versions')],
+    jobs: [...fileJobs('runtimes', 'ava.runtimes.config.js'), script('sim-versions')],
     debian: arm,
   },
   arm: {
     subject:
       'the tarball with the binary for ARM, and the checksum instructions of ARMv8 in an emulator',
-    jobs: [...fileJobs('packaging'), script('test:arm')],
+    jobs: [...fileJobs('packaging'), script('test-arm')],
     debian: ['cmake', ...arm],
   },
   musl: {
     subject: 'the C++ tests and a failover with musl',
-    jobs: [script('test:musl')],
+    jobs: [script('test-platform', 'musl')],
     debian: ['cmake', 'musl'],
     conda: zig,
   },
   wine: {
     subject: 'the C++ tests and a failover under Wine',
-    jobs: [script('test:windows')],
+    jobs: [script('test-platform', 'windows')],
     debian: ['cmake', 'wine', 'wine64'],
     conda: { ...zig, micromamba: 'micromamba' },
   },
 }
 
 /**
- * @param {string} name of a script in package.json
+ * @param {string} name of a file in scripts/
  * @param {string[]} flags
  * @returns {import('./jobs.mjs').Job}
  */
 function script(name, ...flags) {
-  return { name, command: ['npm', 'run', '--silent', name, '--', ...flags], secondsMax }
+  return { name, command: ['node', `scripts/${name}.mjs`, ...flags], secondsMax }
 }
 
 /**

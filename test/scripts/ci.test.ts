@@ -1,4 +1,3 @@
-import { setImmediate as nextTurn } from 'node:timers/promises'
 import test from 'ava'
 import { importScript } from '../house/project.js'
 
@@ -21,6 +20,7 @@ interface Files {
 }
 
 interface Steps {
+  readonly runStep: (step: Job & { name: string; quiet: true }) => Promise<{ cpuSeconds: number }>
   readonly runCommand: (step: {
     command: string[]
     quiet: boolean
@@ -28,19 +28,10 @@ interface Steps {
   }) => Promise<{ exitCode: number; text: string }>
 }
 
-interface Pool {
-  readonly runPool: (
-    jobs: (() => Promise<void>)[],
-    limits: { atOnce: number; atOnceMax?: number },
-    hasIdleCores: () => Promise<boolean>,
-  ) => Promise<void>
-}
-
-const { runPool } = (await importScript('ci/pool.mjs')) as Pool
 const { stagesOf } = (await importScript('ci/plan.mjs')) as Plan
 const { releaseParts } = (await importScript('ci/release-plan.mjs')) as ReleasePlan
 const { testFiles, filesOf, compiled } = (await importScript('suite/files.mjs')) as Files
-const { runCommand } = (await importScript('steps.mjs')) as Steps
+const { runCommand, runStep } = (await importScript('steps.mjs')) as Steps
 
 function filesIn(groups: readonly { readonly jobs: readonly Job[] }[]): string[] {
   const words = new Set(groups.flatMap(({ jobs }) => jobs).flatMap(({ command }) => command))
@@ -69,24 +60,13 @@ test('CI runs the same files whatever the commit, among them every safety test, 
   )
 })
 
-test('more jobs than usual run only while the cores are idle, and never more than the maximum', async (t) => {
-  const peakOf = async (limits: { atOnce: number; atOnceMax?: number }, isIdle: boolean) => {
-    const counts = { running: 0, peak: 0, ended: 0 }
-    const job = async () => {
-      counts.peak = Math.max(counts.peak, ++counts.running)
-      for (let turn = 0; turn < 20; turn++) await nextTurn()
-      counts.running--
-      counts.ended++
-    }
-    const jobs = Array.from({ length: 12 }, () => job)
-    await runPool(jobs, limits, () => nextTurn(isIdle))
-    t.is(counts.ended, jobs.length)
-    return counts.peak
-  }
+test('the CPU time of a job includes a child that was killed', async (t) => {
+  const burn = 'while (process.cpuUsage().user < 300_000); process.kill(process.pid, "SIGKILL")'
+  const command = ['sh', '-c', '"$0" -e "$1"; true', process.execPath, burn]
 
-  t.is(await peakOf({ atOnce: 3, atOnceMax: 5 }, false), 3)
-  t.is(await peakOf({ atOnce: 3, atOnceMax: 5 }, true), 5)
-  t.is(await peakOf({ atOnce: 1 }, true), 1)
+  const { cpuSeconds } = await runStep({ name: 'killed child', command, quiet: true })
+
+  t.true(cpuSeconds >= 0.25, String(cpuSeconds))
 })
 
 test('a command that hangs fails at its time limit', async (t) => {

@@ -41,7 +41,7 @@ interface SimulationAddon extends Pick<NativeAddon, 'openProgress'> {
 }
 
 const require = createRequire(import.meta.url)
-/** Where `node scripts/build-simulation.mjs` puts the addon. */
+/** Where `npm run build:simulation` puts the addon. */
 const addonFile = path.join(
   path.dirname(require.resolve('clustor/package.json')),
   'build/native/clustor_simulation.node',
