@@ -6,27 +6,46 @@ export interface ReplicaView {
   readonly leader: string | null
   readonly term: number
   readonly voters: readonly number[]
+  readonly configuration: { readonly learners: readonly number[] }
   readonly commitIndex: number
   readonly appliedIndex: number
   readonly durableIndex: number
 }
 
-/** Describes the first partition whose replicas disagree on leader, term or voters; null if there is none. A partition is skipped
- *  if these replicas are too few to elect a leader. */
-export function findDisagreement(views: readonly ReplicaView[]): string | null {
+/** Describes the first partition whose replicas disagree on leader, term or voters, or lack an entry; null if there is none.
+ *  A partition is skipped if these replicas are too few to elect a leader.
+ *  @param earlier views whose committed entries every member must have. */
+export function findDisagreement(
+  views: readonly ReplicaView[],
+  earlier: readonly ReplicaView[],
+): string | null {
   for (const partition of new Set(views.map((view) => view.partition))) {
     const replicas = views.filter((view) => view.partition === partition)
     if (!hasMajority(replicas)) continue
     const leader = replicas.find(({ role }) => role === 'leader')
     if (leader === undefined) return `${partition} has no leader`
-    const other = replicas
-      .filter(({ replica }) => leader.voters.includes(replica))
-      .find((view) => describe(view) !== describe(leader))
-    if (other === undefined) continue
-    return `${partition} has ${describe(leader)}, but replica ${other.replica} reports ${describe(other)}`
+    // A replica that was removed gets no more entries.
+    const members = [...leader.voters, ...leader.configuration.learners]
+    for (const view of replicas.filter(({ replica }) => members.includes(replica))) {
+      const subject = `replica ${view.replica} of ${partition}`
+      if (lags(view, earlier)) return `${subject} lacks committed entries`
+      if (describe(view) !== describe(leader)) {
+        return `${subject} reports ${describe(view)} instead of ${describe(leader)}`
+      }
+    }
   }
   return null
 }
+
+/** Whether a replica has not stored and applied what another one knows to be committed. */
+export const lags = (
+  { partition, appliedIndex, durableIndex }: ReplicaView,
+  others: readonly ReplicaView[],
+): boolean =>
+  others.some(
+    (other) =>
+      other.partition === partition && other.commitIndex > Math.min(appliedIndex, durableIndex),
+  )
 
 function hasMajority(replicas: readonly ReplicaView[]): boolean {
   const { voters } = replicas.reduce((a, b) => (b.commitIndex > a.commitIndex ? b : a))

@@ -7,7 +7,7 @@ import { Client } from '../client/client.js'
 import { ClustorError } from '../base/errors.js'
 import { localSocketOf } from '../node/serve/local-listener.js'
 import { keysOf, warnUnknown } from '../options/check.js'
-import { findDisagreement } from './agreement.js'
+import { findDisagreement, lags } from './agreement.js'
 import type { ReplicaView } from './agreement.js'
 import { Layout } from './layout.js'
 import type { Hosts } from './layout.js'
@@ -193,29 +193,26 @@ export class ProcessCluster extends Layout {
     // A node that is starting or has not joined knows of no commit.
     const asked = responsive.map((name) => this.#progress(name).catch(() => []))
     const known = (await Promise.all(asked)).flat()
-    const lags = ({ partition, appliedIndex, durableIndex }: ReplicaView): boolean =>
-      known.some(
-        (other) =>
-          other.partition === partition && other.commitIndex > Math.min(appliedIndex, durableIndex),
-      )
     for (const name of names) {
-      const hasAll = async (): Promise<boolean> => !(await this.#progress(name)).some(lags)
+      const hasAll = async (): Promise<boolean> =>
+        !(await this.#progress(name)).some((view) => lags(view, known))
       await until(hasAll, { what: `${name} to have the committed writes` })
     }
   }
 
-  /** Resolves when the responsive voters of each partition agree on its leader, term and voters, and have applied what was committed
-   *  then. Any node can be asked afterwards. A partition without a responsive majority needs no leader.
+  /** Resolves when the responsive members of each partition agree on its leader, term and voters, and have applied what was committed
+   *  at the call. Any node can be asked afterwards. A partition without a responsive majority needs no leader.
    *  @throws (rejects) ERR_TIMEOUT, which names the disagreement. */
   async settled(): Promise<void> {
-    const agreeingNodes = async (): Promise<string[]> => {
+    let first: readonly ReplicaView[] | undefined
+    const agree = async (): Promise<true> => {
       const names = this.names.filter((name) => this.isResponsive(name))
-      const views = await Promise.all(names.map((name) => this.#progress(name)))
-      const disagreement = findDisagreement(views.flat())
-      if (disagreement === null) return names
+      const views = (await Promise.all(names.map((name) => this.#progress(name)))).flat()
+      const disagreement = findDisagreement(views, (first ??= views))
+      if (disagreement === null) return true
       throw new ClustorError('ERR_UNAVAILABLE', disagreement)
     }
-    await this.untilCaughtUp(await until(agreeingNodes, { what: 'the cluster to settle' }))
+    await until(agree, { what: 'the cluster to settle' })
   }
 
   /** Kills all processes, and deletes the temporary directory. */
