@@ -83,7 +83,7 @@ export const rooms = {
   },
   machine: {
     pure: false,
-    imports: ['base', 'options', 'apply', 'transport'],
+    imports: ['base', 'options', 'os', 'apply', 'transport'],
     packages: ['msgpackr', 'sorted-btree'],
   },
   'control-plane': {

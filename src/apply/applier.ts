@@ -15,7 +15,7 @@ import { changeFence, frozen, noFence } from './fence.js'
 import type { Fence } from './fence.js'
 import { isThenable } from './machine-output.js'
 import type { PackedEntries } from './packed-batch.js'
-import { packedApplyOf } from './packed-methods.js'
+import { ApplyDeferred, packedApplyOf } from './packed-methods.js'
 import { Refused } from './refusal.js'
 import { AnswerRun, resultGone, SessionTable } from './sessions.js'
 import type { Answer, Evaluation } from './sessions.js'
@@ -27,6 +27,12 @@ import { TrackedBatch } from './tracked-batch.js'
  *  membership, after the entries before it were applied and before the applied index passes it.
  *  @param payload empty: leave the joint configuration. */
 export type ApplyMembership = (payload: Uint8Array, index: LogIndex) => MembershipChangeResult
+
+/** Repeats an attempt for as long as it throws ApplyDeferred. */
+type RetryApply = <Results>(
+  first: ApplyDeferred,
+  attempt: () => Results | Promise<Results>,
+) => Promise<Results>
 
 export interface ApplierStart {
   /** The last entry that the machine has applied. */
@@ -108,7 +114,7 @@ export class Applier {
    *  @throws ERR_APPLY_FAULT when the machine throws, rejects or returns another number of results;
    *  ERR_FORMAT_NEWER, ERR_LOG_CORRUPT or ERR_PROTOCOL when a committed command or membership change cannot be read. The applier is useless afterwards:
    *  the entry was neither applied nor skipped. */
-  apply(batch: EntryBatch, settler: Settler | null): Promise<void> | undefined {
+  apply(batch: EntryBatch, settler: Settler | null, retry?: RetryApply): Promise<void> | undefined {
     const { range } = batch
     invariant(!this.#busy && range.firstIndex === this.#appliedIndex + 1, 'P5', {
       firstIndex: range.firstIndex,
@@ -116,7 +122,7 @@ export class Applier {
     })
     this.#busy = true
     const plan = this.#plan(batch)
-    const results = plan.entries.count === 0 ? [] : this.#runMachine(plan, range)
+    const results = plan.entries.count === 0 ? [] : this.#runMachine(plan, range, retry)
     if (results instanceof Promise) {
       return results.then((settled) => this.#finish(settled, plan, range, settler))
     }
@@ -206,16 +212,21 @@ export class Applier {
   }
 
   #runMachine(
-    { entries, packedResults }: BatchPlan,
+    plan: BatchPlan,
     range: EntryRange,
+    retry: RetryApply | undefined,
   ): BatchResults | Promise<BatchResults> {
+    const { entries, packedResults } = plan
     const applyPacked = packedApplyOf(this.#machine)
     if (applyPacked === undefined) return this.#runListed(entries, range)
     try {
       applyPacked(this.#machine, entries, packedResults)
       return packedResults
     } catch (error) {
-      throw applyFault(range, entries, entries.indexAt(packedResults.count), error)
+      if (!(error instanceof ApplyDeferred))
+        throw applyFault(range, entries, entries.indexAt(packedResults.count), error)
+      if (retry === undefined) throw error
+      return retry(error, () => this.#runMachine(plan, range, undefined))
     }
   }
 

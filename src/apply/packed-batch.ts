@@ -75,6 +75,14 @@ export class PackedResults implements Results {
     return (this.ends[position] ?? 0) | 0
   }
 
+  /** Keeps the first `count` results. */
+  truncate(count: number): void {
+    while (this.count > count) {
+      this.count -= 1
+      this.#long?.delete(this.count)
+    }
+  }
+
   isLong(position: number): boolean {
     return this.#long?.has(position) === true
   }

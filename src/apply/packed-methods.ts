@@ -1,5 +1,6 @@
 /** The forms of `apply` and `admit` that work in place. They belong to the methods, not to the machine: a subclass or wrapper that
  *  replaces a method has none, so its own method is called. */
+import { ClustorError } from '../base/errors.js'
 import { BatchPlan } from './batch-plan.js'
 import type { PackedEntries, PackedResults } from './packed-batch.js'
 import type { CommittedBatch, StateMachine, StateRoom } from './state-machine.js'
@@ -54,3 +55,6 @@ export function applyAsPacked(
   plan.end()
   return copies
 }
+
+/** Thrown by a packed `apply` that cannot go on for now. It is called again with the same entries, and the results so far. */
+export class ApplyDeferred extends ClustorError {}

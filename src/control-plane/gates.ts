@@ -29,6 +29,8 @@ export const gateTable = {
     'A running partition can be rolled back, and terms and lease ids keep growing across a rollback or a forced recovery.',
   'machine-storage':
     'Typed state machines have a `storage`, with timers, events and checks of results, and a snapshot may leave the state in the files of its machine.',
+  'machine-rules':
+    'A migration of a typed state machine is a transaction that may be rejected or turn off foreign keys, and SQLite replicas compare exact values.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type Gate = keyof typeof gateTable

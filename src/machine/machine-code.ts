@@ -36,6 +36,8 @@ export interface Activation {
   readonly keysMax: number
   /** Absent for a definition without one. */
   readonly storage?: StorageKind
+  /** With a storage, from the gate `machine-rules` on: docs/reference/machine-format.md, "Rules". */
+  readonly rules?: 2
 }
 
 /** What one node could run: an activation per version, oldest first. */
@@ -76,10 +78,14 @@ export function versionFor(
   )
 }
 
+export const withNewestRules = (activation: Activation): Activation =>
+  activation.storage === undefined ? activation : { ...activation, rules: 2 }
+
 export const isSameActivation = (a: Activation, b: Activation): boolean =>
   a.version === b.version &&
   a.keysMax === b.keysMax &&
   a.storage === b.storage &&
+  a.rules === b.rules &&
   a.commands.length === b.commands.length &&
   a.commands.every((name, at) => name === b.commands[at])
 
@@ -100,6 +106,7 @@ export function commonActivation(active: Activation, offers: readonly Offer[]): 
     commands: newest.commands.filter((name) => all.every((each) => each.commands.includes(name))),
     keysMax: Math.min(...all.map(({ keysMax }) => keysMax)),
     ...(storage && { storage }),
+    ...(active.rules && { rules: active.rules }),
   }
 }
 

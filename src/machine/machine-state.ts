@@ -1,16 +1,18 @@
 import type { MachineContext } from '../apply/state-machine.js'
 import { ClustorError } from '../base/errors.js'
+import { invariant } from '../base/invariant.js'
 import { emptyLedger, Ledger } from './ledger.js'
 import type { LedgerContents, LedgerHeader } from './ledger.js'
-import type { MachineCode, MachineVersion } from './machine-code.js'
+import type { MachineCode } from './machine-code.js'
 import { MemoryStore } from './memory/store.js'
-import { checkedState, copyOfState } from './new-state.js'
+import { ledgerAfter, runMigration } from './migration.js'
+import type { Migration } from './migration.js'
 import { copyingSmallValues, objectStamps } from './object-numbers.js'
 import type { ObjectNumbers } from './object-numbers.js'
 import { tableNames } from './records.js'
 import type { RecordChange } from './records.js'
 import { decodeContents, diskFormat, encodeContents, splitFormat } from './state-snapshot.js'
-import type { DiskStore, Store, WriteScope } from './storage.js'
+import type { DiskStore, Store } from './storage.js'
 import { packTokens, unpackTokens } from './tokens.js'
 import { readValue } from './value-reader.js'
 import { writeValue } from './value-writer.js'
@@ -24,6 +26,8 @@ export class MachineState {
   #encoding = Promise.resolve()
   #ledger = this.#ledgerOf(emptyLedger)
   #savedIndex = 0
+  /** Whether the ledger has changes of a transaction that the disk has not committed. */
+  #isLedgerAhead = false
 
   /** @throws ERR_SNAPSHOT_CORRUPT for a damaged database; what the driver throws. */
   constructor({ newest }: MachineCode, context: MachineContext | undefined) {
@@ -61,45 +65,68 @@ export class MachineState {
     return this.#ledger.activation.storage === 'sqlite' ? this.#disk : null
   }
 
-  /** Applies entries as one transaction of the disk. After a throw the ledger is ahead of the disk, and must not be used. */
-  batch(lastIndex: number, apply: () => void): void {
-    try {
-      this.#activeDisk?.begin()
+  /** Applies entries as one transaction of the disk. After a StorageFault, it can be repeated.
+   *  @param apply returns the index of the last entry that it has applied. */
+  batch(apply: () => number): void {
+    const disk = this.#activeDisk
+    if (disk === null) {
       apply()
-      this.#activeDisk?.commit(this.#headerAt(lastIndex))
-      if (this.isOnDisk) this.#savedIndex = lastIndex
+      return
+    }
+    try {
+      this.discardUncommitted()
+      disk.begin()
+      this.#isLedgerAhead = true
+      const lastIndex = apply()
+      disk.commit(headerOf(this.#ledger, lastIndex))
+      this.#isLedgerAhead = false
+      this.#savedIndex = lastIndex
     } catch (error) {
-      this.#disk?.rollback()
+      disk.rollback()
       throw error
     }
   }
 
-  /** Makes the state of a version: from `previous`, or without one from nothing. Within `batch`. */
-  enter(next: MachineVersion, previous: MachineVersion | null, scope: WriteScope): void {
-    if (next.storage === 'sqlite') {
-      this.#enterDisk(next, previous, scope)
-    } else if (previous === null) {
-      this.memory.state = copyOfState(next.initial(), 'initial')
-    } else {
-      const state = next.migrate(this.memory.state)
-      const check = next.storage === undefined ? checkedState : copyOfState
-      this.memory.state = check(state, `migrate of version ${next.version}`)
-    }
+  /** Takes the changes of a failed batch out of the ledger. */
+  discardUncommitted(): void {
+    if (this.#isLedgerAhead) this.#load()
   }
 
-  /** Runs migrations of a state on disk, and takes them back. */
-  tentatively(migrate: () => void): void {
-    this.#disk?.begin()
+  /** Makes the state of another version, in a transaction of its own. With `rules`, nothing has changed if it throws. */
+  migrate(migration: Migration, index: number): void {
+    const ledger = this.#ledgerOf(ledgerAfter(migration, this.#ledger))
+    ledger.results.restart()
+    const disk = migration.to.storage === 'sqlite' ? this.#disk : null
     try {
-      migrate()
+      const state = runMigration(migration, this.memory.state, disk)
+      if (disk !== null && !this.isOnDisk) saveRecords(disk, ledger)
+      disk?.commit(headerOf(ledger, index))
+      this.memory.state = state
+    } finally {
+      disk?.rollback()
+    }
+    this.#ledger = ledger
+    if (disk !== null) this.#savedIndex = index
+  }
+
+  /** Runs a migration of a state on disk, and takes it back. */
+  rehearse(migration: Migration): void {
+    try {
+      runMigration(migration, null, this.#disk)
     } finally {
       this.#disk?.rollback()
     }
   }
 
+  /** See DiskStore.inspect. */
+  inspect(): string | null {
+    return this.#activeDisk?.inspect() ?? null
+  }
+
   /** Makes a state on disk durable as of an entry, which may be later than the last command. */
   sync(index: number): void {
-    this.#activeDisk?.sync(this.#headerAt(index))
+    invariant(!this.#isLedgerAhead, 'P5', { index })
+    this.#activeDisk?.sync(headerOf(this.#ledger, index))
     if (this.isOnDisk) this.#savedIndex = index
   }
 
@@ -122,7 +149,8 @@ export class MachineState {
   /** No entry may be applied until the first chunk is there. */
   async *digest(signal: AbortSignal): AsyncGenerator<Uint8Array, void> {
     const inMemory = await this.encode(signal, copyingSmallValues)
-    if (this.#activeDisk !== null) yield* this.#activeDisk.digest(signal)
+    if (this.#activeDisk !== null)
+      yield* this.#activeDisk.digest(signal, this.#ledger.activation.rules)
     yield* inMemory
   }
 
@@ -163,24 +191,6 @@ export class MachineState {
     this.#disk?.close()
   }
 
-  #enterDisk(next: MachineVersion, previous: MachineVersion | null, scope: WriteScope): void {
-    const disk = this.#disk
-    if (disk === null) throw new TypeError(`version ${next.version} has no database`)
-    if (previous?.storage === 'sqlite') {
-      disk.write((database) => next.migrate(database, database), scope)
-      return
-    }
-    disk.begin()
-    disk.write((database) => next.initial(database), scope)
-    if (previous !== null)
-      disk.write((database) => next.migrate(this.memory.state, database), scope)
-    this.memory.state = null
-    const { contents } = this.#ledger
-    for (const table of tableNames) {
-      for (const [key, record] of contents[table] ?? []) disk.save({ table, key, record })
-    }
-  }
-
   #load(): void {
     const saved = this.#disk?.load() ?? null
     const { index, ...header } =
@@ -193,14 +203,20 @@ export class MachineState {
     this.#ledger = this.#ledgerOf({ ...header, ...tables })
     this.memory.state = null
     this.#savedIndex = index
+    this.#isLedgerAhead = false
   }
 
   #ledgerOf(contents: LedgerContents): Ledger {
     return new Ledger(contents, (change: RecordChange) => this.#activeDisk?.save(change))
   }
+}
 
-  #headerAt(index: number): Uint8Array {
-    return packTokens(writeValue([], { ...this.#ledger.header, index }, 'header'))
+const headerOf = (ledger: Ledger, index: number): Uint8Array =>
+  packTokens(writeValue([], { ...ledger.header, index }, 'header'))
+
+function saveRecords(disk: DiskStore, { contents }: Ledger): void {
+  for (const table of tableNames) {
+    for (const [key, record] of contents[table] ?? []) disk.save({ table, key, record })
   }
 }
 

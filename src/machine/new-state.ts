@@ -3,7 +3,7 @@ import { isThenable } from '../apply/machine-output.js'
 import { ClustorError, messageOf } from '../base/errors.js'
 import { describeValue } from '../base/values.js'
 import { Fingerprint } from './fingerprint.js'
-import type { MachineCode } from './machine-code.js'
+import type { Activation, MachineCode } from './machine-code.js'
 import { inMemoryDirectory } from './storage.js'
 import { readValue } from './value-reader.js'
 import { writeValue } from './value-writer.js'
@@ -20,16 +20,30 @@ export const copyOfState = (state: unknown, source: string): unknown =>
   readValue(writeValue([], checkedState(state, source), 'state'), 0, Infinity)
 
 /** In the log, an `initial` that fails stops every replica. @throws ERR_INVALID_ARGUMENT */
-export function assertInitialState({ newest }: MachineCode): void {
+export function assertInitialState({ newest }: MachineCode, rules: Activation['rules']): void {
   const disk = newest.openDisk?.(inMemoryDirectory)
   try {
-    disk?.begin()
+    const scope = { context: anyContext, fingerprint: new Fingerprint(), rules }
+    const create = (): unknown => disk?.write(newest.initial, scope)
     if (disk === undefined) copyOfState(newest.initial(), 'initial')
-    else disk.write(newest.initial, { context: anyContext, fingerprint: new Fingerprint() })
+    else if (rules !== undefined) disk.beginMigration(create)
+    else {
+      disk.begin()
+      create()
+    }
   } catch (cause) {
     const message = `the definition's initial state is invalid: ${messageOf(cause)}`
     throw new ClustorError('ERR_INVALID_ARGUMENT', message, { cause })
   } finally {
     disk?.close()
+  }
+}
+
+/** For a partition whose rules are not known yet. @throws as `assertInitialState` under the newest rules. */
+export function assertInitialStateUnderAnyRules(code: MachineCode): void {
+  try {
+    assertInitialState(code, undefined)
+  } catch {
+    assertInitialState(code, 2)
   }
 }

@@ -2,16 +2,20 @@ import { mkdir, rm } from 'node:fs/promises'
 import path from 'node:path'
 import { Readable } from 'node:stream'
 
+import { ApplyDeferred } from '../apply/packed-methods.js'
 import type { CommittedEntry } from '../apply/state-machine.js'
-import { isError } from '../base/errors.js'
+import { ClustorError, isError } from '../base/errors.js'
 import { asIndex, asTerm } from '../base/ids.js'
 import { encodeActivation } from './entries.js'
+import { withNewestRules } from './machine-code.js'
 import type { Activation } from './machine-code.js'
+import { decodeReply } from './replies.js'
+import { StorageFault } from './storage.js'
 import { TypedMachine } from './typed-machine.js'
 
 /** Tries a migration without keeping it: on disk in a transaction that is rolled back, otherwise on a copy of the state.
  *  @param betweenBatches runs a function while no entry is applied.
- *  @returns why it failed, or null. @throws (by rejection) what `betweenBatches` throws. */
+ *  @returns why it failed, or null. @throws (by rejection) what `betweenBatches` throws; ERR_UNAVAILABLE if it should be repeated. */
 export async function rehearseMigration(
   machine: TypedMachine,
   to: Activation,
@@ -19,7 +23,10 @@ export async function rehearseMigration(
 ): Promise<Error | null> {
   const begin = async (): Promise<Uint8Array[] | null> => {
     if (!machine.state.isOnDisk) return await machine.state.encode()
-    machine.state.tentatively(() => machine.migrate(to.version, entryOf(machine, to)))
+    // Before the gate is open, a migration that would lose rows is kept out of the log too.
+    for (const each of to.rules === undefined ? [withNewestRules(to), to] : [to]) {
+      machine.state.rehearse(machine.migrationTo(each, entryOf(machine, each)))
+    }
     return null
   }
   const chunks = await betweenBatches(() => begin().catch(asError))
@@ -46,7 +53,7 @@ async function migrateCopy(
       directory === undefined ? undefined : { partition: '', directory },
     )
     await copy.restore(Readable.from(chunks.splice(0)))
-    copy.apply([entryOf(copy, to)])
+    for (const reply of copy.apply([entryOf(copy, to)])) decodeReply(reply, 'migrate')
     await copy.state.encode()
   } finally {
     copy?.close()
@@ -63,4 +70,14 @@ const entryOf = ({ activation: from }: TypedMachine, to: Activation): CommittedE
   payload: encodeActivation({ from, to }),
 })
 
-const asError = (error: unknown): Error => (isError(error) ? error : new Error(String(error)))
+/** A lock or a full disk is not the fault of the migration. */
+function asError(error: unknown): Error {
+  const mayPass =
+    error instanceof StorageFault && !['failure', 'ids-exhausted'].includes(error.kind)
+  if (mayPass || error instanceof ApplyDeferred) {
+    throw new ClustorError('ERR_UNAVAILABLE', `the migration cannot run yet: ${error.message}`, {
+      cause: error,
+    })
+  }
+  return isError(error) ? error : new Error(String(error))
+}

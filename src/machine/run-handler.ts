@@ -1,7 +1,7 @@
 /** Runs the user's commands and queries, and turns what they return or throw into replies. */
 import { isThenable } from '../apply/machine-output.js'
 import type { CommittedEntry } from '../apply/state-machine.js'
-import { isError, messageOf } from '../base/errors.js'
+import { ClustorError, isError, messageOf } from '../base/errors.js'
 import { EntryContext } from './command-context.js'
 import { Effects } from './effects.js'
 import { Fingerprint } from './fingerprint.js'
@@ -24,7 +24,7 @@ interface Call {
 }
 
 /** The message of a rejection is not compared: that of a TypeError differs between versions of Node.js. */
-const rejectedFingerprint = 1
+export const rejectedFingerprint = 1
 
 /** @throws what another replica might not throw for the same command. */
 export function runCommand(state: MachineState, call: Call, entry: CommittedEntry): Uint8Array {
@@ -32,6 +32,7 @@ export function runCommand(state: MachineState, call: Call, entry: CommittedEntr
   return run(state, call, entry)
 }
 
+/** @throws ERR_UNAVAILABLE if another replica could answer. */
 export function runQuery(state: MachineState, { name, handler, input }: Call): Uint8Array {
   const answer = (view: unknown): Uint8Array => {
     const result = handler(view, input)
@@ -46,7 +47,9 @@ export function runQuery(state: MachineState, { name, handler, input }: Call): U
     const isGuarded = state.ledger.activation.storage !== undefined
     return isGuarded ? state.store.read(answer) : answer(state.memory.state)
   } catch (error) {
-    return encodeRejection(error)
+    if (!(error instanceof StorageFault)) return encodeRejection(error)
+    const message = `this replica cannot run the query ${name}: ${error.message}`
+    throw new ClustorError('ERR_UNAVAILABLE', message, { cause: error })
   }
 }
 
@@ -70,7 +73,7 @@ function runTransaction(state: MachineState, call: Call, entry: CommittedEntry):
   }
   let reply: Uint8Array
   try {
-    reply = store.write(run, { context, fingerprint })
+    reply = store.write(run, { context, fingerprint, rules: ledger.activation.rules })
   } catch (error) {
     assertDeterministic(error)
     ledger.results.add(rejectedFingerprint)
@@ -103,7 +106,7 @@ function rejectionOf(error: unknown): Uint8Array {
 }
 
 /** Another replica may have more stack, memory or disk, and would go on where this one has stopped. */
-function assertDeterministic(error: unknown): void {
+export function assertDeterministic(error: unknown): void {
   if (error instanceof StorageFault) throw error
   if (isError(error) && error.name === 'RangeError' && exhaustion.test(error.message)) throw error
 }

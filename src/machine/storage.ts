@@ -35,10 +35,29 @@ export interface WriteScope {
   readonly context: { readonly now: number; readonly random: () => number }
   /** Receives the values that are written. */
   readonly fingerprint: Fingerprint
+  /** As in the activation that is in force. */
+  readonly rules?: 2 | undefined
 }
 
-/** A failure of this replica's disk or memory. It stops the replica, since other replicas would not reject the same command. */
-export class StorageFault extends Error {}
+/** Why a store has rolled back its transaction. docs/guide/sqlite.md says what the replica does then. */
+export type FaultKind =
+  | 'locked'
+  | 'full'
+  | 'no-temporary-directory'
+  | 'damaged'
+  /** A table has no row id left. Every replica gets this, but it may have undone earlier commands of the batch. */
+  | 'ids-exhausted'
+  | 'failure'
+
+/** An error that a command cannot catch, because its batch must be repeated or its replica stopped. */
+export class StorageFault extends Error {
+  readonly kind: FaultKind
+
+  constructor(kind: FaultKind, message: string, cause?: unknown) {
+    super(message, { cause })
+    this.kind = kind
+  }
+}
 
 /** The state of one partition. What a function gets is valid only until it returns. */
 export interface Store {
@@ -59,6 +78,10 @@ export interface DiskStore extends Store {
   /** Null until the first commit. */
   load(): SavedState | null
   begin(): void
+  /** Begins a transaction, in which `migrate` may rebuild tables. It may be rolled back and called again. @throws as `write`. */
+  beginMigration(migrate: () => void): void
+  /** Why the files can no longer be trusted; null if nothing is known against them. It also looks for deleted files. */
+  inspect(): string | null
   save(change: RecordChange): void
   /** Atomic, but not durable. */
   commit(header: Uint8Array): void
@@ -69,7 +92,7 @@ export interface DiskStore extends Store {
   /** The files as of the first chunk, which is empty. */
   copy(signal: AbortSignal): AsyncIterable<Uint8Array>
   /** Bytes that equal states have in common, as of the first chunk, which is empty. */
-  digest(signal: AbortSignal): AsyncIterable<Uint8Array>
+  digest(signal: AbortSignal, rules: WriteScope['rules']): AsyncIterable<Uint8Array>
   /** Replaces everything with a copy; without bytes, with an empty state. A crash leaves the old state, the new one, or none. */
   replace(chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<void>
   close(): void

@@ -1,5 +1,5 @@
 import type { PackedEntries, PackedResults } from '../apply/packed-batch.js'
-import { applyAsPacked, definePackedMethods } from '../apply/packed-methods.js'
+import { applyAsPacked, ApplyDeferred, definePackedMethods } from '../apply/packed-methods.js'
 import { stampProposal, syncState } from '../apply/state-machine.js'
 import type {
   CommittedBatch,
@@ -12,7 +12,6 @@ import { ClustorError, messageOf } from '../base/errors.js'
 import { asIndex } from '../base/ids.js'
 import type { LogIndex } from '../base/ids.js'
 import { ChangeWaiters } from './change-waiters.js'
-import { EntryContext } from './command-context.js'
 import {
   appendCheck,
   callBytes,
@@ -24,15 +23,28 @@ import {
   timeOf,
   typedKind,
 } from './entries.js'
-import type { ActivationChange, CommandCall, CommandEntry, EngineQuery, Entry } from './entries.js'
-import { Fingerprint } from './fingerprint.js'
+import type {
+  ActivationChange,
+  CommandCall,
+  CommandEntry,
+  EngineEntry,
+  EngineQuery,
+  Entry,
+} from './entries.js'
 import type { Ledger } from './ledger.js'
 import { isSameActivation, versionFor } from './machine-code.js'
 import type { Activation, MachineCode, MachineVersion } from './machine-code.js'
 import { MachineState } from './machine-state.js'
+import type { Migration } from './migration.js'
 import { encodeFailure, encodeResult } from './replies.js'
-import { runCommand, runQuery } from './run-handler.js'
+import { assertDeterministic, rejectedFingerprint, runCommand, runQuery } from './run-handler.js'
+import { StorageFault } from './storage.js'
 import type { TimerId } from './timers.js'
+
+interface InvalidEntry {
+  readonly kind: 'invalid'
+  readonly reason: string
+}
 
 /** Runs a definition as a `StateMachine`.
  *
@@ -51,6 +63,9 @@ export class TypedMachine implements StateMachine {
   #running: MachineVersion | null = null
   /** The count of the newest check that was applied. */
   #checkedCount = 0
+  #migrationIndex = 0
+  /** By index, the entries of this batch whose error has undone the whole transaction. They are rejected when it is repeated. */
+  readonly #rejections = new Map<number, Error>()
 
   static {
     definePackedMethods(this.prototype, {
@@ -79,6 +94,11 @@ export class TypedMachine implements StateMachine {
 
   get activation(): Activation {
     return this.ledger.activation
+  }
+
+  /** The last migration that has run or was rejected since the machine was opened; 0 for none. */
+  get migrationIndex(): number {
+    return this.#migrationIndex
   }
 
   /** Whether commands have run whose results no entry has recorded. */
@@ -138,17 +158,9 @@ export class TypedMachine implements StateMachine {
     this.#resume(at?.index ?? 0)
   }
 
-  /** Runs the migrations to a version, as part of an entry that is being applied or rehearsed. */
-  migrate(to: number, committed: CommittedEntry): void {
-    const context = new EntryContext(committed, this.ledger.nowMs, null)
-    const scope = { context, fingerprint: new Fingerprint() }
-    const from = this.activation.version
-    let previous = this.#running
-    for (const next of this.code.versions) {
-      if (from === 0 ? next.version !== to : next.version <= from || next.version > to) continue
-      this.state.enter(next, previous, scope)
-      previous = next
-    }
+  /** The migration that an entry with this activation would run now. */
+  migrationTo(to: Activation, entry: CommittedEntry): Migration {
+    return { code: this.code, from: this.activation, to, entry, nowMs: this.ledger.nowMs }
   }
 
   close(): void {
@@ -167,30 +179,70 @@ export class TypedMachine implements StateMachine {
     this.#waiters.events.set(this.ledger.events.lastIndex)
   }
 
+  /** Continues after the entries that have a result. @throws ApplyDeferred while the storage cannot take the next ones. */
   #applyPacked(entries: PackedEntries, results: PackedResults): void {
-    const lastIndex = entries.indexAt(entries.count - 1) ?? 0
-    this.state.batch(lastIndex, () => {
-      for (let at = 0; at < entries.count; at++) results.add(this.#applyEntry(entries.at(at)))
-    })
-    this.#announce(lastIndex)
+    for (let faultCount = 0; results.count < entries.count;) {
+      const start = results.count
+      try {
+        this.#applyTransaction(entries, results)
+      } catch (error) {
+        if (!(error instanceof StorageFault) || error.kind === 'failure') throw error
+        if (error.kind === 'ids-exhausted')
+          this.#rejections.set(entries.at(results.count).index, new RangeError(error.message))
+        results.truncate(start)
+        // The store changes its settings after some faults, so the first one is not yet a reason to wait.
+        if (error.kind !== 'ids-exhausted' && ++faultCount > 1) throw deferred(error)
+      }
+    }
+    if (this.#rejections.size > 0) this.#rejections.clear()
+    this.#announce(entries.indexAt(entries.count - 1) ?? 0)
   }
 
-  #applyEntry(committed: CommittedEntry): Uint8Array {
-    let entry: Entry
-    try {
-      entry = decodeEntry(committed.payload, this.activation)
-    } catch (error) {
-      return encodeFailure('ERR_COMMAND_INVALID', messageOf(error))
+  /** Applies an activation, or the entries up to the next one. */
+  #applyTransaction(entries: PackedEntries, results: PackedResults): void {
+    let committed = entries.at(results.count)
+    let entry = this.#decode(committed)
+    if (entry.kind === 'activation') {
+      results.add(this.#activate(entry, committed))
+      return
     }
+    this.state.batch(() => {
+      let lastIndex = 0
+      while (entry.kind !== 'activation') {
+        results.add(this.#applyEntry(entry, committed))
+        lastIndex = committed.index
+        if (results.count === entries.count) break
+        committed = entries.at(results.count)
+        entry = this.#decode(committed)
+      }
+      return lastIndex
+    })
+  }
+
+  #decode({ payload }: CommittedEntry): Entry | InvalidEntry {
+    try {
+      return decodeEntry(payload, this.activation)
+    } catch (error) {
+      return { kind: 'invalid', reason: messageOf(error) }
+    }
+  }
+
+  #readStamp(committed: CommittedEntry): void {
     if (this.#isChecking) this.#check(committed)
     this.ledger.nowMs = Math.max(this.ledger.nowMs, timeOf(committed.payload))
+  }
+
+  #applyEntry(
+    entry: CommandEntry | EngineEntry | InvalidEntry,
+    committed: CommittedEntry,
+  ): Uint8Array {
+    if (entry.kind === 'invalid') return encodeFailure('ERR_COMMAND_INVALID', entry.reason)
+    this.#readStamp(committed)
     switch (entry.kind) {
       case 'command':
         return this.#call(entry, committed)
       case 'timer':
         return this.#fire(entry.timer, committed)
-      case 'activation':
-        return this.#activate(entry, committed)
       case 'check':
         return encodeResult(null)
     }
@@ -236,7 +288,9 @@ export class TypedMachine implements StateMachine {
   }
 
   #run({ name, input }: Pick<CommandCall, 'name' | 'input'>, entry: CommittedEntry): Uint8Array {
-    const handler = this.#running?.commands.get(name)
+    const rejection = this.#rejections.get(entry.index)
+    const handler =
+      rejection === undefined ? this.#running?.commands.get(name) : throwing(rejection)
     if (handler !== undefined) return runCommand(this.state, { name, handler, input }, entry)
     throw new Error(
       `the log holds the command ${name}, which this node's definition of version ${this.activation.version} lacks; deploy a definition that has it`,
@@ -244,17 +298,40 @@ export class TypedMachine implements StateMachine {
   }
 
   #activate({ from, to }: ActivationChange, committed: CommittedEntry): Uint8Array {
+    this.state.discardUncommitted()
+    this.#readStamp(committed)
     const before = this.activation.version
-    if (isSameActivation(from, this.activation) && to.version >= Math.max(1, before)) {
-      versionFor(this.code, to)
-      if (to.version > before) {
-        this.migrate(to.version, committed)
-        this.ledger.results.restart()
-        this.#checkedCount = this.ledger.results.newest.count
-      }
-      this.#use(to)
-    }
+    const isDue = isSameActivation(from, this.activation) && to.version >= Math.max(1, before)
+    if (isDue) versionFor(this.code, to)
+    if (isDue && to.version > before) return this.#migrate(to, committed)
+    this.state.batch(() => {
+      if (isDue) this.ledger.activation = to
+      return committed.index
+    })
+    this.#use(this.activation)
     return encodeResult(this.activation)
+  }
+
+  #migrate(to: Activation, committed: CommittedEntry): Uint8Array {
+    const mayBeRejected = to.rules !== undefined && this.activation.version > 0
+    if (mayBeRejected) this.#migrationIndex = committed.index
+    try {
+      const rejection = this.#rejections.get(committed.index)
+      if (rejection !== undefined) throw rejection
+      this.state.migrate(this.migrationTo(to, committed), committed.index)
+    } catch (error) {
+      if (!mayBeRejected) throw error
+      assertDeterministic(error)
+      this.state.batch(() => {
+        // The next check stops a replica on which it has succeeded.
+        this.ledger.results.add(rejectedFingerprint)
+        return committed.index
+      })
+      return encodeFailure('ERR_MIGRATION_FAILED', messageOf(error))
+    }
+    this.#checkedCount = this.ledger.results.newest.count
+    this.#use(to)
+    return encodeResult(to)
   }
 
   #use(activation: Activation): void {
@@ -275,4 +352,15 @@ export class TypedMachine implements StateMachine {
     const message = `the partition runs version ${version} of its state machine without the ${what} ${name}; a new ${what} is available once every replica is running and has it`
     return encodeFailure('ERR_COMMAND_UNKNOWN', message)
   }
+}
+
+const throwing = (error: Error) => (): never => {
+  throw error
+}
+
+function deferred(cause: StorageFault): ApplyDeferred {
+  const code = cause.kind === 'full' ? 'ERR_DISK_FULL' : 'ERR_UNAVAILABLE'
+  return new ApplyDeferred(code, `the state machine is waiting, because ${cause.message}`, {
+    cause,
+  })
 }

@@ -212,8 +212,9 @@ export class NodeParts {
 
   async close(): Promise<void> {
     const { keys, credentials, members, tasks } = this.base
-    this.typed.close()
+    const saved = this.typed.close()
     const forwarded = this.forwarder.close()
+    if (saved !== null) await saved
     tasks.close()
     await Promise.all([forwarded, this.#stopped])
     // Tells the others how far the logs came.
@@ -268,6 +269,7 @@ export class NodeParts {
         failedReplicas: this.host.failures(),
         failingTasks: tasks.failing(),
         catchingUp: catchUp.facts(),
+        machineProblems: this.typed.problems(),
         timesAhead: this.typed.timesAhead(),
         keyProblem: keys.problem,
         overrides: overrides.inForce,

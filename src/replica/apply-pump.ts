@@ -4,6 +4,7 @@ import type { LogIndex } from '../base/ids.js'
 import { asIndex } from '../base/ids.js'
 import { entryKinds } from '../raft/entry-range.js'
 import type { FrameBatch, ReplicaLog } from '../wal/replica-log.js'
+import { ApplyRetry } from './apply-retry.js'
 import type { FrameSource } from './frame-source.js'
 import type { ProposalQueue } from './proposals.js'
 import type { ReadQueue } from './reads.js'
@@ -46,6 +47,7 @@ export interface PumpPorts {
  *  one turn of the event loop applies one batch budget, so that a long replay does not silence the replica. Those who read
  *  the machine come first whenever a batch has ended, however many more are waiting. */
 export class ApplyPump {
+  readonly retry = new ApplyRetry()
   readonly #parts: PumpParts
   readonly #ports: PumpPorts
   #committedIndex: LogIndex
@@ -118,6 +120,7 @@ export class ApplyPump {
   /** Applies nothing more. */
   stop(error: ClustorError): void {
     this.#stopped = true
+    this.retry.stop(error)
     for (const pause of this.#pauses) pause.reject(error)
     this.#mark?.pause.reject(error)
     this.#mark = null
@@ -170,7 +173,7 @@ export class ApplyPump {
 
   #feed(batch: FrameBatch): Promise<void> | undefined {
     const { applier, proposals } = this.#parts
-    return applier.apply(batch, proposals.expectsAnswers ? proposals : null)
+    return applier.apply(batch, proposals.expectsAnswers ? proposals : null, this.retry.run)
   }
 
   #start(work: Promise<void>): void {

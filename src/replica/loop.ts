@@ -120,12 +120,17 @@ export class ReplicaLoop {
 
   /** Why the disk takes nothing although the loop runs: it is full. */
   get diskError(): ClustorError | null {
-    return this.#diskError
+    return this.#diskError ?? (this.applyError?.code === 'ERR_DISK_FULL' ? this.applyError : null)
+  }
+
+  /** Why the state machine waits with committed entries. */
+  get applyError(): ClustorError | null {
+    return this.#pump.retry.error
   }
 
   /** Why proposals are refused at once; a follower refuses them because it does not lead. */
   get refusal(): ClustorError | null {
-    return this.#stopError ?? (this.#role === 'leader' ? this.#diskError : null)
+    return this.#stopError ?? (this.#role === 'leader' ? this.diskError : null)
   }
 
   get role(): Role {

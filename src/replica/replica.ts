@@ -422,6 +422,16 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     this.#loop.compactBefore((await this.snapshot()).index)
   }
 
+  /** The same for the newest snapshot, if there is one. Replicas that only lag still get entries. */
+  fillEmptyReplicasFromSnapshot(): void {
+    if ((this.status().snapshots?.index ?? 0) > 0) this.#loop.compactBefore(2 as LogIndex)
+  }
+
+  /** Why the state machine waits with committed entries; null while it does not. */
+  get applyError(): ClustorError | null {
+    return this.#loop.applyError
+  }
+
   /** Changes run-time settings. */
   retune(from: Tuning, to: Tuning): void {
     retune({ log: this.#options.log, loop: this.#loop, snapshots: this.#snapshots }, from, to)

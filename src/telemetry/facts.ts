@@ -148,6 +148,7 @@ export interface StandingFacts extends CopyFacts {
   /** Replicas with which it has started, and that have not caught up since. */
   readonly catchingUp?: readonly CatchUpFacts[]
   readonly failingTasks?: readonly FailingTaskFacts[]
+  readonly machineProblems?: readonly MachineProblemFacts[]
   readonly timesAhead?: readonly TimeAheadFacts[]
   readonly state: 'active' | 'drained' | 'leaving'
   /** Another node has shown that the cluster no longer lists this one. */
@@ -308,4 +309,11 @@ export interface ProofFacts {
   readonly pendingEntries: number
   /** Which committed entry the partition has lost; null for none. */
   readonly loss: string | null
+}
+
+/** A problem of a typed state machine whose replica keeps running. */
+export interface MachineProblemFacts {
+  readonly partition: string
+  readonly kind: 'damaged' | 'waiting' | 'migration'
+  readonly error: string
 }

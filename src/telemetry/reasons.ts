@@ -10,6 +10,7 @@ import type { Facts, LagFacts, SlowWriteFacts } from './facts.js'
 import { nodeReasons } from './node-reasons.js'
 import { clearCommand, overrideReasons } from './override-reasons.js'
 import { outcomeReasons, settingReasons } from './outcome-reasons.js'
+import { machineReasons } from './machine-reasons.js'
 import { peerReasons } from './peer-reasons.js'
 import { inPartitions, row, when } from './reason-row.js'
 import type { ReasonRow } from './reason-row.js'
@@ -65,6 +66,7 @@ export const reasonTable = {
     help: 'Wait. If it persists, check that the other members are running: `clustor status`.',
   }),
   ...peerReasons,
+  ...machineReasons,
   'partition-repairing': row({
     rank: 'fault',
     meaning:

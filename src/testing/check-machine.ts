@@ -20,7 +20,7 @@ import {
 import type { CommandCall, EngineQuery } from '../machine/entries.js'
 import { createHandle } from '../machine/handle.js'
 import type { AnyDefinition, MachineHandle } from '../machine/handle.js'
-import { offerOf } from '../machine/machine-code.js'
+import { offerOf, withNewestRules } from '../machine/machine-code.js'
 import type { MachineCode } from '../machine/machine-code.js'
 import { decodeReply, encodeResult } from '../machine/replies.js'
 import { packTokens } from '../machine/tokens.js'
@@ -117,7 +117,8 @@ class Replicas {
         await this.#replace(third, code),
       ]
       const from = first.activation
-      return this.#apply(encodeActivation({ from, to: offerOf(code).at(-1) ?? from }), nowMs)
+      const to = withNewestRules(offerOf(code).at(-1) ?? from)
+      return decodeReply(await this.#apply(encodeActivation({ from, to }), nowMs), what)
     })
   }
 

@@ -1,7 +1,7 @@
 import { ClustorError } from '../../src/base/errors.js'
 import type { LogIndex, ReplicaId } from '../../src/base/ids.js'
 import { SeededRandom } from '../../src/base/random.js'
-import { restoreNewest } from '../../src/node/replicas/partition-storage.js'
+import { restoreNewest } from '../../src/node/replicas/restore-state.js'
 import type { PartitionStorage } from '../../src/node/replicas/partition-storage.js'
 import { Replica } from '../../src/replica/replica.js'
 import type { PartitionStatus } from '../../src/replica/partition-status.js'

@@ -1,4 +1,4 @@
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import ava from 'ava'
 import type { ExecutionContext } from 'ava'
@@ -7,45 +7,15 @@ import { diskTmpdir } from '../../src/os/disk-tmpdir.js'
 import { defineMachine, listBackup, Node, restoreCluster } from '../../src/index.js'
 import type { Replica } from '../../src/replica/replica.js'
 import { sqlite } from '../../src/sqlite.js'
-import { TestCluster, until } from '../../src/testing.js'
-import type { TestClusterOptions } from '../../src/testing.js'
+import { until } from '../../src/testing.js'
 import { testNeeding } from '../support/needs.js'
+import { told } from '../support/told.js'
+import { ballastBytes, databaseIn, patiently, start } from './fixtures/cluster.js'
 import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
 import { shop } from './fixtures/shop.js'
 
 const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
   testNeeding(neededDriver, hasDriver, title, body, ava.serial)
-
-const patiently = { timeoutMs: 60_000 }
-const ballastBytes = 2_000_000
-
-async function start(t: ExecutionContext, options: TestClusterOptions = {}) {
-  const cluster = await TestCluster.start({
-    machines: { shop },
-    requestTimeoutMs: 60_000,
-    electionTimeoutMsMin: 1_000,
-    electionTimeoutMsMax: 2_000,
-    ...options,
-  })
-  t.teardown(() => cluster.remove())
-  const on = (name: string) => cluster.node(name).replicate('default', shop)
-  const handle = await on('n1')
-  await handle.commands.exec(`CREATE TABLE ballast AS SELECT zeroblob(${ballastBytes})`)
-  const compact = async (name: string) => {
-    await (await on(name)).queries.items()
-    return (await cluster.node(name).whenOpen('default')).snapshot()
-  }
-  return { cluster, on, handle, compact }
-}
-
-function databaseIn(dataDir: string): string {
-  const names = readdirSync(path.join(dataDir, 'default'), { recursive: true, encoding: 'utf8' })
-  return path.join(
-    dataDir,
-    'default',
-    names.find((name) => name.endsWith('state.db'))!,
-  )
-}
 
 test('a snapshot copies nothing, and a replica that has lost its database gets a copy', async (t) => {
   const { cluster, on, handle, compact } = await start(t)
@@ -109,6 +79,10 @@ test('a migration that fails leaves the database as it was, and a mended one run
 
   const failed = await deploy('DROP TABLE missing')
   await until(() => cluster.problems.some(({ code }) => code === 'ERR_MIGRATION_FAILED'), patiently)
+  t.regex(
+    (await told('migration-failed', cluster.node('n1'))).sentence,
+    /stays at version 1.*no such table: missing/,
+  )
   t.deepEqual(await failed.queries.items(), ['tea'])
 
   const mended = await deploy('')

@@ -61,6 +61,12 @@ test('SQL that would escape its transaction or differ between replicas is refuse
     'CREATE TABLE temp.t (a)',
     'CREATE TABLE t (a REFERENCES orders DEFERRABLE INITIALLY DEFERRED)',
     'DELETE FROM "_clustor_records"',
+    "DROP TABLE '_clustor_header'",
+    "ALTER TABLE main.'_CLUSTOR_records' RENAME TO mine",
+    "CREATE TABLE t (a); CREATE TRIGGER d AFTER INSERT ON t BEGIN DELETE FROM '_clustor_header'; END",
+    "SELECT 'dbstat' FROM orders, 'dbstat'",
+    "CREATE TABLE 'temp'.t (a)",
+    'PRAGMA foreign_keys = OFF',
     'SELECT total_changes()',
     'SELECT * FROM pragma_page_count',
     "SELECT datetime('now', 'localtime')",
@@ -69,6 +75,8 @@ test('SQL that would escape its transaction or differ between replicas is refuse
     await t.throwsAsync(commands.exec(sql), { code: 'ERR_REJECTED', message: /cannot use/ }, sql)
   }
   await commands.exec(`
+    INSERT INTO orders (item) VALUES ('temp'), ('dbstat'), ('_clustor''s');
+    SELECT name FROM sqlite_schema WHERE name NOT GLOB '_clustor*';
     CREATE TABLE notes ("rollback" TEXT DEFAULT 'commit; rollback'); -- ; COMMIT
     CREATE TRIGGER t AFTER DELETE ON orders BEGIN SELECT CASE WHEN 1 THEN 2 END; SELECT 1; END;`)
 })
@@ -180,7 +188,7 @@ test('a database is copied if its connections read integers as BigInts', async (
   t.deepEqual(await target.queries.items(), ['tea'])
 })
 
-test('a full disk stops the replica even if the command catches the error, and loses nothing', async (t) => {
+test('a full disk defers the command even if it catches the error, and loses nothing', async (t) => {
   const small = (file: string): SqliteConnection => {
     const connection = connect(file)
     connection.exec('PRAGMA max_page_count = 50')
@@ -190,7 +198,10 @@ test('a full disk stops the replica even if the command catches the error, and l
   await full.commands.order('tea')
 
   const large = full.commands.swallow('INSERT INTO orders (item) VALUES (hex(zeroblob(500000)))')
-  await t.throwsAsync(large, { message: /its database failed: database or disk is full/ })
+  await t.throwsAsync(large, {
+    code: 'ERR_DISK_FULL',
+    message: /its database failed: database or disk is full/,
+  })
   full.machine.close()
 
   const { machine, queries } = open(t, full.directory)
@@ -233,5 +244,6 @@ test('an edited command is detected by the values that it writes', async (t) => 
   t.teardown(() => edited.close?.())
 
   t.throws(() => edited.apply(log), { message: /was edited/ })
-  t.is(edited.durableIndex?.(), asIndex(0))
+  // Only the activation, which is a transaction of its own, was committed.
+  t.is(edited.durableIndex?.(), asIndex(1))
 })

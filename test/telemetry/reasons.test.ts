@@ -219,6 +219,22 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
     { keptCopies: [{ partition: 'orders', directory: '/d/trash/1', why: 'it has no leader' }] },
     'n1 keeps /d/trash/1, which may be the last copy of writes to orders: it has no leader.',
   ],
+  'state-damaged': [
+    { machineProblems: [{ partition: 'jobs', kind: 'damaged', error: 'state.db is damaged' }] },
+    'The database of jobs on n1 must be replaced: state.db is damaged.',
+  ],
+  'state-locked': [
+    { machineProblems: [{ partition: 'jobs', kind: 'waiting', error: 'database is locked' }] },
+    'jobs applies no entries on n1: database is locked.',
+  ],
+  'migration-failed': [
+    {
+      machineProblems: [
+        { partition: 'jobs', kind: 'migration', error: 'partition jobs stays at version 1' },
+      ],
+    },
+    'On n1, partition jobs stays at version 1.',
+  ],
   'time-ahead': [
     { timesAhead: [{ partition: 'jobs', aheadMs: 3_600_000 }] },
     'The time of jobs is 60 min ahead of the clock of n1, so its timers are late by up to that much.',

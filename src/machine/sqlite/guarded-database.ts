@@ -1,10 +1,13 @@
 import { messageOf } from '../../base/errors.js'
 import { isBytes } from '../../base/values.js'
 import type { Fingerprint } from '../fingerprint.js'
-import { StorageFault } from '../storage.js'
+import type { StorageFault, WriteScope } from '../storage.js'
 import type { SqlDatabase, SqliteConnection, SqlStatement } from './database-types.js'
-import { isLocalFailure } from './sql-errors.js'
-import { assertAllowed } from './sql-rules.js'
+import type { MigrationKeys } from './foreign-keys.js'
+import { asFault, outcomeOf } from './sql-errors.js'
+import { assertAllowed, assertStringsAllowed } from './sql-rules.js'
+import { statementsOf } from './sql-statements.js'
+import type { Statement } from './sql-statements.js'
 
 type DriverStatement = ReturnType<SqliteConnection['prepare']>
 
@@ -12,7 +15,10 @@ type DriverStatement = ReturnType<SqliteConnection['prepare']>
 interface Use {
   /** Null in a query. */
   readonly fingerprint: Fingerprint | null
-  readonly iterators: Iterator<unknown>[]
+  /** Null outside a migration. */
+  readonly keys: MigrationKeys | null
+  /** Node.js 22.13 frees a statement that only its iterator refers to. */
+  readonly iterators: { readonly rows: Iterator<unknown>; readonly statement: DriverStatement }[]
   fault: StorageFault | null
 }
 
@@ -24,20 +30,25 @@ export class GuardedDatabase {
   readonly #statements = new Map<string, SqlStatement>()
   readonly #database: SqlDatabase = Object.freeze({
     prepare: (sql: string) => this.#statements.get(sql) ?? this.#prepare(sql),
-    exec: (sql: string) => {
-      assertAllowed(sql)
-      this.#guard(() => this.#connection.exec(sql))
-    },
+    exec: (sql: string) => this.#exec(sql),
   })
   #use: Use | null = null
+  /** The rules under which the cached statements were checked. */
+  #rules: WriteScope['rules']
 
   constructor(connection: SqliteConnection) {
     this.#connection = connection
   }
 
-  /** @param fingerprint null for a query. @throws StorageFault, even if the code has caught it; what the code throws. */
-  lend<Value>(code: (database: SqlDatabase) => Value, fingerprint: Fingerprint | null): Value {
-    const use: Use = { fingerprint, iterators: [], fault: null }
+  /** @param scope null for a query. @throws StorageFault, even if the code has caught it; what the code throws. */
+  lend<Value>(
+    code: (database: SqlDatabase) => Value,
+    scope: WriteScope | null,
+    keys: MigrationKeys | null = null,
+  ): Value {
+    const use: Use = { fingerprint: scope?.fingerprint ?? null, keys, iterators: [], fault: null }
+    if (scope?.rules !== this.#rules) this.#statements.clear()
+    this.#rules = scope?.rules
     this.#use = use
     try {
       const value = code(this.#database)
@@ -46,17 +57,56 @@ export class GuardedDatabase {
       if (use.fault === null) throw error
     } finally {
       this.#use = null
-      for (const iterator of use.iterators) iterator.return?.()
+      for (const { rows } of use.iterators) rows.return?.()
+      // A migration may use statements that a command may not.
+      if (keys !== null) this.#statements.clear()
     }
     throw use.fault
   }
 
+  /** One statement at a time, because their checks depend on the schema that the earlier ones leave. */
+  #exec(sql: string): void {
+    const statements = this.#parse(sql)
+    this.#guard(({ keys }) => {
+      if (this.#rules === undefined) {
+        this.#connection.exec(sql)
+        return
+      }
+      for (const statement of statements) {
+        this.#checkStrings(statement)
+        keys?.check(statement)
+        this.#connection.exec(statement.text)
+      }
+    })
+  }
+
+  #parse(sql: string): Statement[] {
+    const statements = [...statementsOf(sql)]
+    for (const each of statements) if (this.#use?.keys?.allows(each) !== true) assertAllowed(each)
+    return statements
+  }
+
+  #checkStrings(statement: Statement): void {
+    assertStringsAllowed(statement, (sql) => {
+      try {
+        this.#connection.prepare(sql)
+        return false
+      } catch (error) {
+        if (outcomeOf(error) !== 'rejection') throw error
+        return messageOf(error).endsWith('syntax error')
+      }
+    })
+  }
+
   #prepare(sql: string): SqlStatement {
-    assertAllowed(sql)
+    const parsed = this.#parse(sql)
+    if (this.#rules !== undefined)
+      for (const each of parsed) this.#guard(() => this.#checkStrings(each))
     const prepared = this.#guard(() => this.#connection.prepare(sql))
     const isWrite = /^\s*(INSERT|UPDATE|DELETE|REPLACE)\b/i.test(sql)
     const call = <Value>(parameters: unknown[], run: (use: Use) => Value): Value =>
       this.#guard((use) => {
+        if (use.keys !== null) for (const each of parsed) use.keys.check(each)
         const value = run(use)
         if (isWrite) use.fingerprint?.add(parameters.map(bindingsOf))
         return value
@@ -81,7 +131,7 @@ export class GuardedDatabase {
 
   #rows(use: Use, statement: DriverStatement, given: unknown[]): IterableIterator<unknown> {
     const source = statement.iterate(...given)[Symbol.iterator]()
-    use.iterators.push(source)
+    use.iterators.push({ rows: source, statement })
     const rows: IterableIterator<unknown> = {
       [Symbol.iterator]: () => rows,
       next: () => {
@@ -104,8 +154,11 @@ export class GuardedDatabase {
     try {
       return run(use)
     } catch (cause) {
-      if (use.fingerprint === null || !isLocalFailure(cause)) throw cause
-      use.fault = new StorageFault(`its database failed: ${messageOf(cause)}`, { cause })
+      const outcome = outcomeOf(cause)
+      // Among the failures of a query is its attempt to write.
+      if (outcome === 'rejection' || (outcome === 'failure' && use.fingerprint === null))
+        throw cause
+      use.fault = asFault(cause)
       throw use.fault
     }
   }

@@ -1,9 +1,13 @@
-import { messageOf } from '../../base/errors.js'
+import { statfsSync } from 'node:fs'
+import { dirname } from 'node:path'
+
 import type { RecordChange, TableName } from '../records.js'
 import { StorageFault } from '../storage.js'
 import type { SavedState, WriteScope } from '../storage.js'
 import type { SqliteConnection } from './database-types.js'
+import { MigrationKeys } from './foreign-keys.js'
 import { GuardedDatabase } from './guarded-database.js'
+import { asFault, outcomeOf } from './sql-errors.js'
 import { replaceAmbientFunctions } from './sql-functions.js'
 
 /** A commit is not synced: the replica's log repeats what a power failure takes. A lock is never waited for, since that would block
@@ -37,6 +41,10 @@ const statements = {
   delete: 'DELETE FROM _clustor_records WHERE kind = ? AND key = ?',
 }
 
+/** The lowest default of any SQLite version. A limit below it is the user's, and counts as a full disk. */
+const defaultPageCountMax = 1_073_741_823
+const roomBytesMin = 1024 * 1024
+
 type Statements = Record<keyof typeof statements, ReturnType<SqliteConnection['prepare']>>
 
 interface RecordRow {
@@ -48,14 +56,22 @@ interface RecordRow {
 /** The connections to one database file, with the engine's tables in it. */
 export class OpenDatabase {
   readonly #connections: SqliteConnection[] = []
+  readonly #directory: string
   readonly #writer: SqliteConnection
+  readonly #reader: SqliteConnection
   readonly #statements: Statements
   readonly #commands: GuardedDatabase
   readonly #queries: GuardedDatabase
   #scope: WriteScope | null = null
+  #keys: MigrationKeys | null = null
+  /** Whether statements write to no file until their transaction commits. */
+  #isWorkingInMemory = false
+  /** Takes back the pragmas that were set for the current transaction alone. */
+  #restoringPragmas = ''
 
   /** @throws what the driver throws; nothing stays open then. */
   constructor(connect: (path: string) => SqliteConnection, file: string) {
+    this.#directory = dirname(file)
     const open = (path: string): SqliteConnection => {
       const connection = connect(path)
       this.#connections.unshift(connection)
@@ -67,8 +83,11 @@ export class OpenDatabase {
       writer.exec(setUp)
       const reader = open(file)
       reader.exec('PRAGMA busy_timeout = 0; PRAGMA query_only = ON')
+      // The first read opens the write-ahead log, which must be the writer's even if that is deleted later.
+      reader.exec('SELECT count(*) FROM sqlite_schema')
       const prepared = Object.entries(statements).map(([name, sql]) => [name, writer.prepare(sql)])
       this.#writer = writer
+      this.#reader = reader
       this.#statements = Object.fromEntries(prepared) as Statements
       this.#commands = new GuardedDatabase(writer)
       this.#queries = new GuardedDatabase(reader)
@@ -91,11 +110,40 @@ export class OpenDatabase {
   }
 
   read<Value>(query: (database: unknown) => Value): Value {
-    return this.#queries.lend(query, null)
+    try {
+      return this.#queries.lend(query, null)
+    } catch (error) {
+      if (!lacksFiles(error)) throw error
+      this.#reader.exec('PRAGMA temp_store = MEMORY')
+      return this.#queries.lend(query, null)
+    }
   }
 
   begin(): void {
-    this.#statements.begin.run()
+    own(() => {
+      if (this.#isWorkingInMemory) {
+        this.#setForTransaction('temp_store', 'MEMORY', this.#pragma('temp_store'))
+        this.#setForTransaction('cache_spill', 'OFF', 'ON')
+      }
+      this.#statements.begin.run()
+    })
+  }
+
+  beginMigration(migrate: () => void, mode: 'ON' | 'OFF' = 'ON'): void {
+    const keys = (this.#keys = new MigrationKeys(this.#writer, mode))
+    try {
+      own(() => this.#setForTransaction('foreign_keys', mode, 'ON'))
+      this.begin()
+      migrate()
+      keys.finish()
+    } catch (error) {
+      if (!keys.wantsOff) throw outcomeOf(error) === 'rejection' ? error : asFault(error)
+    } finally {
+      this.#keys = null
+    }
+    if (!keys.wantsOff) return
+    this.rollback()
+    this.beginMigration(migrate, 'OFF')
   }
 
   write<Value>(command: (database: unknown) => Value, scope: WriteScope): Value {
@@ -107,9 +155,9 @@ export class OpenDatabase {
     this.#scope = scope
     let value: Value
     try {
-      value = this.#commands.lend(command, scope.fingerprint)
+      value = this.#commands.lend(command, scope, this.#keys)
     } catch (error) {
-      if (error instanceof StorageFault) throw error
+      if (error instanceof StorageFault) throw this.#examine(error)
       own(() => {
         undo.run()
         release.run()
@@ -130,6 +178,8 @@ export class OpenDatabase {
   commit(header: Uint8Array): void {
     this.#statements.setHeader.run(header)
     this.#statements.commit.run()
+    this.#isWorkingInMemory = false
+    this.#restorePragmas()
   }
 
   rollback(): void {
@@ -138,6 +188,7 @@ export class OpenDatabase {
     } catch {
       // There is no transaction: none has begun, or SQLite has rolled it back after a failure of the disk.
     }
+    this.#restorePragmas()
   }
 
   /** A commit in the mode FULL syncs the write-ahead log, and with it all commits since the last checkpoint. */
@@ -166,17 +217,54 @@ export class OpenDatabase {
     for (const connection of this.#connections.splice(0)) connection.close()
   }
 
+  /** A statement may find no room on the data volume, none for a temporary file, or no row id. The next attempt works in memory,
+   *  which cures the second, and moves the first to the commit. */
+  #examine(fault: StorageFault): StorageFault {
+    if (!lacksFiles(fault)) return fault
+    if (this.#isWorkingInMemory && this.#pragma('max_page_count') >= defaultPageCountMax) {
+      const message =
+        'a table has no row id left: an AUTOINCREMENT table has held the id 9223372036854775807'
+      return new StorageFault('ids-exhausted', message, fault.cause)
+    }
+    // A transaction can be larger than memory, so it stays on a disk that is plainly full.
+    this.#isWorkingInMemory = fault.kind !== 'full' || this.#hasRoom()
+    return fault
+  }
+
+  #hasRoom(): boolean {
+    const { bavail, bsize } = statfsSync(this.#directory)
+    return bavail * bsize >= roomBytesMin
+  }
+
+  #setForTransaction(name: string, value: string, usual: string | number): void {
+    this.#restoringPragmas += `PRAGMA ${name} = ${usual};`
+    this.#writer.exec(`PRAGMA ${name} = ${value}`)
+  }
+
+  #restorePragmas(): void {
+    if (this.#restoringPragmas !== '') this.#writer.exec(this.#restoringPragmas)
+    this.#restoringPragmas = ''
+  }
+
+  #pragma(name: string): number {
+    return Number((this.#writer.prepare(`PRAGMA ${name}`).get() as Record<string, unknown>)[name])
+  }
+
   #context(): WriteScope['context'] {
     if (this.#scope !== null) return this.#scope.context
     throw new TypeError('the clock and the random source of SQL exist only within a command')
   }
 }
 
+const lacksFiles = (error: unknown): boolean =>
+  error instanceof StorageFault &&
+  (error.kind === 'full' || error.kind === 'no-temporary-directory')
+
 /** A failure of the engine's own statements must not pass for a rejection by the command. */
 function own(run: () => unknown): void {
   try {
     run()
   } catch (cause) {
-    throw new StorageFault(`its database failed: ${messageOf(cause)}`, { cause })
+    throw asFault(cause)
   }
 }

@@ -1,18 +1,24 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 
+import type { WriteScope } from '../storage.js'
 import type { SqliteConnection } from './database-types.js'
+import { quoteName } from './sql-statements.js'
 
 /** So much text is read between two turns of the event loop. */
 const sliceLength = 64 * 1024
+
+/** Node.js 22.13 frees a statement that only its iterator refers to. */
+const runningStatements = new WeakMap<SqliteConnection, object>()
 
 /** The user's schema and rows as text. Equal databases may differ in their pages, and in the shadow tables of a virtual table.
  *  @param reader is in a read transaction. */
 export async function* rowChunks(
   reader: SqliteConnection,
   signal: AbortSignal,
+  rules: WriteScope['rules'],
 ): AsyncGenerator<Uint8Array, void> {
   let slice = ''
-  const lines = linesOf(reader)
+  const lines = linesOf(reader, rules === undefined ? quotedRow : exactRow)
   // A connection cannot be closed in the middle of a statement.
   signal.addEventListener('abort', () => lines.return())
   for (const line of lines) {
@@ -26,7 +32,10 @@ export async function* rowChunks(
   yield Buffer.from(slice)
 }
 
-function* linesOf(reader: SqliteConnection): Generator<string, void> {
+function* linesOf(
+  reader: SqliteConnection,
+  select: (columns: string[]) => string,
+): Generator<string, void> {
   const column = (sql: string, ...parameters: unknown[]): string[] =>
     reader
       .prepare(sql)
@@ -39,12 +48,25 @@ function* linesOf(reader: SqliteConnection): Generator<string, void> {
     ORDER BY name`)
   for (const table of tables) {
     const names = column('SELECT name AS value FROM pragma_table_info(?) ORDER BY cid', table)
-    const values = names.map((name) => `quote(${quoted(name)})`).join(', ')
     yield `${table} ${names.join()}`
     // Without an index, rows come in the order of their primary key.
-    const sql = `SELECT concat_ws(',', ${values}) AS value FROM ${quoted(table)} NOT INDEXED`
-    for (const row of reader.prepare(sql).iterate()) yield (row as { value: string }).value
+    const statement = reader.prepare(
+      `SELECT ${select(names.map(quoteName))} FROM ${quoteName(table)} NOT INDEXED`,
+    )
+    runningStatements.set(reader, statement)
+    for (const row of statement.iterate()) yield Object.values(row as object).join()
   }
 }
 
-const quoted = (name: string): string => `"${name.replaceAll('"', '""')}"`
+/** The first format. SQLite's text for a REAL differs between its versions. */
+const quotedRow = (columns: string[]): string =>
+  `concat_ws(',', ${columns.map((column) => `quote(${column})`).join(', ')}) AS value`
+
+/** A REAL is left to JavaScript, whose text for it is exact. Any other value is the first letter of its type, and its bytes. */
+const exactRow = (columns: string[]): string =>
+  columns
+    .map(
+      (column, at) =>
+        `iif(typeof(${column}) = 'real', ${column}, substr(typeof(${column}), 1, 1) || hex(${column})) AS c${at}`,
+    )
+    .join(', ')

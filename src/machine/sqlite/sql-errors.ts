@@ -1,23 +1,50 @@
-/** Tells the errors of a statement from those of a disk, for both drivers. */
+/** What an error of SQLite means for a replica, for both drivers. */
+import { messageOf } from '../../base/errors.js'
+import { StorageFault } from '../storage.js'
+import type { FaultKind } from '../storage.js'
 
-/** By SQLite's primary result code: what the same statement gives on every replica. */
-const deterministic = { ERROR: 1, TOOBIG: 18, CONSTRAINT: 19, MISMATCH: 20, RANGE: 25 }
-const damage = { CORRUPT: 11, NOTADB: 26 }
+/** `rejection` follows from the statement and the data, so every replica gets it. */
+type Outcome = 'rejection' | FaultKind
 
-/** Whether it comes from this replica's disk, memory or locks. */
-export const isLocalFailure = (error: unknown): boolean =>
-  resultOf(error) !== null && !isAmong(error, deterministic)
+/** An extended result code takes precedence over its primary one. A code that is not listed is a `failure`. */
+const resultCodes: readonly (readonly [name: string, number: number, outcome: Outcome])[] = [
+  ['ERROR', 1, 'rejection'],
+  ['TOOBIG', 18, 'rejection'],
+  ['CONSTRAINT', 19, 'rejection'],
+  ['MISMATCH', 20, 'rejection'],
+  ['RANGE', 25, 'rejection'],
+  // A statement of the same command is in the way, as with DROP TABLE in a loop over `iterate`.
+  ['LOCKED', 6, 'rejection'],
+  // A full-text index does not match its content table.
+  ['CORRUPT_VTAB', 267, 'rejection'],
+  ['BUSY', 5, 'locked'],
+  ['PROTOCOL', 15, 'locked'],
+  // SQLite also uses this code when AUTOINCREMENT has no id left; `OpenDatabase` tells the two apart.
+  ['FULL', 13, 'full'],
+  ['IOERR_SHMSIZE', 4874, 'full'],
+  ['IOERR_GETTEMPPATH', 6410, 'no-temporary-directory'],
+  ['CORRUPT', 11, 'damaged'],
+  ['NOTADB', 26, 'damaged'],
+  ['IOERR_SHORT_READ', 522, 'damaged'],
+  ['IOERR_CORRUPTFS', 8458, 'damaged'],
+]
 
-export const isDamage = (error: unknown): boolean => isAmong(error, damage)
-
-function isAmong(error: unknown, codes: Readonly<Record<string, number>>): boolean {
-  const result = resultOf(error)
-  return Object.entries(codes).some(([name, number]) => result === name || result === number)
-}
-
-/** better-sqlite3 gives the name of the extended code, and `node:sqlite` its number. Null for other errors. */
-function resultOf(error: unknown): string | number | null {
+/** better-sqlite3 gives the name of the extended code, and `node:sqlite` its number. An error of JavaScript is a rejection. */
+export function outcomeOf(error: unknown): Outcome {
   const { code, errcode } = (error ?? {}) as { code?: unknown; errcode?: unknown }
-  if (typeof errcode === 'number') return errcode & 0xff
-  return typeof code === 'string' ? (/^SQLITE_([A-Z]+)/.exec(code)?.[1] ?? null) : null
+  if (typeof errcode === 'number') return lookUp(errcode) ?? lookUp(errcode & 0xff) ?? 'failure'
+  const [, extended, primary] = /^SQLITE_(([A-Z]+)\w*)/.exec(String(code)) ?? []
+  if (extended === undefined) return 'rejection'
+  return lookUp(extended) ?? lookUp(primary) ?? 'failure'
 }
+
+/** For an error of this replica alone, or of the engine's own statements, which must not pass for a rejection. */
+export function asFault(cause: unknown): StorageFault {
+  if (cause instanceof StorageFault) return cause
+  const outcome = outcomeOf(cause)
+  const kind = outcome === 'rejection' ? 'failure' : outcome
+  return new StorageFault(kind, `its database failed: ${messageOf(cause)}`, cause)
+}
+
+const lookUp = (code: string | number | undefined): Outcome | undefined =>
+  resultCodes.find(([name, number]) => code === name || code === number)?.[2]

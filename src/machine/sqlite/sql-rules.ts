@@ -1,8 +1,6 @@
 /** The SQL that a command or query may not use, because it escapes its transaction or differs between replicas. */
-
-/** Comments, quoted text, words, and the signs that the rules look at. */
-const tokenPattern =
-  /--[^\n]*|\/\*[^]*?(?:\*\/|$)|'[^']*'|"[^"]*"|`[^`]*`|\[[^\]]*\]|[\w$:@\u0080-\uffff]+|[;(.]/g
+import { quotedWord, wordsOf } from './sql-statements.js'
+import type { Statement, Token } from './sql-statements.js'
 
 const ownTransaction = 'each command is a transaction already; throw to roll it back'
 const notReplicated = 'it is not part of the replicated state'
@@ -23,38 +21,38 @@ const rules: readonly (readonly [pattern: RegExp, reason: string])[] = [
   [/[ "](DBSTAT|PRAGMA_(?!TABLE_|INDEX_|FOREIGN_KEY_)\w+)\b/, 'its rows differ between replicas'],
 ]
 
+const reservedText = /^'(_clustor|pragma_|dbstat'|temp')/i
+
 /** @throws TypeError naming what is refused, and why. */
-export function assertAllowed(sql: string): void {
-  for (const statement of statementsOf(sql)) {
-    for (const [pattern, reason] of rules) {
-      const [, found] = pattern.exec(statement) ?? []
-      if (found !== undefined) throw new TypeError(`a state machine cannot use ${found}: ${reason}`)
-    }
+export function assertAllowed(statement: Statement): void {
+  const words = wordsOf(statement)
+  for (const [pattern, reason] of rules) {
+    const [, found] = pattern.exec(words) ?? []
+    if (found !== undefined) throw new TypeError(`a state machine cannot use ${found}: ${reason}`)
   }
 }
 
-function* statementsOf(sql: string): Generator<string, void> {
-  let words: string[] = []
-  for (const [token] of sql.matchAll(tokenPattern)) {
-    if (token.startsWith('--') || token.startsWith('/*')) continue
-    if (token !== ';' || isInsideTrigger(words)) words.push(normalized(token))
-    else {
-      yield words.join(' ')
-      words = []
-    }
-  }
-  yield words.join(' ')
+/** SQLite also takes a string for a name, as in `DROP TABLE 'name'`. A string is a name where NULL would be a syntax error.
+ *  @param isSyntaxError asks SQLite's parser. @throws as `assertAllowed`. */
+export function assertStringsAllowed(
+  { text: sql, tokens }: Statement,
+  isSyntaxError: (sql: string) => boolean,
+): void {
+  // A string with a doubled quote is several tokens, and no reserved name.
+  const suspects = tokens.filter(
+    ({ text, offset }) =>
+      reservedText.test(text) && sql[offset - 1] !== "'" && sql[offset + text.length] !== "'",
+  )
+  const hasName = (strings: readonly Token[]): boolean => isSyntaxError(withNulls(sql, strings))
+  if (suspects.length === 0 || !hasName(suspects) || isSyntaxError(sql)) return
+  const names = new Set(suspects.filter((token) => hasName([token])))
+  const asParsed = tokens.map((token) =>
+    names.has(token) ? { ...token, word: quotedWord(token.text) } : token,
+  )
+  assertAllowed({ text: sql, tokens: asParsed })
 }
 
-/** The statements of a trigger end with semicolons too; the trigger ends with `; END`. */
-const isInsideTrigger = (words: readonly string[]): boolean =>
-  words[0] === 'CREATE' &&
-  words[1] === 'TRIGGER' &&
-  !(words.at(-1) === 'END' && words.at(-2) === ';')
-
-/** Text loses its contents. A quoted name begins with `"`, so that it is not taken for a keyword. */
-function normalized(token: string): string {
-  if (token.startsWith("'")) return "'"
-  const isQuoted = /^["`[]/.test(token)
-  return (isQuoted ? `"${token.slice(1, -1).replace(/\W/g, '-')}` : token).toUpperCase()
+function withNulls(sql: string, tokens: readonly Token[]): string {
+  const starts = [0, ...tokens.map(({ offset, text }) => offset + text.length)]
+  return starts.map((start, at) => sql.slice(start, tokens[at]?.offset)).join(' NULL ')
 }

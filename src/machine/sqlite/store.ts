@@ -1,16 +1,17 @@
-import { closeSync, fsyncSync, openSync, read, renameSync, rmSync } from 'node:fs'
+import { closeSync, openSync, read, statSync } from 'node:fs'
 import { open, rm } from 'node:fs/promises'
 import path from 'node:path'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
 import { invalidArgument } from '../../base/values.js'
+import { renameWhenFree, syncDirectory } from '../../os/replace-file.js'
 import type { RecordChange } from '../records.js'
-import { diskStorages, inMemoryDirectory } from '../storage.js'
+import { diskStorages, inMemoryDirectory, StorageFault } from '../storage.js'
 import type { DiskStore, SavedState, SqliteStorage, WriteScope } from '../storage.js'
 import type { SqliteConnection } from './database-types.js'
 import { OpenDatabase } from './open-database.js'
 import { rowChunks } from './row-digest.js'
-import { isDamage } from './sql-errors.js'
+import { asFault, outcomeOf } from './sql-errors.js'
 
 type Connect = (path: string) => SqliteConnection
 
@@ -28,6 +29,8 @@ export function sqlite(connect: (path: string) => SqliteConnection): SqliteStora
 }
 
 const chunkBytes = 1024 * 1024
+/** Windows refuses while a virus scanner has the file open. */
+const removal = { force: true, recursive: true, maxRetries: 6 }
 const noBytes = new Uint8Array(0)
 
 /** The database file of one replica. */
@@ -36,7 +39,10 @@ class SqliteStore implements DiskStore {
   readonly #file: string
   /** Ends the read transactions of copies and digests. */
   readonly #releases = new Set<() => void>()
-  #database: OpenDatabase | null
+  #database: OpenDatabase | null = null
+  /** Of the files that the connections have open. */
+  #inodes: Inodes = { main: undefined, wal: undefined }
+  #damage: string | null = null
   /** Closing any descriptor of a file drops all POSIX locks that this process has on it, so this one outlives the connections. */
   #descriptor: number | null = null
   #isClosed = false
@@ -44,11 +50,12 @@ class SqliteStore implements DiskStore {
   constructor(connect: Connect, directory: string) {
     this.#connect = connect
     this.#file = directory === inMemoryDirectory ? ':memory:' : path.join(directory, 'state.db')
-    this.#database = this.#namingDamage(() => new OpenDatabase(connect, this.#file))
+    this.#reconnect()
   }
 
   get #open(): OpenDatabase {
     if (this.#database !== null) return this.#database
+    if (!this.#isClosed) throw new StorageFault('locked', 'its database is being replaced')
     throw new ClustorError('ERR_CLOSED', 'the database of the partition is closed')
   }
 
@@ -57,31 +64,61 @@ class SqliteStore implements DiskStore {
   }
 
   read<Value>(query: (state: unknown) => Value): Value {
-    return this.#open.read(query)
+    try {
+      return this.#open.read(query)
+    } catch (error) {
+      throw this.#noted(error)
+    }
   }
 
   begin(): void {
-    this.#open.begin()
+    this.#own((database) => database.begin())
+  }
+
+  beginMigration(migrate: () => void): void {
+    try {
+      this.#open.beginMigration(migrate)
+    } catch (error) {
+      throw this.#noted(error)
+    }
   }
 
   write<Value>(command: (state: unknown) => Value, scope: WriteScope): Value {
-    return this.#open.write(command, scope)
+    try {
+      return this.#open.write(command, scope)
+    } catch (error) {
+      throw this.#noted(error)
+    }
   }
 
   save(change: RecordChange): void {
-    this.#open.save(change)
+    this.#own((database) => database.save(change))
   }
 
   commit(header: Uint8Array): void {
-    this.#open.commit(header)
+    this.#own((database) => database.commit(header))
   }
 
   rollback(): void {
     this.#database?.rollback()
   }
 
+  /** The log is compacted afterwards, and a copy begins with it, so a damaged database must not get past it. */
   sync(header: Uint8Array): void {
-    this.#open.sync(header)
+    this.#assertIntact()
+    this.#own((database) => database.sync(header))
+  }
+
+  /** A process can write to a deleted file, and sync it, without any error. */
+  inspect(): string | null {
+    if (this.#database === null || this.#damage !== null) return this.#damage
+    const { main, wal } = inodesOf(this.#file)
+    if (main !== this.#inodes.main) {
+      this.#damage = `${this.#file} was deleted or replaced while it was in use`
+    } else if (wal !== this.#inodes.wal) {
+      this.#rescueWriteAheadLog()
+    }
+    return this.#damage
   }
 
   /** While a reader that began with an empty write-ahead log is open, SQLite does not write to the main file. So that file is the
@@ -106,11 +143,17 @@ class SqliteStore implements DiskStore {
     }
   }
 
-  async *digest(signal: AbortSignal): AsyncGenerator<Uint8Array, void> {
+  async *digest(signal: AbortSignal, rules: WriteScope['rules']): AsyncGenerator<Uint8Array, void> {
+    this.#assertIntact()
     using pin = this.#pin(signal)
     yield noBytes
     pin.signal.throwIfAborted()
-    yield* rowChunks(pin.reader, pin.signal)
+    try {
+      yield* rowChunks(pin.reader, pin.signal, rules)
+    } catch (error) {
+      this.#noted(asFault(error))
+      throw error
+    }
   }
 
   async replace(chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<void> {
@@ -124,22 +167,67 @@ class SqliteStore implements DiskStore {
       await rm(incoming, { force: true })
       throw error
     }
-    if (this.#isClosed) throw new ClustorError('ERR_CLOSED', 'the partition was closed')
-    // From here on nothing is awaited, so no query finds the database closed.
+    this.#assertNotClosed()
     this.#disconnect()
     // A write-ahead log beside the new file would be replayed into it. Without any file, SQLite discards it.
-    rmSync(file, { force: true })
-    syncDirectoryOf(file)
-    for (const suffix of ['-wal', '-shm']) rmSync(file + suffix, { force: true })
-    syncDirectoryOf(file)
-    renameSync(incoming, file)
-    syncDirectoryOf(file)
-    this.#database = this.#namingDamage(() => new OpenDatabase(this.#connect, file))
+    for (const suffixes of [[''], ['-wal', '-shm']]) {
+      for (const suffix of suffixes) await rm(file + suffix, removal)
+      await syncDirectory(path.dirname(file))
+      this.#assertNotClosed()
+    }
+    await renameWhenFree(incoming, file)
+    await syncDirectory(path.dirname(file))
+    this.#reconnect()
   }
 
   close(): void {
     this.#isClosed = true
     this.#disconnect()
+  }
+
+  #reconnect(): void {
+    this.#assertNotClosed()
+    this.#database = this.#namingDamage(() => new OpenDatabase(this.#connect, this.#file))
+    this.#inodes = inodesOf(this.#file)
+    this.#damage = null
+  }
+
+  #assertNotClosed(): void {
+    if (this.#isClosed) throw new ClustorError('ERR_CLOSED', 'the partition was closed')
+  }
+
+  #assertIntact(): void {
+    const damage = this.inspect()
+    if (damage !== null) throw new ClustorError('ERR_SNAPSHOT_UNAVAILABLE', damage)
+  }
+
+  /** The open connection can still read a deleted write-ahead log, and a checkpoint moves its commits into the main file. */
+  #rescueWriteAheadLog(): void {
+    for (const release of this.#releases) release()
+    if (!this.#own((database) => database.checkpoint())) {
+      const message = `${this.#file}-wal was deleted, and its commits cannot be saved while another program reads the database`
+      throw new ClustorError('ERR_BUSY', message)
+    }
+    this.#disconnect()
+    this.#damage = `${this.#file} could not be opened again after its write-ahead log was deleted`
+    this.#reconnect()
+  }
+
+  /** Runs statements of the engine. @throws StorageFault */
+  #own<Value>(use: (database: OpenDatabase) => Value): Value {
+    const database = this.#open
+    try {
+      return use(database)
+    } catch (error) {
+      throw this.#noted(asFault(error))
+    }
+  }
+
+  #noted(error: unknown): unknown {
+    if (error instanceof StorageFault && error.kind === 'damaged') {
+      this.#damage ??= `${this.#file} is damaged (${messageOf(error.cause)})`
+    }
+    return error
   }
 
   #disconnect(): void {
@@ -175,7 +263,7 @@ class SqliteStore implements DiskStore {
     try {
       return use()
     } catch (cause) {
-      if (!isDamage(cause)) throw cause
+      if (outcomeOf(cause) !== 'damaged') throw cause
       const message = `${this.#file} is damaged (${messageOf(cause)}); the replica needs a copy from a peer or a backup`
       throw new ClustorError('ERR_SNAPSHOT_CORRUPT', message, {
         cause,
@@ -183,6 +271,14 @@ class SqliteStore implements DiskStore {
       })
     }
   }
+}
+
+type Inodes = Record<'main' | 'wal', bigint | undefined>
+
+function inodesOf(file: string): Inodes {
+  const inodeOf = (name: string): bigint | undefined =>
+    file === ':memory:' ? undefined : statSync(name, { bigint: true, throwIfNoEntry: false })?.ino
+  return { main: inodeOf(file), wal: inodeOf(`${file}-wal`) }
 }
 
 interface Pin extends Disposable {
@@ -205,14 +301,3 @@ const readChunk = (descriptor: number, position: number): Promise<Buffer> =>
       },
     )
   })
-
-function syncDirectoryOf(file: string): void {
-  // Windows cannot open a directory, and journals its entries.
-  if (process.platform === 'win32') return
-  const descriptor = openSync(path.dirname(file), 'r')
-  try {
-    fsyncSync(descriptor)
-  } finally {
-    closeSync(descriptor)
-  }
-}

@@ -1,6 +1,7 @@
 import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import { gateClosedText } from '../../control-plane/gates.js'
+import type { Gate } from '../../control-plane/gates.js'
 import { codeOf } from '../../machine/definition.js'
 import { encodeActivation } from '../../machine/entries.js'
 import type { MachineAccess } from '../../machine/handle.js'
@@ -9,14 +10,16 @@ import {
   isActivation,
   isSameActivation,
   offerOf,
+  withNewestRules,
 } from '../../machine/machine-code.js'
 import type { Activation, Offer } from '../../machine/machine-code.js'
+import { assertInitialState } from '../../machine/new-state.js'
 import { rehearseMigration } from '../../machine/rehearsal.js'
 import { Timekeeper } from '../../machine/timekeeper.js'
 import { TypedMachine } from '../../machine/typed-machine.js'
 import { memberIds } from '../../raft/membership.js'
 import type { Replica } from '../../replica/replica.js'
-import type { TimeAheadFacts } from '../../telemetry/facts.js'
+import type { MachineProblemFacts, TimeAheadFacts } from '../../telemetry/facts.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { PeerStatus } from '../../transport/peer/transport.js'
 import type { Machines } from '../control/keeper.js'
@@ -30,8 +33,7 @@ export interface ActivationPorts {
   readonly replica: (partition: string) => Replica | undefined
   /** Its name in `machines`; undefined for a partition that the program has opened itself. */
   readonly kindOf: (partition: string) => string | undefined
-  /** Whether the gate `machine-storage` is open. */
-  readonly mayUseStorage: () => boolean
+  readonly mayUse: (gate: Gate) => boolean
   readonly peers: () => readonly PeerStatus[]
   readonly call: (address: string, request: ControlMap) => Promise<ControlMap>
   readonly accessTo: (partition: string) => MachineAccess
@@ -45,6 +47,7 @@ interface Tracked {
   notBeforeMs: number
 }
 
+const machineGates = ['machine-storage', 'machine-rules'] as const
 const lookMs = 50
 const retryMs = 500
 /** Synchronized clocks differ by less. */
@@ -57,6 +60,8 @@ export class Activations {
   readonly #tracked = new Set<Tracked>()
   /** By replica and kind; valid while the connection lasts. */
   readonly #offers = new Map<string, { readonly connects: number; readonly offer: Offer }>()
+  /** The last failed rehearsal on each replica, and the version that it left active. */
+  readonly #failures = new WeakMap<Replica, { readonly version: number; readonly error: string }>()
   #isLooking = false
 
   constructor(ports: ActivationPorts) {
@@ -85,6 +90,15 @@ export class Activations {
     })
   }
 
+  failedMigrations(): MachineProblemFacts[] {
+    return [...this.#tracked].flatMap(({ replica }) => {
+      const failure = this.#failures.get(replica)
+      if (failure === undefined || typedMachineOf(replica)?.activation.version !== failure.version)
+        return []
+      return { partition: replica.name, kind: 'migration', error: failure.error } as const
+    })
+  }
+
   peerHandlers(): PeerHandlers {
     return {
       'machine-offer': ({ partition, kind }) => {
@@ -107,13 +121,15 @@ export class Activations {
     // A silent replica keeps a partition as it is, but does not keep a new one from starting.
     const silent = from.version === 0 ? [] : [[from]]
     const isUsable = ({ storage }: Activation): boolean =>
-      storage === undefined || storage === from.storage || this.#ports.mayUseStorage()
+      storage === undefined || storage === from.storage || this.#ports.mayUse('machine-storage')
     const own = offerOf(machine.code).filter(isUsable)
     if (own.length === 0)
       throw new ClustorError('ERR_GATE_CLOSED', gateClosedText('machine-storage'))
     const offers = [own, ...answers.flatMap((offer) => (offer ? [offer] : silent))]
     if (2 * offers.length <= others.length + 1) return false
-    const to = commonActivation(from, offers)
+    const common = commonActivation(from, offers)
+    const to = this.#ports.mayUse('machine-rules') ? withNewestRules(common) : common
+    if (from.version === 0 && to.storage === 'sqlite') assertInitialState(machine.code, to.rules)
     if (!isSameActivation(from, to) && (await this.#canMigrate(replica, machine, from, to))) {
       await this.#ports.accessTo(replica.name).propose(encodeActivation({ from, to }), {})
       // Another node's proposal may have come first.
@@ -134,7 +150,7 @@ export class Activations {
           state === 'connected' ? `${id}:${connects}` : id,
         )
         .join()
-      const at = `${replica.leadingTerm} ${connections} ${this.#ports.mayUseStorage()}`
+      const at = `${replica.leadingTerm} ${connections} ${machineGates.map(this.#ports.mayUse).join()}`
       if (tracked.settledAt === at) continue
       tracked.notBeforeMs = Infinity
       const end = (isSettled: boolean): void => {
@@ -146,7 +162,7 @@ export class Activations {
     }
   }
 
-  /** A migration that throws in the log would stop every replica, so it runs on a copy first. */
+  /** A faulty migration is kept out of the log: once it is corrected, a replay of its entry would give another result. */
   async #canMigrate(
     replica: Replica,
     machine: TypedMachine,
@@ -159,6 +175,7 @@ export class Activations {
     const partition = replica.name
     const message = `partition ${partition} stays at version ${from.version}, because its migration to version ${to.version} failed in a rehearsal: ${failure.message}`
     const details = { cause: failure, fields: { partition } }
+    this.#failures.set(replica, { version: from.version, error: message })
     this.#ports.onProblem(new ClustorError('ERR_MIGRATION_FAILED', message, details))
     return false
   }
@@ -184,7 +201,7 @@ export class Activations {
   }
 }
 
-function typedMachineOf(replica: Replica | undefined): TypedMachine | undefined {
+export function typedMachineOf(replica: Replica | undefined): TypedMachine | undefined {
   const machine = replica?.readLocal((each) => each).value
   return machine instanceof TypedMachine ? machine : undefined
 }

@@ -9,11 +9,11 @@ import { activationOf } from '../../machine/handle.js'
 import type { AnyDefinition, MachineAccess, MachineQueryOptions } from '../../machine/handle.js'
 import { createReplicated, leadershipLost } from '../../machine/leader-job.js'
 import type { LeadershipAccess, Replicated } from '../../machine/leader-job.js'
-import { assertInitialState } from '../../machine/new-state.js'
+import { assertInitialStateUnderAnyRules } from '../../machine/new-state.js'
 import { TypedMachine } from '../../machine/typed-machine.js'
 import { keysOf, warnUnknown } from '../../options/check.js'
 import type { Replica } from '../../replica/replica.js'
-import type { TimeAheadFacts } from '../../telemetry/facts.js'
+import type { MachineProblemFacts, TimeAheadFacts } from '../../telemetry/facts.js'
 import type { CallOptions } from '../../transport/wire/call-options.js'
 import type { PeerTransport } from '../../transport/peer/transport.js'
 import type { Machines } from '../control/keeper.js'
@@ -21,11 +21,13 @@ import type { Forwarder } from '../serve/forwarder.js'
 import type { Authority } from '../control/authority.js'
 import type { Reconciler } from '../control/reconciler.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
-import { Activations } from './activations.js'
+import { Activations, typedMachineOf } from './activations.js'
 import type { PeerHandlers } from '../common/peer-calls.js'
 import type { TaskGroup } from '../common/task-group.js'
+import type { NodeConfig } from '../../config/node-config.js'
 import type { ClusterAdministration } from '../../control-plane/administration.js'
 import type { PeerNetwork } from '../members/peer-network.js'
+import { StateWatch } from './state-watch.js'
 
 /** How to create or open a typed partition. Without `timeoutMs`, `replicate` waits for as long as the cluster has no quorum. */
 export interface ReplicateOptions extends CallOptions {
@@ -37,12 +39,13 @@ export interface ReplicateOptions extends CallOptions {
 
 /** What typed partitions need from their node. */
 export interface TypedPartitionPorts {
+  readonly config: NodeConfig
   readonly tasks: TaskGroup
   readonly machines: Machines | undefined
   readonly host: PartitionHost
   readonly authority: Authority
   readonly reconciler: Pick<Reconciler, 'ready'>
-  readonly operations: Pick<ClusterAdministration, 'createPartition'>
+  readonly operations: Pick<ClusterAdministration, 'createPartition' | 'compareReplicas'>
   readonly call: PeerNetwork['call']
   readonly transport: PeerTransport
   readonly forwarder: Forwarder
@@ -61,6 +64,7 @@ const absentMs = 100
 export class TypedPartitions {
   readonly #ports: TypedPartitionPorts
   readonly #activations: Activations
+  readonly #states: StateWatch
   readonly #closing = new AbortController()
 
   constructor(ports: TypedPartitionPorts) {
@@ -71,15 +75,27 @@ export class TypedPartitions {
       ...ports,
       replica: (name) => this.#replica(name),
       kindOf: (name) => authority.partition(name)?.machine,
-      mayUseStorage: () => authority.mayUse('machine-storage'),
+      mayUse: (gate) => authority.mayUse(gate),
       peers: () => transport.status(),
       accessTo: (name) => machineAccessOf(forwarder.client, name),
+    })
+    this.#states = new StateWatch({
+      tasks: ports.tasks,
+      report: (partition, finding) => ports.host.lifecycleOf(partition)?.report(finding),
+      compare: (partition) => ports.operations.compareReplicas({ partition }),
     })
   }
 
   opened(name: string): void {
     const replica = this.#replica(name)
-    if (replica !== undefined && !this.#closing.signal.aborted) this.#activations.opened(replica)
+    if (replica === undefined || this.#closing.signal.aborted) return
+    this.#activations.opened(replica)
+    const machine = typedMachineOf(replica)
+    if (machine?.code.newest.storage !== undefined) this.#states.add(replica, machine)
+  }
+
+  problems(): MachineProblemFacts[] {
+    return [...this.#states.problems(), ...this.#activations.failedMigrations()]
   }
 
   /** See Activations.timesAhead. */
@@ -101,7 +117,7 @@ export class TypedPartitions {
     warnUnknown('replicate', options, replicateKeys)
     const code = checkedCode(definition)
     const kinds = this.#kindsOf(definition, options.machine)
-    assertInitialState(code)
+    assertInitialStateUnderAnyRules(code)
     await untilDone(name, { ...options, closing: this.#closing.signal }, () =>
       this.#open(name, kinds, options.replicas),
     )
@@ -111,8 +127,13 @@ export class TypedPartitions {
     return handle
   }
 
-  close(): void {
+  /** @returns what must end before the replicas close, if anything. A snapshot that fails or is late only leaves the log to replay. */
+  close(): Promise<unknown> | null {
     this.#closing.abort(new ClustorError('ERR_CLOSED', 'the node was closed'))
+    const snapshots = this.#states.snapshotSoleReplicas()
+    if (snapshots.length === 0) return null
+    const late = pause(this.#ports.config.options.shutdownTimeoutMs, undefined, { ref: false })
+    return Promise.race([Promise.allSettled(snapshots), late])
   }
 
   #kindsOf(definition: unknown, wanted: string | undefined): readonly string[] {
@@ -156,16 +177,18 @@ export class TypedPartitions {
         return remote.query(request, options)
       }
       const { consistency, timeoutMs, signal } = options
-      if (consistency === 'local') return machine.query(request)
+      if (consistency !== 'local' && replica.applyError !== null)
+        return remote.query(request, options)
       try {
+        if (consistency === 'local') return await machine.query(request)
         return await replica.read(() => machine.query(request), {
           timeoutMs,
           signal,
           forward: true,
         })
       } catch (error) {
-        // The partition is being moved away or repaired here.
-        if (error instanceof ClustorError && error.code === 'ERR_CLOSED')
+        // The partition is being moved away or repaired here, or its database has failed.
+        if (error instanceof ClustorError && ['ERR_CLOSED', 'ERR_UNAVAILABLE'].includes(error.code))
           return remote.query(request, options)
         throw error
       }

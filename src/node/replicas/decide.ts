@@ -26,6 +26,8 @@ export type LogCondition = (typeof logConditions)[number]
 
 export interface ReplicaEvidence {
   readonly log: LogCondition
+  /** Of the machine's own files. Damage that is found when they are opened counts as a corrupt log. */
+  readonly state: 'intact' | 'damaged'
   /** Whether the replica was running when that was found. */
   readonly isRunning: boolean
   /** Whether this replica has had a log that its leader has not released. */
@@ -73,6 +75,7 @@ export interface ReplicaCase {
   readonly action: ReplicaAction
 }
 
+const damagedState = { log: 'intact', state: 'damaged' } as const
 const lost = { log: 'absent', hadLog: true } as const
 const lostOwn = { ...lost, isProgramOwned: true } as const
 const outdated = { log: ['rolled-back', 'abandoned'] } as const
@@ -81,7 +84,10 @@ const recreated = { log: 'recreated', isReplacement: false } as const
 /** Exactly one case matches any evidence. */
 export const replicaCases: readonly ReplicaCase[] = (
   [
-    ['an intact log', { log: 'intact' }, 'open'],
+    ['an intact log', { log: 'intact', state: 'intact' }, 'open'],
+    ['a damaged state that can be spared', { ...damagedState, isDispensable: true }, 'replace'],
+    // Its log and its vote are still good.
+    ['a damaged state whose vote is needed', { ...damagedState, isDispensable: false }, 'keep'],
     ['a new replica', { log: 'absent', hadLog: false }, 'create'],
     ['a lost log', { ...lost, isProgramOwned: false }, 'replace'],
     ['a log that is lost or deleted', { ...lostOwn, otherCopies: 'unknown' }, 'ask-peers'],

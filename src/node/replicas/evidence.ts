@@ -69,7 +69,7 @@ export function circumstancesOf(
   sources: EvidenceSources,
   spec: ReplicaSpec,
   status: PartitionStatus | undefined,
-): Omit<ReplicaEvidence, 'log' | 'isReplacement' | 'otherCopies'> {
+): Omit<ReplicaEvidence, 'log' | 'state' | 'isReplacement' | 'otherCopies'> {
   const { config, members, isConnected, staleScope } = sources
   const voters = status?.configuration.incoming ?? []
   const others = voters.filter((id) => id !== members.self && isConnected(id))

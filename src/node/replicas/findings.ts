@@ -13,9 +13,10 @@ export interface LogEnd {
   readonly lastTerm?: number | undefined
 }
 
-/** What is wrong with a log. */
+/** What is wrong with a log, or with the files of its machine. */
 export interface Finding {
-  readonly log: Exclude<LogCondition, 'intact'>
+  readonly log: LogCondition
+  readonly state?: 'damaged'
   readonly error: ClustorError
   /** Only a log of at least this epoch may take its place. */
   readonly epochMin?: number

@@ -9,7 +9,7 @@ import type { Peers } from './ask-peers.js'
 import { readReplacedLog, replaceLog } from './copies.js'
 import { noteOrigin } from './copy-origin.js'
 import { decide } from './decide.js'
-import type { LogCondition, ReplicaAction, ReplicaEvidence } from './decide.js'
+import type { ReplicaAction, ReplicaEvidence } from './decide.js'
 import { circumstancesOf, examineLog } from './evidence.js'
 import type { EvidenceSources, OpenLog, ReplicaSpec } from './evidence.js'
 import { findingOf } from './findings.js'
@@ -123,7 +123,7 @@ export class ReplicaLifecycle<Running extends { readonly replica: Replica }> {
   report(finding: Finding): ReplicaAction {
     if (this.#state.kind !== 'running') return 'keep'
     const { commitIndex, lastIndex, lastTerm } = this.#state.running.replica.status()
-    const action = this.#decide(finding.log)
+    const action = this.#decide(finding)
     if (finding.log === 'contradicted') this.#loss = finding.error
     if (action === 'halt') this.#ports.halt(finding.error)
     if (action === 'leave-cluster') this.#leaveCluster(finding)
@@ -207,7 +207,7 @@ export class ReplicaLifecycle<Running extends { readonly replica: Replica }> {
       })
       if ('replica' in finding) return finding
       signal.throwIfAborted()
-      const action = this.#decide(finding.log, otherCopies)
+      const action = this.#decide(finding, otherCopies)
       if (action === 'ask-peers') otherCopies = await findOtherCopies(this.#ports, spec, signal)
       else if (action === 'forget') await this.#ports.logs.noteReleased(spec.name, spec.created, 0)
       else if (action === 'replace') {
@@ -224,7 +224,7 @@ export class ReplicaLifecycle<Running extends { readonly replica: Replica }> {
     const replaced = await readReplacedLog(this.#ports.config.dataDir, this.spec.name)
     this.#isReplacement = replaced !== null
     const found = await examineLog(this.#ports, this.spec, {
-      mayCreate: this.#decide('absent') === 'create',
+      mayCreate: this.#decide({ log: 'absent' }) === 'create',
       incarnation: this.#incarnation,
       isReplacement: this.#isReplacement,
       // Not within the transport's call, which may come from the replica's own loop.
@@ -251,11 +251,17 @@ export class ReplicaLifecycle<Running extends { readonly replica: Replica }> {
   }
 
   #decide(
-    log: LogCondition,
+    { log, state }: Pick<Finding, 'log' | 'state'>,
     otherCopies: ReplicaEvidence['otherCopies'] = 'unknown',
   ): ReplicaAction {
     const circumstances = circumstancesOf(this.#ports, this.spec, this.running?.replica.status())
-    return decide({ ...circumstances, log, otherCopies, isReplacement: this.#isReplacement })
+    return decide({
+      ...circumstances,
+      log,
+      state: state ?? 'intact',
+      otherCopies,
+      isReplacement: this.#isReplacement,
+    })
   }
 
   /** Sets the closed log aside as soon as the others no longer count on it. */

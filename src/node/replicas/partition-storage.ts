@@ -1,12 +1,8 @@
-import type { StateMachine } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
-import { asIndex } from '../../base/ids.js'
 import type { LogIndex } from '../../base/ids.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import type { Options } from '../../config/options.js'
 import type { HardState } from '../../raft/ready.js'
-import { restoreMachine } from '../../replica/replica-start.js'
-import type { RestoredSnapshot } from '../../replica/replica-start.js'
 import type { FreeSome } from '../../snapshot/disk-error.js'
 import { diskFiles } from '../../snapshot/files.js'
 import type { Files } from '../../snapshot/files.js'
@@ -143,22 +139,6 @@ function segmentBytesFor({
 }
 
 const pageBytes = 4096
-
-/** The state of the newest snapshot, which the machine has from here on. @throws as `restoreMachine`. */
-export async function restoreNewest(
-  machine: StateMachine,
-  { log, snapshots: { newest } }: PartitionStorage,
-): Promise<RestoredSnapshot | undefined> {
-  if (newest !== null) return restoreMachine(machine, newest)
-  // A machine with files of its own that outlived the log of its replica begins anew with it.
-  const isStale = log.recovered.entries.lastIndex === 0 && (machine.durableIndex?.() ?? 0) > 0
-  if (isStale) await machine.restore?.(nothing(), { index: asIndex(0) })
-  return undefined
-}
-
-async function* nothing(): AsyncGenerator<Uint8Array, void, undefined> {
-  // There is no state before the first entry.
-}
 
 /** Makes the log behind the snapshot that was received, and lets both count in one step. */
 async function beginLog(

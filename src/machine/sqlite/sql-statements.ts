@@ -1,0 +1,61 @@
+/** Splits SQL text into statements and tokens. */
+
+export interface Statement {
+  readonly text: string
+  /** Without comments. */
+  readonly tokens: readonly Token[]
+}
+
+export interface Token {
+  readonly text: string
+  /** Its position in the text of its statement. */
+  readonly offset: number
+  /** In upper case. A string is only `'`. A quoted name begins with `"`, so that it is not taken for a keyword. */
+  readonly word: string
+}
+
+/** Comments, quoted text, words, and the signs that the rules look at. */
+const tokenPattern =
+  /--[^\n]*|\/\*[^]*?(?:\*\/|$)|'[^']*'|"[^"]*"|`[^`]*`|\[[^\]]*\]|[\w$:@\u0080-\uffff]+|[;(.]/g
+
+export function* statementsOf(sql: string): Generator<Statement, void> {
+  let tokens: Token[] = []
+  let start = 0
+  for (const { 0: text, index } of sql.matchAll(tokenPattern)) {
+    if (text.startsWith('--') || text.startsWith('/*')) continue
+    if (text !== ';' || isInsideTrigger(tokens)) {
+      tokens.push({ text, offset: index - start, word: wordOf(text) })
+    } else {
+      yield { text: sql.slice(start, index), tokens }
+      tokens = []
+      start = index + 1
+    }
+  }
+  yield { text: sql.slice(start), tokens }
+}
+
+/** The words of a statement, with single spaces between them. */
+export const wordsOf = ({ tokens }: Statement): string => tokens.map(({ word }) => word).join(' ')
+
+/** The `word` of a token that is a quoted name. */
+export const quotedWord = (text: string): string =>
+  `"${text.slice(1, -1).replace(/\W/g, '-')}`.toUpperCase()
+
+export const quoteName = (name: string): string => `"${name.replaceAll('"', '""')}"`
+
+export function unquoteName(text: string): string {
+  const quote = /^["'`]/.exec(text)?.[0]
+  if (quote !== undefined) return text.slice(1, -1).replaceAll(quote + quote, quote)
+  return text.startsWith('[') ? text.slice(1, -1) : text
+}
+
+/** The statements of a trigger end with semicolons too; the trigger ends with `; END`. */
+const isInsideTrigger = (tokens: readonly Token[]): boolean =>
+  tokens[0]?.word === 'CREATE' &&
+  tokens[1]?.word === 'TRIGGER' &&
+  !(tokens.at(-1)?.word === 'END' && tokens.at(-2)?.word === ';')
+
+function wordOf(text: string): string {
+  if (text.startsWith("'")) return "'"
+  return /^["`[]/.test(text) ? quotedWord(text) : text.toUpperCase()
+}

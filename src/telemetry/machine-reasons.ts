@@ -1,0 +1,45 @@
+import type { Facts, MachineProblemFacts } from './facts.js'
+import { row } from './reason-row.js'
+
+const problemsOf =
+  (kind: MachineProblemFacts['kind']) =>
+  ({ machineProblems = [] }: Facts): { subject: string; evidence: MachineProblemFacts }[] =>
+    machineProblems
+      .filter((problem) => problem.kind === kind)
+      .map((evidence) => ({ subject: evidence.partition, evidence }))
+
+/** The rows of the table in reasons.ts that are about typed state machines. */
+export const machineReasons = {
+  'state-damaged': row({
+    rank: 'data',
+    meaning:
+      "A replica's database is damaged, and cannot be replaced because the partition has no majority without that replica.",
+    check: 'disks',
+    errors: [],
+    find: problemsOf('damaged'),
+    sentence: ({ partition, error }, node) =>
+      `The database of ${partition} on ${node} must be replaced: ${error}`,
+    help: 'Start the other nodes of the partition; the replica then gets a new copy automatically, as `clustor repair` shows. With fewer than three voters, add a node, or restore a backup if this is the only replica.',
+  }),
+  'state-locked': row({
+    rank: 'fault',
+    meaning: 'A replica applies no entries, because another program has locked its database.',
+    check: 'disks',
+    errors: [],
+    find: problemsOf('waiting'),
+    sentence: ({ partition, error }, node) =>
+      `${partition} applies no entries on ${node}: ${error}`,
+    help: 'End the write transaction of the other program on `state.db`; the replica then continues automatically, as `clustor status --partition PARTITION` shows.',
+  }),
+  'migration-failed': row({
+    rank: 'fault',
+    canWait: true,
+    meaning:
+      'A typed partition keeps running its previous version, because the migration to the deployed one has failed.',
+    check: null,
+    errors: [],
+    find: problemsOf('migration'),
+    sentence: ({ error }, node) => `On ${node}, ${error}`,
+    help: 'The data is unchanged. Deploy a corrected `migrate`, or correct the data and restart a node of the partition. `clustor why migration-failed` reports nothing once it has succeeded.',
+  }),
+} as const

@@ -1,0 +1,166 @@
+import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import path from 'node:path'
+import ava from 'ava'
+import type { ExecutionContext } from 'ava'
+
+import type { SqliteConnection } from '../../src/sqlite.js'
+import { TestCluster, until } from '../../src/testing.js'
+import { testNeeding } from '../support/needs.js'
+import { over, told } from '../support/told.js'
+import { databaseIn, start } from './fixtures/cluster.js'
+import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
+import { defineShop, shop } from './fixtures/shop.js'
+
+const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
+  testNeeding(neededDriver, hasDriver, title, body, ava.serial)
+
+/** Zeroes the page of a stopped node that has the only row of the table `notes`. */
+function zeroNote(dataDir: string): void {
+  const bytes = readFileSync(databaseIn(dataDir))
+  const page = bytes.indexOf('the note') & ~4095
+  writeFileSync(databaseIn(dataDir), bytes.fill(0, page, page + 4096))
+}
+
+const untilReplaced = (cluster: TestCluster, name: string): Promise<true> =>
+  until(() =>
+    cluster.problems.some(({ message }) =>
+      new RegExp(`gets a new copy.*${name}.*damaged`).test(message),
+    ),
+  )
+
+async function withNote(t: ExecutionContext) {
+  const started = await start(t)
+  await started.handle.commands.exec("CREATE TABLE notes AS SELECT 'the note' AS text")
+  for (const name of started.cluster.names) await started.compact(name)
+  return started
+}
+
+test('a query that meets a damaged page is answered by another replica, and the leader is replaced', async (t) => {
+  const { cluster, on } = await withNote(t)
+  await cluster.stop('n1')
+  zeroNote(cluster.dataDir('n1'))
+  const node = await cluster.open('n1')
+  const { queries } = await on('n1')
+  await until(() => node.cluster.transferLeadership({ partition: 'default', to: 'n1' }))
+
+  t.deepEqual(await queries.select('SELECT text FROM notes'), { text: 'the note' })
+
+  await untilReplaced(cluster, 'n1')
+})
+
+test('a damaged replica keeps voting while it is needed, and is replaced afterwards', async (t) => {
+  const { cluster, handle } = await withNote(t)
+  for (const name of ['n2', 'n3']) await cluster.stop(name)
+  zeroNote(cluster.dataDir('n2'))
+  const damaged = await cluster.open('n2')
+
+  await handle.commands.exec("UPDATE notes SET text = 'changed'")
+  await told('state-damaged', damaged)
+  t.is(await handle.commands.order('tea'), 1)
+  await cluster.open('n3')
+
+  await untilReplaced(cluster, 'n2')
+  const { differing } = await until(async () => {
+    const comparison = await damaged.cluster.compareReplicas({ partition: 'default' })
+    return comparison.replicas.filter(({ digest }) => digest !== null).length === 3 && comparison
+  })
+  t.deepEqual(differing, [])
+})
+
+test('a leader whose database is locked hands over, and catches up afterwards', async (t) => {
+  const { cluster, handle, on } = await start(t)
+  const leader = await cluster.leaderOf()
+  const { queries } = await on(leader)
+  const other = connect(databaseIn(cluster.dataDir(leader)))
+  other.exec('BEGIN IMMEDIATE')
+
+  t.is(await handle.commands.order('tea'), 1)
+  await told('state-locked', cluster.node(leader))
+  other.close()
+
+  await over('state-locked', cluster.node(leader))
+  await until(
+    async () => (await queries.items(undefined, { consistency: 'local' })).join() === 'tea',
+  )
+})
+
+test('a command waits for room, and then runs once', async (t) => {
+  const connections: SqliteConnection[] = []
+  const limited = defineShop((file) => {
+    const connection = connect(file)
+    if (file !== ':memory:') connections.push(connection)
+    return connection
+  })
+  await using cluster = await TestCluster.start({
+    names: ['n1'],
+    machines: { limited },
+    requestTimeoutMs: 60_000,
+  })
+  const { commands, events } = await cluster.node('n1').replicate('default', limited)
+  connections[0]!.exec('PRAGMA max_page_count = 50')
+
+  const ordered = Promise.all(
+    ['tea', 'x'.repeat(500_000), 'jam'].map((item) => commands.order(item)),
+  )
+  await told('disk-full', cluster.node('n1'))
+  connections[0]!.exec('PRAGMA max_page_count = 5000')
+
+  t.deepEqual(await ordered, [1, 2, 3])
+  for await (const { index, event } of events()) {
+    t.deepEqual(event, { ordered: index })
+    if (index === 3) break
+  }
+})
+
+test('the commits in a deleted write-ahead log are saved before the log is compacted', async (t) => {
+  const { cluster, handle, compact } = await start(t, { names: ['n1'] })
+  const file = databaseIn(cluster.dataDir('n1'))
+  await handle.commands.order('tea')
+  rmSync(`${file}-wal`)
+  await handle.commands.order('jam')
+
+  await compact('n1')
+
+  const image = path.join(cluster.directory, 'image')
+  cpSync(path.dirname(file), image, { recursive: true })
+  const survivor = connect(path.join(image, 'state.db'))
+  t.is(survivor.prepare('SELECT * FROM orders').all().length, 2)
+  survivor.close()
+})
+
+test('a single node without its database replays a complete log', async (t) => {
+  const { cluster, handle, compact, on } = await start(t, { names: ['n1'] })
+  await handle.commands.order('tea', { idempotencyKey: 'k' })
+  await compact('n1')
+  await handle.commands.order('jam')
+  rmSync(databaseIn(cluster.dataDir('n1')))
+  await t.throwsAsync(compact('n1'), { message: /was deleted/ })
+  await cluster.stop('n1')
+
+  await cluster.open('n1')
+
+  const { commands, queries } = await on('n1')
+  t.is(await commands.order('tea', { idempotencyKey: 'k' }), 1)
+  t.deepEqual(await queries.items(), ['tea', 'jam'])
+})
+
+test('a database that is ahead of its log is refused, and the remedy works', async (t) => {
+  const { cluster, on } = await start(t, { names: ['n1'] })
+  await cluster.stop('n1')
+  const putBack = cluster.keepCopy('n1')
+  await cluster.open('n1')
+  await (await on('n1')).commands.order('tea')
+  await cluster.stop('n1')
+  const file = databaseIn(cluster.dataDir('n1'))
+  const newer = readFileSync(file)
+  putBack()
+  writeFileSync(file, newer)
+
+  const node = await cluster.open('n1')
+
+  await t.throwsAsync(node.replicate('default', shop), { message: /but the log ends with/ })
+  await cluster.stop('n1')
+  rmSync(path.join(cluster.dataDir('n1'), 'default', 'machine'), { recursive: true })
+  await cluster.open('n1')
+  t.is(await (await on('n1')).commands.order('jam'), 1)
+})
