@@ -163,10 +163,13 @@ async function compile() {
   if (!(await runLogged(process.execPath, gyp('configure')))) return false
   const CXXFLAGS = [process.env.CXXFLAGS, await precompileHeader()].join(' ')
   const total = addonSources().length
+  let quarters = 0
   const progress = setInterval(() => {
-    const started = fs.readFileSync(logPath, 'utf8').match(compileLine)?.length
-    if (started !== undefined) console.log(`clustor: compiling file ${started} of ${total}`)
-  }, 20_000)
+    const started = fs.readFileSync(logPath, 'utf8').match(compileLine)?.length ?? 0
+    if (Math.floor((4 * started) / total) === quarters) return
+    quarters = Math.floor((4 * started) / total)
+    console.log(`clustor: compiling file ${started} of ${total}`)
+  }, 1_000)
   const words = gyp('build', '--jobs', String(os.availableParallelism()))
   return runLogged(process.execPath, words, { CXXFLAGS }).finally(() => clearInterval(progress))
 }
