@@ -104,7 +104,9 @@ test('of two rollbacks at once at most one succeeds, and a repetition completes 
 test('a rollback is not repeated without the node that may have completed the first one', async (t) => {
   const { cluster, request } = await backedUp(t)
   const lastVersion = await cluster.fill('default', 'not backed up', 5)
-  await cluster.node('n1').cluster.rollBackPartition(request)
+  // It does not wait for the others to get the new history.
+  const hasty = cluster.node('n1').cluster.rollBackPartition({ ...request, timeoutMs: 1 })
+  await t.throwsAsync(hasty, { message: /only 1 of its 3 voters/ })
   await cluster.stop('n1')
   const again = () => cluster.node('n2').cluster.rollBackPartition(request)
 

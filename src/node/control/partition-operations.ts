@@ -165,7 +165,10 @@ export class PartitionOperations {
     const { partition: name, timeoutMs = longTimeoutMs } = request
     const control = this.control()
     this.#ports.authority.assertMayUse('fenced-histories')
-    await control.hearsAll()
+    if (!(await control.hearsAll()) && this.#ports.authority.partition(name) === undefined) {
+      const message = `this node has not caught up with its cluster, and does not know ${name} yet; try again`
+      throw new ClustorError('ERR_UNAVAILABLE', message, { fields: { partition: name } })
+    }
     await this.assertExists(name)
     const known = this.#ports.authority.partition(name)
     if (known === undefined || staleScope() === 'node') throw cannotRollBack(name)
@@ -173,7 +176,10 @@ export class PartitionOperations {
     const holders = this.#ports.authority.holdersOf(name)
     if (holders.some(({ replica }) => replica === members.self)) {
       const voterCount = control.placement.voterCountOf(known)
-      return rollbacks.run({ ...known, holders, voterCount }, request)
+      const plan = { ...known, holders, voterCount }
+      const rolledBack = await rollbacks.run(plan, request)
+      await rollbacks.untilReplicated(plan, timeoutMs)
+      return rolledBack
     }
     const holder = holders.find(({ replica }) => isConnected(replica))
     if (holder === undefined)

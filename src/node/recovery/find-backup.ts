@@ -26,6 +26,9 @@ interface BackupQuery extends RestoreTarget {
   readonly signal?: AbortSignal | undefined
 }
 
+/** A restore that ends longer before the chosen time says so. */
+const unremarkedMsMax = 60_000
+
 /** What a restore reads. */
 export interface FoundBackup {
   readonly plan: RestorePlan
@@ -120,6 +123,13 @@ function warningsOf(
   if (doubtful !== undefined) {
     warnings.push(
       `${partition}: entries ${index + 1} to ${doubtful.lastIndex} were left out, because a clock stepped back and their upload time is unknown; to include them, use --partition and --index`,
+    )
+  }
+  // Usually the partition was idle. The backup cannot tell that from an outage during which its nodes restarted.
+  const lastMs = history.pieces.find(({ lastIndex }) => lastIndex === index)?.storedMs ?? atMs
+  if (atMs - lastMs > unremarkedMsMax && highestIndexOf(history) > index) {
+    warnings.push(
+      `${partition}: the last restored entry is from ${new Date(lastMs).toISOString()}, ${Math.round((atMs - lastMs) / 1000)} s before the chosen time. If the partition took writes in between, use --partition and an --index above ${index}`,
     )
   }
   const gap = gapsOf(history).find(({ firstIndex }) => firstIndex === index + 1)

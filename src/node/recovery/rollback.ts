@@ -1,5 +1,6 @@
 /** Rolls a partition of a running cluster back to its backup (docs/explanation/replica-loss.md, "A rollback"). */
 import path from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
@@ -21,7 +22,7 @@ import { inspectSurvivor } from '../replicas/survivor.js'
 import { forceReplica } from './force-recovery.js'
 import { restoreTo, staging } from './restore-backup.js'
 
-export interface RollbackPorts extends Pick<PeerNetwork, 'callReplica'> {
+export interface RollbackPorts extends Pick<PeerNetwork, 'callReplica' | 'isConnected'> {
   readonly config: NodeConfig
   readonly members: ClusterMembers
   readonly host: PartitionHost
@@ -52,6 +53,9 @@ interface Round {
 }
 
 const askTimeoutMs = 10_000
+const lookMs = 50
+/** A rollback that has its majority waits for the other connected holders for as long again, and this much more. */
+const stragglerMs = 30_000
 
 export class Rollbacks {
   readonly #ports: RollbackPorts
@@ -93,6 +97,44 @@ export class Rollbacks {
       () => this.#runs.delete(name),
     )
     return run.done
+  }
+
+  /** Resolves when a majority of the holders vote in the new history, so that no later write depends on one disk.
+   *  @throws ERR_TIMEOUT; ERR_CLOSED when the node closes. */
+  async untilReplicated(
+    { name, voterCount, holders }: RollbackPlan,
+    timeoutMs: number,
+  ): Promise<void> {
+    const { host, members, isConnected, signal } = this.#ports
+    const wanted = Math.min(voterCount, holders.length)
+    const startMs = performance.now()
+    let restoredIndex: number | undefined
+    let endMs = startMs + timeoutMs
+    for (; !signal.aborted; await pause(lookMs)) {
+      const status = host.get(name)?.status()
+      restoredIndex ??= status?.lastIndex
+      // The restored snapshot and log begin with the voters of the old history.
+      const isReplaying = status === undefined || status.appliedIndex < (restoredIndex ?? 0)
+      const count = isReplaying ? 1 : status.configuration.incoming.length
+      const hasMajority = 2 * count > wanted
+      if (hasMajority) endMs = Math.min(endMs, 2 * performance.now() - startMs + stragglerMs)
+      const connected = holders.filter(
+        ({ replica }) => replica === members.self || isConnected(replica),
+      )
+      const isComplete = hasMajority && count >= Math.min(wanted, connected.length)
+      if (!isComplete && performance.now() < endMs) continue
+      if (hasMajority) return
+      const message = `${name} was rolled back, but only ${count} of its ${wanted} voters have the new history. Do not repeat the rollback; clustor repair --wait follows the others`
+      throw new ClustorError('ERR_TIMEOUT', message, {
+        outcome: 'unknown',
+        fields: { partition: name },
+      })
+    }
+    const message = `${name} was rolled back, but its node closed before the others had the new history`
+    throw new ClustorError('ERR_CLOSED', message, {
+      outcome: 'unknown',
+      fields: { partition: name },
+    })
   }
 
   async #rollBack(plan: RollbackPlan, request: RollbackRequest): Promise<RolledBack> {

@@ -17,6 +17,7 @@ import type { StoredSnapshot } from '../../snapshot/stored-snapshot.js'
 import { sliceBatch } from '../../wal/frames.js'
 import type { FrameBatch } from '../../wal/replica-log.js'
 import { asClustorError } from '../stop-errors.js'
+import { AppliedTimes } from './applied-times.js'
 
 /** What a shipper needs of its replica. */
 export interface BackupParts {
@@ -61,6 +62,7 @@ export class BackupShipper {
   readonly #lagMs: number
   readonly #closing = new AbortController()
   readonly #clock: UploadClock
+  readonly #applied: AppliedTimes
   #shippedIndex: LogIndex | null = null
   #roundsUntilAudit = 0
   /** The last entry of the newest snapshot that is there. */
@@ -77,6 +79,7 @@ export class BackupShipper {
   constructor(parts: BackupParts, lagMs: number) {
     this.#parts = { ...parts, backup: parts.backup.until(this.#closing.signal) }
     this.#lagMs = lagMs
+    this.#applied = new AppliedTimes(lagMs)
     this.#clock = new UploadClock({
       wallMs: () => parts.store.nowMs(),
       monotonicMs: () => performance.now(),
@@ -98,6 +101,7 @@ export class BackupShipper {
   }
 
   tick(nowMs: number): void {
+    this.#applied.note(this.#parts.appliedIndex(), performance.now())
     if (this.#shipping !== null) return
     if (!this.#parts.isLeader()) {
       // Another leader ships meanwhile: what is there is looked up again.
@@ -304,8 +308,11 @@ export class BackupShipper {
     this.#shippedIndex = asIndex(next - 1)
     const count = this.#count('shipping the log', 'entries', last - next + 1)
     while (next <= last) {
-      const { range, bytes } = await this.#parts.read(next, last, pieceBytesMax)
-      await backup.putLog(range, bytes, this.#clock.next())
+      const overdue = this.#applied.overdue(next, performance.now())
+      const end = asIndex(Math.min(last, overdue?.index ?? last))
+      const { range, bytes } = await this.#parts.read(next, end, pieceBytesMax)
+      const ageMs = overdue === null ? 0 : performance.now() - overdue.atMs
+      await backup.putLog(range, bytes, this.#clock.next(ageMs))
       this.#shippedIndex = range.lastIndex
       count(range.lastIndex - next + 1)
       next = asIndex(range.lastIndex + 1)

@@ -6,7 +6,7 @@ export interface LogPiece {
   readonly key: string
   readonly firstIndex: number
   readonly lastIndex: number
-  /** When it was stored, milliseconds since 1970: its entries are older. */
+  /** When it was stored or was due to be, milliseconds since 1970: its entries are older. */
   readonly storedMs: number
 }
 

@@ -34,9 +34,10 @@ export class UploadClock {
     this.#lastMs = pieces.reduce((last, { storedMs }) => Math.max(last, storedMs), 0)
   }
 
-  /** The time for the next log object. */
-  next(): number {
-    const nowMs = this.#read()
+  /** The time for the next log object. @param ageMs how long ago all its entries were already applied. */
+  next(ageMs = 0): number {
+    const clockMs = this.#read()
+    const nowMs = Math.min(clockMs, Math.max(Math.ceil(clockMs - ageMs), this.#lastMs))
     // Two uploads within a millisecond must not look undated.
     this.#lastMs = nowMs === this.#lastMs ? nowMs + 1 : Math.max(nowMs, this.#lastMs)
     return this.#lastMs
