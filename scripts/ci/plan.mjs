@@ -16,7 +16,7 @@ const isOfNode = (file) => /^test\/(node|operations)\//.test(file)
 
 /** @param {string} file a test, of which an ordinary user may have to skip a part */
 const needsRoot = (file) =>
-  /mountingTest|gete?uid/.test(readFileSync(path.join(packageRoot, file), 'utf8'))
+  /mountingTest|'mount'|gete?uid/.test(readFileSync(path.join(packageRoot, file), 'utf8'))
 
 /** These take minutes. They start first, so that none of them runs alone at the end of stage 3. */
 const longProcessFiles =

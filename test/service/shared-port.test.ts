@@ -13,6 +13,8 @@ import { replaceFile } from '../../src/os/replace-file.js'
 import * as security from '../../src/security.js'
 import { Gate, HttpClient, SharedPort } from '../../src/service.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
+import { hasOpenSsl } from '../support/find-program.js'
+import { testNeeding } from '../support/needs.js'
 
 const { Credentials, filesIn } = security
 const hourMs = 3_600_000
@@ -75,24 +77,29 @@ test('one port serves plain HTTP and TLS, and closes a connection whose certific
   t.regex(await ask(client), /was revoked/)
 })
 
-test('a CA file with only an intermediate trusts what that CA issued, and not its sibling', async (t) => {
-  const at = await site(t)
-  await writeFile(at('ext'), 'basicConstraints=critical,CA:true\nkeyUsage=keyCertSign\n')
-  for (const name of ['mid', 'sibling']) {
-    await security.createAuthority(at(name), { cluster: 'shop', days: 2 })
-    const script = `openssl req -new -key ${name}/ca.key -subj /CN=${name} |
+testNeeding(
+  'OpenSSL',
+  hasOpenSsl(),
+  'a CA file with only an intermediate trusts what that CA issued, and not its sibling',
+  async (t) => {
+    const at = await site(t)
+    await writeFile(at('ext'), 'basicConstraints=critical,CA:true\nkeyUsage=keyCertSign\n')
+    for (const name of ['mid', 'sibling']) {
+      await security.createAuthority(at(name), { cluster: 'shop', days: 2 })
+      const script = `openssl req -new -key ${name}/ca.key -subj /CN=${name} |
       openssl x509 -req -CA ca/ca.pem -CAkey ca/ca.key -days 1 -extfile ext -out ${name}/ca.pem`
-    await promisify(execFile)('sh', ['-c', script], { cwd: at() })
-    await security.issueCertificate(at(name), at(`${name}-client`), wanted('client'))
-  }
-  await security.issueCertificate(at('mid'), at('node'), wanted('node'))
-  const { ask } = await open(t, at('node'))
-  const client = await security.clientTls(at('mid-client'))
-  const other = await security.clientTls(at('sibling-client'))
+      await promisify(execFile)('sh', ['-c', script], { cwd: at() })
+      await security.issueCertificate(at(name), at(`${name}-client`), wanted('client'))
+    }
+    await security.issueCertificate(at('mid'), at('node'), wanted('node'))
+    const { ask } = await open(t, at('node'))
+    const client = await security.clientTls(at('mid-client'))
+    const other = await security.clientTls(at('sibling-client'))
 
-  t.is(await ask(client), 'spiffe://shop/client/x')
-  t.regex(await ask({ ...other, ca: client.ca }), /not from an authority that this node trusts/)
-})
+    t.is(await ask(client), 'spiffe://shop/client/x')
+    t.regex(await ask({ ...other, ca: client.ca }), /not from an authority that this node trusts/)
+  },
+)
 
 test('a renewal by signing request is served at once, and a wrong one changes nothing', async (t) => {
   const at = await site(t)
