@@ -19,7 +19,7 @@ import { Lease } from './lease.js'
 import type { LeaseOptions } from './lease.js'
 import { acquire, queuePrefix, tryAcquire } from './lock.js'
 import type { Lock, LockOptions } from './lock.js'
-import { checkPutOptions, checkRange } from './option-keys.js'
+import { checkDeleteOptions, checkPutOptions, checkRange } from './option-keys.js'
 import type { PutOptions } from './option-keys.js'
 import { list, scan, unexpected } from './scan.js'
 import type { Listing, Scan, ScanOptions } from './scan.js'
@@ -79,7 +79,7 @@ export class KeyValueClient {
   /** Removes a key; one that is not there is no error: previousVersion is 0 then. */
   delete(key: string, options: ProposalOptions = {}): Promise<KeyValueResult> {
     return this.#change(() => {
-      refuseUnknown('delete', options, proposalKeys, 'for a condition, use compareAndSet with null')
+      checkDeleteOptions(options)
       return { kind: 'delete', key }
     }, options)
   }

@@ -1,7 +1,7 @@
 /** What the calls of a key-value client accept. */
 import { invalidArgument } from '../base/values.js'
 import { keysOf, warnUnknown } from '../options/check.js'
-import { harmfulInProposals } from '../transport/wire/call-options.js'
+import { harmfulInProposals, proposalKeys } from '../transport/wire/call-options.js'
 import type { ProposalOptions } from '../transport/wire/call-options.js'
 import type { KeyRange } from './codec.js'
 import type { Expiry } from './transaction.js'
@@ -49,4 +49,20 @@ export function checkPutOptions(call: string, options: PutOptions): void {
 /** @throws ERR_INVALID_ARGUMENT */
 export function checkRange(call: string, range: KeyRange): void {
   warnUnknown(`the range of ${call}`, range, rangeKeys, harmfulInRanges)
+}
+
+/** Names of options that would restrict a delete. Ignoring one would delete a key that its caller wants to keep. */
+const conditionName =
+  /^(if|only|unless|when|where|dry)|version|revision|expect|prev|match|value|etag|^cas$|condition/i
+
+/** One object of options may serve `put` and `delete`. @throws ERR_INVALID_ARGUMENT for an option that looks like a condition. */
+export function checkDeleteOptions(options: unknown): void {
+  const conditions = Object.keys(options ?? {}).filter((name) => conditionName.test(name))
+  const remedies = conditions.map(
+    (name) => [name, 'for a condition, use compareAndSet with null'] as const,
+  )
+  warnUnknown('delete', options, proposalKeys, {
+    ...harmfulInProposals,
+    ...Object.fromEntries(remedies),
+  })
 }

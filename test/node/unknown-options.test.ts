@@ -26,6 +26,17 @@ async function start(t: ExecutionContext) {
   return { cluster, client, store: client.keyValue('default') }
 }
 
+test('delete takes the options of put, and can be passed to map', async (t) => {
+  const { store } = await start(t)
+  const options = { ttlMs: 60_000, timeoutMs: 60_000 }
+  for (const key of 'abc') await store.put(key, 'v', options)
+
+  await store.delete('a', options)
+  await Promise.all(['b', 'c'].map(store.delete.bind(store) as (key: string) => Promise<unknown>))
+
+  t.is(await store.count(), 0)
+})
+
 test('an option is refused if the call deletes, or if ignoring it gives a wrong result', async (t) => {
   const { cluster, client, store } = await start(t)
   await store.put('kept', 'v')
@@ -37,7 +48,7 @@ test('an option is refused if the call deletes, or if ignoring it gives a wrong 
 
   await refused(/start; use from/, store.list({ start: 'a', end: 'b' } as never))
   await refused(/compareAndSet/, store.delete('kept', { version: 1 } as never))
-  await refused(/did you mean timeoutMs/, store.delete('kept', { timeout: 1 } as never))
+  await refused(/compareAndSet/, store.delete('kept', { ifMatch: 'x' } as never))
   await refused(/use ttlMs/, store.put('a', 'v', { ttl: 1_000 } as never))
   await refused(/ttlMs/, store.put('a', 'v', 1_000 as never))
   await refused(/use lease/, store.put('a', 'v', { leaseId: lease.id } as never))
