@@ -3,6 +3,7 @@ import type { ExecutionContext } from 'ava'
 
 import type { PartitionStatus } from '../../src/replica/partition-status.js'
 import { until } from '../../src/testing.js'
+import type { PreparedCluster } from '../../src/testing.js'
 import type { Client } from '../../src/client.js'
 import type { LogRepair } from '../../src/node/replicas/repairs.js'
 import { startCommand } from './command.js'
@@ -19,7 +20,11 @@ export class StartedNodes extends KeyValueNodes {
   #flags: readonly string[] = []
 
   /** @param flags for `clustor start` of every node. */
-  static async create(t: ExecutionContext, flags: readonly string[] = []): Promise<StartedNodes> {
+  static async create<Nodes extends StartedNodes>(
+    this: new (prepared: PreparedCluster) => Nodes,
+    t: ExecutionContext,
+    flags: readonly string[] = [],
+  ): Promise<Nodes> {
     const options = { owner: t, names }
     const nodes = new this(await StartedNodes.prepare(options))
     nodes.#flags = flags

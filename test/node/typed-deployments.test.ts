@@ -64,11 +64,11 @@ test('a migration that throws only after its rehearsal is rejected, and can be c
     return state
   }
   const second = defineMachine({ ...list(), previous: first, migrate })
-  const { commands, queries, version } = await deploy(cluster, second, ['n1', 'n2'])
+  const handle = await deploy(cluster, second, ['n1', 'n2'])
   const added = new Promise((resolve) => {
     onRehearsal = () => {
       onRehearsal = () => null
-      resolve(commands.add('late'))
+      resolve(handle.commands.add('late'))
     }
   })
   await until(() =>
@@ -85,7 +85,7 @@ test('a migration that throws only after its rehearsal is rejected, and can be c
       (name) => (cluster.node(name).partition('default')?.status().snapshots?.index ?? 0) > 0,
     ),
   )
-  t.deepEqual([await version(), await queries.items()], [1, ['a', 'late']])
+  t.deepEqual([await handle.version(), await handle.queries.items()], [1, ['a', 'late']])
   const corrected = await deploy(cluster, defineMachine({ ...list(), previous: first }))
   await until(async () => (await corrected.version()) === 2)
   t.deepEqual(await corrected.queries.items(), ['a', 'late'])
@@ -95,10 +95,10 @@ test('a storage can be added when only some replicas have started from a snapsho
   const plain = defineMachine(plainList())
   await using cluster = await start(plain)
   await (await cluster.node('n1').whenOpen('default')).snapshot()
-  const { commands, version } = await deploy(cluster, defineMachine({ ...list(), previous: plain }))
-  await until(async () => (await version()) === 2)
+  const handle = await deploy(cluster, defineMachine({ ...list(), previous: plain }))
+  await until(async () => (await handle.version()) === 2)
 
-  await commands.add('b')
+  await handle.commands.add('b')
 
   t.like(await cluster.node('n1').cluster.compareReplicas({ partition: 'default' }), {
     majority: ['n1', 'n2', 'n3'],

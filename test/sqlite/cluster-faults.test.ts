@@ -96,17 +96,17 @@ test('a command waits for room, and then runs once', async (t) => {
     machines: { limited },
     requestTimeoutMs: 60_000,
   })
-  const { commands, events } = await cluster.node('n1').replicate('default', limited)
+  const handle = await cluster.node('n1').replicate('default', limited)
   connections[0]!.exec('PRAGMA max_page_count = 50')
 
   const ordered = Promise.all(
-    ['tea', 'x'.repeat(500_000), 'jam'].map((item) => commands.order(item)),
+    ['tea', 'x'.repeat(500_000), 'jam'].map((item) => handle.commands.order(item)),
   )
   await told('disk-full', cluster.node('n1'))
   connections[0]!.exec('PRAGMA max_page_count = 5000')
 
   t.deepEqual(await ordered, [1, 2, 3])
-  for await (const { index, event } of events()) {
+  for await (const { index, event } of handle.events()) {
     t.deepEqual(event, { ordered: index })
     if (index === 3) break
   }

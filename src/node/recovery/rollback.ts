@@ -110,7 +110,7 @@ export class Rollbacks {
     const startMs = performance.now()
     let restoredIndex: number | undefined
     let endMs = startMs + timeoutMs
-    for (; !signal.aborted; await pause(lookMs)) {
+    while (!signal.aborted) {
       const status = host.get(name)?.status()
       restoredIndex ??= status?.lastIndex
       // The restored snapshot and log begin with the voters of the old history.
@@ -122,7 +122,10 @@ export class Rollbacks {
         ({ replica }) => replica === members.self || isConnected(replica),
       )
       const isComplete = hasMajority && count >= Math.min(wanted, connected.length)
-      if (!isComplete && performance.now() < endMs) continue
+      if (!isComplete && performance.now() < endMs) {
+        await pause(lookMs)
+        continue
+      }
       if (hasMajority) return
       const message = `${name} was rolled back, but only ${count} of its ${wanted} voters have the new history. Do not repeat the rollback; clustor repair --wait follows the others`
       throw new ClustorError('ERR_TIMEOUT', message, {

@@ -97,7 +97,7 @@ export async function defineSqliteShop(site: Site): Promise<ShopVersions> {
     initial: (db) => db.exec(`${schema}; ${addNote}`),
     migrate: (db) => db.exec(addNote),
     commands: first.commands,
-    queries: { orders: (db) => db.prepare('SELECT * FROM orders ORDER BY id').all() },
+    queries: { orders: (db) => db.prepare<Order>('SELECT * FROM orders ORDER BY id').all() },
   })
   return { first, second } as unknown as ShopVersions
 }
