@@ -41,7 +41,7 @@ export class CeptraClient {
     if (wrong !== undefined) {
       throw new CeptraError(
         'ERR_SETTING',
-        `"${wrong}" is no address of a node, such as http://127.0.0.1:26020`,
+        `"${wrong}" is not the address of a node, such as http://127.0.0.1:26020`,
       )
     }
     this.#servers = [...servers]

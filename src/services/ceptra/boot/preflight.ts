@@ -127,7 +127,7 @@ const isFor = (certificate: X509Certificate, host: string): boolean =>
 async function readMaterial(name: VariableName, file: string): Promise<Buffer> {
   const found = await stat(file).catch(() => null)
   if (found === null) throw refusal(name, file, 'does not exist')
-  if (!found.isFile()) throw refusal(name, file, 'is no file')
+  if (!found.isFile()) throw refusal(name, file, 'is not a file')
   if (found.size === 0) throw refusal(name, file, 'is empty')
   return readFile(file).catch((cause: unknown) => {
     throw refusal(name, file, `cannot be read (${messageOf(cause)})`)
@@ -138,7 +138,7 @@ function parse<Material>(name: VariableName, file: string, read: () => Material)
   try {
     return read()
   } catch (cause) {
-    throw refusal(name, file, `is no PEM of its kind (${messageOf(cause)})`)
+    throw refusal(name, file, `does not contain the expected PEM data (${messageOf(cause)})`)
   }
 }
 

@@ -41,7 +41,7 @@ export const examples = [
   'bootstrapper pre-stop spec.json n1 n1 41',
   'telemetry_guard --catalog telemetry/catalog.json',
   'spec_sync --check',
-  ...['ceptra', 'dr_cutover', 'bootstrapper'].map((name) => `source <(${name} completion bash)`),
+  ...['ceptra', 'dr_cutover', 'bootstrapper'].map((name) => `eval "$(${name} completion bash)"`),
 ]
 
 const firstSteps = /^ceptra (dev|define examples|load data|why ALERT)/

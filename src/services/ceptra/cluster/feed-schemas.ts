@@ -35,14 +35,14 @@ export function checkFeed(
   const refuse = (what: string): never => {
     throw new CeptraError(
       'ERR_SETTING',
-      `${url} is no ${name} feed: ${what}; look at CEPTRA_CONTROL_PLANE_URL and ${pathVariables[name]}`,
+      `${url} is not a valid ${name} feed: ${what}; look at CEPTRA_CONTROL_PLANE_URL and ${pathVariables[name]}`,
     )
   }
   if (status !== 200 && status !== 204) refuse(`it answered ${status}`)
   if (name === 'activation_barrier' && ['', 'null'].includes(text.trim())) return
   const value = parse(text)
   const { isList, fields } = schemas[name]
-  if (isList !== Array.isArray(value)) refuse(isList ? 'it is no list' : 'it is no object')
+  if (isList !== Array.isArray(value)) refuse(isList ? 'expected a list' : 'expected an object')
   if (name === 'placement' && Array.isArray(value) && value.length === 0)
     refuse('it has no partitions')
   for (const item of isList ? (value as unknown[]) : [value]) {

@@ -116,7 +116,7 @@ function typeOf(phase: Field): string {
     phase
       .get('type')
       .fail(
-        `"${type}" is no type of phase; there are source.events, aggregate.promql, classify.cel and sink.http`,
+        `"${type}" is not a phase type; there are source.events, aggregate.promql, classify.cel and sink.http`,
       )
   }
   return type
@@ -167,7 +167,7 @@ function readSource(phase: Field, dialect: Dialect): Source {
 function readNamed(expressions: Expressions, fields: Field): NamedExpression[] {
   return fields.entries().map(([name, field]) => {
     if (!/^[a-zA-Z_]\w*$/.test(name))
-      field.fail(`"${name}" is no name: letters, digits, underscores`)
+      field.fail(`"${name}" is not a valid name: use letters, digits and underscores`)
     return { name, expression: compileAs(expressions, field) }
   })
 }
@@ -186,7 +186,9 @@ function readQueries(phase: Field, declared: Declared, dialect: Dialect): NamedQ
       checkQuery(field, query, declared)
       if (query.range.offsetMs > 0) requireGate(field, dialect, 'offset')
       if (windowMs !== null && query.range.windowMs % windowMs !== 0) {
-        window.fail(`the window of ${name} is no multiple of the phase's window ${window.text()}`)
+        window.fail(
+          `the window of ${name} is not a multiple of the phase's window ${window.text()}`,
+        )
       }
       return { phase: nameOf(phase), name, text, query }
     })

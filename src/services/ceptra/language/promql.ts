@@ -15,6 +15,8 @@ export const rangeFunctions = [
 ] as const
 export type RangeFunction = (typeof rangeFunctions)[number]
 
+export const isCounterFunction = (fn: RangeFunction): boolean => fn === 'rate' || fn === 'increase'
+
 /** What joins the series of a lane. */
 export const aggregations = ['sum', 'count', 'avg', 'min', 'max', 'topk'] as const
 export type Aggregation = (typeof aggregations)[number]
@@ -159,7 +161,8 @@ function readWindow(tokens: Tokens): number {
   if (tokens.peek() !== '[') tokens.fail('a window such as [5m] is missing')
   tokens.next()
   const windowMs = parseDuration(tokens.peek())
-  if (windowMs === null) tokens.fail(`${shown(tokens.peek())} is no duration; write for example 5m`)
+  if (windowMs === null)
+    tokens.fail(`${shown(tokens.peek())} is not a duration; write for example 5m`)
   tokens.next()
   tokens.take(']')
   return windowMs
@@ -234,7 +237,7 @@ class Tokens {
     if (!/^["'`]./s.test(text)) this.fail(`expected a text in quotes, found ${shown(text)}`)
     const read = (escape: string): string =>
       unescaped(escape.slice(1)) ??
-      this.fail(`${escape} is no escape; in a regular expression write \\${escape}`)
+      this.fail(`${escape} is not a valid escape; in a regular expression write \\${escape}`)
     const inner = text.slice(1, -1)
     const value = text.startsWith('`') ? inner : inner.replaceAll(escapePattern, read)
     this.#position++

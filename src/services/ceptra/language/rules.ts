@@ -66,6 +66,10 @@ export interface Condition {
   readonly isMonotonic: boolean
 }
 
+/** Whether a rule has none of `for`, `absent`, `sequence` and `unless`. */
+export const isPlainRule = ({ forMs, absentMs, sequence, unless }: Rule): boolean =>
+  (forMs ?? absentMs ?? sequence ?? unless) === null
+
 export const eventVariables = ['payload', 'headers', 'partition_key']
 const timeVariables = ['window_start_ns', 'window_end_ns', 'watermark_ns', 'processing_time_ns']
 
@@ -103,7 +107,10 @@ function readBindings(fields: Field, queries: readonly NamedQuery[]): Bindings {
     const names = queries.flatMap((query, position) =>
       query.phase === phase ? [[query.name, position] as const] : [],
     )
-    if (names.length === 0) field.fail(`"${field.text()}" is no phase.NAME.metrics with queries`)
+    if (names.length === 0)
+      field.fail(
+        `"${field.text()}" does not name a phase with queries; expected phase.NAME.metrics`,
+      )
     bindings.set(alias, new Map(names))
   }
   return bindings

@@ -39,7 +39,7 @@ const mistakes: readonly (readonly [string, Partial<Environment>, RegExp])[] = [
     { CEPTRA_TLS_IDENTITY_CERT: '/none' },
     /CERT: \/none does not exist/,
   ],
-  ['a key that is a folder', { CEPTRA_TLS_IDENTITY_KEY: '/tmp' }, /KEY: \/tmp is no file/],
+  ['a key that is a folder', { CEPTRA_TLS_IDENTITY_KEY: '/tmp' }, /KEY: \/tmp is not a file/],
   ['an empty bundle', { CEPTRA_TLS_TRUST_BUNDLE: `${folder}/empty` }, /BUNDLE: .*\/empty is empty/],
   [
     'the key of somebody else',

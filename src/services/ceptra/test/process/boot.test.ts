@@ -12,7 +12,7 @@ test('an answer that is no feed, or a taken port, ends the boot with the name of
   const cluster = await Cluster.create(t, { count: 1 })
 
   const { code, stderr } = await cluster.run('n1', 'CEPTRA_CP_FEATURE_PATH=/healthz ceptra start')
-  t.regex(stderr, /healthz is no feature_manifest feed.*CEPTRA_CP_FEATURE_PATH/)
+  t.regex(stderr, /healthz is not a valid feature_manifest feed.*CEPTRA_CP_FEATURE_PATH/)
   t.is(code, 1)
 
   for (const [offset, name] of [

@@ -53,7 +53,7 @@ test('load names the line that is refused, takes the others, and ends with 1', a
 })
 
 const mistakes = [
-  ['ceptra status --server localhost:26020', 1, /"localhost:26020" is no address of a node/],
+  ['ceptra status --server localhost:26020', 1, /"localhost:26020" is not the address of a node/],
   ['ceptra status --server http://127.0.0.1:1', 1, /cannot reach .* `ceptra dev`/],
   ['ceptra load .', 1, /\. is a folder/],
   ['ceptra dev --partitions many', 1, /whole number from 1 to 64/],

@@ -27,7 +27,7 @@ for (const [line, expected] of [
     const [name = '', ...words] = line.split(' ')
 
     const { stdout } = await run(
-      `source <(${name} completion bash); COMP_WORDS=(${line}); COMP_CWORD=${words.length}; _${name}; echo "\${COMPREPLY[@]}"`,
+      `eval "$(${name} completion bash)"; COMP_WORDS=(${line}); COMP_CWORD=${words.length}; _${name}; echo "\${COMPREPLY[@]}"`,
     )
 
     t.is(stdout.trim(), expected)
