@@ -4,6 +4,7 @@ const refusals = {
   ERR_BUNDLE_VERSION: { status: 409, retryable: false },
   ERR_BUNDLE_UNKNOWN: { status: 404, retryable: false },
   ERR_BUSY: { status: 503, retryable: true },
+  ERR_ENCODING_UNSUPPORTED: { status: 415, retryable: false },
   ERR_EVENT_UNKNOWN: { status: 404, retryable: false },
   ERR_EVENT_FORGOTTEN: { status: 410, retryable: false },
   ERR_GATE_CLOSED: { status: 409, retryable: false },

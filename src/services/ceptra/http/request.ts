@@ -11,6 +11,7 @@ import { RequestError } from '../http-request.js'
 const reasons: Readonly<Record<string, string>> = {
   ERR_BUSY: 'TRANSIENT_BACKPRESSURE',
   ERR_DISK_FULL: 'TRANSIENT_BACKPRESSURE',
+  ERR_ENCODING_UNSUPPORTED: 'PERMANENT_PAYLOAD',
   ERR_FROZEN: 'PERMANENT_EPOCH',
   ERR_ROUTING_EPOCH: 'PERMANENT_EPOCH',
   ERR_LIMIT: 'PERMANENT_PAYLOAD',
@@ -134,7 +135,7 @@ export const bodyOf = ({ body }: FastifyRequest): string =>
   typeof body === 'string' || Buffer.isBuffer(body) ? body.toString() : ''
 
 /** The body of a request to a route with `eventRoute`, unpacked. */
-export const bytesOf = ({ body }: FastifyRequest): Buffer =>
+export const bytesOf = ({ body }: Pick<FastifyRequest, 'body'>): Buffer =>
   Buffer.isBuffer(body) ? body : Buffer.alloc(0)
 
 /** Routes that take events. Vector sends batches of up to 10 MB, and drops one that is refused. */
@@ -151,7 +152,13 @@ const unpackedBytesMax = 32 * 1024 * 1024
 export function takeText(app: FastifyInstance): void {
   const unpacked = new Map<FastifyRequest, number>()
   const unpack = (request: FastifyRequest, sent: Buffer): Buffer | CeptraError => {
-    if (!/^(x-)?gzip$/i.test(request.headers['content-encoding'] ?? '')) return sent
+    const encoding = request.headers['content-encoding'] ?? ''
+    if (!/^(x-)?gzip$/i.test(encoding)) {
+      // Some senders put their character set into this header.
+      if (/^(|identity|none|utf-?8)$/i.test(encoding)) return sent
+      const message = `the content encoding ${JSON.stringify(encoding)} is not supported; use gzip or no compression`
+      return new CeptraError('ERR_ENCODING_UNSUPPORTED', message)
+    }
     if ([...unpacked.values()].reduce((sum, bytes) => sum + bytes, 0) > unpackedBytesMax) {
       return new CeptraError('ERR_BUSY', 'too many large requests are under way: send it again')
     }

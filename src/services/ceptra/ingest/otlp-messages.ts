@@ -1,43 +1,32 @@
-/** Reads and writes the messages of OTLP with the code that the OpenTelemetry project generates from its definitions. */
+/** Reads and writes the messages of OTLP. */
 import { createRequire } from 'node:module'
 import { parseExactJson } from 'clustor/service'
 import type protobuf from 'protobufjs'
 import { CeptraError, messageOf } from '../errors.js'
+import { otlpSchema } from './otlp-schema.js'
 
 export type Signal = 'logs' | 'metrics'
 export type Encoding = 'protobuf' | 'json'
 
-interface MessageType {
-  decode(reader: protobuf.Reader): unknown
-  encode(message: unknown): protobuf.Writer
-  fromObject(object: unknown): unknown
-}
-
-type Services = Record<Signal, { v1: Record<string, MessageType> }>
-
-const signalNames = { logs: 'Logs', metrics: 'Metrics' } as const
+const requestTypes = { logs: 'LogsRequest', metrics: 'MetricsRequest' } as const
 /** An empty message takes two bytes on the wire and a hundred in memory, so the size of a body does not bound its cost. */
 const messagesMax = 1_000_000
 const openingBrace = 0x7b
 
-// The generated code is large, and most nodes never need it.
-const require = createRequire(import.meta.url)
+/** The library is loaded at the first request, because most nodes never need it. */
+const library = (): typeof protobuf =>
+  createRequire(import.meta.url)('protobufjs') as typeof protobuf
 
-function typeOf(
-  signal: Signal,
-  name: 'ServiceRequest' | 'ServiceResponse' | 'PartialSuccess',
-): MessageType {
-  const root = require('@opentelemetry/otlp-transformer/build/src/generated/root.js') as {
-    opentelemetry: { proto: { collector: Services } }
-  }
-  return root.opentelemetry.proto.collector[signal].v1[
-    `Export${signalNames[signal]}${name}`
-  ] as MessageType
+let root: protobuf.Root | undefined
+
+function typeOf(name: string): protobuf.Type {
+  root ??= library().parse(otlpSchema).root
+  return root.lookupType(name)
 }
 
 /** @throws ERR_PAYLOAD_INVALID, ERR_LIMIT */
 export function decodeRequest(signal: Signal, encoding: Encoding, body: Buffer): unknown {
-  const type = typeOf(signal, 'ServiceRequest')
+  const type = typeOf(requestTypes[signal])
   try {
     return encoding === 'json' ? type.fromObject(parseJson(body)) : type.decode(readerOf(body))
   } catch (cause) {
@@ -53,23 +42,20 @@ export function encodeResponse(
   encoding: Encoding,
   { rejected, errorMessage }: { rejected: number; errorMessage: string },
 ): Buffer {
-  const field = signal === 'logs' ? 'rejectedLogRecords' : 'rejectedDataPoints'
+  const jsonField = signal === 'logs' ? 'rejectedLogRecords' : 'rejectedDataPoints'
+  const field = encoding === 'json' ? jsonField : 'rejected'
   const response =
     errorMessage === '' ? {} : { partialSuccess: { [field]: String(rejected), errorMessage } }
-  return encoding === 'json'
-    ? jsonOf(response)
-    : bytesOf(typeOf(signal, 'ServiceResponse'), response)
+  return encoding === 'json' ? jsonOf(response) : bytesOf(typeOf('Response'), response)
 }
 
-/** A `google.rpc.Status` without a code. Its message is field 2, as in a partial success. */
+/** A `google.rpc.Status` without a code. */
 export const encodeStatus = (encoding: Encoding, message: string): Buffer =>
-  encoding === 'json'
-    ? jsonOf({ message })
-    : bytesOf(typeOf('logs', 'PartialSuccess'), { errorMessage: message })
+  encoding === 'json' ? jsonOf({ message }) : bytesOf(typeOf('Status'), { message })
 
 const jsonOf = (value: object): Buffer => Buffer.from(JSON.stringify(value))
 
-const bytesOf = (type: MessageType, value: object): Buffer =>
+const bytesOf = (type: protobuf.Type, value: object): Buffer =>
   Buffer.from(type.encode(type.fromObject(value)).finish())
 
 const tooMany = (): CeptraError =>
@@ -78,7 +64,7 @@ const tooMany = (): CeptraError =>
     'the request has too many records and attributes: send smaller batches',
   )
 
-function parseJson(body: Buffer): unknown {
+function parseJson(body: Buffer): object {
   let count = 0
   for (let at = body.indexOf(openingBrace); at >= 0; at = body.indexOf(openingBrace, at + 1)) {
     if (++count > messagesMax) throw tooMany()
@@ -86,17 +72,21 @@ function parseJson(body: Buffer): unknown {
   const policy = { warn: () => undefined, roundsFractions: true }
   const { value } = parseExactJson(body.toString(), { lineNumber: 1, position: 1 }, policy)
   if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value
-  throw new Error('it is no JSON object')
+  throw new Error('expected a JSON object')
 }
 
-/** Counts tags and lengths, of which each nested message has one pair and each of its strings another. */
+/** Counts tags and lengths, of which each nested message has one pair and each of its strings another. A bucket of an
+ *  exponential histogram can be a single byte, so those count too. */
 function readerOf(body: Buffer): protobuf.Reader {
-  const reader = (require('protobufjs/minimal') as typeof protobuf).Reader.create(body)
-  const read = reader.uint32.bind(reader)
+  const reader = library().Reader.create(body)
   let count = 0
-  reader.uint32 = () => {
-    if (++count > 4 * messagesMax) throw tooMany()
-    return read()
-  }
+  const counting =
+    <Value>(read: () => Value) =>
+    (): Value => {
+      if (++count > 4 * messagesMax) throw tooMany()
+      return read()
+    }
+  reader.uint32 = counting(reader.uint32.bind(reader))
+  reader.uint64 = counting(reader.uint64.bind(reader))
   return reader
 }

@@ -35,6 +35,7 @@ interface LogRecord {
 
 /** The fields of all kinds of data points. */
 interface DataPoint {
+  readonly startTimeUnixNano: Long | null
   readonly timeUnixNano: Long | null
   readonly attributes: Attributes
   readonly flags: number | null
@@ -46,7 +47,17 @@ interface DataPoint {
   readonly max?: number | null
   readonly bucketCounts?: readonly Long[]
   readonly explicitBounds?: readonly number[]
+  readonly scale?: number
+  readonly zeroCount?: Long
+  readonly zeroThreshold?: number
+  readonly positive?: Buckets | null
+  readonly negative?: Buckets | null
   readonly quantileValues?: readonly { quantile: number | null; value: number | null }[]
+}
+
+interface Buckets {
+  readonly offset: number
+  readonly bucketCounts: readonly Long[]
 }
 
 const metricTypes = {
@@ -69,7 +80,11 @@ type Metric = Readonly<Record<keyof typeof metricTypes, Points>> & {
 }
 
 interface Scoped {
-  readonly scope: { readonly name: string | null } | null
+  readonly scope: {
+    readonly name: string
+    readonly version: string
+    readonly attributes: Attributes
+  } | null
   readonly logRecords?: readonly LogRecord[]
   readonly metrics?: readonly Metric[]
 }
@@ -108,9 +123,12 @@ export function* otlpEvents(
       .map((name) => resource[name])
       .filter((name) => typeof name === 'string')
     const source = names.join('/') || 'unknown'
+    const earliestStartMs = earliestStartOf(group)
     for (const scoped of group.scopeLogs ?? group.scopeMetrics ?? []) {
       const scope = scoped.scope?.name ?? ''
-      for (const { id, time, data } of itemsOf(scoped, encoding)) {
+      const items =
+        signal === 'logs' ? logItems(scoped, encoding) : pointItems(scoped, earliestStartMs)
+      for (const { id, time, data } of items) {
         yield {
           specversion: '1.0',
           id,
@@ -125,8 +143,12 @@ export function* otlpEvents(
   }
 }
 
-function* itemsOf({ logRecords = [], metrics = [] }: Scoped, encoding: Encoding): Generator<Item> {
+function* logItems({ logRecords = [] }: Scoped, encoding: Encoding): Generator<Item> {
   for (const record of logRecords) yield logItem(record, encoding)
+}
+
+function* pointItems({ scope, metrics = [] }: Scoped, earliestStartMs: number): Generator<Item> {
+  const { version = '', attributes = [] } = scope ?? {}
   for (const metric of metrics) {
     if (metric.data === undefined) continue
     const { dataPoints, aggregationTemporality } = metric[metric.data]
@@ -136,13 +158,43 @@ function* itemsOf({ logRecords = [], metrics = [] }: Scoped, encoding: Encoding)
       type: metricTypes[metric.data],
       unit: metric.unit ?? '',
       temporality,
+      ...(version !== '' && { scope_version: version }),
+      ...(attributes.length > 0 && { scope_attributes: objectOf(attributes) }),
     }
     for (const point of dataPoints) {
       if (((point.flags ?? 0) & noRecordedValue) !== 0) continue
-      const data = { ...head, ...valuesOf(point), attributes: objectOf(point.attributes) }
+      const data = {
+        ...head,
+        ...valuesOf(point),
+        start_time: startOf(point, earliestStartMs),
+        attributes: objectOf(point.attributes),
+      }
       yield { time: millisecondsOf(point.timeUnixNano), data }
     }
   }
+}
+
+function earliestStartOf({ scopeMetrics = [] }: Resourced): number {
+  let earliestMs = Infinity
+  for (const metric of scopeMetrics.flatMap(({ metrics = [] }) => metrics)) {
+    for (const point of metric.data === undefined ? [] : metric[metric.data].dataPoints) {
+      earliestMs = Math.min(earliestMs, millisecondsOf(point.startTimeUnixNano) ?? Infinity)
+    }
+  }
+  return earliestMs
+}
+
+/** In OTLP, a start that equals the time of the point means that the real start is unknown. But an SDK with a coarse clock sends
+ *  the same for a series that has just begun. That is the case if its resource has been measuring for longer. */
+function startOf(
+  { startTimeUnixNano, timeUnixNano }: DataPoint,
+  earliestStartMs: number,
+): number | undefined {
+  const [startMs, timeMs] = [millisecondsOf(startTimeUnixNano), millisecondsOf(timeUnixNano)]
+  if (startMs === undefined || startMs !== timeMs) return startMs
+  const isKnown =
+    earliestStartMs < startMs || startTimeUnixNano?.toString() !== timeUnixNano?.toString()
+  return isKnown ? startMs - 1 : undefined
 }
 
 function logItem(record: LogRecord, encoding: Encoding): Item {
@@ -165,21 +217,40 @@ function logItem(record: LogRecord, encoding: Encoding): Item {
   return { id: attributes['log.record.uid'], time, data }
 }
 
+const numberOf = (long: Long): number => Number(long.toString())
+
+/** JSON has no infinity and no NaN, so they keep the names that OTLP's JSON gives them. */
+const doubleOf = (value: number): number | string =>
+  Number.isFinite(value) ? value : String(value)
+
+const bucketsOf = (buckets: Buckets | null = null): object => ({
+  offset: buckets?.offset ?? 0,
+  bucket_counts: buckets?.bucketCounts.map(numberOf) ?? [],
+})
+
 function valuesOf(point: DataPoint): object {
-  const numberOf = (long: Long): number => Number(long.toString())
-  const { asDouble, asInt, count, sum, min, max } = point
-  if (count === undefined) return { value: asInt ? numberOf(asInt) : asDouble }
+  // A field that was not sent has its default on the prototype.
+  const sent = (name: 'asDouble' | 'asInt' | 'sum' | 'min' | 'max'): number | string | undefined =>
+    Object.hasOwn(point, name) ? doubleOf(numberOf(point[name] ?? 0)) : undefined
+  if (point.count === undefined) return { value: sent('asInt') ?? sent('asDouble') ?? null }
   return {
-    count: numberOf(count ?? 0),
-    sum: sum ?? undefined,
-    min: min ?? undefined,
-    max: max ?? undefined,
+    count: numberOf(point.count ?? 0),
+    sum: sent('sum'),
+    min: sent('min'),
+    max: sent('max'),
     bucket_counts: point.bucketCounts?.map(numberOf),
-    explicit_bounds: point.explicitBounds,
+    explicit_bounds: point.explicitBounds?.map(doubleOf),
+    ...(point.scale !== undefined && {
+      scale: point.scale,
+      zero_count: numberOf(point.zeroCount ?? 0),
+      zero_threshold: point.zeroThreshold,
+      positive: bucketsOf(point.positive),
+      negative: bucketsOf(point.negative),
+    }),
     quantiles:
       point.quantileValues &&
       Object.fromEntries(
-        point.quantileValues.map(({ quantile, value }) => [quantile ?? 0, value ?? 0]),
+        point.quantileValues.map(({ quantile, value }) => [quantile ?? 0, doubleOf(value ?? 0)]),
       ),
   }
 }
@@ -202,6 +273,8 @@ function plainOf(any: AnyValue | null): unknown {
       const digits = any.intValue.toString()
       return Number.isSafeInteger(Number(digits)) ? Number(digits) : digits
     }
+    case 'doubleValue':
+      return doubleOf(any.doubleValue)
     case 'bytesValue':
       return Buffer.from(any.bytesValue).toString('base64')
     case 'arrayValue':
