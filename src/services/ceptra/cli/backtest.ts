@@ -1,20 +1,21 @@
 import { once } from 'node:events'
-import type { InputOptions } from 'clustor/service'
+import type { InputOptions, TextRecord } from 'clustor/service'
 import { Command } from 'commander'
 import type { DerivedEvent } from '../engine/outbox.js'
 import type { ComparisonResult } from '../explain/comparison.js'
 import type { MappingOptions } from '../ingest/mapping.js'
-import type { Rule } from '../language/rules.js'
 import { counted, describeEvent, note } from './describe.js'
 import { addEventFileFlags, EventFile } from './event-file.js'
 import { findEvents, readText } from './files.js'
 import { describeHealth } from './health.js'
 import type { ServerOptions } from './server.js'
 import { clientOf, withServer } from './server.js'
+import { TimeSorter } from './time-sorter.js'
 
 interface BacktestOptions extends ServerOptions, InputOptions, MappingOptions {
   readonly events?: string
   readonly json?: true
+  readonly sort: boolean
 }
 
 /** `backtest BUNDLE`: over the log of the cluster, beside the version in force; with `--events` over a file, without a cluster. */
@@ -26,6 +27,7 @@ export function backtestCommand(): Command {
       '--events <file>',
       'read events from this NDJSON, JSON or CSV file; - for standard input',
     )
+    .option('--no-sort', 'evaluate the events as they are read, as `load` does')
     .option('--json', 'print derived events as NDJSON')
   addEventFileFlags(command)
   return withServer(command).action(async (file: string, options: BacktestOptions) => {
@@ -62,6 +64,7 @@ async function runFile(text: string, file: string, options: BacktestOptions): Pr
   const { compileBundle } = await import('../language/bundle.js')
   const { Backtest } = await import('../explain/backtest.js')
   const { warningsOf } = await import('../engine/budget.js')
+  const { isPlainRule } = await import('../language/rules.js')
   const bundle = compileBundle(text)
   for (const warning of warningsOf(bundle)) note(warning)
   // A file has no latency to save, so its alerts wait for the watermark and equal those of the sorted file.
@@ -77,12 +80,12 @@ async function runFile(text: string, file: string, options: BacktestOptions): Pr
   const events = await EventFile.open(file, options, {
     bundles: [bundle],
     withoutTime: 'the newest time so far (or 1970) is used',
-    needsTime: bundle.queries.length > 0 || bundle.rules.some(isTimed),
+    needsTime: bundle.queries.length > 0 || !bundle.rules.every(isPlainRule),
   })
   const { input } = events
   let taken = 0
   try {
-    for await (const lines of events.lines()) {
+    for await (const lines of options.sort ? sortedLines(events) : events.lines()) {
       const derived: DerivedEvent[] = []
       try {
         for (const line of lines) {
@@ -112,5 +115,22 @@ async function runFile(text: string, file: string, options: BacktestOptions): Pr
   if (refused > 0) process.exitCode = 1
 }
 
-const isTimed = ({ forMs, absentMs, sequence, unless }: Rule): boolean =>
-  (forMs ?? absentMs ?? sequence ?? unless) !== null
+const linesPerBatch = 1_000
+
+/** The events in the order of their times. If the file cannot be read to its end, those before the error come first. */
+async function* sortedLines(events: EventFile): AsyncGenerator<TextRecord[]> {
+  const sorter = new TimeSorter()
+  try {
+    for await (const lines of events.lines()) {
+      for (const line of lines) {
+        const problem = sorter.add(line)
+        if (problem !== null) events.input.skip(line, problem)
+      }
+    }
+  } finally {
+    const batch: TextRecord[] = []
+    for (const line of sorter.sorted())
+      if (batch.push(line) === linesPerBatch) yield batch.splice(0)
+    yield batch
+  }
+}

@@ -4,8 +4,10 @@ import path from 'node:path'
 import type { InputOptions, TextRecord } from 'clustor/service'
 import { addEventFlags, addInputFlags, EventFields, FieldCheck, InputFile } from 'clustor/service'
 import type { Command } from 'commander'
+import { Option } from 'commander'
 import type { MappingOptions } from '../ingest/mapping.js'
 import { EventMapping } from '../ingest/mapping.js'
+import { presetNames } from '../ingest/presets.js'
 import type { Bundle } from '../language/bundle.js'
 import type { PayloadField } from '../language/payload-fields.js'
 import { payloadFields } from '../language/payload-fields.js'
@@ -37,7 +39,12 @@ export class EventFile {
   ): Promise<EventFile> {
     const fields = payloadFields(settings.bundles)
     const labels = fields.filter(({ isLabel, isNumber }) => isLabel && !isNumber)
-    const nameFields = [...EventFields.namesOf(options), ...labels.flatMap((field) => field.path)]
+    const timeColumns = typeof options.time === 'string' ? options.time.split(',') : []
+    const nameFields = [
+      ...EventFields.namesOf(options),
+      ...timeColumns,
+      ...labels.flatMap((field) => field.path),
+    ]
     const input = await InputFile.open(name, options, {
       note,
       ...settings,
@@ -83,7 +90,10 @@ export class EventFile {
 /** Adds the flags of every command that reads a file of events. */
 export const addEventFileFlags = (command: Command): Command =>
   addEventFlags(addInputFlags(command, { onError: 'continue', hasFields: true }))
-    .option('--source <name>', 'the sender of records that name none')
+    .addOption(
+      new Option('--preset <name>', 'the program that wrote the records').choices(presetNames),
+    )
+    .option('--source <name>', 'the sender of the records')
     .option('--key <field>', 'field with the partition key, such as user')
 
 const digestOf = (fields: object): string =>

@@ -4,9 +4,10 @@ import type { ObjectRecord } from 'clustor/service'
 import { parseExactJson, RecordError } from 'clustor/service'
 import type { FastifyRequest } from 'fastify'
 import { entryBytesMax } from '../cluster/routing.js'
+import { parseLine } from '../engine/event.js'
 import { CeptraError, messageOf } from '../errors.js'
 import type { MappingOptions } from '../ingest/mapping.js'
-import { EventMapping } from '../ingest/mapping.js'
+import { EventMapping, senderOfInvalid } from '../ingest/mapping.js'
 import { isPlainEvent } from '../ingest/plain-event.js'
 import type { PayloadField } from '../language/payload-fields.js'
 import { withParameters } from './mapping-options.js'
@@ -15,18 +16,21 @@ import { bytesOf, invalid } from './request.js'
 /** A record as JSON or as an object, or why it cannot be read. */
 export type SentRecord = string | { readonly fields: ObjectRecord['fields'] } | RecordError
 
+type SentRequest = Pick<FastifyRequest, 'headers' | 'body'>
+
 /** More than fit into a request if they are events. Each other item would cost every replica a refusal. */
 export const recordsMax = 200_000
 /** Every OTLP record repeats its resource, so events can be much larger than their request. */
 const charactersMax = 64 * 1024 * 1024
 /** Raft's heartbeats share this thread, so it pauses after so much work. */
 const sliceCharacters = 256 * 1024
+const senderCharactersMax = 64
 
 const numberPolicy = { warn: () => undefined, roundsFractions: true }
 
 /** The events of one request. */
 export class EventBatch {
-  /** A record with a problem is `null` here, which its partition refuses. */
+  /** A record with a problem has only its sender here, so its partition refuses it. */
   readonly lines: string[] = []
   /** Why, by position. */
   readonly problems = new Map<number, string>()
@@ -34,27 +38,29 @@ export class EventBatch {
   isShipped = false
   /** Whether the mapping has changed a record. */
   isConverted = false
-  readonly #request: FastifyRequest
+  readonly #request: SentRequest
   readonly #mapping: EventMapping | null
+  readonly #options: MappingOptions
   readonly #hasOptions: boolean
   #digest: string | undefined
   #nonce: string | undefined
 
   /** @param options null for records that are events already. @param fields those that the bundles read. */
   constructor(
-    request: FastifyRequest,
+    request: SentRequest,
     options: MappingOptions | null,
     fields: readonly PayloadField[],
   ) {
     const deriveId = ({ position }: ObjectRecord, timeMs: number | null): string =>
       `${this.#originOf(timeMs)}-${position}`
     this.#request = request
-    this.#hasOptions = Object.keys(options ?? {}).length > 0
+    this.#options = options ?? {}
+    this.#hasOptions = Object.keys(this.#options).length > 0
     try {
       this.#mapping = options && new EventMapping(options, { ...numberPolicy, fields, deriveId })
     } catch (error) {
       throw invalid(
-        `the query parameter time_zone is no zone such as Europe/Berlin (${messageOf(error)})`,
+        `the query parameter time_zone must be a zone such as Europe/Berlin (${messageOf(error)})`,
       )
     }
   }
@@ -85,9 +91,15 @@ export class EventBatch {
       this.lines.push(line)
     } catch (error) {
       this.problems.set(this.lines.length, problemOf(error))
-      this.lines.push('null')
+      this.lines.push(this.#placeholderOf(record))
     }
     return line.length
+  }
+
+  #placeholderOf(sent: SentRecord): string {
+    const record = typeof sent === 'string' ? parseLine(sent) : 'fields' in sent && sent.fields
+    const source = senderOfInvalid(record, this.#options).slice(0, senderCharactersMax)
+    return source === '' ? 'null' : JSON.stringify({ source, partitionkey: '' })
   }
 
   #lineOf(sent: SentRecord): string {
@@ -101,7 +113,7 @@ export class EventBatch {
         ? parseExactJson(sent, place, numberPolicy)
         : { text: original, value: sent.fields }
     if (typeof value !== 'object' || value === null || Array.isArray(value)) {
-      throw new RecordError('the event is no JSON object')
+      throw new RecordError('the event is not a JSON object')
     }
     const fields = value as ObjectRecord['fields']
     const line = this.#mapping.map({ lineNumber: position + 1, position, text, fields, original })
@@ -125,7 +137,7 @@ export class EventBatch {
 
 function problemOf(error: unknown): string {
   if (error instanceof RecordError) return withParameters(error.message)
-  if (error instanceof SyntaxError) return `the event is no JSON object: ${error.message}`
+  if (error instanceof SyntaxError) return `the event is not a JSON object: ${error.message}`
   if (error instanceof RangeError) return 'the event is nested too deeply'
   throw error
 }

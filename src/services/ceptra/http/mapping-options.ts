@@ -1,6 +1,7 @@
 /** The options of the mapping in the query of a request. They are the flags of `ceptra load`. */
 import type { FastifyRequest } from 'fastify'
 import type { MappingOptions } from '../ingest/mapping.js'
+import { presetNames } from '../ingest/presets.js'
 import { invalid } from './request.js'
 
 /** @throws ERR_PAYLOAD_INVALID */
@@ -16,7 +17,10 @@ export function mappingOptionsOf({ query }: FastifyRequest): MappingOptions {
     if (value === undefined || values.includes(value)) return value
     throw invalid(`the query parameter ${name} must be one of ${values.join(', ')}`)
   }
+  // The body shows its own syntax, so a sender that names it has nothing to add.
+  const namesSyntax = /json/i.test(text('format') ?? '')
   const options = {
+    preset: namesSyntax ? undefined : choice('format', presetNames),
     id: field('id'),
     time: field('time'),
     timeUnit: choice('time_unit', ['s', 'ms', 'us', 'ns']),

@@ -5,11 +5,16 @@ import { EventFields, RecordError, quote } from 'clustor/service'
 import { decodeData } from '../engine/event-data.js'
 import { asLabel } from '../engine/sources.js'
 import type { PayloadField } from '../language/payload-fields.js'
+import type { Preset, PresetName } from './presets.js'
+import { presets, usualHostFields } from './presets.js'
 import { Stamps } from './stamps.js'
+import { withJoinedTime } from './time-columns.js'
 
 /** What a user can say about records, as flags or in the query of a request. */
 export interface MappingOptions extends EventOptions {
-  /** The `source` of records that name none. */
+  /** The program that wrote the records. The other options override it. */
+  readonly preset?: PresetName
+  /** The sender. Only an event with its own `id` and `source` keeps the latter, because the two are its identity. */
   readonly source?: string
   /** The field of the payload whose value is the partition key. */
   readonly key?: string
@@ -56,27 +61,32 @@ export class EventMapping {
   #toEvent(record: ObjectRecord): string {
     const { fields } = record
     const isCloudEvent = 'specversion' in fields
+    const { preset } = this.#options
+    if (preset !== undefined && !isCloudEvent) return this.#byPreset(record, presets[preset])
     const stampMs = isCloudEvent ? null : this.#stamps.read(record)
-    const timeMs = stampMs ?? this.#times.read(record).timeMs
+    const timeMs = stampMs ?? this.#timeOf(record)
     const ownId = this.#ids.read(record).id
     const id = ownId ?? this.#ports.deriveId(record, timeMs)
     const { source = '', time: given = null } = fields
     const time = isReadAs(given, timeMs) ? given : timeMs
     const key = this.#keyOf(isCloudEvent ? fields['data'] : fields)
-    const isShipped = stampMs !== null && ownId === null
-    const isUnnamed = source === '' && this.#options.source !== undefined
+    const isShipped = ownId === null && (stampMs !== null || isLoggerRecord(record))
+    const named =
+      source === '' || source === null || ownId === null ? this.#options.source : undefined
     const needsEnvelope =
-      isShipped || isUnnamed || typeof source !== 'string' || this.#overwrites(fields, ownId, time)
+      isShipped ||
+      named !== undefined ||
+      typeof source !== 'string' ||
+      this.#overwrites(fields, ownId, time)
     if (needsEnvelope && !isCloudEvent) {
-      this.#ports.check?.check(fields, record)
-      return JSON.stringify({
-        specversion: '1.0',
-        id,
-        source: this.#sourceOf(fields, { isShipped }),
-        time: time ?? undefined,
-        partitionkey: key ?? fields['partitionkey'] ?? (typeof source === 'string' ? source : ''),
-        data: fields,
-      })
+      // In a shipper's record, `source` is a stream or a network peer, so the host comes first.
+      const sender =
+        named ?? (isShipped ? hostOf(fields, [...usualHostFields, 'source']) : sourceText(source))
+      return this.#wrap(
+        record,
+        { id, source: sender, time },
+        typeof source === 'string' ? source : '',
+      )
     }
     // A record that the engine reads correctly stays as it is: the engine compares a repeated event with the first.
     const isSame = fields['id'] === id && time === given && key === undefined
@@ -102,21 +112,44 @@ export class EventMapping {
     )
   }
 
-  /** In a shipper's record, `source` is a stream or a network peer, so the host comes first. */
-  #sourceOf(fields: Fields, { isShipped }: { isShipped: boolean }): string {
-    const { source = null } = fields
-    if (isShipped) {
-      const names = [
-        ...hostFields.map((path) => fieldAt(fields, path)),
-        this.#options.source,
-        source,
-      ]
-      return (
-        names.find((name): name is string => typeof name === 'string' && name !== '') ?? 'unknown'
+  #byPreset(record: ObjectRecord, { timeFields, hostFields }: Preset): string {
+    const options = this.#options
+    const time =
+      options.time === undefined ? this.#stamps.readFrom(record, timeFields) : this.#timeOf(record)
+    if (time === null && options.time === undefined) {
+      throw new RecordError(
+        `field ${timeFields.map(quote).join(' or ')} does not hold a time; name another field with --time, or pass --no-time`,
       )
     }
-    if (source === null || source === '') return this.#options.source ?? 'file'
-    return typeof source === 'string' ? source : JSON.stringify(source)
+    const ownId = options.id === undefined ? null : this.#ids.read(record).id
+    const id = ownId ?? this.#ports.deriveId(record, time)
+    return this.#wrap(
+      record,
+      { id, source: options.source ?? hostOf(record.fields, hostFields), time },
+      '',
+    )
+  }
+
+  /** Makes a record the data of a CloudEvent. */
+  #wrap(
+    record: ObjectRecord,
+    { id, source, time }: { id: string; source: string; time: unknown },
+    defaultKey: string,
+  ): string {
+    const { fields } = record
+    this.#ports.check?.check(fields, record)
+    return JSON.stringify({
+      specversion: '1.0',
+      id,
+      source,
+      time: time ?? undefined,
+      partitionkey: this.#keyOf(fields) ?? fields['partitionkey'] ?? defaultKey,
+      data: fields,
+    })
+  }
+
+  #timeOf(record: ObjectRecord): number | null {
+    return this.#times.read(withJoinedTime(record, this.#options.time)).timeMs
   }
 
   #keyOf(payload: unknown): string | undefined {
@@ -145,8 +178,30 @@ export class EventMapping {
   }
 }
 
-/** Where Vector, Fluent Bit, syslog-ng and the Elastic Common Schema name the machine. */
-const hostFields = ['host', 'host.name', 'hostname', 'HOST', '_HOSTNAME', 'kubernetes.host']
+/** pino and bunyan write these fields into every record. */
+const isLoggerRecord = ({ fields }: ObjectRecord): boolean =>
+  'hostname' in fields &&
+  'time' in fields &&
+  ('msg' in fields || 'pid' in fields) &&
+  !('source' in fields)
+
+/** Log formats write a dash for a missing value. */
+const isName = (value: unknown): value is string =>
+  typeof value === 'string' && value !== '' && value !== '-'
+
+const hostOf = (fields: Fields, paths: readonly string[]): string =>
+  paths.map((path) => fieldAt(fields, path)).find(isName) ?? 'unknown'
+
+function sourceText(source: unknown): string {
+  if (source === null || source === '') return 'file'
+  return typeof source === 'string' ? source : JSON.stringify(source)
+}
+
+/** The sender of a record that cannot become an event, for reports. */
+export function senderOfInvalid(record: unknown, { source, preset }: MappingOptions): string {
+  const paths = preset === undefined ? [...usualHostFields, 'source'] : presets[preset].hostFields
+  return source ?? paths.map((path) => fieldAt(record, path)).find(isName) ?? ''
+}
 
 const member = (value: unknown, name: string): unknown =>
   typeof value === 'object' && value !== null && Object.hasOwn(value, name)

@@ -31,6 +31,11 @@ export class Stamps {
     return stampMs === null ? null : (this.#timeIn(record, 'time') ?? stampMs)
   }
 
+  /** The time in the first of some fields that has one. */
+  readFrom(record: ObjectRecord, names: readonly string[]): number | null {
+    return names.map((name) => this.#timeIn(record, name)).find((time) => time !== null) ?? null
+  }
+
   #timeIn(record: ObjectRecord, name: string): number | null {
     const { fields, original } = record
     // Spreadsheets capitalize their headers.

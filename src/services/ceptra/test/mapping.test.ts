@@ -1,5 +1,6 @@
 import test from 'ava'
 import { parseExactJson } from 'clustor/service'
+import { TimeSorter } from '../cli/time-sorter.js'
 import { EventMapping } from '../ingest/mapping.js'
 import type { MappingOptions } from '../ingest/mapping.js'
 import { isPlainEvent } from '../ingest/plain-event.js'
@@ -67,4 +68,73 @@ test('options name the id, the time, the source and the partition key', (t) => {
     partitionkey: 'web',
     data: record,
   })
+})
+
+const [date, timestamp, time] = [1_704_067_200.5, '2024-01-01T00:00:00.5Z', 1_704_067_200_500]
+const shipped: [name: string, record: object, options: MappingOptions, expected?: object][] = [
+  ['the parameter wins over a host', { date, host: 'client' }, { source: 'web' }],
+  ['the parameter wins over a stream', { time, source: 'stdout' }, { source: 'web' }],
+  ['a dash is not a host', { date, host: '-', hostname: 'web' }, {}],
+  ['Vector names the Kubernetes node', { timestamp, kubernetes: { pod_node_name: 'web' } }, {}],
+  ['pino names its host', { time, hostname: 'web', msg: 'x' }, {}],
+  [
+    'an id and a source stay together',
+    { id: 'a', time, source: 'web' },
+    { source: 'x' },
+    { id: 'a' },
+  ],
+  [
+    'the preset fluent-bit',
+    { date, id: 7, time: 3, host: 'client', hostname: 'web' },
+    { preset: 'fluent-bit' },
+  ],
+  ['the preset vector', { timestamp, id: 7, host: 'web' }, { preset: 'vector' }],
+  ['the preset pino', { time, id: 7, hostname: 'web' }, { preset: 'pino' }],
+  ['the preset ecs', { '@timestamp': timestamp, host: { name: 'web' } }, { preset: 'ecs' }],
+  ['the preset syslog-ng', { ISODATE: timestamp, HOST: 'web' }, { preset: 'syslog-ng' }],
+  [
+    'parameters win over a preset',
+    { time: 1, at: time, n: 7, hostname: 'x' },
+    { preset: 'pino', id: 'n', time: 'at', source: 'web' },
+    { id: '7' },
+  ],
+  [
+    'a time in two fields',
+    { Date: '2024-01-01', Time: '00:00:00,500' },
+    { time: 'Date,Time', source: 'web' },
+  ],
+]
+
+for (const [name, record, options, expected] of shipped) {
+  test(`id, sender and time of a record: ${name}`, (t) => {
+    t.like(JSON.parse(map(JSON.stringify(record), options)), {
+      id: 'derived',
+      source: 'web',
+      time,
+      ...expected,
+    })
+  })
+}
+
+test('a record without the time that a preset or an option names is refused', (t) => {
+  t.throws(() => map('{}', { preset: 'vector' }), { message: /"timestamp" does not hold a time/ })
+  t.throws(() => map('{"d":"2024-01-01"}', { time: 'd,t' }), { message: /"t" is missing/ })
+})
+
+test('events that exceed the memory of the sort come in the order of time, then of the file', (t) => {
+  const random = randomNumbers(5)
+  const events = Array.from({ length: 2_000 }, (_, n) => ({
+    id: `${n}`,
+    time: Math.floor(300 * random()),
+    text: '€\n'.repeat(n % 50),
+  }))
+  const sorter = new TimeSorter(100_000)
+
+  for (const [position, event] of events.entries())
+    sorter.add({ position, lineNumber: position, text: JSON.stringify(event) })
+
+  t.deepEqual(
+    Array.from(sorter.sorted(), ({ text }) => text),
+    events.toSorted((a, b) => a.time - b.time).map((event) => JSON.stringify(event)),
+  )
 })
