@@ -36,7 +36,7 @@ const patternsBySet = {
     /^test\/sim\/run-seed\./,
     /^test\/wal\/bench-append\./,
     /\/caxton\/test\/(adoption|invocations|keys|protocols|readme-saga|sagas)\./,
-    /\/ceptra\/test\/(event-time|quick|senders)\./,
+    /\/ceptra\/test\/(event-time|isolation|quick|senders)\./,
     /\/craton\/test\/(recovery|sql)\//,
   ],
   /** `npm test`: all other tests in worker threads. */

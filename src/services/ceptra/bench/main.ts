@@ -1,4 +1,4 @@
-// What an event costs, in processor time of all threads: `npm run bench:ceptra -- [engine] [log] [http] [backtest] [lanes] [series]`.
+// What an event costs, in processor time of all threads: `npm run bench:ceptra -- [engine] [log] [http] [backtest] [lanes] [series] [rules]`.
 import { mkdtemp, rm } from 'node:fs/promises'
 import path from 'node:path'
 import { diskTmpdir } from 'clustor/service'
@@ -11,6 +11,7 @@ import { Ceptra } from '../node/ceptra.js'
 import type { Services } from '../node/services.js'
 import { SystemLog } from '../telemetry/system-log.js'
 import { compareBacktest } from './backtest.js'
+import { compareRuleCounts } from './rules.js'
 import { compareSizes } from './scaling.js'
 import { bundle, makeLine } from './workload.js'
 
@@ -38,6 +39,7 @@ const parts: Readonly<Record<string, () => Promise<string>>> = {
     }),
   lanes: () => Promise.resolve(compareSizes('lanes')),
   series: () => Promise.resolve(compareSizes('series')),
+  rules: () => Promise.resolve(compareRuleCounts()),
   backtest: async () => {
     const { ceptra, prometheus } = await compareBacktest()
     return `${ceptra.toFixed(2)} s beside ${prometheus.toFixed(2)} s of Prometheus' query_range: ${(ceptra / prometheus).toFixed(2)} of it`
@@ -47,7 +49,7 @@ const parts: Readonly<Record<string, () => Promise<string>>> = {
 const named = process.argv.slice(2)
 for (const name of named.length > 0 ? named : Object.keys(parts)) {
   const part = parts[name]
-  if (part === undefined) throw new Error(`${name} is none of ${Object.keys(parts).join(', ')}`)
+  if (part === undefined) throw new Error(`${name} is not one of ${Object.keys(parts).join(', ')}`)
   console.log(`${name}: ${await part()}`)
 }
 

@@ -3,7 +3,7 @@ import { messageOf } from '../errors.js'
 import type { NodeState } from '../node/state.js'
 import { describeSinks } from './deliveries.js'
 import { counted, moment, shown } from './describe.js'
-import { describeHealth, describeSenders } from './health.js'
+import { describeFault, describeHealth, describeSenders } from './health.js'
 import type { ServerOptions } from './server.js'
 import { clientOf, withServer } from './server.js'
 import { describeMemory, describeUncounted } from './uncounted.js'
@@ -45,15 +45,19 @@ function printPartition(partition: NodeState['partitions'][number]): void {
     stall === null ? '' : `, stalled ${Math.round(stall.lagMs / 1_000)} s behind another bundle`
   if (horizon !== null) console.log(`    windows are final up to ${moment(horizon)}${held}`)
   console.log(`    ${describeMemory(partition)}`)
+  for (const fault of (partition as Partial<typeof partition>).faults ?? []) {
+    console.log(`    ${describeFault(fault)}`)
+  }
   for (const each of partition.bundles) {
     const { name: bundle, version, alerts, lanes, watermark } = each
     console.log(
       `    ${bundle} version ${version}: ${counted(alerts, 'alert')} firing, ${counted(lanes, 'lane')}, ${watermark === null ? 'no event yet' : `watermark ${moment(watermark)}`}`,
     )
-    // A node of an earlier release reports neither.
-    const { senders = null, health = [] } = each as Partial<typeof each>
+    // A node of an earlier release does not report these.
+    const { senders = null, health = [], faults = [] } = each as Partial<typeof each>
     const lines = [
       ...describeSenders(senders),
+      ...faults.map(describeFault),
       ...describeUncounted(each),
       ...health.map(describeHealth),
     ]

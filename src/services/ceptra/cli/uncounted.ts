@@ -1,4 +1,5 @@
 /** How the commands report events that were accepted but not counted. */
+import { faultySendersMax } from '../engine/sender-faults.js'
 import type { PartitionView } from '../partition/queries.js'
 import { counted, shown } from './describe.js'
 
@@ -7,17 +8,25 @@ type BundleView = PartitionView['bundles'][number]
 const mebibytes = (bytes: number): string => `${(bytes / 1024 ** 2).toFixed(1)} MiB`
 
 /** The lines of `status` below a bundle. */
-export function describeUncounted({ name, uncounted, recent, mostlyLate }: BundleView): string[] {
+export function describeUncounted(bundle: BundleView): string[] {
+  const { name, uncounted, recent, mostlyLate } = bundle
   const counts = Object.entries(uncounted)
     .filter(([, count]) => count > 0)
     .map(([reason, count]) => `${count} ${reason}`)
   const remedy = `if its watermark is ahead of the feed, run \`ceptra reset-clock ${name}\``
   return [
     ...(counts.length > 0 ? [`events not counted: ${counts.join(', ')}`] : []),
-    ...(mostlyLate
+    ...(mostlyLate && areMostSendersLate(bundle)
       ? [`${recent.late} of its last ${recent.events} events were late; ${remedy}`]
       : []),
   ]
+}
+
+/** Resetting the clock of a bundle does not help a single sender among many. */
+function areMostSendersLate({ senders, faults }: Partial<BundleView>): boolean {
+  if (faults === undefined || !senders) return true
+  const lateCount = faults.filter(({ kind }) => kind === 'late').length
+  return lateCount === faultySendersMax || lateCount > senders.known / 2
 }
 
 export function describeMemory({

@@ -39,7 +39,11 @@ async function write(
     // The view is up to a second old, and a sender that hears of a failure asks /readyz next.
     const { uncounted = [] } = answer as Partial<EventsAnswer>
     const hasFailure = uncounted.some(({ reason }) => reason === 'rule_failed')
-    if (hasFailure && failingRulesOf(partition.view).size === 0) await partition.look()
+    const isNewFailure = hasFailure && failingRulesOf(partition.view).size === 0
+    const isNewReuse =
+      answer.duplicates.some(({ divergent }) => divergent) &&
+      !partition.view.faults.some(({ kind }) => kind === 'reused_id')
+    if (isNewFailure || isNewReuse) await partition.look()
     return { share, index, answer }
   }
   const message = `${partition.name} is frozen; \`ceptra thaw ${partition.name}\` ends that`

@@ -6,6 +6,7 @@ import {
   compileVersion,
   flagsOf,
   fleetGate,
+  isolationGate,
   lifecycleGate,
 } from '../engine/installed.js'
 import { assertNewer } from '../engine/partition.js'
@@ -131,7 +132,8 @@ export class Versions {
     const ordered = node.usesGate(lifecycleGate)
     const fleet = ordered && node.usesGate(fleetGate)
     const partitioned = fleet && partitions.names.length > 1
-    const flags = { bounded: node.usesGate(boundedGate), ordered, fleet, partitioned }
+    const isolated = fleet && node.usesGate(isolationGate)
+    const flags = { bounded: node.usesGate(boundedGate), ordered, fleet, partitioned, isolated }
     return flagsOf((name) => flags[name])
   }
 

@@ -47,7 +47,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: The clock of a node or of a sender is wrong. Correct it, then run `ceptra reset-clock`.
+          summary: The clock of a node or of a sender is wrong. `ceptra status` names a sender. After correcting a node, run `ceptra reset-clock`.
       - alert: CeptraFsyncSlow
         expr: histogram_quantile(0.99, rate(clustor_wal_fsync_latency_ms_bucket[5m])) > 10
         for: 5m

@@ -1,3 +1,4 @@
+import type { DataPoint } from './data-points.js'
 import type { Event } from './event.js'
 import { readEvent } from './event.js'
 import { LabelSet } from './label-sets.js'
@@ -53,11 +54,20 @@ export const flag = {
   reserved: 8,
 } as const
 
+/** The samples of an event. In a large bundle, it fills few of the slots. */
+export interface Samples {
+  readonly slotCount: number
+  /** The slots that are filled, rising, and their values. */
+  readonly slots: number[]
+  readonly values: number[]
+}
+
+export const noSamples = (slotCount: number): Samples => ({ slotCount, slots: [], values: [] })
+
 /** An event that a bundle took, with what its sources made of it. */
 export class Arrival extends LazyEvent {
   readonly labels: LabelSet
-  /** By slot; NaN for none. */
-  readonly samples: number[]
+  readonly samples: Samples
   readonly leaderMs: number
   /** Its charge to the budget. */
   readonly bytes: number
@@ -70,13 +80,17 @@ export class Arrival extends LazyEvent {
   /** The positions of the windows that did not count it. */
   dropped: number[] | null = null
   position = -1
+  /** Only set while it arrives: its sender, whether the watermark has stopped waiting for that sender, and its data point. */
+  sender = ''
+  isDetached = false
+  point: DataPoint | null = null
 
-  constructor(event: KeptEvent, labels: LabelSet, samples: number[], leaderMs: number) {
+  constructor(event: KeptEvent, labels: LabelSet, samples: Samples, leaderMs: number) {
     super(event)
     this.labels = labels
     this.samples = samples
     this.leaderMs = leaderMs
-    this.bytes = 256 + event.line.length + labels.bytes + 8 * samples.length
+    this.bytes = 256 + event.line.length + labels.bytes + 8 * samples.slotCount
   }
 
   get values(): LabelValues {
@@ -103,7 +117,10 @@ export class Arrival extends LazyEvent {
   }
 
   save(): SavedArrival {
-    const { time, index, offset, line, values, samples, leaderMs } = this
+    const { time, index, offset, line, values, leaderMs } = this
+    const samples = new Array<number | null>(this.samples.slotCount).fill(null)
+    for (const [at, slot] of this.samples.slots.entries())
+      samples[slot] = this.samples.values[at] ?? null
     const { sequence, isInOrder, flags, dropped } = this
     const kept = { time, index, offset, line, values, samples, leaderMs }
     return { ...kept, sequence, isInOrder, flags, dropped }
@@ -111,7 +128,11 @@ export class Arrival extends LazyEvent {
 
   static load(saved: SavedArrival): Arrival {
     const { sequence, isInOrder, flags, dropped } = saved
-    const samples = saved.samples.map((sample) => sample ?? Number.NaN)
+    const samples = {
+      slotCount: saved.samples.length,
+      slots: saved.samples.flatMap((sample, slot) => (sample === null ? [] : slot)),
+      values: saved.samples.filter((sample) => sample !== null),
+    }
     const arrival = new Arrival(saved, new LabelSet(saved.values), samples, saved.leaderMs)
     return Object.assign(arrival, { sequence, isInOrder, flags, dropped })
   }
@@ -121,7 +142,7 @@ export interface SavedArrival
   extends
     KeptEvent,
     Pick<Arrival, 'values' | 'leaderMs' | 'sequence' | 'isInOrder' | 'flags' | 'dropped'> {
-  /** JSON writes NaN as null. */
+  /** By slot; null for none. */
   readonly samples: readonly (number | null)[]
 }
 

@@ -1,8 +1,14 @@
 import type { Bundle, Source } from '../language/bundle.js'
 import type { Expression } from '../language/cel.js'
 import type { Rule } from '../language/rules.js'
+import { isPlainRule } from '../language/rules.js'
+import type { FieldReader } from './field-types.js'
+import { FieldTypes } from './field-types.js'
 import type { HealthOptions, HealthState } from './health.js'
 import { Health } from './health.js'
+import type { Judgement } from './scope.js'
+import { variablesOf } from './scope.js'
+import { SeriesChecks } from './series-checks.js'
 
 /** Whether a rule can work, for reports. Its failures include those of the source expressions that feed it. */
 export interface RuleHealth {
@@ -21,11 +27,13 @@ export class BundleHealth {
   readonly rules: readonly Health[]
   /** Fails when events are routed by another key than the bundle declares. */
   readonly partitionKey = new Health({ subject: 'partition_key: ' })
+  readonly fields: FieldTypes
+  readonly series = new SeriesChecks()
   readonly #sources = new Map<Expression, Health>()
   readonly #bundle: Bundle
 
   /** @param onFailure is called while the event is the subject of the expressions. */
-  constructor(bundle: Bundle, onFailure: (message: string) => void) {
+  constructor(bundle: Bundle, judgement: Judgement, onFailure: (message: string) => void) {
     this.#bundle = bundle
     this.rules = bundle.rules.map(
       ({ name }) =>
@@ -36,17 +44,25 @@ export class BundleHealth {
         }),
     )
     const inputs = new Set(bundle.rules.flatMap((rule) => inputsOf(rule, bundle)))
-    const watch = (expression: Expression | null, options: HealthOptions): void => {
-      if (expression !== null && inputs.has(expression))
-        this.#sources.set(expression, new Health(options))
+    const readers = bundle.rules.flatMap((rule) => readersOf(rule, judgement))
+    const variables = variablesOf(judgement, new Map())
+    const watch = (
+      expression: Expression | null,
+      sees: FieldReader['sees'],
+      options: HealthOptions,
+    ): void => {
+      if (expression === null || !inputs.has(expression)) return
+      this.#sources.set(expression, new Health(options))
+      readers.push({ expression, subject: options.subject ?? '', sees, variables })
     }
-    for (const { name: source, when, labels, samples } of bundle.sources) {
-      watch(when, { subject: `source ${source}: `, onFailure })
-      for (const { name, expression } of labels)
-        watch(expression, { subject: `label ${name}: `, isOptional: true })
-      for (const { name, expression } of samples)
-        watch(expression, { subject: `sample ${name}: `, onFailure })
+    for (const source of bundle.sources) {
+      watch(source.when, 'all', { subject: `source ${source.name}: `, onFailure })
+      for (const { name, expression } of source.labels)
+        watch(expression, source, { subject: `label ${name}: `, isOptional: true })
+      for (const { name, expression } of source.samples)
+        watch(expression, source, { subject: `sample ${name}: `, onFailure })
     }
+    this.fields = new FieldTypes(readers, judgement)
   }
 
   ofSource(expression: Expression): Health | undefined {
@@ -54,9 +70,19 @@ export class BundleHealth {
   }
 
   report(): RuleHealth[] {
+    const byExpression = this.fields.report()
     return this.#bundle.rules.map((rule, position) => {
       const own = this.rules[position] as Health
-      const inputs = inputsOf(rule, this.#bundle).flatMap((each) => this.#sources.get(each) ?? [])
+      // A rule without state fires for the same events whatever its lanes are.
+      const isStateless = isPlainRule(rule) && !rule.resolves
+      const expressions = inputsOf(isStateless ? { ...rule, by: [] } : rule, this.#bundle)
+      const inputs = expressions.flatMap((each) => this.#sources.get(each) ?? [])
+      const queries = rule.condition.queries.flatMap((at) => this.#bundle.queries[at] ?? [])
+      const findings = [
+        ...[...conditionsOf(rule), ...expressions].flatMap((each) => byExpression.get(each) ?? []),
+        ...queries.flatMap(({ name, query }) => this.series.findingOf(name, query) ?? []),
+      ]
+      const problem = findings.find(({ isFailing }) => isFailing)?.lastError
       const all = [own, this.partitionKey, ...inputs]
       const failing = all.find(({ isFailing }) => isFailing)
       const { state } = failing ?? all.find((each) => each.state.failed > 0) ?? own
@@ -64,9 +90,11 @@ export class BundleHealth {
         name: rule.name,
         evaluated: own.state.evaluated,
         matched: own.state.matched,
-        failed: all.reduce((total, each) => total + each.state.failed, 0),
-        lastError: state.lastError,
-        isFailing: failing !== undefined,
+        // An event that lacks a field can be in both counts.
+        failed: Math.max(totalFailed(all.map((each) => each.state)), totalFailed(findings)),
+        lastError:
+          failing?.state.lastError ?? problem ?? state.lastError ?? findings[0]?.lastError ?? null,
+        isFailing: failing !== undefined || problem !== undefined,
       }
     })
   }
@@ -83,6 +111,29 @@ export class BundleHealth {
   get #all(): Health[] {
     return [this.partitionKey, ...this.rules, ...this.#sources.values()]
   }
+}
+
+const totalFailed = (parts: readonly { readonly failed: number }[]): number =>
+  parts.reduce((total, { failed }) => total + failed, 0)
+
+function conditionsOf({ when, unless, sequence }: Rule): Expression[] {
+  const { steps = [], forbiddenAfter = [] } = sequence?.pattern ?? {}
+  return [
+    ...(sequence?.steps ?? [when]),
+    ...(unless === null ? [] : [unless.when]),
+    ...steps.flatMap(({ forbiddenBefore }) => forbiddenBefore),
+    ...forbiddenAfter,
+  ]
+}
+
+function readersOf(rule: Rule, judgement: Judgement): FieldReader[] {
+  const variables = variablesOf(judgement, rule.bindings)
+  return conditionsOf(rule).map((expression) => ({
+    expression,
+    subject: '',
+    sees: 'taken',
+    variables,
+  }))
 }
 
 /** The expressions of sources that a rule depends on. */

@@ -87,6 +87,14 @@ export class EventClock implements BundleClock {
     return true
   }
 
+  /** As `observe`, for an event that does not interrupt the silence. */
+  observeQuietly(timeMs: number, leaderMs: number): boolean {
+    const idleMs = this.#idleMs
+    const isTimely = this.observe(timeMs, leaderMs)
+    this.#idleMs = idleMs
+    return isTimely
+  }
+
   /** Applies a tick. Its time counts only if no event came since the tick before. */
   tick(elapsedMs: number, { hasTimers }: { hasTimers: boolean }): void {
     if (this.#idleMs === null) {

@@ -43,6 +43,15 @@ export class CounterSeries implements Series {
     this.#findResets(position)
   }
 
+  /** Notes that the counter was zero at its start, unless an earlier sample of the same run is known.
+   *  @param timeMs the time of the sample that names the start. */
+  start(startMs: number, timeMs: number): void {
+    const { paneMs, count } = this.#window
+    if (startMs >= timeMs || startMs <= timeMs - count * paneMs) return
+    const nextMs = this.#times[this.#after(startMs - 1)] ?? Infinity
+    if (nextMs >= timeMs) this.add(paneOf(startMs, paneMs), startMs, 0)
+  }
+
   value(endPane: number): number {
     return this.valueUntil(endPane, Infinity)
   }

@@ -21,6 +21,8 @@ export interface Entry {
   readonly kind: EntryKind
   readonly leaderMs: number
   readonly body: string
+  /** Of `events`: those that are too far ahead of `leaderMs` get that time, instead of being refused. */
+  readonly clampsTimes?: boolean
 }
 
 /** An entry as the log holds it. */
@@ -29,15 +31,18 @@ export interface WireEntry {
   readonly payload: Uint8Array
 }
 
+/** The first byte of an entry `events` with `clampsTimes`. It needs the gate `ceptra-isolation`. */
+export const clampedEventsCode = 13
+
 const headBytes = 9
 const kindOf = new Map<number, EntryKind>(
   Object.entries(entryKinds).map(([kind, code]) => [code, kind as EntryKind]),
-)
+).set(clampedEventsCode, 'events')
 
 /** kind (1 byte), leader time (8 bytes, milliseconds, big-endian), body (UTF-8). */
-export function encodeEntry({ kind, leaderMs, body }: Entry): Buffer {
+export function encodeEntry({ kind, leaderMs, body, clampsTimes }: Entry): Buffer {
   const bytes = Buffer.allocUnsafe(headBytes + Buffer.byteLength(body))
-  bytes.writeUInt8(entryKinds[kind])
+  bytes.writeUInt8(clampsTimes === true ? clampedEventsCode : entryKinds[kind])
   bytes.writeBigUInt64BE(BigInt(leaderMs), 1)
   bytes.write(body, headBytes)
   return bytes
@@ -50,7 +55,8 @@ export function decodeEntry(bytes: Uint8Array): Entry {
   if (kind === undefined)
     throw new Error('the log has an entry of a kind that this version does not know')
   const leaderMs = Number(buffer.readBigUInt64BE(1))
-  return { kind, leaderMs, body: buffer.toString('utf8', headBytes) }
+  const body = buffer.toString('utf8', headBytes)
+  return { kind, leaderMs, body, ...(buffer[0] === clampedEventsCode && { clampsTimes: true }) }
 }
 
 /** What an entry `tick` says. */

@@ -12,6 +12,8 @@ export interface Event {
   readonly offset: number
   /** Its JSON. */
   readonly line: string
+  /** If it was dated in the future: by how much `time` was moved back. */
+  readonly aheadMs?: number
 }
 
 /** Where an event stands in the log, and when the leader took it. */

@@ -1,10 +1,12 @@
 // The event time of a bundle with many senders. The watermark is that of the slowest active sender, and it goes back for a sender
 // that appears behind it. Lanes that have been evaluated further protect themselves against the older events.
+import type { Bundle } from '../language/bundle.js'
 import type { TimePolicy } from '../language/time-policy.js'
 import type { ClockState, PipelineClock } from './clock.js'
 import { EventClock, finite } from './clock.js'
+import { futureMs } from './entry-events.js'
 import type { Account } from './memory.js'
-import type { SendersState } from './senders.js'
+import type { Sender, SendersState } from './senders.js'
 import { Senders } from './senders.js'
 
 /** What a `FleetClock` has beside its `ClockState`. Plain data. */
@@ -25,13 +27,17 @@ interface Timing {
   outage: { readonly durationMs: number; readonly untilMs: number } | null
   /** Since when the slowest sender has been more than `lag` behind, and has not come closer than it was then. */
   overdue: { readonly sinceMs: number; readonly distanceMs: number } | null
-  /** While this is set, nobody waits for events that are more than `lag` behind. It names the last sender of one. */
+  /** While this is set, nobody waits for events that are more than `lag` behind; in an `isolated` version, only for those of senders
+   *  with `isCutOff`. It names the last sender of one. */
   cutOff: { readonly sender: string; readonly atMs: number } | null
+  /** Of an `isolated` version: how far the newest event was ahead of the leader's clock. */
+  aheadMs?: number
 }
 
 /** What the watermark waits for, for reports. */
 export interface SenderStatus {
   readonly active: number
+  readonly known: number
   /** The sender that holds the watermark, and how far it is behind the newest event. */
   readonly slowest: { readonly name: string; readonly behindMs: number } | null
   /** A sender that has been more than `lag` behind for too long; its events are late. */
@@ -39,6 +45,9 @@ export interface SenderStatus {
   /** How much longer the watermark waits for backlogs after an outage. */
   readonly graceMs: number
 }
+
+/** The delays of a shipper that keeps pace differ by no more than this. */
+const steadyMs = 15_000
 
 const startTiming = (): Timing => ({
   uptimeMs: 0,
@@ -54,10 +63,12 @@ export class FleetClock implements PipelineClock {
   /** The clock of the most advanced sender. */
   readonly #front: EventClock
   readonly #senders: Senders
+  readonly #isIsolated: boolean
   #timing = startTiming()
   watermark = -Infinity
 
-  constructor(policy: TimePolicy, memory: Account) {
+  constructor({ time: policy, dialect }: Pick<Bundle, 'time' | 'dialect'>, memory: Account) {
+    this.#isIsolated = dialect.isolated === true
     this.#policy = policy
     this.#front = new EventClock(policy.latenessMs)
     this.#senders = new Senders(memory)
@@ -108,10 +119,18 @@ export class FleetClock implements PipelineClock {
     const isHolding = slowest !== undefined && activeCount > 1 && this.isHeld && outage === null
     return {
       active: activeCount,
+      known: this.#senders.knownCount,
       slowest: isHolding ? { name: slowest.name, behindMs: this.newest - slowest.time } : null,
       cutOff: cutOff?.sender ?? null,
       graceMs: outage === null ? 0 : outage.untilMs - uptimeMs,
     }
+  }
+
+  /** Whether an event is in order for a sender that the watermark no longer waits for. */
+  isDetached(name: string, timeMs: number): boolean {
+    const sender = this.#senders.get(name)
+    if (timeMs - (sender?.setBack?.sinceMs ?? Infinity) > 2 * steadyMs) return true
+    return sender?.isCutOff === true && timeMs >= sender.time - this.#policy.latenessMs
   }
 
   /** Notes an event. @returns false when it is behind the watermark, and its sender cannot take the watermark back to it. */
@@ -121,19 +140,29 @@ export class FleetClock implements PipelineClock {
     const senders = this.#senders
     const { idleMs, lagMs } = this.#policy
     const { newest } = front
-    if (timing.cutOff !== null && timeMs < Math.min(newest - lagMs, this.watermark)) {
+    const known = senders.get(name)
+    if (known !== undefined && this.#protectsOthers) this.#noteSetBack(known, timeMs, leaderMs)
+    const isCutOff = timing.cutOff !== null && (!this.#isIsolated || known?.isCutOff === true)
+    if (isCutOff && timeMs < Math.min(newest - lagMs, this.watermark)) {
       timing.cutOff = { sender: name, atMs: timing.uptimeMs }
+      if (known?.isCutOff === true) known.time = Math.max(known.time, timeMs)
       return false
     }
-    const isBehind = !front.observe(timeMs, leaderMs)
+    // A sender whose clock stands still or has jumped back must not keep time from passing for the others.
+    const isStuck = this.#protectsOthers && timeMs <= (known?.time ?? -Infinity)
+    const isBehind = !(isStuck
+      ? front.observeQuietly(timeMs, leaderMs)
+      : front.observe(timeMs, leaderMs))
     if (front.newest > newest) {
       timing.progressMs += Math.min(front.newest - newest, idleMs)
       timing.movedAtMs = timing.uptimeMs
+      if (this.#isIsolated) timing.aheadMs = Math.max(0, Math.min(timeMs - leaderMs, futureMs))
     }
-    const sender = senders.get(name) ?? senders.add(name)
+    const sender = known ?? senders.add(name)
     if (sender !== undefined && timeMs > sender.time) {
       sender.time = timeMs
       sender.isBehind = isBehind
+      sender.isCutOff = undefined
       sender.heardAtUptimeMs = timing.uptimeMs
       sender.heardAtProgressMs = timing.progressMs
       senders.activate(sender)
@@ -204,8 +233,28 @@ export class FleetClock implements PipelineClock {
     while (senders.slowest !== undefined && senders.slowest.heardAtProgressMs < heardBeforeMs) {
       senders.deactivate(senders.slowest)
     }
-    const watermark = Math.min(this.#front.watermark, this.#holdAt() - latenessMs)
+    const watermark = Math.min(this.#ceiling(), this.#holdAt() - latenessMs)
     this.watermark = outage === null ? watermark : Math.min(this.watermark, watermark)
+  }
+
+  #noteSetBack(sender: Sender, timeMs: number, leaderMs: number): void {
+    const distanceMs = leaderMs - timeMs
+    if (timeMs >= sender.time - this.#policy.lagMs && sender.setBack === undefined) return
+    if (timeMs >= sender.time) sender.setBack = undefined
+    else if (Math.abs(distanceMs - (sender.setBack?.distanceMs ?? Infinity)) > steadyMs) {
+      sender.setBack = { distanceMs, sinceMs: timeMs }
+    }
+  }
+
+  get #protectsOthers(): boolean {
+    return this.#isIsolated && this.#senders.knownCount > 1
+  }
+
+  /** The watermark if no sender holds it. A clock that is a few seconds fast must not end the timers of idle senders early. */
+  #ceiling(): number {
+    const { watermark } = this.#front
+    if (!this.#protectsOthers) return watermark
+    return Math.max(watermark - (this.#timing.aheadMs ?? 0), Math.min(this.watermark, watermark))
   }
 
   /** A sole sender that keeps up has nobody to hold back, so time passes while it is silent. */
@@ -230,7 +279,8 @@ export class FleetClock implements PipelineClock {
       timing.overdue = { sinceMs: uptimeMs, distanceMs }
     } else if (uptimeMs - timing.overdue.sinceMs >= lagMs) {
       timing.cutOff = { sender: slowest.name, atMs: uptimeMs }
-      this.#senders.deactivateAll(({ time }) => time < this.newest - lagMs)
+      const overdue = this.#senders.deactivateAll(({ time }) => time < this.newest - lagMs)
+      if (this.#isIsolated) for (const sender of overdue) sender.isCutOff = true
     }
   }
 }

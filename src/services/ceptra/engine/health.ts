@@ -37,10 +37,10 @@ export interface HealthOptions {
 }
 
 /** So many errors within so many evaluations make an expression fail. */
-const [errorsMin, errorsWithin] = [3, 100]
+export const [errorsMin, errorsWithin] = [3, 100]
 /** A field is lost after a gap of this length that is also so many times its longest earlier one. */
-const [gapMin, gapFactor] = [64, 4]
-const messageCharactersMax = 400
+export const [gapMin, gapFactor] = [64, 4]
+export const messageCharactersMax = 400
 const typePath = ['headers', 'type']
 
 /** What has become of the evaluations of a rule, or of one expression of a source. */
@@ -160,7 +160,7 @@ const isSamePath = (a: readonly string[], b: readonly string[]): boolean =>
   a.length === b.length && a.every((name, position) => name === b[position])
 
 /** Null for a field that is missing or null. */
-function valueAt(variables: object, path: readonly string[]): unknown {
+export function valueAt(variables: object, path: readonly string[]): unknown {
   let value: unknown = variables
   for (const name of path) {
     if (typeof value !== 'object' || value === null) return null
@@ -173,5 +173,7 @@ function valueAt(variables: object, path: readonly string[]): unknown {
 export function typeOf(value: unknown): string {
   if (value === null) return 'null'
   if (Array.isArray(value)) return 'a list'
+  if (typeof value === 'string') return 'a string'
+  if (typeof value === 'number') return 'a number'
   return typeof value === 'object' ? 'an object' : `a ${typeof value}`
 }

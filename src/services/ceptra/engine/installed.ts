@@ -23,6 +23,9 @@ export const lifecycleGate = 'ceptra-alert-lifecycle'
 /** Behind this gate new versions have the flag `fleet`, and a partition that has one writes format 6. */
 export const fleetGate = 'ceptra-fleets'
 
+/** Behind this gate new versions are `isolated` (format 7), and events from the future are evaluated at their arrival. */
+export const isolationGate = 'ceptra-isolation'
+
 /** A version of a bundle. Its proposer sets the flags, so that all replicas treat it alike. */
 export interface Version {
   readonly text: string
@@ -33,13 +36,15 @@ export interface Version {
   readonly fleet?: true
   /** The cluster has several partitions, so `partition_key` is checked. Only set beside `fleet`. */
   readonly partitioned?: true
+  /** See `Dialect.isolated`. Only set beside `fleet`. */
+  readonly isolated?: true
 }
 
 /** The flags that a version can have. */
-export const versionFlags = ['bounded', 'ordered', 'fleet', 'partitioned'] as const
+export const versionFlags = ['bounded', 'ordered', 'fleet', 'partitioned', 'isolated'] as const
 
 /** The flags of a version that is defined with all gates open. */
-export const currentFlags = { bounded: true, ordered: true, fleet: true } as const
+export const currentFlags = { bounded: true, ordered: true, fleet: true, isolated: true } as const
 
 /** Picks the flags that are set, always in the same order. */
 export const flagsOf = (
@@ -48,8 +53,12 @@ export const flagsOf = (
   Object.fromEntries(versionFlags.filter(isSet).map((name) => [name, true]))
 
 /** @throws BundleError */
-export const compileVersion = ({ text, ordered, fleet }: Version): Bundle =>
-  compileBundle(text, { legacy: ordered !== true, fleet: fleet === true })
+export const compileVersion = ({ text, ordered, fleet, isolated }: Version): Bundle =>
+  compileBundle(text, {
+    legacy: ordered !== true,
+    fleet: fleet === true,
+    isolated: isolated === true,
+  })
 
 interface InstalledPorts {
   readonly budget: Budget

@@ -2,14 +2,12 @@ import { historyMs } from './legacy/clock.js'
 import { Dedup } from './dedup.js'
 import type { SavedGeneration } from './dedup.js'
 import type { Entry } from './entries.js'
-import { splitEvents } from './entries.js'
+import { futureMs, readEntryEvents } from './entry-events.js'
 import type { Event } from './event.js'
-import { readEvent } from './event.js'
+import { parseLine } from './event.js'
 import { fingerprintOf } from './hash.js'
 import { IdKey } from './id-table.js'
-
-/** Events may be ahead of the leader's clock by this much. */
-const futureMs = 5_000
+import { SenderFaults } from './sender-faults.js'
 
 /** An event that was not taken, by its position in the request. */
 export interface Refusal {
@@ -44,6 +42,7 @@ export interface Freeze {
 /** The way into a partition: reads events, and lets each one in once.  */
 export class Intake {
   readonly dedup = new Dedup()
+  readonly faults = new SenderFaults()
   readonly #key = new IdKey()
   #leaderMs = 0
   frozen: Freeze | null = null
@@ -77,19 +76,18 @@ export class Intake {
   }
 
   /** Reads an entry of the kind `events`. */
-  take({ body, leaderMs: stamp }: Entry, index: number): Taken {
-    const leaderMs = this.clock(stamp)
-    const { key, lines } = splitEvents(body)
+  take(entry: Entry, index: number): Taken {
+    const leaderMs = this.clock(entry.leaderMs)
+    const { key, lines, events } = readEntryEvents(entry, index, leaderMs)
     const first = key === '' ? undefined : this.dedup.find(this.#key.ofRequest(key))
     const taken: Collected = { events: [], duplicates: [], refused: [] }
-    let offset = 0
-    for (const line of lines) {
-      const place = { index, offset: offset++, leaderMs }
-      if (first === undefined) this.#takeLine(line, place, taken)
-      else
-        taken.duplicates.push(
-          this.#duplicate(readEvent(line, place), { offset: place.offset, index: first.index }),
-        )
+    for (const [offset, event] of events.entries()) {
+      if (first !== undefined) {
+        taken.duplicates.push(this.#duplicate(event, { offset, index: first.index }))
+      } else if (typeof event === 'string') {
+        taken.refused.push({ offset, reason: 'PERMANENT_PAYLOAD', message: `the event ${event}` })
+        this.faults.note('invalid', sourceOf(lines[offset] ?? ''), leaderMs)
+      } else this.#takeEvent(event, taken)
     }
     if (taken.events.length > 0) this.lastIndex = index
     this.counts.taken += taken.events.length
@@ -113,21 +111,9 @@ export class Intake {
     this.dedup.load(dedup)
   }
 
-  #takeLine(
-    line: string,
-    place: { index: number; offset: number; leaderMs: number },
-    taken: Collected,
-  ): void {
-    const { offset, index, leaderMs } = place
-    const event = readEvent(line, place)
-    if (typeof event === 'string') {
-      taken.refused.push({
-        offset,
-        reason: 'PERMANENT_PAYLOAD',
-        message: `the event ${event}`,
-      })
-      return
-    }
+  #takeEvent(event: Event, taken: Collected): void {
+    const { offset, index } = event
+    const { leaderMs } = this
     const key = this.#key.ofEvent(event.source, event.id)
     const first = this.dedup.find(key)
     if (first !== undefined) {
@@ -139,6 +125,7 @@ export class Intake {
       taken.refused.push({ offset, ...refusal })
       return
     }
+    if (event.aheadMs !== undefined) this.#noteAhead(event.source, event.aheadMs)
     if (event.time < leaderMs - historyMs) this.counts.pastSkew++
     this.dedup.add(key, {
       index,
@@ -154,24 +141,36 @@ export class Intake {
     if (typeof event !== 'string') {
       const first = this.dedup.find(this.#key.ofEvent(event.source, event.id))
       if (first?.fingerprint === fingerprintOf(event.payload)) return duplicate
+      this.faults.note('reused_id', event.source, this.leaderMs)
     }
     this.counts.divergent++
     return { ...duplicate, divergent: true }
   }
 
-  #refusalOf({ id, time }: Event, leaderMs: number): Omit<Refusal, 'offset'> | null {
+  #noteAhead(source: string, aheadMs: number): void {
+    this.counts.futureSkew++
+    this.faults.note('ahead', source, this.leaderMs, aheadMs)
+  }
+
+  #refusalOf({ id, source, time }: Event, leaderMs: number): Omit<Refusal, 'offset'> | null {
     if (this.frozen !== null) {
       const { epoch } = this.frozen
       return { reason: 'PERMANENT_EPOCH', message: `the partition is frozen at epoch ${epoch}` }
     }
     if (time <= leaderMs + futureMs) return null
-    this.counts.futureSkew++
     const aheadMs = time - leaderMs
+    this.#noteAhead(source, aheadMs)
     return {
       reason: 'FUTURE_SKEW',
       message: `event ${id} is ${aheadMs} ms ahead of the leader's clock`,
     }
   }
+}
+
+/** The sender of an invalid line; empty if it names none. */
+function sourceOf(line: string): string {
+  const { source } = (parseLine(line) ?? {}) as { source?: unknown }
+  return typeof source === 'string' ? source : ''
 }
 
 interface Collected {

@@ -4,7 +4,8 @@ import type { Matcher, Query, RangeFunction } from '../language/promql.js'
 import type { PaneWindow } from './panes.js'
 import { paneEnd, paneOf, paneWindow } from './panes.js'
 
-/** The values of a bundle's labels for one event, in the order of the bundle's label names. */
+/** The values of a bundle's labels for one event, in the order of the bundle's label names. In an `isolated` version, a
+ *  data point of OTLP has one more: the identity of its series. */
 export type LabelValues = readonly string[]
 
 /** Names a lane: the values at some positions, each with its length, so that no two combinations read alike. */

@@ -24,6 +24,9 @@ export const admissionShare = 0.75
 /** The share for events that wait for the watermark. */
 const bufferShare = 0.25
 
+/** Up to this share, windows keep old samples for backlogs. */
+const spareShare = 0.25
+
 export const isFull = (usedBytes: number, limitBytes: number): boolean =>
   usedBytes >= admissionShare * limitBytes
 
@@ -42,6 +45,11 @@ export class Account implements Charged {
   /** Whether new series and lanes are refused. */
   get isFull(): boolean {
     return isFull(this.bytes + this.#othersBytes, this.#limitBytes)
+  }
+
+  /** Whether memory can be spent on samples that only a backlog would need. */
+  get hasSpareRoom(): boolean {
+    return this.bytes + this.#othersBytes < spareShare * this.#limitBytes
   }
 
   /** Whether existing series and lanes cannot grow either. */

@@ -3,17 +3,19 @@
 // order. So the result does not depend on the order of arrival, as long as no event arrives behind the watermark.
 import type { Bundle } from '../language/bundle.js'
 import type { SavedArrival } from './arrivals.js'
-import { Arrival, flag } from './arrivals.js'
+import { Arrival } from './arrivals.js'
 import { BundleHealth } from './bundle-health.js'
 import type { ClockState, PipelineClock } from './clock.js'
 import { EventClock, finite, unsetClock } from './clock.js'
 import type { Tick } from './entries.js'
 import type { Event } from './event.js'
 import { restamped } from './event.js'
+import type { FieldTypesState } from './field-types.js'
 import type { FleetState, SenderStatus } from './fleet-clock.js'
 import { FleetClock } from './fleet-clock.js'
 import { adoptAnnouncements, takeOverAlerts } from './handover.js'
 import type { HealthState } from './health.js'
+import { correctRule } from './late-events.js'
 import { LateSamples } from './late-samples.js'
 import type { Budget } from './memory.js'
 import { Account } from './memory.js'
@@ -28,10 +30,12 @@ import { Reservations } from './reservations.js'
 import type { Progress, RuleRunner } from './rules/evaluator.js'
 import { TimerQueue } from './rules/lane-table.js'
 import { runnersOf } from './rules/runners.js'
+import { RuleSelector } from './rules/selector.js'
 import { denyForgotten, expireLanes } from './rules/stragglers.js'
 import { Sampler } from './sampler.js'
 import { Judgement } from './scope.js'
-import { lateMessage, Uncounted } from './uncounted.js'
+import { SenderFaults } from './sender-faults.js'
+import { Uncounted } from './uncounted.js'
 import type { Windows } from './windows.js'
 
 interface PipelinePorts {
@@ -59,6 +63,7 @@ export class OrderedPipeline implements Pipeline {
   readonly late = new LateSamples()
   readonly counts: PipelineCounts = { errors: 0 }
   readonly recentPanes = new RecentPanes()
+  readonly faults = new SenderFaults()
   readonly health: BundleHealth
   /** The clock, if the version has the flag `fleet`. */
   readonly #fleet: FleetClock | null
@@ -67,9 +72,14 @@ export class OrderedPipeline implements Pipeline {
   readonly #rules: readonly RuleRunner[]
   /** The rules that must see every event when it is settled, also one that matched nothing in order. */
   #following: readonly RuleRunner[] = []
+  readonly #selector: RuleSelector
   readonly #reservations: Reservations
   /** The latest events of the current entry, which have the same time. They have yet to enter the buffer. */
   readonly #arriving: Arrival[] = []
+  /** The rules that may have seen them. */
+  #arrivingRules: readonly RuleRunner[] = []
+  /** The rules that have seen a late event of the current entry. */
+  readonly #corrected = new Set<RuleRunner>()
   readonly #buffer = new ReorderBuffer()
   readonly #outages = new Outages((durationMs) => this.#fleet?.awaitBacklogs(durationMs))
   readonly #timers = new TimerQueue()
@@ -87,13 +97,13 @@ export class OrderedPipeline implements Pipeline {
   constructor(bundle: Bundle, { partition, budget, emit, isPartitioned = false }: PipelinePorts) {
     const { counts, late } = this
     const memory = new Account(budget)
-    this.#fleet = bundle.dialect.fleet === true ? new FleetClock(bundle.time, memory) : null
+    this.#fleet = bundle.dialect.fleet === true ? new FleetClock(bundle, memory) : null
     const clock = this.#fleet ?? new EventClock(bundle.time.latenessMs)
     const uncounted = new Uncounted(bundle.name)
     const queries = readersOf(bundle, memory, clock)
     const windows = [...new Set(queries.map(({ lanes }) => lanes))]
     const judgement = new Judgement(bundle.labels, bundle.version, queries)
-    const health = new BundleHealth(bundle, (message) => {
+    const health = new BundleHealth(bundle, judgement, (message) => {
       if (this.#fleet !== null) uncounted.note(judgement.moment.event, 'rule_failed', message)
     })
     this.bundle = bundle
@@ -108,10 +118,11 @@ export class OrderedPipeline implements Pipeline {
     const context = { partition, bundle, timers, progress, outages, ...shared }
     this.#rules = runnersOf(context)
     this.#sampler = new Sampler({ context, windows, rules: this.#rules, late, isPartitioned })
+    this.#selector = new RuleSelector(this.#rules, (arrival) => this.#sampler.windowsFedBy(arrival))
     this.#reservations = new Reservations(this.#rules, memory)
     this.correctionMs = Math.max(
       0,
-      ...windows.map(({ correctionMs, window }) => correctionMs + window.paneMs),
+      ...windows.map((each) => Math.max(each.correctionMs, each.backlogMs) + each.window.paneMs),
       ...bundle.rules.map((rule) => (rule.unless ?? rule.sequence)?.withinMs ?? rule.absentMs ?? 0),
     )
   }
@@ -148,6 +159,8 @@ export class OrderedPipeline implements Pipeline {
     this.#outages.resume(time.stampMs, this.clock.present)
     this.#applyEach(events, time, before)
     this.#endArrivals()
+    for (const rule of this.#corrected) rule.endEntry?.()
+    if (this.#corrected.size > 0) this.#corrected.clear()
     // Without lateness, the end of a request is the end of its last instant.
     const endsInstant = this.#fleet === null || this.bundle.time.latenessMs === 0
     this.#settle(this.clock.watermark, { endsInstant })
@@ -175,6 +188,8 @@ export class OrderedPipeline implements Pipeline {
     this.clock.load({ ...unsetClock, oldest: this.clock.save().oldest ?? null })
     this.uncounted.clearRecent()
     this.#outages.reset()
+    this.faults.clear()
+    for (const windows of this.#windows) windows.rewind()
     this.#isReset = true
     this.#passed = -Infinity
     this.#settledTo = -Infinity
@@ -240,6 +255,9 @@ export class OrderedPipeline implements Pipeline {
           health: this.health.save(),
         },
       }),
+      ...(this.bundle.dialect.isolated === true && {
+        isolated: { lastTrueAt: this.#selector.save(), fields: this.health.fields.save() },
+      }),
     }
   }
 
@@ -249,6 +267,8 @@ export class OrderedPipeline implements Pipeline {
     else this.#fleet.load(state.clock, state.fleet)
     this.#passed = state.fleet?.passed ?? -Infinity
     this.health.load(state.fleet?.health ?? [])
+    this.#selector.load(state.isolated?.lastTrueAt ?? [])
+    if (state.isolated !== undefined) this.health.fields.load(state.isolated.fields)
     this.#settledTo = this.clock.watermark
     Object.assign(this.counts, state.counts)
     Object.assign(this.late, state.late)
@@ -297,8 +317,8 @@ export class OrderedPipeline implements Pipeline {
     if (isSparse) arrival.line = structuredClone(arrival.line)
     this.#outages.observe(time, clock.present)
     if ((clock.outageMs ?? 0) > 0) this.#outages.observeBacklog(time)
-    const sender = this.#sampler.senderOf(event, arrival)
-    const isTimely = clock.observe(time, this.#progress.leaderMs, sender)
+    const isTimely = clock.observe(time, this.#progress.leaderMs, arrival.sender)
+    arrival.isDetached = !isTimely && this.#fleet?.isDetached(arrival.sender, time) === true
     if (!isTimely || Math.abs(clock.watermark - this.#settledTo) >= settleStepMs) {
       this.#settle(clock.watermark)
     }
@@ -308,35 +328,41 @@ export class OrderedPipeline implements Pipeline {
     this.#progress.offset = event.offset
     if (!arrival.isInOrder && !this.#progress.sawDisorder) this.#noteDisorder()
     this.#sampler.count(arrival, event)
-    if (this.memory.isFull) this.#refuseNewLanes(arrival)
-    if (isTimely) this.#arrive(arrival)
-    else this.#correct(arrival, event)
+    const rules = this.#selector.select(arrival, this.#passed)
+    if (this.memory.isFull) this.#reservations.refuse(arrival, rules)
+    if (isTimely) this.#arrive(arrival, rules)
+    else this.#correct(arrival, event, rules)
+    this.#noteFaults(arrival, event)
     return true
   }
 
-  /** Refuses at arrival, so that the answer to the request can say so. */
-  #refuseNewLanes(arrival: Arrival): void {
-    for (const rule of this.#rules) {
-      const { evaluator } = rule
-      if (arrival.has(evaluator.position, flag.denied) || !rule.needsRoom(arrival)) continue
-      if (this.#reservations.has(rule, arrival)) continue
-      arrival.mark(evaluator.position, flag.denied)
-      evaluator.refuse(arrival)
+  #noteFaults({ sender, leaderMs, time }: Arrival, { source, aheadMs }: Event): void {
+    if (this.uncounted.wasLastLate) {
+      this.faults.note(
+        'late',
+        sender,
+        leaderMs,
+        Math.max(this.#passed, this.clock.watermark) - time,
+      )
     }
+    // The partition reports the source.
+    if (aheadMs !== undefined && sender !== source)
+      this.faults.note('ahead', sender, leaderMs, aheadMs)
   }
 
-  #arrive(arrival: Arrival): void {
-    if (arrival.time < this.#passed) denyForgotten(this.#rules, arrival, this.#passed)
-    this.#reservations.claim(arrival)
+  #arrive(arrival: Arrival, rules: readonly RuleRunner[]): void {
+    if (arrival.time < this.#passed) denyForgotten(rules, arrival, this.#passed)
+    this.#reservations.claim(arrival, rules)
     this.#charge(arrival)
-    for (const rule of this.#rules) rule.arrive?.(arrival)
+    for (const rule of rules) rule.arrive?.(arrival)
+    this.#arrivingRules = this.#arriving.length === 0 ? rules : this.#rules
     this.#arriving.push(arrival)
     if (this.#fleet === null) this.#endArrivals()
   }
 
   #endArrivals(): void {
     if (this.#arriving.length === 0) return
-    for (const rule of this.#rules) rule.endArrivals?.()
+    for (const rule of this.#arrivingRules) rule.endArrivals?.()
     for (const arrival of this.#arriving) {
       arrival.parsed = null
       this.#buffer.add(arrival, this.#progress.sawDisorder ? 'object' : 'packed')
@@ -370,20 +396,12 @@ export class OrderedPipeline implements Pipeline {
     for (const arrival of this.#buffer.all) this.#sampler.forward(arrival, 'wait')
   }
 
-  #correct(arrival: Arrival, event: Event): void {
-    const { watermark } = this.clock
+  #correct(arrival: Arrival, event: Event, rules: readonly RuleRunner[]): void {
     this.#staleBelow = arrival.sequence
     this.#sampler.forward(arrival, 'settleLate')
-    for (const rule of this.#rules) {
-      const { evaluator } = rule
-      const isOver = evaluator.windows.some((each) => !each.accepts(arrival.time, watermark))
-      if (isOver && arrival.has(evaluator.position, flag.denied)) continue
-      if (!isOver && rule.correct(arrival)) continue
-      const { name } = evaluator.rule
-      this.late.noteRule(name, event, watermark)
-      const message = lateMessage(`rule ${name}`, event.time, watermark, this.bundle.dialect)
-      this.uncounted.note(event, 'late', message)
-      if (this.#fleet) this.uncounted.remember(event, { subject: `rule ${name}`, cause: 'late' })
+    for (const rule of rules) {
+      correctRule(rule, arrival, event, this.late)
+      this.#corrected.add(rule)
     }
   }
 
@@ -439,7 +457,12 @@ export class OrderedPipeline implements Pipeline {
     const isStale = arrival.sequence < this.#staleBelow
     if (!arrival.isInOrder) this.#staleBelow = Math.max(this.#staleBelow, arrival.sequence)
     const isDecided = arrival.isPlain && !isStale
-    for (const rule of isDecided ? this.#following : this.#rules) rule.settle(arrival, isStale)
+    if (isDecided && this.#following.length === 0 && !this.#progress.sawDisorder) return
+    for (const rule of this.#selector.select(arrival, this.#passed)) {
+      const isRepetition = this.#progress.sawDisorder && this.#selector.isRepetition(rule)
+      if (!isDecided || isRepetition || isFollowing(rule))
+        rule.settle(arrival, isStale || isRepetition)
+    }
   }
 }
 
@@ -455,4 +478,5 @@ interface OrderedState {
   readonly rules: readonly (readonly unknown[])[]
   readonly waiting: readonly SavedArrival[]
   readonly fleet?: FleetState & { passed: number | null; health: readonly HealthState[] }
+  readonly isolated?: { lastTrueAt: readonly (number | null)[]; fields: FieldTypesState }
 }

@@ -8,6 +8,7 @@ import type { SenderStatus } from './fleet-clock.js'
 import type { LabelValues } from './lanes.js'
 import type { LateSamples } from './late-samples.js'
 import type { RecentPanes } from './recent-panes.js'
+import type { SenderFaults } from './sender-faults.js'
 import type { Position, Uncounted } from './uncounted.js'
 
 /** A match of a rule. Plain data, so that it can wait in a snapshot. */
@@ -48,6 +49,7 @@ export interface Basis {
   readonly steps?: readonly Position[]
   /** Whether the version has the flag `fleet`. */
   readonly fleet?: true
+  readonly isolated?: true
 }
 
 /** An alert begins or resolves. */
@@ -84,6 +86,8 @@ export interface Pipeline {
   readonly health?: BundleHealth
   /** Only versions with the flag `fleet` know their senders. */
   readonly senders?: SenderStatus | undefined
+  /** Legacy versions have none. */
+  readonly faults?: SenderFaults
   /** What it is charged to the partition's budget. */
   readonly memory: { readonly bytes: number }
   /** Whether time alone may change its alerts, so that ticks are needed. */

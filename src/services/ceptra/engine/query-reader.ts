@@ -1,6 +1,7 @@
 import { isCumulative } from '../language/analysis.js'
 import type { Bundle } from '../language/bundle.js'
 import type { Query } from '../language/promql.js'
+import { isPlainRule } from '../language/rules.js'
 import type { LabelValues } from './lanes.js'
 import { lanesSignature } from './lanes.js'
 import type { Account } from './memory.js'
@@ -37,7 +38,8 @@ export class QueryReader implements QuerySamples {
     if (view === 'zero') return isCumulative(query) ? 0 : undefined
     const { offsetMs } = query.range
     if (offsetMs > 0 && timeMs - offsetMs - lanes.windowMs < this.#clock.oldest) return undefined
-    if (view === 'all' && !lanes.accepts(timeMs, watermark)) return undefined
+    if (view === 'all' && lanes.backlogMs === 0 && !lanes.accepts(timeMs, watermark))
+      return undefined
     return lanes.read(query, values, timeMs, view)
   }
 }
@@ -45,11 +47,23 @@ export class QueryReader implements QuerySamples {
 /** Makes the readers for all queries of a bundle. Queries over the same samples share their windows. */
 export function readersOf(bundle: Bundle, memory: Account, clock: Beginning): QueryReader[] {
   const shared = new Map<string, Windows>()
+  const takingBacklogs = signaturesTakingBacklogs(bundle)
   return bundle.queries.map((named) => {
     const signature = lanesSignature(named.query)
+    const backlogMs = takingBacklogs.has(signature) ? bundle.time.lagMs : 0
     const lanes =
-      shared.get(signature) ?? new Windows(named, bundle, { position: shared.size, memory })
+      shared.get(signature) ??
+      new Windows(named, bundle, { position: shared.size, memory, backlogMs })
     shared.set(signature, lanes)
     return new QueryReader(named.query, lanes, clock)
   })
+}
+
+/** The windows of rules that no delayed event can undo, unless the bundle limits `correction` itself. */
+function signaturesTakingBacklogs({ dialect, time, rules, queries }: Bundle): Set<string> {
+  if (dialect.isolated !== true || time.correctionMs !== Infinity) return new Set()
+  const read = rules
+    .filter((rule) => isPlainRule(rule) && rule.condition.isMonotonic)
+    .flatMap(({ condition }) => condition.queries.flatMap((position) => queries[position] ?? []))
+  return new Set(read.map(({ query }) => lanesSignature(query)))
 }

@@ -1,4 +1,5 @@
-import { Arrival, isBefore } from './arrivals.js'
+import type { Samples } from './arrivals.js'
+import { Arrival, isBefore, noSamples } from './arrivals.js'
 import { Heap } from './heap.js'
 import type { LabelSet } from './label-sets.js'
 
@@ -39,7 +40,7 @@ export class ReorderBuffer {
     }
     let chunk = this.#queue[this.#queue.length - 1]
     if (chunk === undefined || chunk.isFull) {
-      this.#queue.push((chunk = new Chunk(arrival.samples.length)))
+      this.#queue.push((chunk = new Chunk(arrival.samples.slotCount)))
     }
     if (form === 'packed' && arrival.isPlain) chunk.pack(arrival)
     else chunk.push(arrival)
@@ -59,22 +60,23 @@ export class ReorderBuffer {
 }
 
 const chunkEvents = 512
-/** A packed event is a row of these numbers, followed by its samples. */
-const column = { time: 0, index: 1, offset: 2, leaderMs: 3, sequence: 4, samples: 5 } as const
+/** A packed event is a row of these numbers. The last two say where its samples are. */
+const column = { time: 0, index: 1, offset: 2, leaderMs: 3, sequence: 4, from: 5, to: 6 } as const
+const width = Object.keys(column).length
 
 /** A part of the queue. As objects, waiting events outlive the young generation, and the garbage collector then costs as much as
  *  the rules. A packed event is its line and a row of numbers. */
 class Chunk {
   readonly #items = new Array<Arrival | string>(chunkEvents).fill('')
   readonly #labels = new Array<LabelSet | null>(chunkEvents).fill(null)
-  readonly #numbers: Float64Array
-  readonly #width: number
+  readonly #numbers = new Float64Array(chunkEvents * width)
+  /** Those of all its events, one after another. */
+  readonly #samples: Samples
   #start = 0
   #end = 0
 
-  constructor(sampleCount: number) {
-    this.#width = column.samples + sampleCount
-    this.#numbers = new Float64Array(chunkEvents * this.#width)
+  constructor(slotCount: number) {
+    this.#samples = noSamples(slotCount)
   }
 
   get isFull(): boolean {
@@ -91,15 +93,16 @@ class Chunk {
 
   pack({ time, index, offset, leaderMs, sequence, samples, line, labels }: Arrival): void {
     const numbers = this.#numbers
-    const row = this.#end * this.#width
+    const row = this.#end * width
     numbers[row + column.time] = time
     numbers[row + column.index] = index
     numbers[row + column.offset] = offset
     numbers[row + column.leaderMs] = leaderMs
     numbers[row + column.sequence] = sequence
-    for (let slot = 0; slot < samples.length; slot++) {
-      numbers[row + column.samples + slot] = samples[slot] as number
-    }
+    numbers[row + column.from] = this.#samples.slots.length
+    for (const slot of samples.slots) this.#samples.slots.push(slot)
+    for (const value of samples.values) this.#samples.values.push(value)
+    numbers[row + column.to] = this.#samples.slots.length
     this.#labels[this.#end] = labels
     this.#items[this.#end++] = line
   }
@@ -121,11 +124,11 @@ class Chunk {
     const line = this.#items[at] as Arrival | string
     if (typeof line !== 'string') return line
     const numbers = this.#numbers
-    const row = at * this.#width
-    const samples = new Array<number>(this.#width - column.samples)
-    for (let slot = 0; slot < samples.length; slot++) {
-      samples[slot] = numbers[row + column.samples + slot] as number
-    }
+    const row = at * width
+    const { slotCount, slots, values } = this.#samples
+    const from = numbers[row + column.from]
+    const to = numbers[row + column.to]
+    const samples = { slotCount, slots: slots.slice(from, to), values: values.slice(from, to) }
     // `trunc` lets V8 keep whole numbers unboxed.
     const event = {
       time: numbers[row + column.time] as number,

@@ -1,9 +1,8 @@
 // The log holds requests as they came, repetitions included. Whoever reads a stretch of it again (a new version, `why`, a backtest)
 // cannot see that an event had come before that stretch, and would count it. So the partition keeps what it has left out.
 import type { Entry } from './entries.js'
-import { splitEvents } from './entries.js'
+import { readEntryEvents } from './entry-events.js'
 import type { Event } from './event.js'
-import { readEvent } from './event.js'
 import { Intake } from './intake.js'
 
 /** Lines of an entry that did not count: its index, the first offset, and the one behind the last. */
@@ -72,11 +71,9 @@ export class Rereader {
     const leaderMs = (this.leaderMs = Math.max(this.leaderMs, entry.leaderMs))
     if (index <= this.#after) return this.#intake.follow(entry, index)
     if (entry.kind !== 'events') return []
-    const lines: (string | null)[] = splitEvents(entry.body).lines
-    for (const [, from, to] of this.#runs.get(index) ?? []) lines.fill(null, from, to)
+    const events = [...readEntryEvents(entry, index, leaderMs).events]
+    for (const [, from, to] of this.#runs.get(index) ?? []) events.fill('omitted', from, to)
     this.#runs.delete(index)
-    return lines
-      .map((line, offset) => (line === null ? '' : readEvent(line, { index, offset, leaderMs })))
-      .filter((event) => typeof event !== 'string')
+    return events.filter((event) => typeof event !== 'string')
   }
 }

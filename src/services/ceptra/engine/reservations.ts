@@ -23,12 +23,24 @@ export class Reservations {
   }
 
   /** Marks the rules to which an arriving event will add a lane. */
-  claim(arrival: Arrival): void {
+  claim(arrival: Arrival, rules: readonly RuleRunner[]): void {
     if (this.#lanes.size === 0) return
-    for (const rule of this.#lanes.keys()) {
+    for (const rule of rules) {
+      if (!this.#lanes.has(rule)) continue
       const { position } = rule.evaluator
       if (arrival.has(position, flag.denied) || this.has(rule, arrival)) continue
       if (rule.needsRoom(arrival)) arrival.mark(position, flag.reserved)
+    }
+  }
+
+  /** Refuses the lanes that an arriving event would add to a full budget, so that the response to its request can say so. */
+  refuse(arrival: Arrival, rules: readonly RuleRunner[]): void {
+    for (const rule of rules) {
+      const { evaluator } = rule
+      if (arrival.has(evaluator.position, flag.denied) || !rule.needsRoom(arrival)) continue
+      if (this.has(rule, arrival)) continue
+      arrival.mark(evaluator.position, flag.denied)
+      evaluator.refuse(arrival)
     }
   }
 

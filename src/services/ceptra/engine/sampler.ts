@@ -1,9 +1,12 @@
 import type { Bundle } from '../language/bundle.js'
-import { Arrival, flag } from './arrivals.js'
+import { Arrival, flag, noSamples } from './arrivals.js'
 import type { BundleHealth } from './bundle-health.js'
+import { dataPointOf, processOf } from './data-points.js'
 import type { Event } from './event.js'
 import { partitionKeyOf } from './event.js'
-import { LabelSets } from './label-sets.js'
+import { LabelSet, LabelSets } from './label-sets.js'
+import type { LabelValues } from './lanes.js'
+import { takesSample } from './late-events.js'
 import type { LateSamples } from './late-samples.js'
 import type { RuleContext, RuleRunner } from './rules/evaluator.js'
 import { shortened, Sources } from './sources.js'
@@ -27,7 +30,6 @@ export class Sampler {
   readonly #rules: readonly RuleRunner[]
   readonly #late: LateSamples
   readonly #sources: Sources<Windows>
-  readonly #noSamples: readonly number[]
   readonly #labelSets = new LabelSets()
   /** The positions of the labels that name the sender and hold the partition key; -1 for none. */
   readonly #senderPosition: number
@@ -41,7 +43,6 @@ export class Sampler {
     this.#rules = rules
     this.#late = late
     this.#sources = new Sources(bundle, { judgement, counts, targetsOf, bounded: true, health })
-    this.#noSamples = new Array<number>(this.#sources.samples.length).fill(Number.NaN)
     this.#senderPosition = bundle.labels.indexOf(bundle.time.sender ?? '')
     this.#keyPosition = isPartitioned ? bundle.labels.indexOf(bundle.partitionKey ?? '') : -1
   }
@@ -53,17 +54,26 @@ export class Sampler {
     const { watermark } = clock
     judgement.moment = { event, values: noValues, at: event.time, watermark, leaderMs, view: 'all' }
     const taken = this.#sources.matching()
-    if (taken.length === 0) return null
+    if (taken.length === 0) {
+      health.fields.observe(shortened(event.source), taken, noValues)
+      return null
+    }
     uncounted.taken(leaderMs)
-    const labels = this.#labelSets.of(this.#sources.labelsOf(taken))
+    const values = this.#sources.labelsOf(taken)
+    const point = bundle.dialect.isolated === true ? dataPointOf(event) : null
+    const labels =
+      point === null ? this.#labelSets.of(values) : new LabelSet([...values, point.series])
     if (this.#keyPosition >= 0) checkKey(event, labels.values[this.#keyPosition], health, bundle)
-    const samples = this.#noSamples.slice()
+    const samples = noSamples(this.#sources.samples.length)
     for (const source of taken) {
-      for (const sample of source.samples) {
+      for (const sample of this.#sources.candidatesOf(source)) {
         const value = this.#sources.sampleOf(sample)
         if (value === null || sample.targets.length === 0) continue
-        samples[sample.slot] = value
-        if (!Number.isNaN(value)) continue
+        if (!Number.isNaN(value)) {
+          samples.slots.push(sample.slot)
+          samples.values.push(value)
+          continue
+        }
         uncounted.note(event, 'not_a_number', notNumberMessage(sample.metric))
         health
           .ofSource(sample.expression)
@@ -72,23 +82,36 @@ export class Sampler {
     }
     const arrival = new Arrival(event, labels, samples, leaderMs)
     arrival.parsed = event
+    arrival.point = point
+    arrival.sender = this.#senderOf(event, values)
+    health.fields.observe(arrival.sender, taken, values)
     return arrival
   }
 
-  senderOf({ source }: Event, { values }: Arrival): string {
-    return this.#senderPosition < 0 ? shortened(source) : (values[this.#senderPosition] ?? '')
+  /** The windows whose queries select a sample of an event. */
+  windowsFedBy({ samples, values }: Arrival): Windows[] {
+    const fed: Windows[] = []
+    for (const slot of samples.slots) {
+      for (const windows of this.#targetsOf(slot)) {
+        if (windows.selects(values)) fed.push(windows)
+      }
+    }
+    return fed
   }
 
   /** Counts the samples of an event in the view `all`. */
   count(arrival: Arrival, event: Event): void {
-    const { labels, values, time, samples } = arrival
-    const { clock, uncounted, memory, bundle } = this.#context
+    const { labels, values, time, samples, point } = arrival
+    const { clock, uncounted, memory, bundle, health } = this.#context
     const { watermark } = clock
-    for (const { slot, targets } of this.#sources.samples) {
-      const value = samples[slot] as number
-      if (Number.isNaN(value)) continue
-      for (const windows of targets) {
-        const outcome = windows.accepts(time, watermark) ? windows.add(labels, time, value) : 'late'
+    for (let at = 0; at < samples.slots.length; at++) {
+      const value = samples.values[at] as number
+      for (const windows of this.#targetsOf(samples.slots[at] as number)) {
+        const outcome = takesSample(windows, arrival, watermark)
+          ? windows.add(labels, time, value, point?.startMs)
+          : 'late'
+        if (outcome === 'counted' && arrival.isDetached) windows.detach(values, watermark - time)
+        if (outcome === 'counted' && point !== null) health.series.observe(windows, arrival, point)
         if (outcome === 'counted' || outcome === 'ignored' || !windows.selects(values)) continue
         const subject = `query ${windows.named.name}`
         if (outcome === 'late') {
@@ -107,15 +130,25 @@ export class Sampler {
   /** Tells the windows that have counted an event of its next step. */
   forward(arrival: Arrival, step: 'wait' | 'settle' | 'settleLate'): void {
     const { samples, dropped } = arrival
-    for (const { slot, targets } of this.#sources.samples) {
-      const value = samples[slot] as number
-      if (Number.isNaN(value)) continue
-      for (const windows of targets) {
+    for (let at = 0; at < samples.slots.length; at++) {
+      const value = samples.values[at] as number
+      for (const windows of this.#targetsOf(samples.slots[at] as number)) {
         if (dropped?.includes(windows.position) === true) continue
         if (step === 'wait') windows.noteWaiting(arrival)
         else windows.settle(arrival, value, step)
       }
     }
+  }
+
+  #targetsOf(slot: number): readonly Windows[] {
+    return this.#sources.samples[slot]?.targets ?? []
+  }
+
+  #senderOf(event: Event, values: LabelValues): string {
+    if (this.#senderPosition >= 0) return values[this.#senderPosition] ?? ''
+    return shortened(
+      this.#context.bundle.dialect.isolated === true ? processOf(event) : event.source,
+    )
   }
 
   /** A condition is not evaluated for an event that its windows lack. */

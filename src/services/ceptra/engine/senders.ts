@@ -13,6 +13,11 @@ export interface Sender {
   /** `uptimeMs` and `progressMs` of the clock when that event arrived. */
   heardAtUptimeMs: number
   heardAtProgressMs: number
+  /** Of an `isolated` version: whether the others have stopped waiting for it. */
+  isCutOff?: true | undefined
+  /** Of an `isolated` version: since when its events have been more than `lag` behind its own time, by a steady distance from
+   *  the leader's. Its clock was set back then; a replay of old events does not keep pace with the leader. */
+  setBack?: { readonly distanceMs: number; readonly sinceMs: number } | undefined
   /** Its place in the heap; -1 while it is idle. */
   position: number
 }
@@ -51,6 +56,10 @@ export class Senders {
   /** The active sender with the earliest time. */
   get slowest(): Sender | undefined {
     return this.#active.first
+  }
+
+  get knownCount(): number {
+    return this.#known.size
   }
 
   get activeCount(): number {
@@ -94,8 +103,11 @@ export class Senders {
     this.#idle.add(sender)
   }
 
-  deactivateAll(test: (sender: Sender) => boolean): void {
-    for (const sender of sorted(this.#active.items.filter(test))) this.deactivate(sender)
+  /** @returns the senders that have become idle. */
+  deactivateAll(test: (sender: Sender) => boolean): Sender[] {
+    const senders = sorted(this.#active.items.filter(test))
+    for (const sender of senders) this.deactivate(sender)
+    return senders
   }
 
   save(): SendersState {
@@ -123,6 +135,8 @@ export class Senders {
       isBehind,
       heardAtUptimeMs,
       heardAtProgressMs,
+      isCutOff: saved.isCutOff,
+      setBack: saved.setBack,
       position: -1,
     }
     this.#known.set(name, sender)

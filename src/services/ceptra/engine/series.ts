@@ -11,6 +11,8 @@ export interface OrderedSeries {
   /** Its charge to the budget, which depends only on its samples. */
   readonly bytes: number
   add(pane: number, timeMs: number, value: number): void
+  /** See `CounterSeries.start`. */
+  start?(startMs: number, timeMs: number): void
   settle(pane: number, timeMs: number, value: number): void
   /** Settles a sample that is older than others which were settled. */
   settleLate(pane: number, timeMs: number, value: number): void
@@ -99,6 +101,10 @@ class OrderedCounter implements OrderedSeries {
 
   add(pane: number, timeMs: number, value: number): void {
     this.#series.add(pane, timeMs, value)
+  }
+
+  start(startMs: number, timeMs: number): void {
+    this.#series.start(startMs, timeMs)
   }
 
   settle(_pane: number, timeMs: number): void {

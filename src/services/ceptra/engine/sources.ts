@@ -1,4 +1,4 @@
-import type { Bundle } from '../language/bundle.js'
+import type { Bundle, Source } from '../language/bundle.js'
 import type { Expression } from '../language/cel.js'
 import { toPlain } from '../language/cel.js'
 import type { BundleHealth } from './bundle-health.js'
@@ -6,6 +6,7 @@ import { derivedId } from './hash.js'
 import type { Health } from './health.js'
 import type { LabelValues } from './lanes.js'
 import type { PipelineCounts } from './pipeline.js'
+import { SampleIndex } from './sample-index.js'
 import type { Judgement } from './scope.js'
 import { variablesOf } from './scope.js'
 
@@ -17,6 +18,7 @@ interface Watched {
 
 /** A source with everything looked up that is the same for each event. */
 export interface SourcePlan<Target> {
+  readonly source: Source
   readonly when: Watched | null
   /** Its expressions for the labels of the bundle, in their order. */
   readonly labels: readonly (Watched | undefined)[]
@@ -44,6 +46,7 @@ interface SourcePorts<Target> {
 export class Sources<Target> {
   readonly samples: readonly SamplePlan<Target>[]
   readonly #plans: readonly SourcePlan<Target>[]
+  readonly #indexes: ReadonlyMap<SourcePlan<Target>, SampleIndex<SamplePlan<Target>>>
   readonly #labels: readonly string[]
   readonly #variables: object
   readonly #counts: PipelineCounts
@@ -56,13 +59,14 @@ export class Sources<Target> {
       health: health?.ofSource(expression),
     })
     let slot = 0
-    this.#plans = bundle.sources.map(({ when, labels, samples }) => ({
-      when: when && watched(when),
+    this.#plans = bundle.sources.map((source) => ({
+      source,
+      when: source.when && watched(source.when),
       labels: bundle.labels.map((label) => {
-        const named = labels.find(({ name }) => name === label)
+        const named = source.labels.find(({ name }) => name === label)
         return named && watched(named.expression)
       }),
-      samples: samples.map(({ name: metric, expression }) => ({
+      samples: source.samples.map(({ name: metric, expression }) => ({
         ...watched(expression),
         slot: slot++,
         metric,
@@ -70,6 +74,7 @@ export class Sources<Target> {
       })),
     }))
     this.samples = this.#plans.flatMap(({ samples }) => samples)
+    this.#indexes = new Map(this.#plans.map((plan) => [plan, new SampleIndex(plan.samples)]))
     this.#labels = bundle.labels
     this.#variables = variablesOf(judgement, new Map())
     this.#counts = counts
@@ -93,6 +98,11 @@ export class Sources<Target> {
     const values = this.#labels.slice()
     for (let at = 0; at < values.length; at++) values[at] = this.#labelOf(sources, at)
     return values
+  }
+
+  /** The samples of a source that may have a value for the event. */
+  candidatesOf(source: SourcePlan<Target>): readonly SamplePlan<Target>[] {
+    return this.#indexes.get(source)?.select(this.#variables) ?? source.samples
   }
 
   /** A number is a sample and true is 1. @returns null for false, null and a missing field; NaN for any other value. */

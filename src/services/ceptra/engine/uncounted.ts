@@ -66,6 +66,10 @@ export class Uncounted {
     return { events: this.#recentCount, late, atMs: this.#recentAtMs }
   }
 
+  get wasLastLate(): boolean {
+    return (this.#lateBits & 1) === 1
+  }
+
   get isMostlyLate(): boolean {
     const { events, late } = this.recent
     return late >= 3 && late > events / 2

@@ -2,6 +2,7 @@ import type { Bundle } from '../language/bundle.js'
 import type { Dialect } from '../language/dialect.js'
 import type { NamedQuery } from '../language/rules.js'
 import type { Query } from '../language/promql.js'
+import { isCounterFunction } from '../language/promql.js'
 import { AggregateTree } from './aggregate.js'
 import type { Arrival } from './arrivals.js'
 import { isBefore } from './arrivals.js'
@@ -32,12 +33,20 @@ interface Lane {
   /** Its latest event that waits for the watermark. */
   newest: Arrival | null
   isDropped: boolean
+  /** How far behind the watermark its sender is, if the watermark does not wait for that sender. */
+  behindMs: number
 }
 
 interface Group {
   readonly names: string[]
   readonly positions: Map<string, number>
   readonly trees: { readonly query: Query; readonly view: View; readonly tree: AggregateTree }[]
+}
+
+interface WindowsPorts {
+  readonly position: number
+  readonly memory: Account
+  readonly backlogMs: number
 }
 
 const groupBytes = 1_024
@@ -55,7 +64,10 @@ export class Windows extends LaneLayout {
   readonly bound: number
   /** Whether a sample was negative, so that a sum can fall when a sample arrives. */
   hasNegative = false
+  /** How far behind the watermark it takes samples beyond `correction`, for rules that no delayed event can undo. */
+  readonly backlogMs: number
   readonly #offsetMs: number
+  readonly #labelCount: number
   readonly #memory: Account
   readonly #dialect: Dialect
   readonly #isFleet: boolean
@@ -64,12 +76,16 @@ export class Windows extends LaneLayout {
   #foundFor: LabelValues | null = null
   #found: Lane | undefined
   #sweptAt = -Infinity
+  /** With `backlogMs`: the last pane that has been freed. */
+  #freedPane = -Infinity
 
-  constructor(named: NamedQuery, bundle: Bundle, ports: { position: number; memory: Account }) {
+  constructor(named: NamedQuery, bundle: Bundle, ports: WindowsPorts) {
     super(named.query, bundle)
     this.named = named
     this.position = ports.position
     this.#memory = ports.memory
+    this.backlogMs = ports.backlogMs
+    this.#labelCount = bundle.labels.length
     this.#dialect = bundle.dialect
     this.#isFleet = bundle.dialect.fleet === true
     this.#offsetMs = named.query.range.offsetMs
@@ -90,21 +106,38 @@ export class Windows extends LaneLayout {
     return found
   }
 
-  /** Counts a sample in the view `all`. */
-  add(labels: LabelSet, timeMs: number, value: number): Outcome {
+  /** Whether a sample is within `backlogMs`, and the rest of its window is still there. */
+  acceptsBacklog(timeMs: number, watermark: number): boolean {
+    const { paneMs, count } = this.window
+    return timeMs > watermark - this.backlogMs && paneOf(timeMs, paneMs) - count >= this.#freedPane
+  }
+
+  /** Lets the samples of a lane expire by the time of a sender that is so far behind the watermark. */
+  detach(values: LabelValues, behindMs: number): void {
+    const lane = this.#find(values)
+    if (lane !== undefined) lane.behindMs = behindMs
+  }
+
+  /** Counts a sample in the view `all`. @param startMs when a counter was zero. */
+  add(labels: LabelSet, timeMs: number, value: number, startMs?: number): Outcome {
     const { values } = labels
     let lane = this.#laneOf(labels)
     if (lane === null) return 'ignored'
     let position = lane === undefined ? -1 : this.#positionIn(lane, values)
     if (lane === undefined || position < 0) {
-      if (this.#seriesCount >= this.bound) return 'lane_domains'
+      if (this.#exceedsDomains(lane, values)) return 'lane_domains'
       if (this.#memory.isFull) return 'budget'
       lane ??= this.#addLane(values)
-      position = this.#addSeries(lane, laneKey(values, this.seriesPositions), this.#make())
+      position = this.#addSeries(
+        lane,
+        lane.group === null ? '' : this.#seriesName(values),
+        this.#make(),
+      )
     } else if (this.#memory.isExhausted) return 'budget'
     const series = lane.single ?? (lane.series[position] as OrderedSeries)
     const before = series.bytes
     const atMs = timeMs + this.#offsetMs
+    if (startMs !== undefined) series.start?.(startMs + this.#offsetMs, atMs)
     series.add(paneOf(atMs, this.window.paneMs), atMs, this.#sample(values, value))
     this.#memory.bytes += series.bytes - before
     if (value < 0) this.hasNegative = true
@@ -163,6 +196,16 @@ export class Windows extends LaneLayout {
     return this.#find(values)?.series.some((series) => series.paneAfter(pane) < Infinity) === true
   }
 
+  /** The start of the first pane after that of a time in which a lane has a sample; Infinity for none. */
+  nextSampleAfter(values: LabelValues, timeMs: number): number {
+    const { paneMs } = this.window
+    let next = Infinity
+    for (const series of this.#find(values)?.series ?? []) {
+      next = Math.min(next, series.paneAfter(paneOf(timeMs, paneMs)))
+    }
+    return next * paneMs
+  }
+
   /** The end of the first pane in which a sample of that time enters or leaves the window, other than by arriving. */
   changeBy(timeMs: number): number {
     const { paneMs, count } = this.window
@@ -185,12 +228,18 @@ export class Windows extends LaneLayout {
 
   /** Frees the samples that no window can reach any more, a few times in each window. */
   sweep(watermark: number): void {
-    const pauseMs = Math.max(this.window.paneMs, this.windowMs / sweepsPerWindow)
+    const { paneMs } = this.window
+    const backlogMs = this.#memory.hasSpareRoom ? this.backlogMs : 0
+    const pauseMs = Math.max(paneMs, Math.max(this.windowMs, backlogMs) / sweepsPerWindow)
     if (watermark === -Infinity || Math.abs(watermark - this.#sweptAt) < pauseMs) return
     this.#sweptAt = watermark
     this.#foundFor = null
-    const expired = paneOf(watermark - this.correctionMs - this.windowMs, this.window.paneMs) - 1
+    const keptFromMs = watermark - Math.max(this.correctionMs, backlogMs) - this.windowMs
+    this.#freedPane = Math.max(this.#freedPane, paneOf(keptFromMs, paneMs) - 1)
     for (const [key, lane] of this.#lanes) {
+      // A lane that punctual senders feed too would grow by the whole distance.
+      if (lane.behindMs > 0 && this.#hasCurrentSample(lane, watermark)) lane.behindMs = 0
+      const expired = paneOf(keptFromMs - lane.behindMs, paneMs) - 1
       let isThinned = false
       for (const series of lane.series) {
         const before = series.bytes
@@ -204,25 +253,54 @@ export class Windows extends LaneLayout {
   }
 
   save(): unknown {
-    const lanes = [...this.#lanes.values()].map(({ values, series, group }) => [
+    const lanes = [...this.#lanes.values()].map(({ values, series, group, behindMs }) => [
       values,
       series.map((each, position) => [group?.names[position] ?? '', each.save()]),
+      ...(behindMs > 0 ? [behindMs] : []),
     ])
-    return { hasNegative: this.hasNegative, sweptAt: finite(this.#sweptAt), lanes }
+    return {
+      hasNegative: this.hasNegative,
+      sweptAt: finite(this.#sweptAt),
+      lanes,
+      ...(this.backlogMs > 0 && { freedPane: finite(this.#freedPane) }),
+    }
   }
 
   /** Fills empty windows. */
-  load({ hasNegative, sweptAt, lanes }: WindowsState): void {
+  load({ hasNegative, sweptAt, lanes, freedPane }: WindowsState): void {
+    this.#freedPane = freedPane ?? -Infinity
     this.hasNegative = hasNegative
     this.#sweptAt = sweptAt ?? -Infinity
-    for (const [values, members] of lanes) {
+    for (const [values, members, behindMs = 0] of lanes) {
       const lane = this.#addLane(values)
+      lane.behindMs = behindMs
       for (const [name, saved] of members) {
         const series = this.#make()
         series.load(saved)
         this.#addSeries(lane, name, series)
       }
     }
+  }
+
+  /** The clock was reset, so the panes that were freed say nothing about the times to come. */
+  rewind(): void {
+    this.#freedPane = -Infinity
+  }
+
+  #hasCurrentSample({ series }: Lane, watermark: number): boolean {
+    const pane = paneOf(watermark - Math.max(this.windowMs, this.backlogMs / 2), this.window.paneMs)
+    return series.some((each) => each.paneAfter(pane) < Infinity)
+  }
+
+  /** `lane_domains` limits the values of labels, so the series of OTLP within a lane are limited by the budget alone. */
+  #exceedsDomains(lane: Lane | undefined, values: LabelValues): boolean {
+    if (values.length === this.#labelCount) return this.#seriesCount >= this.bound
+    return lane === undefined && this.#lanes.size >= this.bound
+  }
+
+  #seriesName(values: LabelValues): string {
+    const key = laneKey(values, this.seriesPositions)
+    return values.length > this.#labelCount ? `${key}\0${values[this.#labelCount] ?? ''}` : key
   }
 
   #make(): OrderedSeries {
@@ -257,12 +335,23 @@ export class Windows extends LaneLayout {
   }
 
   #positionIn({ group }: Lane, values: LabelValues): number {
-    return group === null ? 0 : (group.positions.get(laneKey(values, this.seriesPositions)) ?? -1)
+    return group === null ? 0 : (group.positions.get(this.#seriesName(values)) ?? -1)
   }
 
   #addLane(values: LabelValues): Lane {
-    const group = this.isSingle ? null : newGroup()
-    const lane = { values, series: [], single: null, group, newest: null, isDropped: false }
+    // Counters cannot share a series, so a query without an aggregation adds up those of a lane.
+    const hasCounters =
+      values.length > this.#labelCount && isCounterFunction(this.named.query.range.fn)
+    const group = this.isSingle && !hasCounters ? null : newGroup()
+    const lane = {
+      values,
+      series: [],
+      single: null,
+      group,
+      newest: null,
+      isDropped: false,
+      behindMs: 0,
+    }
     this.#lanes.set(this.keyOf(values), lane)
     this.#foundFor = null
     this.#memory.bytes += laneBytes(lane)
@@ -324,7 +413,8 @@ interface Read {
 interface WindowsState {
   readonly hasNegative: boolean
   readonly sweptAt: number | null
-  readonly lanes: readonly [LabelValues, readonly [string, never][]][]
+  readonly lanes: readonly [LabelValues, readonly [string, never][], behindMs?: number][]
+  readonly freedPane?: number | null
 }
 
 const newGroup = (): Group => ({ names: [], positions: new Map(), trees: [] })

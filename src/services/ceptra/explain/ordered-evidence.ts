@@ -1,5 +1,6 @@
-import { Arrival } from '../engine/arrivals.js'
+import { Arrival, noSamples } from '../engine/arrivals.js'
 import { EventClock, unsetClock } from '../engine/clock.js'
+import { dataPointOf } from '../engine/data-points.js'
 import type { Entry, WireEntry } from '../engine/entries.js'
 import { decodeEntry, resetsClock, tickOf } from '../engine/entries.js'
 import type { Event } from '../engine/event.js'
@@ -78,8 +79,8 @@ export class OrderedEvidence {
     this.#event = event
     this.#at = question.at ?? event.time
     this.#enter(event, [])
-    const values = this.#sources.labelsOf(this.#sources.matching())
-    this.#target = new Arrival(event, new LabelSet(values), [], decoded.leaderMs)
+    const { values } = this.#seriesOf(event, this.#sources.labelsOf(this.#sources.matching()))
+    this.#target = new Arrival(event, new LabelSet(values), noSamples(0), decoded.leaderMs)
   }
 
   /** Reads the next entries. @returns the explanation once no further entry can change it. */
@@ -123,7 +124,7 @@ export class OrderedEvidence {
     this.#enter(event, [])
     const sources = this.#sources.matching()
     if (sources.length === 0) return
-    const values = this.#sources.labelsOf(sources)
+    const { values, startMs } = this.#seriesOf(event, this.#sources.labelsOf(sources))
     this.#clock.observe(event.time, this.#reader.leaderMs)
     const isTarget = order(event, this.#target) === 0
     const counted: Windows[] = []
@@ -136,13 +137,23 @@ export class OrderedEvidence {
       }
       for (const windows of sample.targets) {
         if (!this.#isWanted(windows, event, values) || !this.#wasCounted(windows, event)) continue
-        windows.add(new LabelSet(values), event.time, value)
+        windows.add(new LabelSet(values), event.time, value, startMs)
         counted.push(windows)
       }
     }
     if (isTarget) this.#noteTarget(event)
     const role = this.#roleOf(event, values, counted)
     if (counted.length > 0 || role !== undefined) this.#note(event, counted, role)
+  }
+
+  #seriesOf(
+    event: Event,
+    values: LabelValues,
+  ): { values: LabelValues; startMs?: number | undefined } {
+    const point = this.#bundle.dialect.isolated === true ? dataPointOf(event) : null
+    return point === null
+      ? { values }
+      : { values: [...values, point.series], startMs: point.startMs }
   }
 
   #isWanted(windows: Windows, event: Event, values: LabelValues): boolean {

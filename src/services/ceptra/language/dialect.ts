@@ -4,7 +4,9 @@ export interface Dialect {
   readonly legacy: boolean
   /** Defined after the gate `ceptra-fleets` opened: time is kept per sender, and rules see whole instants. */
   readonly fleet?: boolean
+  /** Defined after the gate `ceptra-isolation` opened: a sender's faults stay its own, and OTLP series keep their identity. */
+  readonly isolated?: boolean
 }
 
 /** The dialect of a version that is defined with all gates open. */
-export const currentDialect: Dialect = { legacy: false, fleet: true }
+export const currentDialect: Dialect = { legacy: false, fleet: true, isolated: true }

@@ -61,7 +61,8 @@ function pathOf(node: ASTNode): string[] | null {
   return path?.[0] === 'payload' ? path.slice(1) : null
 }
 
-function variablePathOf({ op, args }: ASTNode): string[] | null {
+/** `['payload', 'a']` for `payload.a`; null for anything but a variable or one of its fields. */
+export function variablePathOf({ op, args }: ASTNode): string[] | null {
   if (op === 'id') return [args]
   if (op !== '.' && op !== '[]') return null
   const [target, key] = args
@@ -78,14 +79,14 @@ function numericOperands({ op, args }: ASTNode): ASTNode[] {
 }
 
 /** The expressions whose value a node may pass on. */
-function alternativesOf(node: ASTNode): ASTNode[] {
+export function alternativesOf(node: ASTNode): ASTNode[] {
   const { op, args } = node
   if (op === '?:') return args.slice(1).flatMap(alternativesOf)
   return op === 'call' && args[0] === 'coalesce' ? args[1].flatMap(alternativesOf) : [node]
 }
 
 /** A literal number, or the value of a query. */
-const isNumeric = ({ op, args }: ASTNode): boolean =>
+export const isNumeric = ({ op, args }: ASTNode): boolean =>
   op === '-_' ||
   (op === '.' && args[1] === 'value' && pathOf(args[0]) === null) ||
   (op === 'value' && (typeof args === 'number' || typeof args === 'bigint'))

@@ -1,5 +1,6 @@
 import type { Health } from 'clustor/admin'
 import type { Peers } from '../cluster/peers.js'
+import type { SenderFault } from '../engine/sender-faults.js'
 import type { SettingValues } from '../engine/settings.js'
 import type { PartitionService } from '../partition/partition-service.js'
 import { failingRulesOf } from '../partition/rule-log.js'
@@ -8,6 +9,8 @@ import type { Services } from './services.js'
 const applyLagMsMax = 2_000
 const replicationLagMsMax = 10_000
 const certificateMsMin = 3 * 86_400_000
+/** A stray event shows in `status`, but does not make a node degraded. */
+const faultsMin = 3
 const backlogMax = 1_000
 const clockSkewMsMax = 5_000
 /** Late events are reported for so long after the last event of their bundle. */
@@ -70,7 +73,11 @@ export const reasonTable = {
   },
   events_in_future: {
     blocks: false,
-    help: 'most events of the last minute were refused as FUTURE_SKEW; check the clocks of the leader and the senders',
+    help: 'the clock of a sender is more than 5 s ahead of the leader; `ceptra status` names it',
+  },
+  ids_reused: {
+    blocks: false,
+    help: 'different events have the same id, and only the first counts; `ceptra status` names the sender',
   },
   clock_skew: {
     blocks: false,
@@ -167,7 +174,10 @@ const closed: Report = {
   metrics: { apply_lag_ms: 0, replication_lag_ms: 0 },
 }
 
-function judge({ status, view, lagMs, leads, refusals }: PartitionService, peers: Peers): Report {
+const isRepeated = (faults: readonly SenderFault[], kind: SenderFault['kind']): boolean =>
+  faults.reduce((total, fault) => total + (fault.kind === kind ? fault.count : 0), 0) >= faultsMin
+
+function judge({ status, view, lagMs, leads }: PartitionService, peers: Peers): Report {
   const reasons = holding({
     leader_unknown: !leads && peers.urlOf(status.leader) === null,
     apply_lag_exceeded: lagMs.apply > applyLagMsMax,
@@ -184,7 +194,8 @@ function judge({ status, view, lagMs, leads, refusals }: PartitionService, peers
         senders !== null &&
         (senders.cutOff !== null || (senders.slowest?.behindMs ?? 0) > senderBehindMsMax),
     ),
-    events_in_future: refusals.isMostlyFuture,
+    events_in_future: isRepeated(view.faults, 'ahead'),
+    ids_reused: isRepeated(view.faults, 'reused_id'),
     clock_skew: view.leaderMs - Date.now() > clockSkewMsMax,
     state_full: view.memory.isFull,
     watermark_stall: view.stall !== null,

@@ -1,5 +1,4 @@
 import type { Node } from 'clustor'
-import { lastTick } from '../engine/entries.js'
 import { differences, portable } from '../engine/settings.js'
 import { hasCode } from '../errors.js'
 import type { SystemLog } from '../telemetry/system-log.js'
@@ -7,7 +6,7 @@ import type { Background } from '../waiting.js'
 import type { PartitionService } from './partition-service.js'
 import type { Partitions } from './partitions.js'
 import { RuleLog } from './rule-log.js'
-import { Stopwatch } from './stopwatch.js'
+import { Ticker } from './ticker.js'
 
 interface DutyPorts {
   readonly node: Node
@@ -27,8 +26,7 @@ export function startDuties(name: string, ports: DutyPorts, background: Backgrou
       if (partition !== undefined) await task(partition)
     })
   }
-  const stopwatch = new Stopwatch()
-  let wasWaiting = false
+  const ticker = new Ticker()
   const ruleLog = new RuleLog(name, ports.systemLog)
   repeat('warmup', 100, (partition) => warmUp(partition, ports))
   repeat('settings', 1_000, (partition) => copySettings(partition, ports.partitions))
@@ -36,12 +34,7 @@ export function startDuties(name: string, ports: DutyPorts, background: Backgrou
     await partition.look()
     partition.rate.note(partition.view.taken, performance.now())
     ruleLog.note(partition.view, performance.now())
-    const elapsedMs = stopwatch.lap(partition, performance.now())
-    const { waiting } = partition.view
-    if (partition.leads && (waiting || wasWaiting)) {
-      await partition.propose('tick', waiting ? String(elapsedMs) : lastTick)
-    }
-    wasWaiting = waiting
+    await ticker.step(partition, performance.now())
   })
 }
 

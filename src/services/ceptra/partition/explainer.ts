@@ -1,7 +1,7 @@
 import type { RuleHealth } from '../engine/bundle-health.js'
 import type { WireEntry } from '../engine/entries.js'
-import { decodeEntry, splitEvents } from '../engine/entries.js'
-import { readEvent } from '../engine/event.js'
+import { decodeEntry } from '../engine/entries.js'
+import { readEntryEvents } from '../engine/entry-events.js'
 import type { Version } from '../engine/installed.js'
 import type { Derived } from '../engine/outbox.js'
 import { CeptraError } from '../errors.js'
@@ -189,9 +189,8 @@ function assertKept({ status }: PartitionService, index: number): void {
 }
 
 function findEvent({ index, payload }: WireEntry, id: string): { offset: number; time: number } {
-  const { body, leaderMs } = decodeEntry(payload)
-  for (const [offset, line] of splitEvents(body).lines.entries()) {
-    const event = readEvent(line, { index, offset, leaderMs })
+  const entry = decodeEntry(payload)
+  for (const event of readEntryEvents(entry, index, entry.leaderMs).events) {
     if (typeof event !== 'string' && event.id === id) return event
   }
   throw forgotten(`entry ${index} does not hold event ${id}`)

@@ -1,6 +1,6 @@
 import type { CommittedBatch, StateMachine } from 'clustor'
 import type { EntryKind, WireEntry } from '../engine/entries.js'
-import { encodeEntry, entryKinds } from '../engine/entries.js'
+import { clampedEventsCode, encodeEntry, entryKinds } from '../engine/entries.js'
 import { EngineThread } from './engine-thread.js'
 import type { History } from './history.js'
 import { copied, pagesOf } from './history.js'
@@ -9,7 +9,12 @@ import type { PartitionView, Queries } from './queries.js'
 /** Entries before which every staged version must have read the log: the state then depends on the log alone. */
 const needsWarmth = new Set<unknown>([entryKinds.activate, entryKinds.digest])
 /** Entries that are too frequent for a new view after each. */
-const routine = new Set<unknown>([entryKinds.events, entryKinds.tick, entryKinds.delivered])
+const routine = new Set<unknown>([
+  entryKinds.events,
+  clampedEventsCode,
+  entryKinds.tick,
+  entryKinds.delivered,
+])
 
 /** The state machine of a partition: the engine works in a thread, this end only hands over bytes. */
 export class EngineMachine implements StateMachine {
@@ -41,8 +46,8 @@ export class EngineMachine implements StateMachine {
   }
 
   /** Makes the bytes of an entry, with the time of this node. */
-  stamp(kind: EntryKind, body: string): Uint8Array {
-    const payload = encodeEntry({ kind, leaderMs: Date.now(), body })
+  stamp(kind: EntryKind, body: string, { clampsTimes = false } = {}): Uint8Array {
+    const payload = encodeEntry({ kind, leaderMs: Date.now(), body, clampsTimes })
     this.#own.add(payload)
     return payload
   }
@@ -77,7 +82,7 @@ export class EngineMachine implements StateMachine {
   }
 
   async look(): Promise<void> {
-    this.view = await this.ask('status', null)
+    this.view = await this.ask('status', Date.now())
   }
 
   async *snapshot(): AsyncGenerator<Uint8Array> {

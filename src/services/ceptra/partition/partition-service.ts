@@ -1,5 +1,7 @@
-import type { LogIndex, Partition, PartitionStatus } from 'clustor'
+import type { LogIndex, Node, Partition, PartitionStatus } from 'clustor'
 import type { EntryKind, WireEntry } from '../engine/entries.js'
+import { futureMs } from '../engine/entry-events.js'
+import { isolationGate } from '../engine/installed.js'
 import { CeptraError } from '../errors.js'
 import type { Refused } from './calls.js'
 import { pagesOf } from './history.js'
@@ -7,7 +9,6 @@ import { Lag } from './lag.js'
 import type { EngineMachine } from './machine.js'
 import type { PartitionView } from './queries.js'
 import { Rate } from './rate.js'
-import { RecentRefusals } from './recent-refusals.js'
 
 /** What an entry was answered with, and where it stands. */
 export interface Answered<Answer> {
@@ -22,13 +23,14 @@ export class PartitionService {
   readonly ask: EngineMachine['ask']
   /** Of the events that this replica judges. */
   readonly rate = new Rate()
-  readonly refusals = new RecentRefusals()
   readonly #partition: Partition
   readonly #machine: EngineMachine
+  readonly #gates: Pick<Node, 'usesGate'>
   readonly #apply = new Lag()
   readonly #replication = new Lag()
 
-  constructor(partition: Partition, machine: EngineMachine) {
+  constructor(partition: Partition, machine: EngineMachine, gates: Pick<Node, 'usesGate'>) {
+    this.#gates = gates
     this.name = partition.name
     this.ask = (what, argument) => machine.ask(what, argument)
     this.#partition = partition
@@ -61,7 +63,11 @@ export class PartitionService {
   /** Puts an entry into the log and resolves with the state's answer.
    *  @throws CeptraError for what the state refuses; ClustorError as `propose` of a partition. */
   async propose<Answer>(kind: EntryKind, body: string): Promise<Answered<Answer>> {
-    const { index, result } = await this.#partition.propose(this.#machine.stamp(kind, body))
+    // A leader whose own clock is behind the log would move punctual events into the past.
+    const isClockTrusted = this.view.leaderMs <= Date.now() + futureMs
+    const clampsTimes = kind === 'events' && isClockTrusted && this.#gates.usesGate(isolationGate)
+    const payload = this.#machine.stamp(kind, body, { clampsTimes })
+    const { index, result } = await this.#partition.propose(payload)
     if (isRefused(result)) throw new CeptraError(result.refused, result.message)
     return { index, answer: result as Answer }
   }
@@ -99,12 +105,11 @@ export class PartitionService {
 
   /** Renews the view and the lags. */
   async look(): Promise<void> {
-    const { commitIndex, appliedIndex, peers, leader } = this.status
+    const { commitIndex, appliedIndex, peers } = this.status
     this.#apply.note(commitIndex, appliedIndex)
     const slowest = Math.min(commitIndex, ...peers.map(({ matchIndex }) => matchIndex))
     this.#replication.note(commitIndex, slowest)
     await this.#machine.look()
-    this.refusals.note(this.view, performance.now(), leader !== null && appliedIndex >= commitIndex)
   }
 }
 

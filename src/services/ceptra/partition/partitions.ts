@@ -47,10 +47,12 @@ export class Partitions {
   }
 
   find(name: string): PartitionService | undefined {
-    const partition = this.#node?.partition(name)
+    if (this.#node === null) return undefined
+    const partition = this.#node.partition(name)
     const machine = this.#machines.get(name)
     if (partition === undefined || machine === undefined) return undefined
-    const service = this.#services.get(partition) ?? new PartitionService(partition, machine)
+    const service =
+      this.#services.get(partition) ?? new PartitionService(partition, machine, this.#node)
     this.#services.set(partition, service)
     return service
   }

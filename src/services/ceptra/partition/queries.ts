@@ -28,12 +28,14 @@ export interface BundleStatus {
 
 /** What a partition answers about itself, by name. Each runs between two batches, beside the engine. */
 export const queries = {
-  status: (partition: Partition, _: null) => ({
+  /** @param nowMs decides which faults are recent; null for the time of the log. */
+  status: (partition: Partition, nowMs: number | null) => ({
     appliedIndex: partition.appliedIndex,
     waiting: partition.waiting,
     frozen: partition.intake.frozen,
     lastEventIndex: partition.intake.lastIndex,
     ...partition.intake.counts,
+    faults: partition.intake.faults.recent(nowMs ?? partition.intake.leaderMs),
     settings: partition.settings.current,
     horizon: Number.isFinite(partition.horizon) ? partition.horizon : null,
     stall: partition.stall,
@@ -57,6 +59,7 @@ export const queries = {
       pending: pipeline.pendingCount,
       health: pipeline.health?.report() ?? [],
       senders: pipeline.senders ?? null,
+      faults: pipeline.faults?.recent(nowMs ?? partition.intake.leaderMs) ?? [],
       bytes: pipeline.memory.bytes,
     })),
     staged: [...partition.staged.values()].map(({ installed, live, next, from }) => ({
@@ -93,7 +96,12 @@ export const queries = {
     const version: Version | null =
       text === undefined
         ? null
-        : { text, ...(basis && { ordered: true }), ...(basis?.fleet && { fleet: true }) }
+        : {
+            text,
+            ...(basis && { ordered: true }),
+            ...(basis?.fleet && { fleet: true }),
+            ...(basis?.isolated && { isolated: true }),
+          }
     const index = Math.min(derived.index, ...(basis?.steps ?? []).map((step) => step.index))
     const since = basis?.pendingSince ?? at
     return { derived, version, start: startOf(partition, { bundle, at, index, since }, version) }

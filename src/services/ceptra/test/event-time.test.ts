@@ -303,7 +303,7 @@ for (const seed of [1, 4]) {
 test('ticks leave out time without office, a paused process and a frozen partition', (t) => {
   const stopwatch = new Stopwatch()
   const lap = (nowMs: number, leads = true, frozen: { epoch: 1; routes: [] } | null = null) =>
-    stopwatch.lap({ leads, view: { frozen, futureSkew: 0 } }, nowMs)
+    stopwatch.lap({ leads, view: { frozen, futureSkew: 0, taken: 0 } }, nowMs)
 
   t.deepEqual(
     [
@@ -315,4 +315,12 @@ test('ticks leave out time without office, a paused process and a frozen partiti
     ],
     [0, 0, 1_000, 2_000, 0],
   )
+})
+
+test('ticks leave out time in which all events were refused, but not for one sender', (t) => {
+  const stopwatch = new Stopwatch()
+  const lap = (nowMs: number, futureSkew: number, taken: number) =>
+    stopwatch.lap({ leads: true, view: { frozen: null, futureSkew, taken } }, nowMs)
+
+  t.deepEqual([lap(0, 0, 0), lap(1_000, 5, 1), lap(2_000, 9, 1)], [0, 1_000, 0])
 })

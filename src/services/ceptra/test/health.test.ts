@@ -59,6 +59,43 @@ const broken = [
     [{ host: 'a', v: '5' }],
     /sample v: .* not a number/,
   ],
+  [
+    'a text that should equal a number',
+    'when: payload.n == 500',
+    [{ n: '500' }],
+    /payload.n is a string .* never equals a number/,
+  ],
+  [
+    'a text that should differ from a number',
+    'when: 200 != payload.n',
+    [{ n: '200' }],
+    /never equals a number/,
+  ],
+  [
+    'a text in a list of numbers',
+    'when: "payload.n in [500, 503]"',
+    [{ n: '500' }],
+    /never equals a number/,
+  ],
+  [
+    'a text behind a default',
+    'when: "coalesce(payload.n, 0) == 500"',
+    [{ n: '500' }],
+    /never equals a number/,
+  ],
+  ['a text for a boolean', 'when: payload.ok == true', [{ ok: 'true' }], /never equals a boolean/],
+  [
+    'a number for a text',
+    `when: 'payload.host == "7"'`,
+    [{ host: 7 }],
+    /is a number .* never equals a string/,
+  ],
+  [
+    'two fields of the wrong type',
+    'when: payload.kind == 1 && payload.n == 2',
+    [{ kind: '1', n: '2' }],
+    /payload.kind is a string/,
+  ],
   ['a renamed label', 'when: w.a.value > 1e9', [{ v: 1 }], /label host: payload.host is missing/],
 ] as const
 
@@ -77,7 +114,66 @@ for (const [name, rule, payloads, cause] of broken) {
   })
 }
 
+test('a label that no sender has fails the rules whose lanes need it', (t) => {
+  const fleet = new Fleet(
+    bundleOf(['name: silent, absent: 5m, by: [host]', 'name: any, when: "false"']),
+  )
+
+  const health = feed(fleet, ...range(0, 20).map((n) => ({ source: `h${n}`, hostname: `h${n}` })))
+
+  t.regex(
+    health?.lastError ?? '',
+    /label host: payload.host is missing .*"h0" and 19 more.*misspelled/,
+  )
+  t.like(fleet.view.bundles[0]?.health, [{ isFailing: true }, { isFailing: false }])
+})
+
+test('a field that one sender lacks fails until that sender has it', (t) => {
+  const fleet = new Fleet(bundleOf([`name: r, when: 'payload.message.contains("Failed")'`]))
+
+  const health = feed(fleet, { source: 'old', message: 'ok' }, { source: 'new', log: 'Failed' })
+  decodeState(fleet.partition, encodeState(fleet.partition))
+
+  t.regex(health?.lastError ?? '', /payload.message is missing in the events of "new";/)
+  t.like(feed(fleet, { source: 'old', message: 'ok' }), { isFailing: true, failed: 100 })
+  t.like(feed(fleet, { source: 'new', message: 'ok' }), { isFailing: false })
+})
+
+test('senders beyond the bound share one record, and are still checked', (t) => {
+  const fleet = new Fleet(bundleOf(['name: r, when: payload.n == 1']))
+
+  fleet.send(range(0, 1_500).map((n) => at(0, { source: `s${n}`, n: '1' })))
+
+  t.like(fleet.view.bundles[0]?.health, [{ isFailing: true }])
+  t.is(fleet.partition.active.get('echo')?.pipeline.health?.fields.save().senders.length, 1_001)
+})
+
+test('samples that compare one field count by its value, and fail without it', (t) => {
+  const samples = [7, 8, 7, 9].map((code, n) => `s${n}: payload.code == ${code}`).join()
+  const text = bundleOf(
+    ['name: r, when: w.a.value == 100, hold: 1h'],
+    ['sum(count_over_time(s2[1m]))'],
+  )
+  const fleet = new Fleet(text.replace('v: payload.v', samples))
+
+  t.like(feed(fleet, { code: 8 }, { code: 7 }), { matched: 1, failed: 0 })
+  t.like(feed(fleet, {}), { isFailing: true })
+  t.like(feed(fleet, { code: 1 }), { isFailing: false })
+  t.regex(feed(fleet, { code: '7' })?.lastError ?? '', /sample s2: payload.code is a string/)
+})
+
 const optional = [
+  [
+    'a comparison with both types',
+    `when: 'payload.n == 5 || payload.n == "5"'`,
+    [{ n: 5 }, { n: '5' }],
+  ],
+  ['another type in other events', 'when: payload.kind == 2 && payload.n == 5', [{ n: 'text' }]],
+  [
+    'a sender that a condition excludes',
+    'when: payload.kind == 2 && payload.n > 5',
+    [{ source: 'a' }, { source: 'b', kind: 2, n: 1 }],
+  ],
   [
     'a field that some events have',
     'when: payload.n > 9',
@@ -95,7 +191,9 @@ for (const [name, rule, payloads] of optional) {
     const queries = [...total, 'sum(sum_over_time(v{kind="rare"}[1m]))']
     const fleet = new Fleet(bundleOf([`name: r, ${rule}`], queries))
 
-    t.like(feed(fleet, ...payloads), { evaluated: 200, failed: 0, isFailing: false })
+    const labelled = payloads.map((payload) => ({ host: 'a', kind: 1, ...payload }))
+
+    t.like(feed(fleet, ...labelled), { failed: 0, isFailing: false })
   })
 }
 

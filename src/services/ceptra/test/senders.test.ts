@@ -106,6 +106,40 @@ test('punctual test events do not switch off a delayed feed', (t) => {
   t.deepEqual(fleet.pages, ['burst feed'])
 })
 
+test('a host that returns with its newest chunk first has its burst evaluated', (t) => {
+  const fleet = new Fleet(watch('5m'))
+  fleet.run(240, { other: 0 })
+  fleet.sendFrom('back', range(180, 240))
+
+  t.like(fleet.sendFrom('back', [60, 61], { v: 1 }), { fired: 0, late: [] })
+  fleet.run(100, { other: 0, back: 0 })
+  t.like(fleet.sendFrom('back', [59], { v: 1 }), { fired: 1 })
+})
+
+test('a backlog is reported as late if its window was freed for lack of memory', (t) => {
+  const fleet = new Fleet(bundleOf([burst], counted))
+  fleet.apply('settings', JSON.stringify({ patch: { state_bytes_max: 2 ** 16 } }))
+  for (const second of range(0, 400)) {
+    fleet.sendFrom('busy', [second], { v: 1 })
+    fleet.run(1, { back: 0 })
+  }
+
+  t.like(burstOf(fleet, 'back', 100), { fired: 0, late: [0, 1, 2] })
+})
+
+test('an event evaluates only the rules that it feeds, and those that are still true', (t) => {
+  const byKind = [0, 1].map((kind) => `sum by (host) (count_over_time(v{kind="${kind}"}[1m]))`)
+  const fleet = new Fleet(
+    bundleOf(['name: a, when: w.a.value > 99', 'name: b, when: w.b.value > 0'], byKind),
+  )
+
+  fleet.sendFrom('h', [0, 1, 2], { kind: 0, v: 1 })
+  t.like(fleet.view.bundles[0]?.health, [{ evaluated: 3 }, { evaluated: 0 }])
+
+  t.like(fleet.sendFrom('h', [3], { kind: 1, v: 1 }), { fired: 1 })
+  t.like(fleet.sendFrom('h', [4], { kind: 0, v: 1 }), { fired: 1 })
+})
+
 test('a label can name the sender', (t) => {
   const fleet = new Fleet(watch('5m', '{sender: host}'))
   fleet.run(5, { fast: 0 })
@@ -281,17 +315,23 @@ for (const seed of [1, 2, 3, 4]) {
   })
 }
 
-test('a version from before the gate replays to the state that release f03d8f4b computes', (t) => {
-  const random = randomNumbers(9)
-  const fleet = new Fleet(bundleOf(rules.slice(0, -1), queries), { bounded: true, ordered: true })
-  const backlogs = range(0, 5).map((number) =>
-    scrapesOf(number, random).map((event, position) => ({ ...event, id: `${position}` })),
-  )
+for (const [release, flags, digest] of [
+  ['f03d8f4b', {}, '78e04bdc8d060eea2603b5dd212bd96bc82f126b0b34e239cd14160540d644d6'],
+  ['20e631eb', { fleet: true }, '27fc32edb55060e85cb8e6f5dae63c2cb53ef65801050653104a12ac62824804'],
+] as const) {
+  test(`a version of release ${release} replays to the state that the release computes`, (t) => {
+    const random = randomNumbers(9)
+    const fleet = new Fleet(bundleOf(rules.slice(0, -1), queries), {
+      bounded: true,
+      ordered: true,
+      ...flags,
+    })
+    const backlogs = range(0, 5).map((number) =>
+      scrapesOf(number, random).map((event, position) => ({ ...event, id: `${position}` })),
+    )
 
-  deliver(fleet, backlogs, random)
+    deliver(fleet, backlogs, random)
 
-  t.is(
-    digestOf(fleet.partition),
-    '78e04bdc8d060eea2603b5dd212bd96bc82f126b0b34e239cd14160540d644d6',
-  )
-})
+    t.is(digestOf(fleet.partition), digest)
+  })
+}

@@ -72,6 +72,10 @@ export interface RuleRunner {
   endArrivals?(): void
   /** All events of one millisecond are settled. */
   endInstant?(): void
+  /** All events of an entry have arrived. */
+  endEntry?(): void
+  /** Whether an event that adds no sample to its windows may still match. */
+  mayMatchAgain?(arrival: Arrival): boolean
   /** Whether the rule has forgotten what it would need for an event that the watermark has gone back to. */
   hasForgotten?(arrival: Arrival, passed: number): boolean
   /** The watermark has passed the event. @param isStale whether an earlier event arrived after it. */
@@ -107,6 +111,8 @@ export class Evaluator {
   readonly windows: readonly Windows[]
   /** Whether its version has the flag `fleet`: it sees whole instants, and events that are older than their lane. */
   readonly isFleet: boolean
+  /** The latest time at which one of its conditions may have been true. */
+  lastTrueAt = -Infinity
   readonly #health: Health
   readonly #variables: object
   readonly #window: RuleWindow
@@ -178,6 +184,7 @@ export class Evaluator {
     const value = expression.attempt(this.#variables)
     this.#health.note(expression, this.#variables, value)
     if (value === false) return value
+    if (value === true) this.noteTrue(this.context.judgement.moment.at)
     if (value === undefined) this.context.counts.errors++
     else if (value === true) this.#health.noteMatch()
     else if (value !== null) {
@@ -193,7 +200,13 @@ export class Evaluator {
 
   /** Whether a condition is true. A missing value is not counted: the event was tested before, or there is none. */
   holds(expression: Expression = this.rule.when): boolean {
-    return expression.attempt(this.#variables) === true
+    const holds = expression.attempt(this.#variables) === true
+    if (holds) this.noteTrue(this.context.judgement.moment.at)
+    return holds
+  }
+
+  noteTrue(at: number): void {
+    if (at > this.lastTrueAt) this.lastTrueAt = at
   }
 
   /** Whether the condition would be true in the current lane if its windows were empty, as `count < 5` is. */
@@ -235,6 +248,7 @@ export class Evaluator {
         ...basis,
         until: { index: progress.index, offset: progress.offset },
         ...(this.isFleet && { fleet: true }),
+        ...(this.context.bundle.dialect.isolated === true && { isolated: true }),
       },
     }
   }

@@ -29,6 +29,12 @@ export class HeldAlerts {
     return this.table.get(lane) !== undefined
   }
 
+  /** Whether the alert of a lane may have resolved by a time, as far as the watermark has shown. */
+  mayEndBefore(lane: string, timeMs: number): boolean {
+    const held = this.table.get(lane)?.state
+    return held !== undefined && (held.last ?? held.match.windowEnd) + (this.#holdMs ?? 0) < timeMs
+  }
+
   /** Emits a match before the watermark has passed it. The first match that the watermark passes starts the `hold`. */
   announce(draft: Draft): void {
     this.#keep(this.#evaluator.fire(draft), null)

@@ -33,6 +33,9 @@ export class MatchRule implements RuleRunner {
   readonly #alerts: HeldAlerts
   readonly #watcher: Watcher
   readonly #watched: LaneTable<WatchedLane>
+  /** Lanes with a waiting match that may begin their next alert, which a later match must not overtake. Only an `isolated`
+   *  version has them. */
+  readonly #deferred: LaneTable<null> | null = null
   readonly #watchPositions: readonly number[]
   readonly #readsQueries: boolean
   readonly #readsOnlyQueries: boolean
@@ -41,6 +44,8 @@ export class MatchRule implements RuleRunner {
   /** By lane, the last event of the instant that is arriving, and the instant that is being settled. */
   readonly #arriving = new Map<string, Arrival>()
   readonly #settling = new Map<string, Instant>()
+  /** By lane, the late events of the current entry that matched nothing: the last one, and the earliest time. */
+  readonly #unmatched = new Map<string, { readonly last: Arrival; readonly fromMs: number }>()
 
   constructor(evaluator: Evaluator) {
     const { rule, context } = evaluator
@@ -52,6 +57,10 @@ export class MatchRule implements RuleRunner {
     })
     this.#alerts = new HeldAlerts(evaluator)
     this.tables = [this.#watched, this.#alerts.table]
+    if (context.bundle.dialect.isolated === true) {
+      this.#deferred = new LaneTable(context, (slot) => this.#deferred?.delete(slot))
+      this.tables = [...this.tables, this.#deferred]
+    }
     this.#watchPositions = context.bundle.labels.flatMap((label, position) =>
       labels.includes(label) || rule.by.includes(label) ? position : [],
     )
@@ -135,13 +144,40 @@ export class MatchRule implements RuleRunner {
     const { window } = evaluator
     const isOther =
       this.#readsQueries && windowEndOf(window, latest) !== windowEndOf(window, arrival.time)
+    let hasMatched = false
     for (const at of isOther ? [arrival.time, latest] : [arrival.time]) {
       const holds =
         evaluator.atEvent(arrival, 'all', at).test() === true && !this.#isPremature(arrival, at)
       if (slot !== undefined) slot.state.holds = holds
-      if (holds) this.#match('pane')
+      if (holds) this.#matchLate(arrival)
+      hasMatched ||= holds
     }
+    if (!hasMatched) this.#noteUnmatched(arrival)
+    else if (evaluator.rule.holdMs === null) this.#unmatched.delete(this.#watchKeyOf(arrival))
     return true
+  }
+
+  /** Late events may complete a window that ends in a part of the backlog which arrived before them. */
+  endEntry(): void {
+    if (this.#unmatched.size === 0) return
+    const { evaluator } = this
+    for (const { last, fromMs } of this.#unmatched.values()) {
+      const next = (timeMs: number): number =>
+        Math.min(...evaluator.windows.map((each) => each.nextSampleAfter(last.values, timeMs)))
+      const endMs = Math.min(
+        last.time + evaluator.window.windowMs,
+        evaluator.context.clock.watermark,
+      )
+      let at = next(fromMs)
+      while (at < endMs && !evaluator.atEvent(last, 'all', at).holds()) at = next(at)
+      if (at < endMs) this.#matchLate(last)
+    }
+    this.#unmatched.clear()
+  }
+
+  mayMatchAgain(arrival: Arrival): boolean {
+    if (arrival.has(this.evaluator.position, flag.announced)) return true
+    return !this.#isWatching || this.#watchOf(arrival)?.state.holds === true
   }
 
   takeOver(arrival: Arrival): void {
@@ -149,11 +185,12 @@ export class MatchRule implements RuleRunner {
     if (arrival.has(evaluator.position, flag.announced | flag.denied)) return
     // A delayed event may have completed the match since this one arrived.
     const holds = evaluator.atEvent(arrival, 'all').holds()
-    if (holds || arrival.has(evaluator.position, flag.matched)) this.#announce(arrival)
+    if (holds || arrival.has(evaluator.position, flag.matched)) this.#fireEarly(arrival)
   }
 
   rewind(nowMs: number): void {
     this.#alerts.rewind(nowMs)
+    for (const slot of this.#deferred?.slots ?? []) this.#deferred?.delete(slot)
     for (const slot of this.#watched.slots) {
       this.#watcher.rewind(slot.state, nowMs)
       this.#watched.schedule(slot, slot.state.change ?? nowMs)
@@ -226,6 +263,23 @@ export class MatchRule implements RuleRunner {
   }
 
   #announce(arrival: Arrival): void {
+    if (!this.#defer(arrival)) this.#fireEarly(arrival)
+  }
+
+  /** @returns whether the match has to wait for the watermark. */
+  #defer({ values, time }: Arrival): boolean {
+    const deferred = this.#deferred
+    if (deferred === null) return false
+    const lane = this.evaluator.laneOf(values)
+    const slot = deferred.get(lane)
+    if (slot !== undefined) deferred.schedule(slot, Math.max(slot.due, time))
+    else if (this.#alerts.mayEndBefore(lane, time))
+      deferred.schedule(deferred.add(lane, null), time)
+    else return false
+    return true
+  }
+
+  #fireEarly(arrival: Arrival): void {
     const { evaluator } = this
     if (this.#alerts.has(evaluator.laneOf(arrival.values))) return
     if (evaluator.rule.holdMs !== null && evaluator.context.memory.isExhausted) return
@@ -255,6 +309,28 @@ export class MatchRule implements RuleRunner {
     const { moment, windowEnd } = evaluator.context.judgement
     if (this.#alerts.extend(evaluator.laneOf(moment.values), windowEnd)) return
     this.#alerts.begin(evaluator.draft({ cut }), kind)
+  }
+
+  /** A `hold` that the watermark has passed already would end at once, and each event of a backlog would fire again. */
+  #matchLate({ values }: Arrival): void {
+    const { evaluator } = this
+    const { bundle, clock, judgement } = evaluator.context
+    this.#match('pane')
+    const isOver = judgement.windowEnd + (evaluator.rule.holdMs ?? Infinity) < clock.watermark
+    if (isOver && bundle.dialect.isolated === true)
+      this.#alerts.extend(evaluator.laneOf(values), clock.watermark)
+  }
+
+  #noteUnmatched(arrival: Arrival): void {
+    const { windows, isMonotonic } = this.evaluator
+    if (!this.#readsOnlyQueries || !isMonotonic || windows.some(({ backlogMs }) => backlogMs === 0))
+      return
+    const key = this.#watchKeyOf(arrival)
+    const { last = arrival, fromMs = Infinity } = this.#unmatched.get(key) ?? {}
+    this.#unmatched.set(key, {
+      last: isBefore(last, arrival) ? arrival : last,
+      fromMs: Math.min(fromMs, arrival.time),
+    })
   }
 
   #watchKeyOf({ values }: Arrival): string {
@@ -296,5 +372,5 @@ export class MatchRule implements RuleRunner {
 /** Whether two events came in different requests and bring different samples, or samples of different series. */
 const isOtherHalf = (a: Arrival, b: Arrival): boolean =>
   a.index !== b.index &&
-  (a.samples.some((sample, slot) => Number.isNaN(sample) !== Number.isNaN(b.samples[slot])) ||
+  (a.samples.slots.join() !== b.samples.slots.join() ||
     a.values.some((value, position) => value !== b.values[position]))

@@ -81,8 +81,8 @@ const cases: readonly {
   {
     name: 'an event of tomorrow',
     body: JSON.stringify(event('h', { time: new Date(Date.now() + 86_400_000).toISOString() })),
-    status: 400,
-    expected: { accepted: 0 },
+    status: 200,
+    expected: { accepted: 1 },
   },
   {
     name: 'more than an event may have',

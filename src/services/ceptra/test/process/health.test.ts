@@ -87,12 +87,12 @@ test('why explains the alerts of a sender that is behind, and the steps of a seq
 
   await send('slow', slowMs, [1, 2, 9])
   await send('slow', slowMs + 5_000, [0])
-  await send('slow', slowMs - 180_000, [0])
+  await send('slow', slowMs - 900_000, [0])
 
   const [three, jump] = await Promise.all(
     (await client.events(9)).map(({ event }) => client.why(event.id)),
   )
   t.like(three, { confirmed: true, contributionCount: 3, late: false })
   t.like(jump, { contributions: [{ role: 'step 1', payload: { v: 2 } }, { role: 'step 2' }] })
-  t.like(await client.whyNot('three', `slow${slowMs - 180_000}`), { late: true })
+  t.like(await client.whyNot('three', `slow${slowMs - 900_000}`), { late: true })
 })

@@ -6,12 +6,18 @@ import { OTLPMetricExporter as JsonMetrics } from '@opentelemetry/exporter-metri
 import { OTLPMetricExporter as ProtobufMetrics } from '@opentelemetry/exporter-metrics-otlp-proto'
 import { resourceFromAttributes } from '@opentelemetry/resources'
 import { BatchLogRecordProcessor, LoggerProvider } from '@opentelemetry/sdk-logs'
-import { MeterProvider, PeriodicExportingMetricReader } from '@opentelemetry/sdk-metrics'
+import {
+  AggregationType,
+  MeterProvider,
+  PeriodicExportingMetricReader,
+} from '@opentelemetry/sdk-metrics'
+import type { ViewOptions } from '@opentelemetry/sdk-metrics'
 import test from 'ava'
 import { range } from '../support/fleet.js'
 import { LocalNode } from '../support/local-node.js'
+import { counter, forDataPoints, point, resourceOf } from '../support/otlp.js'
 import { blocksIn, readPage } from '../support/pages.js'
-import { backtest, startMs, timeline } from '../support/rules.js'
+import { backtest, bundleOf, startMs, timeline } from '../support/rules.js'
 import { otlpEvents } from '../../ingest/otlp.js'
 
 const echoBundle = `
@@ -26,6 +32,17 @@ const span = {
   traceId: '5b8efff798038103d269b633813fc60c',
   spanId: 'eee19b7ec3c1b174',
   traceFlags: 1,
+}
+const views: ViewOptions[] = [
+  { instrumentName: 'size', aggregation: { type: AggregationType.EXPONENTIAL_HISTOGRAM } },
+]
+const sizes = {
+  name: 'size',
+  count: 4,
+  scale: 20,
+  zero_count: 1,
+  positive: { offset: -1, bucket_counts: [2] },
+  negative: { offset: -1, bucket_counts: [1] },
 }
 
 for (const [encoding, Logs, Metrics] of [
@@ -43,7 +60,11 @@ for (const [encoding, Logs, Metrics] of [
     const reader = new PeriodicExportingMetricReader({
       exporter: new Metrics({ url: `${services.url}/v1/metrics` }),
     })
-    const metrics = new MeterProvider({ resource, readers: [reader] })
+    const metrics = new MeterProvider({
+      resource,
+      readers: [reader],
+      views,
+    })
     const attributes = {
       user: 'zoë',
       tries: 3,
@@ -67,6 +88,7 @@ for (const [encoding, Logs, Metrics] of [
       .add(7, { route: '/' })
     metrics.getMeter('http').createGauge('queue').record(0)
     metrics.getMeter('http').createHistogram('latency', { unit: 'ms' }).record(2.5)
+    for (const size of [0, 1, 1, -1]) metrics.getMeter('http').createGauge('size').record(size)
     await metrics.shutdown()
 
     const [log, ...points] = (await client.events(9)).map(({ event }) => event)
@@ -83,6 +105,7 @@ for (const [encoding, Logs, Metrics] of [
     t.like(
       points.map(({ data }) => data['p']),
       [
+        sizes,
         {
           name: 'requests',
           type: 'sum',
@@ -122,14 +145,14 @@ test('answers have the partial success and the status codes of the specification
     body: { intValue: '7000000000000000001' },
     future: 1,
   }
-  const early = { timeUnixNano: nanoseconds(Date.now() + 3_600_000) }
+  const large = { timeUnixNano: nanoseconds(startMs), body: { stringValue: 'x'.repeat(2 ** 20) } }
 
   t.like(await post('{}'), { status: 200, text: '{}' })
   t.like(await post('', protobuf), { status: 200, type: protobuf, text: '' })
   for (const attempt of [1, 2]) {
     t.regex(
-      (await post(logsOf(good, early))).text,
-      /"rejectedLogRecords":"1".*item 2: .* ahead/,
+      (await post(logsOf(good, large))).text,
+      /"rejectedLogRecords":"1".*item 2: .* larger/,
       `attempt ${attempt}`,
     )
   }
@@ -173,4 +196,24 @@ test('the error ratio of the guide fires for counters in OTLP', (t) => {
   )
 
   t.deepEqual(timeline(alerts), ['firing 150'])
+})
+
+test('why computes an alert again from its series and their start times', async (t) => {
+  const { services, client } = await LocalNode.start(t)
+  await client.define(
+    forDataPoints(bundleOf(['name: r, when: w.a.value > 0'], ['sum(increase(v[1m]))'])),
+  )
+  const points = [1, 2].map((route) => point(10, 20 * route, { start: 0, route }))
+
+  await fetch(`${services.url}/v1/metrics`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify({ resourceMetrics: [resourceOf({}, [counter('lost', ...points)])] }),
+  })
+
+  const [alert] = await client.events(1)
+  t.like(await client.get(`/v1/why/${alert?.event.id ?? ''}`), {
+    confirmed: true,
+    contributionCount: 2,
+  })
 })

@@ -1,13 +1,9 @@
 // Rules over two metrics beside a real Prometheus. Each scrape reaches ceptra as one event for each metric.
-import { existsSync } from 'node:fs'
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import test from 'ava'
-import type { DerivedEvent } from '../../engine/outbox.js'
-import { hostOf, range } from '../support/fleet.js'
+import { range } from '../support/fleet.js'
+import { assertSameAlerts, hasPromtool } from '../support/promtool.js'
 import { randomNumbers } from '../support/random.js'
-import { at, backtest, bundleOf, startMs } from '../support/rules.js'
-import { run } from '../support/run.js'
+import { at, backtest, bundleOf } from '../support/rules.js'
 
 const stepSeconds = 30
 const steps = range(0, 120)
@@ -46,28 +42,11 @@ function scrapesOf(random: () => number): Scrape[] {
   })
 }
 
-function expectationsOf(derived: readonly DerivedEvent[], rule: string, host: string): object[] {
-  const changes = derived.filter((event) => event.rule === rule && hostOf(event) === host)
-  const expr = `count(ALERTS{alertname="${rule}", host="${host}", alertstate="firing"}) or vector(0)`
-  return steps.map((step) => {
-    const last = changes.findLast(
-      ({ time }) => Date.parse(time) <= startMs + step * stepSeconds * 1_000,
-    )
-    return {
-      expr,
-      eval_time: `${step * stepSeconds}s`,
-      exp_samples: [{ value: Number(last?.status === 'firing') }],
-    }
-  })
-}
-
-const ifInstalled = existsSync('/usr/bin/promtool') ? test : test.skip
+const ifInstalled = hasPromtool ? test : test.skip
 
 ifInstalled(
   'rules over two metrics fire and resolve at the same scrapes as in Prometheus (needs promtool)',
   async (t) => {
-    const cwd = await mkdtemp(`${tmpdir()}/ceptra-promtool-`)
-    t.teardown(() => rm(cwd, { recursive: true }))
     const random = randomNumbers(51)
     const scrapes = hosts.map((host) => ({ host, series: scrapesOf(random) }))
     const events = steps.flatMap((step) =>
@@ -77,26 +56,22 @@ ifInstalled(
         ),
       ),
     )
+    const series = scrapes.flatMap((each) =>
+      metrics.map((kind) => ({
+        series: `${kind}{host="${each.host}"}`,
+        values: each.series.map((scrape) => scrape[kind]).join(' '),
+      })),
+    )
+
     const derived = backtest(bundle, events)
-    const group = {
-      interval: `${stepSeconds}s`,
-      input_series: scrapes.flatMap(({ host, series }) =>
-        metrics.map((kind) => ({
-          series: `${kind}{host="${host}"}`,
-          values: series.map((scrape) => scrape[kind]).join(' '),
-        })),
-      ),
-      promql_expr_test: rules.flatMap(({ alert }) =>
-        hosts.flatMap((host) => expectationsOf(derived, alert, host)),
-      ),
-    }
-    const file = { rule_files: ['rules.json'], evaluation_interval: group.interval, tests: [group] }
-    await writeFile(`${cwd}/rules.json`, JSON.stringify({ groups: [{ name: 'hosts', rules }] }))
-    await writeFile(`${cwd}/test.json`, JSON.stringify(file))
 
-    const { code, stdout, stderr } = await run('promtool test rules test.json', { cwd })
-
-    t.is(code, 0, (stdout + stderr).slice(0, 2_000))
-    t.is(new Set(derived.map(({ rule, status }) => rule + status)).size, 4)
+    await assertSameAlerts(t, derived, {
+      rules,
+      hosts,
+      series,
+      sampleSeconds: stepSeconds,
+      stepSeconds,
+      stepCount: steps.length,
+    })
   },
 )

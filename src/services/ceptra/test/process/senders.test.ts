@@ -250,3 +250,52 @@ test('load says when alerts may follow because a sender of the file holds the wa
   t.notRegex(await load(['a', 0], ['b', 0]), /more alerts may follow/)
   t.regex(await load(['b', 200], ['b', 201]), /bundle echo waits for senders .* more alerts may/)
 })
+
+test('status names a sender whose clock is ahead or whose ids repeat, and a preset counts its lines', async (t) => {
+  const { services, client } = await LocalNode.start(t)
+  await client.define(logsBundle)
+  const send = (query: string, date: number) =>
+    post(
+      `${services.url}/append?${query}`,
+      JSON.stringify(range(0, 5).map((ctx) => ({ date, id: 20_249, ctx, message: failure }))),
+    )
+  const now = Math.floor(Date.now() / 1_000) - 0.5
+
+  t.like(await send('source=db', now), { accepted: 1 })
+  const { accepted, derived } = await send('source=fast&format=fluent-bit', now + 3_600)
+
+  t.is(accepted, 5)
+  t.like(await client.get(`/v1/why/${derived[0]?.id ?? ''}`), {
+    confirmed: true,
+    contributionCount: 5,
+  })
+  const { stdout } = await run(`ceptra status --server ${services.url}`)
+  t.regex(stdout, /ids_reused[^]*db sent 4 events with the id of a different event/)
+  t.regex(stdout, /events_in_future[^]*fast sent 5 events dated \d+ s ahead/)
+  t.regex((await send('format=fluentbit', now)).message ?? '', /format must be one of .*fluent-bit/)
+  t.like(
+    await post(`${services.url}/v1/logs`, '{}', {
+      'content-type': 'application/json',
+      'content-encoding': 'zstd',
+    }),
+    { status: 415 },
+  )
+})
+
+test('backtest gives the same alerts for a file in any order, with its time in two columns', async (t) => {
+  const cluster = await Cluster.create(t, { count: 1 })
+  const rows = range(10, 24).map((hour) => `2024-01-01,${hour}:00:00,h${hour % 3}`)
+  await writeFile(cluster.path('b.yaml'), bundleOf(['name: silent, absent: 2h, by: [host]']))
+  const alertsOf = async (lines: readonly string[]): Promise<string> => {
+    await writeFile(cluster.path('e.csv'), ['Date,Time,host', ...lines].join('\n'))
+    const { stdout } = await run('ceptra backtest b.yaml --events e.csv --time Date,Time', {
+      cwd: cluster.path('.'),
+    })
+    return stdout
+  }
+
+  const sorted = await alertsOf(rows)
+
+  t.regex(sorted, /0 unreadable; 12 alerts/)
+  t.is(await alertsOf(rows.toReversed()), sorted)
+})
