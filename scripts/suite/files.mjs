@@ -35,7 +35,7 @@ const patternsBySet = {
     /^test\/releases\/cluster\./,
     /^test\/sim\/run-seed\./,
     /^test\/wal\/bench-append\./,
-    /\/caxton\/test\/(adoption|invocations|keys|protocols|readme-saga|sagas)\./,
+    /\/caxton\/test\/(adoption|cancellation|invocations|keys|protocols|readme-saga|results|sagas)\./,
     /\/ceptra\/test\/(event-time|isolation|quick|senders)\./,
     /\/craton\/test\/(recovery|sql)\//,
   ],

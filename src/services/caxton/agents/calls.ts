@@ -119,7 +119,11 @@ export async function tellNotices(
   await callers.tell(message, notices)
 }
 
-const failure = (error: string): Ended => ({ kind: 'failed', error, tookMs: 0 })
+const failure = (error: string): Extract<Ended, { kind: 'failed' }> => ({
+  kind: 'failed',
+  error,
+  tookMs: 0,
+})
 
 export const tooLarge = failure(
   `its calls and their answers have more than ${answerBytesMax} bytes`,

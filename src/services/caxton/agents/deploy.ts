@@ -8,7 +8,7 @@ import {
   withRetryOption,
 } from '../invocations/retries.js'
 import type { RetryOption } from '../invocations/retries.js'
-import { invocationsGate } from '../state/commands.js'
+import { invocationsGate, isAtLeast } from '../state/commands.js'
 import type { Format } from '../state/commands.js'
 import type { AgentKind, AgentPlan, Limits } from '../state/types.js'
 import { defaultConcurrency, priorities } from '../state/types.js'
@@ -57,6 +57,8 @@ export interface CheckedAgent {
 }
 
 const namePattern = /^[a-zA-Z0-9][a-zA-Z0-9._-]{0,62}$/
+/** By format. */
+const scriptVersions = { 2: 1, 3: 2, 4: 3 } as const
 const codeBytesMax = 100 * MiB
 
 /** Checks an agent as far as that is possible without a message: it must load, and say what it can do.
@@ -65,7 +67,7 @@ const codeBytesMax = 100 * MiB
 export async function checkAgent(
   pool: WorkerPool,
   given: GivenAgent,
-  { format }: { readonly format: Format } = { format: 3 },
+  { format }: { readonly format: Format } = { format: 4 },
 ): Promise<CheckedAgent> {
   checkFields(given)
   checkGate(given, format)
@@ -76,7 +78,7 @@ export async function checkAgent(
   const kind = await kindOf(name, source)
   const isScript = kind === 'javascript'
   const script =
-    isScript && format !== undefined ? await withPolyfills(source, format === 3 ? 2 : 1) : source
+    isScript && format !== undefined ? await withPolyfills(source, scriptVersions[format]) : source
   const limits = {
     ...defaultLimits,
     ...(isScript && script.length >= libraryBytesMin ? libraryLimits : {}),
@@ -99,7 +101,7 @@ export async function checkAgent(
     secrets: given.secrets ?? {},
     fast,
     restarts: given.restarts ?? [],
-    ...(format === 3 ? format3Of(given) : {}),
+    ...(isAtLeast(format, 3) ? format3Of(given) : {}),
     ...offers,
     description: given.description ?? '',
     capabilities: given.capabilities ?? [],
@@ -116,7 +118,7 @@ const format3Of = ({
   loading: { at: Date.now(), seed: randomBytes(16).toString('hex') },
 })
 
-async function withPolyfills(code: Buffer, version: 1 | 2): Promise<Buffer> {
+async function withPolyfills(code: Buffer, version: 1 | 2 | 3): Promise<Buffer> {
   const { source } = unpackScript(code)
   return packScript(await polyfillsFor(source), source, version)
 }
@@ -161,7 +163,7 @@ const fields: Readonly<Record<keyof GivenAgent, readonly [fits: Check, expected:
 }
 
 function checkGate({ name, retry, sessionKeys }: GivenAgent, format: Format): void {
-  if (format === 3 || (retry ?? sessionKeys) === undefined) return
+  if (isAtLeast(format, 3) || (retry ?? sessionKeys) === undefined) return
   throw gateClosed(`${name}: the settings retry and sessionKeys need`, invocationsGate)
 }
 

@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto'
+import type { EffectNames } from '../invocations/seeds.js'
 import type { Ended, SandboxPlan, Sent } from '../sandbox/protocol.js'
 import { instancesGate } from '../state/commands.js'
 import type { Format } from '../state/commands.js'
@@ -14,18 +15,25 @@ interface Sending {
   readonly message: Message
   readonly at: number
   readonly format: Format
+  /** Since format 4, it gives the ids of the messages that start invocations. */
+  readonly names?: (() => EffectNames) | undefined
 }
 
 /** Makes messages of what an agent sent in a turn. */
 export function messagesOf(
   sends: readonly Sent[],
-  { sender, turn, message, at, format }: Sending,
+  { sender, turn, message, at, format, names }: Sending,
 ): Message[] {
   // An agent knows itself as the receiver of its message, which may be a capability.
   const isOwnTimer = ({ to, afterMs, timer }: Sent): boolean =>
     format !== undefined && timer !== undefined && afterMs !== undefined && to === message.receiver
+  const reply =
+    message.ask === true ? sends.find((sent) => sent.inReplyTo === message.message_id) : undefined
   return sends.map((sent, position) => ({
-    message_id: `${turn}-${position}`,
+    message_id:
+      names === undefined || sent === reply
+        ? `${turn}-${position}`
+        : names().messageIdOf(sent.to, sent.content),
     performative: sent.performative ?? 'inform',
     sender,
     receiver: isOwnTimer(sent) ? sender : sent.to,

@@ -5,7 +5,7 @@ import type { Ended } from '../sandbox/protocol.js'
 import type { Resident } from '../state/agents.js'
 import type { Format } from '../state/commands.js'
 import type { AgentMachine } from '../state/machine.js'
-import { failureOf } from '../state/post.js'
+import { failureOf } from '../state/results.js'
 import type { Message } from '../state/types.js'
 import { isOver } from './calls.js'
 import type { Calls } from './calls.js'
@@ -80,9 +80,11 @@ export class FastLane {
         const message = messages[position] as Message
         // A turn that has reached out must not run again.
         const ended = isOver(ran) ? ran : ((await calls.serve(this.#open(message), ran)) ?? lost)
-        measures.ended(this.#resident.agent.name, ended, {
-          isFirst: position === 0 && plan !== null,
-        })
+        measures.ended(
+          this.#resident.agent.name,
+          ended,
+          position === 0 && plan !== null ? ran : undefined,
+        )
         this.#finish(message, ended, at)
       }
       // An agent that keeps itself busy must not send faster than the log takes it.

@@ -16,12 +16,16 @@ export interface FetchOptions {
   readonly transport?: typeof fetch
   /** Hears the text of a successful response of unknown length while it arrives. */
   readonly onPart?: ((part: FetchAnswer & { readonly body: string }) => void) | undefined
+  /** Called once the response has turned out to be a stream. */
+  readonly onStreaming?: (() => void) | undefined
 }
 
 /** As long as the SDKs of OpenAI and Anthropic wait. */
 const defaultTimeoutMs = 600_000
 /** A model's event stream takes about 250 bytes a token. */
 const bodyBytesMax = 8 * 1024 * 1024
+/** A body of any other type counts as a stream once it has been arriving for so long. */
+const streamAfterMs = 1_000
 
 /** Unlike the default one, it does not give up on a silent server after five minutes. */
 let dispatcher: Agent | undefined
@@ -39,7 +43,13 @@ export async function fetchGranted(
   agent: Pick<AgentPlan, 'name' | 'hosts' | 'secrets'>,
   call: FetchCall,
   idempotencyKey: string,
-  { timeoutMs = defaultTimeoutMs, signal, onPart, transport = networkFetch }: FetchOptions = {},
+  {
+    timeoutMs = defaultTimeoutMs,
+    signal,
+    onPart,
+    onStreaming,
+    transport = networkFetch,
+  }: FetchOptions = {},
 ): Promise<unknown> {
   const { url, headers } = checkRequest(agent, call)
   if (!headers.has('idempotency-key')) headers.set('idempotency-key', idempotencyKey)
@@ -49,6 +59,7 @@ export async function fetchGranted(
     () => ended.abort(timedOut(url, timeoutMs)),
     Math.min(timeoutMs, 2 ** 31 - 1),
   )
+  let streamTimer: NodeJS.Timeout | undefined
   signal?.addEventListener('abort', abort)
   try {
     signal?.throwIfAborted()
@@ -61,6 +72,9 @@ export async function fetchGranted(
       signal: ended.signal,
     })
     const head = headOf(response)
+    const isStream = /event-stream|ndjson/.test(head.headers['content-type'] ?? '')
+    if (onStreaming !== undefined)
+      streamTimer = setTimeout(onStreaming, isStream ? 0 : streamAfterMs)
     const bytes = await readBody(response, url, call.binary === true ? onPart : undefined)
     if (call.binary === true) return { ...head, ...losslessBody(bytes) }
     return { status: head.status, headers: head.headers, body: new TextDecoder().decode(bytes) }
@@ -68,6 +82,7 @@ export async function fetchGranted(
     throw withReason(error as Error)
   } finally {
     clearTimeout(timer)
+    clearTimeout(streamTimer)
     signal?.removeEventListener('abort', abort)
   }
 }
@@ -130,7 +145,7 @@ const losslessBody = (bytes: Buffer): Pick<FetchAnswer, 'body' | 'base64'> =>
 
 /** A grant without a port is for HTTPS on 443. Otherwise an agent could send its secrets in the clear, or reach other services of
  *  the host, such as this node's own API. */
-function grantFor(url: URL, hosts: readonly string[]): string | undefined {
+export function grantFor(url: URL, hosts: readonly string[]): string | undefined {
   if (url.protocol !== 'http:' && url.protocol !== 'https:') return undefined
   return [url.origin, addressOf(url), ...(url.protocol === 'https:' ? [url.host] : [])].find(
     (grant) => hosts.includes(grant),

@@ -6,7 +6,7 @@ import { nodeOf, shareOf } from '../state/key-placement.js'
 import { defaultConcurrency } from '../state/types.js'
 import type { Alarms } from './alarms.js'
 import { AgentLoop } from './loop.js'
-import type { LoopPorts } from './loop.js'
+import type { LoopPorts } from './loop-ports.js'
 
 /** So many keys of an agent keep their loop and sandbox after their last turn. */
 const warmMax = 256

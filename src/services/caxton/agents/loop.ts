@@ -1,56 +1,25 @@
 import { randomBytes } from 'node:crypto'
 import type { InvocationRun } from '../invocations/run.js'
-import type { DurableTurn } from '../invocations/step-runner.js'
 import { TurnLog } from '../invocations/turn-log.js'
-import type { AgentLogs } from '../observe/agent-logs.js'
-import type { Measures } from '../observe/measures.js'
-import type { WorkerPool } from '../sandbox/pool.js'
 import type { Ran } from '../sandbox/protocol.js'
 import { addressOf } from '../state/address.js'
 import { brokenMs } from '../state/agents.js'
 import { originEntries, originOf } from '../state/call-answers.js'
 import type { Origin } from '../state/call-answers.js'
-import type { Answer, Command, Format, Turn } from '../state/commands.js'
+import type { Turn } from '../state/commands.js'
 import { deploymentOf } from '../state/deployments.js'
 import { firedCount, firedMax, instanceOf } from '../state/instances.js'
 import type { Instance } from '../state/instances.js'
 import { nodeOf } from '../state/key-placement.js'
-import type { AgentMachine } from '../state/machine.js'
 import { readyMessages } from '../state/mailbox.js'
-import type { CallAnswers, Message, RetryPolicy, Waiting } from '../state/types.js'
+import type { Message, RetryPolicy, Waiting } from '../state/types.js'
 import { isOver } from './calls.js'
-import type { Calls, Served } from './calls.js'
-import { newSeeds, sandboxPlanOf, timerProblem } from './effects.js'
+import type { Served } from './calls.js'
+import { sandboxPlanOf, timerProblem } from './effects.js'
+import type { LoopPorts, Scheduler } from './loop-ports.js'
 import type { OpenTurn } from './open-steps.js'
-import { bytesOf, policyOf, recordedOriginOf, turnOf } from './turns.js'
-import type { Stamp } from './turns.js'
-
-/** What a loop needs of its node. */
-export interface LoopPorts {
-  readonly node: string
-  readonly pool: WorkerPool
-  readonly measures: Measures
-  readonly logs: AgentLogs
-  readonly calls: Calls
-  readonly startRun: (turn: DurableTurn) => InvocationRun
-  readonly machine: AgentMachine
-  /** Whether this node may act for agents at all: it holds its lease, and no brake is on. */
-  readonly mayAct: () => boolean
-  /** Whether a majority knows the agent under this epoch still: what is applied here may be old. */
-  readonly confirm: (agent: string, epoch: number) => Promise<boolean>
-  readonly propose: (command: Command) => Promise<Answer>
-  /** The newest format that all nodes can apply. */
-  readonly format: () => Format
-}
-
-/** Who gives a loop its time. */
-interface Scheduler {
-  wakeAt(time: number): void
-  /** Whether others wait for the loop's place. */
-  isCrowded(): boolean
-  /** It has nothing under way. @param hasMore it has given way to others. */
-  rested(hasMore: boolean): void
-}
+import { bytesOf, policyOf, startsOf, turnOf } from './turns.js'
+import type { Stamp, Start } from './turns.js'
 
 const batchMax = 32
 /** Turns that were run and whose entries are under way. */
@@ -169,6 +138,8 @@ export class AgentLoop {
         this.#woken = false
         const instance = this.#find()
         if (instance === undefined || !this.#isMine(instance) || !this.#isReady(instance)) return
+        if (instance.begun === undefined && this.#ports.machine.post.isPaused(instance.agent.app))
+          return
         const now = Date.now()
         const until = this.#key === undefined ? instance.agent.brokenUntil : 0
         const { ready, wakeAt } = readyMessages(instance.mailbox, {
@@ -214,9 +185,7 @@ export class AgentLoop {
 
   /** A cancelled message has left its mailbox. */
   #mayCommit(id: string): boolean {
-    const instance = this.#find()
-    const isThere = instance?.mailbox.some(({ message }) => message.message_id === id) === true
-    return isThere && this.#isCurrent(instance)
+    return this.#waitingOf(id) !== undefined && this.#isCurrent(this.#find())
   }
 
   /** Whether a turn may begin now; if not, the entry that is waited for wakes the loop. */
@@ -280,26 +249,37 @@ export class AgentLoop {
     const plan = pool.has(this.#address) ? null : sandboxPlanOf(machine, instance, deployment)
     const messages = batch.map(({ message }) => message)
     const [at, format] = [Date.now(), this.#ports.format()]
-    const recorded = recordedOriginOf(first)
-    const clock = recorded?.at ?? at
-    const seeds = recorded === undefined ? format && newSeeds(batch.length) : [recorded.seed]
+    const starts = startsOf(batch, machine.post.records, { at, format })
+    const [clock, seeds] = [starts[0]?.at ?? at, starts.map(({ seed }) => seed)]
     const policy = policyOf(deployment, first)
     measures.begun(this.#name)
     const results = await pool.run(this.#address, { messages, at: clock, seeds, plan })
     for (const [position, ran] of results.entries()) {
       const message = messages[position] as Message
-      const seed = seeds?.[position]
+      const start = starts[position] as Start
       const isFirst = position === 0 && plan !== null
       // Every later run has a new sandbox, so the first must have one too: module-level variables would make them differ.
       if (policy !== undefined && ran.kind === 'waiting' && !isFirst) return false
       let ended: Served | null = isOver(ran) && first.journal === undefined ? ran : null
       ended ??= await (policy === undefined
-        ? this.#serve(instance, message, { at: clock, seed }, ran)
-        : this.#invoke(instance, { message, policy, origin: { at: clock, seed } }, ran))
+        ? this.#serve(instance, message, start, ran)
+        : this.#invoke(instance, { message, policy, origin: start }, ran))
       if (ended === null) return false
       if (policy !== undefined && ended.kind === 'failed' && ended.thrown === 'FinalError')
         ended = { ...ended, isFinal: true }
-      const stamp = { at, clock: policy === undefined ? at : clock, seed, format, isFirst }
+      // A run that made no call must not claim the journal of another run.
+      const journal =
+        ran.kind === 'waiting' ? this.#waitingOf(message.message_id)?.journal : first.journal
+      const startup = isFirst ? ran : undefined
+      const stamp = {
+        at,
+        clock: policy === undefined ? at : clock,
+        start,
+        // The result must be kept if the gate of format 4 has opened during the turn.
+        format: format === 3 ? this.#ports.format() : format,
+        journal,
+        startup,
+      }
       if (!this.#end(instance, message, ended, stamp)) return false
     }
     return true
@@ -310,14 +290,14 @@ export class AgentLoop {
     instance: Instance,
     message: Message,
     ended: Served,
-    stamp: Stamp & { isFirst: boolean },
+    stamp: Stamp & { startup: Ran | undefined },
   ): boolean {
     const { measures, logs } = this.#ports
     const error =
       ended.kind === 'done' ? timerProblem(instance, message, ended, stamp.format) : null
     const outcome: Served = error === null ? ended : { kind: 'failed', error, tookMs: ended.tookMs }
     this.#commit(turnOf(this.#placeOfNext(), message, outcome, stamp))
-    measures.ended(this.#name, outcome, stamp)
+    measures.ended(this.#name, outcome, stamp.startup)
     if (outcome.kind === 'failed')
       logs.add(this.#name, [`message ${message.message_id} failed: ${outcome.error}`], this.#key)
     return error === null
@@ -326,11 +306,11 @@ export class AgentLoop {
   /** Serves a turn of format 3. @returns null when it has not ended. */
   async #invoke(
     { agent }: Instance,
-    { message, policy, origin }: { message: Message; policy: RetryPolicy; origin: Origin },
+    { message, policy, origin }: { message: Message; policy: RetryPolicy; origin: Start },
     ran: Ran,
   ): Promise<Served | null> {
     const [address, epoch] = [this.#address, this.#epoch]
-    const start = { kind: 'start', at: origin.at, seed: origin.seed ?? '' } as const
+    const start = { kind: 'start', ...origin, seed: origin.seed ?? '' } as const
     const place = {
       address,
       epoch,
@@ -374,7 +354,7 @@ export class AgentLoop {
       message,
       scope: { message: id, seed: origin.seed },
       signal: this.#interruption.controller.signal,
-      read: () => this.#journalOf(id),
+      read: () => this.#waitingOf(id)?.answers,
       mayCall: async () => {
         if (hasBegun === undefined) return (hasBegun = this.#begin(id, origin))
         return (await hasBegun) && this.#settled()
@@ -382,7 +362,7 @@ export class AgentLoop {
       keep: async (key, answer) => {
         await this.#keep(id, key, answer)
         // The leader may have answered before this node applied the entry.
-        if (this.#journalOf(id)?.[key] === undefined)
+        if (this.#waitingOf(id)?.answers?.[key] === undefined)
           await this.#ports.confirm(this.#name, this.#epoch)
       },
     }
@@ -395,8 +375,8 @@ export class AgentLoop {
     }
   }
 
-  #journalOf(id: string): CallAnswers | undefined {
-    return this.#find()?.mailbox.find(({ message }) => message.message_id === id)?.answers
+  #waitingOf(id: string): Waiting | undefined {
+    return this.#find()?.mailbox.find(({ message }) => message.message_id === id)
   }
 
   /** Makes sure that this message comes next, with this clock and seed, whoever runs it. */
@@ -406,7 +386,7 @@ export class AgentLoop {
       originEntries(origin).map(([key, value]) => this.#keep(id, key, value)),
     )
     if (!(await this.#settled()) || kept.includes(false)) return false
-    const first = originOf(this.#journalOf(id))
+    const first = originOf(this.#waitingOf(id)?.answers)
     return first?.at === origin.at && first.seed === origin.seed
   }
 

@@ -4,7 +4,7 @@ import type { AppliedEvent } from '../state/events.js'
 import { runsOn } from '../state/key-placement.js'
 import { Alarms } from './alarms.js'
 import { KeyLoops } from './key-loops.js'
-import type { LoopPorts } from './loop.js'
+import type { LoopPorts } from './loop-ports.js'
 
 /** The loops of the agents that are placed on this node. */
 export class AgentLoops {
@@ -28,7 +28,8 @@ export class AgentLoops {
       else if (event.kind === 'mail') this.#deliver(event.agent, event.key)
       else if (event.kind === 'invocation') this.#agents.get(event.agent)?.wake(event.key)
       else if (event.kind === 'timer') this.#agents.get(event.agent)?.watch(event.key)
-      else if (event.kind === 'changed') this.#arrange(event.what === 'set')
+      else if (event.kind === 'changed')
+        this.#arrange(event.what === 'set' || event.what === 'dead-letters')
       else if (event.kind === 'restored') this.#arrange(true)
     }
   }

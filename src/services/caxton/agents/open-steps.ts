@@ -1,12 +1,12 @@
 import type { Call } from '../sandbox/protocol.js'
 import { replyText } from '../state/call-answers.js'
 import type { Answer, Command } from '../state/commands.js'
-import type { Question } from '../state/post.js'
+import type { Question } from '../state/ledger.js'
 import type { Agent, CallAnswers, Message } from '../state/types.js'
 import type { Scope } from './journal.js'
 import type { Previews } from './previews.js'
 import { cycleError, questionOf } from './questions.js'
-import { errorText, performStep } from './steps.js'
+import { errorText, performStep, timeoutText } from './steps.js'
 import type { StepPorts } from './steps.js'
 
 export interface OpenStepPorts extends StepPorts {
@@ -145,9 +145,13 @@ export class OpenSteps {
     const refusal = sent.kind === 'sent' ? sent.refused[0] : null
     if (refusal === 'ask-cycle') return cycle
     if (refusal !== null && refusal !== 'duplicate') return errorText(`${to}: ${refusal}`)
-    const answer = await Promise.race([this.#ports.answerTo(question, askTimeoutMs), aborted])
-    return answer === null
+    // Only a fast agent has a clock that moves. The others here keep the rules of their release.
+    const ownTimeoutMs = this.#turn.hasRealClock === true ? call.timeoutMs : undefined
+    const reply = this.#ports.answerTo(question, ownTimeoutMs ?? askTimeoutMs)
+    const answer = await Promise.race([reply, aborted])
+    if (answer !== null) return replyText(answer)
+    return ownTimeoutMs === undefined
       ? errorText(`${to} has not answered within ${askTimeoutMs} ms`)
-      : replyText(answer)
+      : timeoutText(`${to} has not answered`, ownTimeoutMs)
   }
 }

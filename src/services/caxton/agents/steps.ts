@@ -1,8 +1,9 @@
 /** The kinds of step in a journal. Questions to other agents are not here: the log itself carries them. */
 import { isRecord } from '../base/json.js'
 import type { Settings } from '../config/settings.js'
-import { performRemote } from '../remote/step.js'
-import type { TaskRecord } from '../remote/calls.js'
+import { cancelRemote, performRemote } from '../remote/step.js'
+import type { Reach } from '../remote/step.js'
+import type { A2aCall, TaskRecord } from '../remote/calls.js'
 import type { Call, CallerQuestion } from '../sandbox/protocol.js'
 import { invocationsGate } from '../state/commands.js'
 import type { Agent, Message } from '../state/types.js'
@@ -31,6 +32,7 @@ export interface StepContext {
   readonly signal: AbortSignal
   /** Present when a client waits for what the turn writes. */
   readonly previews?: Previews | undefined
+  readonly onStreaming?: () => void
   /** Present in format 3. */
   readonly task?: TaskRecord
 }
@@ -45,17 +47,22 @@ interface StepKind<Kind> {
 }
 
 const timeoutMsMax = 2 ** 31 - 1
+const cancelTimeoutMs = 30_000
 
 const askCaller: StepKind<CallerQuestion> = {
-  perform: (call, { ports, message }) => ports.callers.ask(message, call),
+  perform: (call, { ports, message, signal }) =>
+    new Promise((resolve, reject) => {
+      signal.addEventListener('abort', () => reject(signal.reason as Error))
+      ports.callers.ask(message, call).then(resolve, reject)
+    }),
 }
 
 const steps: { readonly [Op in OutsideCall['op']]: StepKind<OutsideCall & { op: Op }> } = {
   fetch: {
-    perform: (call, { ports, agent, key, signal, previews }) => {
+    perform: (call, { ports, agent, key, signal, previews, onStreaming }) => {
       const preview = previews?.of(call.id)
       return ports
-        .fetch(agent, call, key, { signal, onPart: preview?.onPart })
+        .fetch(agent, call, key, { signal, onStreaming, onPart: preview?.onPart })
         .finally(preview?.end)
     },
     hasFailed: (value) => {
@@ -64,15 +71,7 @@ const steps: { readonly [Op in OutsideCall['op']]: StepKind<OutsideCall & { op: 
     },
   },
   remote: {
-    perform: (call, { ports, agent, key, signal, task }) =>
-      performRemote(call, {
-        transport: ports.transport ?? networkFetch,
-        headersFor: (url, given) => grantedHeaders(agent, url, given),
-        timeoutMs: ports.settings['node.fetch_timeout'],
-        key,
-        signal,
-        task,
-      }),
+    perform: (call, context) => performRemote(call, reachOf(context)),
   },
   sleep: {
     perform: ({ ms }, { signal }) =>
@@ -97,9 +96,37 @@ const steps: { readonly [Op in OutsideCall['op']]: StepKind<OutsideCall & { op: 
   elicit: askCaller,
 }
 
+const reachOf = ({
+  ports,
+  agent,
+  key,
+  signal,
+  task,
+}: Omit<StepContext, 'address' | 'message'>): Reach => ({
+  transport: ports.transport ?? networkFetch,
+  headersFor: (url, given) => grantedHeaders(agent, url, given),
+  timeoutMs: ports.settings['node.fetch_timeout'],
+  key,
+  signal,
+  task,
+})
+
+/** Resolves when the task has ended. @throws if its server refuses, or takes too long. */
+export function cancelRemoteTask(
+  call: A2aCall,
+  taskId: string,
+  { ports, agent, key }: Pick<StepContext, 'ports' | 'agent' | 'key'>,
+): Promise<void> {
+  const signal = AbortSignal.timeout(cancelTimeoutMs)
+  return cancelRemote(call, taskId, reachOf({ ports, agent, key: `${key}-cancel`, signal }))
+}
+
 const kindOf = ({ op }: OutsideCall): StepKind<OutsideCall> => steps[op]
 
 export const errorText = (error: string): string => JSON.stringify({ error })
+
+export const timeoutText = (what: string, timeoutMs: number | undefined): string =>
+  JSON.stringify({ error: `${what} within ${timeoutMs} ms`, name: 'TimeoutError' })
 
 /** @returns a JSON value. @throws why the call failed. */
 export const perform = (call: OutsideCall, context: StepContext): Promise<unknown> =>
@@ -107,9 +134,17 @@ export const perform = (call: OutsideCall, context: StepContext): Promise<unknow
 
 /** @returns the answer as the journal keeps it. */
 export async function performStep(call: OutsideCall, context: StepContext): Promise<string> {
+  const timeoutMs = call.op === 'fetch' ? call.timeoutMs : undefined
+  const deadline =
+    timeoutMs === undefined
+      ? undefined
+      : AbortSignal.timeout(Math.min(Math.max(Math.ceil(timeoutMs), 0), timeoutMsMax))
+  const signal =
+    deadline === undefined ? context.signal : AbortSignal.any([context.signal, deadline])
   try {
-    return JSON.stringify({ value: await perform(call, context) })
+    return JSON.stringify({ value: await perform(call, { ...context, signal }) })
   } catch (error) {
+    if (deadline?.aborted === true) return timeoutText('the server has not answered', timeoutMs)
     return errorText((error as Error).message)
   }
 }

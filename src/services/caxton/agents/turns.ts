@@ -1,23 +1,38 @@
 /** Makes the log entry of a turn from what its sandbox did. */
 import { weightOf } from '../base/json.js'
 import { defaultRetry } from '../invocations/retries.js'
+import { EffectNames, randomSeedOf, seedOf } from '../invocations/seeds.js'
 import { addressOf } from '../state/address.js'
 import { originOf } from '../state/call-answers.js'
 import type { Origin } from '../state/call-answers.js'
 import type { Format, Turn } from '../state/commands.js'
+import type { InvocationRecords } from '../state/invocation-records.js'
 import { indexOf } from '../state/journal.js'
+import type { Journal } from '../state/journal.js'
 import type { Deployment, Message, RetryPolicy, Waiting } from '../state/types.js'
 import type { Served } from './calls.js'
-import { messagesOf } from './effects.js'
+import { messagesOf, newSeeds } from './effects.js'
 
-/** `at` is the start of the run, and `clock` the time from which the agent's delays count. */
-export type Stamp = Origin & { readonly clock: number; readonly format: Format }
+/** What a run begins with. */
+export type Start = Origin & { readonly keySeed?: string | undefined }
+
+export interface Stamp {
+  /** The real time at which the run began. */
+  readonly at: number
+  /** The time from which the agent's delays count. */
+  readonly clock: number
+  readonly start: Start
+  readonly format: Format
+  readonly journal: Journal | undefined
+}
 
 type Place = Pick<Turn, 'agent' | 'key' | 'epoch' | 'sequence' | 'run' | 'follows' | 'node'>
 
 export function turnOf(place: Place, message: Message, ended: Served, stamp: Stamp): Turn {
   const { agent, key, epoch, sequence, run, follows, node } = place
-  const { at, clock, seed, format } = stamp
+  const { at, clock, start, format, journal } = stamp
+  const { seed, keySeed } = start
+  let names: EffectNames | undefined
   const isDone = ended.kind === 'done'
   const sending = {
     sender: addressOf(agent, key),
@@ -25,6 +40,11 @@ export function turnOf(place: Place, message: Message, ended: Served, stamp: Sta
     message,
     at: clock,
     format,
+    names:
+      keySeed === undefined
+        ? undefined
+        : () =>
+            (names ??= new EffectNames(keySeed, [start.at, ...indexOf(journal).times.values()])),
   }
   return {
     kind: 'turn',
@@ -46,6 +66,8 @@ export function turnOf(place: Place, message: Message, ended: Served, stamp: Sta
     forget: ended.forget,
     isFinal: ended.isFinal,
     cancels: isDone ? ended.cancels : undefined,
+    result: isDone && format === 4 ? ended.result : undefined,
+    startedAt: keySeed !== undefined && journal !== undefined ? start.at : undefined,
   }
 }
 
@@ -58,12 +80,23 @@ export function policyOf(
   return journal === undefined ? retry : (retry ?? defaultRetry)
 }
 
-/** The clock and the seed with which a turn must run again. */
-export function recordedOriginOf({ answers, journal }: Waiting): Origin | undefined {
-  if (journal === undefined) return originOf(answers)
-  const { times, seed } = indexOf(journal)
-  return { at: times.get(0) ?? 0, seed }
+/** The clock and the seeds of each turn. One that has made calls comes alone, and begins as it did before. */
+export function startsOf(
+  batch: readonly Waiting[],
+  records: InvocationRecords | undefined,
+  { at, format }: Pick<Stamp, 'at' | 'format'>,
+): Start[] {
+  const drawn = records === undefined && format !== undefined ? newSeeds(batch.length) : []
+  return batch.map(({ message, tries, answers, journal }, position) => {
+    if (journal !== undefined) {
+      const { times, seed, keySeed } = indexOf(journal)
+      return { at: times.get(0) ?? 0, seed, keySeed }
+    }
+    const keySeed = records && seedOf(records, message)
+    const seed = keySeed === undefined ? drawn[position] : randomSeedOf(keySeed, tries)
+    return { at, seed, keySeed, ...originOf(answers) }
+  })
 }
 
-export const bytesOf = ({ state, sends }: Turn): number =>
-  sends.reduce((sum, { content }) => sum + weightOf(content), weightOf(state))
+export const bytesOf = ({ state, sends, result }: Turn): number =>
+  sends.reduce((sum, { content }) => sum + weightOf(content), weightOf(state) + weightOf(result))

@@ -1,7 +1,14 @@
 /** A2A tasks are invocations: any node knows them, and they outlast its restart. */
-import { createHash, randomUUID } from 'node:crypto'
+import { hash, randomUUID } from 'node:crypto'
 import { Message, Task, TaskState } from '@a2a-js/sdk'
-import type { AgentCard, CancelTaskRequest, GetTaskRequest, SendMessageRequest } from '@a2a-js/sdk'
+import type {
+  AgentCard,
+  CancelTaskRequest,
+  GetTaskRequest,
+  ListTasksRequest,
+  ListTasksResponse,
+  SendMessageRequest,
+} from '@a2a-js/sdk'
 import {
   RequestMalformedError,
   TaskNotCancelableError,
@@ -10,14 +17,22 @@ import {
 } from '@a2a-js/sdk/errors'
 import { DefaultRequestHandler, InMemoryTaskStore } from '@a2a-js/sdk/server'
 import { CaxtonError } from '../base/errors.js'
-import { idCharactersMax, isRecord, isText } from '../base/json.js'
+import { isRecord } from '../base/json.js'
 import type { Host } from '../host/host.js'
 import { cancelInvocation } from '../invocations/control.js'
+import { allInvocations, conversationOf, lookUp, refOf } from '../invocations/report.js'
+import type { Found } from '../invocations/report.js'
+import {
+  receiverFor,
+  refOfRequest,
+  scopedToConversation,
+  submitInConversation,
+} from '../invocations/requests.js'
 import { readQuestion } from '../messages/intake.js'
 import { contentOfParts, includesJson, partsOfContent } from '../remote/parts.js'
-import { addressOf, splitAddress } from '../state/address.js'
-import { findInvocation, invocationId, parseInvocationId } from '../state/invocations.js'
-import { cancelledReason } from '../state/post.js'
+import { splitAddress } from '../state/address.js'
+import { invocationId, parseInvocationId } from '../state/invocations.js'
+import { cancelledReason, errorOf } from '../state/results.js'
 import type { Agent, Message as Reply } from '../state/types.js'
 
 interface TaskIds {
@@ -25,8 +40,19 @@ interface TaskIds {
   readonly contextId: string
 }
 
-/** How long a request waits for the reply before it is answered with a working task. */
-const waitMs = { blocking: 60_000, immediate: 1_000 }
+/** What the handler knows of its HTTP request. */
+export interface TaskRequest {
+  readonly host: Host
+  readonly agent: Agent
+  readonly isConnected: () => boolean
+}
+
+/** A client that asks to return immediately still gets a reply that comes within this time. */
+const immediateMs = 1_000
+/** How often a blocking request checks that its client is still there. */
+const connectionCheckMs = 10_000
+const fastTimeoutMs = 600_000
+const pageSizes = { usual: 50, max: 100 }
 
 const notUsed = (): Promise<void> => Promise.reject(new UnsupportedOperationError())
 
@@ -34,11 +60,13 @@ const notUsed = (): Promise<void> => Promise.reject(new UnsupportedOperationErro
 export class TaskHandler extends DefaultRequestHandler {
   readonly #host: Host
   readonly #agent: Agent
+  readonly #isConnected: () => boolean
 
-  constructor(host: Host, agent: Agent, card: AgentCard) {
+  constructor({ host, agent, isConnected }: TaskRequest, card: AgentCard) {
     super(card, new InMemoryTaskStore(), { execute: notUsed, cancelTask: notUsed })
     this.#host = host
     this.#agent = agent
+    this.#isConnected = isConnected
   }
 
   /** A reply that comes in time is an A2A message, and anything else a task. */
@@ -52,30 +80,66 @@ export class TaskHandler extends DefaultRequestHandler {
       await this.#load(message.taskId)
       throw new UnsupportedOperationError('a task takes no further message; send it without taskId')
     }
-    const contextId = message.contextId === '' ? randomUUID() : message.contextId
-    const receiver = this.#receiverOf(contextId)
-    const ids = {
-      taskId: invocationId({ address: receiver, message: message.messageId }),
-      contextId,
-    }
     // A client that sends text and names no media types gets JSON as text.
     const acceptsJson =
       includesJson(configuration?.acceptedOutputModes ?? []) ||
       message.parts.some((part) => part.content?.$case === 'data')
-    const isImmediate = configuration?.returnImmediately === true && this.#agent.fast !== true
+    const content = contentOfParts(message.parts, '')
+    const contextId = message.contextId === '' ? this.#newContextId(message) : message.contextId
+    const receiver = receiverFor(this.#agent, contextId)
     try {
-      const content = contentOfParts(message.parts, '')
-      const given = { receiver, content, conversation_id: contextId, message_id: message.messageId }
-      const timeoutMs = isImmediate ? waitMs.immediate : waitMs.blocking
-      const reply = await this.#host.delivery.router.ask(readQuestion(given), timeoutMs)
+      const given = readQuestion({
+        receiver,
+        content,
+        conversation_id: contextId,
+        message_id: message.messageId,
+      })
+      const { question, reply } = await this.#ask(given, configuration)
+      const ids = { taskId: invocationId(refOfRequest(question)), contextId }
+      if (reply === undefined) return taskOf(ids, TaskState.TASK_STATE_WORKING)
       if (hasFailed(reply)) return endedTask(ids, reply, { acceptsJson })
       return messageOf(ids, reply.content, { acceptsJson })
     } catch (error) {
       if (!(error instanceof CaxtonError)) throw error
-      if (error.code === 'ERR_NO_ANSWER' && this.#agent.fast !== true)
-        return taskOf(ids, TaskState.TASK_STATE_WORKING)
-      const reason = messageOf(ids, `${error.code}: ${error.message}`, { acceptsJson })
-      return taskOf(ids, TaskState.TASK_STATE_FAILED, reason)
+      // A failed task would be final, but this message has no task, or one that may still succeed.
+      const text = `${error.code}: ${error.message}`
+      if (error.status < 500)
+        throw new RequestMalformedError(`${text}; ${error.help ?? 'correct the request'}`)
+      throw new Error(`${text}; repeat the request with the same messageId`, { cause: error })
+    }
+  }
+
+  /** The latest come first. */
+  override async listTasks(request: ListTasksRequest): Promise<ListTasksResponse> {
+    const { contextId, status, pageToken, pageSize = pageSizes.usual } = request
+    const since = Date.parse(request.statusTimestampAfter ?? '1970-01-01')
+    if (!(pageSize >= 1 && pageSize <= pageSizes.max) || Number.isNaN(since))
+      throw new RequestMalformedError(
+        `pageSize must be from 1 to ${pageSizes.max}, and statusTimestampAfter an ISO 8601 time`,
+      )
+    const all = await this.#host.partition.read(
+      (machine) => allInvocations(machine, this.#agent.name),
+      { anywhere: true },
+    )
+    const matching = all
+      .filter((found) => isTask(found) && changedAt(found) >= since)
+      .filter((found) => contextId === '' || contextId === conversationOf(found))
+      .filter(
+        (found) =>
+          status === TaskState.TASK_STATE_UNSPECIFIED || status === stateOf(replyOf(found)),
+      )
+      .map((found) => ({ found, token: `${changedAt(found)} ${invocationId(refOf(found))}` }))
+      .sort((left, right) => (left.token < right.token ? 1 : -1))
+    const rest = matching.filter(({ token }) => pageToken === '' || token < pageToken)
+    const tasks = rest.slice(0, pageSize).map(({ found }) => taskOfInvocation(found))
+    return {
+      tasks:
+        request.includeArtifacts === true
+          ? tasks
+          : tasks.map((task) => ({ ...task, artifacts: [] })),
+      nextPageToken: rest.length > pageSize ? (rest[pageSize - 1]?.token ?? '') : '',
+      pageSize,
+      totalSize: matching.length,
     }
   }
 
@@ -97,24 +161,45 @@ export class TaskHandler extends DefaultRequestHandler {
     return task
   }
 
-  #receiverOf(contextId: string): string {
-    const { name, sessionKeys } = this.#agent
-    if (sessionKeys !== true) return name
-    const fits = addressOf(name, contextId).length <= idCharactersMax
-    return addressOf(name, fits ? contextId : createHash('sha256').update(contextId).digest('hex'))
+  /** A repeated message gets the same context, and so has its effect once. A context with state of its own must be unguessable. */
+  #newContextId({ messageId, parts }: Message): string {
+    if (this.#agent.sessionKeys === true) return randomUUID()
+    return hash('sha256', JSON.stringify([this.#agent.id, messageId, parts])).slice(0, 32)
+  }
+
+  /** @returns no reply if the task is still working when the client or this node stops waiting. */
+  async #ask(
+    given: Reply,
+    configuration: SendMessageRequest['configuration'],
+  ): Promise<{ question: Reply; reply?: Reply }> {
+    const { router } = this.#host.delivery
+    if (this.#agent.fast === true) {
+      const question = scopedToConversation(given)
+      return { question, reply: await router.ask(question, fastTimeoutMs) }
+    }
+    const isBlocking = configuration?.returnImmediately !== true
+    const question = await submitInConversation(this.#host, given)
+    do {
+      try {
+        return {
+          question,
+          reply: await router.result(question, isBlocking ? connectionCheckMs : immediateMs),
+        }
+      } catch (error) {
+        const { code } = error as CaxtonError
+        if (code === 'ERR_UNREACHABLE') break
+        if (code !== 'ERR_NO_ANSWER') throw error
+      }
+    } while (isBlocking && this.#isConnected())
+    return { question }
   }
 
   /** Another node may have accepted the message, so this one catches up first. */
   async #load(taskId: string): Promise<Task> {
     const { address = '', message = '' } = parseInvocationId(taskId) ?? {}
-    const look = ({ residents, post }: Host['machine']): Task | undefined => {
-      const question = findInvocation(residents, { address, message })?.waiting.message
-      const reply = post.answerTo({ message_id: message, receiver: address })
-      const contextId = (question ?? reply)?.conversation_id ?? ''
-      if (question?.ask === true) return taskOf({ taskId, contextId }, TaskState.TASK_STATE_WORKING)
-      return reply?.sender === address
-        ? endedTask({ taskId, contextId }, reply, { acceptsJson: true })
-        : undefined
+    const look = (machine: Host['machine']): Task | undefined => {
+      const found = lookUp(machine, { address, message })
+      return found !== undefined && isTask(found) ? taskOfInvocation(found) : undefined
     }
     const isOwn = splitAddress(address).name === this.#agent.name
     const task = isOwn ? await this.#host.partition.read(look, { anywhere: true }) : undefined
@@ -123,21 +208,42 @@ export class TaskHandler extends DefaultRequestHandler {
   }
 }
 
+const isTask = (found: Found): boolean =>
+  'record' in found ? found.record.isAsk : found.waiting.message.ask === true
+
+const changedAt = (found: Found): number => ('record' in found ? found.record : found.waiting).at
+
+const replyOf = (found: Found): Reply | undefined =>
+  'record' in found ? found.record.reply : undefined
+
+function stateOf(reply: Reply | undefined): TaskState {
+  if (reply === undefined) return TaskState.TASK_STATE_WORKING
+  if (!hasFailed(reply)) return TaskState.TASK_STATE_COMPLETED
+  return errorOf(reply) === cancelledReason
+    ? TaskState.TASK_STATE_CANCELED
+    : TaskState.TASK_STATE_FAILED
+}
+
+function taskOfInvocation(found: Found): Task {
+  const ids = { taskId: invocationId(refOf(found)), contextId: conversationOf(found) }
+  const reply = replyOf(found)
+  const task =
+    reply === undefined ? taskOf(ids, stateOf(reply)) : endedTask(ids, reply, { acceptsJson: true })
+  const timestamp = new Date(changedAt(found)).toISOString()
+  return { ...task, status: task.status && { ...task.status, timestamp } }
+}
+
 const hasFailed = ({ performative, content }: Reply): boolean =>
   performative === 'failure' || (isRecord(content) && content.isError === true)
 
 function endedTask(ids: TaskIds, reply: Reply, modes: { readonly acceptsJson: boolean }): Task {
-  const { performative, content } = reply
+  const { content } = reply
   if (!hasFailed(reply)) {
     const task = Task.fromJSON({ artifacts: [{ artifactId: 'reply' }] })
     task.artifacts[0]?.parts.push(...partsOfContent(content, modes))
     return { ...taskOf(ids, TaskState.TASK_STATE_COMPLETED), artifacts: task.artifacts }
   }
-  const hasReason = performative === 'failure' && isRecord(content) && isText(content.error)
-  const reason = hasReason ? content.error : content
-  const state =
-    reason === cancelledReason ? TaskState.TASK_STATE_CANCELED : TaskState.TASK_STATE_FAILED
-  return taskOf(ids, state, messageOf(ids, reason, modes))
+  return taskOf(ids, stateOf(reply), messageOf(ids, errorOf(reply) ?? content, modes))
 }
 
 const taskOf = ({ taskId: id, contextId }: TaskIds, state: TaskState, message?: Message): Task => ({

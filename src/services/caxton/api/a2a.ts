@@ -33,7 +33,8 @@ export function a2aRoutes(host: Host, app: FastifyInstance): void {
   app.post<{ Params: { name: string } }>('/a2a/:name', (request) => {
     const { agent } = residentOf(host, request.params.name)
     const card = cardOf(agent, request)
-    return answer(request, card, new TaskHandler(host, agent, card))
+    const isConnected = (): boolean => !request.socket.destroyed
+    return answer(request, card, new TaskHandler({ host, agent, isConnected }, card))
   })
 }
 
@@ -66,8 +67,16 @@ async function answer(
   }
 }
 
+/** The address that the client used. A proxy that ends TLS says so in a header, which can only make the scheme stricter. */
+function publicOriginOf({ protocol, headers }: FastifyRequest): string {
+  const isForwardedTls =
+    /^https\b/i.test(String(headers['x-forwarded-proto'])) ||
+    /^[^,]*\bproto="?https\b/i.test(headers.forwarded ?? '')
+  return `${isForwardedTls ? 'https' : protocol}://${headers.host ?? 'localhost'}`
+}
+
 function cardOf({ name, description, tools }: Agent, request: FastifyRequest): AgentCard {
-  const url = `${request.protocol}://${request.headers.host ?? 'localhost'}/a2a/${encodeURIComponent(name)}`
+  const url = `${publicOriginOf(request)}/a2a/${encodeURIComponent(name)}`
   const modes = ['text/plain', 'application/json']
   return AgentCard.fromJSON({
     name,

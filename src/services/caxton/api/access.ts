@@ -21,7 +21,7 @@ export const refusalStatuses: Readonly<Record<string, number>> = {
 
 /** The first match of `METHOD /pattern` decides; any other route needs `admin`. */
 const roles: readonly (readonly [RegExp, CallerRole])[] = [
-  [/^\w+ \/(mcp$|a2a\/|v1\/(messages$|ask$|answers\/|invocations\/signal$))/, 'client'],
+  [/^\w+ \/(mcp$|a2a\/|v1\/(messages$|ask$|answers\/|invocations\/(signal|result)$))/, 'client'],
   [/^GET \/v1\/(config$|agents\/:name\/keys\/|invocations\/)/, 'admin'],
   [/^GET /, 'observer'],
   [/^POST \/v1\/cluster\/(ping|verify|rebalance|shed-load)$/, 'operator'],

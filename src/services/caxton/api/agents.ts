@@ -5,6 +5,7 @@ import type { CheckedAgent, GivenAgent } from '../agents/deploy.js'
 import { CaxtonError } from '../base/errors.js'
 import { isListOf, isRecord } from '../base/json.js'
 import type { Host } from '../host/host.js'
+import { withdrawnHostWarnings } from '../invocations/withdrawn-hosts.js'
 import type { Resident } from '../state/agents.js'
 import type { AgentPlan, Wanted } from '../state/types.js'
 
@@ -22,7 +23,14 @@ export function agentRoutes(host: Host, app: FastifyInstance): void {
         throw new CaxtonError('ERR_INVALID_AGENT', 400, 'the request names no agents')
       const agents = await deploy(host, body.agents, { takeOver: body.take_over === true })
       const unlisted = unlistedBeside(host, body.agents)
-      return reply.status(201).send(unlisted.length === 0 ? { agents } : { agents, unlisted })
+      const warnings = body.agents.flatMap(({ name }) =>
+        withdrawnHostWarnings(residentOf(host, name)),
+      )
+      return reply.status(201).send({
+        agents,
+        ...(unlisted.length > 0 && { unlisted }),
+        ...(warnings.length > 0 && { warnings }),
+      })
     },
   )
   app.get<{ Params: { name: string } }>('/v1/agents/:name', ({ params }) =>

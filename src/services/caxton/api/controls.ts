@@ -1,15 +1,18 @@
 import type { FastifyInstance } from 'fastify'
+import { drainQueues } from '../control/drain-queues.js'
 import { issueOrder } from '../control/emergency-orders.js'
 import { deadLetterRow } from '../control/queues.js'
 import type { QueueRow } from '../control/queues.js'
-import { CaxtonError } from '../base/errors.js'
+import { CaxtonError, gateClosed } from '../base/errors.js'
+import { isText } from '../base/json.js'
 import type { Host } from '../host/host.js'
-import { busyInstances } from '../state/instances.js'
-import { parkedUntil } from '../state/invocations.js'
 import type { LatencySummary } from '../observe/latency.js'
 import type { Resources } from '../observe/resources.js'
-import { admittedPercentage, breakerOf, sheddingOf } from '../state/admission.js'
+import { admittedPercentage, breakerOf } from '../state/admission.js'
 import type { Breaker } from '../state/admission.js'
+import { recordsGate } from '../state/commands.js'
+import type { LetterFilter } from '../state/commands.js'
+import { matchesFilter, needsReplayById } from '../state/replays.js'
 import { priorities } from '../state/types.js'
 import type { Wanted } from '../state/types.js'
 import { needed, readDuration } from './operations.js'
@@ -34,37 +37,51 @@ function queueRoutes(host: Host, app: FastifyInstance): void {
   app.post<{ Body: { timeout?: string } }>('/v1/queues/drain', ({ body }) =>
     drainQueues(host, readDuration(body.timeout ?? '60s')),
   )
-  app.post<{ Body: { conversation_id?: string; since?: string; outbox?: boolean } }>(
-    '/v1/queues/replay',
-    async ({ body }) => {
-      if (body.outbox === true) return host.reports.gather('replay-outbox')
-      const since = body.since === undefined ? 0 : Date.now() - readDuration(body.since)
-      const conversation = body.conversation_id ?? null
-      const at = Date.now()
-      const answer = await host.proposals.settle({ kind: 'revive', at, conversation, since })
-      return { replayed: answer.kind === 'done' ? answer.count : 0 }
-    },
-  )
+  app.post<{ Body: GivenFilter & { outbox?: boolean } }>('/v1/queues/replay', async ({ body }) => {
+    if (body.outbox === true) return host.reports.gather('replay-outbox')
+    const filter = readFilter(host, body)
+    const { ledger, records } = host.machine.post
+    const { length: skipped } = ledger
+      .deadLetters()
+      .filter(
+        (letter) =>
+          filter.id === undefined &&
+          matchesFilter(filter, letter, records) &&
+          needsReplayById(letter, records),
+      )
+    const answer = await host.proposals.settle({ kind: 'revive', at: Date.now(), ...filter })
+    return { replayed: answer.kind === 'done' ? answer.count : 0, ...(skipped > 0 && { skipped }) }
+  })
+  app.post<{ Body: GivenFilter | undefined }>('/v1/queues/discard', async ({ body = {} }) => {
+    if (host.format !== 4) throw gateClosed('discarding dead letters needs', recordsGate)
+    const filter = readFilter(host, body)
+    needed('app, id or conversation', filter.app ?? filter.id ?? filter.conversation ?? undefined)
+    const answer = await host.proposals.settle({
+      kind: 'discard',
+      format: 4,
+      at: Date.now(),
+      ...filter,
+    })
+    return { discarded: answer.kind === 'done' ? answer.count : 0 }
+  })
 }
 
-/** Takes nothing new from outside until the mailboxes are empty. What is left then stays where it is. */
-async function drainQueues(host: Host, timeoutMs: number): Promise<{ done: number; left: number }> {
-  const waiting = (): number => {
-    const boxes = [...host.machine.residents.values()]
-      .flatMap(busyInstances)
-      .map(({ mailbox }) => mailbox)
-    // What an agent put off to a later time is no backlog, and neither is a turn that waits long.
-    return boxes.flat().filter((each) => Math.max(each.notBefore, parkedUntil(each)) <= Date.now())
-      .length
+type GivenFilter = Partial<Record<'conversation_id' | 'since' | 'app' | 'id', string>>
+
+function readFilter(
+  { format }: Host,
+  { conversation_id, since, app, id }: GivenFilter,
+): LetterFilter {
+  if (![app, id].every((given) => given === undefined || isText(given)))
+    throw new CaxtonError('ERR_MISSING', 400, 'app and id must be text')
+  if (format !== 4 && (app ?? id) !== undefined)
+    throw gateClosed('choosing dead letters by app or id needs', recordsGate)
+  return {
+    conversation: conversation_id ?? null,
+    since: since === undefined ? 0 : Date.now() - readDuration(since),
+    app,
+    id,
   }
-  const before = waiting()
-  const shedding = sheddingOf(host.machine.settings)
-  await set(host, 'shed', { percentage: 100, until: Date.now() + timeoutMs })
-  const end = Date.now() + timeoutMs
-  while (waiting() > 0 && Date.now() < end) await new Promise((resolve) => setTimeout(resolve, 100))
-  await set(host, 'shed', shedding)
-  const left = waiting()
-  return { done: Math.max(0, before - left), left }
 }
 
 function resourceRoutes(host: Host, app: FastifyInstance): void {

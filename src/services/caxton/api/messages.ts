@@ -1,8 +1,10 @@
 import type { FastifyInstance } from 'fastify'
-import { CaxtonError } from '../base/errors.js'
+import { CaxtonError, expired } from '../base/errors.js'
 import { isRecord } from '../base/json.js'
 import type { Host } from '../host/host.js'
 import { readId, readMessages, readQuestion } from '../messages/intake.js'
+import { parseInvocationId } from '../state/invocations.js'
+import type { Message } from '../state/types.js'
 import { streamAnswer } from './streamed-ask.js'
 
 /** A request stays in memory for so long, even if its client has left. */
@@ -31,22 +33,33 @@ export function messageRoutes(host: Host, app: FastifyInstance): void {
   })
   app.get<{ Params: { id: string }; Querystring: { receiver?: unknown } }>(
     '/v1/answers/:id',
-    ({ params, query }) => {
-      const { post } = host.machine
-      const answer =
-        query.receiver === undefined
-          ? post.answers.get(params.id)
-          : post.answerTo({ message_id: params.id, receiver: readId('receiver', query.receiver) })
-      if (answer !== undefined) return answer
-      throw new CaxtonError('ERR_NO_ANSWER', 404, `there is no answer to ${params.id} yet`)
-    },
+    ({ params, query: { receiver } }) =>
+      keptAnswer(
+        host,
+        params.id,
+        receiver === undefined ? undefined : readId('receiver', receiver),
+      ),
   )
+}
+
+/** @param id of a message, or of an invocation. @throws ERR_EXPIRED, ERR_NO_ANSWER */
+function keptAnswer({ machine: { post } }: Host, id: string, given: string | undefined): Message {
+  const ref = given === undefined && !post.known.has(id) ? parseInvocationId(id) : undefined
+  const receiver =
+    given ?? ref?.address ?? post.known.firstReceiverOf(id) ?? post.records?.withId(id)[0]?.receiver
+  const question = { message_id: ref?.message ?? id, receiver: receiver ?? '' }
+  const answer = receiver === undefined ? post.ledger.replyTo(id) : post.answerTo(question)
+  if (answer !== undefined) return answer
+  if (post.hasExpired(question)) throw expired(id)
+  throw new CaxtonError('ERR_NO_ANSWER', 404, `there is no answer to ${id} yet`, {
+    help: 'POST /v1/invocations/result tells its status, and waits for it',
+  })
 }
 
 const readAfter = (body: unknown): string | undefined =>
   isRecord(body) && body.after !== undefined ? readId('after', body.after) : undefined
 
-function readTimeout(given: unknown): number | undefined {
+export function readTimeout(given: unknown): number | undefined {
   if (given === undefined || (typeof given === 'number' && given <= timeoutMsMax)) return given
   throw new CaxtonError(
     'ERR_DURATION',

@@ -1,6 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import { rebalance } from '../control/balance.js'
-import { failedStep } from '../control/job.js'
+import { failedStep, standbyTimeoutMs, waitUntil } from '../control/job.js'
 import type { Job } from '../control/job.js'
 import { addNode, isolateNode, rebuildNode, rejoinNode, removeNode } from '../control/nodes.js'
 import {
@@ -58,7 +58,11 @@ function rollingRoutes(host: Host, app: FastifyInstance): void {
     async ({ body }) => {
       const wanted = needed('version', body.version).replace(/^v/, '')
       if (!/^\d+\.\d+\.\d+[\w.+-]*$/.test(wanted))
-        throw new CaxtonError('ERR_VERSION', 400, `"${wanted}" is no exact version such as v1.2.0`)
+        throw new CaxtonError(
+          'ERR_VERSION',
+          400,
+          `invalid version "${wanted}": expected an exact one such as v1.2.0`,
+        )
       const canaryDurationMs = readDuration(body.canary_duration ?? '24h')
       const given = { kind: 'upgrade', reason: `to ${wanted}`, version: wanted } as const
       return shown(await startRolling(host, { ...given, canaryDurationMs }))
@@ -81,7 +85,10 @@ async function* stopAll(host: Host): Job {
     if (id === host.id) continue
     const stopped = { node: id, step: 'stop', result: 'on standby' }
     yield await host.peers.call(id, 'stand-by', {}).then(
-      () => stopped,
+      async () =>
+        (await isOnStandby(host, id))
+          ? stopped
+          : failedStep(id, 'stop', 'is still closing; see its log'),
       (error: unknown) => {
         const { code, message } = error as CaxtonError
         return code === 'ERR_STANDBY' ? stopped : failedStep(id, 'stop', message)
@@ -94,6 +101,17 @@ async function* stopAll(host: Host): Job {
   }, 200)
 }
 
+/** A node answers `ERR_STANDBY` only after it has closed its log. */
+const isOnStandby = ({ peers }: Host, node: string): Promise<boolean> =>
+  waitUntil(
+    () =>
+      peers.call(node, 'ping', {}).then(
+        () => false,
+        (error: unknown) => (error as CaxtonError).code === 'ERR_STANDBY',
+      ),
+    standbyTimeoutMs,
+  )
+
 /** @throws when a caller left out what the operation is about. */
 export function needed(name: string, value: string | undefined): string {
   if (value !== undefined && value !== '') return value
@@ -103,5 +121,9 @@ export function needed(name: string, value: string | undefined): string {
 export function readDuration(text: string): number {
   const ms = durationMs(text)
   if (ms !== null) return ms
-  throw new CaxtonError('ERR_DURATION', 400, `"${text}" is no duration such as 60s, 10m or 24h`)
+  throw new CaxtonError(
+    'ERR_DURATION',
+    400,
+    `invalid duration "${text}": expected a value such as 60s, 10m or 24h`,
+  )
 }

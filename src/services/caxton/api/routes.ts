@@ -9,7 +9,7 @@ import { contentBytesMax } from '../state/types.js'
 import { a2aRoutes } from './a2a.js'
 import { accessOf, refusalStatuses } from './access.js'
 import { agentRoutes } from './agents.js'
-import { invocationRoutes, signalRoutes } from './invocations.js'
+import { clientInvocationRoutes, invocationRoutes } from './invocations.js'
 import { keyRoutes } from './keys.js'
 import { backupRoutes } from './backups.js'
 import { clusterRoutes } from './cluster.js'
@@ -26,7 +26,7 @@ import { securityRoutes } from './security.js'
 const bodyLimitOf = (url: string): number =>
   /\/v1\/(agents$|replay$|peer\/)/.test(url) ? 150 * 1024 * 1024 : 2 * contentBytesMax
 
-const forClients = [messageRoutes, signalRoutes, mcpRoutes, a2aRoutes]
+const forClients = [messageRoutes, clientInvocationRoutes, mcpRoutes, a2aRoutes]
 const forOperators = [
   agentRoutes,
   keyRoutes,
@@ -74,6 +74,7 @@ export const apiRoutes =
 /** Refusals because of a limit, an operator's brake or a start. They say nothing about the health of a version. */
 const backpressure: ReadonlySet<string> = new Set([
   'queue-full',
+  'dead-letters-full',
   'shed',
   'breaker-open',
   'ERR_STARTING',

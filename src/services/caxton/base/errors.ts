@@ -27,6 +27,16 @@ export const gateClosed = (subject: string, gate: string): CaxtonError =>
     help: 'upgrade every node, then run `caxton cluster upgrade finalize`',
   })
 
+export const expired = (id: string): CaxtonError =>
+  new CaxtonError(
+    'ERR_EXPIRED',
+    410,
+    `the invocation ${id} has ended, and its result is no longer kept`,
+    {
+      help: 'see `caxton trace` for what it did; a new message needs a new id',
+    },
+  )
+
 export const noLeader = (waitedMs: number): CaxtonError =>
   new CaxtonError(
     'ERR_NO_LEADER',

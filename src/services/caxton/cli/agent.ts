@@ -54,12 +54,14 @@ export function agentCommands(program: Command): void {
       const agents = await readApp(path, flags)
       const answer = await ApiClient.of(command).post<{
         agents: AgentRow[]
+        warnings?: string[]
         unlisted?: { name: string; app: string }[]
       }>('/v1/agents', {
         agents,
         take_over: flags.takeOver,
       })
       print(command, answer, printAgents)
+      for (const warning of answer.warnings ?? []) console.error(`caxton: ${outputField(warning)}`)
       for (const { name, app } of answer.unlisted ?? [])
         console.error(
           `caxton: ${name} is no longer listed in the app ${outputField(app)} and is still deployed; remove it with \`caxton agent delete ${name}\``,

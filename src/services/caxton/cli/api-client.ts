@@ -25,7 +25,8 @@ const usualServers = [8080, 8081, 8082].map((port) => `http://127.0.0.1:${port}`
 
 /** Calls the API of the first node that answers. */
 export class ApiClient {
-  readonly #servers: readonly string[]
+  #servers: readonly string[]
+  #lastServer: string | undefined
   readonly #headers: Readonly<Record<string, string>>
   readonly #http: HttpClient
 
@@ -40,6 +41,11 @@ export class ApiClient {
     const given = server ?? process.env.CAXTON_SERVER
     const servers = given === undefined ? usualServers : given.split(',').map(withScheme)
     return new ApiClient(servers, process.env.CAXTON_API_KEY, readIdentity(identity))
+  }
+
+  /** Sends all further requests to the node that answered last. */
+  keepToLastServer(): void {
+    if (this.#lastServer !== undefined) this.#servers = [this.#lastServer]
   }
 
   get<Result>(path: string): Promise<Result> {
@@ -87,6 +93,7 @@ export class ApiClient {
         })
         if (response.headers['caxton-stale'] !== undefined && method === 'GET')
           console.error('note: this node reaches no majority, so its answer may be stale')
+        this.#lastServer = server
         return response
       } catch (error) {
         reasons.push(`${server}: ${reasonOf(error)}`)

@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import { standbyTimeoutMs, waitUntil } from '../control/job.js'
 import type { JobRow } from '../control/job.js'
 import type { RollingStatus } from '../control/rolling.js'
 import { ApiClient, ApiError } from './api-client.js'
@@ -29,7 +30,7 @@ export function clusterChanges(cluster: Command): void {
     .option('--all', 'confirm that every node is to stop (required)')
     .action(async ({ all }: { all?: boolean }, command: Command) => {
       if (all !== true) command.error('error: this stops every node; confirm with --all')
-      await runJob(command, 'stop', {})
+      await stopAll(command)
     })
   job('start', 'start the nodes that are on standby')
     .option('--verify', 'then check that all nodes have the same state')
@@ -53,11 +54,35 @@ const nodeJobs = [
   ['rejoin', 'readmit an isolated node, if its state matches the others'],
 ] as const
 
+/** The node that takes the request waits for the others, and closes after its response. */
+export async function stopAll(command: Command): Promise<void> {
+  const api = ApiClient.of(command)
+  await runJob(command, 'stop', {}, api)
+  api.keepToLastServer()
+  const isOnStandby = (): Promise<boolean> =>
+    api.post('/v1/peer/ping').then(
+      () => false,
+      (error: unknown) => (error as ApiError).code === 'ERR_STANDBY',
+    )
+  if (!(await waitUntil(isOnStandby, standbyTimeoutMs)))
+    throw new ApiError(
+      'ERR_UNREACHABLE',
+      0,
+      'the last node has not reached its standby',
+      'see its log',
+    )
+}
+
 /** Prints each step when it is done. */
-export async function runJob(command: Command, name: string, body: unknown): Promise<void> {
+async function runJob(
+  command: Command,
+  name: string,
+  body: unknown,
+  api = ApiClient.of(command),
+): Promise<void> {
   const isJson = command.optsWithGlobals<{ json?: boolean }>().json === true
   if (!isJson) console.log(jobLine('NODE', 'STEP', 'RESULT'))
-  for await (const line of ApiClient.of(command).lines(`/v1/cluster/${name}`, body)) {
+  for await (const line of api.lines(`/v1/cluster/${name}`, body)) {
     if (line === '') continue
     const row = JSON.parse(line) as JobRow & { error?: string; code?: string; help?: string }
     if (row.error !== undefined) {

@@ -55,6 +55,7 @@ export const examples = [
   'queue stats',
   'queue drain --timeout 60s',
   'queue replay --since 2h',
+  'queue discard --app trip',
   'resources',
   'memory stats',
   'memory gc --aggressive',

@@ -18,13 +18,13 @@ export function invocationCommands(program: Command): void {
     .argument('[agent]', 'NAME or NAME/KEY')
     .option(
       '--status <status>',
-      'queued, running, waiting, retrying, suspended, cancelling or failed',
+      'queued, running, waiting, retrying, paused, suspended, cancelling, failed, completed, cancelled or discarded',
     )
     .option('--after <id>', 'continue a long list after this id')
     .action(list)
   invocation
     .command('show')
-    .description('print an invocation as JSON, with its calls and their answers')
+    .description('print an invocation as JSON, with its calls and their answers, or its result')
     .argument('<id>', idHelp)
     .action(async (id: string, _flags: unknown, command: Command) => {
       const details = await ApiClient.of(command).get(`/v1/invocations/${encodeURIComponent(id)}`)
@@ -39,7 +39,7 @@ export function invocationCommands(program: Command): void {
     .action(signal)
   invocation
     .command('cancel')
-    .description('make the next call of an invocation throw, so that it can compensate and end')
+    .description('stop what an invocation waits for, so that it can compensate and end')
     .argument('<id>', idHelp)
     .option('--force', 'end it at once, without compensation')
     .action(async (id: string, { force }: { force?: true }, command: Command) => {

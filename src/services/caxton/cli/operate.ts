@@ -1,9 +1,10 @@
 import { writeFile } from 'node:fs/promises'
 import type { Command } from 'commander'
+import type { DrainReport } from '../control/drain-queues.js'
 import type { QueueRow } from '../control/queues.js'
 import type { Resources } from '../observe/resources.js'
-import { ApiClient } from './api-client.js'
-import { runJob } from './cluster-change.js'
+import { ApiClient, ApiError } from './api-client.js'
+import { stopAll } from './cluster-change.js'
 import { percent } from './cluster.js'
 import { duration, print, printSilent, printTable, size } from './output.js'
 import type { Silent } from './output.js'
@@ -49,27 +50,58 @@ function queueCommands(program: Command): void {
     .description('reject new messages until all pending ones are handled')
     .option('--timeout <duration>', 'how long to wait', '60s')
     .action(async ({ timeout }: { timeout: string }, command: Command) => {
-      const answer = await ApiClient.of(command).post<{ done: number; left: number }>(
-        '/v1/queues/drain',
-        { timeout },
-      )
-      print(command, answer, ({ done, left }) => console.log(`done: ${done}, left: ${left}`))
+      const answer = await ApiClient.of(command).post<
+        Omit<DrainReport, 'skipped'> & Partial<DrainReport>
+      >('/v1/queues/drain', { timeout })
+      print(command, answer, ({ done, left, skipped = [] }) => {
+        console.log(`done: ${done}, left: ${left}`)
+        for (const { agent, messages, reason } of skipped)
+          console.log(`skipped: ${messages} of ${agent} (${reason})`)
+      })
       if (answer.left > 0) process.exitCode = 1
+    })
+  deadLetterCommands(queue)
+}
+
+function deadLetterCommands(queue: Command): void {
+  queue
+    .command('discard')
+    .description('give up dead letters, so that they can no longer be replayed')
+    .option('--app <name>', 'those of this app')
+    .option('--id <id>', 'that of this invocation')
+    .option('--conversation <id>', 'those of this conversation')
+    .action(async ({ conversation, ...rest }: { conversation?: string }, command: Command) => {
+      const body = { ...rest, conversation_id: conversation }
+      const answer = await ApiClient.of(command).post<{ discarded: number }>(
+        '/v1/queues/discard',
+        body,
+      )
+      print(command, answer, ({ discarded }) => console.log(`discarded: ${discarded}`))
     })
   queue
     .command('replay')
     .description('redeliver dead letters, or messages queued during a network partition')
+    .option('--app <name>', 'only dead letters of this app')
+    .option('--id <id>', 'only the dead letter of this invocation')
     .option('--conversation <id>', 'only dead letters of this conversation')
     .option('--since <duration>', 'only dead letters newer than this, such as 2h')
     .option('--outbox', 'replay the messages that nodes queued without a majority')
     .action(
       async (
-        flags: { conversation?: string; since?: string; outbox?: boolean },
+        flags: {
+          app?: string
+          id?: string
+          conversation?: string
+          since?: string
+          outbox?: boolean
+        },
         command: Command,
       ) => {
         const { conversation: conversation_id, ...rest } = flags
-        const answer = await ApiClient.of(command).post<
-          { replayed: number } | Gathered<{ replayed: number }>
+        const api = ApiClient.of(command)
+        if ((flags.app ?? flags.id) !== undefined) await assertKnowsRecords(api)
+        const answer = await api.post<
+          { replayed: number; skipped?: number } | Gathered<{ replayed: number }>
         >('/v1/queues/replay', {
           ...rest,
           conversation_id,
@@ -77,10 +109,28 @@ function queueCommands(program: Command): void {
         print(command, answer, () => {
           const { rows, silent } = 'rows' in answer ? answer : { rows: [answer], silent: [] }
           console.log(`replayed: ${rows.reduce((sum, { replayed }) => sum + replayed, 0)}`)
+          if ('skipped' in answer)
+            console.log(
+              `skipped: ${answer.skipped} that were cancelled or whose asker has gone on; replay one with --id`,
+            )
           printSilent(silent)
         })
       },
     )
+}
+
+/** A node of an earlier release would ignore `app` and `id`, and replay everything. It does not know the status `paused` either. */
+async function assertKnowsRecords(api: ApiClient): Promise<void> {
+  await api.get('/v1/invocations?status=paused').catch((error: unknown) => {
+    if (!(error instanceof ApiError) || ![400, 404].includes(error.status)) throw error
+    throw new ApiError(
+      'ERR_GATE_CLOSED',
+      409,
+      'this node does not know --app and --id',
+      'upgrade the cluster, or use --conversation',
+    )
+  })
+  api.keepToLastServer()
 }
 
 function resourceCommands(program: Command): void {
@@ -234,7 +284,7 @@ async function emergencyStop(flags: StopFlags, command: Command): Promise<void> 
     const { id } = await api.post<{ id: string }>('/v1/backups', { destination })
     console.log(`state: ${id} in ${destination}`)
   }
-  if (cluster === true) await runJob(command, 'stop', {})
+  if (cluster === true) await stopAll(command)
 }
 
 export async function writeReport(file: string, bytes: Uint8Array | string): Promise<void> {

@@ -24,7 +24,8 @@ export async function openCredentials(settings: Settings): Promise<Credentials |
   if (!settings['security.cluster.mtls.enabled']) return null
   const credentials = opened.get(settings) ?? open(settings)
   opened.set(settings, credentials)
-  return credentials
+  // The cache keeps its own reference, so the files are still watched after a caller has closed.
+  return (await credentials).retain()
 }
 
 /** Issues a certificate for one year, named `spiffe://CLUSTER/ROLE/NAME`. */

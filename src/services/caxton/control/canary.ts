@@ -1,8 +1,8 @@
-/** Judges a canary by the responses that its clients got. */
+/** Judges a canary by the responses that its clients got, and by the invocations that it ran. */
 
 export interface ResponseCounts {
   readonly total: number
-  /** Responses with a status of 500 or above. */
+  /** Responses with a status of 500 or above, or invocations that failed. */
   readonly failed: number
 }
 
@@ -12,13 +12,17 @@ const failuresMin = 3
 /** How far the canary's share of failures may exceed that of the other nodes. */
 const excessShareMax = 0.05
 
-/** The outcomes of the latest client requests on this node. */
+/** The outcomes of the latest client requests, or invocations, of one node. */
 export class RecentResponses {
   readonly #responses: { readonly at: number; readonly failed: boolean }[] = []
   #count = 0
 
   add(status: number, at = performance.now()): void {
-    this.#responses[this.#count % responsesKept] = { at, failed: status >= 500 }
+    this.record({ at, failed: status >= 500 })
+  }
+
+  record(outcome: { readonly at: number; readonly failed: boolean }): void {
+    this.#responses[this.#count % responsesKept] = outcome
     this.#count += 1
   }
 
@@ -32,6 +36,7 @@ export class RecentResponses {
 export function excessErrors(
   canary: ResponseCounts,
   others: readonly ResponseCounts[],
+  describe = (share: string): string => `answered ${share} requests with a server error`,
 ): string | null {
   const total = others.reduce((sum, counts) => sum + counts.total, 0)
   const failed = others.reduce((sum, counts) => sum + counts.failed, 0)
@@ -40,5 +45,5 @@ export function excessErrors(
   // Three standard deviations: chance alone should not pause an upgrade.
   const chance = 3 * Math.sqrt(canary.total * share * (1 - share))
   if (excess < Math.max(failuresMin, chance, excessShareMax * canary.total)) return null
-  return `answered ${canary.failed} of ${canary.total} requests with a server error; the other nodes ${failed} of ${total}`
+  return `${describe(`${canary.failed} of ${canary.total}`)}; the other nodes ${failed} of ${total}`
 }

@@ -16,6 +16,9 @@ export const failedStep = (node: string, step: string, result: string): JobRow =
 
 export type Job = AsyncGenerator<JobRow, void, undefined>
 
+/** How long a node may take to close for a standby. */
+export const standbyTimeoutMs = 60_000
+
 const pollMs = 200
 
 /** Resolves when something holds. @returns false when it does not in time. */

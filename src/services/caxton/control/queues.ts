@@ -41,7 +41,15 @@ export function ownQueues(host: Host): QueueRow[] {
 
 /** The dead letters of the whole cluster; every node has them all. */
 export const deadLetterRow = (host: Host): QueueRow =>
-  row('dead-letter', host.machine.post.deadLetters.size, null)
+  row('dead-letter', host.machine.post.ledger.deadLetterCount, null)
+
+/** How much of its share each app with dead letters uses. */
+export function deadLetterFills({ machine }: Host): Record<string, number> {
+  const { records } = machine.post
+  return Object.fromEntries(
+    records?.appsWithDeadLetters().map((app) => [app, records.deadLetterFill(app)]) ?? [],
+  )
+}
 
 const row = (queue: string, depth: number, oldestMs: number | null): QueueRow => ({
   queue,

@@ -19,7 +19,7 @@ export async function changeMember(
 ): Promise<string> {
   if (!host.node.hasControl) return changeWithoutControl(host, node, action)
   const { cluster } = host.node
-  if (!(await cluster.nodes()).some((row) => row.node === node)) return 'is no member'
+  if (!(await cluster.nodes()).some((row) => row.node === node)) return 'is not a member'
   if (action === 'remove') await cluster.removeNode({ node })
   else await (action === 'demote' ? cluster.drainNode({ node }) : cluster.resumeNode({ node }))
   const voters = await chooseVoters(host, action === 'promote' ? node : undefined)
@@ -76,7 +76,7 @@ async function changeWithoutControl(
     return result
   }
   const replica = replicaOf(host, node)
-  if (replica === null) return 'is no member'
+  if (replica === null) return 'is not a member'
   const { configuration } = host.partition.status()
   const isVoter = configuration.incoming.includes(replica)
   if (action === 'demote' && (!isVoter || configuration.incoming.length <= 2)) {

@@ -178,7 +178,7 @@ export class RollingDriver {
   }
 
   #assertHealthy({ done: [canary = ''], canarySince, canaryStartedAt }: RollingPlan): void {
-    const { gossip, machine } = this.#host
+    const { gossip, machine, outcomes } = this.#host
     if (gossip.members().find(({ id }) => id === canary)?.status === 'failed')
       throw new Error(`the canary ${canary} has failed`)
     if (this.#recordOf(canary).startedAt !== canaryStartedAt)
@@ -190,6 +190,8 @@ export class RollingDriver {
       )
     if (broken !== undefined)
       throw new Error(`${broken.name} keeps failing on the canary ${canary}: ${broken.lastError}`)
+    const excess = outcomes.judge(machine, canary, canarySince ?? 0)
+    if (excess !== null) throw new Error(`the canary ${canary} ${excess}`)
   }
 
   /** A plan that has changed meanwhile stays as it is, and what failed with a leadership is left to the next leader. */

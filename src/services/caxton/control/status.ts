@@ -1,4 +1,5 @@
 import type { Host } from '../host/host.js'
+import { deadLetterFills } from './queues.js'
 
 export interface ClusterStatus {
   readonly node: string
@@ -31,9 +32,17 @@ export function clusterStatus(host: Host): ClusterStatus {
     leader: isMajority ? leader : null,
     term,
     agents: host.machine.agents().length,
-    notes: notesOf(host),
+    notes: [...notesOf(host), ...deadLetterNotes(host)],
   }
 }
+
+const deadLetterNotes = (host: Host): string[] =>
+  Object.entries(deadLetterFills(host))
+    .filter(([, fill]) => fill >= 0.5)
+    .map(
+      ([app, fill]) =>
+        `the app ${app} has ${Math.floor(100 * fill)}% of the dead letters at which its messages are refused: see \`caxton invocation list --status failed\``,
+    )
 
 function notesOf(host: Host): string[] {
   const { settings } = host.machine

@@ -10,6 +10,7 @@ import type { LegacyAccess } from 'clustor/service'
 import type { Registry } from 'prom-client'
 import { RecentResponses } from '../control/canary.js'
 import { Emergency } from '../control/emergency.js'
+import { InvocationOutcomes } from '../control/outcomes.js'
 import { Callers } from '../messages/callers.js'
 import { WorkerPool } from '../sandbox/pool.js'
 import { Outbox } from '../messages/outbox.js'
@@ -19,7 +20,7 @@ import { ResourceMeter } from '../observe/resources.js'
 import { TraceStore } from '../observe/trace-store.js'
 import { openCredentials } from '../config/credentials.js'
 import { electionOptions } from '../config/elections.js'
-import { instancesGate, invocationsGate } from '../state/commands.js'
+import { instancesGate, invocationsGate, recordsGate } from '../state/commands.js'
 import type { Format } from '../state/commands.js'
 import type { AppliedEvent } from '../state/events.js'
 import { AgentMachine } from '../state/machine.js'
@@ -71,6 +72,7 @@ export class Host {
   readonly logs = new AgentLogs()
   readonly resources = new ResourceMeter()
   readonly responses = new RecentResponses()
+  readonly outcomes: InvocationOutcomes
   readonly pool: WorkerPool
   readonly peers: Peers
   readonly reports: Reports
@@ -103,6 +105,7 @@ export class Host {
     this.life = life
     this.config = config
     this.id = values['node.id']
+    this.outcomes = new InvocationOutcomes(this.id)
     this.directory = path.resolve(values['node.data_dir'])
     this.pool = new WorkerPool(values['node.workers'], values['node.sandbox_memory_mb'] * 2 ** 20)
     const [key] = values['security.api.keys']
@@ -138,7 +141,7 @@ export class Host {
       clientListen: 'none',
       machines: { [partitionName]: () => this.#newMachine() },
       partitions: [partitionName],
-      gates: [emergencyGate, instancesGate, invocationsGate],
+      gates: [emergencyGate, instancesGate, invocationsGate, recordsGate],
       adopt: true,
       rejoinWhenStale: true,
       votersMax: everyNode,
@@ -193,13 +196,16 @@ export class Host {
 
   /** The newest format of entries that every node can apply. */
   get format(): Format {
-    if (this.#format === 3) return 3
+    if (this.#format === 4) return 4
     // Unlike `node.usesGate`, `features` holds right after a restart, while `_control` is still replayed.
     const features = this.node.hasControl ? this.node.control.features() : []
     const isOpen = (name: string): boolean =>
       features.some(({ gate, isEnabled }) => gate === name && isEnabled)
     const seen = this.#machine?.seenFormat
-    if (seen === 3 || (isOpen(instancesGate) && isOpen(invocationsGate))) this.#format = 3
+    const hasFormat3 =
+      this.#format === 3 || seen === 3 || (isOpen(instancesGate) && isOpen(invocationsGate))
+    if (seen === 4 || (hasFormat3 && isOpen(recordsGate))) this.#format = 4
+    else if (hasFormat3) this.#format = 3
     else if (seen === 2 || isOpen(instancesGate)) this.#format = 2
     return this.#format
   }
@@ -320,6 +326,7 @@ export class Host {
     this.trace.hear(events)
     if (!this.isOpen) return
     this.delivery.hear(events)
+    this.outcomes.hear(events)
     for (const listener of this.#listeners) listener(events)
   }
 

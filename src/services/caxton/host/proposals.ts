@@ -1,4 +1,4 @@
-import { randomUUID } from 'node:crypto'
+import { randomBytes, randomUUID } from 'node:crypto'
 import { ClustorError } from 'clustor'
 import type { LogIndex, Partition } from 'clustor'
 import type { Answer, CodePart, Command, Format } from '../state/commands.js'
@@ -49,6 +49,7 @@ export class Proposals {
   readonly #format: () => Format
   #queue: Waiting[] = []
   #forwarding = false
+  #hasStartedRecords = false
   #gathered: Gathered[] = []
   #gatheredCharacters = 0
 
@@ -67,6 +68,7 @@ export class Proposals {
   /** The commands of one turn of the event loop share an entry.
    *  @throws ERR_NO_LEADER when no majority took it in time; it may still take effect. */
   propose(command: Command): Promise<Answer> {
+    this.#startRecords()
     const text = this.#write(command)
     if (text.length > pieceCharacters) return this.#inPieces(text)
     return new Promise((resolve, reject) => {
@@ -78,6 +80,7 @@ export class Proposals {
 
   /** As `propose`, in an entry of its own. */
   proposeAlone(command: Command): Promise<Proposed> {
+    this.#startRecords()
     this.#flush()
     return this.#send(encodeEntry([this.#write(command)]))
   }
@@ -105,6 +108,16 @@ export class Proposals {
         }
       }),
     )
+  }
+
+  /** Goes ahead of this node's first command after the gate of format 4 has opened. */
+  #startRecords(): void {
+    if (this.#hasStartedRecords || this.#format() !== 4) return
+    this.#hasStartedRecords = true
+    const secret = randomBytes(16).toString('hex')
+    this.proposeAlone({ kind: 'start-records', format: 4, at: Date.now(), secret }).catch(() => {
+      this.#hasStartedRecords = false
+    })
   }
 
   /** A turn comes with the format under which it was computed. */

@@ -105,7 +105,7 @@ async function ask(call: Extract<Call, { op: 'ask' }>, given: Attempt): Promise<
   const reason = `${call.to}: ${refusal}`
   if (refusal === 'queue-full') return { ...failure(reason), transient: { reason } }
   if (refusal !== null && refusal !== 'duplicate') return failure(reason)
-  const isDelivered = (): boolean => isAnswered() || ports.machine.post.isOpen(question)
+  const isDelivered = (): boolean => isAnswered() || ports.machine.post.ledger.isOpen(question)
   if (!isDelivered()) await catchUp()
   if (isDelivered()) return null
   // A replay has opened the step again after the reply came.

@@ -2,6 +2,7 @@ import type { Call, Progress, Timing } from '../sandbox/protocol.js'
 import { indexOf } from '../state/journal.js'
 import type { CallEntry, DivergenceEntry, Journal } from '../state/journal.js'
 import { callText, describeCall } from './describe-call.js'
+import { EffectNames } from './seeds.js'
 
 /** An answer as the sandbox takes it. */
 export interface Given {
@@ -15,6 +16,9 @@ export interface Given {
 export class Cursor {
   readonly #read: () => Journal | undefined
   readonly #open = new Map<number, Call>()
+  readonly #names: EffectNames | undefined
+  readonly #aborted: [step: number, call: Call][] = []
+  #outraced: readonly number[] = []
   #unrecorded: CallEntry[] = []
   #stepCount = 0
   /** Of the last answer that the agent got. */
@@ -22,7 +26,8 @@ export class Cursor {
   #clock: number
   #returnedAt: number | undefined
 
-  constructor(startedAt: number, read: () => Journal | undefined) {
+  constructor(startedAt: number, read: () => Journal | undefined, keySeed?: string) {
+    this.#names = keySeed === undefined ? undefined : new EffectNames(keySeed, [startedAt])
     this.#clock = startedAt
     this.#read = read
   }
@@ -37,6 +42,11 @@ export class Cursor {
     return this.#returnedAt
   }
 
+  /** The open steps that have lost a race against a timer, after which the agent has made another request. */
+  get outraced(): number[] {
+    return [...this.#open].filter(([, { id }]) => this.#outraced.includes(id)).map(([step]) => step)
+  }
+
   /** Whether an earlier run has come at least this far. */
   get isRepeating(): boolean {
     return indexOf(this.#read()).actedOn >= this.#position
@@ -44,7 +54,8 @@ export class Cursor {
 
   /** Takes the calls that the agent has just made or aborted. @returns the first that differs from the journal. */
   note(progress: Extract<Progress, { kind: 'waiting' }>): DivergenceEntry | null {
-    const { calls, aborted = [], hasReturned } = progress
+    const { calls, aborted = [], outraced = [], hasReturned } = progress
+    this.#outraced = outraced
     if (hasReturned === true) this.#returnedAt ??= this.#position
     const { steps } = indexOf(this.#read())
     for (const call of calls) {
@@ -54,11 +65,15 @@ export class Cursor {
       const mayDiffer = recorded?.isReopened === true && call.op !== 'ask'
       if (recorded !== undefined && !matches(recorded.call, entry, { mayDiffer }))
         return divergenceOf(recorded.call, entry)
-      if (recorded?.isReopened !== false) this.#unrecorded.push(entry)
+      const key = this.#names?.keyOf(call, entry.step, recorded?.call.key)
+      if (recorded?.isReopened !== false) this.#unrecorded.push({ ...entry, key })
       this.#open.set(entry.step, call)
     }
-    for (const [step, { id }] of aborted.length === 0 ? [] : this.#open)
-      if (aborted.includes(id)) this.#open.delete(step)
+    for (const [step, call] of aborted.length === 0 ? [] : this.#open) {
+      if (!aborted.includes(call.id)) continue
+      this.#open.delete(step)
+      this.#aborted.push([step, call])
+    }
     return null
   }
 
@@ -73,6 +88,7 @@ export class Cursor {
     this.#open.delete(first.step)
     this.#position = first.position
     this.#clock = Math.max(this.#clock, times.get(first.position) ?? 0)
+    this.#names?.noteClock(this.#clock)
     return { id, answer: first.text, timing: { at: this.#clock, parts: first.parts } }
   }
 
@@ -87,6 +103,11 @@ export class Cursor {
     const entries = this.#unrecorded
     this.#unrecorded = []
     return entries
+  }
+
+  /** The calls that the agent has aborted since this was last asked. */
+  takeAborted(): [step: number, call: Call][] {
+    return this.#aborted.splice(0)
   }
 
   #entryOf(call: Call): CallEntry {

@@ -24,7 +24,11 @@ export function describeCall(call: Call): CallDescription {
   }
 }
 
-/** The idempotency key of a step, and the id of its question. It does not reveal the seed. */
+/** What makes two calls the same. Headers are left out, because they carry tokens and signatures that expire. */
+export const identityOf = (call: Call): string =>
+  JSON.stringify([...partsOf(call), call.op === 'fetch' ? call.base64 : null])
+
+/** The idempotency key of a step, and the id of its question, in a journal of format 3. It does not reveal the seed. */
 export const keyOf = (seed: string, step: number, { op }: Call): string =>
   `${op === 'ask' ? askPrefix : 'call-'}${hash(`key ${seed}`)}-${step}`
 

@@ -12,7 +12,7 @@ import type { Ended, Ran } from '../sandbox/protocol.js'
 import { invocationId } from '../state/invocations.js'
 import { answerBytesMax, indexOf, journalBytesMax } from '../state/journal.js'
 import type { DivergenceEntry } from '../state/journal.js'
-import { cancelledReason } from '../state/post.js'
+import { cancelledReason } from '../state/results.js'
 import { Cursor } from './cursor.js'
 import type { Given } from './cursor.js'
 import { StepRunner } from './step-runner.js'
@@ -22,6 +22,10 @@ export type RunPorts = CallPorts & RunnerPorts
 
 /** How a run ended. A final failure is not tried again, because the same journal would lead to it again. */
 export type RunResult = (Ended & { readonly isFinal?: true }) | Exclude<Stop, 'cancelled'>
+
+/** What a turn may still use after its `LimitError`. The last answer before it may have 8 MiB. */
+const compensationReserve = { calls: callsMax, bytes: 12 * 1024 * 1024 }
+const noReserve = { calls: 0, bytes: 0 }
 
 /** One run of a turn of format 3, from its first call until it ends or parks. */
 export class InvocationRun {
@@ -35,7 +39,7 @@ export class InvocationRun {
   constructor(turn: DurableTurn, ports: RunPorts) {
     this.#turn = turn
     this.#ports = ports
-    this.#cursor = new Cursor(turn.log.start.at, () => turn.log.journal())
+    this.#cursor = new Cursor(turn.log.start.at, () => turn.log.journal(), turn.log.start.keySeed)
     const previews = previewsOf(ports, turn.address, turn.message, () => Date.now())
     this.#steps = new StepRunner(turn, ports, previews)
   }
@@ -49,15 +53,17 @@ export class InvocationRun {
     const begun = performance.now() - first.tookMs
     const result = await this.#converse(first)
     const kind = typeof result === 'string' ? result : result.kind
+    const isCancelled = this.#turn.log.read()?.cancelledAt !== undefined
     // A script is done only when it wants none of its calls, and one that fails on a timeout must not wait for what timed out.
-    await this.#steps.finish({
-      abortsAll: kind === 'done' || (kind === 'failed' && this.#hasJustSlept),
+    await this.#steps.finish(this.#cursor, {
+      abortsAll: kind === 'done' || (kind === 'failed' && (this.#hasJustSlept || isCancelled)),
     })
     if (kind !== 'done') this.#ports.pool.drop(this.#turn.address)
     return typeof result === 'string' ? result : { ...result, tookMs: performance.now() - begun }
   }
 
   async #converse(first: Ran): Promise<RunResult> {
+    const reserve = this.#ports.machine.post.records === undefined ? noReserve : compensationReserve
     let [count, bytes] = [0, 0]
     for (let ran: Ran | null = first; ran !== null;) {
       // Each run after a long wait would repeat the lines of the log.
@@ -67,12 +73,14 @@ export class InvocationRun {
       if (ran.kind !== 'waiting') return this.#ended(ran)
       count += ran.calls.length
       bytes += weightOf(ran.calls)
-      if (count > callsMax) return final(tooManyCalls)
+      if (count > callsMax + reserve.calls) return final(tooManyCalls)
+      if (count > callsMax) this.#steps.exceed(tooManyCalls.error)
+      if (bytes > answerBytesMax && reserve.bytes > 0) this.#steps.exceed(tooLarge.error)
       const divergence = this.#cursor.note(ran)
       const next = await (divergence === null ? this.#next() : this.#diverge(divergence))
       if (typeof next === 'string' || 'kind' in next) return next
       bytes += next.answer.length
-      if (bytes > answerBytesMax) return final(tooLarge)
+      if (bytes > answerBytesMax + reserve.bytes) return final(tooLarge)
       ran = await this.#ports.pool.answer(this.#turn.address, next.id, next.answer, next.timing)
     }
     return 'lost'

@@ -1,8 +1,9 @@
 /** Decides what a turn does next while its agent waits. Pure. */
 import type { Call } from '../sandbox/protocol.js'
+import { isCancelPending } from '../state/invocations.js'
 import { indexOf } from '../state/journal.js'
 import type { AnswerEntry, RetryEntry, Step } from '../state/journal.js'
-import { cancelledReason } from '../state/post.js'
+import { cancelledReason } from '../state/results.js'
 import type { Waiting } from '../state/types.js'
 
 export interface Situation {
@@ -18,11 +19,23 @@ export interface Situation {
   readonly asked: ReadonlySet<number>
   /** Steps that this run has recorded, and that no run has attempted. */
   readonly fresh: ReadonlySet<number>
+  /** Steps whose asked agent has not ended, and can be cancelled. */
+  readonly children: ReadonlySet<number>
+  /** Steps whose work an interruption stops. It lets any other request end. */
+  readonly stoppable: ReadonlySet<number>
+  /** Steps whose work this run has stopped. */
+  readonly stopped: ReadonlySet<number>
+  /** Steps that get no attempt for now. */
+  readonly held: ReadonlySet<number>
+  /** The error for a limit that the turn has exceeded. */
+  readonly limit: string | undefined
   readonly runStartedAt: number
 }
 
 export type Action =
   | { readonly kind: 'attempt'; readonly steps: readonly number[] }
+  /** Aborts what is open below these steps. */
+  | { readonly kind: 'stop'; readonly steps: readonly number[] }
   | { readonly kind: 'record'; readonly answers: readonly AnswerEntry[] }
   /** A cancelled turn waits only for a timer, into which no error can be thrown. */
   | { readonly kind: 'end' }
@@ -38,24 +51,35 @@ interface Due {
 /** A turn that has nothing to do for longer gives up its sandbox. */
 export const shortWaitMsMax = 5_000
 const runningMax = 16
+/** After a deadline, an asked agent has so long to compensate before its asker goes on. */
+const deadlineGraceMs = 5_000
 
 const cancelled = {
   text: JSON.stringify({ error: cancelledReason, name: 'CancelledError' }),
   outcome: 'cancelled',
 } as const
 
+const abandoned = {
+  text: JSON.stringify({ error: 'the handler has returned without waiting for this call' }),
+  outcome: 'failed',
+} as const
+
 /** Things happen in the order in which they became due, so a timeout that passed while the node was down comes before a retry. */
 export function nextAction(situation: Situation): Action {
   const { now, waiting, open, running } = situation
-  const { steps, isCancelled } = indexOf(waiting.journal)
-  if (waiting.cancelledAt !== undefined && !isCancelled) return cancellation(situation)
+  const { steps } = indexOf(waiting.journal)
+  const interruption = interruptionOf(situation)
+  if (interruption !== undefined && [...open.values()].some(canThrow))
+    return interrupt(situation, interruption)
+  if (isCancelPending(waiting)) return awaitShortTimer(situation)
   const dues = [...open]
-    .filter(([step]) => !running.has(step))
     .flatMap(([step, call]) => duesOf(call, steps[step] as Step, situation))
     .filter(({ answer }) => answer !== undefined || running.size < runningMax)
     .sort((left, right) => left.at - right.at)
   const [first] = dues
   if (first === undefined || first.at > now) return { kind: 'wait', until: first?.at ?? Infinity }
+  if (first.answer !== undefined && needsStop(first.step, situation))
+    return { kind: 'stop', steps: [first.step] }
   if (first.answer !== undefined)
     return { kind: 'record', answers: [answerOf(first.step, first.answer, now)] }
   const end = dues.findIndex(({ at, answer }) => at > now || answer !== undefined)
@@ -63,9 +87,19 @@ export function nextAction(situation: Situation): Action {
   return { kind: 'attempt', steps: due.map(({ step }) => step) }
 }
 
-function duesOf(call: Call, { call: entry, retry }: Step, situation: Situation): Due[] {
+/** The error that has yet to be thrown into the agent, at every call that it waits for. */
+export function interruptionOf({
+  waiting,
+  limit,
+}: Pick<Situation, 'waiting' | 'limit'>): Due['answer'] {
+  if (isCancelPending(waiting)) return cancelled
+  if (limit === undefined || indexOf(waiting.journal).isLimited) return undefined
+  return { text: JSON.stringify({ error: limit, name: 'LimitError' }), outcome: 'limited' }
+}
+
+function duesOf(call: Call, { call: entry, retry, abort }: Step, situation: Situation): Due[] {
   const { step, due = Infinity } = entry
-  const { waiting, asked, fresh, runStartedAt, returnedAt = 0 } = situation
+  const { waiting, asked, running, held, fresh, runStartedAt, returnedAt = 0 } = situation
   if (call.op === 'sleep') return [{ at: due, step, answer: { text: '{"value":null}' } }]
   if (call.op === 'signal') {
     const signal = waiting.signals?.find(({ name }) => name === call.name)
@@ -80,22 +114,57 @@ function duesOf(call: Call, { call: entry, retry }: Step, situation: Situation):
       ]
     return [{ at: due, step, answer: timeout(`the signal ${call.name} has not come`, call) }]
   }
+  const silent = call.op === 'ask' ? call.to : entry.target
+  const expiry =
+    'timeoutMs' in call
+      ? [
+          {
+            at: deadlineOf(step, situation),
+            step,
+            answer: timeout(`${silent} has not answered`, call),
+          },
+        ]
+      : []
+  if (running.has(step)) return expiry
   if (repeatsCancelledCall(entry, waiting)) return [{ at: 0, step, answer: cancelled }]
   // The handler has gone on without this call, as after a lost race, and may have compensated for it.
-  if (retry !== undefined && !asked.has(step) && entry.after < returnedAt)
+  if (retry !== undefined && !asked.has(step) && abort === undefined && entry.after < returnedAt)
     return [{ at: 0, step, answer: lastFailureOf(retry) }]
+  if (held.has(step) && !asked.has(step) && entry.after < returnedAt)
+    return [{ at: 0, step, answer: abandoned }]
   const attempt = { at: fresh.has(step) ? 0 : Math.max(retry?.due ?? 0, runStartedAt), step }
-  if (call.op !== 'ask') return [attempt]
-  const expiry = { at: due, step, answer: timeout(`${call.to} has not answered`, call) }
-  return asked.has(step) ? [expiry] : [attempt, expiry]
+  const isExpiring = abort !== undefined && expiry.length > 0
+  return asked.has(step) || held.has(step) || isExpiring ? expiry : [attempt, ...expiry]
 }
 
-/** Requests that are under way end first: a compensation must not overtake the effect that it undoes. */
-function cancellation({ now, waiting, open, running }: Situation): Action {
-  if (running.size > 0) return { kind: 'wait', until: Infinity }
-  const rejectable = [...open].filter(([, call]) => call.op !== 'sleep' || call.isAwaited === true)
-  if (rejectable.length > 0)
-    return { kind: 'record', answers: rejectable.map(([step]) => answerOf(step, cancelled, now)) }
+const canThrow = (call: Call): boolean => call.op !== 'sleep' || call.isAwaited === true
+
+const needsStop = (step: number, { running, children, stopped }: Situation): boolean =>
+  (running.has(step) || children.has(step)) && !stopped.has(step)
+
+function deadlineOf(step: number, { waiting, children, stopped }: Situation): number {
+  const due = indexOf(waiting.journal).steps[step]?.call.due ?? Infinity
+  return children.has(step) && stopped.has(step) ? due + deadlineGraceMs : due
+}
+
+/** Everything below the turn ends first: a compensation must not overtake the effect that it undoes. */
+function interrupt(situation: Situation, error: NonNullable<Due['answer']>): Action {
+  const { now, open, running, children, stoppable, stopped } = situation
+  const overdue = [...running].filter(
+    (step) => open.has(step) && deadlineOf(step, situation) <= now,
+  )
+  const steps = [...new Set([...stoppable, ...overdue])].filter((step) => !stopped.has(step))
+  if (steps.length > 0) return { kind: 'stop', steps }
+  const deadlines = [...running, ...children]
+    .map((step) => deadlineOf(step, situation))
+    .filter((at) => at > now)
+  if (deadlines.length > 0) return { kind: 'wait', until: Math.min(...deadlines) }
+  const rejected = [...open].filter(([, call]) => canThrow(call))
+  return { kind: 'record', answers: rejected.map(([step]) => answerOf(step, error, now)) }
+}
+
+/** A timer cannot throw, but the call after a short one can. */
+function awaitShortTimer({ now, waiting, open }: Situation): Action {
   const { steps } = indexOf(waiting.journal)
   const [first] = [...open.keys()]
     .map((step) => ({ step, at: steps[step]?.call.due ?? 0 }))

@@ -1,17 +1,21 @@
 import type { Previews } from '../agents/previews.js'
-import { questionOf } from '../agents/questions.js'
+import { cancelRemoteTask } from '../agents/steps.js'
 import type { AgentLogs } from '../observe/agent-logs.js'
 import type { Call } from '../sandbox/protocol.js'
 import { splitAddress } from '../state/address.js'
+import type { InvocationRecord } from '../state/invocation-record.js'
 import { indexOf } from '../state/journal.js'
 import type { AnswerEntry, RetryEntry, Step } from '../state/journal.js'
+import type { Question } from '../state/ledger.js'
 import type { Agent, Message, RetryPolicy, Waiting } from '../state/types.js'
 import { attemptCall } from './attempt.js'
 import type { AttemptPorts, SentCall } from './attempt.js'
 import type { Cursor } from './cursor.js'
 import { keyOf } from './describe-call.js'
-import { nextAction, shortWaitMsMax } from './schedule.js'
+import { interruptionOf, nextAction, shortWaitMsMax } from './schedule.js'
+import type { Situation } from './schedule.js'
 import type { TurnLog } from './turn-log.js'
+import { pauseReasonOf } from './withdrawn-hosts.js'
 
 export interface RunnerPorts extends AttemptPorts {
   readonly logs: AgentLogs
@@ -37,6 +41,8 @@ export type Stop = 'lost' | 'parked' | 'cancelled'
 interface Running {
   readonly abort: AbortController
   readonly done: Promise<void>
+  /** Its response is arriving piece by piece. */
+  isStreaming?: true
 }
 
 const timerMsMax = 2 ** 31 - 1
@@ -48,10 +54,14 @@ export class StepRunner {
   readonly #previews: Previews | undefined
   readonly #running = new Map<number, Running>()
   readonly #fresh = new Set<number>()
+  readonly #stopped = new Set<number>()
+  /** The remote tasks that this run has followed. A forced cancellation takes the journal away. */
+  readonly #tasks = new Map<number, { readonly id: string; readonly key: string }>()
   readonly #startedAt = Date.now()
   /** When the run last recorded something. */
   #activeAt = this.#startedAt
   #isLost = false
+  #limit: string | undefined
   #resume = (): void => undefined
 
   constructor(turn: DurableTurn, ports: RunnerPorts, previews: Previews | undefined) {
@@ -67,36 +77,35 @@ export class StepRunner {
     // A remote task goes on by itself, and the next run finds its id.
     for (const [step, { abort }] of this.#running) {
       const isPolling = this.#stepOf(step)?.task !== undefined
-      const isUnwanted = !isOwned() || this.#isCancelling(waiting)
-      if (waiting === undefined || (isPolling && isUnwanted)) abort.abort()
+      if (waiting === undefined || (isPolling && !isOwned())) abort.abort()
     }
     this.#resume()
   }
 
+  /** Interrupts the turn with a `LimitError`, unless its journal already has one. */
+  exceed(limit: string): void {
+    this.#limit ??= limit
+  }
+
   /** Does one thing towards the next answer. @returns null if the run goes on. */
   async advance(cursor: Cursor): Promise<Stop | null> {
-    const [{ open, returnedAt }, unrecorded] = [cursor, cursor.takeUnrecorded()]
+    const { open } = cursor
     const { log, isOwned } = this.#turn
     const waiting = log.read()
     if (this.#isLost || waiting === undefined || !isOwned()) return 'lost'
-    for (const [step, { abort }] of this.#running) if (!open.has(step)) abort.abort()
+    const aborted = cursor.takeAborted()
+    if (aborted.length > 0) return this.#stopAll(aborted)
+    const unrecorded = cursor.takeUnrecorded()
     if (unrecorded.length > 0) {
       for (const { step } of unrecorded) this.#fresh.add(step)
       return this.#record(unrecorded)
     }
-    const action = nextAction({
-      now: Date.now(),
-      waiting,
-      open,
-      returnedAt,
-      running: new Set(this.#running.keys()),
-      asked: this.#askedOf(open),
-      fresh: this.#fresh,
-      runStartedAt: this.#startedAt,
-    })
+    const action = nextAction(this.#situationOf(cursor, waiting))
     switch (action.kind) {
       case 'end':
         return 'cancelled'
+      case 'stop':
+        return this.#stopAll([...open].filter(([step]) => action.steps.includes(step)))
       case 'record':
         return this.#record(action.answers)
       case 'attempt':
@@ -108,27 +117,106 @@ export class StepRunner {
   }
 
   /** Resolves when no attempt is under way. Their answers are still recorded, unless they are aborted. */
-  async finish({ abortsAll }: { readonly abortsAll: boolean }): Promise<void> {
-    if (abortsAll) for (const { abort } of this.#running.values()) abort.abort()
+  async finish(cursor: Cursor, { abortsAll }: { readonly abortsAll: boolean }): Promise<void> {
+    if (abortsAll || this.#turn.log.read() === undefined)
+      await this.#stopAll([...cursor.takeAborted(), ...cursor.open])
     await Promise.all([...this.#running.values()].map(({ done }) => done))
   }
 
-  #isCancelling(waiting: Waiting | undefined): boolean {
-    return waiting?.cancelledAt !== undefined && !indexOf(waiting.journal).isCancelled
+  #situationOf({ open, returnedAt, outraced }: Cursor, waiting: Waiting): Situation {
+    const { ledger } = this.#ports.machine.post
+    const stepsThat = (test: (step: number, call: Call) => boolean): Set<number> =>
+      new Set([...open].filter(([step, call]) => test(step, call)).map(([step]) => step))
+    // An agent that waits for nothing else wants the losers of its race after all.
+    const losers = outraced.length < open.size || returnedAt !== undefined ? outraced : []
+    return {
+      now: Date.now(),
+      waiting,
+      open,
+      returnedAt,
+      running: new Set(this.#running.keys()),
+      asked: stepsThat(
+        (step, call) => call.op === 'ask' && ledger.isOpen(this.#questionOf(step, call)),
+      ),
+      children: stepsThat((step, call) => this.#childOf(step, call) !== undefined),
+      stoppable: stepsThat((step, call) => this.#isStoppable(step, call)),
+      held: stepsThat(
+        (step, call) => losers.includes(step) || this.#pauseReasonOf(waiting, call) !== undefined,
+      ),
+      stopped: this.#stopped,
+      fresh: this.#fresh,
+      limit: this.#limit,
+      runStartedAt: this.#startedAt,
+    }
+  }
+
+  #isStoppable(step: number, call: Call): boolean {
+    if (call.op === 'ask') return this.#childOf(step, call) !== undefined
+    if (call.op === 'fetch') return this.#running.get(step)?.isStreaming === true
+    const startsTask = call.op === 'remote' && call.protocol === 'a2a'
+    return startsTask ? this.#stepOf(step)?.task !== undefined : this.#running.has(step)
+  }
+
+  #pauseReasonOf(waiting: Waiting, call: Call): string | undefined {
+    return this.#ports.machine.post.records && pauseReasonOf(this.#turn.agent, waiting, call)
+  }
+
+  async #stopAll(steps: readonly (readonly [number, Call])[]): Promise<Stop | null> {
+    const stops = steps.map(([step, call]) => this.#stop(step, call).catch(() => false))
+    return (await Promise.all(stops)).includes(false) ? 'lost' : null
+  }
+
+  /** Aborts a step's attempt, and cancels the agent or the remote task that works for it. @returns false if the cluster failed. */
+  async #stop(step: number, call: Call): Promise<boolean> {
+    const running = this.#running.get(step)
+    this.#stopped.add(step)
+    running?.abort.abort()
+    await running?.done
+    if (this.#stepOf(step)?.answer !== undefined) return true
+    if (call.op === 'remote') await this.#cancelTask(step, call)
+    const child = this.#childOf(step, call)
+    if (child === undefined) return true
+    if ((await this.#record([{ kind: 'abort', step }])) !== null) return false
+    const target = { address: child.address, message: child.message_id }
+    await this.#ports.propose({
+      kind: 'cancel',
+      format: 3,
+      ...target,
+      at: Date.now(),
+      force: false,
+    })
+    return true
+  }
+
+  /** A server that is down or refuses must not keep the turn from compensating. */
+  async #cancelTask(step: number, call: Extract<Call, { op: 'remote' }>): Promise<void> {
+    const { id = this.#stepOf(step)?.task, key = this.#keyOf(step, call) } =
+      this.#tasks.get(step) ?? {}
+    if (id === undefined || call.protocol !== 'a2a') return
+    try {
+      await cancelRemoteTask(call, id, { ports: this.#ports, agent: this.#turn.agent, key })
+    } catch (error) {
+      this.#log(`the remote task ${id} was not cancelled: ${(error as Error).message}`)
+    }
   }
 
   #stepOf(step: number): Step | undefined {
     return indexOf(this.#turn.log.journal()).steps[step]
   }
 
-  #askedOf(open: ReadonlyMap<number, Call>): Set<number> {
-    const { log, address, message } = this.#turn
-    const isAsked = ([step, call]: [number, Call]): boolean =>
-      call.op === 'ask' &&
-      this.#ports.machine.post.isOpen(
-        questionOf(call, { address, message, key: keyOf(log.start.seed, step, call) }),
-      )
-    return new Set([...open].filter(isAsked).map(([step]) => step))
+  #keyOf(step: number, call: Call): string {
+    return this.#stepOf(step)?.call.key ?? keyOf(this.#turn.log.start.seed, step, call)
+  }
+
+  #questionOf(step: number, call: Extract<Call, { op: 'ask' }>): Question {
+    return { message_id: this.#keyOf(step, call), receiver: call.to }
+  }
+
+  /** The invocation that a step has asked, until it ends. */
+  #childOf(step: number, call: Call): InvocationRecord | undefined {
+    if (call.op !== 'ask') return undefined
+    const record = this.#ports.machine.post.records?.get(this.#questionOf(step, call))
+    return record?.status === 'open' ? record : undefined
   }
 
   async #record(entries: Parameters<TurnLog['record']>[0]): Promise<Stop | null> {
@@ -148,7 +236,12 @@ export class StepRunner {
     const isIdle = this.#running.size === 0 && until - now > shortWaitMsMax
     const parkAt = !isIdle ? Infinity : isAsking ? this.#activeAt + shortWaitMsMax : now
     if (parkAt <= now) {
-      const wait = { until: until === Infinity ? null : until, steps: [...open.keys()] }
+      const [reason] = [...open.values()].flatMap(
+        (call) => this.#pauseReasonOf(waiting, call) ?? [],
+      )
+      const pause = reason === undefined ? undefined : { reason, epoch: this.#turn.agent.epoch }
+      if (reason !== undefined) this.#log(`paused: ${reason}`)
+      const wait = { until: until === Infinity ? null : until, steps: [...open.keys()], pause }
       const isParked = await this.#turn.log.park(waiting, wait).catch(() => false)
       return isParked ? 'parked' : this.#turn.log.read() === waiting ? 'lost' : null
     }
@@ -183,6 +276,8 @@ export class StepRunner {
     if (!isNeeded()) return true
     const { retry, task } = this.#stepOf(step) ?? {}
     const attempt = (retry?.attempt ?? 0) + 1
+    const key = this.#keyOf(step, call)
+    if (task !== undefined) this.#tasks.set(step, { id: task, key })
     const entry = await attemptCall(call, {
       ports: this.#ports,
       agent,
@@ -192,37 +287,50 @@ export class StepRunner {
       step,
       signal,
       isAnswered,
-      key: keyOf(log.start.seed, step, call),
+      key,
+      onStreaming: () => this.#noteStreaming(step),
       attempt,
       previews: this.#previews,
       catchUp: () => log.catchUp(),
-      task: { id: task, record: (id) => this.#recordTask(step, id) },
+      task: { id: task, record: (id) => this.#recordTask(step, { id, key }) },
     })
     if (entry === null || !isNeeded()) return true
-    if (this.#isCancelling(log.read()))
+    const waiting = log.read()
+    if (waiting !== undefined && interruptionOf({ waiting, limit: this.#limit }) !== undefined)
       return (await this.#record([hideFailure(entry, attempt)])) === null
     if (entry.kind === 'retry') this.#logRetry(entry)
     return (await this.#record([entry])) === null
   }
 
-  async #recordTask(step: number, id: string): Promise<void> {
+  #noteStreaming(step: number): void {
+    const running = this.#running.get(step)
+    if (running !== undefined) running.isStreaming = true
+    this.#resume()
+  }
+
+  async #recordTask(step: number, { id, key }: { id: string; key: string }): Promise<void> {
+    this.#tasks.set(step, { id, key })
     // The task exists either way, so this run follows it.
     if ((await this.#record([{ kind: 'task', step, id }])) !== null) this.#isLost = true
   }
 
   #logRetry({ step, attempt, reason, due }: RetryEntry): void {
-    const { agent, address, message } = this.#turn
     const seconds = Math.ceil((due - Date.now()) / 1_000)
     const what = `${this.#stepOf(step)?.call.target} failed (${reason})`
-    const line = `message ${message.message_id}: ${what}; attempt ${attempt + 1} follows in ${seconds} s`
+    this.#log(`${what}; attempt ${attempt + 1} follows in ${seconds} s`)
+  }
+
+  #log(text: string): void {
+    const { agent, address, message } = this.#turn
+    const line = `message ${message.message_id}: ${text}`
     this.#ports.logs.add(agent.name, [line], splitAddress(address).key)
   }
 }
 
-/** Leaves a failed step open, so that a pending cancellation is thrown there. An agent that saw the failure would begin to
- *  compensate, and the cancellation would refuse that call. */
+/** Leaves a failed step open, so that a pending interruption is thrown there. An agent that saw the failure would begin to
+ *  compensate, and the interruption would refuse that call. */
 function hideFailure(entry: AnswerEntry | RetryEntry, attempt: number): AnswerEntry | RetryEntry {
   if (entry.kind === 'retry' || entry.outcome !== 'failed') return entry
-  const reason = 'it failed while the turn was being cancelled'
+  const reason = 'it failed while the turn was being interrupted'
   return { kind: 'retry', step: entry.step, attempt, reason, due: entry.at }
 }

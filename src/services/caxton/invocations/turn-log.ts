@@ -3,7 +3,7 @@ import { results } from '../state/invocation-commands.js'
 import { findInvocation, revisionOf } from '../state/invocations.js'
 import type { InvocationRef } from '../state/invocations.js'
 import { indexOf } from '../state/journal.js'
-import type { Journal, JournalEntry } from '../state/journal.js'
+import type { Journal, StartEntry } from '../state/journal.js'
 import type { AgentMachine } from '../state/machine.js'
 import type { Parked, Waiting } from '../state/types.js'
 
@@ -18,7 +18,7 @@ interface TurnLogPorts {
 interface TurnPlace extends InvocationRef {
   readonly sequence: number
   readonly epoch: number
-  readonly start: Extract<JournalEntry, { kind: 'start' }>
+  readonly start: StartEntry
 }
 
 /** Reads and writes the replicated part of one turn. A write resolves when `read` shows it; it is false if it was refused. */
@@ -40,10 +40,10 @@ export class TurnLog {
     return findInvocation(this.#ports.machine.residents, this.#place)?.waiting
   }
 
-  /** Undefined also if the journal is that of another run, which began with another seed. */
+  /** Undefined also if the journal is that of another run, which began with another seed or clock. */
   journal(): Journal | undefined {
     const journal = this.read()?.journal
-    return indexOf(journal).seed === this.start.seed ? journal : undefined
+    return indexOf(journal).isOfRun(this.start.seed, this.start.at) ? journal : undefined
   }
 
   async record(given: Journal): Promise<boolean> {

@@ -16,12 +16,13 @@ export class Endpoint {
   /** Agents whose state was written since clients were told last. */
   readonly #written = new Set<string>()
   readonly #timer = setInterval(() => this.#notify(), notifyEveryMs).unref()
+  readonly #closed = new AbortController()
   #hasNewLists = false
 
   constructor(host: Host) {
     this.#host = host
-    this.#sessions = new Sessions(() => createServer(host, 'legacy'))
-    this.#stateless = createMcpHandler(({ era }) => createServer(host, era))
+    this.#sessions = new Sessions(() => createServer(host, 'legacy', this.#closed.signal))
+    this.#stateless = createMcpHandler(({ era }) => createServer(host, era, this.#closed.signal))
     host.listen((events) => this.#hear(events))
   }
 
@@ -40,6 +41,7 @@ export class Endpoint {
   }
 
   async close(): Promise<void> {
+    this.#closed.abort()
     clearInterval(this.#timer)
     await Promise.all([this.#sessions.close(), this.#stateless.close()])
   }

@@ -10,12 +10,16 @@ import type {
   InputRequiredResult,
   ServerContext,
 } from '@modelcontextprotocol/server'
+import type { CaxtonError } from '../base/errors.js'
 import type { Host } from '../host/host.js'
+import { cancelInvocation } from '../invocations/control.js'
+import { receiverFor, refOfRequest } from '../invocations/requests.js'
 import { questionTimeoutMs } from '../messages/callers.js'
 import type { Caller } from '../messages/callers.js'
 import { readQuestion } from '../messages/intake.js'
 import type { CallerQuestion, Notice } from '../sandbox/protocol.js'
 import { addressOf } from '../state/address.js'
+import { invocationId } from '../state/invocations.js'
 import type { Message } from '../state/types.js'
 
 /** One request of a client. */
@@ -24,6 +28,8 @@ export interface Visit {
   readonly context: ServerContext
   /** What a client of 2025 said when its session began. One of 2026 says it with each request. */
   readonly session: ClientCapabilities | undefined
+  /** Whether the client has aborted the request, rather than the end of its session or of this node. */
+  readonly isCancelled: () => boolean
 }
 
 const questions = {
@@ -59,13 +65,15 @@ export async function askAgent<Result>(
 export function receiverOf({ host, context }: Visit, agent: string): string {
   const url = context.http?.req?.url
   const key = url === undefined ? null : new URL(url).searchParams.get('key')
-  const hasSessionKeys = host.machine.residents.get(agent)?.agent.sessionKeys === true
-  return addressOf(agent, key ?? (hasSessionKeys ? context.sessionId : undefined))
+  if (key !== null && key !== '') return addressOf(agent, key)
+  return receiverFor(host.machine.residents.get(agent)?.agent ?? { name: agent }, context.sessionId)
 }
 
 /** A message of a client on its way through an agent. */
 class Exchange implements Caller {
   readonly #message: Message
+  /** Undefined for a fast agent, which has no invocations. */
+  readonly #accepted: Promise<unknown> | undefined
   readonly #answer: Promise<Message>
   readonly #open = new Map<
     string,
@@ -76,13 +84,22 @@ class Exchange implements Caller {
   #asked: () => void = () => undefined
 
   constructor(visit: Visit, message: Message) {
-    const { callers, delivery, id } = visit.host
+    const {
+      callers,
+      delivery: { router },
+      machine,
+      id,
+    } = visit.host
+    const question = { ...message, caller: id }
+    const isFast = machine.residents.get(message.receiver)?.agent.fast === true
+    this.#accepted = isFast ? undefined : router.submit(question)
     this.#visit = visit
     this.#message = message
     callers.here.set(message.message_id, this)
-    this.#answer = delivery.router
-      .ask({ ...message, caller: id }, answerTimeoutMs)
-      .finally(() => callers.here.delete(message.message_id))
+    const answer =
+      this.#accepted?.then(() => router.result(question, answerTimeoutMs)) ??
+      router.ask(question, answerTimeoutMs)
+    this.#answer = answer.finally(() => callers.here.delete(message.message_id))
   }
 
   async next(visit: Visit): Promise<{ answer: Message } | { required: InputRequiredResult }> {
@@ -92,7 +109,8 @@ class Exchange implements Caller {
     const asked = new Promise<null>((resolve) => {
       this.#asked = () => resolve(null)
     })
-    const answer = this.#open.size > 0 ? null : await Promise.race([this.#answer, asked])
+    const answer =
+      this.#open.size > 0 ? null : await this.#cancellable(Promise.race([this.#answer, asked]))
     if (answer !== null) return { answer }
     const inputRequests = Object.fromEntries(
       [...this.#open].map(([key, { request }]) => [key, request]),
@@ -128,6 +146,33 @@ class Exchange implements Caller {
     }
     if (session === undefined) return this.#require({ method, params } as InputRequest)
     return mcpReq.send({ method, params }, { timeout: questionTimeoutMs, signal: mcpReq.signal })
+  }
+
+  /** Passes a cancellation on for as long as the current request waits. */
+  async #cancellable<Result>(waiting: Promise<Result>): Promise<Result> {
+    const visit = this.#visit
+    const { signal } = visit.context.mcpReq
+    const id = invocationId(refOfRequest(this.#message))
+    const cancel = (): void => {
+      this.#accepted
+        ?.then(async () => {
+          if (!visit.isCancelled()) return
+          await visit.host.partition.read(() => 0, { anywhere: true })
+          await cancelInvocation(visit.host, id)
+        })
+        .catch((error: unknown) => {
+          const { code, message } = error as CaxtonError
+          if (code !== 'ERR_NO_INVOCATION')
+            visit.host.events.tell('warning', `${id} was not cancelled: ${message}`)
+        })
+    }
+    if (signal.aborted) cancel()
+    signal.addEventListener('abort', cancel)
+    try {
+      return await waiting
+    } finally {
+      signal.removeEventListener('abort', cancel)
+    }
   }
 
   #require(request: InputRequest): Promise<unknown> {

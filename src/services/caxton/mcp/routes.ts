@@ -10,7 +10,7 @@ export function mcpRoutes(host: Host, app: FastifyInstance): void {
     method: ['GET', 'POST', 'DELETE'],
     url: '/mcp',
     handler: async (request, reply) =>
-      sendWebResponse(reply, await endpoint.serve(toWebRequest(request), request.body)),
+      sendWebResponse(reply, await endpoint.serve(toWebRequest(request, reply), request.body)),
   })
   app.addHook('preClose', () => endpoint.close())
 }

@@ -18,7 +18,11 @@ export type AgentServer = McpServer['server']
 const listChanged = true
 
 /** The agents as one MCP server. Each request sees what is deployed at its moment. */
-export function createServer(host: Host, era: 'legacy' | 'modern'): AgentServer {
+export function createServer(
+  host: Host,
+  era: 'legacy' | 'modern',
+  closed: AbortSignal,
+): AgentServer {
   const { server } = new McpServer({ name: 'caxton', version }, { capabilities: { logging: {} } })
   server.registerCapabilities({
     tools: { listChanged },
@@ -31,6 +35,9 @@ export function createServer(host: Host, era: 'legacy' | 'modern'): AgentServer 
     context,
     // eslint-disable-next-line @typescript-eslint/no-deprecated -- Clients of 2025 say it only once.
     session: era === 'legacy' ? (server.getClientCapabilities() ?? {}) : undefined,
+    // In 2026 a disconnect is a cancellation. In 2025 only the notification is.
+    isCancelled: () =>
+      host.isOpen && !closed.aborted && (era === 'modern' || server.transport !== undefined),
   })
   addLists(server, host)
   server.setRequestHandler('tools/call', ({ params }, context) => callTool(visit(context), params))

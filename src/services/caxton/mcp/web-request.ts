@@ -5,18 +5,25 @@ import type { FastifyReply, FastifyRequest } from 'fastify'
 const backlogBytesMax = 1024 * 1024
 
 /** A request as the web standard has it, for libraries that speak only that. */
-export function toWebRequest(request: FastifyRequest): Request {
+export function toWebRequest(request: FastifyRequest, { raw: response }: FastifyReply): Request {
+  const disconnected = new AbortController()
   const headers = new Headers()
   for (const [name, value] of Object.entries(request.headers)) {
     if (value !== undefined) headers.set(name, Array.isArray(value) ? value.join(', ') : value)
   }
   const url = `http://${request.headers.host ?? 'localhost'}${request.url}`
   const hasBody = request.method === 'POST' && request.body !== undefined
-  return new Request(url, {
+  const webRequest = new Request(url, {
+    signal: disconnected.signal,
     method: request.method,
     headers,
     ...(hasBody ? { body: JSON.stringify(request.body) } : {}),
   })
+  // A request follows its signal only while something refers to it, as this listener does.
+  response.once('close', () => {
+    if (!response.writableEnded && !webRequest.signal.aborted) disconnected.abort()
+  })
+  return webRequest
 }
 
 /** Sends what such a library answered, streams included. */

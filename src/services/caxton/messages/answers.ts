@@ -1,5 +1,5 @@
 import type { AppliedEvent } from '../state/events.js'
-import type { Question } from '../state/post.js'
+import type { Question } from '../state/ledger.js'
 import type { Message } from '../state/types.js'
 
 interface Waiter {
@@ -51,7 +51,8 @@ export class AnswerBoard {
   }
 
   hear(events: readonly AppliedEvent[]): void {
-    for (const event of events) if (event.kind === 'answered') this.give(event.message)
+    for (const event of events)
+      if (event.kind === 'answered' || event.kind === 'result') this.give(event.message)
   }
 
   /** The state came from a snapshot, so no event tells of the answers in it. */

@@ -1,11 +1,13 @@
 import { FastLane } from '../agents/fast.js'
 import type { FastPorts } from '../agents/fast.js'
-import { CaxtonError, gateClosed } from '../base/errors.js'
+import { CaxtonError, expired, gateClosed } from '../base/errors.js'
 import { isCapability, splitAddress } from '../state/address.js'
 import { refusalOf } from '../state/admission.js'
 import type { Resident } from '../state/agents.js'
 import { instancesGate } from '../state/commands.js'
 import type { Answer, Command } from '../state/commands.js'
+import { invocationId } from '../state/invocations.js'
+import type { Question } from '../state/ledger.js'
 import type { Message, Refusal } from '../state/types.js'
 import type { AnswerBoard } from './answers.js'
 import type { Outbox } from './outbox.js'
@@ -16,7 +18,7 @@ interface RouterPorts extends Omit<FastPorts, 'answer' | 'forward'> {
   readonly queuesWrites: boolean
   readonly hasMajority: () => boolean
   readonly propose: (command: Command) => Promise<Answer>
-  readonly answerTo: (question: Message, timeoutMs: number) => Promise<Message | null>
+  readonly answerTo: (question: Question, timeoutMs: number) => Promise<Message | null>
 }
 
 /** Empty unless the messages wait on this node's disk. */
@@ -66,11 +68,33 @@ export class Router {
   async ask(message: Message, timeoutMs = askTimeoutMs, after?: string): Promise<Message> {
     this.#assertArrived(after)
     this.#assertAddressable(message)
-    const { outbox, answers, answerTo, machine } = this.#ports
+    if (this.#takeFast(message))
+      return this.#checkAnswer(
+        message,
+        await this.#ports.answers.wait(message, timeoutMs),
+        timeoutMs,
+      )
+    await this.submit(message)
+    return this.result(message, timeoutMs)
+  }
+
+  /** The first half of `ask`, for a message that goes through the log. */
+  submit(message: Message): Promise<unknown> {
+    this.#assertAddressable(message)
+    return this.#ports.outbox.holds(message) ? this.#queue([message]) : this.#deliver([message])
+  }
+
+  /** Waits for the result of an accepted message. @throws as `ask`, and ERR_EXPIRED. */
+  async result(question: Question, timeoutMs = askTimeoutMs): Promise<Message> {
+    const { answerTo, machine } = this.#ports
+    if (machine.post.hasExpired(question))
+      throw expired(invocationId({ address: question.receiver, message: question.message_id }))
+    return this.#checkAnswer(question, await answerTo(question, timeoutMs), timeoutMs)
+  }
+
+  #checkAnswer(message: Question, answer: Message | null, timeoutMs: number): Message {
+    const { answers, machine } = this.#ports
     const id = message.message_id
-    const isFast = this.#takeFast(message)
-    if (!isFast) await (outbox.holds(message) ? this.#queue([message]) : this.#deliver([message]))
-    const answer = await (isFast ? answers.wait(message, timeoutMs) : answerTo(message, timeoutMs))
     // An id that was accepted before ids were kept per receiver.
     if (answer !== null && isOfOtherAgent(answer, message))
       throw refused('id-conflict', message.receiver, { message_id: id })
@@ -171,7 +195,7 @@ export class Router {
   }
 }
 
-const isOfOtherAgent = ({ sender }: Message, { receiver }: Message): boolean =>
+const isOfOtherAgent = ({ sender }: Message, { receiver }: Question): boolean =>
   sender !== receiver && !isCapability(receiver) && !isCapability(sender)
 
 function refused(refusal: ClientRefusal, receiver: string, details: unknown): CaxtonError {
@@ -184,6 +208,11 @@ const refusals: Readonly<Record<ClientRefusal, readonly [number, string, string]
   'agent-not-found': [404, 'there is no such agent', 'see `caxton agent list`'],
   'queue-full': [503, 'its mailbox is full', 'try again, or see `caxton queue stats`'],
   'breaker-open': [503, 'the circuit breaker is open', 'see `caxton circuit-breaker status`'],
+  'dead-letters-full': [
+    507,
+    'its app has reached the limit of dead letters',
+    'see `caxton invocation list --status failed`, then run `caxton queue replay` or `caxton queue discard`',
+  ],
   shed: [503, 'the cluster sheds load', 'try again later'],
   'id-conflict': [
     409,

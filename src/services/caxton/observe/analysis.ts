@@ -15,28 +15,44 @@ export interface Cascade {
 const hasFailed = (event: Traced): boolean =>
   event.kind === 'dead' || (event.kind === 'turn' && event.turn.error !== undefined)
 
-/** Failures as trees: one belongs below the earlier one whose agent sent the message, or took part in the same conversation. The
- *  earliest root comes first: it is where to look. */
+interface Failure {
+  readonly message: Traced['message']
+  /** Where its consequences are listed. */
+  readonly cascade: Cascade & { readonly followed: Cascade[] }
+}
+
+/** Failures as trees: an invocation belongs below the failed one that it asked, or else below the latest failure of its
+ *  conversation. The earliest root comes first: it is where to look. */
 export async function findCascades(trace: TraceStore, since: number): Promise<Cascade[]> {
-  const failures: { event: Traced; cascade: Cascade & { followed: Cascade[] } }[] = []
+  const conversations = new Map<string, Failure[]>()
   const roots: Cascade[] = []
   for await (const event of trace.read({ since })) {
     if (!hasFailed(event)) continue
-    const agent = event.kind === 'turn' ? event.turn.agent : event.message.receiver
-    const cascade = { step: stepOf(event), agent, followed: [] }
-    const cause = failures.findLast(
-      ({ event: { message }, cascade: { agent: earlier } }) =>
-        message.conversation_id === event.message.conversation_id &&
-        (earlier === event.message.sender ||
-          earlier === event.message.receiver ||
-          earlier !== agent),
+    const { message } = event
+    const { message_id: id, receiver, conversation_id: conversation } = message
+    const earlier = conversations.get(conversation) ?? []
+    conversations.set(conversation, earlier)
+    // An invocation has an entry for each try, and one for its dead letter.
+    if (
+      earlier.findLast(
+        (each) => each.message.message_id === id && each.message.receiver === receiver,
+      )
     )
-    if (cause === undefined) roots.push(cascade)
-    else if (cause.cascade.agent !== agent) cause.cascade.followed.push(cascade)
-    failures.push({ event, cascade })
+      continue
+    const agent = event.kind === 'turn' ? event.turn.agent : receiver
+    const asked = earlier.findLast((each) => each.message.during === id)
+    const cause = asked ?? earlier.findLast((each) => !areSiblings(each.message, message))
+    const isRepetition = asked === undefined && cause?.cascade.agent === agent
+    const cascade = isRepetition ? cause.cascade : { step: stepOf(event), agent, followed: [] }
+    if (!isRepetition) (cause?.cascade.followed ?? roots).push(cascade)
+    earlier.push({ message, cascade })
   }
   return roots
 }
+
+/** Two agents that one turn has asked fail independently. */
+const areSiblings = (one: Traced['message'], other: Traced['message']): boolean =>
+  one.during !== undefined && one.during === other.during
 
 export interface PatternRow {
   count: number

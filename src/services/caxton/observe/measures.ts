@@ -1,5 +1,5 @@
 import { Histogram } from 'prom-client'
-import type { Ended } from '../sandbox/protocol.js'
+import type { Ended, Ran } from '../sandbox/protocol.js'
 import { Latency, Rate } from './latency.js'
 
 /** What this node measures of its agents' work. */
@@ -8,7 +8,7 @@ export class Measures {
   readonly routing = new Latency()
   /** How long turns take. */
   readonly processing = new Latency()
-  /** How long a sandbox takes until its first turn is done. */
+  /** How long a sandbox takes until its first turn ends or makes a call. */
   readonly startup = new Latency()
   readonly received = new Rate()
   readonly handled = new Rate()
@@ -37,12 +37,13 @@ export class Measures {
     if (at !== undefined) this.routing.record(performance.now() - at)
   }
 
-  ended(agent: string, turn: Ended, { isFirst }: { isFirst: boolean }): void {
+  /** @param startup what a new sandbox did first, if the turn had one. */
+  ended(agent: string, turn: Ended, startup: Ran | undefined): void {
     this.handled.add()
     this.turnSeconds.observe(turn.tookMs / 1_000)
     if (turn.kind === 'failed') this.crashes += 1
-    if (isFirst) this.startup.record(turn.tookMs)
-    else this.processing.record(turn.tookMs)
+    if (startup !== undefined) this.startup.record(startup.tookMs)
+    if (startup === undefined || startup.kind === 'waiting') this.processing.record(turn.tookMs)
     const latency = this.#agents.get(agent) ?? new Latency()
     this.#agents.set(agent, latency)
     latency.record(turn.tookMs)

@@ -1,5 +1,16 @@
 import { Gauge, Counter, Registry } from 'prom-client'
 import type { Host } from '../host/host.js'
+import { deadLetterFills } from '../control/queues.js'
+import { openInvocations, openStatuses, statusOf } from '../invocations/report.js'
+
+/** A number, or one for each value of the metric's label. */
+type Reading = number | Readonly<Record<string, number>>
+type Metric = readonly [
+  type: 'gauge' | 'counter',
+  help: string,
+  read: (host: Host) => Reading,
+  label?: string,
+]
 
 /** Every metric of caxton: what it is, and where its value comes from when somebody asks. */
 export const metricTable = {
@@ -49,7 +60,25 @@ export const metricTable = {
   caxton_dead_letters_total: [
     'gauge',
     'Dead letters: unhandled messages that are kept.',
-    (host) => host.machine.post.deadLetters.size,
+    (host) => host.machine.post.ledger.deadLetterCount,
+  ],
+  caxton_dead_letters_fill_ratio: [
+    'gauge',
+    'Used part of the share of dead letters, by app; at 1 its new messages are refused.',
+    deadLetterFills,
+    'app',
+  ],
+  caxton_invocations: [
+    'gauge',
+    'Open invocations of the whole cluster, by status.',
+    countByStatus,
+    'status',
+  ],
+  caxton_turns_total: [
+    'counter',
+    'Committed turns of this node, by outcome.',
+    (host) => host.outcomes.own,
+    'outcome',
   ],
   caxton_system_cpu_usage_percent: [
     'gauge',
@@ -61,36 +90,41 @@ export const metricTable = {
     'Memory that the machine could still give.',
     (host) => host.resources.read().memoryAvailableBytes,
   ],
-} as const satisfies Record<string, readonly ['gauge' | 'counter', string, (host: Host) => number]>
+} as const satisfies Record<string, Metric>
 
 const countOf = (host: Host, status: string): number =>
   host.gossip.members().filter((member) => member.status === status).length
+
+function countByStatus({ machine }: Host): Reading {
+  const counts: Record<string, number> = Object.fromEntries(openStatuses.map((each) => [each, 0]))
+  for (const open of openInvocations(machine)) {
+    const status = statusOf(machine, open)
+    counts[status] = (counts[status] ?? 0) + 1
+  }
+  return counts
+}
 
 /** A registry whose values are taken when Prometheus asks. */
 export function createMetrics(host: Host): Registry {
   const registry = new Registry()
   registry.registerMetric(host.measures.turnSeconds)
-  for (const [name, [type, help, read]] of Object.entries(metricTable)) {
-    if (type === 'gauge') {
-      new Gauge({
-        name,
-        help,
-        registers: [registry],
-        collect() {
-          this.set(host.isOpen ? read(host) : 0)
-        },
-      })
-    } else {
-      new Counter({
-        name,
-        help,
-        registers: [registry],
-        collect() {
-          this.reset()
-          this.inc(host.isOpen ? read(host) : 0)
-        },
-      })
+  for (const [name, [type, help, read, label]] of Object.entries<Metric>(metricTable)) {
+    const collect = (): void => {
+      const reading = host.isOpen ? read(host) : 0
+      metric.reset()
+      if (label === undefined) metric.inc(Number(reading))
+      else
+        for (const [value, count] of Object.entries<number>(reading as Record<string, number>))
+          metric.inc({ [label]: value }, count)
     }
+    const options = {
+      name,
+      help,
+      labelNames: label === undefined ? [] : [label],
+      registers: [registry],
+      collect,
+    }
+    const metric: Gauge | Counter = type === 'gauge' ? new Gauge(options) : new Counter(options)
   }
   return registry
 }

@@ -83,6 +83,20 @@ export async function sendMessage(
   return outcomeOf(ended)
 }
 
+/** Waits for the end of the task, which may compensate first. @throws if it goes on. */
+export async function cancelTask(
+  endpoint: A2aEndpoint,
+  id: string,
+  connection: Connection,
+): Promise<void> {
+  const client = await clientOf(endpoint, connection)
+  const task = await client.cancelTask(
+    { id, tenant: '', metadata: {} },
+    { signal: connection.signal },
+  )
+  if (isRunning(await follow(client, task, connection))) throw new Error('it is still working')
+}
+
 function clientOf(endpoint: A2aEndpoint, { fetch: fetchImpl }: Connection): Promise<Client> {
   const options = { fetchImpl, legacyCompat }
   // eslint-disable-next-line @typescript-eslint/no-unsafe-class-instance-assignment -- The SDK declares its options as classes, but does not export them all.

@@ -1,7 +1,9 @@
 /** The MCP client. It runs on the node, and in the command that deploys a proxy. */
+import { setImmediate } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { Client, ProtocolError, StreamableHTTPClientTransport } from '@modelcontextprotocol/client'
 import type { CallToolResult, RequestOptions } from '@modelcontextprotocol/client'
+import { isText } from '../base/json.js'
 import { version } from '../version.js'
 import type { Connection, McpCall, McpOutcome, McpSession, RemoteTool } from './calls.js'
 
@@ -37,19 +39,35 @@ interface Link {
   readonly client: Client
   readonly transport: StreamableHTTPClientTransport
   readonly options: RequestOptions
+  /** Resolves when the server has been told of an aborted call, which closing the client would prevent. */
+  readonly notified: () => Promise<unknown>
 }
 
 function open(url: string, { fetch, signal }: Connection, session?: McpSession): Link {
   const client = new Client({ name: 'caxton', version }, { versionNegotiation: { mode: 'auto' } })
+  let cancellation: Promise<unknown> | undefined
   const transport = new StreamableHTTPClientTransport(new URL(url), {
     ...(session && { sessionId: session.id, protocolVersion: session.protocolVersion }),
     // The session is also ended after the deadline, but the result does not wait long for that.
     fetch: (target, init = {}) => {
-      const end = init.method === 'DELETE' ? AbortSignal.timeout(goodbyeMs) : signal
-      return fetch(target, { ...init, signal: AbortSignal.any([end, init.signal ?? end]) })
+      const isCancellation =
+        signal.aborted &&
+        init.method === 'POST' &&
+        isText(init.body) &&
+        (JSON.parse(init.body) as { method?: string }).method === 'notifications/cancelled'
+      const end =
+        init.method === 'DELETE' || isCancellation ? AbortSignal.timeout(goodbyeMs) : signal
+      const response = fetch(target, {
+        ...init,
+        signal: AbortSignal.any([end, init.signal ?? end]),
+      })
+      if (isCancellation) cancellation = response.catch(() => undefined)
+      return response
     },
   })
-  return { client, transport, options: { signal, timeout: noTimeoutMs } }
+  const notified = async (): Promise<unknown> =>
+    signal.aborted && setImmediate().then(() => cancellation)
+  return { client, transport, notified, options: { signal, timeout: noTimeoutMs } }
 }
 
 async function inSession<Result>(
@@ -57,11 +75,12 @@ async function inSession<Result>(
   connection: Connection,
   use: Use<Result>,
 ): Promise<Result> {
-  const { client, transport, options } = open(url, connection)
+  const { client, transport, options, notified } = open(url, connection)
   try {
     await client.connect(transport, options)
     return await use(client, options)
   } finally {
+    await notified()
     await transport.terminateSession().catch(() => undefined)
     await client.close()
   }
@@ -69,7 +88,7 @@ async function inSession<Result>(
 
 /** A session that a failed call has started is ended, since nobody learns its id. */
 async function keepSession(
-  { client, transport, options }: Link,
+  { client, transport, options, notified }: Link,
   use: Use<unknown>,
 ): Promise<McpOutcome> {
   const isNew = transport.sessionId === undefined
@@ -79,6 +98,7 @@ async function keepSession(
     const { sessionId: id, protocolVersion = '' } = transport
     return { session: id === undefined ? null : { id, protocolVersion }, result }
   } catch (error) {
+    await notified()
     if (isNew) await transport.terminateSession().catch(() => undefined)
     throw error
   } finally {

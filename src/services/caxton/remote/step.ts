@@ -1,9 +1,9 @@
 /** Runs a proxy's call on the node, within the hosts that the agent was granted. */
 import { isListOf, isRecord, isText } from '../base/json.js'
 import { BusyError, PermanentError, isTransientStatus } from '../invocations/retries.js'
-import type { Connection, RemoteCall, TaskRecord } from './calls.js'
+import type { A2aCall, Connection, RemoteCall, TaskRecord } from './calls.js'
 
-interface Reach {
+export interface Reach {
   readonly transport: typeof fetch
   /** For the whole call. */
   readonly timeoutMs: number
@@ -19,7 +19,23 @@ interface Reach {
 const responseBytesMax = 4 * 1024 * 1024
 
 /** The SDKs are loaded on first use, so a node without proxies does not pay for them. */
-export async function performRemote(call: RemoteCall, reach: Reach): Promise<unknown> {
+export const performRemote = (call: RemoteCall, reach: Reach): Promise<unknown> =>
+  withConnection(call, reach, async (connection) =>
+    call.protocol === 'mcp'
+      ? (await import('./mcp.js')).callTool(call, connection)
+      : (await import('./a2a.js')).sendMessage(call, connection, reach.task),
+  )
+
+export const cancelRemote = (call: A2aCall, taskId: string, reach: Reach): Promise<void> =>
+  withConnection(call, reach, async (connection) =>
+    (await import('./a2a.js')).cancelTask(call, taskId, connection),
+  )
+
+async function withConnection<Result>(
+  call: RemoteCall,
+  reach: Reach,
+  use: (connection: Connection) => Promise<Result>,
+): Promise<Result> {
   const ended = new AbortController()
   const { signal, timeoutMs } = reach
   const abort = (): void => ended.abort(signal.reason)
@@ -31,9 +47,7 @@ export async function performRemote(call: RemoteCall, reach: Reach): Promise<unk
   const connection = connectionOf(call, reach, ended, (response) => (last.response = response))
   try {
     signal.throwIfAborted()
-    return await (call.protocol === 'mcp'
-      ? (await import('./mcp.js')).callTool(call, connection)
-      : (await import('./a2a.js')).sendMessage(call, connection, reach.task))
+    return await use(connection)
   } catch (error) {
     throw failureOf(call.url, (connection.signal.reason ?? error) as Error, last.response)
   } finally {

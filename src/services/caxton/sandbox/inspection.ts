@@ -34,9 +34,14 @@ export class Inspection {
   }
 
   /** @returns the result as JSON. @throws why the turn fails. */
-  pass(progress: Progress): string {
-    if (!isProgress(progress) || progress.notices.length > noticesMax)
+  pass(given: Progress): string {
+    if (!isProgress(given) || given.notices.length > noticesMax)
       throw new Error('the result of its turn is malformed')
+    // Nobody may ever read a result, so it does not fail its turn.
+    const progress =
+      given.kind === 'done' && isTooDeep(given.result)
+        ? { ...given, result: { unavailable: `the result is nested more than ${depthMax} deep` } }
+        : given
     if (progress.kind === 'done') {
       checkSends(progress.sends)
       this.#checkState(progress.state)
@@ -100,7 +105,11 @@ function isOffer(offer: unknown): boolean {
 function isProgress(progress: unknown): boolean {
   if (!isRecord(progress) || !isListOf(progress.notices, isNotice)) return false
   if (progress.kind === 'waiting')
-    return isListOf(progress.calls, isCall) && isListOf(progress.aborted ?? [], Number.isInteger)
+    return (
+      isListOf(progress.calls, isCall) &&
+      isListOf(progress.aborted ?? [], Number.isInteger) &&
+      isListOf(progress.outraced ?? [], Number.isInteger)
+    )
   return (
     progress.kind === 'done' &&
     isListOf(progress.state, isChange) &&

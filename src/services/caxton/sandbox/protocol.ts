@@ -87,6 +87,8 @@ export type Call =
       readonly binary?: boolean
       /** A `RetryOption`, unchecked. */
       readonly retry?: unknown
+      /** For all attempts together. */
+      readonly timeoutMs?: number
     }
 
 export const callsMax = 1_000
@@ -97,6 +99,8 @@ export type Progress =
       readonly kind: 'done'
       readonly state: readonly StateChange[]
       readonly sends: readonly Sent[]
+      /** What the handler returned, if its sender did not ask. */
+      readonly result?: unknown
       /** Timers of earlier turns that must not fire. */
       readonly cancels?: readonly string[] | undefined
       readonly notices: readonly Notice[]
@@ -106,6 +110,8 @@ export type Progress =
       readonly calls: readonly Call[]
       /** Calls whose answers the agent no longer wants. */
       readonly aborted?: readonly number[] | undefined
+      /** Open calls that have lost a race against a timer, and that another request has followed. */
+      readonly outraced?: readonly number[] | undefined
       /** The handler has returned, and has left these calls open. */
       readonly hasReturned?: true
       readonly notices: readonly Notice[]

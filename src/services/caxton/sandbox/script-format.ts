@@ -1,15 +1,15 @@
 /** A script as it is stored. Code of earlier releases has no header, no polyfills, and does not get its values checked. */
 export interface StoredScript {
-  /** 0 without a header. Version 2 also refuses objects whose data JSON cannot see. */
+  /** 0 without a header. Version 2 also refuses objects whose data JSON cannot see. Version 3 honours the deadlines of all calls. */
   readonly version: number
   /** Runs before the module. */
   readonly polyfills: string
   readonly source: string
 }
 
-const header = /^\/\/ caxton script ([12]), polyfills: (\d+)\n/
+const header = /^\/\/ caxton script ([123]), polyfills: (\d+)\n/
 
-export function packScript(polyfills: string, source: string, version: 1 | 2): Buffer {
+export function packScript(polyfills: string, source: string, version: 1 | 2 | 3): Buffer {
   return Buffer.from(
     `// caxton script ${version}, polyfills: ${polyfills.length}\n${polyfills}${source}`,
   )

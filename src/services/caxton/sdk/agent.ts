@@ -24,7 +24,7 @@ export interface Message<Content = unknown> {
 }
 
 /** The default export of an agent's file. One call is one turn: its state changes and sends take effect together, or not at all if
- *  it throws. The result is the reply to a sender that asked. */
+ *  it throws. The result is the reply to a sender that asked; any other can read it by the invocation's id. */
 export type Agent<Content = unknown, Reply = unknown> = (
   message: Message<Content>,
   ctx: Context,
@@ -48,7 +48,7 @@ export interface State {
   keys(prefix?: string): string[]
 }
 
-export interface FetchOptions {
+export interface FetchOptions extends WaitOptions {
   /** GET by default. */
   readonly method?: string
   readonly headers?: Readonly<Record<string, string>>
@@ -59,8 +59,10 @@ export interface FetchOptions {
 }
 
 export interface WaitOptions {
-  /** After this time the call throws an error named `TimeoutError`. By default it waits without limit. */
+  /** After this time the call is aborted, and throws an error named `TimeoutError`. By default it waits without limit. */
   readonly timeoutMs?: number
+  /** Aborts the call, which then throws the signal's reason. */
+  readonly signal?: AbortSignal
 }
 
 /** A complete response. Redirects are not followed. */
@@ -101,7 +103,7 @@ export interface Context {
   /** Asks another agent. @returns the content of its reply. @throws if it fails, or waits for this agent. */
   ask<Reply = unknown>(to: string, content: unknown, options?: WaitOptions): Promise<Reply>
   /** Waits, for days if need be. The due time outlasts crashes and deployments. */
-  sleep(ms: number): Promise<void>
+  sleep(ms: number, options?: Pick<WaitOptions, 'signal'>): Promise<void>
   /** Waits until this invocation has got the signal. A name is signalled once, and every wait for it returns that value. */
   signal<Value = unknown>(name: string, options?: WaitOptions): Promise<Value>
   /** Throw it to fail without another try. */

@@ -55,6 +55,8 @@ const requestKeys = keysOf<RequestOptions>({
 })
 /** Ignoring it would let a repeated message take effect twice. */
 const harmfulKeys = { idempotencyKey: 'use messageId' }
+const resultRoute = '/v1/invocations/result'
+const waitingRoutes = ['/v1/ask', resultRoute]
 const defaultTimeoutMs = 60_000
 /** Lets the node report a timeout first, since it can tell that the message was accepted. */
 const graceMs = 2_000
@@ -131,9 +133,27 @@ export class CaxtonClient {
     }
   }
 
+  /** Waits until an invocation has ended, also one that `send` started. @returns what its handler returned.
+   *  @param id `agent/key@messageId`.
+   *  @throws ERR_AGENT_FAILED when it failed or was cancelled; ERR_NO_ANSWER while it goes on; ERR_EXPIRED; ERR_NO_INVOCATION. */
+  async result<Result = unknown>(id: string, options: Deadline = {}): Promise<Result> {
+    const answer = await this.#json(resultRoute, { id }, options)
+    const { status, reply } = answer as { status: string; reply: Message | null }
+    if (reply !== null) return contentOfReply(reply) as Result
+    throw new CaxtonError(
+      'ERR_NO_ANSWER',
+      504,
+      `${id} has no result yet; its status is ${status}`,
+      {
+        help: 'call result again',
+        details: { status },
+      },
+    )
+  }
+
   /** Gives an invocation the value that it awaits with `ctx.signal`. A repetition with the same value has no effect.
    *  @param id `ctx.invocationId`, or `agent/key` for the current turn of that instance.
-   *  @throws ERR_NO_INVOCATION when it has ended; ERR_SIGNAL_CONFLICT when it has got another value under this name. */
+   *  @throws ERR_NO_INVOCATION when it has ended without this signal; ERR_SIGNAL_CONFLICT when it has got another value under this name. */
   async signal(
     id: string,
     name: string,
@@ -171,7 +191,10 @@ export class CaxtonClient {
       const url = new URL(route, this.#servers[position])
       const leftMs = Math.max(1, Math.floor(end - performance.now()))
       const body = JSON.stringify({ ...message, after, timeout_ms: leftMs })
-      const deadlineMs = Math.min(leftMs + graceMs, route === '/v1/ask' ? Infinity : sendTimeoutMs)
+      const deadlineMs = Math.min(
+        leftMs + graceMs,
+        waitingRoutes.includes(route) ? Infinity : sendTimeoutMs,
+      )
       const request = { method: 'POST', headers: this.#headers, body, deadlineMs, signal }
       try {
         yield* rowsOf(await this.#http.request(url, request))

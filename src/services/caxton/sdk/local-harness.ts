@@ -62,7 +62,7 @@ export class LocalHarness implements Harness {
     const { pool, delivery } = await this.#current()
     const { proposals } = delivery
     const given = agents.map((agent) => ({ ...agent, env: { ...agent.env, ...env } }))
-    await deploy({ pool, proposals, machine: this.#machine, format: 3 }, given)
+    await deploy({ pool, proposals, machine: this.#machine, format: 4 }, given)
     const moves = this.#machine
       .agents()
       .filter(({ node }) => node === null)
@@ -136,8 +136,10 @@ export class LocalHarness implements Harness {
   }
 
   deadLetters(): ReturnType<Harness['deadLetters']> {
-    const letters = this.#machine.post.deadLetters.entries()
-    return letters.map(([, { message, reason }]) => ({ message: structuredClone(message), reason }))
+    const letters = this.#machine.post.ledger
+      .deadLetters()
+      .sort((left, right) => left.at - right.at)
+    return letters.map(({ message, reason }) => ({ message: structuredClone(message), reason }))
   }
 
   async close(): Promise<void> {
@@ -172,7 +174,7 @@ export class LocalHarness implements Harness {
   async #cluster(): Promise<Parameters<typeof cancelInvocation>[0]> {
     await delay(pollMs)
     const { delivery } = await this.#current()
-    return { machine: this.#machine, proposals: delivery.proposals, format: 3 }
+    return { machine: this.#machine, proposals: delivery.proposals, format: 4 }
   }
 
   async #current(): Promise<LocalNode> {

@@ -1,5 +1,6 @@
 import { answersWithout, lastingAnswers } from './call-answers.js'
 import type { StateChange, Turn } from './commands.js'
+import type { TurnOutcome } from './events.js'
 import { consume, emptyResident } from './instances.js'
 import type { Instance, Resident } from './instances.js'
 import { indexOf } from './journal.js'
@@ -66,8 +67,8 @@ export function admitTurn(
   if ((begun ?? turn.message) !== turn.message) return 'stale'
   const position = mailbox.findIndex(({ message }) => message.message_id === turn.message)
   const journal = mailbox[position]?.journal
-  // A run with another seed knows nothing of the calls that the journal has.
-  if (journal !== undefined && indexOf(journal).seed !== turn.seed) return 'stale'
+  // A run with another seed or clock knows nothing of the calls that the journal has.
+  if (journal !== undefined && !indexOf(journal).isOfRun(turn.seed, turn.startedAt)) return 'stale'
   return position < 0 || isOutOfOrder(mailbox, position) ? 'stale' : { position }
 }
 
@@ -123,12 +124,17 @@ export function noteOutcome(resident: Resident, conversation: string, { at, erro
   if (failing.length >= crashesMax) resident.agent.brokenUntil = at + brokenMs
 }
 
+export function outcomeOf({ cancelledAt, tries }: Waiting, { error, isFinal }: Turn): TurnOutcome {
+  if (error === undefined) return 'completed'
+  if (cancelledAt !== undefined) return 'cancelled'
+  return isFinal === true || tries >= retryDelaysMs.length ? 'failed' : 'retried'
+}
+
 /** Lets the message of a failed turn wait for its next try.
  *  @returns the message when it has had its last try. */
 export function postpone(instance: Instance, position: number, turn: Turn): Waiting | null {
   const waiting = instance.mailbox[position] as Waiting
-  const isLast = turn.isFinal === true || waiting.cancelledAt !== undefined
-  const delayMs = isLast ? undefined : retryDelaysMs[waiting.tries]
+  const delayMs = outcomeOf(waiting, turn) === 'retried' ? retryDelaysMs[waiting.tries] : undefined
   const answers =
     turn.format === undefined ? lastingAnswers(waiting) : answersWithout(waiting, turn.forget)
   if (delayMs === undefined) return { ...consume(instance, position), answers }

@@ -29,9 +29,9 @@ export type PackedTurn = [
   state: readonly StateChange[],
   sends: PackedMessage[],
   error: string | null,
-  format?: 2 | 3,
+  format?: NonNullable<Format>,
   seed?: string | null,
-  rare?: Pick<Turn, 'key' | 'forget' | 'cancels' | 'isFinal'>,
+  rare?: Pick<Turn, 'key' | 'forget' | 'cancels' | 'isFinal' | 'result' | 'startedAt'>,
 ]
 
 type PackedCommand =
@@ -132,7 +132,7 @@ export function unpackMessage(packed: PackedMessage): Message {
 }
 
 export function packTurn(turn: Turn): PackedTurn {
-  const { format, seed = null, key, forget, cancels, isFinal } = turn
+  const { format, seed = null, key, forget, cancels, isFinal, result, startedAt } = turn
   const packed: PackedTurn = [
     'turn',
     turn.at,
@@ -150,8 +150,8 @@ export function packTurn(turn: Turn): PackedTurn {
   ]
   if (format === undefined) return packed
   packed.push(format, seed)
-  if ((key ?? forget ?? cancels ?? isFinal) !== undefined)
-    packed.push({ key, forget, cancels, isFinal })
+  if ((key ?? forget ?? cancels ?? isFinal ?? result ?? startedAt) !== undefined)
+    packed.push({ key, forget, cancels, isFinal, result, startedAt })
   return packed
 }
 
@@ -175,4 +175,6 @@ export const unpackTurn = (packed: PackedTurn): Turn => ({
   forget: packed[15]?.forget,
   cancels: packed[15]?.cancels,
   isFinal: packed[15]?.isFinal,
+  result: packed[15]?.result,
+  startedAt: packed[15]?.startedAt,
 })

@@ -14,11 +14,25 @@ import type {
 export const instancesGate = 'caxton-instances'
 /** The feature gate of format 3. */
 export const invocationsGate = 'caxton-invocations'
+/** The feature gate of format 4. */
+export const recordsGate = 'caxton-records'
 
 /** The rules under which a command is applied; entries without it keep the rules under which they were written. Format 2 has keys,
  *  ids per receiver, the table of timers, journals that outlast a failure, and refuses ask cycles and the agents of other apps.
- *  Format 3 has journals that only grow, signals and cancellation, and keeps the deployment of a running turn. */
-export type Format = 2 | 3 | undefined
+ *  Format 3 has journals that only grow, signals and cancellation, and keeps the deployment of a running turn.
+ *  Format 4 has a record for each invocation, derived seeds, and interruptions. Its rules hold from the command `start-records` on. */
+export type Format = 2 | 3 | 4 | undefined
+
+export const isAtLeast = (format: Format, wanted: NonNullable<Format>): boolean =>
+  format !== undefined && format >= wanted
+
+/** Chooses dead letters. `app` and `id` need format 4. */
+export interface LetterFilter {
+  readonly conversation: string | null
+  readonly since: number
+  readonly app?: string | undefined
+  readonly id?: string | undefined
+}
 
 /** One key of an agent's state: its text, or null when it is removed. */
 export type StateChange = readonly [key: string, value: string | null]
@@ -55,6 +69,10 @@ export interface Turn {
   readonly seed?: string | undefined
   /** Timers that it cancels before it sets its own. */
   readonly cancels?: readonly string[] | undefined
+  /** What the handler returned to a sender that did not ask. Since format 4. */
+  readonly result?: unknown
+  /** The clock with which a turn with a journal began. Since format 4, where all runs have the same seed. */
+  readonly startedAt?: number | undefined
 }
 
 /** A command about one invocation. */
@@ -154,12 +172,15 @@ export type Command =
       readonly revision?: number
     }
   /** Takes dead letters back into their mailboxes. */
+  | (LetterFilter & { readonly kind: 'revive'; readonly at: number; readonly format?: Format })
+  /** Gives dead letters up. */
+  | (LetterFilter & { readonly kind: 'discard'; readonly at: number; readonly format: 4 })
+  /** Moves the state to format 4. Only the first one has an effect. */
   | {
-      readonly kind: 'revive'
+      readonly kind: 'start-records'
       readonly at: number
-      readonly format?: Format
-      readonly conversation: string | null
-      readonly since: number
+      readonly format: 4
+      readonly secret: string
     }
   /** Replaces the whole state with a saved one that was stored as code before; once for each `id`. */
   | { readonly kind: 'restore'; readonly at: number; readonly sha256: string; readonly id?: string }

@@ -4,12 +4,23 @@ import type { Resident } from './instances.js'
 import type { Agent, Deployment, Waiting } from './types.js'
 
 /** Call it before a deployment replaces the agent. It also forgets earlier deployments whose turns have all ended. */
-export function pinRunningTurns(resident: Resident): void {
+export function pinRunningTurns(
+  resident: Resident,
+  { keepsHosts }: { readonly keepsHosts: boolean },
+): void {
   const { agent } = resident
   const { epoch, kind, code, limits, env, retry, loading } = agent
   const known: Agent['earlier'] = {
     ...agent.earlier,
-    [epoch]: { kind, code, limits, env, retry, loading },
+    [epoch]: {
+      kind,
+      code,
+      limits,
+      env,
+      retry,
+      loading,
+      hosts: keepsHosts ? agent.hosts : undefined,
+    },
   }
   const used = new Set<number>()
   for (const instance of busyInstances(resident)) {
@@ -20,9 +31,10 @@ export function pinRunningTurns(resident: Resident): void {
         (waiting.answers !== undefined && waiting.tries > 0)
       if (!isRunning) continue
       used.add(waiting.deployment ?? epoch)
-      if (waiting.deployment !== undefined) continue
+      // The deployment may repair what has paused the turn.
+      const parked = waiting.parked?.pause === undefined ? waiting.parked : undefined
       preserve(resident, instance)
-      instance.mailbox[position] = { ...waiting, deployment: epoch }
+      instance.mailbox[position] = { ...waiting, parked, deployment: waiting.deployment ?? epoch }
     }
   }
   agent.earlier = Object.fromEntries(Object.entries(known).filter(([id]) => used.has(Number(id))))

@@ -2,6 +2,9 @@ import type { StateChange, Turn } from './commands.js'
 import type { Journal } from './journal.js'
 import type { CallAnswers, Message } from './types.js'
 
+/** What became of the invocation. After `retried`, its message has another try. */
+export type TurnOutcome = 'completed' | 'retried' | 'failed' | 'cancelled'
+
 /** What an applied entry did, as the node that applied it hears of it. */
 export type Happened =
   | {
@@ -13,6 +16,8 @@ export type Happened =
       /** What the world answered in the turn, by the key of the question. */
       readonly answers: CallAnswers | undefined
       readonly journal?: Journal | undefined
+      /** The trace does not keep it. */
+      readonly outcome?: TurnOutcome
     }
   | {
       readonly kind: 'mail' | 'timer' | 'invocation'
@@ -20,6 +25,8 @@ export type Happened =
       readonly key: string | undefined
     }
   | { readonly kind: 'answered'; readonly at: number; readonly message: Message }
+  /** An invocation has ended with this result, whether or not its sender asked. */
+  | { readonly kind: 'result'; readonly message: Message }
   | {
       readonly kind: 'dead'
       readonly at: number

@@ -91,6 +91,9 @@ export function instanceAt(residents: Residents, address: string): Instance | un
   return instanceOf(residents.get(name), key)
 }
 
+export const appOf = (residents: Residents, address: string): string | undefined =>
+  residents.get(splitAddress(address).name)?.agent.app
+
 /** The instances of an agent whose mailboxes hold something. */
 export const busyInstances = (resident: Resident): Instance[] =>
   [
@@ -136,29 +139,28 @@ function count(instance: Instance, { message }: Waiting, step: 1 | -1): void {
 }
 
 export function setTimer(instance: Instance, message: Message): void {
-  if (message.timer !== undefined) cancelTimer(instance, message.timer)
   instance.timers ??= new Timers()
   instance.timers.set(message)
 }
 
-/** Also a timer that is due and has not been handled yet. */
-export function cancelTimer(instance: Instance, id: string): void {
+/** Also a timer that is due and has not been handled yet. @returns such a one. */
+export function cancelTimer(instance: Instance, id: string): Waiting | undefined {
   instance.timers?.delete(id)
   if (instance.timers?.size === 0) instance.timers = undefined
   const position = instance.mailbox.findIndex(
     ({ message }) => message.timer === id && message.message_id !== instance.begun,
   )
-  if (position >= 0) consume(instance, position)
+  return position < 0 ? undefined : consume(instance, position)
 }
 
 /** Timers that were set before format 2 wait in the mailbox with a `notBefore`, and are not counted. */
 export const firedCount = ({ mailbox }: Instance): number =>
   mailbox.filter(({ message, notBefore }) => message.due !== undefined && notBefore === 0).length
 
-/** Moves timers that are due into the mailbox. @returns how many. */
-export function fireTimers(instance: Instance, at: number): number {
+/** Moves timers that are due into the mailbox. @returns their messages. */
+export function fireTimers(instance: Instance, at: number): Message[] {
   const due = instance.timers?.takeDue(at, Math.max(0, firedMax - firedCount(instance))) ?? []
   if (instance.timers?.size === 0) instance.timers = undefined
   for (const message of due) enqueue(instance, { message, at, tries: 0, notBefore: 0 })
-  return due.length
+  return due
 }

@@ -7,7 +7,7 @@ import { change, changeEventOf, findInvocation, revisionOf } from './invocations
 import type { Invocation } from './invocations.js'
 import { append } from './journal.js'
 import { nodeOf } from './key-placement.js'
-import { cancelledReason } from './post.js'
+import { hasMadeCalls } from './mailbox.js'
 import type { Post } from './post.js'
 import type { Signal } from './types.js'
 
@@ -40,7 +40,7 @@ export function applyToInvocation(
     case 'signal':
       return addSignal(found, command.signal)
     case 'cancel':
-      return cancel(state, found, command)
+      return cancel(state, found, command, tell)
   }
 }
 
@@ -59,9 +59,11 @@ function record(found: Invocation, command: CommandOf<'record'>): number {
   return results.applied
 }
 
-function park(found: Invocation, { sequence, revision, until, steps }: CommandOf<'park'>): number {
+function park(found: Invocation, command: CommandOf<'park'>): number {
+  const { sequence, revision, until, steps, pause } = command
+  if (pause !== undefined && pause.epoch !== found.instance.agent.epoch) return results.refused
   if (!isNext(found, sequence) || revisionOf(found.waiting) !== revision) return results.refused
-  change(found, { parked: { revision, until, steps } })
+  change(found, { parked: { revision, until, steps, pause } })
   return results.applied
 }
 
@@ -77,7 +79,13 @@ function addSignal(found: Invocation, signal: Signal): number {
 }
 
 /** A turn with a journal goes on, so that it can compensate. Any other message leaves its mailbox at once. */
-function cancel(state: State, found: Invocation, { at, force }: CommandOf<'cancel'>): number {
+function cancel(
+  state: State,
+  found: Invocation,
+  command: CommandOf<'cancel'>,
+  tell: (event: Happened) => void,
+): number {
+  const { at, force } = command
   const { instance, position, waiting } = found
   if (!force && waiting.journal !== undefined) {
     change(found, { cancelledAt: waiting.cancelledAt ?? at })
@@ -85,8 +93,12 @@ function cancel(state: State, found: Invocation, { at, force }: CommandOf<'cance
   }
   consume(instance, position)
   if (instance.begun === waiting.message.message_id) instance.begun = undefined
-  state.post.discard(waiting.message, cancelledReason, at)
+  state.post.drop(waiting, at)
   closeIfEmpty(state.residents.get(instance.agent.name) as Resident, instance)
+  // No run is left that could cancel the agents that it has asked.
+  const asked = hasMadeCalls(waiting) ? state.post.records?.askedBy(command) : undefined
+  for (const { address, message_id: message } of asked ?? [])
+    applyToInvocation(state, { ...command, address, message, force: false }, tell)
   return results.applied
 }
 

@@ -3,7 +3,8 @@ import { splitAddress } from './address.js'
 import { replyText } from './call-answers.js'
 import { instanceAt } from './instances.js'
 import type { Instance, Residents } from './instances.js'
-import { append, stepOfQuestion } from './journal.js'
+import { append, indexOf, stepOfQuestion } from './journal.js'
+import type { JournalEntry } from './journal.js'
 import type { Message, Waiting } from './types.js'
 
 export interface InvocationRef {
@@ -16,6 +17,8 @@ export interface Invocation {
   readonly position: number
   readonly waiting: Waiting
 }
+
+export const stoppedReason = 'the asked agent has stopped'
 
 /** `ADDRESS@MESSAGE_ID`. The message id is escaped, so the last `@` divides the two. The guest builds the same text. */
 export const invocationId = ({ address, message }: InvocationRef): string =>
@@ -51,18 +54,28 @@ export function parkedUntil(waiting: Waiting): number {
   return parked?.revision === revisionOf(waiting) ? (parked.until ?? Infinity) : 0
 }
 
+/** Whether a cancellation has yet to be thrown into the agent. */
+export const isCancelPending = (waiting: Waiting | undefined): boolean =>
+  waiting?.cancelledAt !== undefined && !indexOf(waiting.journal).isCancelled
+
 /** Answers the step that asked. @returns the invocation, if it has a journal of format 3. */
 export function recordReply(
   residents: Residents,
   asker: InvocationRef,
   reply: Message,
-  at: number,
+  { at, hasRecords }: { readonly at: number; readonly hasRecords: boolean },
 ): Invocation | undefined {
   const found = findInvocation(residents, asker)
   if (found?.waiting.journal === undefined) return undefined
   const step = stepOfQuestion(reply.in_reply_to ?? '')
   const outcome = reply.performative === 'failure' ? 'failed' : undefined
-  const entry = { kind: 'answer', step, at, text: replyText(reply), outcome } as const
+  const { abort, retry } = indexOf(found.waiting.journal).steps[step] ?? {}
+  const isInterrupted = abort !== undefined || (hasRecords && isCancelPending(found.waiting))
+  // Such a step stays open: its turn throws the interruption there, once everything below it has ended.
+  const entry: JournalEntry =
+    outcome === 'failed' && isInterrupted
+      ? { kind: 'retry', step, attempt: (retry?.attempt ?? 0) + 1, reason: stoppedReason, due: at }
+      : { kind: 'answer', step, at, text: replyText(reply), outcome }
   return change(found, { journal: append(found.waiting.journal, [entry]) ?? found.waiting.journal })
 }
 

@@ -17,6 +17,8 @@ export interface CallEntry {
   readonly contentDigest?: string | undefined
   /** When a sleep ends or a wait times out. */
   readonly due?: number | undefined
+  /** The idempotency key, since format 4. */
+  readonly key?: string | undefined
 }
 
 /** The pieces in which the agent reads the beginning of a streamed response, each with the time at which it does. */
@@ -28,9 +30,24 @@ export interface AnswerEntry {
   readonly step: number
   readonly at: number
   readonly text: string
-  /** `failed` is an error or an HTTP status of 400 or above. */
-  readonly outcome?: 'failed' | 'cancelled' | undefined
+  /** `failed` is an error or an HTTP status of 400 or above. `limited` is the error for a turn that has reached a limit. */
+  readonly outcome?: 'failed' | 'cancelled' | 'limited' | undefined
   readonly parts?: Parts | undefined
+}
+
+/** The agent that a step has asked is being cancelled, so its failure is not the step's answer. Since format 4. */
+export interface AbortEntry {
+  readonly kind: 'abort'
+  readonly step: number
+}
+
+export interface StartEntry {
+  readonly kind: 'start'
+  readonly at: number
+  /** Of the agent's random numbers. */
+  readonly seed: string
+  /** The invocation's seed, from which the keys of its calls derive. Since format 4. */
+  readonly keySeed?: string | undefined
 }
 
 /** An attempt that failed and that the agent does not see. */
@@ -55,7 +72,8 @@ export interface DivergenceEntry {
 }
 
 export type JournalEntry =
-  | { readonly kind: 'start'; readonly at: number; readonly seed: string }
+  | StartEntry
+  | AbortEntry
   | CallEntry
   | RetryEntry
   /** The id of the remote task that a step has started. */
@@ -73,6 +91,7 @@ export interface Step {
   /** The latest one. */
   retry?: RetryEntry | undefined
   task?: string
+  abort?: AbortEntry | undefined
   answer?: (AnswerEntry & { readonly position: number }) | undefined
   /** A replay has opened the step again, and its call has not been recorded since. */
   isReopened: boolean
@@ -89,17 +108,29 @@ export class JournalIndex {
   /** The agent's clock at the start, and after each answer, by position. */
   readonly times = new Map<number, number>()
   seed: string | undefined
+  keySeed: string | undefined
   bytes = 0
   /** The position of the last answer on which a recorded call may depend. */
   actedOn = -1
   /** Whether a cancellation was thrown into the agent. */
   isCancelled = false
+  /** The same for a limit. */
+  isLimited = false
   #length = 0
+
+  /** Whether a run with this seed and this first reading of the clock has written the journal. */
+  isOfRun(seed: string | undefined, startedAt: number | undefined): boolean {
+    return this.seed === seed && (this.keySeed === undefined || this.times.get(0) === startedAt)
+  }
 
   /** Commands are applied more than once, and an earlier owner may still write, so the first entry of each kind for a step counts. */
   check(entry: JournalEntry): 'new' | 'known' | 'conflict' {
     if (entry.kind === 'start')
-      return this.seed === undefined ? 'new' : this.seed === entry.seed ? 'known' : 'conflict'
+      return this.seed === undefined
+        ? 'new'
+        : this.isOfRun(entry.seed, entry.at)
+          ? 'known'
+          : 'conflict'
     if (this.seed === undefined) return 'conflict'
     if (entry.kind === 'replay' || entry.kind === 'divergence') return 'new'
     if (this.bytes > journalBytesMax) return 'conflict'
@@ -110,6 +141,7 @@ export class JournalIndex {
       return step.isReopened ? 'new' : step.call.digest === entry.digest ? 'known' : 'conflict'
     if (step.answer !== undefined) return 'known'
     if (entry.kind === 'retry') return entry.attempt > (step.retry?.attempt ?? 0) ? 'new' : 'known'
+    if (entry.kind === 'abort') return step.abort === undefined ? 'new' : 'known'
     return entry.kind === 'task' && step.task !== undefined ? 'known' : 'new'
   }
 
@@ -118,6 +150,7 @@ export class JournalIndex {
     this.bytes += weightOf(entry)
     if (entry.kind === 'start') {
       this.seed = entry.seed
+      this.keySeed = entry.keySeed
       this.times.set(position, entry.at)
     } else if (entry.kind === 'replay') {
       this.#reopen(entry.at)
@@ -131,15 +164,17 @@ export class JournalIndex {
 
   #update(
     step: Step,
-    entry: Extract<JournalEntry, { kind: 'retry' | 'task' | 'answer' }>,
+    entry: Extract<JournalEntry, { kind: 'retry' | 'task' | 'abort' | 'answer' }>,
     position: number,
   ): void {
     if (entry.kind === 'retry') step.retry = entry
     if (entry.kind === 'task') step.task = entry.id
+    if (entry.kind === 'abort') step.abort = entry
     if (entry.kind !== 'answer') return
     step.answer = { ...entry, position }
     this.times.set(position, entry.at)
     this.isCancelled ||= entry.outcome === 'cancelled'
+    this.isLimited ||= entry.outcome === 'limited'
   }
 
   /** No effect depends on a failure that no call has followed, so a replay may try that step again. The clock catches up at the last
@@ -148,11 +183,18 @@ export class JournalIndex {
     let last = 0
     for (const step of this.steps) {
       const { answer } = step
-      if (answer === undefined || (answer.outcome === 'failed' && answer.position > this.actedOn))
-        Object.assign(step, { answer: undefined, retry: undefined, isReopened: true })
+      const hasFailed = answer?.outcome === 'failed' || answer?.outcome === 'cancelled'
+      if (answer === undefined || (hasFailed && answer.position > this.actedOn))
+        Object.assign(step, {
+          answer: undefined,
+          retry: undefined,
+          abort: undefined,
+          isReopened: true,
+        })
       else last = Math.max(last, answer.position)
     }
     this.times.set(last, at)
+    this.isCancelled = false
   }
 }
 

@@ -3,6 +3,8 @@ import { idCharactersMax } from '../base/json.js'
 /** An id alone is known for all receivers. `further` marks an id that another receiver had first. */
 export type KnownId = string | readonly [id: string, receiver: string, further?: 1]
 
+export const knownIdsMin = 1_000_000
+
 /** Remembers at least the latest `countMin` ids, and forgets older ones a hundredth of that at a time. */
 export class KnownIds {
   readonly #countMin: number

@@ -5,35 +5,27 @@ import {
   countTurn,
   newResident,
   noteOutcome,
+  outcomeOf,
   postpone,
   redeploy,
   spreadKeys,
 } from './agents.js'
 import { splitAddress } from './address.js'
-import {
-  cancelTimer,
-  closeIfEmpty,
-  consume,
-  fireTimers,
-  instanceAt,
-  instanceOf,
-  preserve,
-} from './instances.js'
+import { closeIfEmpty, consume, instanceAt, instanceOf, preserve } from './instances.js'
 import type { Instance, Resident } from './instances.js'
 import { applyToInvocation } from './invocation-commands.js'
-import type { KnownId } from './known-ids.js'
 import { loadInstance, loadResident } from './saved.js'
-import type { SavedInstance, SavedResident } from './saved.js'
+import type { SavedRecord } from './saved.js'
+import { isAtLeast } from './commands.js'
 import type { Answer, CodePart, Command, Format, Turn } from './commands.js'
 import { keepAnswer } from './call-answers.js'
 import { accepted, committed, encodeAnswers, readCommand } from './codec.js'
 import { ownPayloads, tryDecodeEntry } from './own-entries.js'
 import { Pieces } from './pieces.js'
 import { CodeStore } from './code-store.js'
-import type { Uploads } from './code-store.js'
 import { codesOf, pinRunningTurns } from './deployments.js'
 import type { AppliedEvent, Happened } from './events.js'
-import { Post, cancelledReason } from './post.js'
+import { Post } from './post.js'
 import { readAllRecords, readRecords } from './records.js'
 import type { SnapshotRecord } from './records.js'
 import { accessRulesKey, emergencyKey } from './types.js'
@@ -110,6 +102,7 @@ export class AgentMachine implements StateMachine {
         retired: this.retired,
       },
       residents: [...this.residents.values()],
+      invocations: this.post.records?.saveChunks().map((invocations) => ({ invocations })) ?? [],
       sealed: this.post.known.saveSealed(),
       codes: this.codes.parts(),
     })
@@ -151,10 +144,11 @@ export class AgentMachine implements StateMachine {
   /** Takes the state of a backup in place of this one. Nodes stay who they are; agents get epochs above all earlier ones, so that
    *  nothing from before the restore can have an effect after it.
    *  @returns the number of agents; -1 when the state was not stored. */
-  #restoreFrom({ sha256, id: order }: CommandOf<'restore'>): number {
+  #restoreFrom({ sha256, id: order, at }: CommandOf<'restore'>): number {
     // A repetition would discard what was accepted since.
     if (order !== undefined && this.settings.get('restored') === order) return this.residents.size
     const { retired } = this
+    const secret = this.post.records?.secret
     const saved = this.codes.get(sha256)
     if (saved === undefined) return -1
     const nodes = [...this.nodes]
@@ -166,6 +160,7 @@ export class AgentMachine implements StateMachine {
     const epochs = new Map(this.agents().map(({ name, epoch }) => [name, epoch]))
     this.#clear()
     for (const record of readAllRecords(saved)) this.#read(record)
+    if (secret !== undefined) this.post.startRecords({ secret, at })
     // A plan that ran when the backup was taken must not run again.
     this.settings.delete('rolling')
     this.settings.delete(emergencyKey)
@@ -191,23 +186,32 @@ export class AgentMachine implements StateMachine {
       this.post.known.loadSealed(record)
       return
     }
+    if ('invocations' in record) {
+      this.post.records?.loadChunk(record.invocations)
+      return
+    }
     if ('agent' in record) {
       this.residents.set(record.agent.name, loadResident(record))
-      if (record.agent.retry !== undefined) this.seenFormat = 3
+      if (record.agent.retry !== undefined) this.#noteFormat(3)
       return
     }
     if ('of' in record) {
       loadInstance(this.residents.get(record.of), record)
-      this.seenFormat ??= 2
+      this.#noteFormat(2)
       return
     }
     for (const [id, node] of record.nodes) this.nodes.set(id, node)
     for (const id of record.removed) this.removed.add(id)
     for (const [key, value] of record.settings) this.settings.set(key, value)
     this.post.load(record.post)
+    if (this.post.records !== undefined) this.#noteFormat(4)
     this.#pieces.load(record.pieces ?? [])
     this.retired = record.retired ?? []
     if (record.uploads !== undefined) this.codes.loadUploads(record.uploads)
+  }
+
+  #noteFormat(format: Format): void {
+    if (format !== undefined && !isAtLeast(this.seenFormat, format)) this.seenFormat = format
   }
 
   #tell(event: Happened): void {
@@ -226,8 +230,7 @@ export class AgentMachine implements StateMachine {
   }
 
   #execute(command: Command): Answer {
-    if ('format' in command && this.seenFormat !== 3)
-      this.seenFormat = command.format ?? this.seenFormat
+    if ('format' in command) this.#noteFormat(command.format)
     switch (command.kind) {
       case 'send':
         return this.#send(command)
@@ -254,6 +257,10 @@ export class AgentMachine implements StateMachine {
         return { kind: 'done', count: this.#restoreFrom(command) }
       case 'revive':
         return { kind: 'done', count: this.post.revive(command) }
+      case 'discard':
+        return { kind: 'done', count: this.post.discard(command) }
+      case 'start-records':
+        return { kind: 'done', count: this.post.startRecords(command) }
       default:
         return { kind: 'done', count: this.#administer(command) }
     }
@@ -335,7 +342,8 @@ export class AgentMachine implements StateMachine {
     const admitted = this.#admit(turn)
     if ('verdict' in admitted) return admitted
     const { resident, instance, position } = admitted
-    const { message, answers, journal } = instance.mailbox[position] as Waiting
+    const waiting = instance.mailbox[position] as Waiting
+    const { message, answers, journal } = waiting
     countTurn(resident, instance, turn)
     if (turn.format !== undefined && instance === resident)
       noteOutcome(resident, message.conversation_id, turn)
@@ -347,21 +355,22 @@ export class AgentMachine implements StateMachine {
       before: turn.state.map(([key]) => [key, instance.state.get(key) ?? null]),
       answers,
       journal,
+      outcome: outcomeOf(waiting, turn),
     })
     // A reply moves the clock of the turn that asked, so it carries the time at which this turn ended.
-    const stamp =
-      turn.format === 3 ? { at: turn.at + Math.round(turn.tookMs), format: turn.format } : turn
+    const stamp = isAtLeast(turn.format, 3)
+      ? { at: turn.at + Math.round(turn.tookMs), format: turn.format }
+      : turn
 
     if (turn.error === undefined) {
       consume(instance, position)
       changeState(instance, turn.state)
-      for (const id of turn.cancels ?? []) cancelTimer(instance, id)
-      for (const sent of turn.sends) this.post.deliver(sent, stamp)
+      this.post.complete(instance, waiting, turn, stamp)
       closeIfEmpty(resident, instance)
     } else {
       const given = postpone(instance, position, turn)
       if (given?.cancelledAt !== undefined) {
-        this.post.discard(message, cancelledReason, stamp.at)
+        this.post.endCancelled(instance, given, stamp.at)
         closeIfEmpty(resident, instance)
       } else if (given !== null) {
         this.post.bury({ ...given, address: instance.address }, turn.error, stamp.at)
@@ -372,11 +381,7 @@ export class AgentMachine implements StateMachine {
 
   #fire({ address, at }: CommandOf<'fire'>): number {
     const instance = instanceAt(this.residents, address)
-    if (instance === undefined) return 0
-    const count = fireTimers(instance, at)
-    for (let told = 0; told < count; told += 1)
-      this.#tell({ kind: 'mail', agent: instance.agent.name, key: instance.key })
-    return count
+    return instance === undefined ? 0 : this.post.fire(instance, at)
   }
 
   #storeCode(part: CodePart): Answer {
@@ -388,7 +393,8 @@ export class AgentMachine implements StateMachine {
     if (format !== undefined && takeOver !== true && this.ofOtherApps(agents).length > 0) return -1
     for (const plan of agents) {
       const resident = this.#toChange(plan.name)
-      if (resident !== undefined && format === 3) pinRunningTurns(resident)
+      if (resident !== undefined && isAtLeast(format, 3))
+        pinRunningTurns(resident, { keepsHosts: format === 4 })
       if (resident === undefined) this.residents.set(plan.name, newResident(plan, at))
       else redeploy(resident, plan, at)
     }
@@ -480,17 +486,3 @@ const changeOf = (command: Command): Happened =>
   command.kind === 'set'
     ? { kind: 'changed', what: 'set', key: command.key }
     : { kind: 'changed', what: command.kind }
-
-type SavedRecord =
-  | KnownId[]
-  | SavedInstance
-  | SavedResident
-  | {
-      readonly nodes: [string, NodeRecord][]
-      readonly removed: string[]
-      readonly settings: [string, unknown][]
-      readonly post: ReturnType<Post['save']>
-      readonly uploads?: Uploads
-      readonly pieces?: [string, string][]
-      readonly retired?: readonly number[]
-    }

@@ -35,6 +35,7 @@ function isApplicable(command: unknown): boolean {
   if (command.kind === 'node') return isRecord(command.node)
   // Foreign entries predate these commands, and had no effect.
   if (format3Kinds.has(command.kind)) return command.format === 3
+  if (command.kind === 'discard' || command.kind === 'start-records') return command.format === 4
   const field = listFields.get(command.kind)
   return field === undefined || Array.isArray(command[field])
 }

@@ -1,19 +1,36 @@
-import { weightOf } from '../base/json.js'
 import { capabilityPrefix, isCapability, splitAddress } from './address.js'
 import { refusalOf } from './admission.js'
 import { awaitsAnswer, closesCycle } from './ask-cycles.js'
 import { keepAnswer, replyText } from './call-answers.js'
-import type { Format } from './commands.js'
+import type { Format, LetterFilter, Turn } from './commands.js'
 import type { Happened } from './events.js'
 import { agentsFill, areKeysFull, areTimersFull, fillOf, mayPassOn } from './fill.js'
-import { consume, enqueue, instanceAt, instanceOf, openInstance, setTimer } from './instances.js'
+import {
+  appOf,
+  cancelTimer,
+  consume,
+  enqueue,
+  fireTimers,
+  instanceAt,
+  instanceOf,
+  openInstance,
+  setTimer,
+} from './instances.js'
 import type { Instance, Resident, Residents } from './instances.js'
+import { interruptedCalls, lostCompensation } from './interrupted-calls.js'
+import { askerOf } from './invocation-record.js'
+import { InvocationRecords } from './invocation-records.js'
+import type { RecordsHead } from './invocation-records.js'
 import { changeEventOf, recordReply } from './invocations.js'
 import { append } from './journal.js'
-import { KnownIds } from './known-ids.js'
+import { KnownIds, knownIdsMin } from './known-ids.js'
 import type { KnownId } from './known-ids.js'
-import { Shelf } from './shelf.js'
-import type { DeadLetter, History, Message, Refusal } from './types.js'
+import type { Ending, Ledger, Lineage, Question } from './ledger.js'
+import { LegacyLedger } from './legacy-ledger.js'
+import { migrateToRecords } from './record-migration.js'
+import { matchesFilter, needsReplayById, supersedeFailedChildren } from './replays.js'
+import { cancelledReason, failureOf, resultOf } from './results.js'
+import type { DeadLetter, History, Message, Refusal, Waiting } from './types.js'
 
 /** The time and the rules of the command that is applied. */
 interface Stamp {
@@ -21,32 +38,20 @@ interface Stamp {
   readonly format?: Format
 }
 
-export type Question = Pick<Message, 'message_id' | 'receiver'>
-
 /** Where a message goes. The instance of a key may not exist yet. */
 interface Target {
   readonly resident: Resident
   readonly key: string | undefined
 }
 
-/** An open question: the agent that may answer it, or that and the turn that waits. `true` lets any agent answer. */
-type Asked = true | string | { readonly of: string; readonly by: string; readonly during: string }
-
-export const cancelledReason = 'the invocation was cancelled'
-
-const knownIdsMin = 1_000_000
-const shelfBounds = { countMax: 10_000, bytesMax: 32 * 1024 * 1024 }
+const notFound = 'agent-not-found'
 
 /** Takes messages to mailboxes, answers to who asked, and keeps what could not be delivered. Part of the replicated state. */
 export class Post {
-  readonly deadLetters = new Shelf<DeadLetter>({ ...shelfBounds, bytesOf: weightOf })
-  /** Answers by the id of the message that asked. */
-  readonly answers = new Shelf<Message>({
-    ...shelfBounds,
-    bytesOf: ({ content }) => weightOf(content),
-  })
-  readonly #asked = new Shelf<Asked>({ countMax: knownIdsMin, bytesMax: 0, bytesOf: () => 0 })
   readonly known = new KnownIds(knownIdsMin)
+  /** Empty once there are records. */
+  #legacy = new LegacyLedger(this.known)
+  #records: InvocationRecords | undefined
   readonly #residents: Residents
   readonly #settings: ReadonlyMap<string, unknown>
   readonly #tell: (event: Happened) => void
@@ -61,14 +66,36 @@ export class Post {
     this.#tell = tell
   }
 
+  /** Present since the entry that started format 4. */
+  get records(): InvocationRecords | undefined {
+    return this.#records
+  }
+
+  get ledger(): Ledger {
+    return this.#records ?? this.#legacy
+  }
+
+  /** @returns 1 the first time. */
+  startRecords(start: { readonly secret: string; readonly at: number }): number {
+    if (this.#records !== undefined) return 0
+    const earlier = { legacy: this.#legacy, known: this.known, residents: this.#residents }
+    this.#records = migrateToRecords(earlier, start)
+    this.#legacy = new LegacyLedger(this.known)
+    return 1
+  }
+
+  /** Whether an app starts no turns. Its timers and other apps could otherwise add dead letters without end. */
+  isPaused(app: string): boolean {
+    return (this.#records?.deadLetterFill(app) ?? 0) >= agentsFill
+  }
+
   /** Takes messages from outside, each id once.
    *  @returns for each message why it was not taken, or null. */
   accept(messages: readonly Message[], stamp: Stamp): (Refusal | null)[] {
     return messages.map((message) => {
       const refusal = this.#idRefusal(message, stamp.format) ?? this.#refusal(message, stamp)
       if (refusal !== null) return refusal
-      this.#remember(message, stamp.format)
-      this.deliver(message, stamp)
+      this.#deliver(message, stamp, this.#remember(message, stamp.format))
       return null
     })
   }
@@ -79,10 +106,10 @@ export class Post {
     for (const message of messages) {
       const refusal = this.#idRefusal(message, stamp.format)
       if (refusal === 'duplicate') continue
-      this.#remember(message, stamp.format)
+      const lineage = this.#remember(message, stamp.format)
       if (refusal !== null || this.#targetOf(message, stamp.format) === undefined) buried += 1
-      if (refusal === null) this.deliver(message, stamp)
-      else this.bury({ message }, refusal, stamp.at)
+      if (refusal === null) this.#deliver(message, stamp, lineage)
+      else this.#buryUndelivered(message, refusal, { ...lineage, at: stamp.at })
     }
     return buried
   }
@@ -100,7 +127,7 @@ export class Post {
       const isFull = isTimer(message, format)
         ? receiver !== sender && areTimersFull(receiver)
         : fillOf(receiver, format) >= agentsFill
-      return isFull && !this.#isAnswer(message)
+      return isFull && this.ledger.questionOf(message) === undefined
     })
     if (first === undefined) return null
     const receiver = this.#instanceFor(first, format) as Instance
@@ -111,93 +138,115 @@ export class Post {
     return passes ? null : first.receiver
   }
 
-  /** @param history of a dead letter. */
-  deliver(message: Message, { at, format }: Stamp, history?: History): void {
-    if (this.#isAnswer(message)) {
-      this.#answer(this.known.slotOf(message.in_reply_to ?? '', message.sender), message, at)
-      return
+  /** Ends the invocation of a turn that has succeeded, and delivers what it sent. */
+  complete(instance: Instance, waiting: Waiting, turn: Turn, stamp: Stamp): void {
+    supersedeFailedChildren(waiting, this.#records)
+    const { message, signals } = waiting
+    const { at } = stamp
+    const lineage = { parent: { address: instance.address, message: message.message_id } }
+    for (const id of turn.cancels ?? []) this.#cancelTimer(instance, id, at)
+    const reply = turn.sends.find((sent) => sent.in_reply_to === message.message_id)
+    for (const sent of turn.sends) {
+      if (!this.#isForAbsentClient(sent, message, stamp)) this.#deliver(sent, stamp, lineage)
+      else if (sent !== reply) this.#tell({ kind: 'dead', at, message: sent, reason: notFound })
     }
-    const target = this.#targetOf(message, format)
-    const instance = target && openInstance(target.resident, target.key)
-    if (message.ask === true) this.#expectAnswer(message, instance?.address ?? '')
-    if (instance === undefined) {
-      this.bury({ message }, 'agent-not-found', at)
-      return
+    const result = message.ask === true ? undefined : (reply ?? resultOf(message, turn.result))
+    this.#end(message, { status: 'completed', at, reply: result, signals })
+  }
+
+  /** Moves the timers that are due into the mailbox. @returns how many. */
+  fire(instance: Instance, at: number): number {
+    const { address, agent, key } = instance
+    const due = fireTimers(instance, at)
+    for (const message of due) {
+      this.#records?.open(message, { address, app: agent.app, at })
+      this.#tell({ kind: 'mail', agent: agent.name, key })
     }
-    const isDelayed =
-      isTimer(message, format) && (history?.answers ?? history?.journal) === undefined
-    if (isDelayed) setTimer(instance, message)
-    else enqueue(instance, { message, at, tries: 0, notBefore: message.due ?? 0, ...history })
-    this.#tell({
-      kind: isDelayed ? 'timer' : 'mail',
-      agent: instance.agent.name,
-      key: instance.key,
-    })
+    return due.length
   }
 
   /** Keeps a message that has no effect, and tells who waits for its answer. */
-  bury(letter: Omit<DeadLetter, 'reason' | 'at'>, reason: string, at: number): void {
-    const { message, answers, journal, signals } = letter
-    const address = journal && letter.address
-    const kept = { message, reason, at, answers, journal, signals, address }
-    this.deadLetters.put(this.#slotOf(message), kept)
-    this.discard(message, reason, at)
+  bury(given: Omit<DeadLetter, 'reason' | 'at'>, reason: string, at: number): void {
+    const { message, answers, journal, signals, wasCancelled } = given
+    const address = journal && given.address
+    const letter = { message, reason, at, answers, journal, signals, address, wasCancelled }
+    supersedeFailedChildren(given, this.#records)
+    const told = wasCancelled === true ? cancelledReason : reason
+    this.#fail(message, told, { status: 'failed', at, signals, letter })
   }
 
-  /** The same without a dead letter, so that no replay brings the message back. */
-  discard(message: Message, reason: string, at: number): void {
-    const slot = this.#slotOf(message)
-    this.#tell({ kind: 'dead', at, message, reason })
-    if (this.#asked.get(slot) !== undefined) this.#answer(slot, failureOf(message, reason), at)
+  /** Ends a cancelled invocation without a dead letter, so that no replay brings it back. */
+  drop({ message, signals, journal }: Waiting, at: number): void {
+    supersedeFailedChildren({ journal, cancelledAt: at }, this.#records)
+    const interrupted = [...new Set(interruptedCalls(journal).map(({ call }) => call.target))]
+    this.#fail(message, cancelledReason, { status: 'cancelled', at, signals, interrupted })
+  }
+
+  /** Ends a cancelled turn that has thrown. It is kept for an operator if that may have cost it its compensation. */
+  endCancelled({ address }: Instance, waiting: Waiting, at: number): void {
+    const lost = this.#records && lostCompensation(waiting.journal)
+    if (lost === undefined) {
+      this.drop(waiting, at)
+      return
+    }
+    const reason = `it was cancelled before ${lost.call.target} succeeded; if that is a compensation, send it with \`caxton queue replay --id\``
+    this.bury({ ...waiting, address, wasCancelled: true }, reason, at)
   }
 
   /** Makes dead letters of the messages and timers of an instance that was removed. */
   buryAll(instance: Instance, at: number): void {
     while (instance.mailbox.length > 0) {
       const waiting = consume(instance, 0)
-      if (waiting.cancelledAt !== undefined) this.discard(waiting.message, cancelledReason, at)
+      if (waiting.cancelledAt !== undefined) this.drop(waiting, at)
       else this.bury({ ...waiting, address: instance.address }, 'agent-removed', at)
     }
-    for (const message of instance.timers?.all() ?? []) this.bury({ message }, 'agent-removed', at)
+    for (const message of instance.timers?.all() ?? [])
+      this.#buryUndelivered(message, 'agent-removed', { at, app: instance.agent.app })
   }
 
-  /** Dead letters go back to their receivers, those of one conversation or all. */
-  revive(which: Stamp & { conversation: string | null; since: number }): number {
-    const { conversation, since, format } = which
-    const letters = this.deadLetters
-      .entries()
-      .filter(
-        ([, letter]) =>
-          letter.at >= since &&
-          (conversation === null || letter.message.conversation_id === conversation) &&
-          this.#targetOf(letter.message, format) !== undefined,
-      )
-    for (const [slot, { message, answers, journal, signals }] of letters) {
-      this.deadLetters.delete(slot)
-      this.answers.delete(slot)
+  /** Dead letters go back to their receivers. */
+  revive(which: Stamp & LetterFilter): number {
+    const letters = this.ledger.takeDeadLetters(
+      (letter) =>
+        matchesFilter(which, letter, this.#records) &&
+        (which.id !== undefined || !needsReplayById(letter, this.#records)) &&
+        this.#targetOf(letter.message, which.format) !== undefined,
+    )
+    let count = 0
+    for (const [{ message, answers, journal, signals }, lineage] of letters) {
       // It must not replace a timer that was set under its id meanwhile.
-      this.deliver(
-        message.timer === undefined ? message : { ...message, timer: undefined },
-        which,
-        {
-          answers,
-          journal: journal && (append(journal, [{ kind: 'replay', at: which.at }]) ?? journal),
-          signals,
-        },
-      )
+      const revived = message.timer === undefined ? message : { ...message, timer: undefined }
+      const reopened = journal && (append(journal, [{ kind: 'replay', at: which.at }]) ?? journal)
+      this.#deliver(revived, which, lineage, { answers, journal: reopened, signals })
+      count += 1
     }
-    return letters.length
+    this.#tell({ kind: 'changed', what: 'dead-letters' })
+    return count
   }
 
-  /** The kept answer to a message. */
+  /** Gives dead letters up. A command that is applied again spares those that have failed since. */
+  discard(which: Stamp & LetterFilter): number {
+    const matches = (letter: DeadLetter): boolean =>
+      (letter.at <= which.at || which.id !== undefined) &&
+      matchesFilter(which, letter, this.#records)
+    this.#tell({ kind: 'changed', what: 'dead-letters' })
+    return this.#records?.discard(matches, which.at) ?? 0
+  }
+
+  /** The kept result of a message. */
   answerTo(question: Question): Message | undefined {
-    const answer = this.answers.get(this.#slotOf(question))
-    return answer !== undefined && this.isAnswerTo(question, answer) ? answer : undefined
+    const answer = this.ledger.replyTo(question.message_id, question.receiver)
+    if (answer === undefined || this.#records !== undefined) return answer
+    return this.isAnswerTo(question, answer) ? answer : undefined
   }
 
-  /** Whether a question was delivered and has no answer yet. */
-  isOpen(question: Question): boolean {
-    return this.#asked.get(this.#slotOf(question)) !== undefined
+  /** Whether a message was accepted, and its record is no longer kept. */
+  hasExpired({ message_id: id, receiver }: Question): boolean {
+    return (
+      this.#records !== undefined &&
+      this.#records.find({ address: receiver, message: id }) === undefined &&
+      this.known.has(id, receiver)
+    )
   }
 
   /** Whether an answer with the right `in_reply_to` is not meant for the same id at another receiver. */
@@ -208,24 +257,91 @@ export class Post {
   }
 
   save(): unknown[] {
-    const { answers, deadLetters } = this
-    return [answers.save(), deadLetters.save(), this.#asked.save(), this.known.save()]
+    const saved = [...this.#legacy.save(), this.known.save()]
+    return this.#records === undefined ? saved : [...saved, this.#records.saveHead()]
   }
 
   load(saved: unknown[]): void {
-    const [answers, deadLetters, asked, known] = saved as [
-      [string, string][],
-      [string, string][],
-      [string, string][],
-      KnownId[][],
-    ]
-    this.answers.load(answers)
-    this.deadLetters.load(deadLetters)
-    this.#asked.load(asked)
+    const [known, head] = saved.slice(3) as [KnownId[][], RecordsHead?]
+    this.#legacy = new LegacyLedger(this.known, saved.slice(0, 3) as [string, string][][])
+    this.#records = head && new InvocationRecords(head)
     this.known.load(known)
   }
 
-  #idRefusal({ message_id: id, receiver }: Message, format: Format): Refusal | null {
+  /** @param history of a dead letter. */
+  #deliver(message: Message, { at, format }: Stamp, lineage: Lineage, history?: History): void {
+    const question = this.ledger.questionOf(message)
+    if (question !== undefined) {
+      this.#answer(question, message, at)
+      return
+    }
+    const target = this.#targetOf(message, format)
+    const instance = target && openInstance(target.resident, target.key)
+    const isDelayed =
+      isTimer(message, format) && (history?.answers ?? history?.journal) === undefined
+    if (instance !== undefined && isDelayed) {
+      if (message.timer !== undefined) this.#cancelTimer(instance, message.timer, at)
+      setTimer(instance, message)
+      this.#tell({ kind: 'timer', agent: instance.agent.name, key: instance.key })
+      return
+    }
+    const { parent, generation } = lineage
+    const app = instance?.agent.app ?? this.#appOf(message)
+    this.ledger.open(message, { address: instance?.address, app, at, parent, generation })
+    if (instance === undefined) {
+      this.bury({ message }, notFound, at)
+      return
+    }
+    enqueue(instance, { message, at, tries: 0, notBefore: message.due ?? 0, ...history })
+    this.#tell({ kind: 'mail', agent: instance.agent.name, key: instance.key })
+  }
+
+  /** A client has no mailbox, so no replay could deliver such a message, and it must not use up the app's dead letters. */
+  #isForAbsentClient(sent: Message, handled: Message, { format }: Stamp): boolean {
+    return (
+      sent.receiver === handled.sender &&
+      this.ledger.questionOf(sent) === undefined &&
+      this.#records?.get(handled)?.generation !== undefined &&
+      this.#targetOf(sent, format) === undefined
+    )
+  }
+
+  #cancelTimer(instance: Instance, id: string, at: number): void {
+    const message = cancelTimer(instance, id)?.message
+    if (message !== undefined)
+      this.#end(message, { status: 'cancelled', at, reply: failureOf(message, cancelledReason) })
+  }
+
+  #buryUndelivered(
+    message: Message,
+    reason: string,
+    arrival: Lineage & { readonly at: number; readonly app?: string },
+  ): void {
+    this.#records?.open(message, { address: undefined, app: this.#appOf(message), ...arrival })
+    this.bury({ message }, reason, arrival.at)
+  }
+
+  #fail(message: Message, reason: string, ending: Ending): void {
+    const reply = failureOf(message, reason)
+    this.#tell({ kind: 'dead', at: ending.at, message, reason })
+    if (this.ledger.isOpen(message)) this.#answer(message, reply, ending.at)
+    this.#end(message, { ...ending, reply })
+  }
+
+  #end(message: Message, ending: Ending): void {
+    this.ledger.end(message, ending)
+    if (this.#records !== undefined && ending.reply !== undefined)
+      this.#tell({ kind: 'result', message: ending.reply })
+  }
+
+  #appOf({ receiver, sender }: Message): string {
+    return appOf(this.#residents, receiver) ?? appOf(this.#residents, sender) ?? ''
+  }
+
+  #idRefusal(message: Message, format: Format): Refusal | null {
+    const { message_id: id, receiver } = message
+    // A long wait or a dead letter can outlast the remembered ids.
+    if (this.#records?.get(message) !== undefined) return 'duplicate'
     if (format === undefined) return this.known.has(id) ? 'duplicate' : null
     if (this.known.has(id, receiver)) return 'duplicate'
     const first = this.known.firstReceiverOf(id)
@@ -235,9 +351,12 @@ export class Post {
       : null
   }
 
-  #remember({ message_id: id, receiver, during }: Message, format: Format): void {
+  #remember(message: Message, format: Format): Lineage {
+    const { message_id: id, receiver, during } = message
     const isUnique = format === undefined || (during !== undefined && !this.known.has(id))
     this.known.add(id, isUnique ? undefined : receiver)
+    const generation = this.#records?.countAccepted()
+    return during === undefined ? { generation } : { parent: askerOf(message) }
   }
 
   #refusal(message: Message, { at, format }: Stamp): Refusal | null {
@@ -250,6 +369,8 @@ export class Post {
       ? this.#questionRefusal(message, instance, format)
       : refusalOf(this.#settings, message, at)
     if (refusal !== null) return refusal
+    const deadLetterFill = this.#records?.deadLetterFill(target.resident.agent.app) ?? 0
+    if (!isInternal && deadLetterFill >= 1) return 'dead-letters-full'
     if (!isInternal && target.key !== undefined && areKeysFull(target.resident)) return 'queue-full'
     if (instance === undefined) return null
     const isFull = isTimer(message, format)
@@ -266,33 +387,16 @@ export class Post {
     return asked !== undefined && closesCycle(this.#residents, asker, asked) ? 'ask-cycle' : null
   }
 
-  #slotOf({ message_id: id, receiver }: Question): string {
-    return this.known.slotOf(id, receiver)
-  }
-
-  #expectAnswer(question: Message, of: string): void {
-    const { sender: by, during } = question
-    this.#asked.put(this.#slotOf(question), during === undefined ? of : { of, by, during })
-  }
-
-  /** Only the agent that was asked can answer: another one may have guessed the id. */
-  #isAnswer({ in_reply_to: question, sender }: Message): boolean {
-    if (question === undefined) return false
-    const asked = this.#asked.get(this.known.slotOf(question, sender))
-    return asked === true || sender === (typeof asked === 'object' ? asked.of : asked)
-  }
-
-  #answer(slot: string, message: Message, at: number): void {
-    const asked = this.#asked.get(slot)
-    if (typeof asked === 'object') this.#giveToTurn(asked.by, asked.during, message, at)
-    this.#asked.delete(slot)
-    this.answers.put(slot, message)
+  #answer(question: Question, message: Message, at: number): void {
+    const asker = this.ledger.answer(question, message)
+    if (asker !== undefined) this.#giveToTurn(asker.address, asker.message, message, at)
     this.#tell({ kind: 'answered', at, message })
   }
 
-  /** A busy cluster turns the shelf over sooner than another node takes over the turn that waits. */
+  /** A busy cluster evicts a reply sooner than another node takes over the turn that waits. */
   #giveToTurn(address: string, during: string, reply: Message, at: number): void {
-    if (recordReply(this.#residents, { address, message: during }, reply, at) !== undefined) {
+    const stamp = { at, hasRecords: this.#records !== undefined }
+    if (recordReply(this.#residents, { address, message: during }, reply, stamp) !== undefined) {
       this.#tell(changeEventOf({ address }))
       return
     }
@@ -326,14 +430,3 @@ export class Post {
 
 const isTimer = ({ due }: Message, format: Format): boolean =>
   format !== undefined && due !== undefined
-
-/** The answer to a message that had no effect. */
-export const failureOf = (message: Message, reason: string): Message => ({
-  message_id: `${message.message_id}:failed`,
-  performative: 'failure',
-  sender: message.receiver,
-  receiver: message.sender,
-  content: { error: reason },
-  conversation_id: message.conversation_id,
-  in_reply_to: message.message_id,
-})

@@ -1,9 +1,12 @@
 /** Instances as snapshots hold them. The keys are in one order, whoever made the object, since digests are compared; what an
  *  earlier release did not have is left out while it is empty. */
+import type { Uploads } from './code-store.js'
 import { emptyInstance, emptyResident, enqueue } from './instances.js'
 import type { Counters, Instance, Resident } from './instances.js'
+import type { InvocationRecord } from './invocation-record.js'
+import type { KnownId } from './known-ids.js'
 import { Timers } from './timers.js'
-import type { Message, Waiting } from './types.js'
+import type { Message, NodeRecord, Waiting } from './types.js'
 
 type Contents = Pick<Instance, 'mailbox' | 'stateCharacters' | 'begun'> & {
   readonly state: readonly (readonly [string, string])[]
@@ -18,6 +21,22 @@ export type SavedInstance = Contents & {
   readonly key: string
   readonly counters: Counters
 }
+
+/** A JSON record of a snapshot. */
+export type SavedRecord =
+  | KnownId[]
+  | SavedInstance
+  | SavedResident
+  | { readonly invocations: readonly InvocationRecord[] }
+  | {
+      readonly nodes: [string, NodeRecord][]
+      readonly removed: string[]
+      readonly settings: [string, unknown][]
+      readonly post: unknown[]
+      readonly uploads?: Uploads
+      readonly pieces?: [string, string][]
+      readonly retired?: readonly number[]
+    }
 
 export const savedResident = (resident: Resident): SavedResident => ({
   agent: resident.agent,

@@ -57,6 +57,7 @@ export type Refusal =
   | 'queue-full'
   | 'breaker-open'
   | 'shed'
+  | 'dead-letters-full'
   | 'duplicate'
   | 'id-conflict'
   | 'ask-cycle'
@@ -151,7 +152,13 @@ export interface AgentPlan extends Offers {
 }
 
 /** What a running turn keeps of its agent. Hosts and secrets are always the current ones. */
-export type Deployment = Pick<AgentPlan, 'kind' | 'code' | 'limits' | 'env' | 'retry' | 'loading'>
+export type Deployment = Pick<
+  AgentPlan,
+  'kind' | 'code' | 'limits' | 'env' | 'retry' | 'loading'
+> & {
+  /** Since format 4: the hosts that it had, which tell a withdrawn grant from one that never existed. */
+  readonly hosts?: readonly string[] | undefined
+}
 
 /** What its owner wants of an agent. */
 export type Wanted = 'running' | 'suspended' | 'stopped'
@@ -222,6 +229,8 @@ export interface Parked {
   readonly until: number | null
   /** The steps that it waits for. */
   readonly steps: readonly number[]
+  /** What an operator must repair, and the agent's epoch at the time. A deployment ends the pause. */
+  readonly pause?: { readonly reason: string; readonly epoch: number } | undefined
 }
 
 /** What a dead letter keeps of its turns, for a replay. */
@@ -238,6 +247,8 @@ export interface DeadLetter extends History {
   readonly at: number
   /** The address of the instance that has the journal; the receiver may be a capability. */
   readonly address?: string | undefined
+  /** A cancellation may have cost the turn its compensation. */
+  readonly wasCancelled?: true | undefined
 }
 
 /** A node that has joined: where it answers, and whether it may have work. */

@@ -10,6 +10,8 @@ interface Contents {
   /** The first record: all that is not an agent. */
   readonly head: object
   readonly residents: readonly Resident[]
+  /** Further records, each of which holds some invocation records. */
+  readonly invocations: readonly object[]
   /** Records that are serialized already. */
   readonly sealed: readonly Buffer[]
   readonly codes: readonly { readonly sha256: string; readonly bytes: Buffer }[]
@@ -111,7 +113,7 @@ export class StateView {
   }
 
   *#jsonRecords(): Generator<Iterable<Buffer>> {
-    const { head, residents, sealed } = this.#contents
+    const { head, residents, invocations, sealed } = this.#contents
     yield piecesOf(head)
     for (const resident of residents) {
       const own = this.#take(resident)
@@ -119,6 +121,7 @@ export class StateView {
       for (const instance of own.instances) yield serialize(this.#take(instance))
       resident.views.delete(this)
     }
+    for (const chunk of invocations) yield [Buffer.from(JSON.stringify(chunk))]
     for (const bytes of sealed) yield [bytes]
   }
 

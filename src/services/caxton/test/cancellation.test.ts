@@ -1,7 +1,11 @@
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { ServerResponse } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import test from 'ava'
 import { until } from './support/commands.js'
 import { newGate, OneNode } from './support/one-node.js'
-import type { Reply } from './support/one-node.js'
+import type { Reply, Seen } from './support/one-node.js'
 
 const node = new OneNode()
 test.before(async (t) => {
@@ -69,3 +73,211 @@ for (const [name, body] of Object.entries(bodies)) {
     t.deepEqual(await asked, ['CancelledError', 'CancelledError', 200])
   })
 }
+
+const saga = (middle: string, before = ''): string =>
+  `${before}; await post('/book')
+   try { ${middle} } catch (error) { await post('/undo', error.name); throw error }`
+const callsOf = (seen: readonly Seen[]): string[] =>
+  seen.map(({ path, body }) => `${path} ${body}`.trim())
+const busy = { status: 503, headers: { 'retry-after': '3600' } }
+const logsOf = async (agent: string): Promise<string> =>
+  JSON.stringify(await node.http(`/v1/agents/${agent}/logs`))
+/** The key `parent` runs the saga, and any other waits until it is cancelled. */
+const family = (middle: string): string =>
+  saga(
+    middle,
+    `if (ctx.key !== 'parent') try { await ctx.signal('never') } finally { await ctx.sleep(content); await post('/refund', ctx.key) }`,
+  )
+
+test('all asked turns compensate before their cancelled asker does', async (t) => {
+  const seen = await node.deploy(
+    'tour',
+    family(`await Promise.all([ctx.ask('tour/a', 1), ctx.ask('tour/b', 200)])`),
+  )
+  await node.send('tour/parent@1')
+  for (const child of ['tour/a', 'tour/b']) await node.untilStatus(child, 'waiting')
+  t.like(await node.invocation('tour/a'), { parent: 'tour/parent@1' })
+
+  await cancel('tour/parent')
+
+  await node.untilStatus('tour/parent@1', 'cancelled')
+  t.deepEqual([seen.length, callsOf(seen).at(-1)], [4, '/undo CancelledError'])
+  t.like(await cancel('tour/parent@1'), { http: 200 })
+})
+
+test('a forced cancellation reaches the asked turn', async (t) => {
+  const seen = await node.deploy('forced', family(`await ctx.ask('forced/a', 1)`))
+  await node.send('forced/parent@1')
+  await node.untilStatus('forced/a', 'waiting')
+
+  await node.http('/v1/invocations/cancel', { id: 'forced/parent', force: true })
+
+  await until(() => seen.length === 2)
+  t.deepEqual(callsOf(seen), ['/book', '/refund a'])
+})
+
+for (const [name, option] of Object.entries({
+  expiring: 'timeoutMs: 300',
+  aborted: 'signal: AbortSignal.timeout(300)',
+})) {
+  test(`an ${name} question cancels the asked turn`, async (t) => {
+    const seen = await node.deploy(name, family(`await ctx.ask('${name}/a', 1, { ${option} })`))
+
+    await node.ask(`${name}/parent`)
+
+    await until(() => node.http(`/v1/invocations?agent=${name}/a&status=cancelled`), /@ask-/)
+    t.true(callsOf(seen).includes('/undo TimeoutError'))
+  })
+}
+
+test('a compensation that a cancellation has stopped is kept, and only its id replays it', async (t) => {
+  const seen = await node.deploy('cruise', saga(`throw new Error('sold out')`), (_, { length }) =>
+    length === 1 ? busy : 'ok',
+  )
+  await node.send('cruise/1@1')
+  await node.untilStatus('cruise/1', 'retrying')
+
+  await cancel('cruise/1')
+
+  await node.untilStatus('cruise/1@1', 'failed')
+  t.regex(String((await node.invocation('cruise/1@1')).error), /before POST .*undo succeeded/)
+  t.like(await node.http('/v1/queues/replay', { app: 'cruise' }), { replayed: 0, skipped: 1 })
+  await node.http('/v1/queues/replay', { id: 'cruise/1@1' })
+  await until(() => seen.length === 3)
+  t.deepEqual(seen[2], seen[1])
+})
+
+test('a replay leaves out an asked turn for whose failure its asker has compensated', async (t) => {
+  await node.deploy('till', `throw new ctx.FinalError('declined')`)
+  await node.deploy('buyer', `await ctx.ask('till', 1).catch(() => post('/undo'))`)
+  await node.ask('buyer')
+
+  t.like(await node.http('/v1/queues/replay', { app: 'till' }), { replayed: 0, skipped: 1 })
+})
+
+for (const type of ['text/event-stream', 'text/plain']) {
+  test(`a cancellation aborts a response that streams ${type}`, async (t) => {
+    const model = createServer()
+    await once(model.listen(0, '127.0.0.1'), 'listening')
+    t.teardown(() => model.close().closeAllConnections())
+    const origin = `http://127.0.0.1:${(model.address() as AddressInfo).port}`
+    const name = type.replace('/', '-')
+    await node.deploy(
+      name,
+      `return fetch('${origin}').then((got) => got.text()).catch(({ name }) => name)`,
+      undefined,
+      { hosts: [origin] },
+    )
+    const asked = node.ask(name)
+    const [, response] = (await once(model, 'request')) as [unknown, ServerResponse]
+    response.writeHead(200, { 'content-type': type }).write('data: token\n\n')
+
+    await Promise.all([cancel(name), once(response, 'close')])
+
+    t.is(await asked, 'CancelledError')
+  })
+}
+
+test('a request that has lost a race is not retried behind its compensation', async (t) => {
+  const seen = await node.deploy(
+    'ride',
+    `await Promise.race([ctx.fetch(url('/pay'), { retry: { attempts: 1000, delayMs: 20, delayMsMax: 20 } }), ctx.sleep(50)])
+     await post('/undo'); await ctx.signal('choice'); return 'ended'`,
+    ({ path }) => (path === '/pay' ? 503 : 'ok'),
+  )
+  const asked = node.ask('ride')
+  await until(() => callsOf(seen).includes('/undo') && !node.host.pool.has('ride'))
+
+  await node.http('/v1/invocations/signal', { id: 'ride', name: 'choice' })
+
+  t.is(await asked, 'ended')
+  // One attempt may have been under way.
+  t.true(callsOf(seen).slice(-2).includes('/undo'))
+})
+
+test('a request that is awaited or raced again after a lost race is still retried', async (t) => {
+  await node.deploy(
+    'beat',
+    `const job = ctx.fetch(url('/' + content), { retry: { delayMs: 100 } })
+     while ((await Promise.race([job, ctx.sleep(30)])) === null) {
+       await post('/progress')
+       if (content === 'once') break
+     }
+     return (await job).status`,
+    ({ path }, earlier) =>
+      path !== '/progress' && earlier.filter((one) => one.path === path).length < 2 ? 503 : 'ok',
+  )
+
+  t.deepEqual([await node.ask('beat', 'once'), await node.ask('beat', 'often')], [200, 200])
+})
+
+test('every call honours its deadline, and an unknown option gets a warning', async (t) => {
+  const respond = ({ path }: Seen): typeof busy | Promise<string> =>
+    path === '/busy' ? busy : newGate().opened
+  await node.deploy(
+    'prompt',
+    `const signal = AbortSignal.timeout(50)
+     return Promise.all([
+       ctx.fetch(url('/hang'), { timeoutMs: 50, timout: 1 }), ctx.fetch(url('/busy'), { timeoutMs: 200 }),
+       ctx.fetch(url('/hang'), { signal }), fetch(url('/hang'), { timeoutMs: 50 }), ctx.sleep(864e5, { signal }),
+       ctx.signal('a', 50), ctx.signal('a', { timeout: 50 }), ctx.signal('a', { signal }),
+     ].map((call) => call.catch(({ name }) => name)))`,
+    respond,
+  )
+  await node.deploy(
+    'swift',
+    `return ctx.fetch(url('/hang'), { timeoutMs: 50 }).catch(({ name }) => name)`,
+    respond,
+    { fast: true },
+  )
+
+  t.deepEqual(await node.ask('prompt'), Array(8).fill('TimeoutError'))
+  t.is(await node.ask('swift'), 'TimeoutError')
+  t.regex(await logsOf('prompt'), /ctx.fetch ignores the unknown option timout/)
+})
+
+test('a turn that exceeds its calls or their size can still compensate', async (t) => {
+  const many = await node.deploy(
+    'many',
+    saga(
+      `for (let n = 0; n < 995; n++) ctx.signal('never').catch(() => {}); for (;;) await post('/poll')`,
+    ),
+  )
+  const large = await node.deploy(
+    'large',
+    saga(`for (;;) await post('/page')`),
+    ({ path }) => (path === '/page' ? 'x'.repeat(6e6) : 'ok'),
+    { limits: { memoryBytes: 2 ** 27, turnMs: 60_000 } },
+  )
+
+  t.regex(JSON.stringify(await node.ask('many')), /more than 1000 calls/)
+  t.regex(JSON.stringify(await node.ask('large')), /more than 16777216 bytes/)
+  for (const seen of [many, large]) t.is(callsOf(seen).at(-1), '/undo LimitError')
+})
+
+test('a deployment names the turns that lose a host, which pause until it is granted again', async (t) => {
+  const script = saga(`await ctx.signal('go'); await post('/charge')`)
+  const seen = await node.deploy('moved', script)
+  await node.send('moved/1@1')
+  await node.untilStatus('moved/1', 'waiting')
+
+  const { warnings } = await node.http('/v1/agents', {
+    agents: [{ name: 'moved', code: btoa('export default () => {}') }],
+  })
+  await node.http('/v1/invocations/signal', { id: 'moved/1', name: 'go' })
+
+  t.regex(String(warnings), /no longer granted to moved.*moved\/1@1/)
+  await node.untilStatus('moved/1', 'paused')
+  await node.deploy('moved', script)
+  await node.untilStatus('moved/1@1', 'completed')
+  t.deepEqual(callsOf(seen), ['/book', '/charge'])
+})
+
+test('a message that a wait holds back gets a warning', async (t) => {
+  await node.deploy('expense', `ctx.send('mailer', 1); await ctx.signal('approval')`)
+
+  await node.send('expense@1')
+
+  await node.untilStatus('expense', 'waiting')
+  t.regex(await logsOf('expense'), /message to mailer leaves only when the turn ends.*ctx.ask/)
+})

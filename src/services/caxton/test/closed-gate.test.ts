@@ -5,9 +5,8 @@ import { newGate, OneNode } from './support/one-node.js'
 test('while the gate is closed, keys and timer ids are refused, and what began then ends under its old keys', async (t) => {
   t.timeout(300_000)
   const node = new OneNode()
-  await node.open()
+  await node.open({ format: undefined })
   t.teardown(() => node.close())
-  node.limitFormat(undefined)
   await node.deploy('other', `ctx.cancel('timer')`)
   let isDown = true
   const seen = await node.deploy(
@@ -52,9 +51,8 @@ test('while the gate is closed, keys and timer ids are refused, and what began t
 test('an agent gets the new rules with its next deployment, and a turn in flight ends under its old ones', async (t) => {
   t.timeout(300_000)
   const node = new OneNode()
-  await node.open()
+  await node.open({ format: 2 })
   t.teardown(() => node.close())
-  node.limitFormat(2)
   const gate = newGate()
   const script = (version: string): string =>
     `const start = ctx.now; const { status } = await post('/' + content)
@@ -86,9 +84,8 @@ test('an agent gets the new rules with its next deployment, and a turn in flight
 test('an agent of an earlier release handles its next message when a sleeping turn is cancelled', async (t) => {
   t.timeout(300_000)
   const node = new OneNode()
-  await node.open()
+  await node.open({ format: 2 })
   t.teardown(() => node.close())
-  node.limitFormat(2)
   const seen = await node.deploy(
     'old',
     `if (content === 'doze') await Promise.all([new Promise((done) => setTimeout(done, 864e5)), post('/')])
@@ -103,4 +100,38 @@ test('an agent of an earlier release handles its next message when a sleeping tu
 
   t.regex(JSON.stringify(await dozing), /was cancelled/)
   t.is(await node.ask('old', 'next'), 'next')
+})
+
+test('replies, dead letters and waiting turns outlast the move to records', async (t) => {
+  t.timeout(300_000)
+  const node = new OneNode()
+  await node.open({ format: 3 })
+  t.teardown(() => node.close())
+  let status = 400
+  const seen = await node.deploy(
+    'old',
+    `if (content === 'ask') return ctx.ask('old/child', 'wait')
+     if (content === 'wait') return ctx.signal('go', 1)
+     if (content === 'pay' && !(await post('/pay')).ok) throw new Error('declined')
+     return content`,
+    () => status,
+  )
+  await node.ask('old/done', 'hello', { message_id: '1' })
+  await node.ask('old/failed', 'pay', { message_id: '1' })
+  await node.send('old/parent@1', 'ask')
+  await node.untilStatus('old/child', 'waiting')
+  t.is(node.host.machine.post.records, undefined)
+  t.like(await node.http('/v1/queues/discard', { app: 'old' }), { code: 'ERR_GATE_CLOSED' })
+
+  node.openGates()
+  status = 200
+  await node.http('/v1/invocations/signal', { id: 'old/child', name: 'go', content: 'went' })
+  await node.http('/v1/queues/replay', { app: 'old' })
+
+  for (const [key, content] of Object.entries({ done: 'hello', failed: 'pay', parent: 'went' }))
+    t.like(await node.http('/v1/invocations/result', { id: `old/${key}@1` }), {
+      status: 'completed',
+      reply: { content },
+    })
+  t.deepEqual(seen, [seen[0], seen[0]])
 })

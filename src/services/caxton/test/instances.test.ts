@@ -38,7 +38,11 @@ test('entries without the format know no keys, no ids per receiver and no table 
 
   t.like(answer, { refused: [null, 'duplicate', 'agent-not-found'] })
   t.deepEqual(waitingOf(replica, 'a'), ['later'])
-  t.is(replica.machine.post.deadLetters.get('3')?.reason, 'agent-not-found')
+  t.is(
+    replica.machine.post.ledger.deadLetters().find((each) => each.message.message_id === '3')
+      ?.reason,
+    'agent-not-found',
+  )
 })
 
 test('a message that is repeated while the gate opens is taken once', (t) => {

@@ -86,8 +86,10 @@ test('a running turn keeps its code and env through deployments, and gets the cu
   await node.deploy('support', script('newest'), undefined, { env: { TONE: 'cold' }, hosts: [] })
   await signal('support/ada', 'go')
 
-  t.regex(String(await asked), /^old,warm,support may not reach/)
+  await untilStatus('support/ada', 'paused')
   t.is(pathsOf(seen), '/model /refund')
+  await node.deploy('support', script('newest'))
+  t.is(await asked, 'old,warm,ok')
   await node.deploy('support', 'return ctx.env.TONE', undefined, { env: { TONE: 'last' } })
   t.is(await node.ask('support/ada'), 'last')
   t.deepEqual(node.host.machine.residents.get('support')?.agent.earlier, {})

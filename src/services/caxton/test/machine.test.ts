@@ -69,8 +69,8 @@ test('a message that fails four times becomes a dead letter, and its asker hears
 
   const { post } = replica.machine
   t.deepEqual(waitingOf(replica, 'a'), [])
-  t.is(post.deadLetters.get('1')?.reason, 'broken')
-  t.is(post.answers.get('1')?.performative, 'failure')
+  t.is(post.ledger.deadLetters().find((each) => each.message.message_id === '1')?.reason, 'broken')
+  t.is(post.ledger.replyTo('1')?.performative, 'failure')
   t.deepEqual(replica.apply({ kind: 'revive', at: 0, conversation: null, since: 0 }), {
     kind: 'done',
     count: 1,
@@ -130,7 +130,11 @@ test('no full mailbox, brake or missing agent makes a queued message vanish', (t
 
   t.deepEqual(replica.apply({ kind: 'replay', at: 0, messages }), { kind: 'done', count: 1 })
   t.deepEqual(waitingOf(replica, 'a'), ['1', '2', '3', '4'])
-  t.is(replica.machine.post.deadLetters.get('5')?.reason, 'agent-not-found')
+  t.is(
+    replica.machine.post.ledger.deadLetters().find((each) => each.message.message_id === '5')
+      ?.reason,
+    'agent-not-found',
+  )
 })
 
 test('an upload goes on behind a snapshot that fell between its parts', async (t) => {
@@ -195,7 +199,7 @@ test('an agent cannot answer in the place of another', (t) => {
     }),
   )
 
-  t.is(replica.machine.post.answers.get('order-7'), undefined)
+  t.is(replica.machine.post.ledger.replyTo('order-7'), undefined)
 })
 
 test('a drain refuses clients, and not the questions of the turns that it waits for', (t) => {

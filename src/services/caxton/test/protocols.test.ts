@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { SendMessageRequest, TaskState } from '@a2a-js/sdk'
+import { ListTasksRequest, SendMessageRequest, TaskState } from '@a2a-js/sdk'
 import type { Task } from '@a2a-js/sdk'
 import { ClientFactory } from '@a2a-js/sdk/client'
 import type { Client as A2aClient } from '@a2a-js/sdk/client'
@@ -226,4 +226,139 @@ test.serial('a long id is kept as a string, and hidden data is refused', async (
     '[1,null,3]',
     '{}',
   ])
+})
+
+async function mcpClient(mode: 'legacy' | 'auto'): Promise<Client> {
+  const client = new Client({ name: 'test', version: '1' }, { versionNegotiation: { mode } })
+  await client.connect(
+    new StreamableHTTPClientTransport(new URL(`http://${node.host.listening}/mcp`)),
+  )
+  return client
+}
+
+test.serial('with sessionKeys, MCP calls without a session share no state', async (t) => {
+  await node.deploy('private', counting, undefined, { sessionKeys: true })
+
+  for (const client of [await mcpClient('auto'), await mcpClient('auto')]) {
+    t.teardown(() => client.close())
+    const result = await client.callTool({ name: 'private', arguments: { message: 'hi' } })
+    t.regex(JSON.stringify(result), /"[\da-f-]{36} 1"/)
+  }
+})
+
+for (const [year, mode] of [
+  [2025, 'legacy'],
+  [2026, 'auto'],
+] as const) {
+  test.serial(`an MCP client of ${year} cancels its invocation`, async (t) => {
+    const name = `undone${year}`
+    const seen = await node.deploy(
+      name,
+      `await ctx.signal('go').catch(({ name }) => post('/undo', name))`,
+    )
+    const [client, abort] = [await mcpClient(mode), new AbortController()]
+    t.teardown(() => client.close())
+    const call = client.callTool({ name, arguments: { message: 'hi' } }, { signal: abort.signal })
+    await node.untilStatus(name, 'waiting')
+
+    abort.abort()
+
+    await t.throwsAsync(call, { any: true })
+    await until(() => seen.length === 1)
+    t.is(seen[0]?.body, 'CancelledError')
+  })
+
+  test.serial(`a cancelled proxy cancels its call at an MCP server of ${year}`, async (t) => {
+    const { url, calls, close } = await serveMcp(year)
+    t.teardown(close)
+    const id = `tools${year}/ada@1`
+    await node.http('/v1/agents', { agents: await readApp(url, { name: `tools${year}` }) })
+    await node.ask(`tools${year}/ada`, { tool: 'greet' })
+    await node.send(id, { tool: 'greet', arguments: { hangs: true } })
+    await until(() => calls.length === 2)
+
+    await node.http('/v1/invocations/cancel', { id })
+
+    await node.untilStatus(id, 'cancelled')
+    await until(() => calls.length === 3)
+    t.is(calls[2], 'aborted')
+  })
+}
+
+test.serial('a cancelled A2A proxy ends after its remote task has compensated', async (t) => {
+  const seen = await node.deploy(
+    'distant',
+    `try { await ctx.signal('go') } finally { await post('/undo') }`,
+  )
+  await node.http('/v1/agents', {
+    agents: await readApp(`http://${node.host.listening}/a2a/distant`, { name: 'near' }),
+  })
+  await node.send('near@1', 'hi')
+  await node.untilStatus('distant', 'waiting')
+
+  await node.http('/v1/invocations/cancel', { id: 'near@1' })
+
+  await node.untilStatus('near@1', 'cancelled')
+  t.is(seen.length, 1)
+})
+
+test.serial(
+  'A2A contexts that use one message id get their own replies, once, and are listed',
+  async (t) => {
+    await node.deploy(
+      'desk',
+      `if (message.conversation_id === 'slow') await ctx.signal('go'); ${counting}`,
+    )
+    const client = await a2aClient('desk')
+    const list = (given: object): ReturnType<A2aClient['listTasks']> =>
+      client.listTasks(ListTasksRequest.fromJSON(given))
+
+    for (const [context, count] of [
+      ['ann', 1],
+      ['bob', 2],
+      ['', 3],
+      ['bob', 2],
+      ['ann', 1],
+      ['', 3],
+    ] as const)
+      t.like(await client.sendMessage(a2aRequest('1', context)), {
+        parts: [{ content: { value: `undefined ${count}` } }],
+      })
+    await client.sendMessage(a2aRequest('2', 'slow', { returnImmediately: true }))
+
+    const first = await list({ pageSize: 3 })
+    t.like(first, { totalSize: 4, tasks: [{ id: 'desk@2' }] })
+    t.like(await list({ pageToken: first.nextPageToken }), {
+      nextPageToken: '',
+      tasks: [{ contextId: 'ann' }],
+    })
+    t.like(await list({ status: 'TASK_STATE_WORKING' }), { totalSize: 1 })
+    t.like(await list({ contextId: 'bob' }), { totalSize: 1 })
+  },
+)
+
+test.serial('a node that stops leaves a waiting A2A client a working task', async (t) => {
+  const stopping = new OneNode()
+  await stopping.open()
+  t.teardown(() => stopping.close())
+  await stopping.deploy('slow', `return ctx.signal('go')`)
+  const client = await new ClientFactory().createFromUrl(
+    `http://${stopping.host.listening}/a2a/slow/`,
+  )
+  const sent = client.sendMessage(a2aRequest('1', 'ann'))
+  await stopping.untilStatus('slow', 'waiting')
+
+  await stopping.host.close()
+
+  t.like(await sent, { id: 'slow@1', status: { state: TaskState.TASK_STATE_WORKING } })
+})
+
+test.serial('behind a proxy that ends TLS, the agent card names https', async (t) => {
+  await node.deploy('carded', '')
+  const url = `http://${node.host.listening}/a2a/carded/.well-known/agent-card.json`
+
+  for (const headers of [{ 'x-forwarded-proto': 'https' }, { forwarded: 'for=x;proto=https' }])
+    t.like(await (await fetch(url, { headers })).json(), {
+      url: `https://${node.host.listening}/a2a/carded`,
+    })
 })

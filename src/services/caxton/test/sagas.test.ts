@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict'
+import { hash } from 'node:crypto'
 import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { setImmediate } from 'node:timers/promises'
 import test from 'ava'
 import { deploy } from '../api/agents.js'
+import { lookUp, statusOf } from '../invocations/report.js'
 import { readMessages } from '../messages/intake.js'
 import { AgentLogs } from '../observe/agent-logs.js'
 import { localNodeId, startLocalNode } from '../sdk/local-node.js'
@@ -21,13 +23,13 @@ const faults = ['kill', 'deploy', 'settings', 'replay', 'cancel', 'suspend'] as 
 /** Runs the tree in its message. Every request carries the prompt, the env, the state, the clock and earlier answers. */
 const sourceOf = (
   prompt: number,
-): string => `export default async ({ content, message_id: id }, ctx) => {
+): string => `export default async ({ content: { tree, id } }, ctx) => {
   const history = (ctx.state.get('history') ?? '') + id
   ctx.state.set('history', history)
   let known = ''
-  const post = async (path) => {
+  const post = async (path, options) => {
     const body = [${prompt}, ctx.env.TONE, history, ctx.now, Math.random(), known].join()
-    const { ok, body: text } = await ctx.fetch('https://bank.test/' + id + path, { method: 'POST', body })
+    const { ok, body: text } = await ctx.fetch('https://bank.test/' + id + path, { method: 'POST', body, ...options })
     if (!ok) throw new Error('refused')
     known = text
   }
@@ -38,7 +40,10 @@ const sourceOf = (
   const run = async ([kind, left, right], path) => {
     if (kind === 'post') return post(path)
     if (kind === 'sleep') return Promise.race([ctx.sleep(5), ctx.signal('never')])
-    if (kind === 'ask') return ctx.ask('saga/helper-' + id, ['post'])
+    const ask = (tree, options) => ctx.ask('saga/' + id + path, { tree, id: id + path + '/child' }, options)
+    if (kind === 'ask') return ask(['saga', ['post'], ['post']])
+    if (kind === 'hasty-ask') return ask(['then', ['sleep'], ['post']], { timeoutMs: 1 + 500 * Math.random() })
+    if (kind === 'hasty-post') return post(path, { timeoutMs: 200, retry: { delayMs: 300 } })
     if (kind === 'all') return both([run(left, path + '/0'), run(right, path + '/1')])
     if (kind === 'fallback') return run(left, path + '/0').catch(() => run(right, path + '/1'))
     try {
@@ -49,13 +54,15 @@ const sourceOf = (
       throw error
     }
   }
-  await run(content, '')
+  await run(tree, '')
 }`
+
+const addressOf = (number: number): string => `saga/${number % (sagaCount * 0.75)}`
 
 function treeOf(random: () => number, depth: number): unknown[] {
   const kinds =
     depth === 0
-      ? ['post', 'post', 'post', 'sleep', 'ask']
+      ? ['post', 'post', 'post', 'post', 'sleep', 'ask', 'hasty-ask', 'hasty-post']
       : ['saga', 'saga', 'then', 'all', 'fallback']
   const kind = kinds[Math.floor(random() * kinds.length)]
   return depth === 0 ? [kind] : [kind, treeOf(random, depth - 1), treeOf(random, depth - 1)]
@@ -63,7 +70,11 @@ function treeOf(random: () => number, depth: number): unknown[] {
 
 /** The real sandbox, delivery and state machine, and a bank that often fails, also after it has taken a request. */
 class Rig {
-  readonly requests: { readonly path: string; readonly key: string | null }[] = []
+  readonly requests: {
+    readonly path: string
+    readonly key: string | null
+    readonly body: string
+  }[] = []
   readonly #random: () => number
   #machine = new AgentMachine()
   #node = this.#start()
@@ -79,7 +90,7 @@ class Rig {
   }
 
   get reasons(): string[] {
-    return this.#machine.post.deadLetters.entries().map(([, { reason }]) => reason)
+    return this.#machine.post.ledger.deadLetters().map(({ reason }) => reason)
   }
 
   /** Two messages share each key, so a replay may find another state. */
@@ -91,9 +102,9 @@ class Rig {
       moves: [{ agent: 'saga', epoch: 1, to: localNodeId }],
     })
     const messages = Array.from({ length: sagaCount }, (_, number) => ({
-      receiver: `saga/${number % (sagaCount * 0.75)}`,
+      receiver: addressOf(number),
       message_id: `m${number}`,
-      content: treeOf(this.#random, 3),
+      content: { tree: treeOf(this.#random, 3), id: `m${number}` },
     }))
     await this.#node.delivery.router.send(readMessages(messages))
   }
@@ -124,6 +135,42 @@ class Rig {
         await this.#commit({ kind: 'cancel', format: 3, at, address, message, force: false })
   }
 
+  /** Takes a backup, and restores it after some more requests. @returns the requests of the history that it has discarded. */
+  async restore(): Promise<Rig['requests']> {
+    await this.#node.close()
+    const bytes = await buffer(this.#machine.snapshot())
+    const keptCount = this.requests.length
+    this.#node = this.#start()
+    await until(() => this.requests.length >= keptCount + 60 || this.isIdle)
+    await this.#commit({ kind: 'want', at: 0, agents: ['saga'], wanted: 'suspended' })
+    await this.#restart()
+    const sha256 = hash('sha256', bytes)
+    await this.#node.delivery.proposals.storeCode({
+      sha256,
+      offset: 0,
+      totalBytes: bytes.length,
+      bytes,
+    })
+    check(this.requests)
+    const discarded = this.requests.splice(keptCount)
+    await this.#commit({ kind: 'restore', at: Date.now(), sha256 })
+    const epoch = this.#machine.residents.get('saga')?.agent.epoch ?? 0
+    await this.#commit({ kind: 'place', at: 0, moves: [{ agent: 'saga', epoch, to: localNodeId }] })
+    return discarded
+  }
+
+  checkStatuses(): void {
+    for (let number = 0; number < sagaCount; number += 1) {
+      const found = lookUp(this.#machine, { address: addressOf(number), message: `m${number}` })
+      assert.match(
+        String(found && statusOf(this.#machine, found)),
+        /^(completed|failed|cancelled)$/,
+      )
+    }
+    for (const { message_id: id, reply } of this.#machine.post.records?.saveChunks().flat() ?? [])
+      assert.ok(reply, `${id} has no result`)
+  }
+
   close(): Promise<void> {
     return this.#node.close()
   }
@@ -141,16 +188,20 @@ class Rig {
       hosts: ['bank.test'],
       retry: { attempts: 2, delayMs: 2 },
     }
-    await deploy({ pool, proposals: delivery.proposals, machine: this.#machine, format: 3 }, [
+    await deploy({ pool, proposals: delivery.proposals, machine: this.#machine, format: 4 }, [
       agent,
     ])
   }
 
   /** Only a replay runs on other code or state, so nothing else may depart from its journal. */
   async #replay(): Promise<void> {
-    for (const [id, { journal }] of this.#machine.post.deadLetters.entries()) {
+    for (const { message, journal } of this.#machine.post.ledger.deadLetters()) {
       const earliest = journal?.find(({ kind }) => kind === 'replay' || kind === 'divergence')
-      assert.notEqual(earliest?.kind, 'divergence', `${id} departed from its journal`)
+      assert.notEqual(
+        earliest?.kind,
+        'divergence',
+        `${message.message_id} departed from its journal`,
+      )
     }
     await this.#commit({ kind: 'revive', at: Date.now(), conversation: null, since: 0 })
   }
@@ -165,8 +216,14 @@ class Rig {
   }
 
   #start(): LocalNode {
-    const respond = async ({ url, headers }: Request): Promise<Response> => {
-      this.requests.push({ path: new URL(url).pathname, key: headers.get('idempotency-key') })
+    const respond = async (request: Request): Promise<Response> => {
+      const seen = {
+        path: new URL(request.url).pathname,
+        key: request.headers.get('idempotency-key'),
+        body: '',
+      }
+      this.requests.push(seen)
+      seen.body = (await request.text()).replace(/,\d{13},/, ',')
       const luck = this.#random()
       await setImmediate()
       if (luck < 0.15) throw new Error('connection reset')
@@ -190,19 +247,39 @@ function check(requests: Rig['requests']): void {
   assert.equal(new Set(keys.values()).size, keys.size, 'two effects share a key')
 }
 
-test('under kills, deployments, changed settings, cancellations and replays, no effect has two keys or follows its compensation', async (t) => {
-  const totals = { requests: 0, compensations: 0, departures: 0 }
+/** @returns how many calls the restore has repeated. */
+function checkRestore(discarded: Rig['requests'], kept: Rig['requests']): number {
+  const repeated = discarded.filter(({ path, body, key }) => {
+    assert.equal(
+      kept.find((each) => each.key === key)?.path ?? path,
+      path,
+      `another call got the key of ${path}`,
+    )
+    const again = kept.find((each) => each.path === path)
+    if (again?.body === body)
+      assert.equal(again.key, key, `${path} got another key after the restore`)
+    return again?.body === body
+  })
+  return repeated.length
+}
+
+test('under kills, restores, deployments, cancellations, deadlines and replays, no effect has two keys or follows its compensation', async (t) => {
+  const totals = { requests: 0, compensations: 0, departures: 0, repetitions: 0 }
 
   for (let seed = first; seed <= last; seed += 1) {
     t.timeout(300_000)
     const rig = new Rig(seed)
     try {
       await rig.begin()
+      await until(() => rig.requests.length >= 10 * ((seed - 1) % 3))
+      const discarded = await rig.restore()
       await rig.disturb()
       await until(() => rig.isIdle)
       await rig.inject('replay')
       await until(() => rig.isIdle)
       check(rig.requests)
+      rig.checkStatuses()
+      totals.repetitions += checkRestore(discarded, rig.requests)
     } catch (cause) {
       throw new Error(`seed ${seed}: ${(cause as Error).message}`, { cause })
     } finally {

@@ -83,7 +83,9 @@ test('a view shows the state at its entry, whatever is applied before it is read
 
     for (const [step, { wanted, view }] of taken.entries())
       t.is(await view.digest(), wanted, `seed ${seed}, step ${step}`)
-    t.true(machine.agents().some(({ turns }) => turns > 0) || machine.post.deadLetters.size > 0)
+    t.true(
+      machine.agents().some(({ turns }) => turns > 0) || machine.post.ledger.deadLetterCount > 0,
+    )
     t.true([...machine.residents.values()].every(({ views }) => views.size === 0))
   }
 })

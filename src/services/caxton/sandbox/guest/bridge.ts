@@ -64,6 +64,8 @@ export interface Bridge {
   readonly call: (request: object, listener: Listener) => () => void
   /** Runs a task when no promise job is left. @returns false if too many ran in a row. */
   readonly defer: (task: () => void) => boolean
+  /** Checks the option `timeoutMs`. Absent on nodes of earlier releases. */
+  readonly timeoutOf?: (given: unknown) => number | undefined
   readonly isInTurn: () => boolean
   readonly onTurnEnd: (listener: () => void) => void
   readonly toBase64: (bytes: Uint8Array) => string

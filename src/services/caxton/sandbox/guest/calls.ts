@@ -1,5 +1,7 @@
 import type { FetchAnswer, Listener } from './bridge.js'
 import { causesOf, describeError, log } from './console.js'
+import { Races } from './races.js'
+import type { StartedCall } from './races.js'
 
 /** A loop of zero-delay timers must not keep the answers out that it waits for. */
 const deferredInRowMax = 100
@@ -9,9 +11,10 @@ const callErrors = new WeakSet<object>()
 
 /** What a turn waits for. */
 export class OpenCalls {
+  readonly races = new Races()
   readonly #listeners = new Map<number, Listener>()
   /** The calls that the host has not heard of yet. */
-  readonly #fresh = new Map<number, object>()
+  readonly #fresh = new Map<number, StartedCall>()
   readonly #aborted: number[] = []
   readonly #deferred: (() => void)[] = []
   /** Calls are counted in each turn, so that a turn that runs again finds its answers. */
@@ -36,6 +39,7 @@ export class OpenCalls {
     const listener = this.#listeners.get(id)
     if (listener === undefined) return
     this.#listeners.delete(id)
+    this.races.answered(id)
     const { value, error, name } = JSON.parse(text) as {
       value?: unknown
       error?: string
@@ -71,11 +75,17 @@ export class OpenCalls {
   }
 
   /** What was started and cancelled since the host last heard. */
-  takeNews(): { calls: object[]; aborted?: number[] } {
+  takeNews(): { calls: object[]; aborted?: number[]; outraced?: number[] } {
     const calls = [...this.#fresh.values()]
     this.#fresh.clear()
     this.#deferredInRow = 0
-    return this.#aborted.length === 0 ? { calls } : { calls, aborted: this.#aborted.splice(0) }
+    const aborted = this.#aborted.splice(0)
+    const outraced = this.races.update(calls, (id) => this.#listeners.has(id))
+    return {
+      calls,
+      ...(aborted.length > 0 && { aborted }),
+      ...(outraced.length > 0 && { outraced }),
+    }
   }
 }
 

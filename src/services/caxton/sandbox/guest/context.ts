@@ -4,6 +4,15 @@ import { fetchCall, fetchResult } from './fetch.js'
 import type { FetchOptions } from './fetch.js'
 import { host } from './host.js'
 import { said } from './offers.js'
+import {
+  fetchDeadline,
+  milliseconds,
+  readOptions,
+  signalOf,
+  waitDeadline,
+  warn,
+} from './options.js'
+import type { Deadline } from './options.js'
 import { openCalls, turn } from './turn.js'
 import { copy, mode, toJson } from './values.js'
 
@@ -27,22 +36,35 @@ const state = {
   keys: (prefix = ''): string[] => [...texts.keys()].filter((key) => key.startsWith(prefix)),
 }
 
-const call = (request: object): Promise<unknown> =>
-  new Promise((resolve, reject) => openCalls().start(request, { resolve, reject }))
+/** A sleep above this is worth a warning about the messages that it holds back. */
+const longSleepMs = 5_000
 
-/** A wait has no effect, so one that has lost a race does not keep its turn from ending. */
-const wait = (request: object): Promise<unknown> =>
-  new Promise((resolve, reject) =>
-    openCalls().start(request, { resolve, reject, isOptional: () => true }),
-  )
-
-function milliseconds(what: string, given: unknown): number {
-  if (typeof given === 'number' && Number.isFinite(given)) return given
-  throw new TypeError(`${what} must be a number of milliseconds, and is ${String(given)}`)
+function call(
+  request: object,
+  { timeoutMs, signal }: Deadline = {},
+  isOptional = (): boolean => false,
+): Promise<unknown> {
+  return new Promise((resolve, reject) => {
+    if (signal?.aborted === true) throw signal.reason
+    const cancel = openCalls().start({ ...request, timeoutMs }, { resolve, reject, isOptional })
+    signal?.addEventListener('abort', () => {
+      cancel()
+      reject(signal.reason as Error)
+    })
+  })
 }
 
-const timeoutOf = (options: { timeoutMs?: unknown } | null): number | undefined =>
-  options?.timeoutMs === undefined ? undefined : milliseconds('timeoutMs', options.timeoutMs)
+/** A wait has no effect, so one that has lost a race does not keep its turn from ending. */
+const wait = (request: object, deadline: Deadline): Promise<unknown> =>
+  call(request, deadline, () => true)
+
+function warnOfHeldMessages(method: string): void {
+  const to = turn().sends.find((sent) => sent.to !== undefined)?.to
+  if (to !== undefined)
+    warn(
+      `the message to ${to} leaves only when the turn ends, after ${method}; use ctx.ask to deliver it before the wait`,
+    )
+}
 
 /** Ends a turn without another try. */
 class FinalError extends Error {
@@ -72,19 +94,18 @@ export const ctx = {
   send(to: unknown, content: unknown, options: { afterMs?: unknown } | null = {}): void {
     const { sends, elapsedMs } = turn()
     const delay = typeof options?.afterMs === 'number' && { afterMs: options.afterMs + elapsedMs }
-    sends.push({ json: sentJson({ ...options, ...delay, to: String(to) }, content) })
+    const json = sentJson({ ...readOptions('send', options), ...delay, to: String(to) }, content)
+    sends.push(delay === false ? { json, to: String(to) } : { json })
   },
-  reply(content: unknown, { performative }: { performative?: string } = {}): void {
+  reply(content: unknown, options?: unknown): void {
+    const { performative } = readOptions('reply', options)
     const own = turn()
     const { sender, message_id: inReplyTo } = own.message
     own.sends.push({ json: sentJson({ to: sender, inReplyTo, performative }, content) })
     own.isAnswered = true
   },
-  after(
-    afterMs: unknown,
-    content: unknown,
-    { id }: { id?: string | number } = {},
-  ): string | undefined {
+  after(afterMs: unknown, content: unknown, options?: unknown): string | undefined {
+    const { id } = readOptions('after', options) as { id?: string | number }
     const own = turn()
     const { receiver, message_id: message } = own.message
     const timer = String(id ?? `${message}#${++own.timers}`)
@@ -103,17 +124,22 @@ export const ctx = {
     own.cancels.push(String(id))
   },
   ask: (to: unknown, content: unknown, options = {}): Promise<unknown> =>
-    call({ op: 'ask', to: String(to), content: copy(content), timeoutMs: timeoutOf(options) }),
-  sleep: (ms: unknown): Promise<unknown> =>
-    wait({ op: 'sleep', ms: milliseconds('the argument of ctx.sleep', ms), isAwaited: true }),
+    call({ op: 'ask', to: String(to), content: copy(content) }, waitDeadline('ask', options)),
+  sleep(given: unknown, options?: unknown): Promise<unknown> {
+    const ms = milliseconds('the argument of ctx.sleep', given)
+    const signal = signalOf('sleep', readOptions('sleep', options).signal)
+    if (ms > longSleepMs) warnOfHeldMessages('ctx.sleep')
+    return wait({ op: 'sleep', ms, isAwaited: true }, { signal })
+  },
   signal(name: unknown, options = {}): Promise<unknown> {
     if (typeof name !== 'string' || name === '' || name.length > 128)
       throw new TypeError('the name of a signal must be text of 1 to 128 characters')
-    return wait({ op: 'signal', name, timeoutMs: timeoutOf(options) })
+    warnOfHeldMessages('ctx.signal')
+    return wait({ op: 'signal', name }, waitDeadline('signal', options))
   },
   FinalError,
   fetch: async (url: unknown, options: FetchOptions = {}): Promise<object> =>
-    fetchResult((await call(fetchCall(url, options))) as FetchAnswer),
+    fetchResult((await call(fetchCall(url, options), fetchDeadline(options))) as FetchAnswer),
   log,
   write(text: unknown): void {
     if (typeof text !== 'string')

@@ -8,9 +8,11 @@ import { ctx } from './context.js'
 import { host } from './host.js'
 import { dispatch, offersOf } from './offers.js'
 import type { AgentModule } from './offers.js'
+import { fetchDeadline } from './options.js'
+import { watchRaces } from './races.js'
 import { random, reseed } from './random.js'
 import { current, openCalls, turn } from './turn.js'
-import { mode } from './values.js'
+import { mode, resultJson } from './values.js'
 
 export { start } from './context.js'
 export { connect } from './host.js'
@@ -18,7 +20,9 @@ export { connect } from './host.js'
 let agent: AgentModule
 /** How the handler ended. */
 let outcome:
-  { readonly error: unknown } | { readonly stateAtReturn: string | undefined } | undefined
+  | { readonly error: unknown }
+  | { readonly stateAtReturn: string | undefined; readonly result: string | undefined }
+  | undefined
 /** Recorded turns of earlier releases ended when their handler returned, whatever was still open. */
 let endsAtReturn = false
 const turnEndListeners: (() => void)[] = []
@@ -27,6 +31,7 @@ const bridge: Bridge = {
   host,
   call: (request, listener) => openCalls().start(request, listener),
   defer: (task) => openCalls().defer(task),
+  timeoutOf: (timeoutMs) => fetchDeadline({ timeoutMs }).timeoutMs,
   isInTurn: () => current.turn !== undefined,
   onTurnEnd: (listener) => turnEndListeners.push(listener),
   toBase64,
@@ -40,6 +45,9 @@ export function prepare(seed: string, scriptVersion: string): void {
   reseed(seed)
   mode.isStrict = Number(scriptVersion) >= 1
   mode.refusesHiddenData = Number(scriptVersion) >= 2
+  mode.honoursDeadlines = Number(scriptVersion) >= 3
+  if (mode.honoursDeadlines)
+    watchRaces((entrants) => current.turn && openCalls().races.begin(entrants))
 }
 
 export function adopt(exports: AgentModule): void {
@@ -107,9 +115,10 @@ export function take(): string {
     throw new Error(`a call that was not awaited failed: ${describeError(failedCall)}`)
   const state = outcome.stateAtReturn ?? stateJson()
   const rest = cancels === undefined ? '' : `,"cancels":${JSON.stringify(cancels)}`
+  const result = outcome.result === undefined ? '' : `,"result":${outcome.result}`
   let sent = ''
   for (const { json } of turn().sends) sent += sent === '' ? json : `,${json}`
-  return `{"kind":"done","state":${state},"sends":[${sent}]${rest}}`
+  return `{"kind":"done","state":${state},"sends":[${sent}]${rest}${result}}`
 }
 
 /** QuickJS tells of each promise that is rejected without a handler, and again when it gets one. */
@@ -121,7 +130,8 @@ export function track(promise: unknown, reason: unknown, isHandled: boolean): vo
 function finish(value: unknown): void {
   const own = turn()
   if (own.message.ask === true && !own.isAnswered) ctx.reply(value)
-  outcome = { stateAtReturn: endsAtReturn ? stateJson() : undefined }
+  const result = own.isAnswered || value === undefined ? undefined : resultJson(value)
+  outcome = { stateAtReturn: endsAtReturn ? stateJson() : undefined, result }
 }
 
 function stateJson(): string {

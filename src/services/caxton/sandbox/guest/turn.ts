@@ -5,8 +5,8 @@ import { OpenCalls } from './calls.js'
 export interface Turn {
   readonly message: Message
   readonly changes: Map<string, string | null>
-  /** Each `Sent` as JSON, so that a content is serialized only once. */
-  sends: { readonly json: string; readonly timer?: string }[]
+  /** Each `Sent` as JSON, so that a content is serialized only once. `to` is set for an undelayed `ctx.send`. */
+  sends: { readonly json: string; readonly timer?: string; readonly to?: string }[]
   cancels: string[] | undefined
   /** Made with the first call: most turns have none. */
   calls: OpenCalls | undefined

@@ -1,5 +1,5 @@
 /** Code that was deployed before values were checked keeps the conversions of `JSON.stringify`. */
-export const mode = { isStrict: false, refusesHiddenData: false }
+export const mode = { isStrict: false, refusesHiddenData: false, honoursDeadlines: false }
 
 const remedies: Readonly<Record<string, string>> = {
   Map: 'convert it with Object.fromEntries() or [...map]',
@@ -16,6 +16,22 @@ export function toJson(value: unknown): string {
   if (text === undefined) throw notSerializable(`a ${typeof value}`, '')
   return text
 }
+
+const resultCharactersMax = 256 * 1024
+
+/** What a handler returned to a sender that did not ask. It may have done so by accident, so no value fails the turn. */
+export function resultJson(value: unknown): string {
+  try {
+    const isTooLong = typeof value === 'string' && value.length > resultCharactersMax
+    const text = isTooLong ? value : toJson(value)
+    if (text.length <= resultCharactersMax) return text
+    return unavailable(`the result has more than ${resultCharactersMax} characters; use ask`)
+  } catch (error) {
+    return unavailable(String(error))
+  }
+}
+
+const unavailable = (reason: string): string => JSON.stringify({ unavailable: reason })
 
 export function copy(value: unknown): unknown {
   return typeof value === 'string' ? value : JSON.parse(toJson(value))

@@ -9,7 +9,7 @@ const redirectStatuses = [301, 302, 303, 307, 308]
 const emptyStatuses = [204, 205, 304]
 const redirectsMax = 20
 
-type Init = RequestInit & { readonly retry?: unknown }
+type Init = RequestInit & { readonly retry?: unknown; readonly timeoutMs?: unknown }
 
 /** Some HTTP libraries pass on an option of theirs that has the same name. */
 const isOwnRetry = (given: unknown): boolean =>
@@ -22,6 +22,7 @@ class Request extends Body {
   readonly redirect: RequestRedirect
   /** As in `ctx.fetch`. */
   readonly retry: unknown
+  readonly timeoutMs: unknown
   readonly [Symbol.toStringTag] = 'Request'
 
   constructor(input: Request | URL | string, init: Init | null = null) {
@@ -36,6 +37,7 @@ class Request extends Body {
     this.signal = init?.signal ?? base?.signal ?? new AbortController().signal
     this.redirect = init?.redirect ?? base?.redirect ?? 'follow'
     this.retry = isOwnRetry(init?.retry) ? init?.retry : base?.retry
+    this.timeoutMs = init?.timeoutMs ?? base?.timeoutMs
     if (body !== null && ['GET', 'HEAD'].includes(this.method))
       throw new TypeError(`a ${this.method} request cannot have a body`)
   }
@@ -118,12 +120,12 @@ function follow(hop: Hop, status: number, target: URL): Hop {
   return dropsBody ? { url, method: 'GET', headers, body: null } : { ...hop, url, headers }
 }
 
-function send(hop: Hop, { signal, retry }: Request): Promise<Response> {
+function send(hop: Hop, { signal, retry, timeoutMs }: Request): Promise<Response> {
   return new Promise((resolve, reject) => {
     signal.throwIfAborted()
     let arriving: ArrivingBody | undefined
     const cancel = bridge.call(
-      { op: 'fetch', ...hop, binary: true, retry },
+      { op: 'fetch', ...hop, binary: true, retry, timeoutMs: bridge.timeoutOf?.(timeoutMs) },
       {
         resolve(value) {
           signal.removeEventListener('abort', abort)
@@ -139,7 +141,10 @@ function send(hop: Hop, { signal, retry }: Request): Promise<Response> {
         reject(cause) {
           signal.removeEventListener('abort', abort)
           const message = cause.message.replace(/^(fetch failed: )?/, 'fetch failed: ')
-          reject(cause.name === 'CancelledError' ? cause : new TypeError(message, { cause }))
+          const isInterruption = ['CancelledError', 'LimitError', 'TimeoutError'].includes(
+            cause.name,
+          )
+          reject(isInterruption ? cause : new TypeError(message, { cause }))
         },
         onPart(part) {
           if (arriving === undefined) {

@@ -66,6 +66,7 @@ const steps: readonly Step[] = [
   ['cluster resolve-partition', /node-3 +0/],
   ['queue stats', /DEPTH/],
   ['queue replay', /replayed: 0/],
+  ['queue discard', /discarded: 0/],
   ['resources', /node-3 +\d+%/],
   ['memory stats', /node-3 +\d/],
   ['memory gc', /node-3 +\d/],

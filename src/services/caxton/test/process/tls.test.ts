@@ -13,7 +13,7 @@ const command = fileURLToPath(new URL('../../../bin/caxton.js', import.meta.url)
 const caxton = async (...given: readonly string[]): Promise<string> =>
   (await promisify(execFile)(process.execPath, [command, ...given])).stdout
 
-test('the command speaks TLS to a node that its authority vouches for, and to no other', async (t) => {
+test('the command speaks TLS to a node that its authority vouches for, and to no other; the node reloads its certificate after a standby', async (t) => {
   const folder = await mkdtemp(path.join(diskTmpdir(), 'caxton-tls-'))
   const [api = 0, gossip = 0, metrics = 0] = await freePorts(3)
   const authority = ['--ca-cert', `${folder}/ca.crt`, '--ca-key', `${folder}/ca.key`]
@@ -47,4 +47,17 @@ security: { cluster: { mtls: { enabled: true, ca_cert: ${folder}/ca.crt, node_ce
   t.regex(answer, /^AGENT-ID/)
   const stranger = await t.throwsAsync(caxton(...list, ...identity))
   t.regex(String(stranger), /SELF_SIGNED|UNABLE_TO_VERIFY|self.signed/i)
+
+  const server = ['--server', `http://127.0.0.1:${api}`]
+  const expiry = async (): Promise<number> => {
+    const response = await fetch(`http://127.0.0.1:${api}/v1/security/certs`)
+    return ((await response.json()) as { rows: [{ expires_at: number }] }).rows[0].expires_at
+  }
+  const before = await expiry()
+  await caxton('cluster', 'stop', '--all', ...server)
+  t.like(await (await fetch(`http://127.0.0.1:${api}/v1/cluster`)).json(), { status: 'STANDBY' })
+  await caxton('cluster', 'start', '--verify', ...server)
+  await caxton(...issue, '--node-id', 'node-1', '--hosts', '127.0.0.1')
+  node.kill('SIGHUP')
+  await until(async () => (await expiry()) > before)
 })

@@ -185,7 +185,7 @@ export class Ledger implements Workload {
         `${url} was posted under a second key within one try`,
       )
     }
-    assert.equal(truth.post.deadLetters.size, 0, 'a message became a dead letter')
+    assert.equal(truth.post.ledger.deadLetterCount, 0, 'a message became a dead letter')
     return {
       thrown: this.#thrown.size,
       repeatedFetches: fetches.length - new Set(fetches.map(({ key }) => key)).size,

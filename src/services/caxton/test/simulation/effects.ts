@@ -204,7 +204,7 @@ export class Effects implements Workload {
       .filter(({ ask }) => ask === true)
       .map(({ content }) => (content as { path: string }).path)
     assert.equal(new Set(asked).size, asked.length, 'a question was delivered twice')
-    const dead = truth.post.deadLetters.size
+    const dead = truth.post.ledger.deadLetterCount
     assert.equal(
       done.length - asked.length + dead,
       clients.length * numbers.length,

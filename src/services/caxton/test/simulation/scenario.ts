@@ -91,7 +91,7 @@ export class Scenario {
   /** Agents get the rules of format 3 with their first deployment after its gate has opened. */
   #redeploy(): void {
     const { format } = this.#world
-    const rules = format === 3 && { retry: { attempts: 2, delayMs: 500, delayMsMax: 500 } }
+    const rules = (format ?? 0) >= 3 && { retry: { attempts: 2, delayMs: 500, delayMsMax: 500 } }
     const agents = this.#plans.map((plan) => ({ ...plan, ...rules }))
     this.#commit({ kind: 'deploy', at: 0, format, agents })
     this.#deployments += 1
@@ -140,7 +140,7 @@ export class Scenario {
     const world = this.#world
     for (let count = 0; count < faultCount; count += 1) {
       await pause(world.random() * 4_000)
-      if (world.format === 3) this.#redeploy()
+      if ((world.format ?? 0) >= 3) this.#redeploy()
       const name = world.pick(names)
       const fault = world.pick(['kill', 'cut', 'cut', 'drain', 'elect'] as const)
       if (fault === 'kill') this.#node(name).kill()

@@ -10,6 +10,7 @@ import { openHost } from '../../bench/host.js'
 import { addReports } from '../../control/reports.js'
 import type { Host } from '../../host/host.js'
 import type { Format } from '../../state/commands.js'
+import { until } from './commands.js'
 
 export type Reply = Readonly<Record<string, unknown>> & { readonly http: number }
 
@@ -49,12 +50,17 @@ export class OneNode {
       .catch(() => response.destroy())
   })
 
-  async open(): Promise<void> {
+  /** @param limit see `limitFormat`. */
+  async open(limit?: { readonly format: Format }): Promise<void> {
     this.#folder = await mkdtemp(path.join(diskTmpdir(), 'caxton-one-node-'))
     // After a stall, the server would close an idle connection just as an agent uses it again.
     this.#server.keepAliveTimeout = 0
     await once(this.#server.listen(0, '127.0.0.1'), 'listening')
-    this.host = await openHost(this.#folder, (host) => [apiRoutes(host)])
+    this.host = await openHost(this.#folder, (host) => {
+      this.host = host
+      if (limit !== undefined) this.limitFormat(limit.format)
+      return [apiRoutes(host)]
+    })
     addReports(this.host)
   }
 
@@ -110,6 +116,20 @@ export class OneNode {
     })
     if (http !== 201) throw new Error(String(error))
     return seen
+  }
+
+  invocation(id: string): Promise<Reply> {
+    return this.http(`/v1/invocations/${encodeURIComponent(id)}`)
+  }
+
+  untilStatus(id: string, status: string): Promise<void> {
+    return until(async () => (await this.invocation(id)).status === status)
+  }
+
+  /** Sends a message. @param id of the invocation that it starts. */
+  send(id: string, content: unknown = null): Promise<Reply> {
+    const [receiver, message_id] = id.split('@')
+    return this.http('/v1/messages', { receiver, message_id, content })
   }
 
   /** @returns the content of the reply. */

@@ -1,5 +1,6 @@
 /** Servers of the official MCP and A2A SDKs, on loopback. */
 import { randomUUID } from 'node:crypto'
+import { once } from 'node:events'
 import { AgentCard, Task } from '@a2a-js/sdk'
 import { LegacyJsonRpcTransportHandler } from '@a2a-js/sdk/compat/v0_3/server'
 import {
@@ -37,8 +38,8 @@ async function serve(
   const app = Fastify({ forceCloseConnections: true })
   const requests: Request[] = []
   app.all('/*', async (request, reply) => {
-    requests.push(toWebRequest(request))
-    await sendWebResponse(reply, await handle(toWebRequest(request)))
+    requests.push(toWebRequest(request, reply))
+    await sendWebResponse(reply, await handle(toWebRequest(request, reply)))
   })
   const url = await app.listen({ host: '127.0.0.1', port: 0 })
   return { url, calls, requests, close: () => app.close() }
@@ -67,12 +68,19 @@ export async function serveMcp(
       const tools = [{ name: names[page] ?? '', inputSchema: { type: 'object' as const } }]
       return page + 1 < names.length ? { tools, nextCursor: String(page + 1) } : { tools }
     })
-    server.setRequestHandler('tools/call', ({ params: { name } }) => {
-      calls.push(name)
-      const result = results[name]
-      if (result === undefined) throw new ProtocolError(INVALID_PARAMS, `no tool ${name}`)
-      return result
-    })
+    server.setRequestHandler(
+      'tools/call',
+      async ({ params: { name, arguments: given } }, { mcpReq }) => {
+        calls.push(name)
+        if (given?.hangs === true) {
+          await once(mcpReq.signal, 'abort')
+          calls.push('aborted')
+        }
+        const result = results[name]
+        if (result === undefined) throw new ProtocolError(INVALID_PARAMS, `no tool ${name}`)
+        return result
+      },
+    )
     return server
   }
   const sessions = new Map<string, WebStandardStreamableHTTPServerTransport>()
