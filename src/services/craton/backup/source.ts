@@ -52,6 +52,7 @@ export function connectTo(dataDirectory: string): CratonClient {
   const socket = path.resolve(dataDirectory, adminSocketName)
   return new CratonClient({
     endpoints: [existsSync(socket) ? `unix:${socket}` : identity.api_address],
+    retryMs: 0,
   })
 }
 

@@ -32,7 +32,14 @@ export const runCommand = (program: Command): Promise<void> =>
 /** Options of every command; they stand before or after its name. */
 export const common = (command: Command): CommonOptions => command.optsWithGlobals<CommonOptions>()
 
-export function connect({ server, tenant, apiKey, ...files }: CommonOptions): CratonClient {
+/** For commands that write or wait, and so should outlast an election or a restart. */
+export const patient = { retryMs: 15_000 }
+
+/** By default a node that is down is reported within a second. */
+export function connect(
+  { server, tenant, apiKey, ...files }: CommonOptions,
+  { retryMs } = { retryMs: 1000 },
+): CratonClient {
   const tls = Object.entries({ cert: files.tlsCert, key: files.tlsKey, ca: files.tlsCa }).flatMap(
     ([name, file]) => (file === undefined ? [] : [[name, readFileSync(file)] as const]),
   )
@@ -40,6 +47,7 @@ export function connect({ server, tenant, apiKey, ...files }: CommonOptions): Cr
   return new CratonClient({
     endpoints: endpoints(server),
     tenant,
+    retryMs,
     tls: Object.fromEntries(tls),
     ...(known === undefined ? {} : { apiKey: known }),
   })

@@ -11,6 +11,7 @@ import { parseKeepingDigits } from '../core/json.js'
 import { originHeader } from '../core/origin.js'
 import type { SqlResult, Projection, Schema } from '../sql/messages.js'
 import { exactJson } from './exact-json.js'
+import { retry, retryPauseMs } from './retry.js'
 import type { TlsOptions } from './transport.js'
 import { requestFrom } from './transport.js'
 
@@ -60,6 +61,8 @@ export interface ClientOptions {
   /** For endpoints that begin with https. */
   readonly tls?: TlsOptions
   readonly timeoutMs?: number
+  /** How long a call that is safe to repeat is retried while no node can answer it. Default: 15 s; 0 turns retries off. */
+  readonly retryMs?: number
 }
 
 export interface ReadOptions {
@@ -89,6 +92,7 @@ const clientKeys = keysOf<ClientOptions>({
   apiKey: 0,
   tls: 0,
   timeoutMs: 0,
+  retryMs: 0,
 })
 const readKeys = keysOf<ReadOptions>({
   stream: 0,
@@ -129,10 +133,14 @@ interface FeedOptions {
   readonly origin?: string | undefined
 }
 
+interface CallOptions {
+  readonly body?: unknown
+  readonly timeoutMs?: number
+  /** Default: true for GET and DELETE. */
+  readonly isIdempotent?: boolean
+}
+
 const timeoutMsDefault = 30_000
-/** How long an append, or a feed that broke, is tried again while nobody leads. */
-const retryMs = 15_000
-const pauseMs = 100
 /** Work that grows with the log. */
 const longMs = 600_000
 
@@ -158,10 +166,7 @@ export class CratonClient {
       ...rest,
       events: events.map((event) => ({ ...event, id: event.id ?? randomUUID() })),
     }
-    return retry(
-      () => this.#json('POST', this.#tenant('/events'), body),
-      events.length > 0 ? isPassing : isNotApplied,
-    )
+    return this.#json('POST', this.#tenant('/events'), { body, isIdempotent: events.length > 0 })
   }
 
   async read(options: ReadOptions = {}): Promise<readonly StoredEvent[]> {
@@ -202,12 +207,13 @@ export class CratonClient {
       }
       // A server of an earlier release ignores the header, where it would refuse the parameter.
       const origin = headers[originHeader]?.toString()
-      feed = await this.#reopenFeed({ ...read, after }, { signal, origin })
+      await setTimeout(retryPauseMs, undefined, { signal })
+      feed = await this.#openFeed({ ...read, after }, { signal, origin })
     }
   }
 
-  async receipt(position: number | string): Promise<string> {
-    return (await this.request('GET', this.#tenant(`/receipts/${position}`))).text()
+  receipt(position: number | string): Promise<string> {
+    return this.#text('GET', this.#tenant(`/receipts/${position}`))
   }
 
   async cursor(name: string): Promise<number> {
@@ -219,8 +225,8 @@ export class CratonClient {
   async sql(sql: string, params: readonly unknown[] = []): Promise<SqlResult> {
     const body = { sql, params: params.map((value) => value ?? null) }
     const timeoutMs = this.#options.timeoutMs ?? longMs
-    const answer = await this.request('POST', this.#tenant('/sql'), body, { timeoutMs })
-    return parseKeepingDigits(await answer.text()) as SqlResult
+    const call = { body, timeoutMs, isIdempotent: true }
+    return parseKeepingDigits(await this.#text('POST', this.#tenant('/sql'), call)) as SqlResult
   }
 
   migrate(
@@ -233,48 +239,42 @@ export class CratonClient {
     /** What may give other rows in a rebuild. */
     readonly warnings?: readonly string[]
   }> {
-    return retry(
-      () => this.#json('POST', this.#tenant('/migrations'), { name, sql }, longMs),
-      isPassing,
-    )
+    const call = { body: { name, sql }, timeoutMs: longMs, isIdempotent: true }
+    return this.#json('POST', this.#tenant('/migrations'), call)
   }
 
   schema(): Promise<Schema> {
-    return this.#json('GET', this.#tenant('/schema'), undefined, this.#options.timeoutMs ?? longMs)
+    return this.#json('GET', this.#tenant('/schema'), {
+      timeoutMs: this.#options.timeoutMs ?? longMs,
+    })
   }
 
   projections(): Promise<{ readonly projections: readonly Projection[]; readonly tip: string }> {
-    return this.#json(
-      'GET',
-      this.#tenant('/projections'),
-      undefined,
-      this.#options.timeoutMs ?? longMs,
-    )
+    return this.#json('GET', this.#tenant('/projections'), {
+      timeoutMs: this.#options.timeoutMs ?? longMs,
+    })
   }
 
   rebuild(projection: string): Promise<{ readonly rows: number }> {
     return this.#json(
       'POST',
       this.#tenant(`/projections/${encodeURIComponent(projection)}:rebuild`),
-      {},
-      longMs,
+      { body: {}, timeoutMs: longMs, isIdempotent: true },
     )
   }
 
   /** Lets a stopped projection go on without the event at which it stopped. @returns its new state: it may have stopped again. */
   park(projection: string, position: number | string): Promise<Projection> {
-    return this.#json(
-      'POST',
-      this.#tenant('/parked-events'),
-      { projection, position: String(position) },
-      longMs,
-    )
+    return this.#json('POST', this.#tenant('/parked-events'), {
+      body: { projection, position: String(position) },
+      timeoutMs: longMs,
+    })
   }
 
   /** Reports which rows an erasure would change. It takes as long as a rebuild. */
   previewErasure(stream: string): Promise<ErasureReport> {
     const path = this.#tenant(`/streams/${encodeURIComponent(stream)}/erasure-preview`)
-    return this.#json('POST', path, {}, longMs)
+    return this.#json('POST', path, { body: {}, timeoutMs: longMs, isIdempotent: true })
   }
 
   /** Whether an erasure is done, and then what it changed. */
@@ -288,7 +288,7 @@ export class CratonClient {
 
   /** Any call of the API that answers JSON. */
   async call<Value>(method: string, path: string, body?: unknown): Promise<Value> {
-    return this.#json<Value>(method, path, body)
+    return this.#json<Value>(method, path, { body })
   }
 
   /** Ends the connections that are kept for later calls. */
@@ -322,9 +322,10 @@ export class CratonClient {
       signal: options.signal,
       timeoutMs: options.follow === true ? undefined : (options.timeoutMs ?? timeoutMs),
     }
+    const first = this.#endpoint
     for (let attempt = 1; ; attempt += 1) {
       const endpoints = this.#endpoints
-      const endpoint = endpoints[this.#endpoint % endpoints.length] ?? ''
+      const endpoint = endpoints[(first + attempt - 1) % endpoints.length] ?? ''
       try {
         const answer = await requestFrom(this.#transport, endpoint, path, call)
         if (answer.status < 400) return answer
@@ -335,8 +336,10 @@ export class CratonClient {
           this.#endpoints = elsewhere
           continue
         }
-        if (error instanceof CratonError || options.signal?.aborted === true) throw error
-        this.#endpoint += 1
+        if (options.signal?.aborted === true) throw error
+        if (error instanceof CratonError && error.code !== 'unavailable') throw error
+        this.#endpoint = first + attempt
+        if (error instanceof CratonError) throw error
         if (attempt >= endpoints.length || !isRefused(error)) throw unreachable(endpoint, error)
       }
     }
@@ -344,66 +347,33 @@ export class CratonClient {
 
   #openFeed(read: ReadOptions, options: FeedOptions): Promise<HttpResponse> {
     const path = this.#tenant(`/events?${query(read)}`)
-    return this.request('GET', path, undefined, { follow: true, ...options })
+    return retry(() => this.request('GET', path, undefined, { follow: true, ...options }), {
+      isIdempotent: true,
+      retryMs: this.#options.retryMs,
+      signal: options.signal,
+    })
   }
 
-  /** Asks one node after the other, for as long as an append is tried again. */
-  async #reopenFeed(read: ReadOptions, options: FeedOptions): Promise<HttpResponse> {
-    const deadline = Date.now() + retryMs
-    for (;;) {
-      await setTimeout(pauseMs, undefined, { signal: options.signal })
-      try {
-        return await this.#openFeed(read, options)
-      } catch (error) {
-        if (!isPassing(error) || Date.now() > deadline) throw error
-        this.#endpoint += 1
-      }
+  async #json<Value>(method: string, path: string, options?: CallOptions): Promise<Value> {
+    return JSON.parse(await this.#text(method, path, options)) as Value
+  }
+
+  #text(method: string, path: string, options: CallOptions = {}): Promise<string> {
+    const { body, timeoutMs, isIdempotent = /^(GET|DELETE)$/i.test(method) } = options
+    const call = async (): Promise<string> => {
+      const response = await this.request(method, path, body, { timeoutMs })
+      return response.text().catch((cause: unknown) => {
+        const message = `the response was cut off: ${(cause as Error).message}`
+        throw new CratonError('unavailable', message, { outcome: 'unknown' }, { cause })
+      })
     }
-  }
-
-  async #json<Value>(
-    method: string,
-    path: string,
-    body?: unknown,
-    timeoutMs?: number,
-  ): Promise<Value> {
-    return JSON.parse(await (await this.request(method, path, body, { timeoutMs })).text()) as Value
+    return retry(call, { isIdempotent, retryMs: this.#options.retryMs })
   }
 
   #tenant(path: string): string {
     return `/v1/tenants/${encodeURIComponent(this.#options.tenant ?? 1)}${path}`
   }
 }
-
-/** Calls again for a while after the first failure. */
-async function retry<Value>(
-  call: () => Promise<Value>,
-  isSafe: (error: unknown) => boolean,
-): Promise<Value> {
-  for (let deadline: number | undefined; ;) {
-    try {
-      return await call()
-    } catch (error) {
-      deadline ??= Date.now() + retryMs
-      if (!isSafe(error) || Date.now() > deadline) throw error
-      await setTimeout(pauseOf(error))
-    }
-  }
-}
-
-const isPassing = (error: unknown): boolean => isUnavailable(error) || isBusy(error)
-
-const isUnavailable = (error: unknown): error is CratonError =>
-  error instanceof CratonError && error.code === 'unavailable'
-
-const isBusy = (error: unknown): error is CratonError =>
-  error instanceof CratonError && error.code === 'rate_limited'
-
-const isNotApplied = (error: unknown): boolean =>
-  isBusy(error) || (isUnavailable(error) && error.fields['outcome'] === 'not-applied')
-
-const pauseOf = (error: unknown): number =>
-  isBusy(error) ? Number(error.fields['retry_after_ms'] ?? pauseMs) : pauseMs
 
 /** What a server that is being stopped answers, or a proxy in front of one. */
 const isGone = (status: number): boolean => [502, 503, 504].includes(status)

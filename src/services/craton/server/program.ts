@@ -1,5 +1,6 @@
 import type { Server, Socket } from 'node:net'
 import type { Node, NodeProgram, NodeRun } from 'clustor'
+import { HttpDrain } from 'clustor/service'
 import { listenOnSocket } from './api/admin-socket.js'
 import { checkAccess } from './api/api-keys.js'
 import { createApi } from './api/http.js'
@@ -42,6 +43,7 @@ export class ServerProgram implements NodeProgram {
   readonly #parts: Parts
   /** Run in reverse order by `close`. */
   readonly #cleanups: (() => unknown)[] = []
+  readonly #drain = new HttpDrain()
   #starting: Promise<void> = Promise.resolve()
   #replica: Replica | null = null
   #isServing = false
@@ -86,6 +88,7 @@ export class ServerProgram implements NodeProgram {
     this.#parts = parts
     this.#cleanups.push(
       () => parts.tracer.close(),
+      () => this.#drain.close(),
       () => parts.peers.close(),
       () => this.#closeEngine(),
       announceApi(node, parts.members),
@@ -101,6 +104,7 @@ export class ServerProgram implements NodeProgram {
     // A start that still waits for the cluster ends when the engine closes.
     if (!this.#isServing) await this.#closeEngine()
     await this.#starting.catch(() => undefined)
+    await this.#drain.drain()
     for (const cleanup of this.#cleanups.toReversed()) await cleanup()
   }
 
@@ -146,13 +150,12 @@ export class ServerProgram implements NodeProgram {
   /** @returns the address of the API. */
   async #listen(services: Services): Promise<string> {
     const { storage, server } = services.config
-    const api = await createApi(services)
+    const api = await createApi(services, this.#drain)
     await api.ready()
-    this.#cleanups.push(() => api.close())
     const socket = await listenOnSocket(storage.data_dir, (request, response) => {
       api.routing(request, response)
     }).catch((error: unknown) => reportMissingSocket(services, error))
-    this.#cleanups.push(() => socket?.close().closeAllConnections())
+    if (socket !== null) this.#drain.watch(socket)
     api.server.keepAliveTimeout = server.idle_timeout
     countConnections(api.server, services)
     watchConnections(api.server, services)

@@ -67,6 +67,6 @@ export async function runServer(config: Config, options: RunOptions): Promise<vo
       onRejoin,
     })
   } finally {
-    probes.close()
+    await probes.close()
   }
 }

@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import type { ReadOptions } from '../../client/client.js'
 import { parseJson } from '../../core/json.js'
-import { common, connect, print, table } from '../run.js'
+import { common, connect, patient, print, table } from '../run.js'
 import { addEraseCommand } from './erase.js'
 import { addLoadCommand } from './load.js'
 
@@ -46,7 +46,7 @@ async function append(
   command: Command,
 ): Promise<void> {
   const options = common(command)
-  const answer = await connect(options).append({
+  const answer = await connect(options, patient).append({
     events: [{ subject, type, ...(data === undefined ? {} : { data: parseJson(data) }) }],
     ...(expect === undefined ? {} : { expect: { [subject]: Number(expect) } }),
   })
@@ -68,7 +68,7 @@ async function read(
   options: ReadFlags,
   command: Command,
 ): Promise<void> {
-  const client = connect(common(command))
+  const client = connect(common(command), options.follow && patient)
   const wanted: ReadOptions = {
     ...(stream === undefined ? {} : { stream }),
     ...(options.type === undefined ? {} : { type: options.type }),

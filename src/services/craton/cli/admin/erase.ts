@@ -4,7 +4,7 @@ import type { Command } from 'commander'
 import type { CratonClient, ErasureJob } from '../../client/client.js'
 import type { ErasureReport, RowChange } from '../../core/erasure-report.js'
 import { CratonError } from '../../core/errors.js'
-import { common, connect, print } from '../run.js'
+import { common, connect, patient, print } from '../run.js'
 
 const pollMs = 500
 
@@ -27,7 +27,7 @@ async function erase(
   command: Command,
 ): Promise<void> {
   const options = common(command)
-  const client = connect(options)
+  const client = connect(options, patient)
   if (dryRun === true) {
     const report = await client.previewErasure(stream)
     print(options, report, () => `${describe(report)}\nnothing was erased`)

@@ -14,7 +14,7 @@ import { Option } from 'commander'
 import type { CratonClient, NewEvent } from '../../client/client.js'
 import { CratonError } from '../../core/errors.js'
 import { checkStructure } from '../../core/json.js'
-import { common, connect, print } from '../run.js'
+import { common, connect, patient, print } from '../run.js'
 
 const batchEventsMax = 250
 /** Bounds the memory of a batch of very long records. */
@@ -62,7 +62,7 @@ async function load(file: string, options: LoadOptions, command: Command): Promi
   }
   const identities = new EventFields(options, fallbacks, input.warn)
   const streams = new StreamField(stream ?? '', input)
-  const writer = new BatchWriter(connect(common(command)), input, options.fromLine)
+  const writer = new BatchWriter(connect(common(command), patient), input, options.fromLine)
   const lines = input.objects((record): Line => {
     checkKeys(record)
     const subject = streamName ?? streams.read(record)

@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises'
 import path from 'node:path'
 import type { Command } from 'commander'
 import type { Projection } from '../../sql/messages.js'
-import { common, connect, print, table } from '../run.js'
+import { common, connect, patient, print, table } from '../run.js'
 
 /** Commands about tenants, their migrations and their projections. */
 export function addTableCommands(program: Command): void {
@@ -69,7 +69,7 @@ async function migrate(
   const name = path.basename(migrationFile)
   // The decoder drops a byte order mark.
   const sql = new TextDecoder().decode(await readFile(migrationFile))
-  const answer = await connect(options).migrate(name, sql)
+  const answer = await connect(options, patient).migrate(name, sql)
   print(options, answer, () =>
     answer.applied
       ? `${name} applied at position ${answer.position ?? ''}`

@@ -1,5 +1,6 @@
 import { Server as TlsServer } from 'node:tls'
 import { limitBodies } from 'clustor/admin'
+import type { HttpDrain } from 'clustor/service'
 import type {
   FastifyError,
   FastifyInstance,
@@ -43,19 +44,19 @@ const bodyFactor = 2
 const uploadMsMax = 300_000
 
 /** The HTTP API. */
-export async function createApi(services: Services): Promise<FastifyInstance> {
+export async function createApi(services: Services, drain: HttpDrain): Promise<FastifyInstance> {
   const { limits } = services.config
   const credentials = credentialsOf(services.config)
   const tls = listenerTls(services.config)
   const app = fastify({
     bodyLimit: limits.max_batch_size * bodyFactor + 65_536,
-    forceCloseConnections: true,
     requestTimeout: uploadMsMax,
     // The name of a stream has up to 1024 bytes, three characters each in a path.
     routerOptions: { maxParamLength: 3072 },
     ...(credentials === undefined ? {} : { https: credentials.listenOptions(tls) }),
   }) as unknown as FastifyInstance
   if (app.server instanceof TlsServer) credentials?.serve(app.server, tls)
+  admitThrough(drain, app)
   limitBodies(app)
   app.removeAllContentTypeParsers()
   app.addContentTypeParser('*', { parseAs: 'buffer' }, (_request, body, done) => {
@@ -95,6 +96,15 @@ export async function createApi(services: Services): Promise<FastifyInstance> {
   addProbeRoutes(app, () => services)
   app.get('/openapi.json', { config: { access: 'public' } }, () => openApi(routes))
   return app
+}
+
+function admitThrough(drain: HttpDrain, app: FastifyInstance): void {
+  const message = 'this node is stopping; use another node'
+  drain.watch(app.server)
+  app.addHook('onRequest', (_request, reply, done) => {
+    if (drain.admit(reply.raw)) done()
+    else done(new CratonError('unavailable', message, { outcome: 'not-applied' }))
+  })
 }
 
 function refuseUnknown({ method, url }: FastifyRequest): never {
@@ -159,8 +169,9 @@ const nameOf = ({ method, routeOptions }: FastifyRequest): object => ({
 })
 
 /** The HTTP of the ports that everybody may reach: health and metrics. */
-export function createProbes(current: () => Services | null): FastifyInstance {
+export function createProbes(current: () => Services | null, drain: HttpDrain): FastifyInstance {
   const app = fastify()
+  admitThrough(drain, app)
   app.setErrorHandler(answerError)
   addProbeRoutes(app, current)
   return app

@@ -1,5 +1,5 @@
 import type { Server, Socket } from 'node:net'
-import { SharedPort } from 'clustor/service'
+import { HttpDrain, SharedPort } from 'clustor/service'
 import type { FastifyInstance } from 'fastify'
 import type { Config } from '../config/config.js'
 import { credentialsOf, listenerTls } from '../config/credentials.js'
@@ -17,12 +17,13 @@ export class ProbePorts {
   readonly #metrics: Server
   readonly #http: FastifyInstance
   readonly #config: Config
+  readonly #drain = new HttpDrain()
   #services: Services | null = null
 
   constructor(config: Config) {
     const services = (): Services | null => this.#services
     this.#config = config
-    this.#http = createProbes(services)
+    this.#http = createProbes(services, this.#drain)
     const postgres = new PostgresClients(services)
     const port = {
       credentials: credentialsOf(config),
@@ -35,6 +36,8 @@ export class ProbePorts {
     }
     this.front = new SharedPort({ ...port, onPostgres: postgres.accept.bind(postgres) }).server
     this.#metrics = new SharedPort(port).server
+    this.#drain.watch(this.front)
+    this.#drain.watch(this.#metrics)
   }
 
   async listen(): Promise<{ readonly front: string; readonly metrics: string }> {
@@ -51,8 +54,7 @@ export class ProbePorts {
     this.#services = services
   }
 
-  close(): void {
-    this.front.close()
-    this.#metrics.close()
+  close(): Promise<void> {
+    return this.#drain.close()
   }
 }

@@ -7,7 +7,7 @@ import { readCursor } from '../../core/state.js'
 import type { Services } from '../services.js'
 import { assertInHistory } from '../events/positions.js'
 import type { EventQuery } from '../events/reader.js'
-import { Feeds, follow } from './feeds.js'
+import { follow } from './feeds.js'
 import { eventually, readNumber, tenantOf } from './parameters.js'
 import { readAppend } from './request-body.js'
 import type { ReadQuery, TenantParameters } from './parameters.js'
@@ -33,12 +33,7 @@ interface EventsQuery extends ReadQuery {
 /** Events of a tenant: append, read, follow, receipts and cursors. */
 export function eventRoutes(services: Services): (app: FastifyInstance) => Promise<void> {
   const { metrics, tracer, writer, replica, notary } = services
-  const feeds = new Feeds()
   return async (app) => {
-    app.addHook('preClose', async () => {
-      feeds.close()
-      await Promise.resolve()
-    })
     app.post<{ Params: TenantParameters }>(
       '/v1/tenants/:tenant/events',
       { config: { leader: true, access: 'write' } },
@@ -58,7 +53,7 @@ export function eventRoutes(services: Services): (app: FastifyInstance) => Promi
     app.get<{ Params: TenantParameters; Querystring: EventsQuery }>(
       '/v1/tenants/:tenant/events',
       { config: { access: 'read' } },
-      (request, reply) => readEvents(services, feeds, request, reply),
+      (request, reply) => readEvents(services, request, reply),
     )
     app.get<{ Params: TenantParameters & { position: string }; Querystring: ReadQuery }>(
       '/v1/tenants/:tenant/receipts/:position',
@@ -85,7 +80,6 @@ export function eventRoutes(services: Services): (app: FastifyInstance) => Promi
 
 async function readEvents(
   services: Services,
-  feeds: Feeds,
   request: FastifyRequest<{ Params: TenantParameters; Querystring: EventsQuery }>,
   reply: FastifyReply,
 ): Promise<unknown> {
@@ -102,7 +96,6 @@ async function readEvents(
   if (query.direction === 'backward' || query.before !== undefined)
     throw invalid('a feed goes forward without end; remove direction and before')
   reply.hijack()
-  feeds.add(reply.raw)
   await follow(services, reply.raw, tenant, query)
   return reply
 }

@@ -7,23 +7,6 @@ import type { Services } from '../services.js'
 
 const pageEvents = 100
 
-/** Answers without an end. A server that stops waits for its answers, so it breaks these off. */
-export class Feeds {
-  readonly #open = new Set<ServerResponse>()
-  #isClosed = false
-
-  add(response: ServerResponse): void {
-    this.#open.add(response)
-    response.once('close', () => this.#open.delete(response))
-    if (this.#isClosed) response.destroy()
-  }
-
-  close(): void {
-    this.#isClosed = true
-    for (const response of this.#open) response.destroy()
-  }
-}
-
 /** Sends events until the client goes, or the one stream that it follows is erased. */
 export async function follow(
   { reader, replica }: Services,
