@@ -99,7 +99,7 @@ async function prepare({ directory, keys: keyEntries }: OpenBackup): Promise<Bac
     segment: Math.max(last, 0),
     segmentBytes: manifest.segments[last]?.bytes ?? 0,
   }
-  rebuildIndexes(log, end)
+  await rebuildIndexes(log, end)
   const lines = stateOf(manifest, [...keyEntries, ...readLines(path.join(directory, stateName))])
   await writeState(directory, lines, { ...end, root: manifest.root })
   await syncTree(directory)

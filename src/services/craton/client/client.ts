@@ -195,13 +195,19 @@ export class CratonClient {
       const { body, headers } = feed
       try {
         for await (const line of createInterface({ input: body })) {
+          if (line.startsWith('data:{')) throwIfFinal(line.slice(5))
           if (!line.startsWith('data: ')) continue
           const event = JSON.parse(line.slice(6)) as StoredEvent
           after = Number(event.position)
           yield event
         }
       } catch (error) {
-        if (signal?.aborted === true || error instanceof SyntaxError) throw error
+        if (
+          signal?.aborted === true ||
+          error instanceof SyntaxError ||
+          error instanceof CratonError
+        )
+          throw error
       } finally {
         body.destroy()
       }
@@ -373,6 +379,12 @@ export class CratonClient {
   #tenant(path: string): string {
     return `/v1/tenants/${encodeURIComponent(this.#options.tenant ?? 1)}${path}`
   }
+}
+
+/** A feed's last message says why it ends. After `unavailable`, another attempt can continue it. */
+function throwIfFinal(text: string): void {
+  const { code, detail, ...fields } = JSON.parse(text) as { code: ErrorCode; detail: string }
+  if (code !== 'unavailable') throw new CratonError(code, detail, fields)
 }
 
 /** What a server that is being stopped answers, or a proxy in front of one. */

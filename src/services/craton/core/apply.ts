@@ -229,7 +229,7 @@ function store(
   { command, state, log, time }: Place,
 ): StreamHead {
   const { tenant } = command
-  const { stream, stored, content, id } = event
+  const { stream, stored, content, id, typeTag } = event
   const position = log.size
   const version = (before?.version ?? 0) + 1
   const previous = before?.leaf ?? null
@@ -243,7 +243,8 @@ function store(
     stored: textHash(stored),
     content,
   }
-  const leaf = log.append(formatHead(head), stored, time).toString('base64')
+  const label = { position, tenant, stream, typeTag }
+  const leaf = log.append(formatHead(head), stored, time, label).toString('base64')
 
   state.put(keys.version(tenant, stream, version), String(position))
   if (before === null) {

@@ -7,6 +7,8 @@ export interface SealedEvent {
   readonly content: string
   /** Hash of `source` and `id`, by which a repeated append is known; absent when the server made the id itself. */
   readonly id?: string
+  /** The event's type behind the tenant's key, so that replicas can index it without decrypting it. It is not part of the record. */
+  readonly typeTag?: string
 }
 
 /** What a stream must be like before anything is written: at this version, or there at all. */

@@ -32,3 +32,9 @@ export const contentHash = (salt: Uint8Array, canonicalEvent: string): string =>
   createHash('sha256').update(salt).update(canonicalEvent).digest('base64')
 
 export const textHash = (text: string | Buffer): string => hash('sha256', text, 'base64')
+
+/** What indexes and feeds select a record by. */
+export interface RecordLabel extends Pick<RecordHead, 'position' | 'tenant' | 'stream'> {
+  /** Undefined until the record is decrypted, unless its command had the tag; null if nothing is left of the event. */
+  typeTag: string | null | undefined
+}

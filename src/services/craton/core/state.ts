@@ -1,5 +1,6 @@
 import type { Founding } from './command.js'
 import { CratonError } from './errors.js'
+import type { RecordLabel } from './record.js'
 
 /** The replicated state beside the log: text by key. Every key is made here. */
 export interface State {
@@ -17,7 +18,7 @@ export interface Log {
   /** The time of the last record, '' before the first. */
   readonly lastTime: string
   /** @returns the record's leaf hash. */
-  append(head: string, stored: string, time: string): Buffer
+  append(head: string, stored: string, time: string, label: RecordLabel): Buffer
   /** Ends a segment, unless that has happened. */
   seal(segment: number): void
 }
@@ -80,6 +81,12 @@ export const keys = {
   before: (day: number): readonly { readonly from: string; readonly to: string }[] =>
     ['id', 'part'].map((name) => ({ from: `${name}/`, to: `${name}/${day}/` })),
 }
+
+/** The range of the keys that begin with `name/`. */
+export const keysBelow = (name: string): { readonly from: string; readonly to: string } => ({
+  from: `${name}/`,
+  to: `${name}0`,
+})
 
 /** The reverse of `keys.journal`; null for any other key. */
 export function parseJournalKey(

@@ -21,6 +21,7 @@ interface StreamKey {
 const idBytes = 8
 const keyBytes = 32
 const saltBytes = 16
+const typeTagCharacters = 8
 const streamsKept = 10_000
 
 /** What the key of one tenant is used for: names of streams, and the keys of their events. */
@@ -44,6 +45,11 @@ export class TenantKeys {
         createHmac('sha256', this.#nameKey).update(name).digest('base64url').slice(0, 22),
       )
     )
+  }
+
+  /** An event type as the index knows it. Two types may share a tag, so readers still compare the type. */
+  typeTag(type: string): string {
+    return this.streamId(`$type/${type}`).slice(0, typeTagCharacters)
   }
 
   createStreamKey(): string {

@@ -18,8 +18,10 @@ import { Tenants } from './events/tenants.js'
 import type { Tracer } from './telemetry/tracer.js'
 import { Writer } from './events/writer.js'
 import { RateLimit } from './api/rate-limit.js'
-import { observe } from './telemetry/observe.js'
+import { observe, observeIndex } from './telemetry/observe.js'
 import { reportOutsideServices } from './telemetry/outside-services.js'
+import { Dispatcher } from './events/dispatcher.js'
+import { EventIndex } from './events/event-index.js'
 
 export interface ServiceParts extends EngineParts {
   readonly keys: ReturnType<typeof checkAccess>
@@ -40,9 +42,10 @@ export async function createServices(parts: ServiceParts, replica: Replica): Pro
   peers.token = gate.trustNodes(signingKey)
   const tenants = new Tenants(replica.log.state, master)
   const notary = new Notary(replica.log, signingKey, tenants)
-  const databases = new Databases({ config, tenants, members, log: replica.log, logger })
+  const index = new EventIndex(replica.log, tenants, config.storage.data_dir)
+  const databases = new Databases({ config, tenants, members, log: replica.log, index, logger })
   const writer = new Writer({ config, replica, tenants, notary, master })
-  const reader = new Reader(replica.log, tenants)
+  const reader = new Reader(replica.log, tenants, index)
   const services = {
     config,
     members,
@@ -53,9 +56,11 @@ export async function createServices(parts: ServiceParts, replica: Replica): Pro
     notary,
     writer,
     reader,
+    index,
+    dispatcher: new Dispatcher(replica.log),
     erasures: new Erasures({ config, replica, tenants, reader, writer }),
     databases,
-    eraser: new Eraser(replica.log, databases, () => replica.forgetEntries()),
+    eraser: new Eraser(replica.log, databases, index, () => replica.forgetEntries()),
     metrics,
     health: replica.health,
     logger,
@@ -66,6 +71,7 @@ export async function createServices(parts: ServiceParts, replica: Replica): Pro
     }),
   }
   observe(services)
+  observeIndex(services)
   reportOutsideServices(services)
   addConsolePage(replica.pages, services)
   const connections = async (): Promise<number> =>

@@ -120,6 +120,7 @@ export class ServerProgram implements NodeProgram {
     let identity: IdentityKeeper | null = null
     this.#cleanups.push(
       () => identity?.stop(),
+      () => services.index.close(),
       () => services.databases.close(),
     )
     await repeatRemovals(services)
@@ -130,6 +131,8 @@ export class ServerProgram implements NodeProgram {
     await identity.write()
     const tasks = [
       identity.run(),
+      services.index.run(),
+      services.dispatcher.run(),
       services.eraser.run(),
       watchConsensus(services),
       releaseEntries(services.replica, services.logger),

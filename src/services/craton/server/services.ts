@@ -16,6 +16,8 @@ import type { Tenants } from './events/tenants.js'
 import type { Tracer } from './telemetry/tracer.js'
 import type { Writer } from './events/writer.js'
 import type { RateLimit } from './api/rate-limit.js'
+import type { Dispatcher } from './events/dispatcher.js'
+import type { EventIndex } from './events/event-index.js'
 
 /** What routes are made of. */
 export interface Services {
@@ -28,6 +30,8 @@ export interface Services {
   readonly notary: Notary
   readonly writer: Writer
   readonly reader: Reader
+  readonly index: EventIndex
+  readonly dispatcher: Dispatcher
   readonly databases: Databases
   readonly erasures: Erasures
   readonly eraser: Eraser

@@ -6,7 +6,7 @@ import type { Outcome } from '../core/command.js'
 import { decodeCommand } from '../core/command.js'
 import { CratonError } from '../core/errors.js'
 import { leafHash, rootHash } from '../core/tree.js'
-import type { Log } from '../core/state.js'
+import type { Entry, Log } from '../core/state.js'
 import { dayOf, keys, read, restoredKey } from '../core/state.js'
 import { areIndexesWhole, rebuildIndexes } from './indexes.js'
 import type { LogEnd, LogPage, RawRecord } from './segments.js'
@@ -16,6 +16,8 @@ import type { FetchSegment, SnapshotHead } from './snapshot.js'
 import { completeSegments, readSnapshot, writeSnapshot } from './snapshot.js'
 import { StateStore } from './state-store.js'
 import { TreeFiles, treeDirectory } from './tree-files.js'
+import type { RecordLabel } from '../core/record.js'
+import { Labels } from './labels.js'
 
 /** What the files and the state are synced up to. */
 interface Synced extends LogEnd {
@@ -58,6 +60,7 @@ export class EventLog implements StateMachine, Log {
   readonly changed = new Signal()
   /** Notified when more is durable here. */
   readonly synced = new Signal()
+  readonly labels: Labels = new Labels(this)
   readonly #options: EventLogOptions
   readonly #ownPayloads = new WeakSet<Uint8Array>()
   #segments: Segments
@@ -68,6 +71,7 @@ export class EventLog implements StateMachine, Log {
   #flushing: Promise<void> | null = null
   #timer: NodeJS.Timeout | null = null
   #isClosed = false
+  #isInstalling = false
   #appliedFromMs = 0
   #spaceSeenMs = -Infinity
   #bytesAppended = 0
@@ -78,6 +82,11 @@ export class EventLog implements StateMachine, Log {
   static async open(options: EventLogOptions): Promise<EventLog> {
     const state = await StateStore.open(path.join(options.directory, 'meta', 'state'))
     try {
+      const synced = read(state, syncedKey) as Synced | null
+      const directory = path.join(options.directory, 'log')
+      // A crash can leave a part of a snapshot, which the engine installs again.
+      if (synced === null) await state.clear()
+      else if (!areIndexesWhole(directory, synced)) await rebuildIndexes(directory, synced)
       return new EventLog(options, state)
     } catch (error) {
       await state.close()
@@ -121,6 +130,13 @@ export class EventLog implements StateMachine, Log {
   /** @throws disk_full when the disk takes nothing. */
   requireSpace(): void {
     if (this.fault !== null) throw diskFull(this.fault)
+  }
+
+  /** @throws unavailable while a snapshot replaces the records and the state, and after `close`. */
+  requireReadable(): void {
+    if (!this.#isInstalling && !this.#isClosed) return
+    const activity = this.#isClosed ? 'stopping' : 'receiving the log'
+    throw new CratonError('unavailable', `this node is ${activity}; ask another one`)
   }
 
   get counters(): { readonly bytesAppended: number; readonly checkpoints: number } {
@@ -179,7 +195,8 @@ export class EventLog implements StateMachine, Log {
     return this.#synced.index as LogIndex
   }
 
-  append(head: string, stored: string, time: string): Buffer {
+  append(head: string, stored: string, time: string, label: RecordLabel): Buffer {
+    this.labels.add(label)
     const hash = leafHash(head)
     this.#tree.append(hash)
     this.#segments.append(head, stored)
@@ -193,12 +210,13 @@ export class EventLog implements StateMachine, Log {
   }
 
   read(from: number, count: number, bytesMax?: number): RawRecord[] {
+    this.requireReadable()
     return this.#segments.read(from, count, bytesMax)
   }
 
   /** Where records stand, for who repairs them. */
-  pageAt(position: number, wanted: number): LogPage {
-    return this.#segments.pageAt(position, wanted)
+  pageAt(position: number, wanted: number, bytesMax?: number): LogPage {
+    return this.#segments.pageAt(position, wanted, bytesMax)
   }
 
   readRange(segment: number, start: number, end: number | null): Buffer {
@@ -260,17 +278,24 @@ export class EventLog implements StateMachine, Log {
       this.#options.onOrphaned?.()
       throw orphaned(this.#options.directory)
     }
+    this.#isInstalling = true
+    await this.#flushing?.catch(() => undefined)
     this.#synced = nothing
     await this.state.clear()
     this.#closeFiles()
     await completeSegments(this.#directory, head, this.#options.fetchSegment)
-    rebuildIndexes(this.#directory, head.end)
+    await rebuildIndexes(this.#directory, head.end)
     this.#open(head.end)
     if (this.root().toString('base64') !== head.root) {
       throw new CratonError('log_damaged', 'the records of a member are not those of the snapshot')
     }
-    for await (const entry of lines) this.state.put(...(entry as [string, string]))
-    const synced = { ...(read(this.state, syncedKey) as Synced), index }
+    let synced = nothing
+    for await (const [key, value] of lines as AsyncIterable<Entry>) {
+      // This key says that the state is complete, so it is written last.
+      if (key === syncedKey) synced = { ...(JSON.parse(value) as Synced), index }
+      else this.state.put(key, value)
+      await this.state.flushIfLarge()
+    }
     this.state.put(syncedKey, JSON.stringify(synced))
     await this.#resume(synced)
   }
@@ -278,7 +303,7 @@ export class EventLog implements StateMachine, Log {
   /** Makes everything durable that was applied before the call. @throws disk_full. */
   async flush(): Promise<void> {
     while (this.#flushing !== null) await this.#flushing
-    if (this.#synced.index === this.#appliedIndex) return
+    if (this.#isInstalling || this.#synced.index === this.#appliedIndex) return
     this.#flushing = this.#flush().finally(() => {
       this.#flushing = null
     })
@@ -312,6 +337,7 @@ export class EventLog implements StateMachine, Log {
   }
 
   #closeFiles(): void {
+    this.labels.clear()
     this.#segments.close()
     this.#tree.close()
   }
@@ -328,6 +354,7 @@ export class EventLog implements StateMachine, Log {
     this.#synced = synced
     this.#appliedIndex = synced.index
     this.#lastTime = synced.lastTime
+    this.#isInstalling = false
     this.changed.notify()
     this.synced.notify()
   }
@@ -412,10 +439,8 @@ function requireFree(directory: string, bytes: number): void {
   throw Object.assign(new Error(message), { code: 'ENOSPC' })
 }
 
-/** Opens the files of a log. What is made from its records is made again when it was lost.
- *  @throws log_damaged when records are missing. */
+/** Opens the files of a log. @throws log_damaged when records are missing. */
 function openFiles(directory: string, end: LogEnd): { segments: Segments; tree: TreeFiles } {
-  if (!areIndexesWhole(directory, end)) rebuildIndexes(directory, end)
   const segments = new Segments(directory, end)
   return { segments, tree: new TreeFiles(path.join(directory, treeDirectory), end.size) }
 }

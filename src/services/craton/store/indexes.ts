@@ -1,11 +1,15 @@
 import { existsSync, rmSync, statSync } from 'node:fs'
 import path from 'node:path'
+import { setImmediate } from 'node:timers/promises'
 import { leafHash } from '../core/tree.js'
 import { AppendFile } from './append-file.js'
 import { scanSegment, segmentNames } from './scan.js'
 import type { LogEnd } from './segments.js'
 import { placeOf, positionsName, positionsBytes } from './segments.js'
 import { TreeFiles, treeDirectory, treeFileBytes } from './tree-files.js'
+
+/** Raft shares this thread. */
+const recordsAtOnce = 2000
 
 /** Whether the files that are made from the records, places and tree, hold all that the log has. */
 export function areIndexesWhole(directory: string, { size }: LogEnd): boolean {
@@ -21,7 +25,7 @@ export function areIndexesWhole(directory: string, { size }: LogEnd): boolean {
 }
 
 /** Makes places and tree again from the records. */
-export function rebuildIndexes(directory: string, { size }: LogEnd): void {
+export async function rebuildIndexes(directory: string, { size }: LogEnd): Promise<void> {
   rmSync(path.join(directory, treeDirectory), { recursive: true, force: true })
   const places = new AppendFile(path.join(directory, positionsName), 0)
   const tree = new TreeFiles(path.join(directory, treeDirectory), 0)
@@ -35,7 +39,9 @@ export function rebuildIndexes(directory: string, { size }: LogEnd): void {
         if (tree.size === size) return
         places.append(placeOf(segment, offset))
         tree.append(leafHash(head))
-        if (tree.size % 10_000 === 0) write()
+        if (tree.size % recordsAtOnce !== 0) continue
+        write()
+        await setImmediate()
       }
     }
   } finally {

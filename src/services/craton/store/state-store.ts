@@ -10,6 +10,14 @@ const batchBytesMax = 1024 * 1024
 /** A pass that is not read for so long is ended for an erasure: a snapshot that fails may abandon it, and a client may stall. */
 const passIdleMsMax = 60_000
 
+/** The keys from `from` up to, but without, `to`. */
+export interface KeyRange {
+  readonly from: string
+  readonly to: string
+  readonly limit?: number
+  readonly reverse?: boolean
+}
+
 /** The replicated state on disk, with what changed since it was last written there in memory. */
 export class StateStore implements State {
   readonly #database: ClassicLevel
@@ -70,11 +78,11 @@ export class StateStore implements State {
 
   /** Writes and syncs all changes made before the call, at once or not at all, after `first` has ended well. One call at a
    *  time. After a failure everything is as if it had not been called. */
-  async flush(first: () => Promise<unknown>): Promise<void> {
+  async flush(first?: () => Promise<unknown>): Promise<void> {
     this.#writing = this.#changed
     this.#changed = new Map()
     try {
-      await first()
+      await first?.()
       await this.#write(this.#writing)
     } catch (error) {
       this.#changed = new Map([...this.#writing, ...this.#changed])
@@ -82,6 +90,11 @@ export class StateStore implements State {
     } finally {
       this.#writing = new Map()
     }
+  }
+
+  /** Bounds the memory of a bulk load, which need not be atomic. */
+  async flushIfLarge(): Promise<void> {
+    if (this.#changed.size >= batchEntriesMax) await this.flush()
   }
 
   /** Removes a range of keys that nobody reads any more, and its bytes from the disk. */
@@ -106,10 +119,12 @@ export class StateStore implements State {
   }
 
   /** One pass over all that the last `flush` wrote, as it is when the first batch is asked for, whatever is written later. */
-  async *batches(range?: { readonly from: string; readonly to: string }): AsyncGenerator<Entry[]> {
+  async *batches(range?: KeyRange): AsyncGenerator<Entry[]> {
     const iterator = this.#database.iterator({
       highWaterMarkBytes: batchBytesMax,
       ...(range && { gte: range.from, lt: range.to }),
+      limit: range?.limit ?? Infinity,
+      reverse: range?.reverse ?? false,
     })
     const pass = { readMs: performance.now() }
     this.#passes.set(iterator, pass)

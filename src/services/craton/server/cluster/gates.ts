@@ -11,6 +11,8 @@ export const projectionsGate = 'craton-projections'
 export const recoveryGate = 'craton-recovery'
 /** Migrations, parkings and erasures whose backfill follows foreign keys. */
 export const constraintsGate = 'craton-constraints'
+/** Commands with a tag of each event's type. */
+export const typeTagsGate = 'craton-type-tags'
 
 /** The feature gates of craton: names of entry formats that are written only once every node can read them. */
 export const cratonGates: readonly string[] = [
@@ -19,6 +21,7 @@ export const cratonGates: readonly string[] = [
   projectionsGate,
   recoveryGate,
   constraintsGate,
+  typeTagsGate,
 ]
 
 /** What a migration, a parking or an erasure records about the links that its backfill follows. */

@@ -64,7 +64,7 @@ export async function recoveryCommand(
       type: 'craton.recovery',
       subject: '$recovery',
       time,
-      data: { reason, before, origin, position: String(size - 1), root },
+      data: { reason, before, origin, position: String(size - 1), root, origin_in_feed_ids: true },
     }),
   )
   const event = {

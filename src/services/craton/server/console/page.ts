@@ -8,8 +8,6 @@ import { answerQuery, count, tableSections } from './tables.js'
 
 /** Events that the table shows. */
 const newestMax = 6
-/** How far back in the log, which all tenants share, they are looked for. */
-const lookBacks = [newestMax, 100, 2_000]
 
 export function addConsolePage(pages: ConsolePages, services: Services): void {
   const link = { name: 'craton', key: 'c' }
@@ -76,17 +74,9 @@ async function consolePage(services: Services, about: string): Promise<PageFacts
   }
 }
 
-async function newestEvents(
-  { reader, replica }: Services,
-  tenant: number,
-): Promise<readonly ReadEvent[]> {
-  let found: readonly ReadEvent[] = []
-  for (const limit of lookBacks) {
-    const after = Math.max(0, replica.log.size - limit) - 1
-    found = (await reader.events(tenant, { after, limit })).events
-    if (found.length >= newestMax) break
-  }
-  return found.slice(-newestMax)
+async function newestEvents({ reader }: Services, tenant: number): Promise<readonly ReadEvent[]> {
+  const query = { after: -1, limit: newestMax, direction: 'backward' } as const
+  return (await reader.events(tenant, query)).events.toReversed()
 }
 
 async function eventAt(

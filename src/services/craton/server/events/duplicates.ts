@@ -8,7 +8,7 @@ import { parseHead } from '../../core/record.js'
 import { readCursor } from '../../core/state.js'
 import type { TenantKeys } from '../../keys/tenant-keys.js'
 import type { EventLog } from '../../store/event-log.js'
-import { openRecord } from './reader.js'
+import { openRecord } from './records.js'
 
 /** An append whose ids are all known. */
 export interface Repeated {

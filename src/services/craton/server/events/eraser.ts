@@ -3,6 +3,7 @@ import { CratonError } from '../../core/errors.js'
 import type { EventLog } from '../../store/event-log.js'
 import { keys, lastErasureKey } from '../../core/state.js'
 import type { Databases } from '../tables/databases.js'
+import type { EventIndex } from './event-index.js'
 
 const retryMs = 5000
 
@@ -11,15 +12,22 @@ const retryMs = 5000
 export class Eraser {
   readonly #log: EventLog
   readonly #databases: Databases
+  readonly #index: EventIndex
   readonly #forgetEntries: () => Promise<void>
   #keysDone = -1
   #done = -1
   #problem: string | null = null
 
   /** @param forgetEntries removes all entries of the replicated log that are applied. */
-  constructor(log: EventLog, databases: Databases, forgetEntries: () => Promise<void>) {
+  constructor(
+    log: EventLog,
+    databases: Databases,
+    index: EventIndex,
+    forgetEntries: () => Promise<void>,
+  ) {
     this.#log = log
     this.#databases = databases
+    this.#index = index
     this.#forgetEntries = forgetEntries
   }
 
@@ -64,11 +72,13 @@ export class Eraser {
 
   async #erase(last: number): Promise<void> {
     if (last > this.#keysDone) {
+      this.#log.requireReadable()
       await this.#log.flush()
       await this.#log.state.compact(keys.allStreamKeys.from, keys.allStreamKeys.to)
       await this.#forgetEntries()
       this.#keysDone = last
     }
     await this.#databases.dropErased()
+    await this.#index.forgetErased(last)
   }
 }

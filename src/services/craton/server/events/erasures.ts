@@ -7,6 +7,7 @@ import { linksOf, recoveryGate, requireGate } from '../cluster/gates.js'
 import type { Replica } from '../cluster/replica.js'
 import type { Config } from '../config/config.js'
 import type { Reader } from './reader.js'
+import { erasureStream } from './records.js'
 import type { Tenants } from './tenants.js'
 import type { Writer } from './writer.js'
 
@@ -18,7 +19,6 @@ export interface ErasuresParts {
   readonly writer: Writer
 }
 
-const erasureStream = '$erasures'
 const proposalsAtOnce = 100
 
 /** Destroys the keys of streams, and records that in `$erasures`. Nobody can read their events again, and every proof stays valid. */

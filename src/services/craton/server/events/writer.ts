@@ -16,7 +16,7 @@ import { erasedMark, journalKey, keys } from '../../core/state.js'
 import type { MasterKey } from '../../keys/master-key.js'
 import type { TenantKeys } from '../../keys/tenant-keys.js'
 import { saltOf, withSalt } from '../../keys/tenant-keys.js'
-import { recoveryGate, requireGate, retentionGate } from '../cluster/gates.js'
+import { recoveryGate, requireGate, retentionGate, typeTagsGate } from '../cluster/gates.js'
 import type { Config } from '../config/config.js'
 import { assertSameAppend } from './duplicates.js'
 import type { Notary } from './notary.js'
@@ -232,6 +232,7 @@ export class Writer {
     const streamKeys = new Map<string, string | null>()
     let lastSalt: Buffer = Buffer.alloc(0)
     let bytes = 0
+    const hasTags = this.#replica.usesGate(typeTagsGate)
     const sealed = events.map((event, order) => {
       const text = canonicalText(event)
       const textBytes = Buffer.byteLength(text)
@@ -253,6 +254,7 @@ export class Writer {
         stored: retained === null ? stored : tenantKeys.retain(stored, canonicalText(retained)),
         content: textHash(salted),
         ...(hasId[order] === true ? { id: idHash(event) } : {}),
+        ...(hasTags && { typeTag: tenantKeys.typeTag(event.type) }),
       }
     })
     refuseRepeatedIds(sealed)

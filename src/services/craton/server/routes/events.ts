@@ -11,6 +11,7 @@ import { follow } from './feeds.js'
 import { eventually, readNumber, tenantOf } from './parameters.js'
 import { readAppend } from './request-body.js'
 import type { ReadQuery, TenantParameters } from './parameters.js'
+import { originOfBareIds, parseFeedId } from '../events/feed-ids.js'
 
 const limitDefault = 100
 const limitMax = 10_000
@@ -84,23 +85,28 @@ async function readEvents(
   reply: FastifyReply,
 ): Promise<unknown> {
   const tenant = tenantOf(services, request.params)
-  const query = readQuery(request.query, request.headers['last-event-id'])
+  const header = request.headers['last-event-id']
+  const lastId = typeof header === 'string' ? parseFeedId(header) : undefined
+  const query = readQuery(request.query, lastId?.position)
   await eventually(services, request.query)
   const erased =
     query.stream === undefined ? null : await services.reader.erasedError(tenant, query.stream)
   if (erased !== null) throw erased
-  const origin = request.headers[originHeader] ?? request.query.origin
+  const origin =
+    lastId?.origin ??
+    request.headers[originHeader] ??
+    request.query.origin ??
+    (lastId && (await originOfBareIds(services.reader, services.replica.origin)))
   await assertInHistory(services.replica, { position: query.after, origin })
   if (request.headers.accept?.includes('text/event-stream') !== true)
     return reply.type('application/json; charset=utf-8').send(await list(services, tenant, query))
   if (query.direction === 'backward' || query.before !== undefined)
     throw invalid('a feed goes forward without end; remove direction and before')
-  reply.hijack()
-  await follow(services, reply.raw, tenant, query)
+  await follow(services, reply, tenant, query)
   return reply
 }
 
-function readQuery(given: EventsQuery, lastId: unknown): EventQuery {
+function readQuery(given: EventsQuery, resumed: string | undefined): EventQuery {
   const {
     stream,
     stream_prefix: streamPrefix,
@@ -110,7 +116,7 @@ function readQuery(given: EventsQuery, lastId: unknown): EventQuery {
   } = given
   const optional = (name: 'before' | 'from_version'): number | undefined =>
     given[name] === undefined ? undefined : readNumber(name, given[name], 0)
-  const after = readNumber('after', typeof lastId === 'string' ? lastId : (given.after ?? '-1'), -1)
+  const after = readNumber('after', resumed ?? given.after ?? '-1', -1)
   const limit = readNumber('limit', given.limit ?? String(limitDefault), 1)
   if (limit > limitMax) {
     throw new CratonError('limit_exceeded', `limit is ${limit}; at most ${limitMax} events at once`)

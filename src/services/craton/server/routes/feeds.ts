@@ -1,49 +1,78 @@
 /** Events as they come: server-sent events. */
 import type { ServerResponse } from 'node:http'
+import type { FastifyReply } from 'fastify'
 import type { CratonError } from '../../core/errors.js'
 import { originHeader } from '../../core/origin.js'
+import { toCratonError } from '../cluster/replica.js'
+import { feedIdSuffix } from '../events/feed-ids.js'
+import type { Subscription } from '../events/subscriptions.js'
 import type { EventQuery } from '../events/reader.js'
 import type { Services } from '../services.js'
 
 const pageEvents = 100
+/** Proxies and clients end connections that are silent for long. */
+const keepAliveMs = 15_000
 
-/** Sends events until the client goes, or the one stream that it follows is erased. */
+interface Feed {
+  readonly response: ServerResponse
+  readonly tenant: number
+  readonly query: EventQuery
+  readonly subscription: Subscription
+  readonly idSuffix: string
+}
+
+/** Sends events until the client goes, or the tenant or the one stream that it follows is erased. */
 export async function follow(
-  { reader, replica }: Services,
-  response: ServerResponse,
+  services: Services,
+  reply: FastifyReply,
   tenant: number,
   query: EventQuery,
 ): Promise<void> {
-  response.writeHead(200, {
-    'content-type': 'text/event-stream',
-    'cache-control': 'no-store',
-    [originHeader]: replica.origin,
-  })
-  response.write(': following\n\n')
-  let position = query.after
-  while (!response.closed) {
-    const page = await reader.events(tenant, { ...query, after: position, limit: pageEvents })
-    for (const event of page.events) {
-      response.write(`id: ${event.position}\ndata: ${JSON.stringify(event)}\n\n`)
-    }
-    position = page.next
-    const erased =
-      query.stream === undefined ? null : await reader.erasedError(tenant, query.stream)
-    if (erased !== null) {
-      endWith(response, erased)
-      return
-    }
-    if (response.writableNeedDrain) await drained(response)
-    else if (position >= replica.log.size - 1) {
-      await replica.log.changed.next(15_000)
-      // Proxies and clients end connections that are silent for long.
-      if (page.events.length === 0) response.write(':\n\n')
-    }
+  const { dispatcher, reader, replica, tenants } = services
+  const { origin } = replica
+  const idSuffix = await feedIdSuffix(reader, origin)
+  const subscription = dispatcher.subscribe(tenant, await tenants.keys(tenant), query)
+  const response = reply.hijack().raw
+  response.once('close', () => subscription.wake(0))
+  try {
+    response.writeHead(200, {
+      'content-type': 'text/event-stream',
+      'cache-control': 'no-store',
+      [originHeader]: origin,
+    })
+    response.write(': following\n\n')
+    await sendEvents(services, { response, tenant, query, subscription, idSuffix })
+  } catch (error) {
+    endWith(response, toCratonError(error))
+  } finally {
+    dispatcher.unsubscribe(tenant, subscription)
   }
 }
 
-/** `CratonClient` takes every line that begins with `data: ` for an event. Without the optional space it skips this one,
- *  reconnects, and gets the same error as a response. */
+async function sendEvents({ reader }: Services, feed: Feed): Promise<void> {
+  const { response, tenant, query, idSuffix } = feed
+  let position = query.after
+  while (!response.closed) {
+    const page = await reader.events(tenant, { ...query, after: position, limit: pageEvents })
+    for (const event of page.events)
+      response.write(`id: ${event.position}${idSuffix}\ndata: ${JSON.stringify(event)}\n\n`)
+    const erased =
+      query.stream === undefined ? null : await reader.erasedError(tenant, query.stream)
+    if (erased !== null) throw erased
+    if (response.writableNeedDrain) await drained(response)
+    position = page.isLast ? Math.max(page.next, (await nextMatch(feed)) - 1) : page.next
+  }
+}
+
+async function nextMatch({ response, subscription }: Feed): Promise<number> {
+  for (;;) {
+    const position = await subscription.next(keepAliveMs)
+    if (position !== null) return position
+    response.write(':\n\n')
+  }
+}
+
+/** `CratonClient` takes every line that begins with `data: ` for an event. Without the optional space it can tell this one apart. */
 function endWith(response: ServerResponse, { code, message, fields }: CratonError): void {
   response.end(`event: ${code}\ndata:${JSON.stringify({ ...fields, code, detail: message })}\n\n`)
 }

@@ -6,6 +6,7 @@ import type { Logger } from '../telemetry/log.js'
 import { Turns } from '../../store/turns.js'
 import type { Host } from './host.js'
 import { readBatch, takeRequest } from './feed.js'
+import type { EventIndex } from '../events/event-index.js'
 
 const batchRecords = 1000
 /** When tables are far behind, and no backfill has to overtake the feed. */
@@ -17,6 +18,7 @@ const gatherMs = 100
 export interface DatabaseParts {
   readonly tenant: number
   readonly log: EventLog
+  readonly index: EventIndex
   readonly logger: Logger
   readonly preview?: Preview | undefined
 }
@@ -57,7 +59,8 @@ export class Database {
   #isBroken = false
   #steps = 0
 
-  constructor(host: Host, key: Buffer, { tenant, log, logger, preview }: DatabaseParts) {
+  constructor(host: Host, key: Buffer, parts: DatabaseParts) {
+    const { tenant, log, logger } = parts
     this.tenant = tenant
     this.#log = log
     this.#logger = logger
@@ -67,7 +70,7 @@ export class Database {
       this.#advanced.notify()
     }
     host.ended.then(end, end)
-    this.#feed(key, preview).catch((error: unknown) => {
+    this.#feed(key, parts).catch((error: unknown) => {
       this.#fail(error as Error)
     })
   }
@@ -191,19 +194,18 @@ export class Database {
     return reason instanceof DatabaseEnded ? reason : new DatabaseEnded(this.tenant)
   }
 
-  async #feed(key: Buffer, preview: Preview | undefined): Promise<void> {
+  async #feed(key: Buffer, source: DatabaseParts): Promise<void> {
     this.#advance(await this.ask({ kind: 'open', key }))
     this.#logger.debug({ tenant: this.tenant, position: this.position }, 'Tables were opened')
     while (this.#isOpen) {
       const isBackfilling = (): boolean => this.#progress?.backfilling.length !== 0
       const count = isBackfilling() ? batchRecords : catchUpRecords
-      const { records, upTo } = readBatch(this.#log, this.tenant, this.position, count)
-      if (upTo === this.position && !isBackfilling()) {
+      if (this.position >= this.#log.size - 1 && !isBackfilling()) {
         await this.#log.changed.next()
         continue
       }
+      const { records, upTo } = await readBatch(source, this.position, count)
       const isLast = upTo === this.#log.size - 1
-      const source = { log: this.#log, tenant: this.tenant, preview }
       this.#advance(await this.ask(takeRequest(source, records, upTo)))
       const isFew = this.#log.size - upTo < batchRecords && !isBackfilling()
       if (isLast && isFew && this.#wantedPosition <= this.position)

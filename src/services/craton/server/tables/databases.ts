@@ -21,6 +21,7 @@ import { EmbeddedBackend } from './embedded-backend.js'
 import type { FailedMigrations } from './failed-migrations.js'
 import { FailedMigrationsFile } from './failed-migrations.js'
 import { TenantTables } from './tenant-tables.js'
+import type { EventIndex } from '../events/event-index.js'
 
 const waitMsDefault = 60_000
 const attemptsMax = 3
@@ -30,6 +31,7 @@ interface DatabasesParts {
   readonly config: Config
   readonly tenants: Tenants
   readonly log: EventLog
+  readonly index: EventIndex
   readonly logger: Logger
   readonly members: Members
 }
@@ -236,7 +238,7 @@ export class Databases {
   }
 
   #of(tenant: number): TenantTables {
-    const { tenants, log, logger } = this.#parts
+    const { tenants, log, index, logger } = this.#parts
     const tables =
       this.#tables.get(tenant) ??
       new TenantTables({
@@ -247,6 +249,7 @@ export class Databases {
           tenant,
           log,
           logger,
+          index,
           backend: this.backend,
           key: () => tenants.rawKey(tenant),
         }),

@@ -3,39 +3,29 @@ import { erasedMark, erasureKey, keys } from '../../core/state.js'
 import type { FeedRecord, Preview, RequestOf } from '../../sql/messages.js'
 import type { EventLog } from '../../store/event-log.js'
 import type { RawRecord } from '../../store/segments.js'
+import type { EventIndex } from '../events/event-index.js'
+import { readRecords } from '../events/records.js'
 
-/** The tenant of each record that any feed has read, in pages, so that the others need not read it again. */
-const owners = new WeakMap<EventLog, Map<number, Float64Array>>()
-const pageRecords = 4096
-const pagesMax = 512
+const batchBytesMax = 4 * 1024 * 1024
 
-/** The next records after a position that may be the tenant's, and the position up to which there are no others. */
-export function readBatch(
-  log: EventLog,
-  tenant: number,
+/** The tenant's next records after a position, and the position up to which it has no others. */
+export async function readBatch(
+  { log, index, tenant }: { log: EventLog; index: EventIndex; tenant: number },
   after: number,
   count: number,
-): { records: RawRecord[]; upTo: number } {
-  const pages = owners.get(log)
-  let upTo = after
-  for (; upTo + 1 < log.size; upTo += 1) {
-    const owner = pages?.get(Math.floor((upTo + 1) / pageRecords))?.[(upTo + 1) % pageRecords] ?? -1
-    if (owner === -1 || owner === tenant) break
+): Promise<{ records: RawRecord[]; upTo: number }> {
+  const range = { first: after + 1, last: log.size - 1, isBackward: false }
+  const records: RawRecord[] = []
+  let bytes = 0
+  for await (const slice of readRecords(log, index.find({ tenant }, range))) {
+    for (const record of slice) {
+      bytes += record.head.length + record.stored.length
+      if (records.push(record) === count || bytes >= batchBytesMax)
+        return { records, upTo: record.position }
+    }
   }
-  const records = log.read(upTo + 1, count)
-  return { records, upTo: records.at(-1)?.position ?? upTo }
-}
-
-function noteOwner(log: EventLog, position: number, tenant: number): void {
-  const pages = owners.get(log) ?? new Map<number, Float64Array>()
-  const number = Math.floor(position / pageRecords)
-  let page = pages.get(number)
-  if (page === undefined) {
-    page = new Float64Array(pageRecords).fill(-1)
-    owners.set(log, pages.set(number, page))
-    if (pages.size > pagesMax) pages.delete(pages.keys().next().value ?? 0)
-  }
-  page[position % pageRecords] = tenant
+  log.requireReadable()
+  return { records, upTo: Math.max(after, range.last) }
 }
 
 /** The request that brings a tenant's database up to the last of these records. @param preview an erasure to pretend. */
@@ -49,7 +39,6 @@ export function takeRequest(
   const own = (given: readonly RawRecord[]): FeedRecord[] =>
     given.flatMap(({ position, head, stored }) => {
       const { tenant: owner, time, version, stream } = parseHead(head)
-      noteOwner(log, position, owner)
       if (owner !== tenant) return []
       if (!known.has(stream)) known.set(stream, log.state.get(keys.streamKeys(tenant, stream)))
       return { position, time, version, stored, streamKeys: known.get(stream) }

@@ -66,6 +66,23 @@ export function observe(services: Services): void {
   })
 }
 
+/** Reports how far the index is, and why it has stopped. */
+export function observeIndex({ index, members, metrics, replica }: Services): void {
+  gauge(
+    metrics.registry,
+    'craton_index_lag_events',
+    'Events that the index by tenant and type does not cover yet.',
+    () => replica.log.size - index.size,
+  )
+  replica.why.add('craton-index', () => {
+    if (index.problem === null) return []
+    const sentence = `The event index has stopped at position ${index.size}, so reads by tenant or type get slower: ${index.problem}.`
+    const help =
+      'It resumes once the cause is gone. If log/index is damaged, stop the node and delete that folder.'
+    return [{ code: 'index-stopped', subject: members.self.name, sentence, help, canWait: true }]
+  })
+}
+
 /** A counter whose value is known elsewhere. */
 function counter(registry: Registry, name: string, help: string, value: () => number): void {
   const metric = new Counter({

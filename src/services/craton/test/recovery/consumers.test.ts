@@ -1,4 +1,5 @@
 import test from 'ava'
+import { until } from 'clustor/testing'
 import { getCratonEventStore } from '../../client/emmett.js'
 import { LocalNode } from './local-node.js'
 
@@ -86,4 +87,60 @@ test("Emmett's empty append returns the version that the stream has", async (t) 
       createdNewStream: false,
     })),
   )
+})
+
+test('an append wakes only the feeds that want it', async (t) => {
+  const node = await LocalNode.start(t)
+  const { reader } = node.services
+  const filters = [
+    { stream: 'cart-1' },
+    { type: 'Paid' },
+    { streamPrefix: 'cart-' },
+    { streamPrefix: 'user', type: 'Paid' },
+  ]
+  const events = ['cart-1', 'user-1'].map((subject) => ({ subject, type: 'Paid' }))
+  const read = reader.events.bind(reader)
+  let readCount = 0
+  reader.events = (...query) => read(...query).finally(() => (readCount += 1))
+  await node.client.call('POST', '/v1/tenants', { id: 2, name: 'other' })
+  const feeds = filters.map((filter) => node.client.follow(filter))
+  const received = Promise.all(feeds.map(async (feed) => (await feed.next()).value?.position))
+  await until(() => readCount === feeds.length)
+
+  await node.client.call('POST', '/v1/tenants/2/events', { events })
+  await node.append('user-1', 'cart')
+  t.is(readCount, feeds.length)
+  await node.client.append({ events })
+
+  t.deepEqual(await received, ['5', '5', '5', '6'])
+  for (const feed of feeds) await feed.return()
+})
+
+test('Last-Event-ID alone tells an abandoned history from the current one', async (t) => {
+  const node = await LocalNode.start(t)
+  /** The next id, or the code of the refusal. */
+  const resume = async (lastId: string): Promise<string> => {
+    const headers = { accept: 'text/event-stream', 'last-event-id': lastId, connection: 'close' }
+    const response = await fetch(`${node.endpoint}/v1/tenants/1/events`, { headers })
+    let text = ''
+    for await (const chunk of response.body ?? []) {
+      text += Buffer.from(chunk as Uint8Array).toString()
+      if (text.includes('\ndata: ')) break
+    }
+    return /(?:^id: |"code":")([^"\n]+)/m.exec(text)?.[1] ?? text
+  }
+  await node.append('kept')
+  const backup = await node.snapshot()
+  await node.append('lost')
+  let lastId = await resume('0')
+  t.is(lastId, '1')
+
+  for (let round = 0; round < 2; round += 1) {
+    await node.restore(backup)
+    await node.append('new', 'new')
+
+    t.is(await resume(lastId), 'history_changed')
+    lastId = await resume('0')
+    t.is(await resume(lastId), `2@${await node.origin()}`)
+  }
 })

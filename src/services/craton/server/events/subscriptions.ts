@@ -1,0 +1,90 @@
+import type { CloudEvent } from '../../core/event.js'
+import type { RecordLabel } from '../../core/record.js'
+import type { TenantKeys } from '../../keys/tenant-keys.js'
+import { Signal } from '../../store/signal.js'
+import type { EventQuery } from './reader.js'
+import { logName } from './reader.js'
+
+/** A feed's interest in new records. */
+export class Subscription {
+  /** As the log knows it. */
+  readonly stream: string | undefined
+  readonly streamPrefix: string
+  readonly typeTag: string | undefined
+  readonly #woken = new Signal()
+  #firstMatch: number | null = null
+
+  constructor(tenantKeys: TenantKeys, { stream, streamPrefix = '', type }: EventQuery) {
+    this.stream = stream === undefined ? undefined : logName(tenantKeys, stream)
+    this.streamPrefix = streamPrefix
+    this.typeTag = type === undefined ? undefined : tenantKeys.typeTag(type)
+  }
+
+  /** The first position that may match since the last call; null if none comes within the timeout. */
+  async next(timeoutMs: number): Promise<number | null> {
+    if (this.#firstMatch === null) await this.#woken.next(timeoutMs)
+    const position = this.#firstMatch
+    this.#firstMatch = null
+    return position
+  }
+
+  wake(position: number): void {
+    this.#firstMatch ??= position
+    this.#woken.notify()
+  }
+}
+
+type Groups = Map<string, Set<Subscription>>
+
+/** The subscriptions of one tenant, each filed under its most selective filter. */
+export class TenantSubscriptions {
+  readonly keys: TenantKeys
+  readonly all = new Set<Subscription>()
+  readonly #byStream: Groups = new Map()
+  readonly #byPrefix: Groups = new Map()
+  /** Those without any filter are under the empty tag. */
+  readonly #byType: Groups = new Map()
+
+  constructor(keys: TenantKeys) {
+    this.keys = keys
+  }
+
+  add(subscription: Subscription): void {
+    const [groups, name] = this.#placeOf(subscription)
+    groups.set(name, (groups.get(name) ?? new Set<Subscription>()).add(subscription))
+    this.all.add(subscription)
+  }
+
+  remove(subscription: Subscription): void {
+    const [groups, name] = this.#placeOf(subscription)
+    groups.get(name)?.delete(subscription)
+    if (groups.get(name)?.size === 0) groups.delete(name)
+    this.all.delete(subscription)
+  }
+
+  /** Whether a record must be decrypted to find its subscribers. */
+  needsEvent({ typeTag }: RecordLabel): boolean {
+    return typeTag === undefined || this.#byPrefix.size > 0
+  }
+
+  /** Wakes those that want a record. @param event required if `needsEvent`, unless it was erased. */
+  wake(label: RecordLabel, event?: CloudEvent): void {
+    if (event !== undefined) label.typeTag = this.keys.typeTag(event.type)
+    const { position, stream, typeTag } = label
+    const wakeGroup = (group: Iterable<Subscription> = []): void => {
+      for (const each of group)
+        if (each.typeTag === undefined || each.typeTag === typeTag) each.wake(position)
+    }
+    wakeGroup(this.#byStream.get(stream))
+    wakeGroup(this.#byType.get(''))
+    if (typeof typeTag === 'string') wakeGroup(this.#byType.get(typeTag))
+    const subject = event?.subject ?? ''
+    for (let end = 1; end <= subject.length; end += 1)
+      wakeGroup(this.#byPrefix.get(subject.slice(0, end)))
+  }
+
+  #placeOf({ stream, streamPrefix, typeTag = '' }: Subscription): [Groups, string] {
+    if (stream !== undefined) return [this.#byStream, stream]
+    return streamPrefix === '' ? [this.#byType, typeTag] : [this.#byPrefix, streamPrefix]
+  }
+}
