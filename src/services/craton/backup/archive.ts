@@ -1,4 +1,5 @@
-import { createReadStream, createWriteStream, existsSync, rmSync } from 'node:fs'
+import { createReadStream, createWriteStream, existsSync, rmSync, statSync } from 'node:fs'
+import { writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
@@ -8,10 +9,14 @@ import type { TarSource } from 'modern-tar/fs'
 import { CratonError } from '../core/errors.js'
 import { currentName } from '../store/segments.js'
 import type { BackupManifest } from './manifest.js'
-import { manifestName, manifestOf, stateName, toLines } from './manifest.js'
+import { formatManifest, manifestName, manifestOf, stateName } from './manifest.js'
 import { sizeOfWholeAppends, stateAt } from './rewind.js'
-import { measureLog, readSource } from './source.js'
-import { renameDurably, writeDurably } from '../store/durable.js'
+import { concatEntries, formatEntries } from './entries.js'
+import { keysAt } from './key-files.js'
+import { measureLog } from './measure.js'
+import { readSource, readState, reportBackup } from './source.js'
+import { openStore, readChunks } from './stores.js'
+import { renameDurably } from '../store/durable.js'
 
 /** Writes a backup at one position: an archive, and the keys beside it.
  *  @param position the last one in it; undefined: the newest. The backup ends earlier if it would split an append.
@@ -21,7 +26,7 @@ export async function createArchive(
   output: string,
   position: number | undefined,
 ): Promise<BackupManifest> {
-  const source = await readSource(dataDirectory, (position ?? Infinity) + 1)
+  const source = await readSource(dataDirectory, position === undefined ? undefined : position + 1)
   const wanted = position === undefined ? source.size : position + 1
   if (wanted > source.size) {
     const message = `position ${position ?? ''} is ahead of the log, whose last synced position is ${source.size - 1}`
@@ -29,14 +34,27 @@ export async function createArchive(
   }
   const logDirectory = path.join(dataDirectory, 'log')
   const size = sizeOfWholeAppends(source, wanted, logDirectory)
-  const { keys, state, cursors } = stateAt(source, size)
+  const { state, cursors } = stateAt(source, size)
   const manifest = manifestOf(source.identity, size, { ...measureLog(logDirectory, size), cursors })
-  await writeArchive(output, [
-    ...manifest.segments.map((segment) => segmentSource(logDirectory, segment)),
-    text(stateName, toLines(state)),
-    text(manifestName, `${JSON.stringify(manifest, null, 2)}\n`),
-  ])
-  writeDurably(keysFileOf(output), toLines(keys))
+  // A tar header has the size of its file, so the state is written out first.
+  const stateFile = `${output}.state.part`
+  try {
+    const ids = readState(dataDirectory, { part: 'ids', from: size })
+    await writeFile(stateFile, formatEntries(concatEntries([state], ids)), { mode: 0o600 })
+    await writeArchive(`${output}.part`, [
+      ...manifest.segments.map((segment) =>
+        streamed(`log/${segment.name}`, segment.bytes, readSegment(logDirectory, segment)),
+      ),
+      streamed(stateName, statSync(stateFile).size, readChunks(stateFile)),
+      { type: 'content', target: manifestName, content: formatManifest(manifest) },
+    ])
+    const { dir, base } = path.parse(path.resolve(keysFileOf(output)))
+    await openStore(dir).put(base, formatEntries(keysAt(source, size)))
+    renameDurably(`${output}.part`, output)
+  } finally {
+    for (const file of [stateFile, `${output}.part`]) rmSync(file, { force: true })
+  }
+  await reportBackup(dataDirectory, { kind: 'snapshot', position: manifest.position })
   return manifest
 }
 
@@ -50,30 +68,24 @@ export async function openArchive(archive: string, directory: string): Promise<v
     await pipeline(createReadStream(archive), createGunzip(), unpackTar(directory))
   } catch (error) {
     const { message } = error as Error
-    throw new CratonError('invalid_request', `${archive} is no whole backup: ${message}`)
+    throw new CratonError('invalid_request', `${archive} is not a complete backup: ${message}`)
   }
 }
 
-async function writeArchive(output: string, sources: readonly TarSource[]): Promise<void> {
-  const partial = `${output}.part`
-  try {
-    await pipeline(packTar(sources), createGzip({ level: 1 }), createWriteStream(partial))
-    renameDurably(partial, output)
-  } catch (error) {
-    rmSync(partial, { force: true })
-    throw error
-  }
-}
+const writeArchive = (file: string, sources: readonly TarSource[]): Promise<void> =>
+  pipeline(packTar(sources), createGzip({ level: 1 }), createWriteStream(file))
 
 /** A segment up to its last byte that counts. It may have been sealed since it was measured. */
-function segmentSource(
+async function* readSegment(
   logDirectory: string,
   { name, bytes }: BackupManifest['segments'][number],
-): TarSource {
+): AsyncGenerator<Buffer> {
   const sealed = path.join(logDirectory, name)
   const file = existsSync(sealed) ? sealed : path.join(logDirectory, currentName)
-  const content = bytes === 0 ? Readable.from([]) : createReadStream(file, { end: bytes - 1 })
-  return { type: 'stream', target: `log/${name}`, size: bytes, content }
+  if (bytes > 0) yield* createReadStream(file, { end: bytes - 1 }) as AsyncIterable<Buffer>
 }
 
-const text = (target: string, content: string): TarSource => ({ type: 'content', target, content })
+function streamed(target: string, size: number, chunks: AsyncIterable<Buffer>): TarSource {
+  if (size === 0) return { type: 'content', target, content: '' }
+  return { type: 'stream', target, size, content: Readable.from(chunks, { objectMode: false }) }
+}

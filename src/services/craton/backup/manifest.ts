@@ -1,8 +1,9 @@
-import type { Entry } from '../core/state.js'
+import { CratonError } from '../core/errors.js'
 
 /** `BACKUP.json`: what a backup holds. It is written last, so whatever it names is there. */
 export interface BackupManifest {
-  readonly format: 1
+  /** 2 if it has `increment`. */
+  readonly format: 1 | 2
   readonly version: string
   readonly cluster_name: string
   readonly node_id: number
@@ -16,6 +17,27 @@ export interface BackupManifest {
   /** The cursors of that position, by their keys in the state. They stand here, since a stream replaces its files one by one.
    *  Absent if they are not known: `state.ndjson` has later ones then. */
   readonly cursors?: Readonly<Record<string, string>> | undefined
+  /** With this, `segments` and `cursors` have only what is new since the previous manifest. */
+  readonly increment?: Increment
+}
+
+/** One round of a continuous backup. Its files are never overwritten by a later round. */
+export interface Increment {
+  /** `NUMBER-RANDOM`: an interrupted round is repeated under the same number. */
+  readonly id: string
+  readonly previous: string | null
+  /** The last segment of the whole backup. */
+  readonly last_segment: BackupSegment | null
+  /** The changed entries of `state.ndjson`, except for ids. */
+  readonly state: Readonly<Record<string, string>>
+  /** The files with the event ids of this round. */
+  readonly ids: readonly string[]
+  /** The ids of earlier days have expired, and their files are deleted. */
+  readonly first_day: number
+  /** The number of the last round that wrote `keys.ndjson`. Each later one has a file in `keys/`. */
+  readonly keys_round: number
+  /** Changes with everything that requires writing `keys.ndjson` again; null if every round must. */
+  readonly keys_digest: string | null
 }
 
 export interface BackupSegment {
@@ -44,38 +66,40 @@ export const laterCursorsWarning =
   'Warning: this backup does not record the cursors of its position. A cursor may have moved with events that the backup lacks, so check each consumer.'
 
 export const manifestName = 'BACKUP.json'
-/** Cursors and known ids. */
+/** In format 1: event ids, the positions of erasures, and cursors. */
 export const stateName = 'state.ndjson'
 /** The wrapped keys of tenants and streams, the signing key, and the revocations. They stay apart from the records, so that erasing a stream can
  *  remove its key from every backup. */
 export const keysName = 'keys.ndjson'
 
-const isKey = ([key]: Entry): boolean => /^(founding$|tenant\/|key\/|revoked\/)/.test(key)
+/** The keys of the streams that were written to since `keys.ndjson`. */
+export const keysFolder = 'keys'
+export const idsFolder = 'ids'
 
-/** The part of the replicated state that records do not tell, without what names a position from `size` on. */
-export function divideState(
-  entries: readonly Entry[],
-  size: number,
-): { readonly keys: Entry[]; readonly state: Entry[] } {
-  const state = entries.flatMap(([key, value]): Entry[] => {
-    if (key.startsWith('erasure')) return Number(value) < size ? [[key, value]] : []
-    if (key.startsWith('cursor/')) return [[key, String(Math.min(Number(value), size - 1))]]
-    if (!key.startsWith('id/')) return []
-    return (JSON.parse(value) as { position: number }).position < size ? [[key, value]] : []
-  })
-  const keys = entries.filter((entry) => isKey(entry) && isOfLog(entry, size))
-  return { keys, state }
+export const incrementName = (id: string): string => `increments/${id}.json`
+export const addedKeysName = (id: string): string => `${keysFolder}/${id}.ndjson`
+
+/** The number that a file's name begins with: the round of keys, the day of ids, or that of a segment. */
+export const numberOf = (name: string): number =>
+  Number.parseInt(name.slice(name.lastIndexOf('/') + 1))
+
+export const formatManifest = (manifest: BackupManifest): string =>
+  `${JSON.stringify(manifest, null, 2)}\n`
+
+/** @throws log_damaged; invalid_request for the format of a later release. */
+export function parseManifest(text: string, name: string): BackupManifest {
+  let manifest: { readonly format?: unknown; readonly segments?: unknown } | null = null
+  try {
+    manifest = JSON.parse(text) as object | null
+  } catch {
+    // Refused below.
+  }
+  if (Number(manifest?.format) > 2)
+    throw new CratonError(
+      'invalid_request',
+      `${name} was written by a later release of craton; use that release`,
+    )
+  if (!Array.isArray(manifest?.segments))
+    throw new CratonError('log_damaged', `${name} of the backup is not a valid manifest`)
+  return manifest as BackupManifest
 }
-
-/** Tenants that were made later are not in the backup. */
-const isOfLog = ([key, value]: Entry, size: number): boolean =>
-  !key.startsWith('tenant/') || (JSON.parse(value) as { position: number }).position <= size
-
-export const toLines = (entries: readonly Entry[]): string =>
-  entries.map((entry) => `${JSON.stringify(entry)}\n`).join('')
-
-export const fromLines = (text: string): Entry[] =>
-  text
-    .split('\n')
-    .filter((line) => line !== '')
-    .map((line) => JSON.parse(line) as Entry)

@@ -2,7 +2,6 @@ import {
   lchownSync,
   existsSync,
   mkdirSync,
-  readFileSync,
   readdirSync,
   renameSync,
   rmSync,
@@ -10,27 +9,16 @@ import {
 } from 'node:fs'
 import path from 'node:path'
 import { CratonError } from '../core/errors.js'
-import { parseHead, textHash } from '../core/record.js'
-import {
-  logNameIn,
-  mergeRemovals,
-  removalsBeyond,
-  removalsIn,
-  revokedPrefix,
-} from '../core/removals.js'
-import type { Entry } from '../core/state.js'
-import { keys, restoredKey } from '../core/state.js'
-import { leafHash } from '../core/tree.js'
+import { mergeRemovals, removalsBeyond } from '../core/removals.js'
 import { rebuildIndexes } from '../store/indexes.js'
-import { scanSegment, segmentNames } from '../store/scan.js'
 import { currentName } from '../store/segments.js'
 import { StateStore } from '../store/state-store.js'
 import { findRemovalsInBackups } from './forget.js'
 import type { BackupManifest } from './manifest.js'
-import { divideState, fromLines, manifestName, stateName } from './manifest.js'
 import type { OpenBackup } from './open.js'
 import { openBackup } from './open.js'
-import { measureLog } from './source.js'
+import { measureLog } from './measure.js'
+import { restoreState } from './restore-state.js'
 import { putAside, restoringName } from '../store/aside.js'
 import type { FoundRemovals } from '../store/carried-removals.js'
 import { carry, findRemovalsInDirectory } from '../store/carried-removals.js'
@@ -67,30 +55,26 @@ export async function restore({
   mkdirSync(folder, { recursive: true })
   try {
     const backup = await openBackup(source, folder, keysFile)
-    const manifest = await prepare(backup)
+    await prepare(backup)
     const later = await carryRemovals(backup, dataDirectory)
     const aside = putAside(dataDirectory)
     // A state without its records keeps a node from starting; records without a state would be overwritten.
     for (const part of ['meta/state', 'log'])
       renameDurably(path.join(folder, part), path.join(dataDirectory, part))
     if (process.getuid?.() === 0) giveToOwner(dataDirectory)
-    return { manifest, aside, later }
+    return { manifest: backup.manifest, aside, later }
   } finally {
     rmSync(folder, { recursive: true, force: true })
   }
 }
 
 /** Turns an unpacked backup into the log and the state of a node. */
-async function prepare({ directory, keys: keyEntries }: OpenBackup): Promise<BackupManifest> {
-  const manifest = JSON.parse(
-    readFileSync(path.join(directory, manifestName), 'utf8'),
-  ) as BackupManifest
+async function prepare(backup: OpenBackup): Promise<void> {
+  const { directory, manifest } = backup
   mkdirSync(path.join(directory, 'log'), { recursive: true })
   check(directory, manifest)
 
   const log = path.join(directory, 'log')
-  // A stream may have uploaded segments that its manifest does not name yet.
-  for (const name of segmentNames(log).slice(manifest.segments.length)) rmSync(path.join(log, name))
   const last = manifest.segments.length - 1
   const lastName = manifest.segments[last]?.name
   if (lastName !== undefined) renameSync(path.join(log, lastName), path.join(log, currentName))
@@ -100,19 +84,16 @@ async function prepare({ directory, keys: keyEntries }: OpenBackup): Promise<Bac
     segmentBytes: manifest.segments[last]?.bytes ?? 0,
   }
   await rebuildIndexes(log, end)
-  const lines = stateOf(manifest, [...keyEntries, ...readLines(path.join(directory, stateName))])
-  await writeState(directory, lines, { ...end, root: manifest.root })
+  await restoreState(backup, end)
   await syncTree(directory)
-  return manifest
 }
 
 /** The state stays that of the backup, since every node must begin with the same one, whatever its own directory knows. */
 async function carryRemovals(backup: OpenBackup, dataDirectory: string): Promise<FoundRemovals> {
-  const log = logNameIn(backup.keys) ?? ''
-  const own = removalsIn(backup.keys)
+  const { log, removals: own } = backup.keys
   const searches = [
     await findRemovalsInDirectory(dataDirectory, log),
-    findRemovalsInBackups(backup.folders, log),
+    await findRemovalsInBackups(backup.folders, log),
   ]
   const all = mergeRemovals(own, ...searches.map(({ removals }) => removals))
   carry(dataDirectory, log, all)
@@ -160,55 +141,3 @@ function check(directory: string, manifest: BackupManifest): void {
     throw new CratonError('log_damaged', 'the records of the backup do not lead to its root')
   }
 }
-
-/** The entries that belong in the state of the manifest's position. The other files of a stream may be newer than that. */
-function stateOf({ position, cursors }: BackupManifest, entries: readonly Entry[]): Entry[] {
-  const { keys: keyEntries, state } = divideState(entries, position + 1)
-  const names = new Set(keyEntries.map(([key]) => key))
-  const isOfState = ([key]: Entry): boolean =>
-    key.startsWith('key/')
-      ? names.has(keys.tenant(Number(key.split('/')[1])))
-      : !key.startsWith(revokedPrefix) && (cursors === undefined || !key.startsWith('cursor/'))
-  return [...[...keyEntries, ...state].filter(isOfState), ...Object.entries(cursors ?? {})]
-}
-
-/** The state that records tell, and what the backup tells beside them. */
-async function writeState(
-  directory: string,
-  lines: readonly Entry[],
-  end: {
-    readonly size: number
-    readonly segment: number
-    readonly segmentBytes: number
-    readonly root: string
-  },
-): Promise<void> {
-  const state = await StateStore.open(path.join(directory, 'meta', 'state'))
-  const counts = new Map<number, number>()
-  let lastTime = ''
-  const log = path.join(directory, 'log')
-  for (const name of segmentNames(log)) {
-    for (const { head } of scanSegment(log, name)) {
-      const { tenant, stream, version, position, time } = parseHead(head.toString())
-      const leaf = leafHash(head).toString('base64')
-      state.put(keys.head(tenant, stream), JSON.stringify({ version, position, leaf }))
-      state.put(keys.version(tenant, stream, version), String(position))
-      if (version === 1) counts.set(tenant, (counts.get(tenant) ?? 0) + 1)
-      lastTime = time
-    }
-    await state.flush(() => Promise.resolve())
-  }
-  for (const [tenant, count] of counts) state.put(keys.streamCount(tenant), String(count))
-  for (const [key, value] of lines) state.put(key, value)
-  const tenants = lines.flatMap(([key]) => /^tenant\/(\d+)$/.exec(key)?.[1] ?? [])
-  state.put(keys.tenants, JSON.stringify(tenants.map(Number)))
-  const { root, ...files } = end
-  const digest = textHash([root, ...removalsIn(lines).erased.toSorted()].join())
-  state.put('synced', JSON.stringify({ index: 0, lastTime, ...files }))
-  state.put(restoredKey, JSON.stringify({ size: end.size, root, digest }))
-  await state.flush(() => Promise.resolve())
-  await state.close()
-}
-
-const readLines = (file: string): Entry[] =>
-  existsSync(file) ? fromLines(readFileSync(file, 'utf8')) : []

@@ -1,14 +1,14 @@
 /** The replicated state as it was at an earlier position. */
 import { parseHead } from '../core/record.js'
 import type { Entry } from '../core/state.js'
-import { journalKey, parseJournalKey } from '../core/state.js'
+import { journalKey } from '../core/state.js'
 import { scanSegment, segmentNames } from '../store/scan.js'
-import { divideState } from './manifest.js'
+import { isWithin } from './state-parts.js'
 import type { SourceState } from './source.js'
 
-/** What a backup holds beside its records. */
+/** What a backup holds beside its records, keys and ids. */
 export interface BackupState {
-  readonly keys: readonly Entry[]
+  /** The positions of erasures, and later cursors if those of the position are not known. */
   readonly state: readonly Entry[]
   /** By their keys in the state; undefined if the log has no journal for that position. */
   readonly cursors: Readonly<Record<string, string>> | undefined
@@ -21,39 +21,36 @@ export function sizeOfWholeAppends(
   logDirectory: string,
 ): number {
   if (!isJournaled(source, wanted)) return sizeBeforeSameTime(logDirectory, wanted)
-  const next = laterChanges(source, wanted).find(({ key }) => key === null)
-  return Math.min(wanted, Number(next?.before ?? wanted))
+  return Math.min(wanted, Number(source.before.get(null) ?? wanted))
 }
 
-/** @param size splits no append, and `source` has the journal from there on. */
+/** @param size the result of `sizeOfWholeAppends` for the position that `source` was read for. */
 export function stateAt(source: SourceState, size: number): BackupState {
-  const entries = new Map(source.entries)
-  for (const { key, before } of laterChanges(source, size).reverse()) {
-    if (key === null) continue
-    if (before === '') entries.delete(key)
-    else entries.set(key, before)
-  }
-  const cursors = [...entries].filter(([key]) => key.startsWith('cursor/'))
-  return {
-    ...divideState([...entries], size),
-    cursors: isJournaled(source, size) ? Object.fromEntries(cursors) : undefined,
-  }
+  const erasures = source.entries.filter(
+    (entry) => entry[0].startsWith('erasure') && isWithin(entry, size),
+  )
+  const cursors = source.entries
+    .filter(([key]) => key.startsWith('cursor/'))
+    .map(([key, value]): Entry => [key, source.before.get(key) ?? value])
+    .filter(([, value]) => value !== '')
+  return isJournaled(source, size)
+    ? { state: erasures, cursors: Object.fromEntries(cursors) }
+    : {
+        state: [...cursors.map((cursor) => clampCursor(cursor, size)), ...erasures],
+        cursors: undefined,
+      }
 }
 
-function isJournaled(source: SourceState, size: number): boolean {
+export const clampCursor = ([key, value]: Entry, size: number): Entry => [
+  key,
+  String(Math.min(Number(value), size - 1)),
+]
+
+/** Whether the journal is complete from a size of the log on. */
+export function isJournaled(source: SourceState, size: number): boolean {
   const since = source.entries.find(([key]) => key === journalKey)?.[1]
   return size >= Number(since ?? source.size)
 }
-
-/** The journal of the commands that ended beyond a size, the oldest first. */
-const laterChanges = (
-  { entries }: SourceState,
-  size: number,
-): { readonly key: string | null; readonly before: string }[] =>
-  entries.flatMap(([name, before]) => {
-    const change = parseJournalKey(name)
-    return change !== null && change.size > size ? { key: change.key, before } : []
-  })
 
 /** The records of one append have one time, so a cut between two times is safe. */
 function sizeBeforeSameTime(logDirectory: string, wanted: number): number {

@@ -1,19 +1,37 @@
-import { copyFileSync, cpSync, existsSync, mkdirSync, writeFileSync } from 'node:fs'
-import { mkdir, readFile, writeFile } from 'node:fs/promises'
+import { createReadStream, existsSync } from 'node:fs'
+import { mkdir, readdir, rm, writeFile } from 'node:fs/promises'
 import path from 'node:path'
+import { text } from 'node:stream/consumers'
+import { Readable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import type { Archive } from 'clustor/snapshot'
 import type { ErrorCode } from '../core/errors.js'
 import { CratonError } from '../core/errors.js'
 import { renameDurably } from '../store/durable.js'
+import type { Chunks } from './entries.js'
 
 /** Where a continuous backup goes: files by name. */
 export interface BackupStore {
-  putFile(name: string, file: string): Promise<void>
-  putText(name: string, text: string): Promise<void>
+  /** A reader sees the old file or the new one. @param mode of a local file; by default only its owner reads it. */
+  put(name: string, chunks: Chunks, mode?: number): Promise<void>
   /** @returns null when there is none. */
-  getText(name: string): Promise<string | null>
-  copyTo(directory: string): Promise<void>
+  get(name: string): Promise<Chunks | null>
+  /** The files in a folder, as `FOLDER/NAME`. */
+  list(folder: string): Promise<readonly string[]>
+  remove(name: string): Promise<void>
+}
+
+const chunkBytes = 64 * 1024
+
+/** @returns null when there is no such file. */
+export async function getText(store: BackupStore, name: string): Promise<string | null> {
+  const chunks = await store.get(name)
+  return chunks === null ? null : text(Readable.from(chunks))
+}
+
+/** Opens the file only once it is read, so that its errors reach the reader. */
+export async function* readChunks(file: string): AsyncGenerator<Buffer> {
+  yield* createReadStream(file) as AsyncIterable<Buffer>
 }
 
 /** @param url `s3://BUCKET/PREFIX`, optionally with `?endpoint=URL&region=NAME`, `file:///PATH`, or a path. */
@@ -31,39 +49,35 @@ class FileStore implements BackupStore {
     this.#directory = directory
   }
 
-  async putFile(name: string, file: string): Promise<void> {
-    await this.#replace(name, (target) => {
-      copyFileSync(file, target)
-    })
-  }
-
-  async putText(name: string, text: string): Promise<void> {
-    await this.#replace(name, (target) => {
-      writeFileSync(target, text, { mode: 0o600, flush: true })
-    })
-  }
-
-  async getText(name: string): Promise<string | null> {
+  async put(name: string, chunks: Chunks, mode = 0o600): Promise<void> {
     const file = path.join(this.#directory, name)
-    return existsSync(file) ? readFile(file, 'utf8') : null
+    await mkdir(path.dirname(file), { recursive: true })
+    try {
+      await writeFile(`${file}.part`, chunks, { mode })
+      renameDurably(`${file}.part`, file)
+    } finally {
+      await rm(`${file}.part`, { force: true })
+    }
   }
 
-  async copyTo(directory: string): Promise<void> {
-    if (existsSync(this.#directory)) cpSync(this.#directory, directory, { recursive: true })
-    await Promise.resolve()
-  }
-
-  /** A reader sees the old file or the new one. */
-  async #replace(name: string, write: (target: string) => void): Promise<void> {
+  get(name: string): Promise<Chunks | null> {
     const file = path.join(this.#directory, name)
-    mkdirSync(path.dirname(file), { recursive: true })
-    write(`${file}.part`)
-    renameDurably(`${file}.part`, file)
-    await Promise.resolve()
+    return Promise.resolve(existsSync(file) ? readChunks(file) : null)
+  }
+
+  async list(folder: string): Promise<string[]> {
+    const directory = path.join(this.#directory, folder)
+    return existsSync(directory)
+      ? (await readdir(directory)).map((name) => `${folder}/${name}`)
+      : []
+  }
+
+  remove(name: string): Promise<void> {
+    return rm(path.join(this.#directory, name), { force: true })
   }
 }
 
-/** An S3 bucket, through the engine's client. */
+/** An S3 bucket, through the engine's client, which holds one object in memory at a time. */
 class S3Store implements BackupStore {
   readonly #url: string
   #archive: Promise<Archive> | null = null
@@ -72,29 +86,28 @@ class S3Store implements BackupStore {
     this.#url = url
   }
 
-  async putFile(name: string, file: string): Promise<void> {
-    const bytes = await readFile(file)
-    await this.#call((archive) => archive.put(name, bytes))
+  async put(name: string, chunks: Chunks): Promise<void> {
+    const parts: Buffer[] = []
+    for await (const chunk of chunks)
+      parts.push(typeof chunk === 'string' ? Buffer.from(chunk) : chunk)
+    await this.#call((archive) => archive.put(name, Buffer.concat(parts.splice(0))))
   }
 
-  async putText(name: string, text: string): Promise<void> {
-    await this.#call((archive) => archive.put(name, Buffer.from(text)))
+  async get(name: string): Promise<Chunks | null> {
+    const bytes = await this.#call((archive) => archive.get(name))
+    if (bytes === null) return null
+    const length = Math.ceil(bytes.length / chunkBytes)
+    return Array.from({ length }, (_, at) => bytes.subarray(at * chunkBytes, (at + 1) * chunkBytes))
   }
 
-  async getText(name: string): Promise<string | null> {
-    return (await this.#call((archive) => archive.get(name)))?.toString() ?? null
+  async list(folder: string): Promise<string[]> {
+    const names = await this.#call((archive) => archive.list(`${folder}/`))
+    // Folders are objects on some servers.
+    return names.filter((name) => !name.endsWith('/'))
   }
 
-  async copyTo(directory: string): Promise<void> {
-    for (const name of await this.#call((archive) => archive.list(''))) {
-      // Folders are objects on some servers, and no name may lead out of the directory.
-      if (name === '' || name.endsWith('/') || name.split('/').includes('..')) continue
-      const bytes = await this.#call((archive) => archive.get(name))
-      if (bytes === null) continue
-      const file = path.join(directory, name)
-      await mkdir(path.dirname(file), { recursive: true })
-      await writeFile(file, bytes)
-    }
+  remove(name: string): Promise<void> {
+    return this.#call((archive) => archive.remove(name))
   }
 
   async #call<Value>(work: (archive: Archive) => Promise<Value>): Promise<Value> {

@@ -1,6 +1,7 @@
 import { Command } from 'commander'
 import { createArchive, keysFileOf } from '../backup/archive.js'
 import { forgetErased } from '../backup/forget.js'
+import { readRemovals } from '../backup/key-files.js'
 import { laterCursorsWarning } from '../backup/manifest.js'
 import { readSource } from '../backup/source.js'
 import { stream } from '../backup/stream.js'
@@ -62,11 +63,11 @@ ${keysFileOf(output)}: the wrapped keys; keep them apart from the master key`)
 
 /** One backup that fails must not leave the keys in the others. */
 async function forget(backups: string[], { dataDir }: { readonly dataDir: string }): Promise<void> {
-  const source = await readSource(dataDir)
+  const removals = await readRemovals(await readSource(dataDir))
   const failures: Error[] = []
   for (const backup of backups) {
     try {
-      const count = await forgetErased(source, backup)
+      const count = await forgetErased(removals, backup)
       const note = count === null ? '; it is a backup of another log' : ''
       console.log(`${backup}: keys removed: ${count ?? 0}${note}`)
     } catch (error) {

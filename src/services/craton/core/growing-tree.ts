@@ -11,8 +11,9 @@ export class GrowingTree {
     return this.#size
   }
 
-  add(leaf: Buffer): void {
-    let added = { size: 1, hash: leaf }
+  /** Adds a leaf, or a complete subtree of `size` leaves that is no larger than any before it. */
+  add(hash: Buffer, size = 1): void {
+    let added = { size, hash }
     for (
       let last = this.#subtrees.at(-1);
       last?.size === added.size;
@@ -22,7 +23,7 @@ export class GrowingTree {
       added = { size: added.size * 2, hash: nodeHash(last.hash, added.hash) }
     }
     this.#subtrees.push(added)
-    this.#size += 1
+    this.#size += size
   }
 
   root(): Buffer {

@@ -45,13 +45,19 @@ export function removalsIn(entries: readonly Entry[]): Removals {
   }
 }
 
-/** The entries with marks in place of the keys of erased streams, and with the revocations. */
-export function withRemovals(entries: readonly Entry[], { erased, revoked }: Removals): Entry[] {
-  const all = new Map(entries)
-  for (const key of erased) all.set(key, erasedMark)
-  for (const [serial, untilMs] of Object.entries(revoked))
-    all.set(revokedPrefix + serial, String(untilMs))
-  return [...all]
+/** The reverse of `removalsIn`. */
+export const entriesOf = ({ erased, revoked }: Removals): Entry[] => [
+  ...erased.map((key): Entry => [key, erasedMark]),
+  ...Object.entries(revoked).map(([serial, untilMs]): Entry => [
+    revokedPrefix + serial,
+    String(untilMs),
+  ]),
+]
+
+/** Tells which entries of one pass, in the order of their keys, the removals take the place of. */
+export function removedBy(removals: Removals): (entry: Entry) => boolean {
+  const names = new Set(entriesOf(removals).map(([key]) => key))
+  return ([key]) => names.has(key)
 }
 
 /** The log that entries belong to, in whichever of its histories; null without a founding. */

@@ -18,10 +18,11 @@ import { Tenants } from './events/tenants.js'
 import type { Tracer } from './telemetry/tracer.js'
 import { Writer } from './events/writer.js'
 import { RateLimit } from './api/rate-limit.js'
-import { observe, observeIndex } from './telemetry/observe.js'
+import { observe, observeBackups, observeIndex } from './telemetry/observe.js'
 import { reportOutsideServices } from './telemetry/outside-services.js'
 import { Dispatcher } from './events/dispatcher.js'
 import { EventIndex } from './events/event-index.js'
+import { BackupReports } from './telemetry/backup-reports.js'
 
 export interface ServiceParts extends EngineParts {
   readonly keys: ReturnType<typeof checkAccess>
@@ -61,6 +62,7 @@ export async function createServices(parts: ServiceParts, replica: Replica): Pro
     erasures: new Erasures({ config, replica, tenants, reader, writer }),
     databases,
     eraser: new Eraser(replica.log, databases, index, () => replica.forgetEntries()),
+    backups: new BackupReports(config, replica.log),
     metrics,
     health: replica.health,
     logger,
@@ -71,6 +73,7 @@ export async function createServices(parts: ServiceParts, replica: Replica): Pro
     }),
   }
   observe(services)
+  observeBackups(services)
   observeIndex(services)
   reportOutsideServices(services)
   addConsolePage(replica.pages, services)

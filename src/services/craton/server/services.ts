@@ -18,6 +18,7 @@ import type { Writer } from './events/writer.js'
 import type { RateLimit } from './api/rate-limit.js'
 import type { Dispatcher } from './events/dispatcher.js'
 import type { EventIndex } from './events/event-index.js'
+import type { BackupReports } from './telemetry/backup-reports.js'
 
 /** What routes are made of. */
 export interface Services {
@@ -35,6 +36,7 @@ export interface Services {
   readonly databases: Databases
   readonly erasures: Erasures
   readonly eraser: Eraser
+  readonly backups: BackupReports
   readonly metrics: Metrics
   readonly health: HealthChecks
   readonly logger: Logger

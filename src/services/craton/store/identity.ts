@@ -18,6 +18,8 @@ export interface Identity {
   readonly commit_index: number
   /** The engine's epoch in which the checkpoint was signed; absent in a file of an earlier release. */
   readonly epoch?: number
+  /** The open feature gates, for the commands that read this directory. */
+  readonly gates?: readonly string[]
 }
 
 const fileOf = (directory: string): string => path.join(directory, 'meta', 'state.json')

@@ -27,8 +27,8 @@ export class StateStore implements State {
   #writing = new Map<string, string | null>()
   /** What was read from the database since it last changed. */
   readonly #read = new Recent<string, string>(readsKept)
-  /** The open iterators, and when each was last read. */
-  readonly #passes = new Map<{ close(): Promise<void> }, { readMs: number }>()
+  /** The open passes, and when each was last read. */
+  readonly #passes = new Set<{ readMs: number; close(): Promise<void> }>()
   readonly #passEnded = new Signal()
   #fault: Error | null = null
 
@@ -118,26 +118,34 @@ export class StateStore implements State {
     await this.deleteReplacedFiles()
   }
 
-  /** One pass over all that the last `flush` wrote, as it is when the first batch is asked for, whatever is written later. */
-  async *batches(range?: KeyRange): AsyncGenerator<Entry[]> {
-    const iterator = this.#database.iterator({
-      highWaterMarkBytes: batchBytesMax,
-      ...(range && { gte: range.from, lt: range.to }),
-      limit: range?.limit ?? Infinity,
-      reverse: range?.reverse ?? false,
-    })
-    const pass = { readMs: performance.now() }
-    this.#passes.set(iterator, pass)
+  /** One pass over some ranges, by default over everything. It shows what the last `flush` had written when the first batch was
+   *  asked for, whatever is written later. */
+  async *batches(...ranges: readonly KeyRange[]): AsyncGenerator<Entry[]> {
+    const snapshot = this.#database.snapshot()
+    const bounds = ranges.map(({ from, to, ...rest }) => ({ gte: from, lt: to, ...rest }))
+    const iterators = (bounds.length > 0 ? bounds : [{}]).map((bound) =>
+      this.#database.iterator({ highWaterMarkBytes: batchBytesMax, snapshot, ...bound }),
+    )
+    const pass = {
+      readMs: performance.now(),
+      close: async (): Promise<void> => {
+        await Promise.all(iterators.map((iterator) => iterator.close()))
+        await snapshot.close()
+      },
+    }
+    this.#passes.add(pass)
     try {
-      for (;;) {
-        const batch = await iterator.nextv(batchEntriesMax)
-        if (batch.length === 0) return
-        pass.readMs = performance.now()
-        yield batch
+      for (const iterator of iterators) {
+        for (;;) {
+          const batch = await iterator.nextv(batchEntriesMax)
+          if (batch.length === 0) break
+          pass.readMs = performance.now()
+          yield batch
+        }
       }
     } finally {
-      await iterator.close().finally(() => {
-        this.#passes.delete(iterator)
+      await pass.close().finally(() => {
+        this.#passes.delete(pass)
         this.#passEnded.notify()
       })
     }
@@ -158,11 +166,11 @@ export class StateStore implements State {
   }
 
   async #awaitOpenPasses(): Promise<void> {
-    for (const [iterator, pass] of [...this.#passes]) {
-      while (this.#passes.has(iterator) && performance.now() - pass.readMs < passIdleMsMax)
+    for (const pass of [...this.#passes]) {
+      while (this.#passes.has(pass) && performance.now() - pass.readMs < passIdleMsMax)
         await this.#passEnded.next()
-      await iterator.close()
-      this.#passes.delete(iterator)
+      await pass.close()
+      this.#passes.delete(pass)
     }
   }
 

@@ -1,5 +1,7 @@
 import { mkdirSync } from 'node:fs'
+import { open } from 'node:fs/promises'
 import path from 'node:path'
+import { GrowingTree } from '../core/growing-tree.js'
 import { nodeHash } from '../core/tree.js'
 import { AppendFile } from './append-file.js'
 import { Recent } from '../core/recent.js'
@@ -18,6 +20,19 @@ export function treeFileBytes(size: number): number[] {
     sizes.push(count * hashBytes)
   }
   return sizes
+}
+
+/** The tree over the first `size` records, from a few hashes in the files, which a running node may have open. */
+export async function readTree(directory: string, size: number): Promise<GrowingTree> {
+  const tree = new GrowingTree()
+  for (const [number, end] of [...treeFileBytes(size).entries()].reverse()) {
+    const hashes = Buffer.alloc(end % (hashBytes * 2 ** levelsPerFile))
+    const file = await open(path.join(directory, String(number)))
+    await file.read(hashes, 0, hashes.length, end - hashes.length).finally(() => file.close())
+    for (let offset = 0; offset < hashes.length; offset += hashBytes)
+      tree.add(hashes.subarray(offset, offset + hashBytes), 2 ** (levelsPerFile * number))
+  }
+  return tree
 }
 
 /** The tree over all records. Level 8·n is the file `n`; the levels between are computed, and the newest are remembered. */

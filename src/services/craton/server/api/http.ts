@@ -19,6 +19,7 @@ import { checkQuery } from './check-query.js'
 import { openApi } from './open-api.js'
 import { toCratonError } from '../cluster/replica.js'
 import { adminRoutes } from '../routes/admin.js'
+import { backupRoutes } from '../routes/backup.js'
 import { erasureRoutes } from '../routes/erasure.js'
 import { eventRoutes } from '../routes/events.js'
 import { logRoutes } from '../routes/log.js'
@@ -90,6 +91,7 @@ export async function createApi(services: Services, drain: HttpDrain): Promise<F
     tenantRoutes,
     logRoutes,
     adminRoutes,
+    backupRoutes,
   ]) {
     await app.register(routes(services))
   }

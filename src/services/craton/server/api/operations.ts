@@ -255,8 +255,21 @@ export const operations: Readonly<Record<string, Operation>> = {
   },
   'GET /v1/backup/state': {
     summary: 'What a backup needs beside the segments.',
-    query: { from: 'adds the journal of appends and cursor moves from this position on' },
+    query: {
+      from: 'adds the journal of appends and cursor moves from this position on',
+      part: 'summary, keys or ids; all when absent',
+      since: 'with part: only the stream keys or the ids of the records from this position on',
+    },
     answerType: 'application/x-ndjson',
+  },
+  'POST /v1/backup/reports': {
+    summary: 'Records that a backup is complete, for the metrics and `clustor why`.',
+    body: object({
+      kind: { enum: ['snapshot', 'stream'] },
+      position: whole,
+      'interval_ms?': whole,
+    }),
+    answer: { type: 'object' },
   },
   'GET /openapi.json': { summary: 'This document.', answer: { type: 'object' } },
   'GET /health': probe('Whether the process lives.', health),

@@ -13,6 +13,8 @@ export const recoveryGate = 'craton-recovery'
 export const constraintsGate = 'craton-constraints'
 /** Commands with a tag of each event's type. */
 export const typeTagsGate = 'craton-type-tags'
+/** A continuous backup that consists of increments, which earlier releases cannot restore. */
+export const incrementalBackupsGate = 'craton-incremental-backups'
 
 /** The feature gates of craton: names of entry formats that are written only once every node can read them. */
 export const cratonGates: readonly string[] = [
@@ -22,6 +24,7 @@ export const cratonGates: readonly string[] = [
   recoveryGate,
   constraintsGate,
   typeTagsGate,
+  incrementalBackupsGate,
 ]
 
 /** What a migration, a parking or an erasure records about the links that its backfill follows. */

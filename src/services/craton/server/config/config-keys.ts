@@ -131,6 +131,7 @@ export const configKeys = {
   storage: {
     data_dir: text('', 'Everything that a node keeps. Absolute in the file.'),
     segment_size: bytes('64MB', 'Size at which a segment of the log ends.'),
+    max_backup_age: duration('48h', '`clustor why` warns when the last backup is older; 0: never.'),
     sync_mode: choice(
       ['fsync', 'async'],
       'fsync',

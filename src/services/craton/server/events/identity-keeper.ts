@@ -1,5 +1,6 @@
 import { version } from '../../core/version.js'
 import { writeIdentity } from '../../store/identity.js'
+import { cratonGates } from '../cluster/gates.js'
 import type { Services } from '../services.js'
 import { Turns } from '../../store/turns.js'
 
@@ -49,6 +50,7 @@ export class IdentityKeeper {
       checkpoint: notary.checkpointAt(size),
       commit_index: index,
       epoch: replica.epoch,
+      gates: cratonGates.filter((gate) => replica.usesGate(gate)),
     })
   }
 

@@ -376,7 +376,8 @@ function refuseRepeatedIds(events: readonly SealedEvent[]): void {
   }
 }
 
-const idHash = ({ source, id }: CloudEvent): string =>
+/** What the state knows an event's source and id by. */
+export const idHash = ({ source, id }: CloudEvent): string =>
   hash('sha256', `${source}\0${id}`, 'base64url').slice(0, 22)
 
 /** The refusal of what exceeds a setting of `limits`. */

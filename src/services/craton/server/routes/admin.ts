@@ -1,8 +1,4 @@
-import { Readable } from 'node:stream'
 import type { FastifyInstance } from 'fastify'
-import { toLines } from '../../backup/manifest.js'
-import { isBackedUp } from '../../backup/source.js'
-import type { Entry } from '../../core/state.js'
 import { version } from '../../core/version.js'
 import { refuseForeignCaller } from '../api/admission.js'
 import { clusterStatus } from '../cluster/cluster-status.js'
@@ -12,7 +8,6 @@ import { segmentCopies } from '../cluster/fetch-segment.js'
 import { withoutSecrets } from '../config/config.js'
 import type { Services } from '../services.js'
 import { nodeStatus } from '../cluster/status.js'
-import { readNumber } from './parameters.js'
 
 const operate = { config: { access: 'operate' } } as const
 const audited = { config: { isAudited: true } }
@@ -30,18 +25,6 @@ export function adminRoutes(services: Services): (app: FastifyInstance) => Promi
       refuseForeignCaller(services.gate.callerOf(raw.socket, headers))
       return reply.type('text/plain').send(readMasterKeyFile(services.config))
     })
-    app.get<{ Querystring: { from?: string } }>(
-      '/v1/backup/state',
-      audited,
-      async ({ query }, reply) => {
-        const { log } = replica
-        const from = query.from === undefined ? Infinity : readNumber('from', query.from, 0)
-        await log.flush()
-        return reply
-          .type('application/x-ndjson')
-          .send(Readable.from(backupLines(log.state.batches(), from)))
-      },
-    )
     app.post('/v1/log/seal', { config: { leader: true, access: 'operate' } }, async () => {
       await writer.sealSegment()
       return { segments: replica.log.end.segment }
@@ -55,11 +38,4 @@ export function adminRoutes(services: Services): (app: FastifyInstance) => Promi
     })
     await Promise.resolve()
   }
-}
-
-async function* backupLines(
-  batches: AsyncIterable<readonly Entry[]>,
-  from: number,
-): AsyncGenerator<string> {
-  for await (const batch of batches) yield toLines(batch.filter(([key]) => isBackedUp(key, from)))
 }

@@ -83,6 +83,21 @@ export function observeIndex({ index, members, metrics, replica }: Services): vo
   })
 }
 
+/** Reports the age of the last backup, and one that has stopped. */
+export function observeBackups({ backups, metrics, replica }: Services): void {
+  const age = new Gauge({
+    name: 'craton_backup_age_seconds',
+    help: 'Time since the last complete backup of each kind; absent before the first.',
+    labelNames: ['kind'],
+    registers: [metrics.registry],
+    collect: () => {
+      for (const { kind, time_ms: timeMs } of backups.latest)
+        age.set({ kind }, (Date.now() - timeMs) / 1000)
+    },
+  })
+  replica.why.add('craton-backups', () => backups.reasons(Date.now()))
+}
+
 /** A counter whose value is known elsewhere. */
 function counter(registry: Registry, name: string, help: string, value: () => number): void {
   const metric = new Counter({

@@ -1,7 +1,8 @@
 import path from 'node:path'
 import test from 'ava'
 import { until } from 'clustor/testing'
-import { createArchive } from '../../backup/archive.js'
+import { createArchive, keysFileOf } from '../../backup/archive.js'
+import { restore } from '../../backup/restore.js'
 import { journalKey } from '../../core/state.js'
 import { LocalNode } from './local-node.js'
 
@@ -64,4 +65,20 @@ test('without a journal a snapshot still splits no append, and says that it lack
 
   t.deepEqual([earlier.position, earlier.cursors], [0, undefined])
   t.deepEqual([newest.position, newest.cursors], [2, {}])
+})
+
+test('a restore refuses keys that are older than its events', async (t) => {
+  const node = await LocalNode.start(t)
+  await node.append('ann')
+  const older = keysFileOf(await node.snapshot('older'))
+  await node.ship()
+  await node.append('bob')
+  const options = { source: await node.snapshot(), dataDirectory: path.join(node.folder, 'new') }
+
+  await t.throwsAsync(restore({ ...options, keysFile: older }), {
+    message: /keys lack .* position 1/,
+  })
+  await t.notThrowsAsync(
+    restore({ ...options, keysFile: path.join(await node.ship(), 'keys.ndjson') }),
+  )
 })

@@ -6,6 +6,7 @@ import { freePorts, until } from 'clustor/testing'
 import { diskTmpdir } from 'clustor/service'
 import { createArchive } from '../../backup/archive.js'
 import { forgetErased } from '../../backup/forget.js'
+import { readRemovals } from '../../backup/key-files.js'
 import type { Restored } from '../../backup/restore.js'
 import { restore } from '../../backup/restore.js'
 import { readSource } from '../../backup/source.js'
@@ -155,7 +156,7 @@ export class LocalNode {
 
   /** What `craton-backup forget` does. */
   async forget(backup: string): Promise<number | null> {
-    return forgetErased(await readSource(this.directory), backup)
+    return forgetErased(await readRemovals(await readSource(this.directory)), backup)
   }
 
   /** Appends one event to each of the streams, together. @returns the last position. */

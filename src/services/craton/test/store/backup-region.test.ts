@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import test from 'ava'
-import { openStore } from '../../backup/stores.js'
+import { getText, openStore } from '../../backup/stores.js'
 
 test('a backup takes its region from the URL, or else from the AWS profile', async (t) => {
   const directory = await mkdtemp(path.join(tmpdir(), 'craton-region-'))
@@ -29,6 +29,6 @@ test('a backup takes its region from the URL, or else from the AWS profile', asy
   })
   const url = `s3://bucket/p?endpoint=http://127.0.0.1:${(server.address() as AddressInfo).port}`
 
-  t.regex((await openStore(url).getText('a')) ?? '', /\/eu-west-3\/s3\//)
-  t.regex((await openStore(`${url}&region=sa-east-1`).getText('a')) ?? '', /\/sa-east-1\/s3\//)
+  t.regex((await getText(openStore(url), 'a')) ?? '', /\/eu-west-3\/s3\//)
+  t.regex((await getText(openStore(`${url}&region=sa-east-1`), 'a')) ?? '', /\/sa-east-1\/s3\//)
 })
