@@ -16,8 +16,9 @@ export interface StateQuery {
   readonly since?: number | undefined
 }
 
+/** `StateStore.compact` writes these keys for a moment. */
+const compactionMarks = [keys.allStreamKeys.from, keys.allTenants.from]
 const only = (key: string): KeyRange => ({ from: key, to: `${key}\0` })
-const tenantRange = { from: 'tenant', to: 'tenant0' }
 
 /** Reads a part from one moment of the state. */
 export function readPart(state: StateStore, query: StateQuery): AsyncGenerator<Entry[]> {
@@ -39,12 +40,8 @@ export function partFilter(query: StateQuery): (entry: Entry) => boolean {
   const { part, since = 0, from = Infinity } = query
   const ranges = rangesOf(query)
   return ([key, value]) => {
-    // An empty value at the start of a range is the mark of a compaction.
-    if (
-      !ranges.some((range) => key >= range.from && key < range.to) ||
-      key === keys.allStreamKeys.from
-    )
-      return false
+    if (compactionMarks.includes(key)) return false
+    if (!ranges.some((range) => key >= range.from && key < range.to)) return false
     if (part !== 'ids') return true
     const position = positionIn(value)
     return position >= since && position < from
@@ -70,13 +67,13 @@ function rangesOf({ part, from, since }: StateQuery): KeyRange[] {
   if (part === 'ids') return [keysBelow('id')]
   if (part === 'keys')
     return since === undefined
-      ? [only(keys.founding), keys.allStreamKeys, tenantRange]
+      ? [only(keys.founding), keys.allStreamKeys, keys.allTenants]
       : [keys.allStreamKeys]
   return [
     keysBelow('cursor'),
     { from: 'erasure', to: 'erasure0' },
     ...[keys.founding, journalKey, 'synced'].map(only),
-    tenantRange,
+    keys.allTenants,
     ...(from === undefined
       ? []
       : [{ from: keys.journal(from + 1), to: keys.journal(Number.MAX_SAFE_INTEGER) }]),

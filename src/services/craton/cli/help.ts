@@ -45,6 +45,7 @@ export const examples: readonly string[] = [
   'craton-backup stream --source data/c/log --destination backups --once',
   'craton-admin erase cart-7 --dry-run',
   'craton-admin erase cart-7 --yes',
+  'craton-admin tenant erase --id 7 --yes',
   'craton-backup forget --data-dir data/c *.keys',
   'craton-restore --source monday.tar.gz --data-dir data/monday',
   'craton-restore --source backups --data-dir data/newest',

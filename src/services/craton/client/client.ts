@@ -292,6 +292,11 @@ export class CratonClient {
     return this.#json('DELETE', this.#tenant(`/streams/${encodeURIComponent(stream)}`))
   }
 
+  /** Erases a whole tenant permanently, with its key and its tables. `job` tells when that is done. */
+  eraseTenant(id: number): Promise<{ readonly job: string }> {
+    return this.#json('DELETE', `/v1/tenants/${encodeURIComponent(id)}`)
+  }
+
   /** Any call of the API that answers JSON. */
   async call<Value>(method: string, path: string, body?: unknown): Promise<Value> {
     return this.#json<Value>(method, path, { body })

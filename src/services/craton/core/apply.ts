@@ -6,6 +6,7 @@ import {
   dayOf,
   erasedMark,
   erasureKey,
+  isTenantErased,
   journalKey,
   keys,
   lastErasureKey,
@@ -17,6 +18,7 @@ import {
   readTenant,
   readTenantIds,
   restoredKey,
+  tenantErasureKey,
 } from './state.js'
 
 /** Keeps a piece of a command; the last one brings the whole. They are in the state, so a restart between two pieces loses none.
@@ -67,16 +69,17 @@ export function applyCommand(command: Command, state: State, log: Log): Outcome 
     state.put(keys.streamKeys(command.tenant, command.erase.stream), erasedMark)
     state.put(erasureKey(command.tenant), String(log.size - 1))
   }
+  destroyTenant(command, state, log.size - 1)
   if (command.forget === true) state.put(lastErasureKey, String(log.size - 1))
   if (command.seal !== undefined) log.seal(command.seal)
   return { kind: 'stored', position: log.size - 1, versions, duplicate: false }
 }
 
 function refuseTenant({ tenant, newTenant, limits }: Command, state: State): Refusal | null {
-  if (newTenant === undefined) {
-    return state.get(keys.tenant(tenant)) === undefined ? { kind: 'no-tenant', tenant } : null
-  }
-  if (readTenant(state, newTenant.id) !== null) return { kind: 'tenant-exists', tenant }
+  if (state.get(keys.tenant(newTenant?.id ?? tenant)) !== undefined)
+    return newTenant === undefined ? null : { kind: 'tenant-exists', tenant }
+  if (isTenantErased(state, tenant)) return { kind: 'tenant-erased', tenant }
+  if (newTenant === undefined) return { kind: 'no-tenant', tenant }
   const max = limits?.tenantsMax ?? Infinity
   return readTenantIds(state).length >= max ? { kind: 'limit', limit: 'max_tenants', max } : null
 }
@@ -139,6 +142,15 @@ function found({ founding, newTenant }: Command, state: State, position: number)
   if (newTenant === undefined) return
   state.put(keys.tenant(newTenant.id), JSON.stringify({ ...newTenant, position }))
   state.put(keys.tenants, JSON.stringify([...readTenantIds(state), newTenant.id]))
+}
+
+function destroyTenant({ eraseTenant }: Command, state: State, position: number): void {
+  if (eraseTenant === undefined) return
+  const { id, mark } = eraseTenant
+  state.remove(keys.tenant(id))
+  state.put(keys.tenants, JSON.stringify(readTenantIds(state).filter((other) => other !== id)))
+  state.put(tenantErasureKey(id), String(position))
+  state.put(mark, erasedMark)
 }
 
 function recover({ recovery }: Command, state: State, size: number): void {

@@ -50,6 +50,8 @@ export interface Command {
   }
   /** With `isMarked`, the stream came from a backup without its key, and the log lacks its erasure. */
   readonly erase?: { readonly stream: string; readonly isMarked?: true }
+  /** Destroys the key of another tenant. `mark` is the key in the state that says so to backups. */
+  readonly eraseTenant?: { readonly id: number; readonly mark: string }
   /** What was erased before is covered by so much that came later that the entries which brought its keys can go. */
   readonly forget?: true
   /** From this command on, the state keeps a journal of appends and cursor moves. */
@@ -79,6 +81,7 @@ export type Refusal =
   | { kind: 'erased'; stream: string }
   | { kind: 'limit'; limit: 'max_streams_per_tenant' | 'max_tenants'; max: number }
   | { kind: 'no-tenant'; tenant: number }
+  | { kind: 'tenant-erased'; tenant: number }
   | { kind: 'tenant-exists'; tenant: number }
 
 export interface Stored {

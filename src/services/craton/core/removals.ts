@@ -1,11 +1,12 @@
 /** Erasures and revocations, which no recovery may undo. */
 import { logNameOf } from './origin.js'
 import type { Founding } from './command.js'
-import type { Entry } from './state.js'
+import { textHash } from './record.js'
+import type { Entry, Tenant } from './state.js'
 import { erasedMark, keys } from './state.js'
 
 export interface Removals {
-  /** The keys in the state of the erased streams: `key/TENANT/PSEUDONYM`. */
+  /** The keys in the state of the erased streams: `key/TENANT/PSEUDONYM`, and the marks of erased tenants. */
   readonly erased: readonly string[]
   /** The serial number of each revoked certificate, and when it ends anyway, in ms since 1970. */
   readonly revoked: Readonly<Record<string, number>>
@@ -57,7 +58,46 @@ export const entriesOf = ({ erased, revoked }: Removals): Entry[] => [
 /** Tells which entries of one pass, in the order of their keys, the removals take the place of. */
 export function removedBy(removals: Removals): (entry: Entry) => boolean {
   const names = new Set(entriesOf(removals).map(([key]) => key))
-  return ([key]) => names.has(key)
+  const tenants = erasedTenants(removals)
+  const byOwnStream = new Map(
+    tenants.map(({ id, pseudonym }) => [keys.streamKeys(id, pseudonym), id]),
+  )
+  const keyHashes = new Set(tenants.map(({ keyHash }) => keyHash))
+  return ([key, value]) => {
+    const id = byOwnStream.get(key)
+    if (id !== undefined) names.add(keys.tenant(id))
+    return (
+      names.has(key) ||
+      (key.startsWith('tenant/') && keyHashes.has(keyHashOf(JSON.parse(value) as Tenant)))
+    )
+  }
+}
+
+/** After a restore, another tenant can have the same id. So a mark identifies the key that was destroyed. */
+export interface ErasedTenant {
+  readonly mark: string
+  readonly id: number
+  /** Of its stream `$tenants`. Unlike the wrapped key, it outlives a rotation of the master key. */
+  readonly pseudonym: string
+  /** Of the wrapped key, for a backup from before the tenant's first event. */
+  readonly keyHash: string
+}
+
+const tenantMarkPrefix = 'tenant-erased/'
+
+const keyHashOf = ({ key }: Tenant): string =>
+  Buffer.from(textHash(key), 'base64').toString('hex', 0, 16)
+
+export const tenantMark = (tenant: Tenant, pseudonym: string): string =>
+  `${tenantMarkPrefix}${tenant.id}/${pseudonym}/${keyHashOf(tenant)}`
+
+export function erasedTenants({ erased }: Pick<Removals, 'erased'>): ErasedTenant[] {
+  return erased
+    .filter((key) => key.startsWith(tenantMarkPrefix))
+    .map((mark) => {
+      const [, id, pseudonym = '', keyHash = ''] = mark.split('/')
+      return { mark, id: Number(id), pseudonym, keyHash }
+    })
 }
 
 /** The log that entries belong to, in whichever of its histories; null without a founding. */
@@ -69,7 +109,7 @@ export function logNameIn(entries: readonly Entry[]): string | null {
 /** The pseudonyms of the erased streams, by tenant. */
 export function erasedByTenant({ erased }: Removals): Map<number, string[]> {
   const found = new Map<number, string[]>()
-  for (const key of erased) {
+  for (const key of erased.filter((each) => !each.startsWith(tenantMarkPrefix))) {
     const [, tenant, pseudonym = ''] = key.split('/')
     const pseudonyms = found.get(Number(tenant)) ?? []
     pseudonyms.push(pseudonym)

@@ -51,6 +51,8 @@ export const restoredKey = 'restored'
 export const lastErasureKey = 'erasure'
 /** The same of one tenant. */
 export const erasureKey = (tenant: number): string => `erasure/${tenant}`
+/** The position at which a whole tenant was erased. Its id is never used again, since its records stay. */
+export const tenantErasureKey = (tenant: number): string => `erasure/tenant/${tenant}`
 
 /** The size of the log from which on the journal is complete. It lets a backup find the state of an earlier position. */
 export const journalKey = 'journal'
@@ -70,6 +72,8 @@ export const keys = {
     `at/${tenant}/${stream}/${version}`,
   streamKeys: (tenant: number, stream: string): string => `key/${tenant}/${stream}`,
   allStreamKeys: { from: 'key/', to: 'key0' },
+  /** Tenants with their keys, and the marks of erased ones. */
+  allTenants: { from: 'tenant-', to: 'tenant0' },
   cursor: (tenant: number, name: string): string => `cursor/${tenant}/${name}`,
   event: (day: number, tenant: number, id: string): string => `id/${day}/${tenant}/${id}`,
   part: (day: number, id: string, order: number): string => `part/${day}/${id}/${order}`,
@@ -108,6 +112,9 @@ export const readHead = (state: State, tenant: number, stream: string): StreamHe
 
 export const readTenant = (state: State, id: number): Tenant | null =>
   read(state, keys.tenant(id)) as Tenant | null
+
+export const isTenantErased = (state: State, id: number): boolean =>
+  state.get(tenantErasureKey(id)) !== undefined
 
 export const readTenantIds = (state: State): readonly number[] =>
   (read(state, keys.tenants) as number[] | null) ?? []

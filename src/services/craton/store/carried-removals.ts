@@ -116,7 +116,7 @@ async function readMarks(directory: string, entries: Entry[]): Promise<void> {
   try {
     const founding = state.get(keys.founding)
     if (founding !== undefined) entries.push([keys.founding, founding])
-    for await (const batch of state.batches(keys.allStreamKeys))
+    for await (const batch of state.batches(keys.allStreamKeys, keys.allTenants))
       entries.push(...batch.filter(([, value]) => value === erasedMark))
   } finally {
     await state.close()

@@ -7,6 +7,8 @@ import { CratonError } from '../../core/errors.js'
 import { common, connect, patient, print } from '../run.js'
 
 const pollMs = 500
+const backupAdvice =
+  'If there are earlier backups: craton-backup forget --data-dir PATH /backups/*.keys'
 
 /** `craton-admin erase STREAM`. */
 export function addEraseCommand(program: Command): void {
@@ -19,6 +21,36 @@ export function addEraseCommand(program: Command): void {
     .option('--dry-run', 'only report which rows would change')
     .option('--yes', 'erase without asking; erasing cannot be undone')
     .action(erase)
+}
+
+/** `craton-admin tenant erase`. */
+export function addTenantEraseCommand(tenant: Command): void {
+  tenant
+    .command('erase')
+    .description("destroy a tenant's key and tables permanently; proofs stay valid")
+    .requiredOption('--id <NUMBER>', 'tenant number')
+    .option('--yes', 'erase without asking; erasing cannot be undone')
+    .action(eraseTenant)
+}
+
+async function eraseTenant(
+  { id, yes }: { readonly id: string; readonly yes?: true },
+  command: Command,
+): Promise<void> {
+  if (!/^\d{1,15}$/.test(id))
+    throw new CratonError(
+      'invalid_request',
+      `--id is ${id}; it must be a number from craton-admin tenant list`,
+    )
+  const options = common(command)
+  const client = connect(options, patient)
+  if (yes !== true) {
+    requireTerminal('confirm with --yes')
+    await ask(`tenant ${id} with all its events and tables`)
+  }
+  const { job } = await client.eraseTenant(Number(id))
+  const answer = await awaitJob(client, job)
+  print(options, { job, ...answer }, () => `tenant ${id} is erased on every node\n${backupAdvice}`)
 }
 
 async function erase(
@@ -40,27 +72,32 @@ async function erase(
     [
       `${stream} is erased on every node`,
       ...(answer.changes === undefined ? [] : [describe(answer.changes)]),
-      'If there are earlier backups: craton-backup forget --data-dir PATH /backups/*.keys',
+      backupAdvice,
     ].join('\n'),
   )
 }
 
 /** Shows the report and asks. @throws invalid_request unless the answer is yes. */
 async function confirm(client: CratonClient, stream: string): Promise<void> {
-  if (!process.stdin.isTTY || !process.stderr.isTTY) {
-    const message =
-      'erasing cannot be undone; see its effect with --dry-run, and confirm with --yes'
-    throw new CratonError('invalid_request', message)
-  }
+  requireTerminal('see its effect with --dry-run, and confirm with --yes')
   console.error('replaying the log without the stream…')
   console.error(describe(await client.previewErasure(stream)))
+  await ask(stream)
+}
+
+function requireTerminal(advice: string): void {
+  if (process.stdin.isTTY && process.stderr.isTTY) return
+  throw new CratonError('invalid_request', `erasing cannot be undone; ${advice}`)
+}
+
+async function ask(subject: string): Promise<void> {
   const terminal = createInterface({ input: process.stdin, output: process.stderr })
   const ended = new Promise<string>((resolve) =>
     terminal.once('close', () => {
       resolve('')
     }),
   )
-  const question = terminal.question(`Erase ${stream}? This cannot be undone. [y/N] `)
+  const question = terminal.question(`Erase ${subject}? This cannot be undone. [y/N] `)
   const answer = await Promise.race([question.catch(() => ''), ended])
   terminal.close()
   if (!/^y(es)?$/i.test(answer.trim()))

@@ -3,6 +3,7 @@ import path from 'node:path'
 import type { Command } from 'commander'
 import type { Projection } from '../../sql/messages.js'
 import { common, connect, patient, print, table } from '../run.js'
+import { addTenantEraseCommand } from './erase.js'
 
 /** Commands about tenants, their migrations and their projections. */
 export function addTableCommands(program: Command): void {
@@ -59,6 +60,7 @@ function addTenantCommands(program: Command): void {
         table([['ID', 'NAME'], ...tenants.map(({ id, name }) => [id, name])]),
       )
     })
+  addTenantEraseCommand(tenant)
 }
 
 async function migrate(

@@ -26,7 +26,7 @@ export function admitToTenant(
 }
 
 function mayUseTenant({ tenants }: Services, { key, tenant }: Caller, name: string): boolean {
-  const id = tenants.lookUp(name)?.id ?? 0
+  const id = tenants.lookUp(name)?.id ?? Number(name)
   if (tenant !== undefined) return tenant === name || tenants.lookUp(tenant)?.id === id
   return key?.tenants?.includes(id) ?? true
 }

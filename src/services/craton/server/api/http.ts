@@ -36,6 +36,8 @@ declare module 'fastify' {
     access?: RouteAccess
     /** A read that the audit log records, as it does every administrative change. */
     isAudited?: boolean
+    /** Refused to callers who are limited to tenants, although its path names one. */
+    isClusterWide?: boolean
   }
 }
 
@@ -119,13 +121,13 @@ function guard(
   services: Services,
   { raw, method, headers, params, ip, routeOptions }: FastifyRequest,
 ): (() => Promise<void>) | null {
-  const { access = 'admin', isAudited = false } = routeOptions.config
+  const { access = 'admin', isAudited = false, isClusterWide = false } = routeOptions.config
   if (access === 'public') return null
   const caller = services.gate.callerOf(raw.socket, headers)
   // The route's pattern, since a path may name a person's stream and no erasure reaches the audit log.
   const call = `${method} ${routeOptions.url ?? ''}`
   const { tenant } = params as { readonly tenant?: string }
-  if (tenant === undefined) admitToCluster(services, caller, access, call)
+  if (tenant === undefined || isClusterWide) admitToCluster(services, caller, access, call)
   else admitToTenant(services, caller, access, tenant, call)
   // What a node hands on was counted and audited there, for the client that sent it.
   if (caller.isNode !== true) services.rateLimit.take(`${caller.name} ${ip}`, Date.now())

@@ -187,6 +187,11 @@ export const operations: Readonly<Record<string, Operation>> = {
     answer: object({ id: whole, name: text, position }),
     status: 201,
   },
+  'DELETE /v1/tenants/:tenant': {
+    summary: 'Erases a tenant permanently: its key and its tables are destroyed on every node.',
+    answer: object({ job: position }),
+    status: 202,
+  },
   'GET /v1/directory/tenants/:tenant': {
     summary: 'The region where a tenant lives, and who answers there.',
     answer: { type: 'object' },
@@ -231,7 +236,7 @@ export const operations: Readonly<Record<string, Operation>> = {
   },
   'POST /v1/cluster/erasures': {
     summary: 'Repeats erasures that a recovery has lost. Only a node may ask the leader for this.',
-    body: object({ tenant: whole, pseudonyms: list(text) }),
+    body: object({ tenant: whole, pseudonyms: list(text), 'mark?': text }),
     answer: { type: 'object' },
   },
   'GET /v1/jobs/:job': {

@@ -15,6 +15,8 @@ export const constraintsGate = 'craton-constraints'
 export const typeTagsGate = 'craton-type-tags'
 /** A continuous backup that consists of increments, which earlier releases cannot restore. */
 export const incrementalBackupsGate = 'craton-incremental-backups'
+/** Entries that erase a whole tenant. */
+export const tenantErasureGate = 'craton-tenant-erasure'
 
 /** The feature gates of craton: names of entry formats that are written only once every node can read them. */
 export const cratonGates: readonly string[] = [
@@ -24,6 +26,7 @@ export const cratonGates: readonly string[] = [
   recoveryGate,
   constraintsGate,
   typeTagsGate,
+  tenantErasureGate,
   incrementalBackupsGate,
 ]
 

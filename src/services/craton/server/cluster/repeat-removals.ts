@@ -4,7 +4,7 @@ import { readRevocations } from 'clustor'
 import { CratonError } from '../../core/errors.js'
 import { logNameOf } from '../../core/origin.js'
 import type { Removals } from '../../core/removals.js'
-import { erasedByTenant, noRemovals } from '../../core/removals.js'
+import { erasedByTenant, erasedTenants, noRemovals } from '../../core/removals.js'
 import { keys } from '../../core/state.js'
 import { readCarried, writeCarried } from '../../store/carried-removals.js'
 import type { Services } from '../services.js'
@@ -16,6 +16,22 @@ const quietMs = 10_000
 const answerMs = 60_000
 /** Well within the size of a request. */
 const pseudonymsAtOnce = 10_000
+
+/** What a node asks the leader to erase again: streams of a tenant, or with its mark the whole tenant. */
+export interface Repetition {
+  readonly tenant: number
+  readonly pseudonyms: readonly string[]
+  readonly mark?: string
+}
+
+/** Runs on the leader. */
+export function repeatErasures(
+  { erasures }: Services,
+  { tenant, pseudonyms, mark = '' }: Repetition,
+): Promise<void> {
+  const [erased] = erasedTenants({ erased: [mark] })
+  return erased === undefined ? erasures.repeat(tenant, pseudonyms) : erasures.repeatTenant(erased)
+}
 
 /** Waits for as long as the cluster cannot take them. @throws unavailable when the node is closed. */
 export async function repeatRemovals(services: Services): Promise<void> {
@@ -59,6 +75,14 @@ async function revoke({ config, replica }: Services, { revoked }: Removals): Pro
 async function erase(services: Services, removals: Removals): Promise<string[]> {
   const { erasures, replica } = services
   const left: string[][] = []
+  for (const erased of erasedTenants(removals)) {
+    const { id: tenant, mark } = erased
+    while ((await erasures.lacksErasureOf(erased)) || erasures.isUnfinished(tenant)) {
+      await askLeader(services, { tenant, pseudonyms: [], mark })
+      await replica.barrier()
+    }
+    if (replica.log.state.get(mark) === undefined) left.push([mark])
+  }
   for (const [tenant, streams] of erasedByTenant(removals)) {
     if (replica.log.state.get(keys.tenant(tenant)) === undefined) {
       left.push(streams.map((stream) => keys.streamKeys(tenant, stream)))
@@ -66,26 +90,23 @@ async function erase(services: Services, removals: Removals): Promise<string[]> 
     }
     const missing = await erasures.unrecorded(tenant, streams)
     while (missing.length > 0 || erasures.isUnfinished(tenant)) {
-      await askLeader(services, tenant, missing.splice(0, pseudonymsAtOnce))
+      await askLeader(services, { tenant, pseudonyms: missing.splice(0, pseudonymsAtOnce) })
       await replica.barrier()
     }
   }
   return left.flat()
 }
 
-async function askLeader(
-  { erasures, members, peers, replica }: Services,
-  tenant: number,
-  pseudonyms: readonly string[],
-): Promise<void> {
+async function askLeader(services: Services, repetition: Repetition): Promise<void> {
+  const { members, peers, replica } = services
   const { role, leader } = replica.status()
-  if (role === 'leader') return erasures.repeat(tenant, pseudonyms)
+  if (role === 'leader') return repeatErasures(services, repetition)
   const member = members.byName(leader)
   if (member === undefined) throw new CratonError('unavailable', 'no node leads')
   const answer = await peers.call(member, '/v1/cluster/erasures', {
     method: 'POST',
     headers: { 'content-type': 'application/json' },
-    body: JSON.stringify({ tenant, pseudonyms }),
+    body: JSON.stringify(repetition),
     timeoutMs: answerMs,
   })
   const text = await answer.text()

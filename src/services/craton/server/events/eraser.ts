@@ -4,6 +4,16 @@ import type { EventLog } from '../../store/event-log.js'
 import { keys, lastErasureKey } from '../../core/state.js'
 import type { Databases } from '../tables/databases.js'
 import type { EventIndex } from './event-index.js'
+import type { Tenants } from './tenants.js'
+
+interface EraserParts {
+  readonly log: EventLog
+  readonly databases: Databases
+  readonly index: EventIndex
+  readonly tenants: Tenants
+  /** Removes all entries of the replicated log that are applied. */
+  readonly forgetEntries: () => Promise<void>
+}
 
 const retryMs = 5000
 
@@ -11,24 +21,14 @@ const retryMs = 5000
  *  that brought the key. Erasures that arrive during one round share the next. */
 export class Eraser {
   readonly #log: EventLog
-  readonly #databases: Databases
-  readonly #index: EventIndex
-  readonly #forgetEntries: () => Promise<void>
+  readonly #parts: EraserParts
   #keysDone = -1
   #done = -1
   #problem: string | null = null
 
-  /** @param forgetEntries removes all entries of the replicated log that are applied. */
-  constructor(
-    log: EventLog,
-    databases: Databases,
-    index: EventIndex,
-    forgetEntries: () => Promise<void>,
-  ) {
-    this.#log = log
-    this.#databases = databases
-    this.#index = index
-    this.#forgetEntries = forgetEntries
+  constructor(parts: EraserParts) {
+    this.#log = parts.log
+    this.#parts = parts
   }
 
   /** Erasures up to this position have left nothing here. */
@@ -71,14 +71,17 @@ export class Eraser {
   }
 
   async #erase(last: number): Promise<void> {
+    const { databases, index, tenants, forgetEntries } = this.#parts
     if (last > this.#keysDone) {
       this.#log.requireReadable()
       await this.#log.flush()
-      await this.#log.state.compact(keys.allStreamKeys.from, keys.allStreamKeys.to)
-      await this.#forgetEntries()
+      tenants.forgetErased()
+      for (const { from, to } of [keys.allStreamKeys, keys.allTenants])
+        await this.#log.state.compact(from, to)
+      await forgetEntries()
       this.#keysDone = last
     }
-    await this.#databases.dropErased()
-    await this.#index.forgetErased(last)
+    await databases.dropErased()
+    await index.forgetErased(last)
   }
 }

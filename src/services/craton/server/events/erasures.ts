@@ -1,14 +1,24 @@
 import { CratonError } from '../../core/errors.js'
 import { parseHead } from '../../core/record.js'
-import { erasedMark, erasureKey, keys, lastErasureKey, readHead } from '../../core/state.js'
+import type { ErasedTenant } from '../../core/removals.js'
+import { tenantMark } from '../../core/removals.js'
+import {
+  erasedMark,
+  erasureKey,
+  keys,
+  lastErasureKey,
+  readHead,
+  tenantErasureKey,
+} from '../../core/state.js'
 import type { Erasure } from '../../sql/messages.js'
 import { Turns } from '../../store/turns.js'
-import { linksOf, recoveryGate, requireGate } from '../cluster/gates.js'
+import { linksOf, recoveryGate, requireGate, tenantErasureGate } from '../cluster/gates.js'
 import type { Replica } from '../cluster/replica.js'
 import type { Config } from '../config/config.js'
 import type { Reader } from './reader.js'
-import { erasureStream } from './records.js'
+import { erasureStream, openRecord } from './records.js'
 import type { Tenants } from './tenants.js'
+import { tenantStream } from './tenants.js'
 import type { Writer } from './writer.js'
 
 export interface ErasuresParts {
@@ -19,6 +29,7 @@ export interface ErasuresParts {
   readonly writer: Writer
 }
 
+const tenantErasureType = 'craton.tenant-erasure'
 const proposalsAtOnce = 100
 
 /** Destroys the keys of streams, and records that in `$erasures`. Nobody can read their events again, and every proof stays valid. */
@@ -32,12 +43,8 @@ export class Erasures {
 
   /** A stream's pseudonym. @throws not_found; invalid_request when it cannot be erased. */
   async findErasable(tenant: number, name: string): Promise<string> {
-    const { config, replica, tenants } = this.#parts
-    if (!config.encryption.enabled) {
-      const message =
-        'events are not encrypted (encryption.enabled = false), so there is no key to destroy'
-      throw new CratonError('invalid_request', message)
-    }
+    const { replica, tenants } = this.#parts
+    this.#requireEncryption()
     if (name.startsWith('$')) {
       const message = `${name} is a stream of craton itself, and cannot be erased`
       throw new CratonError('invalid_request', message)
@@ -58,6 +65,40 @@ export class Erasures {
       : await this.#record(tenant, stream, stopped)
     await this.#forget()
     return job
+  }
+
+  /** Erases a tenant, on the leader. Calling it again finishes what a lost leader left undone.
+   *  @returns the job. @throws not_found, invalid_request, unavailable. */
+  async eraseTenant(id: number): Promise<string> {
+    const { replica, tenants } = this.#parts
+    this.#requireEncryption()
+    if (id === 1) {
+      const message =
+        "tenant 1 holds the cluster's own events, and cannot be erased; erase its streams instead"
+      throw new CratonError('invalid_request', message)
+    }
+    return this.#repetitions.take(async () => {
+      const job =
+        replica.log.state.get(tenantErasureKey(id)) ??
+        (await this.#recordTenant(id, tenantMark(tenants.get(id), await this.#pseudonymOf(id))))
+      await this.#forget()
+      return job
+    })
+  }
+
+  /** Erases a tenant again, on the leader, if a recovery has taken its erasure out of the log. */
+  repeatTenant(erased: ErasedTenant): Promise<void> {
+    return this.#repetitions.take(async () => {
+      if (await this.lacksErasureOf(erased)) await this.#recordTenant(erased.id, erased.mark)
+      if (this.isUnfinished(erased.id)) await this.#forget()
+    })
+  }
+
+  /** False also if the id belongs to a different tenant in this history. */
+  async lacksErasureOf({ id, pseudonym }: ErasedTenant): Promise<boolean> {
+    const { replica, tenants } = this.#parts
+    if (tenants.has(id)) return (await this.#pseudonymOf(id)) === pseudonym
+    return replica.log.state.get(tenantErasureKey(id)) === undefined
   }
 
   /** Erases again, on the leader, the streams whose erasure a recovery has taken out of the log. */
@@ -84,17 +125,41 @@ export class Erasures {
   /** Whether the nodes have yet to be told to remove what the tenant's last erasure left. */
   isUnfinished(tenant: number): boolean {
     const positionOf = (key: string): number => Number(this.#parts.replica.log.state.get(key) ?? -1)
-    return positionOf(erasureKey(tenant)) > positionOf(lastErasureKey)
+    return (
+      Math.max(positionOf(erasureKey(tenant)), positionOf(tenantErasureKey(tenant))) >
+      positionOf(lastErasureKey)
+    )
   }
 
-  /** Whether the record at a position is that of an erasure. */
-  async isJob(position: number): Promise<boolean> {
+  /** What the record at a position has erased; null if it is not an erasure. @throws erased if its own tenant is. */
+  async kindOfJob(position: number): Promise<'stream' | 'tenant' | null> {
     const { replica, tenants } = this.#parts
     if (position >= replica.log.size) await replica.barrier()
     const [record] = replica.log.read(position, 1)
-    if (record === undefined) return false
-    const { tenant, stream } = parseHead(record.head)
-    return stream === (await tenants.keys(tenant)).streamId(erasureStream)
+    if (record === undefined) return null
+    const { tenant } = parseHead(record.head)
+    const event = openRecord(replica.log.state, record, tenant, await tenants.keys(tenant))?.event
+    if (event?.subject === erasureStream) return 'stream'
+    return event?.subject === tenantStream && event.type === tenantErasureType ? 'tenant' : null
+  }
+
+  #requireEncryption(): void {
+    if (this.#parts.config.encryption.enabled) return
+    const message =
+      'events are not encrypted (encryption.enabled = false), so there is no key to destroy'
+    throw new CratonError('invalid_request', message)
+  }
+
+  async #pseudonymOf(tenant: number): Promise<string> {
+    return (await this.#parts.tenants.keys(tenant)).streamId(tenantStream)
+  }
+
+  /** The event is tenant 1's, since nobody can read those of the erased one. */
+  async #recordTenant(id: number, mark: string): Promise<string> {
+    const { replica, writer } = this.#parts
+    requireGate(replica, tenantErasureGate, 'erasing a tenant')
+    const command = { eraseTenant: { id, mark } }
+    return (await writer.writeSystem(1, tenantStream, tenantErasureType, { id }, command)).position
   }
 
   /** A backup can have a stream's mark without its erasure: the key is taken out of backups that are older. */

@@ -2,7 +2,7 @@ import path from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { CratonError } from '../../core/errors.js'
 import type { RecordLabel } from '../../core/record.js'
-import { erasureKey, readTenant } from '../../core/state.js'
+import { erasureKey } from '../../core/state.js'
 import type { EventLog } from '../../store/event-log.js'
 import type { PositionRange, Term } from '../../store/postings.js'
 import { blockRecords, Postings } from '../../store/postings.js'
@@ -155,7 +155,7 @@ export class EventIndex {
       for (const record of records) {
         const label = untyped.get(record.position) as RecordLabel
         const { tenant } = label
-        const tenantKeys = readTenant(state, tenant) && (await this.#tenants.keys(tenant))
+        const tenantKeys = this.#tenants.has(tenant) ? await this.#tenants.keys(tenant) : null
         this.#log.requireReadable()
         const opened = tenantKeys && openRecord(state, record, tenant, tenantKeys)
         label.typeTag = opened && tenantKeys.typeTag(opened.event.type)

@@ -1,14 +1,22 @@
 import { CratonError } from '../../core/errors.js'
 import type { State, Tenant } from '../../core/state.js'
-import { readTenant, readTenantIds } from '../../core/state.js'
+import { isTenantErased, keys as stateKeys, readTenant, readTenantIds } from '../../core/state.js'
 import type { MasterKey } from '../../keys/master-key.js'
 import { TenantKeys } from '../../keys/tenant-keys.js'
+
+/** Records a tenant's creation, and in tenant 1 also the erasure of others. */
+export const tenantStream = '$tenants'
+
+export const tenantErased = (id: number): CratonError =>
+  new CratonError('erased', `tenant ${id} was erased, and its id cannot be used again`, {
+    sqlstate: '3D000',
+  })
 
 /** The tenants of the cluster, with their keys once they are needed. */
 export class Tenants {
   readonly #state: State
   readonly #master: MasterKey
-  /** By what they were asked for. A tenant never changes. */
+  /** By what they were asked for. A tenant's id and name never change. */
   readonly #found = new Map<string, Tenant>()
   readonly #keys = new Map<number, Promise<TenantKeys>>()
 
@@ -17,14 +25,25 @@ export class Tenants {
     this.#master = master
   }
 
+  has(id: number): boolean {
+    return this.#state.get(stateKeys.tenant(id)) !== undefined
+  }
+
+  /** Drops the keys of erased tenants from memory. */
+  forgetErased(): void {
+    this.#found.clear()
+    for (const id of this.#keys.keys()) if (!this.has(id)) this.#keys.delete(id)
+  }
+
   list(): Tenant[] {
     return readTenantIds(this.#state).map((id) => this.get(id))
   }
 
-  /** @throws not_found. */
+  /** @throws not_found, erased. */
   get(id: number): Tenant {
     const tenant = readTenant(this.#state, id)
     if (tenant === null) {
+      if (isTenantErased(this.#state, id)) throw tenantErased(id)
       throw new CratonError(
         'not_found',
         `there is no tenant ${id}; craton-admin tenant create --id ${id} --name NAME makes it`,
@@ -33,10 +52,11 @@ export class Tenants {
     return tenant
   }
 
-  /** By number or name, as a client of PostgreSQL names a database. @throws not_found. */
+  /** By number or name, as a client of PostgreSQL names a database. @throws not_found, erased. */
   find(name: string): Tenant {
     const found = this.lookUp(name)
     if (found !== undefined) return found
+    if (isTenantErased(this.#state, Number(name))) throw tenantErased(Number(name))
     const known = this.list()
       .slice(0, 10)
       .map((tenant) => `${tenant.name} (${tenant.id})`)
@@ -45,16 +65,16 @@ export class Tenants {
   }
 
   lookUp(name: string): Tenant | undefined {
-    const found =
-      this.#found.get(name) ??
-      this.list().find((tenant) => tenant.name === name || String(tenant.id) === name)
+    const known = this.#found.get(name)
+    if (known !== undefined && this.has(known.id)) return known
+    const found = this.list().find((tenant) => tenant.name === name || String(tenant.id) === name)
     if (found !== undefined) this.#found.set(name, found)
     return found
   }
 
   keys(id: number): Promise<TenantKeys> {
     const known = this.#keys.get(id)
-    if (known !== undefined) return known
+    if (known !== undefined && this.has(id)) return known
     const keys = this.rawKey(id).then((key) => new TenantKeys(key))
     this.#keys.set(id, keys)
     keys.catch(() => this.#keys.delete(id))

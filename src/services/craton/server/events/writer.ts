@@ -23,6 +23,7 @@ import type { Notary } from './notary.js'
 import { assertInHistory } from './positions.js'
 import type { ProposeOptions, Replica } from '../cluster/replica.js'
 import type { Tenants } from './tenants.js'
+import { tenantErased, tenantStream } from './tenants.js'
 import type { OpenSpan } from '../telemetry/tracer.js'
 
 /** What a client asks to be written. */
@@ -147,7 +148,7 @@ export class Writer {
       limits: this.#limits(id),
     })
     if (outcome.kind !== 'stored') throw refuse(outcome, new Map())
-    return this.writeSystem(id, '$tenants', 'craton.tenant', { id, name })
+    return this.writeSystem(id, tenantStream, 'craton.tenant', { id, name })
   }
 
   async #write(
@@ -413,6 +414,8 @@ export function refuse(refusal: Refusal, names: ReadonlyMap<string, string>): Cr
     }
     case 'no-tenant':
       return new CratonError('not_found', `there is no tenant ${refusal.tenant}`)
+    case 'tenant-erased':
+      return tenantErased(refusal.tenant)
     case 'tenant-exists':
       return new CratonError('already_exists', `tenant ${refusal.tenant} is there already`)
   }

@@ -84,6 +84,7 @@ export class ServerBackend implements Backend {
       if (isRenamed || !isInUse({ nodeId, tenant: database.tenant }))
         await this.#cluster.drop(database)
     }
+    await this.#cluster.dropRoles((tenant) => !isInUse({ nodeId: this.#owner.nodeId, tenant }))
   }
 
   connect(): SqlConnection {

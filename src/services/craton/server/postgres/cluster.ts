@@ -179,6 +179,22 @@ export class PostgresCluster {
     })
   }
 
+  /** Drops this node's roles of tenants that are gone. They hold no data, so one that cannot be dropped is only logged. */
+  async dropRoles(isGone: (tenant: number) => boolean): Promise<void> {
+    const roles = await this.#ask<{ name: string; tenant: string }>(
+      'SELECT rolname::text AS name, substring(rolname FROM $1::text) AS tenant FROM pg_roles WHERE rolname ~ $1',
+      [`^${this.#prefix}_(\\d+)_(?:owner|reader)$`],
+    )
+    for (const { name } of roles.filter(({ tenant }) => isGone(Number(tenant)))) {
+      await this.#ask(`DROP ROLE IF EXISTS ${name}`).catch((error: unknown) => {
+        this.#logger.warn(
+          { role: name, problem: (error as Error).message },
+          'An unused role was not dropped',
+        )
+      })
+    }
+  }
+
   async cancel(pid: number): Promise<void> {
     await this.#ask('SELECT pg_cancel_backend($1)', [pid])
   }

@@ -7,7 +7,7 @@ import { CratonError } from '../../core/errors.js'
 import { Recent } from '../../core/recent.js'
 import { parseHead } from '../../core/record.js'
 import type { Entry } from '../../core/state.js'
-import { dayOf, keys, readTenant } from '../../core/state.js'
+import { dayOf, keys } from '../../core/state.js'
 import type { RawRecord } from '../../store/segments.js'
 import { openRecord, readRecords } from '../events/records.js'
 import { idHash } from '../events/writer.js'
@@ -111,7 +111,7 @@ async function idKeyOf(
   record: RawRecord,
 ): Promise<string | null> {
   const { tenant, time } = parseHead(record.head)
-  if (readTenant(log.state, tenant) === null) return null
+  if (!tenants.has(tenant)) return null
   const opened = openRecord(log.state, record, tenant, await tenants.keys(tenant))
   return opened && keys.event(dayOf(time), tenant, idHash(opened.event))
 }

@@ -8,6 +8,8 @@ import type { ClusterNode } from '../cluster/cluster-status.js'
 import { clusterStatus } from '../cluster/cluster-status.js'
 import { linksOf, projectionsGate } from '../cluster/gates.js'
 import type { Member } from '../cluster/members.js'
+import type { Repetition } from '../cluster/repeat-removals.js'
+import { repeatErasures } from '../cluster/repeat-removals.js'
 import type { Services } from '../services.js'
 import type { TenantParameters } from './parameters.js'
 import { eventually, tenantOf } from './parameters.js'
@@ -44,13 +46,13 @@ export function erasureRoutes(services: Services): (app: FastifyInstance) => Pro
       },
     )
     app.post('/v1/cluster/erasures', async (request) => {
-      const { tenant, pseudonyms } = readRepetition(services, request)
-      await erasures.repeat(tenant, pseudonyms)
+      await repeatErasures(services, readRepetition(services, request))
       return {}
     })
     app.get<{ Params: { job: string } }>('/v1/jobs/:job', async ({ params }) => {
       const job = readJob(params.job)
-      if (!(await erasures.isJob(job))) {
+      const kind = await erasures.kindOfJob(job)
+      if (kind === null) {
         const message = `there is no job ${job}; if a recovery has lost it, erase the stream again`
         throw new CratonError('not_found', message)
       }
@@ -59,7 +61,8 @@ export function erasureRoutes(services: Services): (app: FastifyInstance) => Pro
         const reason = whyNotErased(node, job)
         return reason === null ? [] : [{ id: node.id, reason: `node ${node.id} ${reason}` }]
       })
-      const changes = left.length === 0 ? await findReport(services, job) : null
+      const changes =
+        left.length === 0 && kind === 'stream' ? await findReport(services, job) : null
       return {
         state: left.length === 0 ? 'done' : 'running',
         nodes: left.map(({ id }) => id),
@@ -88,16 +91,12 @@ async function readStopped(
 }
 
 /** A pseudonym may be that of a stream of craton itself, so only nodes may name one. */
-function readRepetition(
-  { gate, tenants }: Services,
-  request: FastifyRequest,
-): { readonly tenant: number; readonly pseudonyms: readonly string[] } {
+function readRepetition({ gate }: Services, request: FastifyRequest): Repetition {
   if (gate.callerOf(request.raw.socket, request.headers).isNode !== true) {
     const message = 'only nodes repeat erasures; use DELETE /v1/tenants/ID/streams/NAME'
     throw new CratonError('forbidden', message)
   }
-  const { tenant, pseudonyms } = readBody(request)
-  return { tenant: tenants.get(Number(tenant)).id, pseudonyms: pseudonyms as string[] }
+  return readBody(request) as unknown as Repetition
 }
 
 function readJob(text: string): number {

@@ -8,7 +8,7 @@ import { readBody } from './request-body.js'
 
 /** Tenants: who has streams, keys and tables of their own. */
 export function tenantRoutes(services: Services): (app: FastifyInstance) => Promise<void> {
-  const { tenants, writer } = services
+  const { erasures, tenants, writer } = services
   return async (app) => {
     app.get('/v1/tenants', () => ({
       tenants: tenants.list().map(({ id, name }) => ({ id, name })),
@@ -33,6 +33,16 @@ export function tenantRoutes(services: Services): (app: FastifyInstance) => Prom
       const { position } = await writer.createTenant(Number(id), name, randomBytes(32))
       return reply.status(201).send({ id, name, position })
     })
+    app.delete<{ Params: { tenant: string } }>(
+      '/v1/tenants/:tenant',
+      { config: { leader: true, isClusterWide: true } },
+      async ({ params: { tenant } }, reply) => {
+        refuseForeignTenant(services.config, tenant)
+        await services.replica.barrier()
+        const id = /^\d{1,15}$/.test(tenant) ? Number(tenant) : tenants.find(tenant).id
+        return reply.status(202).send({ job: await erasures.eraseTenant(id) })
+      },
+    )
     app.post('/v1/keys/rewrap', { config: { leader: true } }, () => rewrapKeys(services))
     app.get<{ Params: { tenant: string } }>(
       '/v1/directory/tenants/:tenant',

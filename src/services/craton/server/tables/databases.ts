@@ -2,7 +2,7 @@ import path from 'node:path'
 import type { ErasureReport } from '../../core/erasure-report.js'
 import { CratonError } from '../../core/errors.js'
 import { logNameOf } from '../../core/origin.js'
-import { originOf, readHead, readTenant } from '../../core/state.js'
+import { isTenantErased, originOf, readHead, readTenant } from '../../core/state.js'
 import type { Answers, PlannedErasure, Request, Stop } from '../../sql/messages.js'
 import { migrationStream } from '../../sql/messages.js'
 import type { EventLog } from '../../store/event-log.js'
@@ -10,13 +10,14 @@ import { Signal } from '../../store/signal.js'
 import type { Members } from '../cluster/members.js'
 import type { Config } from '../config/config.js'
 import type { Tenants } from '../events/tenants.js'
+import { tenantErased } from '../events/tenants.js'
 import type { Logger } from '../telemetry/log.js'
 import { ServerBackend } from '../postgres/backend.js'
 import { describeFormerServers } from '../postgres/used-servers.js'
 import type { Backend } from './backend.js'
 import type { Database, Limits } from './database.js'
 import { DatabaseEnded } from './database.js'
-import { DirectoryStore } from './directory-store.js'
+import { DirectoryStore, tenantsIn } from './directory-store.js'
 import { EmbeddedBackend } from './embedded-backend.js'
 import type { FailedMigrations } from './failed-migrations.js'
 import { FailedMigrationsFile } from './failed-migrations.js'
@@ -129,6 +130,7 @@ export class Databases {
   /** Rebuilds the tables that still show erased events, while they answer, and drops the databases that nobody rebuilds.
    *  @throws unavailable naming what is left, when that must be tried again. */
   async dropErased(): Promise<void> {
+    await this.#dropErasedTenants()
     for (const { id } of this.#parts.tenants.list()) {
       const tables = this.#of(id)
       if (!(await tables.hasErased())) continue
@@ -186,6 +188,17 @@ export class Databases {
     )
   }
 
+  async #dropErasedTenants(): Promise<void> {
+    for (const tenant of new Set([...this.#tables.keys(), ...tenantsIn(this.#directory)])) {
+      if (!isTenantErased(this.#parts.log.state, tenant)) continue
+      const tables = this.#of(tenant)
+      await tables.destroy()
+      this.#failedMigrations.note({ tenant, position: Infinity, failedMigrations: [] })
+      this.#admitted.delete(tables)
+      this.#tables.delete(tenant)
+    }
+  }
+
   /** A recovery leaves the databases of tenants that the backup lacks, and of nodes that the cluster goes on without. */
   async #dropAbandoned(): Promise<void> {
     const { config, log, members } = this.#parts
@@ -203,6 +216,8 @@ export class Databases {
     deadlineMs: number,
     work: (tables: TenantTables) => Promise<Value>,
   ): Promise<Value> {
+    // A session can outlive its tenant.
+    if (isTenantErased(this.#parts.log.state, tenant)) throw tenantErased(tenant)
     const tables = this.#of(tenant)
     while (!this.#admitted.has(tables) && this.#admitted.size >= this.backend.openMax)
       await this.#makeRoom(deadlineMs)

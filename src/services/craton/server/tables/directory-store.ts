@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto'
-import { readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { mkdir, rename, rm, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import type { Preview } from '../../sql/messages.js'
@@ -16,6 +16,12 @@ const slots: readonly Slot[] = ['preview', 'next', 'live']
 interface StoreParts extends DatabaseParts {
   readonly backend: Backend
   readonly key: () => Promise<Buffer>
+}
+
+/** The tenants that have a directory. */
+export function tenantsIn(projections: string): number[] {
+  const names = existsSync(projections) ? readdirSync(projections) : []
+  return names.flatMap((name) => /^tenant_(\d+)/.exec(name)?.[1] ?? []).map(Number)
 }
 
 /** A tenant's databases as directories. With a PostgreSQL server, a directory holds only the mark and the generation that names its database. */

@@ -29,7 +29,11 @@ export class FailedMigrationsFile {
   }
 
   /** Takes what a live database says, unless it has yet to reach the position of the last report. */
-  note({ tenant, position, failedMigrations: names }: Database): void {
+  note({
+    tenant,
+    position,
+    failedMigrations: names,
+  }: Pick<Database, 'tenant' | 'position' | 'failedMigrations'>): void {
     const known = this.#byTenant.get(tenant)
     if (position < (known?.position ?? 0)) return
     if (names.length === 0) this.#byTenant.delete(tenant)

@@ -129,6 +129,13 @@ export class TenantTables {
     return this.close()
   }
 
+  /** Deletes all databases for good. */
+  async destroy(): Promise<void> {
+    await this.end()
+    await this.#rebuilds.take(() => this.#dropNext())
+    await this.discard()
+  }
+
   get #lastErasure(): number {
     return Number(this.#parts.log.state.get(erasureKey(this.#parts.tenant)) ?? -1)
   }

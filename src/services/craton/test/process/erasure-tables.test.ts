@@ -1,4 +1,5 @@
 import { execFile } from 'node:child_process'
+import { readdir } from 'node:fs/promises'
 import path from 'node:path'
 import { promisify } from 'node:util'
 import test from 'ava'
@@ -156,4 +157,22 @@ test.serial('at a terminal, erase shows the report and asks first', async (t) =>
   const { stdout } = (await asking.catch((error: unknown) => error)) as { stdout: string }
   t.regex(stdout, /removed \{"id":"order-2".*Erase cy\?.*nothing was erased/s)
   t.is((await client.read({ stream: 'cy' })).length, 1)
+})
+
+test.serial("erasing a tenant deletes its database, and leaves the others'", async (t) => {
+  const remains = async (): Promise<unknown[]> => [
+    ...(await readdir(path.join(directory, 'projections'))).filter((name) => name.includes('007')),
+    ...(await rows(
+      `SELECT datname FROM pg_database WHERE datname ~ '_7_' UNION SELECT rolname FROM pg_roles WHERE rolname ~ '_7_'`,
+    )),
+  ]
+  await client.call('POST', '/v1/tenants', { id: 7, name: 'shop' })
+  await client.call('POST', '/v1/tenants/7/sql', { sql: 'TABLE events' })
+  t.regex((await admin('tenant', 'erase', '--id', '7')).stderr, /confirm with --yes/)
+  t.notDeepEqual(await remains(), [])
+
+  t.regex((await admin('tenant', 'erase', '--id', '7', '--yes')).stdout, /erased on every node/)
+
+  t.deepEqual(await remains(), [])
+  t.deepEqual(await rows('TABLE stock'), [['sku-3', 3]])
 })
