@@ -49,10 +49,10 @@ export const examples: readonly string[] = [
   'craton-backup forget --data-dir data/c *.keys',
   'craton-restore --source monday.tar.gz --data-dir data/monday',
   'craton-restore --source backups --data-dir data/newest',
-  'source <(craton-admin completion bash)',
-  'source <(craton-backup completion bash)',
-  'source <(craton-server --completion bash)',
-  'source <(craton-restore --completion bash)',
+  'eval "$(craton-admin completion bash)"',
+  'eval "$(craton-backup completion bash)"',
+  'eval "$(craton-server --completion bash)"',
+  'eval "$(craton-restore --completion bash)"',
 ]
 
 /** A program with many commands shows those that a newcomer needs, which come first. */

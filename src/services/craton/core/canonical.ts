@@ -23,7 +23,8 @@ export function canonicalJson(value: unknown, depth = 0): string {
 
 function quote(text: string): string {
   if (!special.test(text)) return `"${text}"`
-  if (/\p{Surrogate}/u.test(text)) throw invalid('half of a surrogate pair, which is no Unicode')
+  if (/\p{Surrogate}/u.test(text))
+    throw invalid('half of a surrogate pair, which is not valid Unicode')
   return JSON.stringify(text)
 }
 

@@ -27,7 +27,7 @@ export interface EventDefaults {
 /** Completes an event that a client sent. @throws invalid_request naming the attribute. */
 export function completeEvent(given: unknown, order: number, defaults: EventDefaults): CloudEvent {
   if (typeof given !== 'object' || given === null || Array.isArray(given)) {
-    throw invalid(order, 'is no object')
+    throw invalid(order, 'is not an object')
   }
   const { id, source, time } = defaults
   const event: Record<string, unknown> = { specversion: '1.0', id, source, time, ...given }

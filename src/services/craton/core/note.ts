@@ -119,7 +119,7 @@ export interface Proven {
 /** Checks a receipt with nothing but the log's public key. @returns a sentence when it does not hold. */
 export function verifyReceipt(text: string, verifier: string): Proven | string {
   const receipt = parseReceipt(text)
-  if (receipt === null) return 'this is no receipt: it does not begin as C2SP tlog-proof does'
+  if (receipt === null) return 'invalid receipt: it does not begin with a C2SP tlog-proof header'
   const checkpoint = openCheckpoint(receipt.checkpoint, verifier)
   if (checkpoint === null) {
     return `the checkpoint is not signed by ${verifier.split('+')[0] ?? ''}, or was changed`

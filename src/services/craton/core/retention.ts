@@ -24,7 +24,9 @@ export function retainedEvent(
   const invalid = (what: string): CratonError =>
     new CratonError('invalid_request', `event ${order + 1} has ${what}`, { event: order + 1 })
   if (typeof marks !== 'string')
-    throw invalid(`a ${retainAttribute} that is no string; write paths in data, such as "sum,to"`)
+    throw invalid(
+      `a ${retainAttribute} that is not a string; write paths in data, such as "sum,to"`,
+    )
   const paths = marks.trim() === '' ? [] : marks.split(',').map((path) => path.trim().split('.'))
   const missing = paths.find((path) => path.join() !== '*' && !hasPath(event.data, path))
   if (missing !== undefined)

@@ -43,7 +43,7 @@ export function addLoadCommand(program: Command): void {
     .argument('<FILE>', 'NDJSON, a JSON array or CSV; - for standard input')
     .requiredOption('--type <TYPE>', 'type of the events')
     .option('--source <SOURCE>', 'source of the events; ids need be unique only within it')
-    .option('--stream <FIELD>', 'the field that holds the stream name')
+    .option('--stream <FIELD>', 'the field that holds the stream name, such as user or repo.name')
     .addOption(new Option('--stream-name <NAME>', 'one stream for all events').conflicts('stream'))
   addEventFlags(addInputFlags(command, { onError: 'stop', hasFields: true })).action(load)
 }
@@ -125,9 +125,9 @@ class StreamField {
 
   /** @returns null if the record lacks the field. */
   read({ fields }: ObjectRecord): string | null {
-    const hasField = Object.hasOwn(fields, this.#name)
-    this.#isSeen ||= hasField || this.#input.columns.includes(this.#name)
-    const value = hasField ? fields[this.#name] : null
+    const found = fieldAt(fields, this.#name)
+    this.#isSeen ||= found !== undefined || this.#input.columns.includes(this.#name)
+    const value = found ?? null
     if (typeof value === 'string' || typeof value === 'number') return String(value)
     if (value !== null) throw new RecordError(`${this.#subject} is not a string or a number`)
     const similar = this.#isSeen ? undefined : similarField(fields, this.#name)
@@ -149,6 +149,20 @@ class StreamField {
       )
     return !this.#isSeen
   }
+}
+
+/** The value at a path such as `repo.name`. A key that contains dots itself comes first.
+ *  @returns null if only the start of the path exists; undefined if none of it does. */
+function fieldAt(outer: unknown, path: string): unknown {
+  if (typeof outer !== 'object' || outer === null) return undefined
+  const fields = outer as Readonly<Record<string, unknown>>
+  if (Object.hasOwn(fields, path)) return fields[path]
+  const parents = Object.keys(fields).filter(
+    (key) => path.startsWith(`${key}.`) && typeof fields[key] === 'object',
+  )
+  if (parents.length === 0) return undefined
+  const values = parents.map((key) => fieldAt(fields[key], path.slice(key.length + 1)) ?? null)
+  return values.find((value) => value !== null) ?? null
 }
 
 class BatchWriter {

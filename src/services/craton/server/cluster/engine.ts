@@ -3,6 +3,7 @@ import { Node } from 'clustor'
 import type { MachineFactory, NodeOptions, StateMachine } from 'clustor'
 import { partitionName } from '../../store/aside.js'
 import { EventLog } from '../../store/event-log.js'
+import { configKeys } from '../config/config-keys.js'
 import { trustsLoopback } from '../config/config.js'
 import type { Config } from '../config/config.js'
 import { credentialsOf } from '../config/credentials.js'
@@ -77,7 +78,7 @@ export function openEngine(parts: EngineParts, { onOpened, onOrphaned }: LogEven
     logger,
     registry: metrics.registry,
     // For the console, and on this machine only.
-    admin: { localRole: trustsLoopback(config) ? 'admin' : 'observer' },
+    admin: { ...consoleAddress(config), localRole: trustsLoopback(config) ? 'admin' : 'observer' },
   })
 }
 
@@ -87,6 +88,11 @@ const unusedPartition: StateMachine = {
     throw new Error(`craton uses only the partition ${partitionName}: delete this one`)
   },
   apply: (batch) => batch.map(() => undefined),
+}
+
+/** Without an address the engine takes its usual port, or a free one if another node of this machine has that. */
+function consoleAddress({ server: { console_port: port } }: Config): { readonly listen?: string } {
+  return port === configKeys.server.console_port.default ? {} : { listen: `127.0.0.1:${port}` }
 }
 
 /** The certificates of this node, for the other nodes too. */

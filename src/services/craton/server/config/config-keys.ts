@@ -118,6 +118,12 @@ export const configKeys = {
       '127.0.0.1:5432',
       'Health for curl and SQL for psql, on one port. Unless set, on the host of bind_address.',
     ),
+    console_port: integer(
+      26_020,
+      0,
+      65_535,
+      'The port of the console, on loopback. With 0, or if the default is taken, any free one.',
+    ),
     node_id: integer(1, 1, 255, 'This node in the cluster. It never changes.'),
     cluster_name: text(
       'default',

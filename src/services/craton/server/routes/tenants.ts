@@ -23,7 +23,7 @@ export function tenantRoutes(services: Services): (app: FastifyInstance) => Prom
       ) {
         throw new CratonError(
           'invalid_request',
-          'the body must have id, a number from 1 on, and name, a text that is no number',
+          'the body must have id, a positive integer, and name, a string that is not a number',
         )
       }
       for (const tenant of [String(id), name]) refuseForeignTenant(services.config, tenant)

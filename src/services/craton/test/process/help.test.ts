@@ -22,7 +22,7 @@ for (const [asked, line, expected] of [
 ] as const) {
   test(`bash completes ${line}`, (t) => {
     const [name = '', ...words] = line.split(' ')
-    const script = `source <(node bin/${name}.mjs ${asked} bash); COMP_WORDS=(${line}); COMP_CWORD=${words.length}; _${name}; echo "\${COMPREPLY[@]}"`
+    const script = `eval "$(node bin/${name}.mjs ${asked} bash)"; COMP_WORDS=(${line}); COMP_CWORD=${words.length}; _${name}; echo "\${COMPREPLY[@]}"`
 
     t.is(execFileSync('bash', ['-c', script], { cwd: root, encoding: 'utf8' }).trim(), expected)
   })

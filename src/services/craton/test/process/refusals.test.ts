@@ -97,13 +97,14 @@ test('the key of one tenant reaches neither another one nor the keys of the clus
 
   t.deepEqual(await shop.read(), [])
   await t.throwsAsync(client.read(), { code: 'unauthenticated' })
+  await t.throwsAsync(shop.eraseTenant(1), { code: 'forbidden' })
   for (const route of ['/v1/master-key', '/v1/backup/state', '/v1/tenants/2/events', '/metrics']) {
     await t.throwsAsync(shop.call('GET', route), { code: 'forbidden' }, route)
   }
   shop.close()
 })
 
-test('load takes a byte order mark, CRLF and a file that has grown, and names a bad line', async (t) => {
+test('load takes a byte order mark, CRLF, a nested stream field and a file that has grown, and names a bad line', async (t) => {
   const bench = await Bench.create(t)
   const { endpoint } = await startServer(t, bench, path.join(bench.directory, 'c'))
   const file = path.join(bench.directory, 'lines')
@@ -125,6 +126,16 @@ test('load takes a byte order mark, CRLF and a file that has grown, and names a 
   t.is(await load('\ufeff{"id":1}\r\n{"id":2}\r\n'), '2 events\n')
   t.is(await load('{"id":3}\n'), '1 events, 2 were there already\n')
   t.regex(await load('null\n'), /lines:4: each record must be a JSON object/)
+
+  const nested = path.join(bench.directory, 'nested')
+  await appendFile(nested, '{"repo":{"name":"a/b"}}\n{"repo.name":"flat","repo":{"name":"c"}}\n')
+  const admin = (...words: string[]) => bench.run('craton-admin', ['-s', endpoint, ...words])
+  const loadBy = (field: string) => admin('load', nested, '--type', 'Push', '--stream', field)
+  t.like([await loadBy('repo.nmae'), await loadBy('repo.name')], [{ code: 1 }, { code: 0 }])
+  t.deepEqual((await admin('read', '--type', 'Push')).stdout.match(/(?<="subject":")[^"]+/g), [
+    'a/b',
+    'flat',
+  ])
 })
 
 test('a client that asks too often is told when to come back', async (t) => {

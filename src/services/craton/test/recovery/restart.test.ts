@@ -1,5 +1,5 @@
 import test from 'ava'
-import { until } from 'clustor/testing'
+import { freePorts, until } from 'clustor/testing'
 import { CratonClient } from '../../index.js'
 import { LocalNode } from './local-node.js'
 
@@ -45,4 +45,12 @@ test('a call whose outcome is unknown is repeated only if that is safe', async (
 
   t.true(appended.duplicate)
   t.like(await t.throwsAsync(moved), { code: 'unavailable', fields: { outcome: 'unknown' } })
+})
+
+test('the console listens on server.console_port', async (t) => {
+  const [port = 0] = await freePorts(1)
+
+  const node = await LocalNode.start(t, { CRATON_SERVER_CONSOLE_PORT: String(port) })
+
+  t.is(node.services.replica.consoleAddress, `127.0.0.1:${port}`)
 })
