@@ -41,7 +41,9 @@ export async function findEmptyReferrers(
   return [...found].filter((name) => !tables.includes(name))
 }
 
-async function readForeignKeys(runner: Runner): Promise<[referrer: string, referred: string][]> {
+export async function readForeignKeys(
+  runner: Runner,
+): Promise<[referrer: string, referred: string][]> {
   const { rows } = await runner.query<[string, string]>(
     `SELECT a.relname::text, b.relname::text FROM pg_constraint JOIN pg_class a ON a.oid = conrelid JOIN pg_class b ON b.oid = confrelid
      WHERE a.relnamespace = 'public'::regnamespace AND b.relnamespace = a.relnamespace ORDER BY 1, 2`,

@@ -14,6 +14,7 @@ import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { PGlite } from '@electric-sql/pglite'
 import { decrypt, encrypt } from '../keys/cipher.js'
+import { adoptCopy } from './copied-files.js'
 import type { Engine, Rows } from './database.js'
 import { EncryptedFiles } from './encrypted-files.js'
 import { addExtensions } from './extensions.js'
@@ -32,6 +33,8 @@ const settings = [
   'timezone=UTC',
   'wal_level=minimal',
   'max_wal_senders=0',
+  // A recycled segment would keep erased rows.
+  'wal_recycle=off',
   'min_wal_size=2MB',
   'max_wal_size=16MB',
   'default_statistics_target=10',
@@ -64,6 +67,7 @@ export async function openDatabase(
   const state = enter(directory)
   if (state === 'lost') rmSync(files, { recursive: true, force: true })
   const key = openKey(path.join(directory, 'key'), tenantKey)
+  adoptCopy(directory, tenantKey, key)
   const isNew = !existsSync(files)
   const wasClosed = state === 'closed' && !isNew
   if (isNew) await copyTemplate(files, key)
@@ -103,6 +107,18 @@ export async function checkpointIfDue(database: PGlite): Promise<void> {
      WHERE pg_current_wal_insert_lsn() - redo_lsn > pg_size_bytes(current_setting('max_wal_size'))`,
   )
   if (rows.length > 0) await database.exec('CHECKPOINT')
+}
+
+/** Moves on until every present segment of the WAL is deleted. @returns whether they are. */
+export async function discardWal(database: PGlite): Promise<boolean> {
+  const list = (): string[] =>
+    readdirSync('data/pg_wal').filter((name) => /^[0-9A-F]{24}$/.test(name))
+  const old = new Set(list())
+  for (let round = 0; round <= old.size; round += 1) {
+    await database.exec('SELECT pg_switch_wal(); CHECKPOINT')
+    if (!list().some((name) => old.has(name))) return true
+  }
+  return false
 }
 
 /** PGlite swallows what ends PostgreSQL, and then answers every statement with nothing, or never. @param crash must not return. */

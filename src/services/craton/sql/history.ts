@@ -90,7 +90,7 @@ export async function showEra(runner: Runner, era: number): Promise<void> {
   await copyViews(runner, views)
 }
 
-const newestHistory = (runner: Runner, { oid }: Table): Promise<string> =>
+export const newestHistory = (runner: Runner, { oid }: Table): Promise<string> =>
   selectValue(runner, `'history.h' || max(id) FROM craton.histories WHERE relation = ${oid}`)
 
 /** With a key, a row is its last change. Without one, it is there as often as it came, less as often as it went. */

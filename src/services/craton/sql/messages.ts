@@ -5,6 +5,9 @@ import type { Read } from './reading.js'
 /** The stream whose events are migrations. */
 export const migrationStream = '$schema'
 
+/** The folder in which the server leaves the files of another embedded database, for a new one to begin with. */
+export const copiedName = 'copied'
+
 /** What makes projections depend on each other: their rules, or also their foreign keys. */
 export type Links = 'rules' | 'constraints'
 
@@ -89,6 +92,9 @@ export type Request =
       /** The tenant's last one. */
       readonly erasure: FeedRecord | Erasure | null
     }
+  | { readonly kind: 'can-erase'; readonly records: readonly FeedRecord[] }
+  | { readonly kind: 'erase'; readonly records: readonly FeedRecord[] }
+  | { readonly kind: 'scrub' }
   | { readonly kind: 'digests' }
   | {
       readonly kind: 'buckets'
@@ -135,6 +141,12 @@ export interface Answers {
   readonly read: Buffer
   readonly era: Era
   readonly check: { readonly known: boolean; readonly warnings: readonly string[] }
+  /** Whether the records of erased streams can be taken out without a replay. */
+  readonly 'can-erase': boolean
+  /** Null if they cannot. */
+  readonly erase: Progress | null
+  /** After `erase` and its backfill: whether the tables are those of a replay, and the files have nothing of the events. */
+  readonly scrub: boolean
   readonly digests: Digests
   readonly buckets: readonly BucketRow[]
   readonly schema: Schema

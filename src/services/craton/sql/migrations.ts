@@ -24,7 +24,8 @@ import { migrationStatements } from './statements.js'
 const eventsTried = 2000
 
 /** Statements that change neither the columns nor the rows of an existing table. */
-const addingStatement = /^(Create|CreateSeq|CreateEnum|CreateFunction|Rule|Index|View|Comment)Stmt$/
+export const addingStatement =
+  /^(Create|CreateSeq|CreateEnum|CreateFunction|Rule|Index|View|Comment)Stmt$/
 
 /** The SQLSTATEs for too many columns, and for one that is repeated, ambiguous or not grouped. */
 const columnErrors = ['42601', '42701', '42702', '42803']
@@ -98,7 +99,8 @@ async function resume(runner: Runner, parking: Parking, cause: number): Promise<
   await armRules(runner)
 }
 
-async function restart(runner: Runner, backfill: Backfill): Promise<void> {
+/** Empties projections, and lets their rules see all events again. */
+export async function restart(runner: Runner, backfill: Backfill): Promise<void> {
   const tables = await readTables(runner)
   await suspendHistories(runner, tables)
   await backfillFromStart(runner, tables, backfill)
@@ -123,7 +125,7 @@ async function backfillFromStart(
 }
 
 /** Time and random values derive from the event at this position, until the transaction ends. */
-const asMigration = (position: number): string =>
+export const asMigration = (position: number): string =>
   `SET LOCAL craton.position = ${position}; SET LOCAL craton.rule = '$schema'`
 
 async function isApplied(runner: Runner, { name, sql }: Migration): Promise<boolean> {

@@ -5,7 +5,7 @@ import { serialize } from 'node:v8'
 import type { Engine } from './database.js'
 import { toSqlFailure } from './database.js'
 import type { Embedded, Place } from './embedded.js'
-import { checkpointIfDue, engineOf, onCrash, openDatabase } from './embedded.js'
+import { checkpointIfDue, discardWal, engineOf, onCrash, openDatabase } from './embedded.js'
 import { answerRead } from './embedded-reader.js'
 import { openEra } from './eras.js'
 import type { Known } from './lazy-tables.js'
@@ -51,6 +51,7 @@ async function answer(request: Message): Promise<unknown> {
     const isWriting = request.records.length > 0 || tables.known?.progress.backfilling.length !== 0
     if (isWriting) await checkpointIfDue(pglite)
   }
+  if (request.kind === 'scrub') return (await tables.answer(request)) === true && discardWal(pglite)
   if (request.kind !== 'close') return tables.answer(request)
   opened = null
   await close()

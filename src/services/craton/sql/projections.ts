@@ -123,7 +123,7 @@ const typeCondition =
   /^.*\n +ON INSERT TO \S+\n +WHERE (?:\(new\.type = ('[^']*')::text\) DO|\(\(new\.type = ('[^']*')::text\) AND) /
 
 /** A statement costs nearly as much when its condition is false, and most rules are for one type of many. */
-function guardOf({ definition }: Rule): string {
+export function guardOf({ definition }: Rule): string {
   const [, alone, first] = typeCondition.exec(definition) ?? []
   const type = alone ?? first
   return type === undefined ? 'true' : `event.type = ${type}`

@@ -9,6 +9,8 @@ interface SyntaxNode {
   readonly instead?: boolean
   readonly rulename?: string
   readonly relation?: { readonly schemaname?: string; readonly relname?: string }
+  readonly whereClause?: unknown
+  readonly onConflictClause?: { readonly action?: string; readonly whereClause?: unknown }
   readonly actions?: readonly Readonly<Record<string, SyntaxNode>>[]
 }
 
@@ -46,6 +48,31 @@ export function targetsOf(definition: string): string[] {
   throw unsupported(
     `rule ${rulename} must be ON INSERT TO events DO ALSO with INSERT, UPDATE or DELETE`,
   )
+}
+
+/** Whether each row that a rule writes depends only on the event and on that row, and every insert shows in the table's history. */
+export function isRowLocal(definition: string): boolean {
+  const { actions = [], whereClause } = parse(definition)[0]?.node ?? {}
+  const nodes = [...descendants([actions, whereClause])]
+  const mayDropInsert = ({ onConflictClause: clause }: SyntaxNode): boolean =>
+    clause !== undefined &&
+    (clause.action !== 'ONCONFLICT_UPDATE' || clause.whereClause !== undefined)
+  const namesOnlyTargets = nodes.filter((node) => 'relname' in node).length === actions.length
+  return namesOnlyTargets && !nodes.some(mayDropInsert)
+}
+
+/** Whether a rule reads the table `events`, beyond its own event. */
+export function readsEvents(definition: string): boolean {
+  const { actions, whereClause } = parse(definition)[0]?.node ?? {}
+  return [...descendants([actions, whereClause])].some(
+    (node) => 'relname' in node && node.relname === 'events',
+  )
+}
+
+function* descendants(value: unknown): Generator<SyntaxNode> {
+  if (typeof value !== 'object' || value === null) return
+  yield value
+  for (const child of Object.values(value)) yield* descendants(child)
 }
 
 function parse(text: string): { sql: string; kind: string; node: SyntaxNode }[] {

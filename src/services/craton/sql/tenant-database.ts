@@ -4,6 +4,9 @@ import type { BackfillMode } from './backfill.js'
 import { readProjections, readSchema } from './catalog.js'
 import type { Engine } from './database.js'
 import { asOwner, selectValue } from './database.js'
+import { eraseEvents, scrub } from './erase-events.js'
+import type { ErasurePlan } from './erasure-plan.js'
+import { planErasure } from './erasure-plan.js'
 import { toEventRow } from './event-row.js'
 import type { Answers, Erasure, FeedRecord, OwnerRequest, Progress, RequestOf } from './messages.js'
 import { migrationStream } from './messages.js'
@@ -34,6 +37,8 @@ export class TenantDatabase {
   }
   #backfill: BackfillMode | null = null
   #erasure = -1
+  /** Relations whose files have the rows that `erase` deleted. */
+  #unscrubbed: readonly string[] = []
   #eventsUntilVacuum = vacuumEventsMin
 
   static async open(database: Engine, key: Buffer): Promise<TenantDatabase> {
@@ -59,6 +64,13 @@ export class TenantDatabase {
     switch (request.kind) {
       case 'take':
         return this.#take(request)
+      case 'can-erase':
+        return (await this.#plan(request.records)) !== null
+      case 'erase':
+        return this.#erase(request.records)
+      case 'scrub':
+        // A replay might blame a migration for what has failed in the backfill.
+        return this.#condition.warnings.length === 0 && scrub(this.#database, this.#unscrubbed)
       case 'digests':
         return readDigests(this.#database)
       case 'buckets':
@@ -110,6 +122,30 @@ export class TenantDatabase {
     await this.#store(lines, upTo)
   }
 
+  #plan(records: readonly FeedRecord[]): Promise<ErasurePlan | null> {
+    const retained = records.filter((record) => this.#open(record) !== null)
+    return planErasure(this.#database, {
+      all: positionsOf(records),
+      retained: positionsOf(retained),
+    })
+  }
+
+  async #erase(all: readonly FeedRecord[]): Promise<Progress | null> {
+    const records = all.filter(({ position }) => position <= this.#position)
+    const plan = await this.#plan(records)
+    if (plan === null) return null
+    const retained = records.flatMap((record) => {
+      const event = this.#open(record)
+      return event === null ? [] : [toEventRow(record, event)]
+    })
+    this.#unscrubbed = await eraseEvents(this.#database, plan, {
+      positions: positionsOf(records),
+      retained,
+    })
+    await this.#refresh()
+    return this.progress
+  }
+
   #open({ streamKeys, stored }: FeedRecord): CloudEvent | null {
     const text = this.#keys.read(streamKeys, stored)
     return text === null ? null : (JSON.parse(text) as CloudEvent)
@@ -150,3 +186,6 @@ export class TenantDatabase {
     return this.#backfill
   }
 }
+
+const positionsOf = (records: readonly FeedRecord[]): number[] =>
+  records.map(({ position }) => position)

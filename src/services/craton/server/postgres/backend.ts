@@ -64,6 +64,11 @@ export class ServerBackend implements Backend {
     return new ServerHost({ ...location, generation: location.generation + layout }, parts)
   }
 
+  copy(from: Location, { tenant, generation }: Location, key: Buffer): Promise<void> {
+    const source = this.#cluster.databaseName(tenant, from.generation + layout)
+    return this.#cluster.copy(source, this.#cluster.loginsOf(tenant, generation + layout, key))
+  }
+
   async sweep(tenant: number, kept: () => Promise<string[]>): Promise<void> {
     const found = await this.#cluster.databases()
     const names = (await kept()).map((each) => this.#cluster.databaseName(tenant, each + layout))

@@ -156,6 +156,23 @@ export class PostgresCluster {
     })
   }
 
+  /** Copies a database. PostgreSQL needs it unused, so the connections of clients are ended. @throws unavailable. */
+  copy(source: string, { owner, reader }: Logins): Promise<void> {
+    return this.#change(async (client) => {
+      await client.query(
+        'SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = $1 AND usename = $2',
+        [source, reader.user],
+      )
+      // The default strategy would write the erased rows into the server's WAL once more.
+      await client.query(
+        `CREATE DATABASE ${owner.database} OWNER ${owner.user} TEMPLATE ${source} STRATEGY FILE_COPY ALLOW_CONNECTIONS false`,
+      )
+      await client.query(`REVOKE ALL ON DATABASE ${owner.database} FROM PUBLIC;
+        GRANT CONNECT ON DATABASE ${owner.database} TO ${reader.user};
+        ALTER DATABASE ${owner.database} ALLOW_CONNECTIONS true`)
+    })
+  }
+
   /** The databases of craton on the server, whichever node's they are. @throws unavailable. */
   async databases(): Promise<NamedDatabase[]> {
     const rows = await this.#ask<{ name: string }>(

@@ -51,6 +51,8 @@ export interface Backend {
   /** The version of PostgreSQL that a client is told. */
   version(application: string | undefined): Promise<string>
   start(location: Location): Promise<Host>
+  /** Copies a closed database. */
+  copy(from: Location, to: Location, key: Buffer): Promise<void>
   /** Deletes what the tenant has outside its directories, except for the generations that `kept` returns. */
   sweep(tenant: number, kept: () => Promise<string[]>): Promise<void>
   /** Deletes what any node of this log has made outside its directory and no longer uses. @throws unavailable naming what is left. */

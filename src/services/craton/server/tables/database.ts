@@ -1,5 +1,13 @@
 import { CratonError } from '../../core/errors.js'
-import type { Answers, Preview, Progress, Request, Stop, TableWarning } from '../../sql/messages.js'
+import type {
+  Answers,
+  FeedRecord,
+  Preview,
+  Progress,
+  Request,
+  Stop,
+  TableWarning,
+} from '../../sql/messages.js'
 import type { EventLog } from '../../store/event-log.js'
 import { Signal } from '../../store/signal.js'
 import type { Logger } from '../telemetry/log.js'
@@ -151,6 +159,16 @@ export class Database {
         throw new CratonError('unavailable', `${waited} is being backfilled; try again`)
       await this.#advanced.next(1000)
     }
+  }
+
+  /** Takes the records of erased streams out, which may begin a backfill. @returns false if only a replay can. */
+  async erase(records: readonly FeedRecord[]): Promise<boolean> {
+    const progress = await this.ask({ kind: 'erase', records })
+    if (progress === null) return false
+    this.#advance(progress)
+    // The feed runs the backfill, and may be waiting for the log.
+    this.#log.changed.notify()
+    return true
   }
 
   /** Resolves when the host has ended. */

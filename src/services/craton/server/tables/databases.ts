@@ -21,6 +21,7 @@ import { DirectoryStore, tenantsIn } from './directory-store.js'
 import { EmbeddedBackend } from './embedded-backend.js'
 import type { FailedMigrations } from './failed-migrations.js'
 import { FailedMigrationsFile } from './failed-migrations.js'
+import { readErased } from './feed.js'
 import { TenantTables } from './tenant-tables.js'
 import type { EventIndex } from '../events/event-index.js'
 
@@ -135,7 +136,7 @@ export class Databases {
       const tables = this.#of(id)
       if (!(await tables.hasErased())) continue
       try {
-        await this.rebuild(id)
+        await this.#use(id, Date.now() + waitMsDefault, () => tables.removeErased())
       } catch (error) {
         if (this.#isClosed) throw error
         const message = `Tables were deleted, since they could not be rebuilt after an erasure: ${(error as Error).message}`
@@ -260,6 +261,8 @@ export class Databases {
         tenant,
         log,
         logger,
+        readErased: async (after) =>
+          readErased({ log, index, tenant }, await tenants.keys(tenant), after),
         store: new DirectoryStore(this.#directory, {
           tenant,
           log,

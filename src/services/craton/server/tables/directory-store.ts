@@ -57,6 +57,20 @@ export class DirectoryStore implements TableStore {
     return Promise.resolve(this.#read(slot, markFile))
   }
 
+  async copy(mark: string): Promise<void> {
+    const { backend, tenant } = this.#parts
+    const from = {
+      tenant,
+      directory: this.#live,
+      generation: this.#read('live', generationFile) ?? '',
+    }
+    const to = { tenant, directory: this.#directoryOf('next'), generation: randomUUID() }
+    await mkdir(to.directory)
+    await writeFile(path.join(to.directory, generationFile), to.generation, { flush: true })
+    await backend.copy(from, to, await this.#parts.key())
+    await writeFile(path.join(to.directory, markFile), mark)
+  }
+
   async swap(): Promise<void> {
     await this.drop('live')
     await rename(this.#directoryOf('next'), this.#live)

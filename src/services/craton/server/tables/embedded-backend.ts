@@ -1,11 +1,14 @@
 import type { ChildProcess } from 'node:child_process'
 import { fork } from 'node:child_process'
+import { constants, cp } from 'node:fs/promises'
+import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { deserialize } from 'node:v8'
 import type { CratonError } from '../../core/errors.js'
 import { snapshotLost, splitFrames, sqlError } from '../../sql/frames.js'
 import type { Known } from '../../sql/lazy-tables.js'
 import type { Reply, Request, TableWarning } from '../../sql/messages.js'
+import { copiedName } from '../../sql/messages.js'
 import type { Emit, Read } from '../../sql/reading.js'
 import type { Logger } from '../telemetry/log.js'
 import type { Backend, Location, ReadLimits, SqlConnection, Use } from './backend.js'
@@ -63,6 +66,13 @@ export class EmbeddedBackend implements Backend {
       },
     })
     return Promise.resolve(host)
+  }
+
+  copy(from: Location, to: Location): Promise<void> {
+    return cp(from.directory, path.join(to.directory, copiedName), {
+      recursive: true,
+      mode: constants.COPYFILE_FICLONE,
+    })
   }
 
   sweep(): Promise<void> {

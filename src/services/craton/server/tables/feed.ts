@@ -1,12 +1,16 @@
 import { parseHead } from '../../core/record.js'
 import { erasedMark, erasureKey, keys } from '../../core/state.js'
+import type { TenantKeys } from '../../keys/tenant-keys.js'
 import type { FeedRecord, Preview, RequestOf } from '../../sql/messages.js'
 import type { EventLog } from '../../store/event-log.js'
 import type { RawRecord } from '../../store/segments.js'
 import type { EventIndex } from '../events/event-index.js'
-import { readRecords } from '../events/records.js'
+import { erasedRecords, readRecords } from '../events/records.js'
 
 const batchBytesMax = 4 * 1024 * 1024
+/** Fewer events are replayed in about the time that a copy of their database takes. */
+const copiedEventsMin = 5000
+const erasedBytesMax = 16 * 1024 * 1024
 
 /** The tenant's next records after a position, and the position up to which it has no others. */
 export async function readBatch(
@@ -26,6 +30,32 @@ export async function readBatch(
   }
   log.requireReadable()
   return { records, upTo: Math.max(after, range.last) }
+}
+
+/** The records of the streams that were erased after a position; null if replaying the tenant's events is the better way. */
+export async function readErased(
+  source: { log: EventLog; index: EventIndex; tenant: number },
+  tenantKeys: TenantKeys,
+  after: number,
+): Promise<readonly FeedRecord[] | null> {
+  const { log, index, tenant } = source
+  let count = 0
+  for await (const positions of index.find(
+    { tenant },
+    { first: 0, last: log.size - 1, isBackward: false },
+  )) {
+    count += positions.length
+    if (count >= copiedEventsMin) break
+  }
+  if (count < copiedEventsMin) return null
+  const records: FeedRecord[] = []
+  let bytes = 0
+  for await (const slice of erasedRecords(log, tenant, tenantKeys, after)) {
+    for (const { stored } of slice) bytes += stored.length
+    if (bytes > erasedBytesMax) return null
+    records.push(...takeRequest(source, slice, after).records)
+  }
+  return records
 }
 
 /** The request that brings a tenant's database up to the last of these records. @param preview an erasure to pretend. */

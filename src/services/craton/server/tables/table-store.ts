@@ -10,6 +10,8 @@ export interface TableStore {
   open(slot: Slot, mark: string, preview?: Preview): Promise<Database>
   /** The mark that a database was created with; null when it is missing or unusable. */
   readMark(slot: Slot): Promise<string | null>
+  /** Creates `next` with this mark, as a copy of `live`, which must be closed. */
+  copy(mark: string): Promise<void>
   /** Deletes `live` and puts `next` in its place. `live` must be closed; `next` may stay open. */
   swap(): Promise<void>
   /** Deletes a closed database, if it exists. */

@@ -2,7 +2,7 @@ import type { ErasureReport } from '../../core/erasure-report.js'
 import { CratonError } from '../../core/errors.js'
 import { parseHead } from '../../core/record.js'
 import { erasedMark, erasureKey, keys } from '../../core/state.js'
-import type { PlannedErasure, Preview } from '../../sql/messages.js'
+import type { FeedRecord, PlannedErasure, Preview } from '../../sql/messages.js'
 import type { EventLog } from '../../store/event-log.js'
 import { Turns } from '../../store/turns.js'
 import type { Logger } from '../telemetry/log.js'
@@ -22,6 +22,8 @@ interface TablesParts {
   readonly log: EventLog
   readonly logger: Logger
   readonly store: TableStore
+  /** The records of the streams that were erased after a position; null asks for a replay. */
+  readonly readErased: (after: number) => Promise<readonly FeedRecord[] | null>
 }
 
 /** The report of one rebuild, which all erasures in its range of positions share. */
@@ -70,7 +72,27 @@ export class TenantTables {
   /** Replays the log into a second database while the first one answers, and then lets it take the place of the first.
    *  @throws DatabaseEnded when the end of the server comes between. */
   rebuild(): Promise<void> {
-    return this.#rebuilds.take(() => this.#rebuild())
+    return this.#rebuilds.take(() => this.#replace((mark) => this.#replay(mark)))
+  }
+
+  /** Like `rebuild`, but where the rules allow, the second database is a copy without what depends on the erased events. */
+  removeErased(): Promise<void> {
+    const { tenant, logger } = this.#parts
+    const build = async (mark: string): Promise<Database> => {
+      const copy = await this.#copyWithoutErased(mark).catch((error: unknown) => {
+        logger.warn(
+          { tenant },
+          `Tables could not be copied for an erasure: ${(error as Error).message}`,
+        )
+        return null
+      })
+      logger.info(
+        { tenant, method: copy === null ? 'replay' : 'copy' },
+        'Erased events are being removed from the tables',
+      )
+      return copy ?? this.#replay(mark)
+    }
+    return this.#rebuilds.take(() => this.#replace(build))
   }
 
   /** Whether the live database was made before the last erasure. Also removes what a crash left of a second one. */
@@ -146,10 +168,10 @@ export class TenantTables {
     return /^\d+$/.test(mark) ? Number(mark) : -1
   }
 
-  async #rebuild(): Promise<void> {
+  async #replace(build: (mark: string) => Promise<Database>): Promise<void> {
     const upTo = this.#lastErasure
     try {
-      const next = await this.#replay(markOf(upTo))
+      const next = await build(markOf(upTo))
       const after = (await this.#readMark()) ?? upTo
       if (after < upTo) await this.#report(next, after, upTo)
       await catchUp(next, this.#parts.log.size - 1)
@@ -164,6 +186,28 @@ export class TenantTables {
     } finally {
       await this.#dropNext()
     }
+  }
+
+  /** @returns null if the log must be replayed. */
+  async #copyWithoutErased(mark: string): Promise<Database | null> {
+    const { store, log, readErased } = this.#parts
+    const limits = { runMsMax: stalledMs }
+    const live = await this.open()
+    const records = await readErased((await this.#readMark()) ?? -1)
+    if (records === null) return null
+    await catchUp(live, log.size - 1, reportMs)
+    if (!(await live.ask({ kind: 'can-erase', records }, limits))) return null
+    await this.#dropNext()
+    const next = await this.#turns.take(async () => {
+      if (this.#isEnded) throw new DatabaseEnded(this.#parts.tenant)
+      await this.#current?.close()
+      await store.copy(mark)
+      return (this.#next = await store.open('next', mark))
+    })
+    await catchUp(next, log.size - 1)
+    if (!(await next.erase(records))) return null
+    await catchUp(next, log.size - 1)
+    return (await next.ask({ kind: 'scrub' }, limits)) ? next : null
   }
 
   /** A second database that has caught up with the log. */

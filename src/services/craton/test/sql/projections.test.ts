@@ -364,3 +364,83 @@ test.serial('queries and rules see the source, the attributes and binary data', 
   const rest = `SELECT attributes->>'data_base64', encode(binary_data, 'hex') FROM events WHERE stream = 'a'`
   t.deepEqual((await tables.rows(rest)).sort(), ['("no base64",)', '(,010203)'])
 })
+
+const amount = `(NEW.data->>'n')::int`
+const sumBy = (key: string, table = 'a'): string =>
+  `INSERT INTO ${table} VALUES (${key}, ${amount}) ON CONFLICT (k) DO UPDATE SET n = ${table}.n + excluded.n`
+const perStream = rule('paid', sumBy('NEW.stream'))
+/** The rules, and the tables that erasing ann fills again; null for a replay. */
+const erasureCases: Record<string, [string, string[] | null]> = {
+  'a row for each stream': [perStream + rule('swept', sumBy(`'all'`, 'b')), []],
+  'a row for each event, without a key': [
+    rule('paid', `INSERT INTO c VALUES (NEW.id, random() * 99)`),
+    [],
+  ],
+  'equal rows without a key': [rule('paid', `INSERT INTO c VALUES ('same', 1)`), ['c']],
+  'a total beside own rows': [perStream + rule('paid', sumBy(`'all'`, 'b'), 'total'), ['b']],
+  'a row that kept another out': [
+    rule('paid', `INSERT INTO a VALUES ('first', ${amount}) ON CONFLICT DO NOTHING`),
+    ['a'],
+  ],
+  'a conditional update': [rule('paid', `${sumBy(`'least'`)} WHERE excluded.n < a.n`), ['a']],
+  "an update by somebody else's event": [
+    perStream + rule('swept', 'UPDATE a SET n = n * 2'),
+    ['a'],
+  ],
+  'a rule that reads a table': [
+    perStream + rule('swept', 'INSERT INTO b VALUES (NEW.id, (SELECT sum(n) FROM a))'),
+    ['a', 'b'],
+  ],
+  'a rule that reads events': [
+    rule('swept', 'INSERT INTO b VALUES (NEW.id, (SELECT count(*) FROM events))'),
+    ['b'],
+  ],
+  'an event that no longer applies': [
+    `CREATE TABLE d (k text REFERENCES a); ${perStream} ${rule('swept', `INSERT INTO d VALUES ('ann')`)}`,
+    null,
+  ],
+  'rows from a migration': ['INSERT INTO c SELECT stream, 1 FROM events', null],
+  'a function': [
+    `CREATE FUNCTION total() RETURNS bigint LANGUAGE sql AS 'SELECT sum(n) FROM a'; ${perStream} ${rule('swept', 'INSERT INTO b VALUES (NEW.id, total())')}`,
+    null,
+  ],
+}
+
+for (const [name, [rules, refilled]] of Object.entries(erasureCases)) {
+  test.serial(
+    `an erasure does no more than it must, and gives the tables of a replay: ${name}`,
+    async (t) => {
+      const events = new Events()
+      events.add('ann', 'paid', { n: 1 })
+      events.migrate(
+        `CREATE TABLE a (k text PRIMARY KEY, n int); CREATE TABLE b (LIKE a INCLUDING ALL); CREATE TABLE c (LIKE a); ${rules}`,
+        { sequences: 'position', links: 'constraints' },
+      )
+      for (const [at, stream] of ['bob', 'ann', 'bank', 'cy', 'ann', 'bob'].entries())
+        events.add(stream, stream === 'bank' ? 'swept' : 'paid', { n: at + 2 })
+      const contentsOf = async (tables: Tables): Promise<string[][]> => {
+        const found = [await tables.rows('TABLE events')]
+        for (const table of ['a', 'b', 'c']) {
+          const [id = ''] = await tables.rows(
+            `SELECT id FROM craton.histories WHERE relation = '${table}'::regclass`,
+          )
+          found.push(
+            await tables.rows(`TABLE ${table}`),
+            await tables.rows(`SELECT "$position", "$sign", k, n FROM history.h${id.slice(1, -1)}`),
+          )
+        }
+        return found
+      }
+      const tables = await Tables.build(events)
+      t.deepEqual(tables.database.progress.warnings, [])
+
+      events.erase('ann', [], 'constraints')
+
+      t.deepEqual(await tables.erase(), refilled)
+      if (refilled === null) return
+      events.add('cy', 'paid', { n: 50 })
+      await tables.catchUp()
+      t.deepEqual(await contentsOf(tables), await contentsOf(await Tables.build(events)))
+    },
+  )
+}

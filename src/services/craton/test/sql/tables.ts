@@ -120,6 +120,16 @@ export class Tables {
       await this.catchUp(batch)
   }
 
+  /** Takes the erased events out without a replay. @returns the tables that were filled again; null if only a replay will do. */
+  async erase(): Promise<readonly string[] | null> {
+    await this.catchUp()
+    const records = this.#events.records.filter(({ streamKeys }) => streamKeys === erasedMark)
+    if ((await this.database.answer({ kind: 'erase', records })) === null) return null
+    const { backfilling } = this.database.progress
+    await this.catchUp()
+    return (await this.database.answer({ kind: 'scrub' })) === true ? backfilling.toSorted() : null
+  }
+
   /** Each row as PostgreSQL's text of it. */
   async rows(query: string): Promise<string[]> {
     const { rows } = await this.#engine.query<{ row: string }>(
