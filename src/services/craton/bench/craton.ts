@@ -1,6 +1,7 @@
 import type { ChildProcess } from 'node:child_process'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { freePorts } from 'clustor/testing'
@@ -10,7 +11,7 @@ import { runHttpClients } from './load.js'
 import { pidOf, startPostgres, stopPostgres } from './postgres.js'
 import { cpuSecondsOf } from './processes.js'
 
-const program = fileURLToPath(new URL('../../bin/craton-server.mjs', import.meta.url))
+export const binDirectory = fileURLToPath(new URL('../../bin', import.meta.url))
 
 const migration = `CREATE TABLE quakes (id text PRIMARY KEY, mag float8, place text);
 CREATE RULE quakes AS ON INSERT TO events WHERE NEW.type = 'Quake' DO ALSO INSERT INTO quakes
@@ -27,6 +28,18 @@ export class CratonStore implements Store {
 
   /** @param serverSettings of a PostgreSQL server for the tables; null for the embedded one. */
   static async start(directory: string, serverSettings: string | null): Promise<CratonStore> {
+    const store = await CratonStore.startBare(directory, serverSettings)
+    await store.client.migrate('001_quakes.sql', migration)
+    return store
+  }
+
+  /** Without a migration, so no tables are open. @param bin the programs of another build. */
+  static async startBare(
+    directory: string,
+    serverSettings: string | null = null,
+    bin = binDirectory,
+  ): Promise<CratonStore> {
+    const program = path.join(bin, 'craton-server.mjs')
     const folder = serverSettings === null ? null : await startPostgres(directory, serverSettings)
     const [port = 0, cluster = 0, sql = 0, metrics = 0] = await freePorts(4)
     const args = [
@@ -53,13 +66,11 @@ export class CratonStore implements Store {
     })
     await Promise.race([once(server.stdout, 'data'), once(server, 'exit').then(failed)])
     server.stdout.resume()
-    const store = new CratonStore(
+    return new CratonStore(
       server,
       port,
       folder === null ? null : { folder, pid: await pidOf(folder) },
     )
-    await store.client.migrate('001_quakes.sql', migration)
-    return store
   }
 
   private constructor(
@@ -80,6 +91,16 @@ export class CratonStore implements Store {
       cpuSecondsOf(this.#server.pid ?? 0) +
       (this.#postgres === null ? 0 : cpuSecondsOf(this.#postgres.pid))
     )
+  }
+
+  get endpoint(): string {
+    return `http://127.0.0.1:${this.#port}`
+  }
+
+  /** Of the node. */
+  get peakMegabytes(): number {
+    const status = readFileSync(`/proc/${this.#server.pid ?? 0}/status`, 'utf8')
+    return Math.round(Number(/VmHWM:\s+(\d+)/.exec(status)?.[1]) / 1024)
   }
 
   async run(load: Load): Promise<Sample> {
