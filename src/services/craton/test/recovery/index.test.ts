@@ -62,7 +62,11 @@ test('a read by tenant or type touches only its own records, also after the inde
     const { log } = node.services.replica
     const read = log.read.bind(log)
     const touched = new Set<number>()
-    log.read = (...range) => read(...range).filter(({ position }) => touched.add(position))
+    log.read = (...range) => {
+      const records = read(...range)
+      for (const { position } of records) touched.add(position)
+      return records
+    }
     await check()
     t.deepEqual(touched, new Set([...rare, ...others]))
   }
