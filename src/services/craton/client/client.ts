@@ -378,7 +378,11 @@ export class CratonClient {
         throw new CratonError('unavailable', message, { outcome: 'unknown' }, { cause })
       })
     }
-    return retry(call, { isIdempotent, retryMs: this.#options.retryMs })
+    return retry(call, {
+      isIdempotent,
+      reportsRateLimit: method === 'GET',
+      retryMs: this.#options.retryMs,
+    })
   }
 
   #tenant(path: string): string {

@@ -5,6 +5,8 @@ import { CratonError } from '../core/errors.js'
 export interface RetryOptions {
   /** A second execution has no further effect, so the call is repeated even if its outcome is unknown. */
   readonly isIdempotent: boolean
+  /** Throws `rate_limited` instead of waiting, so that a caller who polls can slow down. */
+  readonly reportsRateLimit?: boolean
   /** Counted from the first failure. */
   readonly retryMs?: number | undefined
   readonly signal?: AbortSignal | undefined
@@ -17,7 +19,7 @@ export const retryPauseMs = 100
 /** Repeats a call while it fails for a transient reason, and repeating it is safe. */
 export async function retry<Value>(
   call: () => Promise<Value>,
-  { isIdempotent, retryMs = retryMsDefault, signal }: RetryOptions,
+  { isIdempotent, reportsRateLimit = false, retryMs = retryMsDefault, signal }: RetryOptions,
 ): Promise<Value> {
   for (let deadlineMs: number | undefined; ;) {
     try {
@@ -26,7 +28,8 @@ export async function retry<Value>(
       if (!(error instanceof CratonError)) throw error
       const { code, fields } = error
       const isSafe = isIdempotent || fields['outcome'] === 'not-applied'
-      const mayRetry = code === 'rate_limited' || (code === 'unavailable' && isSafe)
+      const mayRetry =
+        code === 'rate_limited' ? !reportsRateLimit : code === 'unavailable' && isSafe
       deadlineMs ??= performance.now() + retryMs
       if (!mayRetry || performance.now() >= deadlineMs) throw error
       await setTimeout(Number(fields['retry_after_ms'] ?? retryPauseMs), undefined, { signal })
