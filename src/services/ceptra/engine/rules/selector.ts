@@ -82,8 +82,7 @@ export class RuleSelector {
   }
 }
 
-const reachOf = ({ windowMs, window, named }: Windows): number =>
-  windowMs + window.paneMs + named.query.range.offsetMs
+const reachOf = ({ windowMs, window }: Windows): number => windowMs + window.paneMs
 
 /** Whether a rule has the lanes of each of its queries, and only their samples can make it true. */
 function dependsOnSamplesOnly(evaluator: Evaluator): boolean {
@@ -92,6 +91,8 @@ function dependsOnSamplesOnly(evaluator: Evaluator): boolean {
   const { readsEvent, readsTime } = rule.condition
   if (dialect.isolated !== true || windows.length === 0 || readsEvent || readsTime) return false
   if ((rule.absentMs ?? rule.sequence ?? rule.unless ?? rule.forgetMs) !== null) return false
+  // A query with an offset gets its first value once the bundle is old enough, and no timer marks that moment.
+  if (windows.some(({ named }) => named.query.range.offsetMs > 0)) return false
   const laneLabels = [...rule.by, ...rule.condition.labels]
   const hasSameLanes = rule.condition.queries
     .flatMap((position) => context.queries[position]?.query ?? [])
