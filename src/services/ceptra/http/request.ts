@@ -146,6 +146,9 @@ export const eventRoute = {
 
 /** `limitBodies` counts the bytes that were sent, and gzip can make a thousand times as many. */
 const unpackedBytesMax = 32 * 1024 * 1024
+/** Some senders put their character set, transfer encoding or media type into `Content-Encoding`. */
+const uncompressed =
+  /^(|identity|none|utf-?8|(us-)?ascii|iso-8859-\d+|windows-\d+|binary|[78]bit|chunked|\w+\/.+)$/i
 
 /** Hands over every body as text, whatever its type says. Below `/admin` it is JSON, whose fields the audit log records. Routes
  *  that take events get bytes. */
@@ -154,8 +157,7 @@ export function takeText(app: FastifyInstance): void {
   const unpack = (request: FastifyRequest, sent: Buffer): Buffer | CeptraError => {
     const encoding = request.headers['content-encoding'] ?? ''
     if (!/^(x-)?gzip$/i.test(encoding)) {
-      // Some senders put their character set into this header.
-      if (/^(|identity|none|utf-?8)$/i.test(encoding)) return sent
+      if (uncompressed.test(encoding)) return sent
       const message = `the content encoding ${JSON.stringify(encoding)} is not supported; use gzip or no compression`
       return new CeptraError('ERR_ENCODING_UNSUPPORTED', message)
     }

@@ -280,6 +280,10 @@ test('status names a sender whose clock is ahead or whose ids repeat, and a pres
     }),
     { status: 415 },
   )
+  for (const encoding of ['UTF-8', 'ISO-8859-1', 'binary', 'application/json']) {
+    const headers = { 'content-type': 'application/json', 'content-encoding': encoding }
+    t.like(await post(`${services.url}/v1/logs`, '{}', headers), { status: 200 }, encoding)
+  }
 })
 
 test('backtest gives the same alerts for a file in any order, with its time in two columns', async (t) => {
