@@ -44,6 +44,24 @@ for (const [name, start, others, fired] of [
   })
 }
 
+test('the totals of workers that were already running do not dilute an error ratio', async (t) => {
+  const rates = ['errors', 'requests'].map((name) => `sum by (host) (rate(v{kind="${name}"}[1m]))`)
+  const rule = 'name: ratio, when: w.a.value / w.b.value > 0.05, for: 4s'
+  const server = new VirtualServer(forDataPoints(bundleOf([rule], rates)))
+
+  for (const second of range(0, 10)) {
+    const metrics = [
+      counter('errors', point(second, 50 * second, { start: -3_600 })),
+      counter('requests', point(second, 1e6 + 100 * second, { start: -3_600 })),
+    ]
+    for (const pid of [1, 2])
+      await server.exportMetrics(resourceOf({ 'process.pid': pid }, metrics))
+    await server.wait(1)
+  }
+
+  t.like(server.emitted, [{ event: { rule: 'ratio', status: 'firing' } }])
+})
+
 test('a rate without an aggregation adds up the counters of its lane', async (t) => {
   const server = new VirtualServer(bundleWith('rate(v[1m])'))
 
