@@ -59,14 +59,19 @@ export class InvocationRecords implements Ledger {
   find({ address, message: id }: InvocationRef): InvocationRecord | undefined {
     return (
       this.get({ message_id: id, receiver: address }) ??
-      this.withId(id).find((record) => record.address === address)
+      this.withId(id, (record) => record.address === address)[0]
     )
   }
 
-  withId(id: string): InvocationRecord[] {
+  /** Sorted by receiver, because a snapshot does not keep the order of arrival. */
+  withId(
+    id: string,
+    matches: (record: InvocationRecord) => boolean = () => true,
+  ): InvocationRecord[] {
     const found = this.#byId.get(id)
     if (found === undefined) return []
-    return found instanceof Map ? [...found.values()] : [found]
+    const records = found instanceof Map ? [...found.values()] : [found]
+    return records.filter(matches).sort((left, right) => (left.receiver < right.receiver ? -1 : 1))
   }
 
   ended(): InvocationRecord[] {
@@ -108,7 +113,7 @@ export class InvocationRecords implements Ledger {
     const isAsked = (record: InvocationRecord | undefined): boolean =>
       record?.address === sender && awaitsReply(record)
     const named = this.get({ message_id: id, receiver: sender })
-    return isAsked(named) ? named : this.withId(id).find(isAsked)
+    return isAsked(named) ? named : this.withId(id, isAsked)[0]
   }
 
   answer(question: Question, reply: Message): InvocationRef | undefined {

@@ -44,3 +44,16 @@ test('an id that is used again after it was forgotten has another seed', (t) => 
 
   t.not(seedOf(records, message('daily')), first)
 })
+
+test('a loaded copy picks the same record of an id that several receivers have had', (t) => {
+  const records = newRecords()
+  complete(records, 'b', 'shared')
+  complete(records, 'a', 'shared')
+
+  const copy = new InvocationRecords(records.saveHead())
+  for (const chunk of records.saveChunks()) copy.loadChunk(chunk)
+
+  t.is(records.withId('shared').length, 2)
+  t.deepEqual(copy.withId('shared'), records.withId('shared'))
+  t.deepEqual(copy.replyTo('shared'), records.replyTo('shared'))
+})
