@@ -66,6 +66,7 @@ async function deploy(
 
 const ways: Record<string, (db: SqlDatabase) => unknown> = {
   'as one file': (db) => db.exec(generated.join('--> statement-breakpoint\n')),
+  'as a file with a byte order mark': (db) => db.exec(`\ufeff${generated.join('\r\n')}`),
   'as prepared statements': (db) => generated.map((sql) => db.prepare(sql).run()),
   'after other statements': (db) =>
     db.exec(`CREATE TABLE t (a); pragma foreign_keys('no'); ${rebuild().join('')}`),
@@ -100,6 +101,13 @@ test('a DROP TABLE that would change other rows rejects the migration', async (t
     t.throws(activate, { code: 'ERR_MIGRATION_FAILED', message: /rows of lines.*foreign_keys=OFF/ })
     t.deepEqual(await queries.select(countLines), { count: 2 })
   }
+})
+
+test('a byte order mark does not hide a statement from the checks', async (t) => {
+  const { activate, commands } = await deploy(t, (db) => db.exec('\ufeffDROP TABLE orders'))
+
+  t.throws(activate, { message: /rows of lines/ })
+  await t.throwsAsync(commands.exec('\ufeffCOMMIT'), { message: /cannot use COMMIT/ })
 })
 
 test('a table can be dropped once nothing refers to it', async (t) => {

@@ -81,7 +81,7 @@ export class GuardedDatabase {
   }
 
   #parse(sql: string): Statement[] {
-    const statements = [...statementsOf(sql)]
+    const statements = [...statementsOf(sql, this.#rules)]
     for (const each of statements) if (this.#use?.keys?.allows(each) !== true) assertAllowed(each)
     return statements
   }

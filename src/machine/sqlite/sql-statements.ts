@@ -1,4 +1,5 @@
 /** Splits SQL text into statements and tokens. */
+import type { WriteScope } from '../storage.js'
 
 export interface Statement {
   readonly text: string
@@ -18,10 +19,14 @@ export interface Token {
 const tokenPattern =
   /--[^\n]*|\/\*[^]*?(?:\*\/|$)|'[^']*'|"[^"]*"|`[^`]*`|\[[^\]]*\]|[\w$:@\u0080-\uffff]+|[;(.]/g
 
-export function* statementsOf(sql: string): Generator<Statement, void> {
+/** SQLite skips a byte order mark before a token. Older logs depend on its being read as part of a word. */
+const tokenPatternSkippingMarks = new RegExp(`(?!\\ufeff)(?:${tokenPattern.source})`, 'g')
+
+export function* statementsOf(sql: string, rules: WriteScope['rules']): Generator<Statement, void> {
+  const pattern = rules === undefined ? tokenPattern : tokenPatternSkippingMarks
   let tokens: Token[] = []
   let start = 0
-  for (const { 0: text, index } of sql.matchAll(tokenPattern)) {
+  for (const { 0: text, index } of sql.matchAll(pattern)) {
     if (text.startsWith('--') || text.startsWith('/*')) continue
     if (text !== ';' || isInsideTrigger(tokens)) {
       tokens.push({ text, offset: index - start, word: wordOf(text) })
