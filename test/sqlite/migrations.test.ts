@@ -7,7 +7,7 @@ import { offerOf, withNewestRules } from '../../src/machine/machine-code.js'
 import type { Activation } from '../../src/machine/machine-code.js'
 import { decodeReply } from '../../src/machine/replies.js'
 import { sqlite } from '../../src/sqlite.js'
-import type { SqlDatabase } from '../../src/sqlite.js'
+import type { ReadonlySqlDatabase, SqlDatabase } from '../../src/sqlite.js'
 import { checkMachine } from '../../src/testing.js'
 import { loneReplica } from '../machine/fixtures/replica.js'
 import { testNeeding } from '../support/needs.js'
@@ -146,4 +146,46 @@ test('entries from before the gate replay to their old result', async (t) => {
   t.like(activate(), { version: 2 })
   t.deepEqual(await queries.select(countLines), { count: 0 })
   t.deepEqual(await commands.select("SELECT max(id) AS id FROM '_clustor_header'"), { id: 1 })
+})
+
+test('SELECT * returns the current columns after each change of the schema', async (t) => {
+  const rows = (db: ReadonlySqlDatabase): unknown[] => db.prepare('SELECT * FROM t').all()
+  const options = {
+    storage: sqlite(connect),
+    initial: (db: SqlDatabase) => db.exec('CREATE TABLE t AS SELECT 1 AS a'),
+    commands: {
+      rows,
+      alter(db: SqlDatabase, change: string) {
+        db.prepare(`ALTER TABLE t ${change}`).run()
+        return rows(db)
+      },
+      alterAndThrow(db: SqlDatabase): void {
+        db.exec('ALTER TABLE t ADD c')
+        rows(db)
+        throw new Error('undone')
+      },
+    },
+    queries: { rows },
+  }
+  const previous = defineMachine(options)
+  const migrate = (db: SqlDatabase): unknown => db.exec('ALTER TABLE t ADD b DEFAULT 2')
+  const directory = temporaryDirectory(t)
+  loneReplica(previous, directory).machine.close()
+  const replica = loneReplica(defineMachine({ ...options, previous, migrate }), directory)
+  const { machine, commands, queries } = replica
+  t.teardown(() => machine.close())
+  const expectRow = async (row: object): Promise<void> => {
+    t.deepEqual([await queries.rows(), await commands.rows()], [[row], [row]])
+  }
+  await expectRow({ a: 1 })
+
+  const to = withNewestRules(offerOf(machine.code)[1]!)
+  replica.apply(encodeActivation({ from: machine.activation, to }))
+  await expectRow({ a: 1, b: 2 })
+
+  t.deepEqual(await commands.alter('DROP a'), [{ b: 2 }])
+  await expectRow({ b: 2 })
+
+  await t.throwsAsync(commands.alterAndThrow(), { message: /undone/ })
+  await expectRow({ b: 2 })
 })

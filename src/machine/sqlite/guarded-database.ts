@@ -20,12 +20,16 @@ interface Use {
   /** Node.js 22.13 frees a statement that only its iterator refers to. */
   readonly iterators: { readonly rows: Iterator<unknown>; readonly statement: DriverStatement }[]
   fault: StorageFault | null
+  changesSchema: boolean
 }
 
 const statementsMax = 500
+const schemaWords = /^\ufeff?(CREATE|ALTER|DROP)$/
 
 /** Gives the user's code a connection that follows the rules of a state machine, and behaves alike with both drivers. */
 export class GuardedDatabase {
+  /** Set by a statement that may change the schema, and reset by the owner of the transaction. */
+  hasChangedSchema = false
   readonly #connection: SqliteConnection
   readonly #statements = new Map<string, SqlStatement>()
   readonly #database: SqlDatabase = Object.freeze({
@@ -46,7 +50,13 @@ export class GuardedDatabase {
     scope: WriteScope | null,
     keys: MigrationKeys | null = null,
   ): Value {
-    const use: Use = { fingerprint: scope?.fingerprint ?? null, keys, iterators: [], fault: null }
+    const use: Use = {
+      fingerprint: scope?.fingerprint ?? null,
+      keys,
+      iterators: [],
+      fault: null,
+      changesSchema: false,
+    }
     if (scope?.rules !== this.#rules) this.#statements.clear()
     this.#rules = scope?.rules
     this.#use = use
@@ -60,21 +70,35 @@ export class GuardedDatabase {
       for (const { rows } of use.iterators) rows.return?.()
       // A migration may use statements that a command may not.
       if (keys !== null) this.#statements.clear()
+      // The change may be rolled back.
+      if (use.changesSchema) this.#noteSchemaChange(use)
     }
     throw use.fault
+  }
+
+  /** After a change of the schema, `all` of `node:sqlite` returns as many columns as the statement had before. */
+  forgetStatements(): void {
+    this.#statements.clear()
+  }
+
+  #noteSchemaChange(use: Use): void {
+    use.changesSchema = true
+    this.hasChangedSchema = true
+    if (this.#rules !== undefined) this.#statements.clear()
   }
 
   /** One statement at a time, because their checks depend on the schema that the earlier ones leave. */
   #exec(sql: string): void {
     const statements = this.#parse(sql)
-    this.#guard(({ keys }) => {
+    this.#guard((use) => {
+      if (statements.some(isSchemaChange)) this.#noteSchemaChange(use)
       if (this.#rules === undefined) {
         this.#connection.exec(sql)
         return
       }
       for (const statement of statements) {
         this.#checkStrings(statement)
-        keys?.check(statement)
+        use.keys?.check(statement)
         this.#connection.exec(statement.text)
       }
     })
@@ -104,9 +128,11 @@ export class GuardedDatabase {
       for (const each of parsed) this.#guard(() => this.#checkStrings(each))
     const prepared = this.#guard(() => this.#connection.prepare(sql))
     const isWrite = /^\s*(INSERT|UPDATE|DELETE|REPLACE)\b/i.test(sql)
+    const changesSchema = parsed.some(isSchemaChange)
     const call = <Value>(parameters: unknown[], run: (use: Use) => Value): Value =>
       this.#guard((use) => {
         if (use.keys !== null) for (const each of parsed) use.keys.check(each)
+        if (changesSchema) this.#noteSchemaChange(use)
         const value = run(use)
         if (isWrite) use.fingerprint?.add(parameters.map(bindingsOf))
         return value
@@ -163,6 +189,8 @@ export class GuardedDatabase {
     }
   }
 }
+
+const isSchemaChange = ({ tokens }: Statement): boolean => schemaWords.test(tokens[0]?.word ?? '')
 
 const finished = Object.freeze({ done: true, value: undefined } as const)
 

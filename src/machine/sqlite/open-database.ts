@@ -43,6 +43,8 @@ const statements = {
 
 /** The lowest default of any SQLite version. A limit below it is the user's, and counts as a full disk. */
 const defaultPageCountMax = 1_073_741_823
+/** A connection notices a new schema when it runs a statement, not when it prepares one. */
+const readSchema = 'SELECT count(*) FROM sqlite_schema'
 const roomBytesMin = 1024 * 1024
 
 type Statements = Record<keyof typeof statements, ReturnType<SqliteConnection['prepare']>>
@@ -68,6 +70,7 @@ export class OpenDatabase {
   #isWorkingInMemory = false
   /** Takes back the pragmas that were set for the current transaction alone. */
   #restoringPragmas = ''
+  #hasReaderOldSchema = false
 
   /** @throws what the driver throws; nothing stays open then. */
   constructor(connect: (path: string) => SqliteConnection, file: string) {
@@ -84,7 +87,7 @@ export class OpenDatabase {
       const reader = open(file)
       reader.exec('PRAGMA busy_timeout = 0; PRAGMA query_only = ON')
       // The first read opens the write-ahead log, which must be the writer's even if that is deleted later.
-      reader.exec('SELECT count(*) FROM sqlite_schema')
+      reader.exec(readSchema)
       const prepared = Object.entries(statements).map(([name, sql]) => [name, writer.prepare(sql)])
       this.#writer = writer
       this.#reader = reader
@@ -110,6 +113,11 @@ export class OpenDatabase {
   }
 
   read<Value>(query: (database: unknown) => Value): Value {
+    if (this.#hasReaderOldSchema) {
+      own(() => this.#reader.exec(readSchema))
+      this.#queries.forgetStatements()
+      this.#hasReaderOldSchema = false
+    }
     try {
       return this.#queries.lend(query, null)
     } catch (error) {
@@ -178,11 +186,15 @@ export class OpenDatabase {
   commit(header: Uint8Array): void {
     this.#statements.setHeader.run(header)
     this.#statements.commit.run()
+    this.#hasReaderOldSchema ||= this.#commands.hasChangedSchema
+    this.#commands.hasChangedSchema = false
     this.#isWorkingInMemory = false
     this.#restorePragmas()
   }
 
   rollback(): void {
+    if (this.#commands.hasChangedSchema) this.#commands.forgetStatements()
+    this.#commands.hasChangedSchema = false
     try {
       this.#writer.exec('ROLLBACK')
     } catch {
