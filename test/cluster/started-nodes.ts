@@ -118,7 +118,9 @@ export class StartedNodes extends KeyValueNodes {
   untilVoters(name: Name, count: number): Promise<PartitionStatus> {
     return until(async () => {
       const seen = await this.status(name)
-      return seen.configuration.incoming.length === count && seen
+      // While it replays its log, it passes through earlier configurations.
+      const isCurrent = seen.leader !== null && seen.appliedIndex === seen.lastIndex
+      return isCurrent && seen.configuration.incoming.length === count && seen
     })
   }
 }

@@ -14,7 +14,11 @@ import type { AnyClient, ClientClass } from '../client/released-client.js'
 import { LoopbackCluster, machines, putCommand } from '../cluster/loopback-cluster.js'
 import { testNeeding } from '../support/needs.js'
 
-const releases = ['4ef7d9c', '7b63929']
+/** Loaded beforehand, because virtual time cannot wait for the real disk. */
+const releasedClients = new Map<string, ClientClass | null>()
+for (const release of ['4ef7d9c', '7b63929']) {
+  releasedClients.set(release, hasRelease(release) ? await releasedClient(release) : null)
+}
 const changed = 'ERR_HISTORY_CHANGED'
 
 /** A partition with a history, and the operation that abandons its later writes. */
@@ -83,7 +87,8 @@ async function forcedRecovery(t: ExecutionContext): Promise<Scene> {
   const abandon = async (): Promise<void> => {
     await Promise.all([cluster.stop('n1'), cluster.stop('n2')])
     await forceRecovery(join(cluster.dataDir('n3'), 'default'))
-    await cluster.start('n3', { anchorWaitMs: 0 })
+    // A released client is protected only if it reconnects soon, and it backs off while there is no leader.
+    await cluster.start('n3', { anchorWaitMs: 0, profile: 'latency' })
   }
   return { cluster, partition: 'default', mark, abandon }
 }
@@ -93,9 +98,9 @@ function testClients(
   body: (t: ExecutionContext, Class: ClientClass) => Promise<void>,
 ): void {
   test(`${title} (this build's client)`, (t) => body(t, Client))
-  for (const release of releases) {
-    const run = async (t: ExecutionContext): Promise<void> => body(t, await releasedClient(release))
-    testNeeding(`commit ${release}`, hasRelease(release), `${title} (client ${release})`, run)
+  for (const [release, Class] of releasedClients) {
+    const run = (t: ExecutionContext): Promise<void> => body(t, Class!)
+    testNeeding(`commit ${release}`, Class !== null, `${title} (client ${release})`, run, test)
   }
 }
 
