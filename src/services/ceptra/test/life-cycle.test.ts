@@ -189,7 +189,10 @@ test('the response names every event of a burst for whose lane there is no room'
   const engine = new LiveEngine(bundleOf(rules))
   engine.apply('settings', JSON.stringify({ patch: { state_bytes_max: 200_000 } }))
 
-  const { uncounted } = engine.send(Array.from({ length: 200 }, (_, host) => at(0, { host, v: 1 })))
+  // Ids count toward the budget, so their length must not depend on the tests that ran before.
+  const burst = Array.from({ length: 200 }, (_, host) => at(0, { id: `e${host}`, host, v: 1 }))
+
+  const { uncounted } = engine.send(burst)
   engine.idle(10)
 
   t.true(uncounted.length > 0 && uncounted.length < 200)
