@@ -40,6 +40,6 @@ export const machineReasons = {
     errors: [],
     find: problemsOf('migration'),
     sentence: ({ error }, node) => `On ${node}, ${error}`,
-    help: 'The data is unchanged. Deploy a corrected `migrate`, or correct the data and restart a node of the partition. `clustor why migration-failed` reports nothing once it has succeeded.',
+    help: 'The data is unchanged. Deploy a corrected `migrate`, or correct the data and restart a node of the partition. `clustor why` stops reporting it once it has succeeded.',
   }),
 } as const
