@@ -17,7 +17,7 @@ export const rowCount = 50
 
 /** Nodes started with `clustor start`, each with the table of members that it is given. */
 export class StartedNodes extends KeyValueNodes {
-  #flags: readonly string[] = []
+  readonly #flags: string[] = []
 
   /** @param flags for `clustor start` of every node. */
   static async create<Nodes extends StartedNodes>(
@@ -27,7 +27,7 @@ export class StartedNodes extends KeyValueNodes {
   ): Promise<Nodes> {
     const options = { owner: t, names }
     const nodes = new this(await StartedNodes.prepare(options))
-    nodes.#flags = flags
+    nodes.#flags.push(...flags)
     return nodes
   }
 
