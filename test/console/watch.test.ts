@@ -1,4 +1,4 @@
-import test from 'ava'
+import { test } from '../sim/world/virtual-test.js'
 import type { NodeFacts } from '../../src/console/facts.js'
 import { DiskSpace } from '../../src/node/common/disk-space.js'
 import { ClusterWatch } from '../../src/node/observe/cluster-watch.js'
@@ -70,7 +70,7 @@ test('reports come over the channel once its gate is open, and by a call when it
   t.like(await secondOf(watchOf({ mayUse }, { channel })), { silentSinceMs: null })
 })
 
-test.serial('a clock that is set back does not freeze the facts', async (t) => {
+test('a clock that is set back does not freeze the facts', async (t) => {
   const watch = watchOf({})
   const { atMs } = await watch.facts()
   const { now } = Date
