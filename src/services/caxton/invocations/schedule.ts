@@ -99,7 +99,17 @@ export function interruptionOf({
 
 function duesOf(call: Call, { call: entry, retry, abort }: Step, situation: Situation): Due[] {
   const { step, due = Infinity } = entry
-  const { waiting, asked, running, held, fresh, runStartedAt, returnedAt = 0 } = situation
+  const {
+    now,
+    waiting,
+    asked,
+    running,
+    stopped,
+    held,
+    fresh,
+    runStartedAt,
+    returnedAt = 0,
+  } = situation
   if (call.op === 'sleep') return [{ at: due, step, answer: { text: '{"value":null}' } }]
   if (call.op === 'signal') {
     const signal = waiting.signals?.find(({ name }) => name === call.name)
@@ -107,7 +117,7 @@ function duesOf(call: Call, { call: entry, retry, abort }: Step, situation: Situ
     if (signal !== undefined && signal.at <= due)
       return [
         {
-          at: Math.min(signal.at, situation.now),
+          at: Math.min(signal.at, now),
           step,
           answer: { text: `{"value":${signal.text}}` },
         },
@@ -133,7 +143,9 @@ function duesOf(call: Call, { call: entry, retry, abort }: Step, situation: Situ
   if (held.has(step) && !asked.has(step) && entry.after < returnedAt)
     return [{ at: 0, step, answer: abandoned }]
   const attempt = { at: fresh.has(step) ? 0 : Math.max(retry?.due ?? 0, runStartedAt), step }
-  const isExpiring = abort !== undefined && expiry.length > 0
+  // A call gets its first attempt even if recording it has used up its time, and no other after its deadline.
+  const isOverdue = due <= now && !fresh.has(step)
+  const isExpiring = expiry.length > 0 && (isOverdue || stopped.has(step) || abort !== undefined)
   return asked.has(step) || held.has(step) || isExpiring ? expiry : [attempt, ...expiry]
 }
 

@@ -4,6 +4,7 @@ import type { AgentLogs } from '../observe/agent-logs.js'
 import type { Call } from '../sandbox/protocol.js'
 import { splitAddress } from '../state/address.js'
 import type { InvocationRecord } from '../state/invocation-record.js'
+import { isCancelPending } from '../state/invocations.js'
 import { indexOf } from '../state/journal.js'
 import type { AnswerEntry, RetryEntry, Step } from '../state/journal.js'
 import type { Question } from '../state/ledger.js'
@@ -39,6 +40,7 @@ export interface DurableTurn {
 export type Stop = 'lost' | 'parked' | 'cancelled'
 
 interface Running {
+  readonly call: SentCall
   readonly abort: AbortController
   readonly done: Promise<void>
   /** Its response is arriving piece by piece. */
@@ -116,11 +118,22 @@ export class StepRunner {
     }
   }
 
-  /** Resolves when no attempt is under way. Their answers are still recorded, unless they are aborted. */
+  /** Resolves when no attempt is under way. Their answers are still recorded, unless they are aborted. The next run cannot begin
+   *  before that, so deadlines and cancellations still apply. */
   async finish(cursor: Cursor, { abortsAll }: { readonly abortsAll: boolean }): Promise<void> {
     if (abortsAll || this.#turn.log.read() === undefined)
       await this.#stopAll([...cursor.takeAborted(), ...cursor.open])
-    await Promise.all([...this.#running.values()].map(({ done }) => done))
+    while (this.#running.size > 0) {
+      const attempts = [...this.#running].map(([step, { call }]) => [step, call] as const)
+      const overdue = attempts.filter(([step, call]) => this.#abortTimeOf(step, call) <= Date.now())
+      if (overdue.length > 0) await this.#stopAll(overdue)
+      else await this.#sleepUntil(Math.min(...attempts.map((each) => this.#abortTimeOf(...each))))
+    }
+  }
+
+  #abortTimeOf(step: number, call: Call): number {
+    if (isCancelPending(this.#turn.log.read()) && this.#isStoppable(step, call)) return 0
+    return this.#stepOf(step)?.call.due ?? Infinity
   }
 
   #situationOf({ open, returnedAt, outraced }: Cursor, waiting: Waiting): Situation {
@@ -245,13 +258,18 @@ export class StepRunner {
       const isParked = await this.#turn.log.park(waiting, wait).catch(() => false)
       return isParked ? 'parked' : this.#turn.log.read() === waiting ? 'lost' : null
     }
+    await this.#sleepUntil(Math.min(until, parkAt))
+    return null
+  }
+
+  /** Ends early when something changes. */
+  async #sleepUntil(at: number): Promise<void> {
     let timer: NodeJS.Timeout | undefined
     await new Promise<void>((resume) => {
       this.#resume = resume
-      timer = setTimeout(resume, Math.min(until - now, parkAt - now, timerMsMax))
+      timer = setTimeout(resume, Math.max(0, Math.min(at - Date.now(), timerMsMax)))
     })
     clearTimeout(timer)
-    return null
   }
 
   #start(step: number, call: SentCall): void {
@@ -263,7 +281,7 @@ export class StepRunner {
         this.#isLost ||= !isSound
         this.#resume()
       })
-    this.#running.set(step, { abort, done })
+    this.#running.set(step, { call, abort, done })
   }
 
   /** @returns false when the cluster has failed rather than the call. */

@@ -155,8 +155,14 @@ test('a replay leaves out an asked turn for whose failure its asker has compensa
   t.like(await node.http('/v1/queues/replay', { app: 'till' }), { replayed: 0, skipped: 1 })
 })
 
-for (const type of ['text/event-stream', 'text/plain']) {
-  test(`a cancellation aborts a response that streams ${type}`, async (t) => {
+const streams = [
+  { type: 'text/event-stream', isRedeployed: false },
+  { type: 'text/plain', isRedeployed: false },
+  { type: 'application/x-ndjson', isRedeployed: true },
+]
+
+for (const { type, isRedeployed } of streams) {
+  test(`a cancellation aborts a response that streams ${type}${isRedeployed ? ', also after a deployment' : ''}`, async (t) => {
     const model = createServer()
     await once(model.listen(0, '127.0.0.1'), 'listening')
     t.teardown(() => model.close().closeAllConnections())
@@ -171,6 +177,7 @@ for (const type of ['text/event-stream', 'text/plain']) {
     const asked = node.ask(name)
     const [, response] = (await once(model, 'request')) as [unknown, ServerResponse]
     response.writeHead(200, { 'content-type': type }).write('data: token\n\n')
+    if (isRedeployed) await node.deploy(name, `return 'new code'`, undefined, { hosts: [origin] })
 
     await Promise.all([cancel(name), once(response, 'close')])
 
@@ -234,6 +241,28 @@ test('every call honours its deadline, and an unknown option gets a warning', as
   t.deepEqual(await node.ask('prompt'), Array(8).fill('TimeoutError'))
   t.is(await node.ask('swift'), 'TimeoutError')
   t.regex(await logsOf('prompt'), /ctx.fetch ignores the unknown option timout/)
+})
+
+test('a deadline still ends a request after a deployment, or after its handler has thrown', async (t) => {
+  const hang = (): Promise<string> => newGate().opened
+  const late = `ctx.fetch(url('/hang'), { timeoutMs: 1500 }).catch(({ name }) => name)`
+  const arrival = newGate()
+  await node.deploy('moved', `return ${late}`, () => {
+    arrival.open()
+    return hang()
+  })
+  await node.deploy(
+    'thrower',
+    `${late}; await post('/quick'); throw new Error('gave up')`,
+    ({ path }) => (path === '/hang' ? hang() : 'ok'),
+  )
+  const asked = [node.ask('moved'), node.ask('thrower')]
+  await Promise.race([arrival.opened, asked[0]])
+
+  await node.deploy('moved', `return 'new code'`, hang)
+
+  t.is(await asked[0], 'TimeoutError')
+  t.regex(JSON.stringify(await asked[1]), /gave up/)
 })
 
 test('a turn that exceeds its calls or their size can still compensate', async (t) => {

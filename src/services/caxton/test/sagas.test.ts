@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
 import { hash } from 'node:crypto'
+import { once } from 'node:events'
 import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
-import { setImmediate } from 'node:timers/promises'
+import { setImmediate, setTimeout } from 'node:timers/promises'
 import test from 'ava'
 import { deploy } from '../api/agents.js'
 import { lookUp, statusOf } from '../invocations/report.js'
@@ -43,7 +44,7 @@ const sourceOf = (
     const ask = (tree, options) => ctx.ask('saga/' + id + path, { tree, id: id + path + '/child' }, options)
     if (kind === 'ask') return ask(['saga', ['post'], ['post']])
     if (kind === 'hasty-ask') return ask(['then', ['sleep'], ['post']], { timeoutMs: 1 + 500 * Math.random() })
-    if (kind === 'hasty-post') return post(path, { timeoutMs: 200, retry: { delayMs: 300 } })
+    if (kind === 'hasty-post') return post(path, { timeoutMs: 200, retry: { delayMs: 300 }, headers: { hasty: 'yes' } })
     if (kind === 'all') return both([run(left, path + '/0'), run(right, path + '/1')])
     if (kind === 'fallback') return run(left, path + '/0').catch(() => run(right, path + '/1'))
     try {
@@ -68,13 +69,17 @@ function treeOf(random: () => number, depth: number): unknown[] {
   return depth === 0 ? [kind] : [kind, treeOf(random, depth - 1), treeOf(random, depth - 1)]
 }
 
-/** The real sandbox, delivery and state machine, and a bank that often fails, also after it has taken a request. */
+/** The real sandbox, delivery and state machine, and a bank that often fails or hangs, also after it has taken a request. */
 class Rig {
   readonly requests: {
     readonly path: string
     readonly key: string | null
     readonly body: string
   }[] = []
+  /** The paths of requests that were sent again after they had been aborted. */
+  readonly resent: string[] = []
+  /** By path and body. A restart or a replay may send them again. */
+  readonly #hung = new Map<string, Request>()
   readonly #random: () => number
   #machine = new AgentMachine()
   #node = this.#start()
@@ -204,6 +209,7 @@ class Rig {
       )
     }
     await this.#commit({ kind: 'revive', at: Date.now(), conversation: null, since: 0 })
+    this.#hung.clear()
   }
 
   async #restart(): Promise<void> {
@@ -216,6 +222,7 @@ class Rig {
   }
 
   #start(): LocalNode {
+    this.#hung.clear()
     const respond = async (request: Request): Promise<Response> => {
       const seen = {
         path: new URL(request.url).pathname,
@@ -223,15 +230,34 @@ class Rig {
         body: '',
       }
       this.requests.push(seen)
-      seen.body = (await request.text()).replace(/,\d{13},/, ',')
+      const body = await request.text()
+      seen.body = body.replace(/,\d{13},/, ',')
+      if (this.#hung.get(seen.path + body)?.signal.aborted === true) this.resent.push(seen.path)
+      else if (request.headers.has('hasty') && this.#random() < 0.5) {
+        this.#hung.set(seen.path + body, request)
+        await once(request.signal, 'abort')
+      }
       const luck = this.#random()
       await setImmediate()
       if (luck < 0.15) throw new Error('connection reset')
       return new Response(String(luck), { status: luck < 0.3 ? 503 : luck < 0.35 ? 402 : 200 })
     }
     const onApplied = (): void => undefined
-    return startLocalNode({ machine: this.#machine, logs: new AgentLogs(), respond, onApplied })
+    const node = startLocalNode({
+      machine: this.#machine,
+      logs: new AgentLogs(),
+      respond,
+      onApplied,
+    })
+    delayCommits(node)
+    return node
   }
+}
+
+/** In a cluster, a read or a request can overtake an entry that was proposed before it. */
+function delayCommits({ delivery: { proposals } }: LocalNode): void {
+  const propose = proposals.propose.bind(proposals)
+  proposals.propose = (command) => setTimeout(2).then(() => propose(command))
 }
 
 function check(requests: Rig['requests']): void {
@@ -278,6 +304,7 @@ test('under kills, restores, deployments, cancellations, deadlines and replays, 
       await rig.inject('replay')
       await until(() => rig.isIdle)
       check(rig.requests)
+      assert.deepEqual(rig.resent, [], 'a request was sent again after its deadline')
       rig.checkStatuses()
       totals.repetitions += checkRestore(discarded, rig.requests)
     } catch (cause) {
