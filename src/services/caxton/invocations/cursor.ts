@@ -57,9 +57,9 @@ export class Cursor {
     const { calls, aborted = [], outraced = [], hasReturned } = progress
     this.#outraced = outraced
     if (hasReturned === true) this.#returnedAt ??= this.#position
-    const { steps } = indexOf(this.#read())
+    const { steps, replayedAt } = indexOf(this.#read())
     for (const call of calls) {
-      const entry = this.#entryOf(call)
+      const entry = this.#entryOf(call, Math.max(this.#clock, replayedAt))
       const recorded = steps[entry.step]
       // A question that was delivered cannot be changed, whereas a request that failed is sent again.
       const mayDiffer = recorded?.isReopened === true && call.op !== 'ask'
@@ -110,14 +110,15 @@ export class Cursor {
     return this.#aborted.splice(0)
   }
 
-  #entryOf(call: Call): CallEntry {
+  /** @param now what its deadline counts from. In a replay, the agent's clock may not have caught up yet. */
+  #entryOf(call: Call, now: number): CallEntry {
     const waitMs = call.op === 'sleep' ? call.ms : 'timeoutMs' in call ? call.timeoutMs : undefined
     return {
       kind: 'call',
       step: this.#stepCount++,
       after: this.#position,
       ...describeCall(call),
-      due: waitMs === undefined ? undefined : this.#clock + Math.max(0, Math.ceil(waitMs)),
+      due: waitMs === undefined ? undefined : now + Math.max(0, Math.ceil(waitMs)),
     }
   }
 }

@@ -116,6 +116,8 @@ export class JournalIndex {
   isCancelled = false
   /** The same for a limit. */
   isLimited = false
+  /** When an operator last replayed the turn. */
+  replayedAt = 0
   #length = 0
 
   /** Whether a run with this seed and this first reading of the clock has written the journal. */
@@ -180,10 +182,12 @@ export class JournalIndex {
   /** No effect depends on a failure that no call has followed, so a replay may try that step again. The clock catches up at the last
    *  answer that stays, so that the repeated requests carry a current time. */
   #reopen(at: number): void {
+    const timeouts = this.#timeouts()
     let last = 0
     for (const step of this.steps) {
       const { answer } = step
-      const hasFailed = answer?.outcome === 'failed' || answer?.outcome === 'cancelled'
+      const hasFailed =
+        answer?.outcome === 'failed' || answer?.outcome === 'cancelled' || timeouts.has(step)
       if (answer === undefined || (hasFailed && answer.position > this.actedOn))
         Object.assign(step, {
           answer: undefined,
@@ -194,7 +198,18 @@ export class JournalIndex {
       else last = Math.max(last, answer.position)
     }
     this.times.set(last, at)
+    this.replayedAt = at
     this.isCancelled = false
+  }
+
+  /** The timers that were set no later than a request that has no answer, as by `AbortSignal.timeout`. If a replay kept them, they
+   *  would abort that request again. Only requests of format 4 have a key, so earlier journals have no such timers. */
+  #timeouts(): Set<Step> {
+    const request = this.steps.findLast(
+      ({ call, answer }) => call.key !== undefined && answer === undefined,
+    )
+    const latest = request?.call.after ?? -1
+    return new Set(this.steps.filter(({ call }) => call.target === 'sleep' && call.after <= latest))
   }
 }
 

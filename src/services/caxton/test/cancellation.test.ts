@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { setTimeout } from 'node:timers/promises'
 import test from 'ava'
 import { until } from './support/commands.js'
 import { newGate, OneNode } from './support/one-node.js'
@@ -247,7 +248,7 @@ test('a deadline still ends a request after a deployment, or after its handler h
   const hang = (): Promise<string> => newGate().opened
   const late = `ctx.fetch(url('/hang'), { timeoutMs: 1500 }).catch(({ name }) => name)`
   const arrival = newGate()
-  await node.deploy('moved', `return ${late}`, () => {
+  await node.deploy('outdated', `return ${late}`, () => {
     arrival.open()
     return hang()
   })
@@ -256,14 +257,45 @@ test('a deadline still ends a request after a deployment, or after its handler h
     `${late}; await post('/quick'); throw new Error('gave up')`,
     ({ path }) => (path === '/hang' ? hang() : 'ok'),
   )
-  const asked = [node.ask('moved'), node.ask('thrower')]
+  const asked = [node.ask('outdated'), node.ask('thrower')]
   await Promise.race([arrival.opened, asked[0]])
 
-  await node.deploy('moved', `return 'new code'`, hang)
+  await node.deploy('outdated', `return 'new code'`, hang)
 
   t.is(await asked[0], 'TimeoutError')
   t.regex(JSON.stringify(await asked[1]), /gave up/)
 })
+
+const deadlines = {
+  option: `ctx.fetch(url('/slow'), { timeoutMs: 1000 })`,
+  signal: `fetch(url('/slow'), { signal: AbortSignal.timeout(1000) })`,
+  race: `Promise.race([post('/slow'), ctx.sleep(1000).then(() => Promise.reject(new Error('late')))])`,
+}
+
+for (const [form, request] of Object.entries(deadlines)) {
+  test(`a replay gives a request that timed out its whole time again: ${form}`, async (t) => {
+    const name = `patient-${form}`
+    let isRepaired = false
+    const seen = await node.deploy(
+      name,
+      `await Promise.all([post('/quick'), ${request}])`,
+      ({ path }) =>
+        path === '/quick' ? 'ok' : isRepaired ? setTimeout(100, 'ok') : newGate().opened,
+    )
+    const statusAtEnd = async (): Promise<unknown> =>
+      (await node.http('/v1/invocations/result', { id: `${name}@m` })).status
+    await node.send(`${name}@m`)
+    t.is(await statusAtEnd(), 'failed')
+    isRepaired = true
+
+    // On a busy machine the deadline may pass again.
+    for (let tries = 0; tries < 20 && (await statusAtEnd()) === 'failed'; tries += 1)
+      await node.http('/v1/queues/replay', { app: name })
+
+    t.is(await statusAtEnd(), 'completed')
+    t.is(new Set(seen.map(({ key }) => key)).size, 2)
+  })
+}
 
 test('a turn that exceeds its calls or their size can still compensate', async (t) => {
   const many = await node.deploy(
