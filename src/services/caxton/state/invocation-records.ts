@@ -1,6 +1,7 @@
 import { weightOf } from '../base/json.js'
 import { awaitsReply, copyRecord, newRecord } from './invocation-record.js'
 import type { InvocationRecord, RecordedMessage } from './invocation-record.js'
+import { invocationId } from './invocations.js'
 import type { InvocationRef } from './invocations.js'
 import { knownIdsMin } from './known-ids.js'
 import type { Arrival, Ending, Ledger, LetterTest, Lineage, Question } from './ledger.js'
@@ -33,6 +34,8 @@ export class InvocationRecords implements Ledger {
   /** By message id, and then by receiver if several have had that id. */
   readonly #byId = new Map<string, InvocationRecord | Map<string, InvocationRecord>>()
   readonly #open = new Set<InvocationRecord>()
+  /** The open questions, grouped by the id of the invocation that waits for them. */
+  readonly #asked = new RecordGroups<InvocationRecord>()
   readonly #results = new RecordGroups<InvocationRecord>()
   /** Grouped by app. */
   readonly #failed = new RecordGroups<InvocationRecord>()
@@ -79,10 +82,8 @@ export class InvocationRecords implements Ledger {
   }
 
   /** The open invocations that this one has asked. */
-  askedBy({ address, message }: InvocationRef): InvocationRecord[] {
-    return [...this.#open].filter(
-      ({ isAsk, parent }) => isAsk && parent?.message === message && parent.address === address,
-    )
+  askedBy(asker: InvocationRef): InvocationRecord[] {
+    return [...this.#asked.itemsOf(invocationId(asker))]
   }
 
   /** How much of its share of dead letters an app uses: 1 at the limit. */
@@ -233,17 +234,24 @@ export class InvocationRecords implements Ledger {
   }
 
   #joinGroup(record: InvocationRecord): void {
+    const asker = waitingAskerOf(record)
+    if (asker !== undefined) this.#asked.add(asker, record)
     if (record.status === 'open') this.#open.add(record)
     else if (record.status === 'failed') this.#failed.add(record.app, record)
     else this.#results.add(resultGroupOf(record), record)
   }
 
   #leaveGroup(record: InvocationRecord): void {
+    const asker = waitingAskerOf(record)
+    if (asker !== undefined) this.#asked.delete(asker, record)
     if (record.status === 'open') this.#open.delete(record)
     else if (record.status === 'failed') this.#failed.delete(record.app, record)
     else this.#results.delete(resultGroupOf(record), record)
   }
 }
+
+const waitingAskerOf = ({ status, isAsk, parent }: InvocationRecord): string | undefined =>
+  status === 'open' && isAsk && parent !== undefined ? invocationId(parent) : undefined
 
 /** An app's internal messages and timers do not evict the results that its clients may still fetch. */
 function resultGroupOf(record: InvocationRecord): string {
