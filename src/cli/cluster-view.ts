@@ -2,6 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { ClustorError, messageOf } from '../base/errors.js'
 import { Client } from '../client.js'
 import type { ClientOptions } from '../client.js'
+import { withTimeout } from './with-timeout.js'
 
 /** What one node says about a partition, or why it says nothing. */
 export type NodeView = ReachedNode | UnreachedNode
@@ -105,7 +106,7 @@ async function viewNode(
   identity: ClientOptions['identity'],
 ): Promise<NodeView> {
   try {
-    const limited = AbortSignal.any([signal, AbortSignal.timeout(probeTimeoutMs)])
+    const limited = withTimeout(probeTimeoutMs, signal)
     await using client = await Client.connect({
       endpoints: [endpoint],
       identity,

@@ -15,6 +15,7 @@ import { DevCluster } from '../dev/dev-cluster.js'
 import type { NodeAddresses } from '../dev/dev-cluster.js'
 import type { Output } from '../output.js'
 import { runTour, sampleFile, tourFile } from '../dev/tour.js'
+import { withTimeout } from '../with-timeout.js'
 
 interface DevFlags extends EncryptionFlags {
   readonly nodes: number
@@ -84,11 +85,7 @@ async function dev(flags: DevSettings, context: CommandContext): Promise<void> {
   const cluster = await createCluster(directory, keep, flags, context, failure, remarks)
   try {
     cluster.startAll()
-    const signal = AbortSignal.any([
-      context.signal,
-      failure.signal,
-      AbortSignal.timeout(readyTimeoutMs),
-    ])
+    const signal = withTimeout(readyTimeoutMs, context.signal, failure.signal)
     await waitForLeader(cluster.endpoints, partition, signal)
     remarks.show(file === null)
     if (file === null) await stay(cluster, directory, flags, context, failure)

@@ -56,11 +56,10 @@ function open(url: string, { fetch, signal }: Connection, session?: McpSession):
         isText(init.body) &&
         (JSON.parse(init.body) as { method?: string }).method === 'notifications/cancelled'
       const end =
-        init.method === 'DELETE' || isCancellation ? AbortSignal.timeout(goodbyeMs) : signal
-      const response = fetch(target, {
-        ...init,
-        signal: AbortSignal.any([end, init.signal ?? end]),
-      })
+        init.method === 'DELETE' || isCancellation
+          ? AbortSignal.timeout(goodbyeMs)
+          : AbortSignal.any([signal, init.signal ?? signal])
+      const response = fetch(target, { ...init, signal: end })
       if (isCancellation) cancellation = response.catch(() => undefined)
       return response
     },
