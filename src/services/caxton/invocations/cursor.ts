@@ -1,4 +1,4 @@
-import type { Call, Progress, Timing } from '../sandbox/protocol.js'
+import type { Call, IdRange, Progress, Timing } from '../sandbox/protocol.js'
 import { indexOf } from '../state/journal.js'
 import type { CallEntry, DivergenceEntry, Journal } from '../state/journal.js'
 import { callText, describeCall } from './describe-call.js'
@@ -19,6 +19,8 @@ export class Cursor {
   readonly #names: EffectNames | undefined
   readonly #aborted: [step: number, call: Call][] = []
   #outraced: readonly number[] = []
+  #siblings: readonly IdRange[] = []
+  readonly #runStartedAt = Date.now()
   #unrecorded: CallEntry[] = []
   #stepCount = 0
   /** Of the last answer that the agent got. */
@@ -44,7 +46,12 @@ export class Cursor {
 
   /** The open steps that have lost a race against a timer, after which the agent has made another request. */
   get outraced(): number[] {
-    return [...this.#open].filter(([, { id }]) => this.#outraced.includes(id)).map(([step]) => step)
+    return this.#stepsOf((id) => this.#outraced.includes(id))
+  }
+
+  /** The same for the open steps of a `Promise.all` that has rejected. */
+  get siblings(): number[] {
+    return this.#stepsOf((id) => this.#siblings.some(([first, end]) => id >= first && id < end))
   }
 
   /** Whether an earlier run has come at least this far. */
@@ -54,12 +61,16 @@ export class Cursor {
 
   /** Takes the calls that the agent has just made or aborted. @returns the first that differs from the journal. */
   note(progress: Extract<Progress, { kind: 'waiting' }>): DivergenceEntry | null {
-    const { calls, aborted = [], outraced = [], hasReturned } = progress
+    const { calls, aborted = [], outraced = [], siblings = [], hasReturned } = progress
     this.#outraced = outraced
+    this.#siblings = siblings
     if (hasReturned === true) this.#returnedAt ??= this.#position
     const { steps, replayedAt } = indexOf(this.#read())
+    // The agent's clock lags after a replay, a suspension or a takeover. That must not use up the time of a new request.
+    const hasRequest = calls.some(({ op }) => op !== 'sleep' && op !== 'signal')
+    const now = Math.max(this.#clock, replayedAt, hasRequest ? this.#runStartedAt : 0)
     for (const call of calls) {
-      const entry = this.#entryOf(call, Math.max(this.#clock, replayedAt))
+      const entry = this.#entryOf(call, now)
       const recorded = steps[entry.step]
       // A question that was delivered cannot be changed, whereas a request that failed is sent again.
       const mayDiffer = recorded?.isReopened === true && call.op !== 'ask'
@@ -110,7 +121,10 @@ export class Cursor {
     return this.#aborted.splice(0)
   }
 
-  /** @param now what its deadline counts from. In a replay, the agent's clock may not have caught up yet. */
+  #stepsOf(matches: (id: number) => boolean): number[] {
+    return [...this.#open].filter(([, { id }]) => matches(id)).map(([step]) => step)
+  }
+
   #entryOf(call: Call, now: number): CallEntry {
     const waitMs = call.op === 'sleep' ? call.ms : 'timeoutMs' in call ? call.timeoutMs : undefined
     return {

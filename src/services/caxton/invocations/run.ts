@@ -7,8 +7,8 @@ import {
 } from '../agents/calls.js'
 import type { CallPorts } from '../agents/calls.js'
 import { weightOf } from '../base/json.js'
-import { callsMax } from '../sandbox/protocol.js'
-import type { Ended, Ran } from '../sandbox/protocol.js'
+import { callsMax, errorCharactersMax, thrownNameOf } from '../sandbox/protocol.js'
+import type { Call, Ended, Ran } from '../sandbox/protocol.js'
 import { invocationId } from '../state/invocations.js'
 import { answerBytesMax, indexOf, journalBytesMax } from '../state/journal.js'
 import type { DivergenceEntry } from '../state/journal.js'
@@ -25,6 +25,8 @@ export type RunResult = (Ended & { readonly isFinal?: true }) | Exclude<Stop, 'c
 
 /** What a turn may still use after its `LimitError`. The last answer before it may have 8 MiB. */
 const compensationReserve = { calls: callsMax, bytes: 12 * 1024 * 1024 }
+/** Each call that gets a `LimitError` is recorded, so a turn that starts more at once ends without one. */
+const batchCallsMax = 5_000
 const noReserve = { calls: 0, bytes: 0 }
 
 /** One run of a turn of format 3, from its first call until it ends or parks. */
@@ -53,13 +55,36 @@ export class InvocationRun {
     const begun = performance.now() - first.tookMs
     const result = await this.#converse(first)
     const kind = typeof result === 'string' ? result : result.kind
-    const isCancelled = this.#turn.log.read()?.cancelledAt !== undefined
-    // A script is done only when it wants none of its calls, and one that fails on a timeout must not wait for what timed out.
     await this.#steps.finish(this.#cursor, {
-      abortsAll: kind === 'done' || (kind === 'failed' && (this.#hasJustSlept || isCancelled)),
+      unwanted: this.#unwantedAfter(kind),
+      tryTimer: (timer) => this.#tryTimer(timer),
     })
     if (kind !== 'done') this.#ports.pool.drop(this.#turn.address)
     return typeof result === 'string' ? result : { ...result, tookMs: performance.now() - begun }
+  }
+
+  /** A script is done only when it wants none of its calls, and one that fails on a timeout must not wait for what timed out. */
+  #unwantedAfter(kind: Ended['kind'] | Stop): number[] {
+    if (kind !== 'done' && kind !== 'failed') return []
+    const { open, outraced, siblings } = this.#cursor
+    const isCancelled = this.#turn.log.read()?.cancelledAt !== undefined
+    if (kind === 'done' || this.#hasJustSlept || isCancelled) return [...open.keys()]
+    // An agent that was asked must not work on after its asker has compensated.
+    return [...outraced, ...siblings].filter((step) => open.get(step)?.op !== 'fetch')
+  }
+
+  /** The run is over and its sandbox will be dropped, so nothing else that the timer causes has an effect. */
+  async #tryTimer({ id }: Call): Promise<readonly number[]> {
+    const ran = await this.#answer({ id, answer: '{"value":null}', timing: { at: Date.now() } })
+    if (ran?.kind === 'done') return [...this.#cursor.open.values()].map((call) => call.id)
+    return ran?.kind === 'waiting' ? (ran.aborted ?? []) : []
+  }
+
+  #answer({ id, answer, timing }: Given): Promise<Ran | null> {
+    return this.#ports.pool.answer(this.#turn.address, id, answer, {
+      ...timing,
+      outlivesFailure: true,
+    })
   }
 
   async #converse(first: Ran): Promise<RunResult> {
@@ -67,11 +92,19 @@ export class InvocationRun {
     let [count, bytes] = [0, 0]
     for (let ran: Ran | null = first; ran !== null;) {
       // Each run after a long wait would repeat the lines of the log.
-      const isKnown = ran.kind === 'waiting' && this.#cursor.isRepeating
+      const isKnown =
+        ran.kind === 'waiting' && ran.failure === undefined && this.#cursor.isRepeating
       const notices = (ran.notices ?? []).filter((each) => !isKnown || typeof each !== 'string')
       await tellNotices(this.#ports, this.#turn, notices)
       if (ran.kind !== 'waiting') return this.#ended(ran)
-      count += ran.calls.length
+      if (ran.failure !== undefined) {
+        this.#cursor.note({ ...ran, calls: [] })
+        const error = ran.failure.slice(0, errorCharactersMax)
+        return final({ kind: 'failed', error, thrown: thrownNameOf(error), tookMs: 0 })
+      }
+      // The calls that exceed the limit are not made, so they do not use up the reserve.
+      const isExcused = reserve.calls > 0 && count <= callsMax && ran.calls.length <= batchCallsMax
+      count = Math.min(count + ran.calls.length, isExcused ? callsMax + 1 : Infinity)
       bytes += weightOf(ran.calls)
       if (count > callsMax + reserve.calls) return final(tooManyCalls)
       if (count > callsMax) this.#steps.exceed(tooManyCalls.error)
@@ -81,7 +114,7 @@ export class InvocationRun {
       if (typeof next === 'string' || 'kind' in next) return next
       bytes += next.answer.length
       if (bytes > answerBytesMax + reserve.bytes) return final(tooLarge)
-      ran = await this.#ports.pool.answer(this.#turn.address, next.id, next.answer, next.timing)
+      ran = await this.#answer(next)
     }
     return 'lost'
   }

@@ -17,7 +17,7 @@ export interface Situation {
   readonly running: ReadonlySet<number>
   /** Steps whose question has been delivered. */
   readonly asked: ReadonlySet<number>
-  /** Steps that this run has recorded, and that no run has attempted. */
+  /** Steps that this run has just recorded, and that no run has attempted. */
   readonly fresh: ReadonlySet<number>
   /** Steps whose asked agent has not ended, and can be cancelled. */
   readonly children: ReadonlySet<number>
@@ -39,6 +39,8 @@ export type Action =
   | { readonly kind: 'record'; readonly answers: readonly AnswerEntry[] }
   /** A cancelled turn waits only for a timer, into which no error can be thrown. */
   | { readonly kind: 'end' }
+  /** A timer is due that may abort the request for which an interruption waits. See `StepRunner.finish`. */
+  | { readonly kind: 'restart' }
   | { readonly kind: 'wait'; readonly until: number }
 
 /** Something that becomes due: an answer that the node gives itself, or else an attempt. */
@@ -78,8 +80,11 @@ export function nextAction(situation: Situation): Action {
     .sort((left, right) => left.at - right.at)
   const [first] = dues
   if (first === undefined || first.at > now) return { kind: 'wait', until: first?.at ?? Infinity }
-  if (first.answer !== undefined && needsStop(first.step, situation))
-    return { kind: 'stop', steps: [first.step] }
+  const expired = dues.filter(
+    ({ at, step, answer }) => at <= now && answer !== undefined && needsStop(step, situation),
+  )
+  if (first.answer !== undefined && expired.length > 0)
+    return { kind: 'stop', steps: expired.map(({ step }) => step) }
   if (first.answer !== undefined)
     return { kind: 'record', answers: [answerOf(first.step, first.answer, now)] }
   const end = dues.findIndex(({ at, answer }) => at > now || answer !== undefined)
@@ -170,7 +175,11 @@ function interrupt(situation: Situation, error: NonNullable<Due['answer']>): Act
   const deadlines = [...running, ...children]
     .map((step) => deadlineOf(step, situation))
     .filter((at) => at > now)
-  if (deadlines.length > 0) return { kind: 'wait', until: Math.min(...deadlines) }
+  const timers = [...open]
+    .filter(([, { op }]) => op === 'sleep' && running.size > 0)
+    .map(([step]) => deadlineOf(step, situation))
+  if (timers.some((at) => at <= now)) return { kind: 'restart' }
+  if (deadlines.length > 0) return { kind: 'wait', until: Math.min(...deadlines, ...timers) }
   const rejected = [...open].filter(([, call]) => canThrow(call))
   return { kind: 'record', answers: rejected.map(([step]) => answerOf(step, error, now)) }
 }

@@ -4,7 +4,6 @@ import type { AgentLogs } from '../observe/agent-logs.js'
 import type { Call } from '../sandbox/protocol.js'
 import { splitAddress } from '../state/address.js'
 import type { InvocationRecord } from '../state/invocation-record.js'
-import { isCancelPending } from '../state/invocations.js'
 import { indexOf } from '../state/journal.js'
 import type { AnswerEntry, RetryEntry, Step } from '../state/journal.js'
 import type { Question } from '../state/ledger.js'
@@ -45,6 +44,13 @@ interface Running {
   readonly done: Promise<void>
   /** Its response is arriving piece by piece. */
   isStreaming?: true
+}
+
+interface Ending {
+  /** The open steps that the agent no longer wants. */
+  readonly unwanted: readonly number[]
+  /** Fires a timer in the sandbox without recording that. @returns the ids of the calls that it has aborted. */
+  readonly tryTimer: (timer: Call) => Promise<readonly number[]>
 }
 
 const timerMsMax = 2 ** 31 - 1
@@ -106,6 +112,8 @@ export class StepRunner {
     switch (action.kind) {
       case 'end':
         return 'cancelled'
+      case 'restart':
+        return 'lost'
       case 'stop':
         return this.#stopAll([...open].filter(([step]) => action.steps.includes(step)))
       case 'record':
@@ -114,34 +122,54 @@ export class StepRunner {
         for (const step of action.steps) this.#start(step, open.get(step) as SentCall)
         return null
       case 'wait':
+        this.#fresh.clear()
         return this.#wait(waiting, open, action.until)
     }
   }
 
   /** Resolves when no attempt is under way. Their answers are still recorded, unless they are aborted. The next run cannot begin
    *  before that, so deadlines and cancellations still apply. */
-  async finish(cursor: Cursor, { abortsAll }: { readonly abortsAll: boolean }): Promise<void> {
-    if (abortsAll || this.#turn.log.read() === undefined)
-      await this.#stopAll([...cursor.takeAborted(), ...cursor.open])
+  async finish(cursor: Cursor, { unwanted, tryTimer }: Ending): Promise<void> {
+    const isGone = this.#turn.log.read() === undefined
+    const open = [...cursor.open]
+    await this.#stopAll([
+      ...cursor.takeAborted(),
+      ...open.filter(([step]) => isGone || unwanted.includes(step)),
+    ])
+    const timers = new Map(open.filter(([, { op }]) => op === 'sleep'))
     while (this.#running.size > 0) {
       const attempts = [...this.#running].map(([step, { call }]) => [step, call] as const)
-      const overdue = attempts.filter(([step, call]) => this.#abortTimeOf(step, call) <= Date.now())
-      if (overdue.length > 0) await this.#stopAll(overdue)
-      else await this.#sleepUntil(Math.min(...attempts.map((each) => this.#abortTimeOf(...each))))
+      const { step, call, at } = [...attempts, ...timers]
+        .map(([step, call]) => ({ step, call, at: this.#dueOf(step, call) }))
+        .reduce((earliest, each) => (each.at < earliest.at ? each : earliest))
+      if (at > Date.now()) {
+        await this.#sleepUntil(at)
+        continue
+      }
+      const aborted = timers.delete(step) ? await tryTimer(call) : [call.id]
+      await this.#stopAll(attempts.filter(([, { id }]) => aborted.includes(id)))
     }
   }
 
-  #abortTimeOf(step: number, call: Call): number {
-    if (isCancelPending(this.#turn.log.read()) && this.#isStoppable(step, call)) return 0
+  #dueOf(step: number, call: Call): number {
+    if (this.#isInterrupted() && this.#isStoppable(step, call)) return 0
     return this.#stepOf(step)?.call.due ?? Infinity
   }
 
-  #situationOf({ open, returnedAt, outraced }: Cursor, waiting: Waiting): Situation {
+  #isInterrupted(): boolean {
+    const waiting = this.#turn.log.read()
+    return waiting !== undefined && interruptionOf({ waiting, limit: this.#limit }) !== undefined
+  }
+
+  #situationOf({ open, returnedAt, outraced, siblings }: Cursor, waiting: Waiting): Situation {
     const { ledger } = this.#ports.machine.post
     const stepsThat = (test: (step: number, call: Call) => boolean): Set<number> =>
       new Set([...open].filter(([step, call]) => test(step, call)).map(([step]) => step))
     // An agent that waits for nothing else wants the losers of its race after all.
     const losers = outraced.length < open.size || returnedAt !== undefined ? outraced : []
+    // A turn that returns makes the first attempt of every call. In a replay, that would be a repetition.
+    const holdsSiblings = returnedAt === undefined || indexOf(waiting.journal).replayedAt > 0
+    const leftBehind = new Set([...losers, ...(holdsSiblings ? siblings : [])])
     return {
       now: Date.now(),
       waiting,
@@ -154,7 +182,7 @@ export class StepRunner {
       children: stepsThat((step, call) => this.#childOf(step, call) !== undefined),
       stoppable: stepsThat((step, call) => this.#isStoppable(step, call)),
       held: stepsThat(
-        (step, call) => losers.includes(step) || this.#pauseReasonOf(waiting, call) !== undefined,
+        (step, call) => leftBehind.has(step) || this.#pauseReasonOf(waiting, call) !== undefined,
       ),
       stopped: this.#stopped,
       fresh: this.#fresh,
@@ -313,9 +341,7 @@ export class StepRunner {
       task: { id: task, record: (id) => this.#recordTask(step, { id, key }) },
     })
     if (entry === null || !isNeeded()) return true
-    const waiting = log.read()
-    if (waiting !== undefined && interruptionOf({ waiting, limit: this.#limit }) !== undefined)
-      return (await this.#record([hideFailure(entry, attempt)])) === null
+    if (this.#isInterrupted()) return (await this.#record([hideFailure(entry, attempt)])) === null
     if (entry.kind === 'retry') this.#logRetry(entry)
     return (await this.#record([entry])) === null
   }

@@ -108,7 +108,9 @@ function isProgress(progress: unknown): boolean {
     return (
       isListOf(progress.calls, isCall) &&
       isListOf(progress.aborted ?? [], Number.isInteger) &&
-      isListOf(progress.outraced ?? [], Number.isInteger)
+      isListOf(progress.outraced ?? [], Number.isInteger) &&
+      isListOf(progress.siblings ?? [], (range) => isListOf(range, Number.isInteger)) &&
+      (progress.failure === undefined || isText(progress.failure))
     )
   return (
     progress.kind === 'done' &&

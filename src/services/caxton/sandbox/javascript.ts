@@ -130,7 +130,11 @@ export class JavaScriptSandbox implements Sandbox, Occupant {
     })
   }
 
-  answer(call: number, answer: string, { at, parts }: Partial<Timing> = {}): Progress {
+  answer(
+    call: number,
+    answer: string,
+    { at, parts, outlivesFailure }: Partial<Timing> = {},
+  ): Progress {
     const [pieces, rest] = parts === undefined ? [[], answer] : split(answer, parts)
     this.#hasAnswers ||= this.#isSeeded
     const preview = this.#preview
@@ -140,8 +144,12 @@ export class JavaScriptSandbox implements Sandbox, Occupant {
     else if (preview !== null) preview.pieces = null
     for (const piece of hasRead ? [] : pieces) this.#feed(call, piece)
     return this.#run((engine) => {
-      engine.call('answer', String(call), rest, this.#advance(at))
-      return this.#progress(settle(engine))
+      engine.call('answer', String(call), rest, this.#advance(at), String(outlivesFailure))
+      const result = settle(engine)
+      // `#run` reports the limit in place of the error that it has caused.
+      if ((engine.memory.isExhausted || this.isOverdue()) && 'failure' in JSON.parse(result))
+        throw new Error('it exceeded a limit')
+      return this.#progress(result)
     })
   }
 

@@ -92,6 +92,13 @@ export type Call =
     }
 
 export const callsMax = 1_000
+export const errorCharactersMax = 4_000
+
+/** The guest begins the description of what a handler throws with its name. */
+export const thrownNameOf = (error: string): string => /^\w+(?=:)/.exec(error)?.[0] ?? 'Error'
+
+/** Calls from the first id to below the second. */
+export type IdRange = readonly [firstId: number, endId: number]
 
 /** What came of a turn, or of a part of it. */
 export type Progress =
@@ -112,6 +119,10 @@ export type Progress =
       readonly aborted?: readonly number[] | undefined
       /** Open calls that have lost a race against a timer, and that another request has followed. */
       readonly outraced?: readonly number[] | undefined
+      /** The calls of each `Promise.all` that has rejected, and that another request has followed. */
+      readonly siblings?: readonly IdRange[] | undefined
+      /** What the handler has thrown; see `Timing.outlivesFailure`. Its new calls are not made. */
+      readonly failure?: string
       /** The handler has returned, and has left these calls open. */
       readonly hasReturned?: true
       readonly notices: readonly Notice[]
@@ -146,6 +157,8 @@ export interface TurnInput {
 export interface Timing {
   readonly at: number
   readonly parts?: Parts | undefined
+  /** If the handler throws while calls are open, the sandbox stays, because its timers may still abort them. */
+  readonly outlivesFailure?: true
 }
 
 /** The next piece of a response that is still arriving. */

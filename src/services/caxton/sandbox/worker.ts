@@ -8,7 +8,7 @@ import { Inspection, checkOffers, isNotice } from './inspection.js'
 import { JavaScriptSandbox } from './javascript.js'
 import { loadProgram } from './loading.js'
 import type { Program } from './loading.js'
-import { watchSlots } from './protocol.js'
+import { errorCharactersMax, thrownNameOf, watchSlots } from './protocol.js'
 import type { Notice, Outcome, Progress, Sandbox, SandboxPlan, Task, ToWorker } from './protocol.js'
 
 interface Held {
@@ -20,7 +20,6 @@ interface Held {
 
 /** After so long a batch gives back what it has, so that neighbours get their turn. */
 const sliceMs = 20
-const errorCharactersMax = 4_000
 const engineSweepMs = 10_000
 
 const port = parentPort
@@ -176,7 +175,8 @@ function attempt(found: Held, step: () => Progress): { kind: string; text: strin
     const notices = (progress?.notices ?? found.sandbox.takeNotices?.() ?? []).filter(isNotice)
     // Its engine may be broken, so no snapshot must be taken of it.
     found.sandbox.dispose()
-    const thrown = error instanceof errors.QuickJSUnwrapError ? thrownNameOf(error) : undefined
+    const thrown =
+      error instanceof errors.QuickJSUnwrapError ? thrownNameOf(describe(error)) : undefined
     const failed = { kind: 'failed', error: describe(error), notices, thrown }
     return { kind: 'failed', text: JSON.stringify(failed) }
   }
@@ -186,9 +186,6 @@ function drop(name: string): void {
   held.get(name)?.sandbox.dispose()
   held.delete(name)
 }
-
-/** The guest wraps what an asynchronous handler throws, and begins the message with its name. */
-const thrownNameOf = (error: Error): string => /^\w+(?=:)/.exec(describe(error))?.[0] ?? 'Error'
 
 function describe(error: unknown): string {
   const isPlain = error instanceof Error && ['Error', 'QuickJSUnwrapError'].includes(error.name)

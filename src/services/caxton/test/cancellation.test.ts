@@ -2,11 +2,11 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { setTimeout } from 'node:timers/promises'
 import test from 'ava'
 import { until } from './support/commands.js'
 import { newGate, OneNode } from './support/one-node.js'
-import type { Reply, Seen } from './support/one-node.js'
+import type { Reply } from './support/one-node.js'
+import { busy, callsOf, saga } from './support/sagas.js'
 
 const node = new OneNode()
 test.before(async (t) => {
@@ -75,12 +75,6 @@ for (const [name, body] of Object.entries(bodies)) {
   })
 }
 
-const saga = (middle: string, before = ''): string =>
-  `${before}; await post('/book')
-   try { ${middle} } catch (error) { await post('/undo', error.name); throw error }`
-const callsOf = (seen: readonly Seen[]): string[] =>
-  seen.map(({ path, body }) => `${path} ${body}`.trim())
-const busy = { status: 503, headers: { 'retry-after': '3600' } }
 const logsOf = async (agent: string): Promise<string> =>
   JSON.stringify(await node.http(`/v1/agents/${agent}/logs`))
 /** The key `parent` runs the saga, and any other waits until it is cancelled. */
@@ -146,6 +140,42 @@ test('a compensation that a cancellation has stopped is kept, and only its id re
   await node.http('/v1/queues/replay', { id: 'cruise/1@1' })
   await until(() => seen.length === 3)
   t.deepEqual(seen[2], seen[1])
+})
+
+for (const [http, status] of [
+  [402, 'failed'],
+  [404, 'cancelled'],
+] as const) {
+  test(`a cancelled turn whose compensation gets ${http} ends as ${status}`, async (t) => {
+    const id = `undo-${http}@1`
+    await node.deploy(`undo-${http}`, saga(`await ctx.signal('never')`), ({ path }) =>
+      path === '/undo' ? http : 'ok',
+    )
+    await node.send(id)
+    await node.untilStatus(id, 'waiting')
+
+    await cancel(id)
+
+    t.is(await node.statusAtEnd(id), status)
+  })
+}
+
+test('a compensation for an aborted request is kept when a cancellation stops it', async (t) => {
+  const gate = newGate()
+  const seen = await node.deploy(
+    'refunder',
+    saga(
+      `await fetch(url('/hang'), { signal: AbortSignal.timeout(20) }).finally(() => post('/refund'))`,
+    ),
+    ({ path }) => (path === '/book' ? 'ok' : gate.opened),
+  )
+  await node.send('refunder@1')
+  await until(() => callsOf(seen).includes('/refund'))
+
+  await cancel('refunder@1')
+  gate.open()
+
+  t.is(await node.statusAtEnd('refunder@1'), 'failed')
 })
 
 test('a replay leaves out an asked turn for whose failure its asker has compensated', async (t) => {
@@ -218,84 +248,6 @@ test('a request that is awaited or raced again after a lost race is still retrie
 
   t.deepEqual([await node.ask('beat', 'once'), await node.ask('beat', 'often')], [200, 200])
 })
-
-test('every call honours its deadline, and an unknown option gets a warning', async (t) => {
-  const respond = ({ path }: Seen): typeof busy | Promise<string> =>
-    path === '/busy' ? busy : newGate().opened
-  await node.deploy(
-    'prompt',
-    `const signal = AbortSignal.timeout(50)
-     return Promise.all([
-       ctx.fetch(url('/hang'), { timeoutMs: 50, timout: 1 }), ctx.fetch(url('/busy'), { timeoutMs: 200 }),
-       ctx.fetch(url('/hang'), { signal }), fetch(url('/hang'), { timeoutMs: 50 }), ctx.sleep(864e5, { signal }),
-       ctx.signal('a', 50), ctx.signal('a', { timeout: 50 }), ctx.signal('a', { signal }),
-     ].map((call) => call.catch(({ name }) => name)))`,
-    respond,
-  )
-  await node.deploy(
-    'swift',
-    `return ctx.fetch(url('/hang'), { timeoutMs: 50 }).catch(({ name }) => name)`,
-    respond,
-    { fast: true },
-  )
-
-  t.deepEqual(await node.ask('prompt'), Array(8).fill('TimeoutError'))
-  t.is(await node.ask('swift'), 'TimeoutError')
-  t.regex(await logsOf('prompt'), /ctx.fetch ignores the unknown option timout/)
-})
-
-test('a deadline still ends a request after a deployment, or after its handler has thrown', async (t) => {
-  const hang = (): Promise<string> => newGate().opened
-  const late = `ctx.fetch(url('/hang'), { timeoutMs: 1500 }).catch(({ name }) => name)`
-  const arrival = newGate()
-  await node.deploy('outdated', `return ${late}`, () => {
-    arrival.open()
-    return hang()
-  })
-  await node.deploy(
-    'thrower',
-    `${late}; await post('/quick'); throw new Error('gave up')`,
-    ({ path }) => (path === '/hang' ? hang() : 'ok'),
-  )
-  const asked = [node.ask('outdated'), node.ask('thrower')]
-  await Promise.race([arrival.opened, asked[0]])
-
-  await node.deploy('outdated', `return 'new code'`, hang)
-
-  t.is(await asked[0], 'TimeoutError')
-  t.regex(JSON.stringify(await asked[1]), /gave up/)
-})
-
-const deadlines = {
-  option: `ctx.fetch(url('/slow'), { timeoutMs: 1000 })`,
-  signal: `fetch(url('/slow'), { signal: AbortSignal.timeout(1000) })`,
-  race: `Promise.race([post('/slow'), ctx.sleep(1000).then(() => Promise.reject(new Error('late')))])`,
-}
-
-for (const [form, request] of Object.entries(deadlines)) {
-  test(`a replay gives a request that timed out its whole time again: ${form}`, async (t) => {
-    const name = `patient-${form}`
-    let isRepaired = false
-    const seen = await node.deploy(
-      name,
-      `await Promise.all([post('/quick'), ${request}])`,
-      ({ path }) =>
-        path === '/quick' ? 'ok' : isRepaired ? setTimeout(100, 'ok') : newGate().opened,
-    )
-    const statusAtEnd = async (): Promise<unknown> =>
-      (await node.http('/v1/invocations/result', { id: `${name}@m` })).status
-    await node.send(`${name}@m`)
-    t.is(await statusAtEnd(), 'failed')
-    isRepaired = true
-
-    // On a busy machine the deadline may pass again.
-    for (let tries = 0; tries < 20 && (await statusAtEnd()) === 'failed'; tries += 1)
-      await node.http('/v1/queues/replay', { app: name })
-
-    t.is(await statusAtEnd(), 'completed')
-    t.is(new Set(seen.map(({ key }) => key)).size, 2)
-  })
-}
 
 test('a turn that exceeds its calls or their size can still compensate', async (t) => {
   const many = await node.deploy(

@@ -45,6 +45,7 @@ const sourceOf = (
     if (kind === 'ask') return ask(['saga', ['post'], ['post']])
     if (kind === 'hasty-ask') return ask(['then', ['sleep'], ['post']], { timeoutMs: 1 + 500 * Math.random() })
     if (kind === 'hasty-post') return post(path, { timeoutMs: 200, retry: { delayMs: 300 }, headers: { hasty: 'yes' } })
+    if (kind === 'aborted-post') return post(path, { signal: AbortSignal.timeout(200), headers: { hasty: 'yes' } })
     if (kind === 'all') return both([run(left, path + '/0'), run(right, path + '/1')])
     if (kind === 'fallback') return run(left, path + '/0').catch(() => run(right, path + '/1'))
     try {
@@ -63,7 +64,7 @@ const addressOf = (number: number): string => `saga/${number % (sagaCount * 0.75
 function treeOf(random: () => number, depth: number): unknown[] {
   const kinds =
     depth === 0
-      ? ['post', 'post', 'post', 'post', 'sleep', 'ask', 'hasty-ask', 'hasty-post']
+      ? ['post', 'post', 'post', 'post', 'sleep', 'ask', 'hasty-ask', 'hasty-post', 'aborted-post']
       : ['saga', 'saga', 'then', 'all', 'fallback']
   const kind = kinds[Math.floor(random() * kinds.length)]
   return depth === 0 ? [kind] : [kind, treeOf(random, depth - 1), treeOf(random, depth - 1)]

@@ -1,7 +1,8 @@
 import type { FetchAnswer, Listener } from './bridge.js'
 import { causesOf, describeError, log } from './console.js'
-import { Races } from './races.js'
+import { isRequest, Races } from './races.js'
 import type { StartedCall } from './races.js'
+import { Siblings } from './siblings.js'
 
 /** A loop of zero-delay timers must not keep the answers out that it waits for. */
 const deferredInRowMax = 100
@@ -9,10 +10,23 @@ const deferredInRowMax = 100
 /** The errors with which calls were answered. */
 const callErrors = new WeakSet<object>()
 
+interface OpenCall extends StartedCall {
+  readonly listener: Listener
+}
+
+/** See `Progress`. */
+interface News {
+  readonly calls: object[]
+  readonly aborted?: number[]
+  readonly outraced?: number[]
+  readonly siblings?: [number, number][]
+}
+
 /** What a turn waits for. */
 export class OpenCalls {
   readonly races = new Races()
-  readonly #listeners = new Map<number, Listener>()
+  readonly siblings = new Siblings(() => this.#count)
+  readonly #open = new Map<number, OpenCall>()
   /** The calls that the host has not heard of yet. */
   readonly #fresh = new Map<number, StartedCall>()
   readonly #aborted: number[] = []
@@ -20,25 +34,37 @@ export class OpenCalls {
   /** Calls are counted in each turn, so that a turn that runs again finds its answers. */
   #count = 0
   #deferredInRow = 0
+  #isInterrupted = false
 
   get isAwaited(): boolean {
-    return [...this.#listeners.values()].some(({ isOptional }) => isOptional?.() !== true)
+    return [...this.#open.values()].some(({ listener }) => listener.isOptional?.() !== true)
+  }
+
+  /** Whether the host may still be working on a call. */
+  get hasWork(): boolean {
+    return this.#aborted.length > 0 || this.#open.size > 0
+  }
+
+  /** An interruption is thrown into every open call, so a request that is open after one is a reaction to it. */
+  get isCompensating(): boolean {
+    return this.#isInterrupted && [...this.#open.values()].some(isRequest)
   }
 
   /** @returns a function that cancels the call. */
   start(request: object, listener: Listener): () => void {
     const id = this.#count++
-    this.#listeners.set(id, listener)
+    const { op, isAwaited } = request as Required<StartedCall>
+    this.#open.set(id, { id, op, isAwaited, listener })
     this.#fresh.set(id, { id, ...request })
     return () => {
-      if (this.#listeners.delete(id) && !this.#fresh.delete(id)) this.#aborted.push(id)
+      if (this.#open.delete(id) && !this.#fresh.delete(id)) this.#aborted.push(id)
     }
   }
 
   answer(id: number, text: string): void {
-    const listener = this.#listeners.get(id)
+    const listener = this.#open.get(id)?.listener
     if (listener === undefined) return
-    this.#listeners.delete(id)
+    this.#open.delete(id)
     this.races.answered(id)
     const { value, error, name } = JSON.parse(text) as {
       value?: unknown
@@ -49,6 +75,7 @@ export class OpenCalls {
       listener.resolve(value)
       return
     }
+    this.#isInterrupted ||= name === 'CancelledError' || name === 'LimitError'
     const failure = new Error(error)
     if (name !== undefined) failure.name = name
     callErrors.add(failure)
@@ -57,7 +84,7 @@ export class OpenCalls {
 
   feed(id: number, part: string): void {
     this.#deferredInRow = 0
-    this.#listeners.get(id)?.onPart?.(JSON.parse(part) as FetchAnswer)
+    this.#open.get(id)?.listener.onPart?.(JSON.parse(part) as FetchAnswer)
   }
 
   defer(task: () => void): boolean {
@@ -75,17 +102,31 @@ export class OpenCalls {
   }
 
   /** What was started and cancelled since the host last heard. */
-  takeNews(): { calls: object[]; aborted?: number[]; outraced?: number[] } {
+  takeNews({ hasEnded }: { readonly hasEnded: boolean }): News {
     const calls = [...this.#fresh.values()]
     this.#fresh.clear()
     this.#deferredInRow = 0
     const aborted = this.#aborted.splice(0)
-    const outraced = this.races.update(calls, (id) => this.#listeners.has(id))
+    const outraced = this.races.update(calls, (id) => this.#open.has(id))
+    this.siblings.update(calls, this.#open.values())
+    const siblings = this.siblings.leftBehind((id) => hasEnded || this.#mayAwaitFrom(id))
     return {
       calls,
       ...(aborted.length > 0 && { aborted }),
       ...(outraced.length > 0 && { outraced }),
+      ...(siblings.length > 0 && { siblings }),
     }
+  }
+
+  /** Whether a call from this id on is open, other than a deadline or an interval. */
+  #mayAwaitFrom(firstId: number): boolean {
+    for (let id = this.#count - 1; id >= firstId; id -= 1) {
+      const call = this.#open.get(id)
+      if (call === undefined) continue
+      const isTimer = call.op === 'sleep' && call.isAwaited !== true
+      if (!isTimer || call.listener.isOptional?.() !== true) return true
+    }
+    return false
   }
 }
 

@@ -9,7 +9,7 @@ import { host } from './host.js'
 import { dispatch, offersOf } from './offers.js'
 import type { AgentModule } from './offers.js'
 import { fetchDeadline } from './options.js'
-import { watchRaces } from './races.js'
+import { watchPromises } from './races.js'
 import { random, reseed } from './random.js'
 import { current, openCalls, turn } from './turn.js'
 import { mode, resultJson } from './values.js'
@@ -25,6 +25,8 @@ let outcome:
   | undefined
 /** Recorded turns of earlier releases ended when their handler returned, whatever was still open. */
 let endsAtReturn = false
+/** See `Timing.outlivesFailure`. */
+let outlivesFailure = false
 const turnEndListeners: (() => void)[] = []
 
 const bridge: Bridge = {
@@ -46,8 +48,9 @@ export function prepare(seed: string, scriptVersion: string): void {
   mode.isStrict = Number(scriptVersion) >= 1
   mode.refusesHiddenData = Number(scriptVersion) >= 2
   mode.honoursDeadlines = Number(scriptVersion) >= 3
-  if (mode.honoursDeadlines)
-    watchRaces((entrants) => current.turn && openCalls().races.begin(entrants))
+  if (!mode.honoursDeadlines) return
+  watchPromises('race', (entrants) => current.turn && openCalls().races.begin(entrants))
+  watchPromises('all', (entrants) => current.turn && openCalls().siblings.begin(entrants))
 }
 
 export function adopt(exports: AgentModule): void {
@@ -72,6 +75,7 @@ export function begin(messageText: string, seed: string): string {
     isAnswered: false,
   }
   outcome = undefined
+  outlivesFailure = false
   reseed(seed)
   const value = dispatch(agent, message, ctx)
   if (isThenable(value)) {
@@ -82,7 +86,8 @@ export function begin(messageText: string, seed: string): string {
   return endsAtReturn || (current.turn.calls === undefined && rejections.size === 0) ? take() : ''
 }
 
-export function answer(id: string, text: string, elapsedMs: string): void {
+export function answer(id: string, text: string, elapsedMs: string, outlives: string): void {
+  outlivesFailure = outlives === 'true'
   turn().elapsedMs = Number(elapsedMs)
   openCalls().answer(Number(id), text)
 }
@@ -98,17 +103,10 @@ export const runDeferred = (): string => (openCalls().runDeferred() ? 'ran' : ''
 /** To be called when no promise job is left. @returns what came of the turn, or '' after it ran a task that may have queued jobs. */
 export function take(): string {
   const { calls, cancels } = turn()
-  if (outcome !== undefined && 'error' in outcome) {
-    reportRejections()
-    throw new Error(describeError(outcome.error))
-  }
+  if (outcome !== undefined && 'error' in outcome) return takeFailure(outcome.error)
   if (calls?.runDeferred() === true) return ''
-  if (outcome === undefined || (!endsAtReturn && calls?.isAwaited === true))
-    return JSON.stringify({
-      kind: 'waiting',
-      hasReturned: outcome && true,
-      ...openCalls().takeNews(),
-    })
+  if (outcome === undefined) return waitingJson(undefined)
+  if (!endsAtReturn && calls?.isAwaited === true) return waitingJson({ hasReturned: true })
   if (calls !== undefined) for (const listener of turnEndListeners) listener()
   const failedCall = rejections.size === 0 ? undefined : reportRejections()[0]
   if (failedCall !== undefined && !endsAtReturn)
@@ -119,6 +117,22 @@ export function take(): string {
   let sent = ''
   for (const { json } of turn().sends) sent += sent === '' ? json : `,${json}`
   return `{"kind":"done","state":${state},"sends":[${sent}]${rest}${result}}`
+}
+
+function takeFailure(error: unknown): string {
+  const { calls } = turn()
+  // `Promise.all` rejects when its first branch has compensated, and the others must still finish.
+  if (mode.honoursDeadlines && calls?.isCompensating === true)
+    return calls.runDeferred() ? '' : waitingJson(undefined)
+  reportRejections()
+  const failure = describeError(error)
+  if (outlivesFailure && calls?.hasWork === true) return waitingJson({ failure })
+  throw new Error(failure)
+}
+
+function waitingJson(end: { hasReturned: true } | { failure: string } | undefined): string {
+  const news = openCalls().takeNews({ hasEnded: end !== undefined })
+  return JSON.stringify({ kind: 'waiting', ...end, ...news })
 }
 
 /** QuickJS tells of each promise that is rejected without a handler, and again when it gets one. */

@@ -10,14 +10,20 @@ interface Race {
 export interface StartedCall {
   readonly id: number
   readonly op?: string
+  readonly isAwaited?: true
 }
 
-/** Tells of each race over a list, and leaves the race itself as it is. */
-export function watchRaces(onRace: (entrants: readonly unknown[]) => void): void {
-  const race = Reflect.get(Promise, 'race') as (entrants: unknown) => Promise<never>
-  Promise.race = function (this: unknown, entrants: unknown): Promise<never> {
-    if (Array.isArray(entrants)) onRace(entrants)
-    return race.call(this, entrants)
+export const isRequest = ({ op }: StartedCall): boolean => op !== 'sleep' && op !== 'signal'
+
+/** Tells of each `Promise.race` or `Promise.all` over a list, and leaves its result as it is. */
+export function watchPromises(
+  name: 'race' | 'all',
+  onCall: (entrants: readonly unknown[]) => void,
+): void {
+  const combine = Reflect.get(Promise, name) as (entrants: unknown) => Promise<never>
+  Promise[name] = function (this: unknown, entrants: unknown): Promise<never> {
+    if (Array.isArray(entrants)) onCall(entrants)
+    return combine.call(this, entrants)
   }
 }
 
@@ -43,7 +49,7 @@ export class Races {
 
   /** Takes the calls that were started since the last answer. @returns all calls that the agent has gone on without. */
   update(calls: readonly StartedCall[], isOpen: (id: number) => boolean): number[] {
-    const requests = calls.filter(({ op }) => op !== 'sleep' && op !== 'signal').map(({ id }) => id)
+    const requests = calls.filter(isRequest).map(({ id }) => id)
     const timers = calls.filter(({ op }) => op === 'sleep').map(({ id }) => id)
     for (const race of requests.length > 0 ? this.#races : [])
       if (race.state === 'timed-out') race.state = 'overtaken'

@@ -126,6 +126,10 @@ export class OneNode {
     return until(async () => (await this.invocation(id)).status === status)
   }
 
+  async statusAtEnd(id: string): Promise<unknown> {
+    return (await this.http('/v1/invocations/result', { id, timeout_ms: 240_000 })).status
+  }
+
   /** Sends a message. @param id of the invocation that it starts. */
   send(id: string, content: unknown = null): Promise<Reply> {
     const [receiver, message_id] = id.split('@')
