@@ -33,6 +33,7 @@ export type {
   TableFacts,
 } from './console/page-facts.js'
 export type { Mark, MarkKind, Message, Picture, Track } from './console/picture.js'
+export { callerRoleOf } from './admin/entrance.js'
 export type { Caller } from './security/identity.js'
 export type {
   BoundedResource,

@@ -41,7 +41,7 @@ const bodyLimit = 64 * 1024
 export async function createApp(options: AppOptions, subject: AdminSubject): Promise<App> {
   const createFastify = await loadFastify()
   const entrance = new Entrance({ ...options, guard: subject.guard })
-  const app = createFastify({ routerOptions: { maxParamLength: 256 } })
+  const app = createFastify({ routerOptions: { maxParamLength: 2048 } })
   const drain = new HttpDrain()
   app.addHook('onRequest', async (request, reply) => {
     // A node that is stopping is still alive, so probes are answered.

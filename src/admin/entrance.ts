@@ -34,6 +34,11 @@ export interface EntranceOptions {
 }
 
 const callers = new WeakMap<object, Caller>()
+const roles = new WeakMap<object, Caller['role']>()
+
+/** The role of a request's caller, for a route that shows more to some than to others. Undefined on a route that needs no role. */
+export const callerRoleOf = (request: AdminRequest): Caller['role'] | undefined =>
+  roles.get(request.raw)
 
 /** The name of whoever made an audited call. */
 export const authorOf = (request: AdminRequest): string =>
@@ -60,6 +65,7 @@ export class Entrance {
     if (role === 'none') return
     const { authenticate, gate, guard } = this.#options
     const caller = (await authenticate(request)) ?? gate.identify(request.raw)
+    roles.set(request.raw, caller.role)
     // Operators need the status of a node that cannot join.
     if (config.isOwn === true && role === 'observer' && mayDo(caller.role, role)) return
     if (call === undefined) {
