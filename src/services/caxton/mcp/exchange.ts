@@ -10,7 +10,7 @@ import type {
   InputRequiredResult,
   ServerContext,
 } from '@modelcontextprotocol/server'
-import type { CaxtonError } from '../base/errors.js'
+import { CaxtonError } from '../base/errors.js'
 import type { Host } from '../host/host.js'
 import { cancelInvocation } from '../invocations/control.js'
 import { receiverFor, refOfRequest } from '../invocations/requests.js'
@@ -19,8 +19,8 @@ import type { Caller } from '../messages/callers.js'
 import { readQuestion } from '../messages/intake.js'
 import type { CallerQuestion, Notice } from '../sandbox/protocol.js'
 import { addressOf } from '../state/address.js'
-import { invocationId } from '../state/invocations.js'
-import type { Message } from '../state/types.js'
+import { findInvocation, invocationId, isCancelPending } from '../state/invocations.js'
+import type { Message, Waiting } from '../state/types.js'
 
 /** One request of a client. */
 export interface Visit {
@@ -65,7 +65,13 @@ export async function askAgent<Result>(
 export function receiverOf({ host, context }: Visit, agent: string): string {
   const url = context.http?.req?.url
   const key = url === undefined ? null : new URL(url).searchParams.get('key')
-  if (key !== null && key !== '') return addressOf(agent, key)
+  if (key === '')
+    throw new CaxtonError(
+      'ERR_INVALID_MESSAGE',
+      400,
+      'the key in the URL is empty; name one, or leave out ?key=',
+    )
+  if (key !== null) return addressOf(agent, key)
   return receiverFor(host.machine.residents.get(agent)?.agent ?? { name: agent }, context.sessionId)
 }
 
@@ -81,6 +87,8 @@ class Exchange implements Caller {
   >()
   #visit: Visit
   #count = 0
+  /** Present once the client has aborted its request. */
+  #cancellation: Promise<void> | undefined
   #asked: () => void = () => undefined
 
   constructor(visit: Visit, message: Message) {
@@ -97,8 +105,11 @@ class Exchange implements Caller {
     this.#message = message
     callers.here.set(message.message_id, this)
     const answer =
-      this.#accepted?.then(() => router.result(question, answerTimeoutMs)) ??
-      router.ask(question, answerTimeoutMs)
+      this.#accepted?.then(() =>
+        router.result(question, answerTimeoutMs).catch((error: unknown) => {
+          throw withInvocation(error as CaxtonError, message)
+        }),
+      ) ?? router.ask(question, answerTimeoutMs)
     this.#answer = answer.finally(() => callers.here.delete(message.message_id))
   }
 
@@ -145,26 +156,24 @@ class Exchange implements Caller {
       throw new Error(`the MCP client does not offer ${capability}`)
     }
     if (session === undefined) return this.#require({ method, params } as InputRequest)
-    return mcpReq.send({ method, params }, { timeout: questionTimeoutMs, signal: mcpReq.signal })
+    try {
+      return await mcpReq.send(
+        { method, params },
+        { timeout: questionTimeoutMs, signal: mcpReq.signal },
+      )
+    } catch (error) {
+      // The turn throws the cancellation here. If this error came first, the cancellation would hit the compensation.
+      if (await this.#isCancelPending()) await this.#answer
+      throw error
+    }
   }
 
   /** Passes a cancellation on for as long as the current request waits. */
   async #cancellable<Result>(waiting: Promise<Result>): Promise<Result> {
     const visit = this.#visit
     const { signal } = visit.context.mcpReq
-    const id = invocationId(refOfRequest(this.#message))
     const cancel = (): void => {
-      this.#accepted
-        ?.then(async () => {
-          if (!visit.isCancelled()) return
-          await visit.host.partition.read(() => 0, { anywhere: true })
-          await cancelInvocation(visit.host, id)
-        })
-        .catch((error: unknown) => {
-          const { code, message } = error as CaxtonError
-          if (code !== 'ERR_NO_INVOCATION')
-            visit.host.events.tell('warning', `${id} was not cancelled: ${message}`)
-        })
+      this.#cancellation = this.#cancel(visit)
     }
     if (signal.aborted) cancel()
     signal.addEventListener('abort', cancel)
@@ -172,6 +181,35 @@ class Exchange implements Caller {
       return await waiting
     } finally {
       signal.removeEventListener('abort', cancel)
+    }
+  }
+
+  async #isCancelPending(): Promise<boolean> {
+    if (this.#cancellation === undefined) return false
+    await this.#cancellation
+    return isCancelPending(await this.#readWaiting())
+  }
+
+  #readWaiting(): Promise<Waiting | undefined> {
+    const ref = refOfRequest(this.#message)
+    return this.#visit.host.partition.read(
+      ({ residents }) => findInvocation(residents, ref)?.waiting,
+      { anywhere: true },
+    )
+  }
+
+  async #cancel({ host, isCancelled }: Visit): Promise<void> {
+    if (this.#accepted === undefined) return
+    const id = invocationId(refOfRequest(this.#message))
+    try {
+      await this.#accepted
+      // A turn that has made calls under the rules before format 3 would end without its compensation.
+      if (isCancelled() && (await this.#readWaiting())?.answers === undefined)
+        await cancelInvocation(host, id)
+    } catch (error) {
+      const { code, message } = error as CaxtonError
+      if (code !== 'ERR_NO_INVOCATION')
+        host.events.tell('warning', `${id} was not cancelled: ${message}`)
     }
   }
 
@@ -192,6 +230,14 @@ class Exchange implements Caller {
       this.#asked()
     })
   }
+}
+
+/** MCP has no working tasks and no message ids, so a client that took this for a failure would have the effect twice. */
+function withInvocation(error: CaxtonError, message: Message): CaxtonError {
+  if (error.code !== 'ERR_UNREACHABLE' && error.code !== 'ERR_NO_ANSWER') return error
+  const id = invocationId(refOfRequest(message))
+  const text = `${error.message}. The call is still running, so do not repeat it; POST /v1/invocations/result returns its result for the id ${id}`
+  return new CaxtonError(error.code, error.status, text)
 }
 
 /** @throws the reason when the agent's turn failed. */
