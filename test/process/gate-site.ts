@@ -78,6 +78,17 @@ export class GateSite extends ProcessCluster {
     return response.status
   }
 
+  async post(caller: string, url: string, body: object): Promise<unknown> {
+    const response = await this.#http.request(`https://127.0.0.1:${this.ports[0]}${url}`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify(body),
+      tls: await this.#tls(caller),
+      retryStale: true,
+    })
+    return JSON.parse(await response.text())
+  }
+
   /** For each role, `ok` if the gate lets the caller at all of its routes; else the statuses. */
   async access(caller: string | null, headers = {}): Promise<Partial<Record<Role, string>>> {
     const result: Partial<Record<Role, string>> = {}

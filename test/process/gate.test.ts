@@ -179,3 +179,17 @@ test.serial("craton without authentication refuses other sites' pages", async (t
     ],
   )
 })
+
+test.serial("caxton lists other contexts' A2A tasks only for an administrator", async (t) => {
+  const site = await GateSite.create(t, caxton)
+  await site.start()
+  const agents = [{ name: 'desk', code: btoa(`export default () => 'hello'`) }]
+  await site.post('admin/ann', '/v1/agents', { agents })
+  await site.post('client/till', '/v1/ask', { receiver: 'desk', conversation_id: 'own' })
+  const list = (caller: string, params = {}): Promise<unknown> =>
+    site.post(caller, '/a2a/desk', { jsonrpc: '2.0', id: 1, method: 'ListTasks', params })
+
+  t.like(await list('admin/ann'), { result: { totalSize: 1 } })
+  t.like(await list('client/till', { contextId: 'own' }), { result: { totalSize: 1 } })
+  t.like(await list('client/till'), { result: { totalSize: 0 } })
+})

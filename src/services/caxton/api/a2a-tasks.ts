@@ -1,5 +1,5 @@
 /** A2A tasks are invocations: any node knows them, and they outlast its restart. */
-import { hash, randomUUID } from 'node:crypto'
+import { randomUUID } from 'node:crypto'
 import { Message, Task, TaskState } from '@a2a-js/sdk'
 import type {
   AgentCard,
@@ -23,6 +23,7 @@ import { cancelInvocation } from '../invocations/control.js'
 import { allInvocations, conversationOf, lookUp, refOf } from '../invocations/report.js'
 import type { Found } from '../invocations/report.js'
 import {
+  conversationFor,
   receiverFor,
   refOfRequest,
   scopedToConversation,
@@ -44,7 +45,10 @@ interface TaskIds {
 export interface TaskRequest {
   readonly host: Host
   readonly agent: Agent
+  readonly isAdmin: boolean
   readonly isConnected: () => boolean
+  /** Marks the response as one after which the request should be repeated. */
+  readonly onUnavailable: () => void
 }
 
 /** A client that asks to return immediately still gets a reply that comes within this time. */
@@ -60,13 +64,13 @@ const notUsed = (): Promise<void> => Promise.reject(new UnsupportedOperationErro
 export class TaskHandler extends DefaultRequestHandler {
   readonly #host: Host
   readonly #agent: Agent
-  readonly #isConnected: () => boolean
+  readonly #request: TaskRequest
 
-  constructor({ host, agent, isConnected }: TaskRequest, card: AgentCard) {
+  constructor(request: TaskRequest, card: AgentCard) {
     super(card, new InMemoryTaskStore(), { execute: notUsed, cancelTask: notUsed })
-    this.#host = host
-    this.#agent = agent
-    this.#isConnected = isConnected
+    this.#host = request.host
+    this.#agent = request.agent
+    this.#request = request
   }
 
   /** A reply that comes in time is an A2A message, and anything else a task. */
@@ -85,11 +89,12 @@ export class TaskHandler extends DefaultRequestHandler {
       includesJson(configuration?.acceptedOutputModes ?? []) ||
       message.parts.some((part) => part.content?.$case === 'data')
     const content = contentOfParts(message.parts, '')
-    const contextId = message.contextId === '' ? this.#newContextId(message) : message.contextId
-    const receiver = receiverFor(this.#agent, contextId)
+    let { contextId } = message
     try {
+      if (contextId === '')
+        contextId = await conversationFor(this.#host, this.#agent, message.messageId, message.parts)
       const given = readQuestion({
-        receiver,
+        receiver: receiverFor(this.#agent, contextId),
         content,
         conversation_id: contextId,
         message_id: message.messageId,
@@ -105,7 +110,11 @@ export class TaskHandler extends DefaultRequestHandler {
       const text = `${error.code}: ${error.message}`
       if (error.status < 500)
         throw new RequestMalformedError(`${text}; ${error.help ?? 'correct the request'}`)
-      throw new Error(`${text}; repeat the request with the same messageId`, { cause: error })
+      this.#request.onUnavailable()
+      const context = contextId === message.contextId ? '' : `, and the contextId ${contextId}`
+      throw new Error(`${text}; repeat the request with the same messageId${context}`, {
+        cause: error,
+      })
     }
   }
 
@@ -117,6 +126,13 @@ export class TaskHandler extends DefaultRequestHandler {
       throw new RequestMalformedError(
         `pageSize must be from 1 to ${pageSizes.max}, and statusTimestampAfter an ISO 8601 time`,
       )
+    if (status === TaskState.UNRECOGNIZED || !/^(\d+ .+)?$/s.test(pageToken))
+      throw new RequestMalformedError(
+        'status must be a task state, and pageToken the nextPageToken of an earlier response',
+      )
+    // The id of a context is all that separates its client from the others.
+    if (contextId === '' && (!this.#request.isAdmin || this.#agent.sessionKeys === true))
+      return { tasks: [], nextPageToken: '', pageSize, totalSize: 0 }
     const all = await this.#host.partition.read(
       (machine) => allInvocations(machine, this.#agent.name),
       { anywhere: true },
@@ -161,12 +177,6 @@ export class TaskHandler extends DefaultRequestHandler {
     return task
   }
 
-  /** A repeated message gets the same context, and so has its effect once. A context with state of its own must be unguessable. */
-  #newContextId({ messageId, parts }: Message): string {
-    if (this.#agent.sessionKeys === true) return randomUUID()
-    return hash('sha256', JSON.stringify([this.#agent.id, messageId, parts])).slice(0, 32)
-  }
-
   /** @returns no reply if the task is still working when the client or this node stops waiting. */
   async #ask(
     given: Reply,
@@ -190,7 +200,7 @@ export class TaskHandler extends DefaultRequestHandler {
         if (code === 'ERR_UNREACHABLE') break
         if (code !== 'ERR_NO_ANSWER') throw error
       }
-    } while (isBlocking && this.#isConnected())
+    } while (isBlocking && this.#request.isConnected())
     return { question }
   }
 

@@ -7,12 +7,14 @@ import {
   UnauthenticatedUser,
   validateVersion,
 } from '@a2a-js/sdk/server'
+import { callerRoleOf } from 'clustor/admin'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { isRecord, isText } from '../base/json.js'
 import type { Host } from '../host/host.js'
 import type { Agent } from '../state/types.js'
 import { version } from '../version.js'
 import { TaskHandler } from './a2a-tasks.js'
+import type { TaskRequest } from './a2a-tasks.js'
 import { residentOf } from './agents.js'
 
 const legacyVersion = '0.3'
@@ -30,11 +32,17 @@ export function a2aRoutes(host: Host, app: FastifyInstance): void {
     const isCurrent = request.headers['a2a-version'] === A2A_PROTOCOL_VERSION
     return { ...(AgentCard.toJSON(card) as object), ...(isCurrent ? {} : legacy) }
   })
-  app.post<{ Params: { name: string } }>('/a2a/:name', (request) => {
+  app.post<{ Params: { name: string } }>('/a2a/:name', (request, reply) => {
     const { agent } = residentOf(host, request.params.name)
     const card = cardOf(agent, request)
-    const isConnected = (): boolean => !request.socket.destroyed
-    return answer(request, card, new TaskHandler({ host, agent, isConnected }, card))
+    const given: TaskRequest = {
+      host,
+      agent,
+      isAdmin: callerRoleOf(request) === 'admin',
+      isConnected: () => !request.socket.destroyed,
+      onUnavailable: () => void reply.code(503),
+    }
+    return answer(request, card, new TaskHandler(given, card))
   })
 }
 

@@ -16,6 +16,7 @@ import { contentOfParts, includesJson, partsOfContent } from './parts.js'
 
 const legacyCompat = { enabled: true }
 const bindings = ['JSONRPC', 'HTTP+JSON']
+const cancelPausesMs = [500, 1_000, 2_000]
 const pollMsMin = 100
 const pollMsMax = 2_000
 
@@ -90,14 +91,27 @@ export async function cancelTask(
   connection: Connection,
 ): Promise<void> {
   const client = await clientOf(endpoint, connection)
-  const task = await client.cancelTask(
-    { id, tenant: '', metadata: {} },
-    { signal: connection.signal },
-  )
+  const { signal } = connection
+  const request = async ([pauseMs, ...later]: number[]): Promise<Task> => {
+    try {
+      return await client.cancelTask({ id, tenant: '', metadata: {} }, { signal })
+    } catch (error) {
+      if (pauseMs === undefined || isRefusal(error)) throw error
+      await delay(pauseMs, undefined, { signal })
+      return request(later)
+    }
+  }
+  const task = await request(cancelPausesMs)
   if (isRunning(await follow(client, task, connection))) throw new Error('it is still working')
 }
 
-function clientOf(endpoint: A2aEndpoint, { fetch: fetchImpl }: Connection): Promise<Client> {
+function clientOf(endpoint: A2aEndpoint, { fetch }: Connection): Promise<Client> {
+  // The SDK drops the status of a response that holds a JSON-RPC error.
+  const fetchImpl: typeof fetch = async (target, init) => {
+    const response = await fetch(target, init)
+    if (response.status !== 429 && response.status !== 503) return response
+    throw new Error(`status ${response.status}: ${await response.text()}`)
+  }
   const options = { fetchImpl, legacyCompat }
   // eslint-disable-next-line @typescript-eslint/no-unsafe-class-instance-assignment -- The SDK declares its options as classes, but does not export them all.
   const transports = [new JsonRpcTransportFactory(options), new RestTransportFactory(options)]

@@ -12,7 +12,7 @@ export type PackedMessage = [
   conversation: string,
   inReplyTo: string | null,
   ask: boolean,
-  rare?: Pick<Message, 'due' | 'caller' | 'waiting' | 'during' | 'timer'>,
+  rare?: Pick<Message, 'due' | 'caller' | 'waiting' | 'during' | 'timer' | 'alias'>,
 ]
 
 export type PackedTurn = [
@@ -101,7 +101,7 @@ function unpackCommand(packed: PackedCommand): Command {
 }
 
 export function packMessage(message: Message): PackedMessage {
-  const { due, caller, waiting, during, timer } = message
+  const { due, caller, waiting, during, timer, alias } = message
   const packed: PackedMessage = [
     message.message_id,
     message.performative,
@@ -112,8 +112,8 @@ export function packMessage(message: Message): PackedMessage {
     message.in_reply_to ?? null,
     message.ask === true,
   ]
-  if ((due ?? caller ?? waiting ?? during) !== undefined)
-    packed[8] = { due, caller, waiting, during, timer }
+  if ((due ?? caller ?? waiting ?? during ?? alias) !== undefined)
+    packed[8] = { due, caller, waiting, during, timer, alias }
   return packed
 }
 

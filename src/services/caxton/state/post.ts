@@ -352,7 +352,11 @@ export class Post {
   }
 
   #remember(message: Message, format: Format): Lineage {
-    const { message_id: id, receiver, during } = message
+    const { message_id: id, receiver, during, alias } = message
+    if (alias !== undefined && !this.known.has(alias, receiver)) {
+      this.known.add(alias, receiver)
+      this.#records?.countAccepted()
+    }
     const isUnique = format === undefined || (during !== undefined && !this.known.has(id))
     this.known.add(id, isUnique ? undefined : receiver)
     const generation = this.#records?.countAccepted()

@@ -44,6 +44,8 @@ export interface Message {
   readonly due?: number | undefined
   /** The id by which its receiver, who set it, can cancel a delayed message. */
   readonly timer?: string | undefined
+  /** A second id that is remembered if this message is accepted. Since format 4. */
+  readonly alias?: string | undefined
   /** The node at which an MCP client waits for this message's turn. */
   readonly caller?: string | undefined
 }

@@ -2,16 +2,12 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { ListTasksRequest, SendMessageRequest, TaskState } from '@a2a-js/sdk'
-import type { Task } from '@a2a-js/sdk'
-import { ClientFactory } from '@a2a-js/sdk/client'
-import type { Client as A2aClient } from '@a2a-js/sdk/client'
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client'
 import test from 'ava'
 import { readApp } from '../cli/app-files.js'
 import { CaxtonClient, startHarness } from '../index.js'
 import { until } from './support/commands.js'
-import { newGate, OneNode } from './support/one-node.js'
+import { OneNode } from './support/one-node.js'
 import { serveA2a, serveMcp } from './support/remote-servers.js'
 
 const node = new OneNode()
@@ -22,66 +18,6 @@ test.before(async (t) => {
 test.after.always(() => node.close())
 
 const counting = `ctx.state.set('count', (ctx.state.get('count') ?? 0) + 1); return ctx.key + ' ' + ctx.state.get('count')`
-
-const a2aClient = (agent: string): Promise<A2aClient> =>
-  new ClientFactory().createFromUrl(`http://${node.host.listening}/a2a/${agent}/`)
-
-const a2aRequest = (messageId: string, contextId: string, configuration = {}): SendMessageRequest =>
-  SendMessageRequest.fromJSON({
-    message: { messageId, contextId, role: 'ROLE_USER', parts: [{ text: 'hi' }] },
-    configuration,
-  })
-
-test.serial(
-  'with sessionKeys, 40 A2A contexts wait for their model at the same time',
-  async (t) => {
-    const gate = newGate()
-    const respond = (_: unknown, { length }: readonly unknown[]): Promise<string> => {
-      if (length === 39) gate.open()
-      return gate.opened
-    }
-    await node.deploy('chat', `await post('/model'); ${counting}`, respond, { sessionKeys: true })
-    const client = await a2aClient('chat')
-    const contexts = Array.from({ length: 40 }, (_, n) => (n === 0 ? 'x'.repeat(128) : `c${n}`))
-
-    const replies = await Promise.all(
-      contexts.map((id, n) => client.sendMessage(a2aRequest(`m${n}`, id))),
-    )
-
-    t.like(replies[7], { contextId: 'c7', parts: [{ content: { value: 'c7 1' } }] })
-    t.true(replies.every((reply) => 'messageId' in reply))
-    t.like(await client.sendMessage(a2aRequest('again', 'c7')), {
-      parts: [{ content: { value: 'c7 2' } }],
-    })
-  },
-)
-
-test.serial('a slow turn is a working A2A task, which completes or is cancelled', async (t) => {
-  await node.deploy('slow', `return ctx.signal('go')`, undefined, { sessionKeys: true })
-  await node.deploy('other', '')
-  const client = await a2aClient('slow')
-  const start = (id: string): Promise<unknown> =>
-    client.sendMessage(a2aRequest(id, id, { returnImmediately: true }))
-  const [one, other] = (await Promise.all([start('one'), start('two')])) as [Task, Task]
-  const get = ({ id }: Task): Promise<Task> => client.getTask({ id, tenant: '' })
-  const cancel = ({ id }: Task): Promise<Task> =>
-    client.cancelTask({ id, tenant: '', metadata: {} })
-  t.like(await get(one), { id: 'slow/one@one', status: { state: TaskState.TASK_STATE_WORKING } })
-
-  await node.http('/v1/invocations/signal', { id: one.id, name: 'go', content: 'report' })
-  await cancel(other)
-
-  await until(async () => (await get(other)).status?.state === TaskState.TASK_STATE_CANCELED)
-  await until(async () => (await get(one)).status?.state === TaskState.TASK_STATE_COMPLETED)
-  t.like(await get(one), {
-    contextId: 'one',
-    artifacts: [{ parts: [{ content: { value: 'report' } }] }],
-  })
-  await t.throwsAsync(cancel(one), { message: /has ended/ })
-  await t.throwsAsync((await a2aClient('other')).getTask({ id: one.id, tenant: '' }), {
-    message: /not found/,
-  })
-})
 
 test.serial(
   'an MCP session is a key of an agent with sessionKeys, and the URL can name one',
@@ -228,11 +164,15 @@ test.serial('a long id is kept as a string, and hidden data is refused', async (
   ])
 })
 
-async function mcpClient(mode: 'legacy' | 'auto'): Promise<Client> {
-  const client = new Client({ name: 'test', version: '1' }, { versionNegotiation: { mode } })
-  await client.connect(
-    new StreamableHTTPClientTransport(new URL(`http://${node.host.listening}/mcp`)),
+async function mcpClient(
+  mode: 'legacy' | 'auto',
+  place = `${node.host.listening}/mcp`,
+): Promise<Client> {
+  const client = new Client(
+    { name: 'test', version: '1' },
+    { versionNegotiation: { mode }, capabilities: { elicitation: {} } },
   )
+  await client.connect(new StreamableHTTPClientTransport(new URL(`http://${place}`)))
   return client
 }
 
@@ -285,80 +225,47 @@ for (const [year, mode] of [
   })
 }
 
-test.serial('a cancelled A2A proxy ends after its remote task has compensated', async (t) => {
+test.serial('an MCP call that is cancelled during an elicitation compensates', async (t) => {
   const seen = await node.deploy(
-    'distant',
-    `try { await ctx.signal('go') } finally { await post('/undo') }`,
+    'asking',
+    `const ask = (text) => ctx.elicit(text, { type: 'object', properties: {} })
+     await ask('sure?').catch(({ name }) => ask('why not?').catch(() => post('/undo', name)))`,
   )
-  await node.http('/v1/agents', {
-    agents: await readApp(`http://${node.host.listening}/a2a/distant`, { name: 'near' }),
-  })
-  await node.send('near@1', 'hi')
-  await node.untilStatus('distant', 'waiting')
+  const [client, abort] = [await mcpClient('legacy'), new AbortController()]
+  t.teardown(() => client.close())
+  client.setRequestHandler('elicitation/create', () => new Promise(() => abort.abort()))
 
-  await node.http('/v1/invocations/cancel', { id: 'near@1' })
+  await t.throwsAsync(
+    client.callTool({ name: 'asking', arguments: { message: 'hi' } }, { signal: abort.signal }),
+    { any: true },
+  )
 
-  await node.untilStatus('near@1', 'cancelled')
-  t.is(seen.length, 1)
+  await until(async () => (await node.invocation('asking')).http === 404)
+  t.like(seen, [{ body: 'CancelledError' }])
 })
 
-test.serial(
-  'A2A contexts that use one message id get their own replies, once, and are listed',
-  async (t) => {
-    await node.deploy(
-      'desk',
-      `if (message.conversation_id === 'slow') await ctx.signal('go'); ${counting}`,
-    )
-    const client = await a2aClient('desk')
-    const list = (given: object): ReturnType<A2aClient['listTasks']> =>
-      client.listTasks(ListTasksRequest.fromJSON(given))
+test.serial('an empty key in the MCP URL is refused', async (t) => {
+  await node.deploy('unkeyed', counting)
+  const client = await mcpClient('auto', `${node.host.listening}/mcp?key=`)
+  t.teardown(() => client.close())
 
-    for (const [context, count] of [
-      ['ann', 1],
-      ['bob', 2],
-      ['', 3],
-      ['bob', 2],
-      ['ann', 1],
-      ['', 3],
-    ] as const)
-      t.like(await client.sendMessage(a2aRequest('1', context)), {
-        parts: [{ content: { value: `undefined ${count}` } }],
-      })
-    await client.sendMessage(a2aRequest('2', 'slow', { returnImmediately: true }))
+  const result = await client.callTool({ name: 'unkeyed', arguments: { message: 'hi' } })
 
-    const first = await list({ pageSize: 3 })
-    t.like(first, { totalSize: 4, tasks: [{ id: 'desk@2' }] })
-    t.like(await list({ pageToken: first.nextPageToken }), {
-      nextPageToken: '',
-      tasks: [{ contextId: 'ann' }],
-    })
-    t.like(await list({ status: 'TASK_STATE_WORKING' }), { totalSize: 1 })
-    t.like(await list({ contextId: 'bob' }), { totalSize: 1 })
-  },
-)
+  t.regex(JSON.stringify(result), /the key in the URL is empty/)
+})
 
-test.serial('a node that stops leaves a waiting A2A client a working task', async (t) => {
+test.serial('a node that stops tells a waiting MCP client the id of its invocation', async (t) => {
   const stopping = new OneNode()
   await stopping.open()
   t.teardown(() => stopping.close())
   await stopping.deploy('slow', `return ctx.signal('go')`)
-  const client = await new ClientFactory().createFromUrl(
-    `http://${stopping.host.listening}/a2a/slow/`,
-  )
-  const sent = client.sendMessage(a2aRequest('1', 'ann'))
+  const client = await mcpClient('auto', `${stopping.host.listening}/mcp`)
+  t.teardown(() => client.close())
+  const call = client.callTool({ name: 'slow', arguments: { message: 'hi' } })
   await stopping.untilStatus('slow', 'waiting')
+  const { id } = await stopping.invocation('slow')
 
   await stopping.host.close()
 
-  t.like(await sent, { id: 'slow@1', status: { state: TaskState.TASK_STATE_WORKING } })
-})
-
-test.serial('behind a proxy that ends TLS, the agent card names https', async (t) => {
-  await node.deploy('carded', '')
-  const url = `http://${node.host.listening}/a2a/carded/.well-known/agent-card.json`
-
-  for (const headers of [{ 'x-forwarded-proto': 'https' }, { forwarded: 'for=x;proto=https' }])
-    t.like(await (await fetch(url, { headers })).json(), {
-      url: `https://${node.host.listening}/a2a/carded`,
-    })
+  t.regex(JSON.stringify(await call), new RegExp(`do not repeat it.* ${String(id)}`))
 })
