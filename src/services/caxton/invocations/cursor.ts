@@ -67,10 +67,16 @@ export class Cursor {
     if (hasReturned === true) this.#returnedAt ??= this.#position
     const { steps, replayedAt } = indexOf(this.#read())
     // The agent's clock lags after a replay, a suspension or a takeover. That must not use up the time of a new request.
-    const hasRequest = calls.some(({ op }) => op !== 'sleep' && op !== 'signal')
-    const now = Math.max(this.#clock, replayedAt, hasRequest ? this.#runStartedAt : 0)
+    const now = Math.max(this.#clock, replayedAt, this.#runStartedAt)
+    const hasRequest = calls.some(
+      ({ op }, at) =>
+        op !== 'sleep' && op !== 'signal' && steps[this.#stepCount + at]?.isReopened !== false,
+    )
     for (const call of calls) {
-      const entry = this.#entryOf(call, now)
+      // The timer of an `AbortSignal` may be older than the request that it limits.
+      const isTimer = call.op === 'sleep' && call.isAwaited !== true
+      const since = Math.max(this.#clock, isTimer ? replayedAt : 0)
+      const entry = this.#entryOf(call, hasRequest ? now : since)
       const recorded = steps[entry.step]
       // A question that was delivered cannot be changed, whereas a request that failed is sent again.
       const mayDiffer = recorded?.isReopened === true && call.op !== 'ask'

@@ -75,9 +75,16 @@ export class InvocationRun {
 
   /** The run is over and its sandbox will be dropped, so nothing else that the timer causes has an effect. */
   async #tryTimer({ id }: Call): Promise<readonly number[]> {
-    const ran = await this.#answer({ id, answer: '{"value":null}', timing: { at: Date.now() } })
-    if (ran?.kind === 'done') return [...this.#cursor.open.values()].map((call) => call.id)
-    return ran?.kind === 'waiting' ? (ran.aborted ?? []) : []
+    const timer = { id, answer: '{"value":null}', timing: { at: Date.now() } }
+    const aborted: number[] = []
+    // An answer that has been recorded since may clear the timer.
+    for (let given: Given | undefined; given !== timer;) {
+      given = this.#cursor.next() ?? timer
+      const ran = await this.#answer(given)
+      if (ran?.kind === 'done') return [...this.#cursor.open.values()].map((call) => call.id)
+      if (ran?.kind === 'waiting') aborted.push(...(ran.aborted ?? []))
+    }
+    return aborted
   }
 
   #answer({ id, answer, timing }: Given): Promise<Ran | null> {

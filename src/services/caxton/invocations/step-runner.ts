@@ -109,6 +109,7 @@ export class StepRunner {
       return this.#record(unrecorded)
     }
     const action = nextAction(this.#situationOf(cursor, waiting))
+    if (action.kind !== 'attempt') this.#fresh.clear()
     switch (action.kind) {
       case 'end':
         return 'cancelled'
@@ -122,7 +123,6 @@ export class StepRunner {
         for (const step of action.steps) this.#start(step, open.get(step) as SentCall)
         return null
       case 'wait':
-        this.#fresh.clear()
         return this.#wait(waiting, open, action.until)
     }
   }
@@ -167,9 +167,10 @@ export class StepRunner {
       new Set([...open].filter(([step, call]) => test(step, call)).map(([step]) => step))
     // An agent that waits for nothing else wants the losers of its race after all.
     const losers = outraced.length < open.size || returnedAt !== undefined ? outraced : []
-    // A turn that returns makes the first attempt of every call. In a replay, that would be a repetition.
-    const holdsSiblings = returnedAt === undefined || indexOf(waiting.journal).replayedAt > 0
-    const leftBehind = new Set([...losers, ...(holdsSiblings ? siblings : [])])
+    // A turn that returns still makes the first attempt of every call.
+    const isHeld = (step: number): boolean =>
+      returnedAt === undefined || this.#stepOf(step)?.hasFailedBefore === true
+    const leftBehind = new Set([...losers, ...siblings.filter(isHeld)])
     return {
       now: Date.now(),
       waiting,

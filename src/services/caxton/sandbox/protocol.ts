@@ -119,7 +119,7 @@ export type Progress =
       readonly aborted?: readonly number[] | undefined
       /** Open calls that have lost a race against a timer, and that another request has followed. */
       readonly outraced?: readonly number[] | undefined
-      /** The calls of each `Promise.all` that has rejected, and that another request has followed. */
+      /** The calls of each `Promise.all` that has rejected, while a later request is open, or once the handler has ended after one. */
       readonly siblings?: readonly IdRange[] | undefined
       /** What the handler has thrown; see `Timing.outlivesFailure`. Its new calls are not made. */
       readonly failure?: string

@@ -95,6 +95,8 @@ export interface Step {
   answer?: (AnswerEntry & { readonly position: number }) | undefined
   /** A replay has opened the step again, and its call has not been recorded since. */
   isReopened: boolean
+  /** An attempt failed before that replay. */
+  hasFailedBefore?: boolean
 }
 
 /** What the calls of one turn may be answered in all. */
@@ -182,14 +184,13 @@ export class JournalIndex {
   /** No effect depends on a failure that no call has followed, so a replay may try that step again. The clock catches up at the last
    *  answer that stays, so that the repeated requests carry a current time. */
   #reopen(at: number): void {
-    const timeouts = this.#timeouts()
+    const failures = this.#failures()
     let last = 0
     for (const step of this.steps) {
       const { answer } = step
-      const hasFailed =
-        answer?.outcome === 'failed' || answer?.outcome === 'cancelled' || timeouts.has(step)
-      if (answer === undefined || (hasFailed && answer.position > this.actedOn))
+      if (answer === undefined || (failures.has(step) && answer.position > this.actedOn))
         Object.assign(step, {
+          hasFailedBefore: step.hasFailedBefore === true || (answer ?? step.retry) !== undefined,
           answer: undefined,
           retry: undefined,
           abort: undefined,
@@ -202,14 +203,22 @@ export class JournalIndex {
     this.isCancelled = false
   }
 
-  /** The timers that were set no later than a request that has no answer, as by `AbortSignal.timeout`. If a replay kept them, they
-   *  would abort that request again. Only requests of format 4 have a key, so earlier journals have no such timers. */
-  #timeouts(): Set<Step> {
-    const request = this.steps.findLast(
-      ({ call, answer }) => call.key !== undefined && answer === undefined,
+  /** The steps whose answers a replay may discard. */
+  #failures(): Set<Step> {
+    const { steps, actedOn } = this
+    const failed = steps.filter(({ answer }) => answer?.outcome === 'failed')
+    const cancelled = steps.filter(({ answer }) => answer?.outcome === 'cancelled')
+    if (this.keySeed === undefined) return new Set([...failed, ...cancelled])
+    // A cancellation that the agent has acted on stays for all of its calls.
+    const staysCancelled = cancelled.some(({ answer }) => (answer?.position ?? 0) <= actedOn)
+    // If a timer has aborted one of the last requests, as that of `AbortSignal.timeout` does, it would do so again.
+    const hasTimedOut = steps.some(
+      ({ call, answer }) => call.key !== undefined && answer === undefined && call.after >= actedOn,
     )
-    const latest = request?.call.after ?? -1
-    return new Set(this.steps.filter(({ call }) => call.target === 'sleep' && call.after <= latest))
+    const timers = steps.filter(
+      ({ call, answer }) => hasTimedOut && call.target === 'sleep' && answer?.outcome === undefined,
+    )
+    return new Set([...failed, ...(staysCancelled ? [] : cancelled), ...timers])
   }
 }
 

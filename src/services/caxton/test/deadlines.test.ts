@@ -17,6 +17,11 @@ test.after.always(() => node.close())
 const cancel = (id: string): Promise<unknown> => node.http('/v1/invocations/cancel', { id })
 const hang = (): Promise<string> => newGate().opened
 
+function dueOf(address: string, step: number): number {
+  const found = findInvocation(node.host.machine.residents, { address, message: 'm' })
+  return Number(indexOf(found?.waiting.journal).steps[step]?.call.due)
+}
+
 test('every call honours its deadline, and an unknown option gets a warning', async (t) => {
   const respond = ({ path }: Seen): typeof busy | Promise<string> =>
     path === '/busy' ? busy : newGate().opened
@@ -117,8 +122,22 @@ test('a suspension does not use up the deadline of the next request', async (t) 
   await node.http('/v1/agents/rested/resume', {})
 
   await until(() => seen.length === 2)
-  const found = findInvocation(node.host.machine.residents, { address: 'rested', message: 'm' })
-  t.true(Number(indexOf(found?.waiting.journal).steps[1]?.call.due) >= resumedAt + 864e5)
+  t.true(dueOf('rested', 1) >= resumedAt + 864e5)
+})
+
+test('a replay does not prolong a sleep that began before the failed request', async (t) => {
+  const dues: unknown[] = []
+  await node.deploy(
+    'auction',
+    `const end = ctx.sleep(864e5); await post('/open'); if (!(await post('/announce')).ok) throw new Error('refused'); await end`,
+    ({ path }) => (path === '/announce' && dues.push(dueOf('auction', 0)) === 1 ? 402 : 'ok'),
+  )
+  await node.ask('auction', null, { message_id: 'm' })
+
+  await node.http('/v1/queues/replay', { app: 'auction' })
+
+  await until(() => dues.length === 2)
+  t.true(Number(dues[1]) <= Number(dues[0]))
 })
 
 const deadlines = {

@@ -1,8 +1,9 @@
+import { setTimeout } from 'node:timers/promises'
 import test from 'ava'
 import { until } from './support/commands.js'
 import { newGate, OneNode } from './support/one-node.js'
 import type { Seen } from './support/one-node.js'
-import { callsOf, saga } from './support/sagas.js'
+import { busy, callsOf, saga } from './support/sagas.js'
 
 const node = new OneNode()
 test.before(async (t) => {
@@ -33,15 +34,20 @@ for (const [name, sibling] of Object.entries(siblings)) {
     const seen = await node.deploy(
       name,
       `${helpers}
-       try { await Promise.all([${sibling}, must('/bad')]) } catch { await post('/undo'); await ctx.signal('never') }`,
-      ({ path }) => (path === '/down' ? 503 : path === '/bad' ? gate.opened.then(() => 402) : 'ok'),
+       try { await Promise.all([${sibling}, must('/bad')]) } catch { await post('/undo'); await post('/notify') }`,
+      ({ path }) =>
+        path === '/down'
+          ? 503
+          : path === '/bad'
+            ? gate.opened.then(() => 402)
+            : setTimeout(300, 'ok'),
     )
     await node.send(`${name}@m`)
     await until(() => countOf(seen, '/down') > 0)
 
     gate.open()
 
-    await until(() => countOf(seen, '/undo') === 1 && !node.host.pool.has(name))
+    await node.statusAtEnd(`${name}@m`)
     // One attempt may have been under way.
     t.true(countOf(seen.slice(callsOf(seen).indexOf('/undo')), '/down') <= 1)
   })
@@ -54,7 +60,7 @@ test('a request of a rejected Promise.all is retried once the agent awaits it ag
      ctx.signal('never'); await post('/start')
      const job = must('/down', often)
      try { await Promise.all([job, must('/bad')]) } catch { await must('/log', { signal: AbortSignal.timeout(864e5) }) }
-     return job.then(() => 'done')`,
+     return Promise.race([job, ctx.signal('stop')]).then(() => 'done')`,
     ({ path }, earlier) => {
       if (path !== '/down') return path === '/bad' ? 402 : 'ok'
       const logged = callsOf(earlier).indexOf('/log')
@@ -65,16 +71,52 @@ test('a request of a rejected Promise.all is retried once the agent awaits it ag
   t.is(await node.ask('again'), 'done')
 })
 
-test('a turn that returns after a rejected Promise.all still sends each of its requests', async (t) => {
+test('a replayed turn that returns after a rejected Promise.all still sends each of its requests', async (t) => {
   const seen = await node.deploy(
     'mailer',
-    `${helpers} await Promise.all(Array.from({ length: 80 }, (_, n) => must('/' + n))).catch(() => post('/log'))`,
-    ({ path }) => (path === '/0' ? 400 : 'ok'),
+    `${helpers} await Promise.all(Array.from({ length: 80 }, (_, n) => must('/' + n))).catch(() => must('/log'))`,
+    ({ path }, earlier) =>
+      ['/0', '/log'].includes(path) && countOf(earlier, path) === 0 ? 400 : 'ok',
   )
+  await node.ask('mailer', null, { message_id: 'm' })
 
-  await node.ask('mailer')
+  await node.http('/v1/queues/replay', { app: 'mailer' })
 
-  t.is(seen.length, 81)
+  t.is(await node.statusAtEnd('mailer@m'), 'completed')
+  t.is(new Set(callsOf(seen)).size, 81)
+})
+
+test('a cancellation stops a branch that ignores it', async (t) => {
+  const seen = await node.deploy(
+    'stubborn',
+    `const loop = async () => { await ctx.signal('a').catch(() => {}); for (let n = 0; n < 50; n++) await post('/' + n) }
+     await Promise.all([ctx.signal('b'), loop()])`,
+  )
+  await node.send('stubborn@m')
+  await node.untilStatus('stubborn@m', 'waiting')
+
+  await cancel('stubborn@m')
+
+  t.is(await node.statusAtEnd('stubborn@m'), 'cancelled')
+  t.is(seen.length, 4)
+})
+
+test('the replay of a failed compensation does not resume the cancelled calls', async (t) => {
+  const seen = await node.deploy(
+    'resumed',
+    saga(`await Promise.all([ctx.signal('a'), post('/pay')])`),
+    ({ path }, earlier) =>
+      path === '/pay' ? busy : path === '/undo' && countOf(earlier, path) === 0 ? 402 : 'ok',
+  )
+  await node.send('resumed@m')
+  await node.untilStatus('resumed@m', 'retrying')
+  await cancel('resumed@m')
+  await node.statusAtEnd('resumed@m')
+
+  await node.http('/v1/queues/replay', { id: 'resumed@m' })
+
+  await node.statusAtEnd('resumed@m')
+  t.deepEqual([countOf(seen, '/pay'), countOf(seen, '/undo')], [1, 2])
 })
 
 test('a replay does not repeat a parallel request that was compensated for', async (t) => {
@@ -125,9 +167,9 @@ test('every branch of a cancelled Promise.all finishes its compensation', async 
   const seen = await node.deploy(
     'branches',
     `${helpers}
-     await Promise.all(['a', 'b'].map(async (name) => {
-       try { await ctx.signal(name) } finally { await must('/refund-' + name, often); await must('/undo-' + name) }
-     }))`,
+     await Promise.all([ctx.signal('idle'), ...['a', 'b'].map(async (name) => {
+       try { await ctx.signal(name) } finally { await must('/refund-' + name, often); await ctx.sleep(5); await must('/undo-' + name) }
+     })])`,
     ({ path }, earlier) => (path === '/refund-b' && countOf(earlier, path) < 5 ? 503 : 'ok'),
   )
   await node.send('branches@m')

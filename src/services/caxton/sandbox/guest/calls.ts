@@ -1,11 +1,14 @@
 import type { FetchAnswer, Listener } from './bridge.js'
 import { causesOf, describeError, log } from './console.js'
-import { isRequest, Races } from './races.js'
+import { isRequest, isTimer, Races } from './races.js'
 import type { StartedCall } from './races.js'
 import { Siblings } from './siblings.js'
 
 /** A loop of zero-delay timers must not keep the answers out that it waits for. */
 const deferredInRowMax = 100
+/** What each branch may still do after its interrupted handler has thrown. */
+const branchCallsMax = 4
+const branchSleepMsMax = 60_000
 
 /** The errors with which calls were answered. */
 const callErrors = new WeakSet<object>()
@@ -34,7 +37,8 @@ export class OpenCalls {
   /** Calls are counted in each turn, so that a turn that runs again finds its answers. */
   #count = 0
   #deferredInRow = 0
-  #isInterrupted = false
+  #firstIdAfterInterruption: number | undefined
+  #countMax: number | undefined
 
   get isAwaited(): boolean {
     return [...this.#open.values()].some(({ listener }) => listener.isOptional?.() !== true)
@@ -45,16 +49,31 @@ export class OpenCalls {
     return this.#aborted.length > 0 || this.#open.size > 0
   }
 
-  /** An interruption is thrown into every open call, so a request that is open after one is a reaction to it. */
-  get isCompensating(): boolean {
-    return this.#isInterrupted && [...this.#open.values()].some(isRequest)
+  /** To be asked once the handler has thrown. An interrupted `Promise.all` rejects when its first branch has compensated, and the
+   *  others must still finish. One that ignores the interruption must not run on, so they get only a few more calls. */
+  isCompensating(): boolean {
+    const [firstId, branches] = [this.#firstIdAfterInterruption, this.siblings.runningCount]
+    if (firstId === undefined || branches === 0) return false
+    this.#countMax ??= this.#count + branchCallsMax * branches
+    if (this.#count > this.#countMax) {
+      log(
+        'warning: a branch was still making calls after its interrupted handler had thrown, and was stopped',
+      )
+      return false
+    }
+    for (const call of this.#open.values()) {
+      // An older call is about to get the interruption.
+      const isBrief = isRequest(call) || (call.ms ?? Infinity) <= branchSleepMsMax
+      if (call.id < firstId ? !isTimer(call) : isBrief) return true
+    }
+    return false
   }
 
   /** @returns a function that cancels the call. */
   start(request: object, listener: Listener): () => void {
     const id = this.#count++
-    const { op, isAwaited } = request as Required<StartedCall>
-    this.#open.set(id, { id, op, isAwaited, listener })
+    const { op, isAwaited, ms } = request as Required<StartedCall>
+    this.#open.set(id, { id, op, isAwaited, ms, listener })
     this.#fresh.set(id, { id, ...request })
     return () => {
       if (this.#open.delete(id) && !this.#fresh.delete(id)) this.#aborted.push(id)
@@ -75,7 +94,8 @@ export class OpenCalls {
       listener.resolve(value)
       return
     }
-    this.#isInterrupted ||= name === 'CancelledError' || name === 'LimitError'
+    if (name === 'CancelledError' || name === 'LimitError')
+      this.#firstIdAfterInterruption ??= this.#count
     const failure = new Error(error)
     if (name !== undefined) failure.name = name
     callErrors.add(failure)
@@ -109,7 +129,7 @@ export class OpenCalls {
     const aborted = this.#aborted.splice(0)
     const outraced = this.races.update(calls, (id) => this.#open.has(id))
     this.siblings.update(calls, this.#open.values())
-    const siblings = this.siblings.leftBehind((id) => hasEnded || this.#mayAwaitFrom(id))
+    const siblings = this.siblings.leftBehind((id) => hasEnded || this.#hasRequestFrom(id))
     return {
       calls,
       ...(aborted.length > 0 && { aborted }),
@@ -118,14 +138,10 @@ export class OpenCalls {
     }
   }
 
-  /** Whether a call from this id on is open, other than a deadline or an interval. */
-  #mayAwaitFrom(firstId: number): boolean {
-    for (let id = this.#count - 1; id >= firstId; id -= 1) {
-      const call = this.#open.get(id)
-      if (call === undefined) continue
-      const isTimer = call.op === 'sleep' && call.isAwaited !== true
-      if (!isTimer || call.listener.isOptional?.() !== true) return true
-    }
+  /** A question does not count, because it may wait for days. */
+  #hasRequestFrom(firstId: number): boolean {
+    for (let id = this.#count - 1; id >= firstId; id -= 1)
+      if (this.#open.get(id)?.op === 'fetch') return true
     return false
   }
 }

@@ -121,9 +121,7 @@ export function take(): string {
 
 function takeFailure(error: unknown): string {
   const { calls } = turn()
-  // `Promise.all` rejects when its first branch has compensated, and the others must still finish.
-  if (mode.honoursDeadlines && calls?.isCompensating === true)
-    return calls.runDeferred() ? '' : waitingJson(undefined)
+  if (calls?.isCompensating() === true) return calls.runDeferred() ? '' : waitingJson(undefined)
   reportRejections()
   const failure = describeError(error)
   if (outlivesFailure && calls?.hasWork === true) return waitingJson({ failure })

@@ -11,9 +11,14 @@ export interface StartedCall {
   readonly id: number
   readonly op?: string
   readonly isAwaited?: true
+  readonly ms?: number
 }
 
 export const isRequest = ({ op }: StartedCall): boolean => op !== 'sleep' && op !== 'signal'
+
+/** Of `setTimeout` and the like. Unlike `ctx.sleep`, it cannot throw. */
+export const isTimer = ({ op, isAwaited }: StartedCall): boolean =>
+  op === 'sleep' && isAwaited !== true
 
 /** Tells of each `Promise.race` or `Promise.all` over a list, and leaves its result as it is. */
 export function watchPromises(
