@@ -97,6 +97,8 @@ export interface ConfigLayer {
   readonly source: (name: string) => string
   readonly settings: Readonly<Record<string, unknown>>
   readonly options: Readonly<Record<string, unknown>>
+  /** What else a misspelt option may have meant. */
+  readonly otherNames?: readonly string[]
 }
 
 interface Given {
@@ -109,8 +111,9 @@ interface Given {
 export function resolveNodeConfig(layers: readonly ConfigLayer[]): NodeConfig {
   const given = mergeSettings(layers)
   layers.forEach(assertNoSettingAmongOptions)
-  const optionLayers: OptionLayer[] = layers.map(({ source, options }) => ({
+  const optionLayers: OptionLayer[] = layers.map(({ source, options, otherNames }) => ({
     source,
+    otherNames,
     values: options,
   }))
   const options = resolveOptions(optionLayers)

@@ -21,6 +21,8 @@ export interface OptionLayer {
   /** Where the values come from, also name by name; refusals repeat it: `node.toml:7`, `CLUSTOR_TICK_MS`, `Node.open`. */
   readonly source: string | ((name: string) => string)
   readonly values: Readonly<Record<string, unknown>>
+  /** What else a misspelt option may have meant. */
+  readonly otherNames?: readonly string[] | undefined
 }
 
 type OptionValue = number | string | boolean
@@ -89,11 +91,11 @@ function merge(names: readonly OptionName[], layers: readonly OptionLayer[]): Pa
   const known = new Set<string>(names)
   const values = defaultsOf(names, layers)
   const given = new Set<string>()
-  for (const { source: from, values: layerValues } of layers) {
+  for (const { source: from, values: layerValues, otherNames = [] } of layers) {
     for (const [name, value] of Object.entries(layerValues)) {
       if (value === undefined || isRetired(name, names)) continue
       const source = typeof from === 'string' ? from : from(name)
-      if (!known.has(name)) throw unknownOption(name, names, source)
+      if (!known.has(name)) throw unknownOption(name, [...names, ...otherNames], source)
       values.set(name, readOption(name as OptionName, value, source))
       given.add(name)
     }
@@ -122,7 +124,7 @@ function isRetired(name: string, names: readonly OptionName[]): boolean {
   return names.some((each) => optionTable[each].group === retiredRows[found].group)
 }
 
-function unknownOption(name: string, names: readonly OptionName[], source: string): ClustorError {
+function unknownOption(name: string, names: readonly string[], source: string): ClustorError {
   const message = `unknown option ${name} in ${source}${didYouMean(name, names)}`
   return new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { option: name, source } })
 }

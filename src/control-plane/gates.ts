@@ -77,6 +77,10 @@ export const gateClosedText = (gate: Gate): string =>
 export function assertGatesKnown(used: readonly string[], known: readonly string[]): void {
   const lacking = used.filter((gate) => !known.includes(gate))
   if (lacking.length === 0) return
-  const message = `the cluster uses ${lacking.join(', ')}, which this version does not know: install the version that the other nodes run`
+  // Only a node without a control plane knows no gate.
+  const message =
+    known.length === 0
+      ? 'this cluster runs with the option machines: pass the same machines to Node.open, or install the version that does'
+      : `the cluster uses ${lacking.join(', ')}, which this version does not know: install the version that the other nodes run`
   throw new ClustorError('ERR_FORMAT_NEWER', message, { fields: { gates: lacking.join(' ') } })
 }

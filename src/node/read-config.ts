@@ -6,19 +6,21 @@ import { retiredWarnings } from '../config/resolve.js'
 import { flattenTls } from '../config/tls-settings.js'
 import type { NodeOptions } from './node-options.js'
 
-type ConfigInput = Omit<
-  NodeOptions,
-  | 'onProblem'
-  | 'keys'
-  | 'admin'
-  | 'logger'
-  | 'registry'
-  | 'machines'
-  | 'gates'
-  | 'adopt'
-  | 'rejoinWhenStale'
-  | 'votersMax'
->
+/** The options of `Node.open` that are not part of `NodeConfig`. */
+const programOptions = [
+  'onProblem',
+  'keys',
+  'admin',
+  'logger',
+  'registry',
+  'machines',
+  'gates',
+  'adopt',
+  'rejoinWhenStale',
+  'votersMax',
+] as const
+
+type ConfigInput = Omit<NodeOptions, (typeof programOptions)[number]>
 
 /** The options of `Node.open`, over those of the environment. @throws ERR_INVALID_ARGUMENT naming the option. */
 export function readConfig({ credentials, ...options }: ConfigInput): NodeConfig {
@@ -35,6 +37,7 @@ export function readConfig({ credentials, ...options }: ConfigInput): NodeConfig
       source: () => 'Node.open',
       settings: Object.fromEntries(entries.filter(([name]) => known.has(name))),
       options: Object.fromEntries(entries.filter(([name]) => !known.has(name))),
+      otherNames: [...settingNames, ...programOptions],
     },
   ])
 }

@@ -142,7 +142,9 @@ export const closeServer = (server: net.Server): Promise<void> =>
 
 function cannotListen(address: Place, cause: NodeJS.ErrnoException): ClustorError {
   const shown = 'path' in address ? address.path : formatAddress(address)
-  return new ClustorError('ERR_IO', `cannot listen on ${shown}: ${cause.message}`, {
+  const remedy =
+    cause.code === 'EADDRINUSE' ? '; stop the process that uses it, or choose another address' : ''
+  return new ClustorError('ERR_IO', `cannot listen on ${shown}: ${cause.message}${remedy}`, {
     cause,
     fields: { address: shown, errno: cause.code },
   })

@@ -92,7 +92,7 @@ test('upgraded nodes run beside old ones and can go back, until finalize creates
   t.like(await n1.cluster.nodes(), [{ replica: 1 }, { replica: 2 }, { replica: 3 }])
 
   await cluster.stop('n2')
-  await t.throwsAsync(cluster.start('n2'), { code: 'ERR_FORMAT_NEWER' })
+  await t.throwsAsync(cluster.start('n2'), { code: 'ERR_FORMAT_NEWER', message: /option machines/ })
   await cluster.start('n2', upgraded)
   await replaceDisk(cluster, 'n3')
   t.like(cluster.node('n3').status(), { replica: 4 })

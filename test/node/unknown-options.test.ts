@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 import { test } from '../sim/world/virtual-test.js'
 import { Client } from '../../src/client.js'
-import { KeyValueMachine } from '../../src/index.js'
+import { KeyValueMachine, Node } from '../../src/index.js'
 import { parseBytes } from '../../src/service.js'
 import { until } from '../../src/testing/until.js'
 import { LoopbackCluster } from '../cluster/loopback-cluster.js'
@@ -108,4 +108,15 @@ test('releasing a lost lock during an outage is no error', async (t) => {
 
   t.true(lock.signal.aborted)
   await t.notThrowsAsync(lock.release())
+})
+
+test('Node.open suggests the option that was probably meant', async (t) => {
+  for (const [given, meant] of Object.entries({
+    datadir: 'dataDir',
+    machine: 'machines',
+    tickms: 'tickMs',
+  }))
+    await t.throwsAsync(Node.open({ [given]: 1 } as never), {
+      message: `unknown option ${given} in Node.open; did you mean ${meant}?`,
+    })
 })

@@ -138,7 +138,10 @@ export class Activations {
     )
     const closed = closedGate(machine.code.newest)
     if (own.length === 0 && closed !== undefined)
-      throw new ClustorError('ERR_GATE_CLOSED', gateClosedText(closed))
+      throw new ClustorError(
+        'ERR_GATE_CLOSED',
+        `${gateClosedText(closed)}. If the cluster was first opened without the option machines, call node.cluster.finalizeUpgrade() once`,
+      )
     const offers = [own, ...answers.flatMap((offer) => (offer ? [offer] : silent))]
     if (2 * offers.length <= others.length + 1) return false
     const common = commonActivation(from, offers)

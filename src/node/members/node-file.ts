@@ -103,7 +103,7 @@ export function readNodeFile(
 ): NodeRecord | null {
   const record = readAnyNodeFile(dataDir)
   if (record === null || (record.cluster === cluster && record.node === node)) return record
-  const message = `${dataDir} belongs to node ${record.node} of cluster ${record.cluster}, not to node ${node} of cluster ${cluster}`
+  const message = `${dataDir} belongs to node ${record.node} of cluster ${record.cluster}, not to node ${node} of cluster ${cluster}; correct the names, or use another data directory`
   throw new ClustorError('ERR_IDENTITY_MISMATCH', message, { fields: { path: pathIn(dataDir) } })
 }
 
