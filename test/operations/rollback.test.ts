@@ -62,6 +62,25 @@ for (const meanwhile of ['the leader stays', 'the leader changes', 'all nodes re
   })
 }
 
+test('a rollback says that it abandons the writes since the last upload, and --index keeps them', async (t) => {
+  const { nodes, run } = await withBackup(t)
+  const { version } = await nodes.ask(names, (client) =>
+    client.keyValue('default').put('order', 'good'),
+  )
+  const at = `--at=${new Date().toISOString()}`
+  await nodes.ask(names, (client) => client.keyValue('default').put('order', 'bad'))
+  await pause(100)
+  await run('backup', 'create')
+  const read = () => nodes.ask(names, (client) => client.keyValue('default').get('order'))
+
+  t.regex(await run('backup', 'rollback', at, '--yes'), /between it and --at are abandoned too/)
+  t.is(await read(), null)
+  await run('repair', '--wait')
+  await run('backup', 'rollback', at, `--index=${version}`, '--yes')
+
+  t.like(await read(), { version })
+})
+
 test('a write during a rollback survives the loss of any disk', async (t) => {
   const slow = ['--log-keep-bytes=0', '--snapshot-bytes-per-second-max=128KiB']
   const { nodes, run, write } = await withBackup(t, ...slow)

@@ -194,7 +194,7 @@ async function replace(place: string, flags: RestoreFlags, context: CommandConte
       ...options,
       ...watched(flags, context),
       confirm: async (preview) => {
-        context.output.note(describeRollback(preview))
+        for (const line of describeRollback(preview, flags)) context.output.note(line)
         if (!flags.yes) await confirmReplacing(member, context)
       },
     })
