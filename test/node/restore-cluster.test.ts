@@ -189,7 +189,10 @@ test('an interrupted clone cannot be started, and can be repeated', async (t) =>
   await t.throwsAsync(Node.open(options), { message: /was interrupted/ })
   await cluster.restore()
   t.deepEqual(namesIn(cluster.to), ['orders', 'stock'])
-  await t.throwsAsync(cluster.restore(), { code: 'ERR_INVALID_ARGUMENT' })
+  await t.throwsAsync(cluster.restore(), {
+    code: 'ERR_INVALID_ARGUMENT',
+    message: /complete restore of default, orders, stock; start the node/,
+  })
   t.deepEqual(namesIn(cluster.to), ['orders', 'stock'])
 })
 

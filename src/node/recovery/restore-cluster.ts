@@ -67,8 +67,9 @@ export async function restoreCluster(options: RestoreClusterOptions): Promise<Cl
     await prepareDataDirectory(to)
     await discardUnfinished(to)
     const names = plan.partitions.map(({ name }) => name)
-    for (const name of names) assertMissing(path.join(to, name))
     const before = readRestoredCluster(to)
+    if (before !== null) assertNotRestored(to, names)
+    for (const name of names) assertMissing(path.join(to, name))
     await markUnfinished(to, { restoring: names, before })
     const partitions = await restorePartitions(plan, options)
     const listed = plan.partitions
@@ -100,6 +101,13 @@ function assertValid({ to, newCluster, partition, index }: RestoreClusterOptions
     const message = `${to} holds a node; restore into an empty directory, or roll one partition back with --as replace`
     throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { path: to } })
   }
+}
+
+/** A restore that is interrupted after its last write is complete, but has not said so. */
+function assertNotRestored(to: string, names: readonly string[]): void {
+  if (names.length === 0 || !names.every((name) => existsSync(path.join(to, name)))) return
+  const message = `${to} already holds a complete restore of ${names.join(', ')}; start the node, or restore into an empty directory`
+  throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { path: to } })
 }
 
 const holdsNode = (dataDir: string): boolean => existsSync(path.join(dataDir, 'node.json'))

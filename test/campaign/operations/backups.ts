@@ -48,7 +48,10 @@ export async function restore(step: StepContext): Promise<void> {
   step.node = await nodes.add('lone')
   const flags = [`--to=${nodes.dataDir(step.node)}`, `--cluster=${nodes.cluster}`]
   await succeed(nodes, 'backup', 'verify', backupDir)
-  await succeed(nodes, 'backup', 'restore', backupDir, ...flags)
+  await succeed(nodes, 'backup', 'restore', backupDir, ...flags).catch((error: unknown) => {
+    // An interrupted command is repeated, and may already have done all of its work.
+    if (!String(error).includes('already holds a complete restore')) throw error
+  })
   await nodes.start(step.node)
   await operator.startClients()
   await operator.converge()
