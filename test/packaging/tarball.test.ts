@@ -100,7 +100,7 @@ test('the command answers', (t) => {
 
   const run = t.context.consumer.run('node', command, '--version')
 
-  t.is(run.output.trim(), '0.3.0')
+  t.is(run.output.trim(), '0.4.0')
 })
 
 test('the shipped declarations compile in a strict project', (t) => {
