@@ -32,7 +32,8 @@ printTotal(builds.some(({ failed }) => failed > 0) ? builds : await runTests())
  * @returns {string[]}
  */
 function chosenFiles(prefixes) {
-  if (prefixes.length === 0) return [...filesOf('unit'), ...filesOf('smoke')]
+  if (prefixes.length === 0)
+    return [...filesOf('unit'), ...filesOf('database'), ...filesOf('smoke')]
   const all = testFiles()
   const matches = prefixes.flatMap((prefix) => {
     const found = all.filter((file) => file.startsWith(path.normalize(prefix)))

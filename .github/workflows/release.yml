@@ -20,7 +20,7 @@ jobs:
     container: node:20-bookworm
     steps:
       - uses: actions/checkout@v6
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with: { environment-name: zig, create-args: -c conda-forge zig=0.15.2, init-shell: none }
       - name: Install the cross compilers
         run: |

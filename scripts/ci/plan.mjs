@@ -55,7 +55,7 @@ export function stagesOf(seed) {
 /** @returns {Job[]} */
 function checks() {
   return [
-    { name: 'test', command: ['bash', 'scripts/ci/as-user.sh', 'npm', 'test'] },
+    { name: 'test', command: ['bash', 'scripts/ci/as-user.sh', 'npm', 'test'], needs: ['sqlite'] },
     { ...nodeJob('verify', 'scripts/verify.mjs'), needs: ['binary'] },
     { ...nodeJob('test:native', 'scripts/test-native.mjs'), needs: ['native'] },
     nodeJob('conformance', 'dist/test/conformance/main.js', '--mode', 'exact'),
@@ -88,11 +88,11 @@ function simulations(seed) {
       'slow-tests',
       filesOf('slow').filter((file) => !isOfNode(file)),
     ),
-    fullTests(seed),
+    seededTests(seed),
     testJob('root-tests', filesOf('unit').filter(needsRoot)),
     {
       ...testJob('sim:delivery', [deliveryTest]),
-      environment: { DELIVERY_SEEDS: `${seed}-${seed + 5}` },
+      environment: { DELIVERY_SEEDS: `${seed + 8}-${seed + 13}` },
     },
     nodeJob('sim:crash-points', 'dist/test/sim/crash-points/main.js'),
     nodeJob('sim:rot', 'dist/test/sim/rot/main.js', '--trials', 200, '--seed', seed),
@@ -106,26 +106,18 @@ function simulations(seed) {
 }
 
 /**
- * Tests of which `npm test` runs a sample: here they take more seeds, and every release.
  * @param {number} seed
  * @returns {Job}
  */
-function fullTests(seed) {
-  const files = [
-    'test/raft/network.test.ts',
-    'test/releases/programs.test.ts',
-    'src/services/caxton/test/swim.test.ts',
-    deliveryTest,
-  ]
+function seededTests(seed) {
   const environment = {
-    ALL_RELEASES: '1',
     RAFT_SEED: String(seed),
     RAFT_SEEDS: '50',
     SWIM_SEEDS: '60',
     // These seeds are known to meet every hard case; sim:delivery tries others.
     DELIVERY_SEEDS: '1-8',
   }
-  return { ...testJob('full-tests', files), environment }
+  return { ...testJob('seeded-tests', filesOf('seeded')), environment }
 }
 
 /** @returns {Job[]} */
@@ -150,10 +142,7 @@ function processes() {
 /** @returns {Job[]} Clusters run only on Node.js 24, with node:sqlite; the example runs only here. */
 function withBetterSqlite() {
   const files = filesOf('sqlite').filter((file) => !file.startsWith('test/sqlite/cluster'))
-  return [
-    nodeJob('build:sqlite', 'scripts/build-sqlite.mjs', '--quick'),
-    testJob('better-sqlite3', files),
-  ]
+  return [{ ...testJob('better-sqlite3', files), needs: ['sqlite'] }]
 }
 
 /** @returns {Job[]} */
@@ -169,6 +158,7 @@ function onNode24() {
   const job = testJob('node-24', [
     'test/process/readme.test.ts',
     ...logTests(),
+    ...filesOf('database'),
     ...filesOf('sqlite').filter((file) => file.startsWith('test/')),
   ])
   if (existsSync(process.env.NODE_24 ?? '')) return [preferringNode24(job)]

@@ -19,12 +19,16 @@ const patternsBySet = {
   ],
   /** `npm test`: one real start and kill of each program. */
   smoke: [/^test\/process\/start-and-kill\./],
+  /** `npm test`, where they are skipped without a SQLite driver. CI's stage 4 repeats them with the other driver. */
+  database: [/^test\/sqlite\/(database|drizzle)/],
   /** CI, stage 4. These need a SQLite driver, and run once with each. */
   sqlite: [/^test\/sqlite\//, /^examples\/jobs\//],
   /** CI, stage 4. */
   packaging: [/^test\/packaging\//],
   /** CI, stage 3: all other process tests. */
   process: [/\/process\//],
+  /** CI, stage 2: randomized tests, for which CI chooses the seeds. */
+  seeded: [/^test\/raft\/network\./, /\/caxton\/test\/(swim|simulation\/delivery)\./],
   /** CI, stage 2: tests in worker threads that need external programs or much processor time. */
   slow: [
     /^test\/deploy\//,
@@ -32,8 +36,8 @@ const patternsBySet = {
     /^test\/operations\//,
     /^test\/raft\/(forwarded-reads|high-round-trip|lease|quiescence)\./,
     /^test\/replica\/(batch-window|chaos|replacement)\./,
-    /^test\/releases\/cluster\./,
-    /^test\/sim\/run-seed\./,
+    /^test\/releases\/(cluster|programs)\./,
+    /^test\/sim\/(run-seed|world\/run-world)\./,
     /^test\/wal\/bench-append\./,
     /\/caxton\/test\/(adoption|cancellation|invocations|keys|protocols|readme-saga|results|sagas)\./,
     /\/ceptra\/test\/(event-time|isolation|quick|senders)\./,

@@ -2,7 +2,7 @@ import test from 'ava'
 import { RandomNetwork, type RunReport } from './support/random-network.js'
 
 const steps = 3000
-/** `npm test` runs few: `npm run sim` runs whole clusters on such networks from many more. */
+/** Few by default: `npm run sim` runs whole clusters on such networks from many more. */
 const seedCount = Number(process.env['RAFT_SEEDS'] ?? 25)
 const firstSeed = Number(process.env['RAFT_SEED'] ?? 1)
 

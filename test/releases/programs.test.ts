@@ -21,10 +21,7 @@ interface Inventory {
   ) => Promise<{ readonly url: string; close(): Promise<void> }>
 }
 
-/** `npm test` runs the examples of the newest release. CI sets ALL_RELEASES, and runs those of the others too. */
-const checked = process.env['ALL_RELEASES'] === undefined ? releases.slice(-1) : releases
-
-for (const release of checked) {
+for (const release of releases) {
   for (const name of Object.keys(programs)) {
     test.serial(`${name} of ${release} runs unchanged and prints the same`, async (t) => {
       const { site, expected } = await openFixture(t, release, 'programs')

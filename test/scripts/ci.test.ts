@@ -40,7 +40,7 @@ function filesIn(groups: readonly { readonly jobs: readonly Job[] }[]): string[]
 
 test('every test file is run by npm test, verify, CI or the release tests', (t) => {
   const run = new Set([
-    ...['unit', 'smoke', 'house'].flatMap(filesOf),
+    ...['unit', 'database', 'smoke', 'house'].flatMap(filesOf),
     ...filesIn(stagesOf(1)),
     ...filesIn(Object.values(releaseParts)),
   ])

@@ -6,7 +6,7 @@ import { Effects } from './effects.js'
 import { Scenario } from './scenario.js'
 import type { NewWorkload } from './workload.js'
 
-/** `npm test` runs few seeds and CI more. DELIVERY_SEEDS=1-10000 makes a campaign of it, DELIVERY_SEEDS=7-7 repeats one seed. */
+/** CI runs more seeds than the default. DELIVERY_SEEDS=1-10000 makes a campaign of it, DELIVERY_SEEDS=7-7 repeats one seed. */
 const [first = 1, last = first] = (process.env.DELIVERY_SEEDS ?? '1-2').split('-').map(Number)
 /** Fewer seeds may miss a hard case. */
 const campaignSeedsMin = 8
