@@ -9,11 +9,12 @@ import { fixturePath, pack, releases } from './fixtures.js'
 import { listFlags, listOptions, listRoutes } from './lists.js'
 import { copyPrograms, linkPackage, programs, runProgram } from './programs.js'
 import { Site } from './scenario.js'
-import type { Expected, Scenario } from './scenario.js'
+import type { Expected, Scenario, Source } from './scenario.js'
 import { caxtonScenario } from './scenarios/caxton.js'
 import { ceptraScenario } from './scenarios/ceptra.js'
 import { clusterScenario } from './scenarios/cluster.js'
 import { cratonScenario } from './scenarios/craton.js'
+import { databaseScenario } from './scenarios/database.js'
 import { logScenario } from './scenarios/log.js'
 import { machinesScenario } from './scenarios/machines.js'
 import { memoryScenario, sqliteScenario } from './scenarios/storages.js'
@@ -40,6 +41,7 @@ const engineScenarios = [
   machinesScenario,
   memoryScenario,
   sqliteScenario,
+  databaseScenario,
 ]
 for (const each of [...engineScenarios, cratonScenario, ceptraScenario, caxtonScenario]) {
   if (isWanted(each.name) && each.isIn(build)) await recordScenario(each)
@@ -63,7 +65,11 @@ async function recordScenario(scenario: Scenario): Promise<void> {
   Date.now = () => realNow() + shiftMs
   await withSite(async (site) => {
     await scenario.create(site)
-    const expected: Expected = { data: await scenario.read(site, 'data') }
+    const reading =
+      scenario.endsWithKill === true
+        ? readCopy(scenario, site, 'data')
+        : scenario.read(site, 'data')
+    const expected: Expected = { data: await reading }
     await site.stopServers()
     const routes = listRoutes(site.routesFile)
     if (routes.length > 0) await writeList(`${scenario.name}-routes.txt`, routes)
@@ -73,18 +79,22 @@ async function recordScenario(scenario: Scenario): Promise<void> {
     ]) {
       await rm(name, { recursive: true, force: true })
     }
-    if (existsSync(site.path('backup'))) expected.restored = await readBackup(scenario, site)
+    if (existsSync(site.path('backup')))
+      expected.restored = await readCopy(scenario, site, 'restored')
     await save(site, scenario.name, expected)
   })
 }
 
-/** Restores in a copy, which leaves the fixture as the servers left it. */
-function readBackup(scenario: Scenario, original: Site): Promise<unknown> {
+/** Reads a copy, which leaves the fixture as the servers left it. */
+function readCopy(scenario: Scenario, original: Site, source: Source): Promise<unknown> {
   return withSite(async (site) => {
-    await cp(original.directory, site.directory, { recursive: true })
-    await scenario.restore?.(site)
-    await scenario.start(site, 'restored')
-    return scenario.read(site, 'restored')
+    await cp(original.directory, site.directory, {
+      recursive: true,
+      filter: (file) => !file.endsWith('.sock'),
+    })
+    if (source === 'restored') await scenario.restore?.(site)
+    await scenario.start(site, source)
+    return scenario.read(site, source)
   })
 }
 

@@ -64,6 +64,8 @@ export interface Scenario {
   readonly omitted?: readonly string[]
   /** The time that the recording process pretends to have. Default: the real time. */
   readonly recordedAtMs?: number
+  /** Whether `create` kills its servers. The release then reads a copy, which leaves the files as the kill left them. */
+  readonly endsWithKill?: boolean
   /** Whether a build has this part. */
   isIn(build: Build): boolean
   /** Fills `data` in an empty site, with a snapshot and a backup where the release has them. Leaves the servers running. */

@@ -32,11 +32,20 @@ const trip = `export default async ({ content }, ctx) => {
   ctx.state.set('outcome', [booking, await waited.catch((error) => error.name)])
 }
 `
+const picky = `export default ({ content }, ctx) => {
+  if (content === 'open') ctx.state.set('taken', [])
+  const taken = ctx.state.get('taken')
+  if (taken === undefined) throw new ctx.FinalError('closed')
+  if (content !== 'open' && content !== 'list') ctx.state.set('taken', [...taken, content].sort())
+  return taken.join()
+}
+`
+const hasRecords = (site: Site): boolean => site.isSince('b498c75f')
 const hasInvocations = (site: Site): boolean => site.isSince('20e631eb')
 const hasKeys = (site: Site): boolean => site.isSince('f03d8f4b')
 
-/** One caxton node that runs the release's examples, with the state of agents, keyed instances, timers, waiting invocations
- *  and emergency orders in a snapshot and in the log after it. */
+/** One caxton node that runs the release's examples, with the state of agents, keyed instances, timers, waiting invocations,
+ *  results, dead letters and emergency orders in a snapshot and in the log after it. */
 export const caxtonScenario: Scenario = {
   name: 'caxton',
   isIn: (build) => build.has('src/services/caxton'),
@@ -65,12 +74,18 @@ export const caxtonScenario: Scenario = {
       await beginTrip(site, 'early', 'signal')
       await beginTrip(site, 'asleep', 'sleep')
     }
+    if (hasRecords(site)) {
+      await writeFile(site.path('picky.js'), picky)
+      await caxton(site, 'agent deploy picky.js')
+      await leaveDeadLetter(site, 'early')
+    }
     await site.run('clustor snapshot create --data-dir=data/raft --partition=caxton')
     if (hasInvocations(site)) await beginTrip(site, 'late', 'signal')
     if (hasKeys(site)) {
       for (const key of ['ann', 'cy']) await addToCart(site, key, 'milk')
       await caxton(site, 'agent delete cart/bob')
     }
+    if (hasRecords(site)) await leaveDeadLetter(site, 'late')
     await caxton(site, 'ask notes late')
     const created = await caxton(site, 'backup create --destination backup --compress')
     await writeFile(site.path('backup-id'), /backup-\d[\w-]+/.exec(created)?.[0] ?? '')
@@ -108,7 +123,26 @@ export const caxtonScenario: Scenario = {
     await caxton(site, 'ask notes new')
     if (hasKeys(site)) await addToCart(site, 'ann', 'sugar')
     if (hasInvocations(site)) await finishTrips(site)
+    if (hasRecords(site)) await replayDeadLetters(site)
   },
+}
+
+async function leaveDeadLetter(site: Site, content: string): Promise<void> {
+  await call(site, '/v1/messages', { receiver: 'picky', message_id: content, content })
+  await until(async () => {
+    const failed = await call(site, '/v1/invocations?agent=picky&status=failed')
+    return JSON.stringify(failed).includes(content)
+  })
+}
+
+/** @throws unless each recorded dead letter is delivered once. */
+async function replayDeadLetters(site: Site): Promise<void> {
+  await caxton(site, 'ask picky open')
+  await caxton(site, 'queue replay')
+  await until(async () => {
+    assert.equal((await caxton(site, 'ask picky list')).trim(), 'early,late')
+    return true
+  })
 }
 
 async function beginTrip(site: Site, key: string, waitsFor: 'signal' | 'sleep'): Promise<void> {

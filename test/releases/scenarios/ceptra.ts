@@ -19,6 +19,27 @@ const ceptra = (site: Site, words: string): Promise<string> =>
   site.run(`ceptra ${words}`, { CEPTRA_CONTROL_PLANE_URL: urlOf(site) })
 const hasLifecycle = (site: Site): boolean => site.isSince('f03d8f4b')
 const hasSenders = (site: Site): boolean => site.isSince('20e631eb')
+const hasIsolation = (site: Site): boolean => site.isSince('b498c75f')
+
+/** Its rule fires when a metric has three OTLP series, which no declared label tells apart. */
+const seriesBundle = `
+bundle: {name: series, def_version: 1, time: {grace: 0s}}
+workflow:
+  name: series
+  phases:
+    - name: feed
+      type: source.events
+      options: {when: payload.type == "gauge", labels: {host: payload.name}, samples: {depth: payload.value}}
+    - name: day
+      type: aggregate.promql
+      options: {queries: {depth: {expression: 'sum by (host) (max_over_time(depth[1d]))'}}}
+    - name: classify
+      type: classify.cel
+      options:
+        bindings: {day: phase.day.metrics}
+        rules:
+          - {name: deep, when: 'day["depth"].value >= 3', emit: {channel: series}}
+`
 
 /** Its alerts wait for the slowest sender. */
 const fleetBundle = `
@@ -63,7 +84,7 @@ workflow:
 `
 
 /** One ceptra node with the release's example bundles: alerts, a setting, windows, pending rules, senders, a refused alert, a removed
- *  bundle and a reset clock, in a snapshot and in the log after it. */
+ *  bundle, OTLP series, an event from the future and a reset clock, in a snapshot and in the log after it. */
 export const ceptraScenario: Scenario = {
   name: 'ceptra',
   omitted: ['certificates'],
@@ -88,6 +109,11 @@ export const ceptraScenario: Scenario = {
         ['early', 5, 0],
       ])
     }
+    if (hasIsolation(site)) {
+      await writeFile(site.path('series.yaml'), seriesBundle)
+      await ceptra(site, 'define series.yaml')
+      await sendDepth(site, 'early')
+    }
     await site.run('clustor snapshot create --data-dir=data --partition=p0')
     if (hasSenders(site))
       await sendFleet(site, [
@@ -101,6 +127,10 @@ export const ceptraScenario: Scenario = {
     }
     await sendQuakes(site, 'Chile', [4])
     await sendQuakes(site, 'Japan', [5, 6, 7])
+    if (hasIsolation(site)) {
+      await sendDepth(site, 'late')
+      await append(site, [{ id: 'ahead', time: Date.now() + 3_600_000, type: 'ahead' }])
+    }
     await site.run('clustor backup create --data-dir=data --partition=p0')
   },
 
@@ -143,7 +173,30 @@ export const ceptraScenario: Scenario = {
     await sendQuakes(site, 'Chile', [8])
     if (hasLifecycle(site)) await completeAlerts(site)
     if (hasSenders(site)) await advanceSlowSender(site)
+    if (hasIsolation(site)) await addThirdSeries(site)
   },
+}
+
+/** @throws unless the two recorded series are still apart. */
+async function addThirdSeries(site: Site): Promise<void> {
+  assert.deepEqual(await firedBy(site, 'series'), [])
+  await sendDepth(site, 'new')
+  await until(async () => (await firedBy(site, 'series')).includes('deep queue'))
+}
+
+async function sendDepth(site: Site, series: string): Promise<void> {
+  const point = {
+    timeUnixNano: `${Date.UTC(2018, 1, 4, 13)}000000`,
+    asDouble: 1,
+    attributes: [{ key: 'series', value: { stringValue: series } }],
+  }
+  const metrics = [{ name: 'queue', gauge: { dataPoints: [point] } }]
+  const response = await fetch(`${urlOf(site)}/v1/metrics`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify({ resourceMetrics: [{ scopeMetrics: [{ metrics }] }] }),
+  })
+  assert.equal(response.status, 200, await response.text())
 }
 
 /** @throws unless the recorded slow sender still holds back the alerts of the others. */

@@ -15,9 +15,11 @@ const ledgerMigration = `CREATE TABLE payments (number serial, id uuid DEFAULT g
 CREATE RULE payments AS ON INSERT TO events WHERE NEW.type = 'Paid' DO ALSO INSERT INTO payments (sum) VALUES ((NEW.data->>'sum')::int);`
 const hasRetention = (site: Site): boolean => site.isSince('f03d8f4b')
 const hasOrigins = (site: Site): boolean => site.isSince('20e631eb')
+const hasTenantErasure = (site: Site): boolean => site.isSince('b498c75f')
+const streamBackup = 'craton-backup stream --source data/log --destination backup --once'
 
 /** One craton node: sealed and open segments, migrations, erasures with retained data, a parked event, rewrapped keys,
- *  a second origin, a snapshot of its Raft log, and both kinds of backup. */
+ *  a second origin, erased tenants, indexes, a snapshot of its Raft log, an archive, and a continuous backup with increments. */
 export const cratonScenario: Scenario = {
   name: 'craton',
   // A tenant's SQL database takes 40 MB, and is rebuilt from the log.
@@ -41,14 +43,19 @@ export const cratonScenario: Scenario = {
       await admin(site, 'migrate --migration-file 002_payments.sql')
       await payAndErase(site, 'ann')
     }
+    if (hasTenantErasure(site)) {
+      await fillAndEraseTenant(site, 7)
+      await site.run(streamBackup)
+    }
     await site.run('clustor snapshot create --data-dir=data/wal --partition=craton')
     if (hasRetention(site)) {
       await payAndErase(site, 'bob')
       await parkPayment(site)
       await admin(site, 'keys rewrap')
     }
+    if (hasTenantErasure(site)) await fillAndEraseTenant(site, 8)
     await append(site, 'late')
-    await site.run('craton-backup stream --source data/log --destination backup --once')
+    await site.run(streamBackup)
     await site.run('craton-backup snapshot --data-dir data --output snapshot.tar.gz')
   },
 
@@ -87,7 +94,9 @@ export const cratonScenario: Scenario = {
     const payments = await query(site, 'SELECT * FROM payments ORDER BY number')
     const parked = await query(site, 'SELECT position, stream, reason FROM craton.parked_events')
     if (!hasOrigins(site)) return { events, table, payments, parked }
-    return { events, table, payments, parked, origins: await readOrigins(site, source) }
+    const origins = await readOrigins(site, source)
+    const tenants = hasTenantErasure(site) && (await readTenants(site))
+    return { events, table, payments, parked, origins, ...tenants }
   },
 
   /** Early releases had no `_control`: finalizing adopts it. */
@@ -95,6 +104,24 @@ export const cratonScenario: Scenario = {
     await admin(site, 'cluster finalize')
     await append(site, 'new')
   },
+}
+
+async function fillAndEraseTenant(site: Site, id: number): Promise<void> {
+  await admin(site, `tenant create --id ${id} --name tenant-${id}`)
+  await call(site, `/v1/tenants/${id}/events`, {
+    events: [{ subject: 'dee', type: 'Paid', data: { sum: id } }],
+  })
+  await admin(site, `tenant erase --id ${id} --yes`)
+}
+
+/** What the erased tenants answer, and what the index by type finds for the first tenant. */
+async function readTenants(site: Site): Promise<object> {
+  const erasedStatuses: number[] = []
+  for (const id of [7, 8]) {
+    erasedStatuses.push((await fetch(`${urlOf(site)}/v1/tenants/${id}/events`)).status)
+  }
+  const { events } = (await call(site, '/v1/tenants/1/events?type=Paid')) as { events: unknown }
+  return { erasedStatuses, paid: events }
 }
 
 async function originOf(site: Site): Promise<string> {

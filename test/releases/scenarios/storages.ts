@@ -7,7 +7,7 @@ import { openNode } from './embedded-node.js'
 import { defineMemoryShop, defineSqliteShop } from './shops.js'
 import type { Shop, ShopVersions } from './shops.js'
 
-type Orders = Engine.Replicated<Shop>
+export type Orders = Engine.Replicated<Shop>
 
 export const memoryScenario = storageScenario('memory', defineMemoryShop)
 export const sqliteScenario = storageScenario('sqlite', defineSqliteShop)
@@ -44,19 +44,22 @@ function storageScenario(name: string, define: (site: Site) => Promise<ShopVersi
     read: async (site, source) => withOrders(site, source, (await define(site)).second, readOrders),
 
     async write(site, source) {
-      await withOrders(site, source, (await define(site)).second, async ({ commands, queries }) => {
-        await commands.order('new')
-        await until(async () => {
-          const states = (await queries.orders()).map(({ state }) => state)
-          assert.deepEqual(states, ['expired', 'paid', 'expired', 'paid', 'open'])
-          return true
-        })
-      })
+      await withOrders(site, source, (await define(site)).second, orderAfterExpiry)
     },
   }
 }
 
-async function placeOrders({ commands }: Orders, item: string): Promise<void> {
+/** @throws unless the recorded timers expire the unpaid orders. */
+export async function orderAfterExpiry({ commands, queries }: Orders): Promise<void> {
+  await commands.order('new')
+  await until(async () => {
+    const states = (await queries.orders()).map(({ state }) => state)
+    assert.deepEqual(states, ['expired', 'paid', 'expired', 'paid', 'open'])
+    return true
+  })
+}
+
+export async function placeOrders({ commands }: Orders, item: string): Promise<void> {
   await commands.order(item, { idempotencyKey: item })
   await assert.rejects(commands.order(item), { code: 'ERR_REJECTED' })
   await commands.order(`${item}-paid`)
@@ -64,7 +67,7 @@ async function placeOrders({ commands }: Orders, item: string): Promise<void> {
 }
 
 /** Leaves out what the timers change, which `write` checks. */
-async function readOrders(orders: Orders): Promise<object> {
+export async function readOrders(orders: Orders): Promise<object> {
   const rows = (await orders.queries.orders()).map((row) => ({ ...row, state: null }))
   const events: unknown[] = []
   for await (const { index, event } of orders.events()) {

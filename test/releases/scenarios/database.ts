@@ -1,0 +1,57 @@
+import assert from 'node:assert/strict'
+import { fileURLToPath } from 'node:url'
+
+import { TestProcess } from '../../../src/testing.js'
+import type { Scenario, Site, Source } from '../scenario.js'
+import { defineDatabaseShop, openShopNodes } from './database-shop.js'
+import { orderAfterExpiry, readOrders } from './storages.js'
+import type { Orders } from './storages.js'
+
+/** Three nodes of `defineDatabase` that were killed, so each has a WAL: migrations, timers, events and idempotency keys, a verdict
+ *  that has replaced one state, and a backup whose log holds a migration and that verdict. */
+export const databaseScenario: Scenario = {
+  name: 'database',
+  // The timers are pending during the recording, and due in every test.
+  recordedAtMs: Date.UTC(2020, 0, 1),
+  endsWithKill: true,
+  isIn: (build) => build.has('src/machine/database'),
+
+  async create({ build, directory, host }) {
+    const clock = `--import=${import.meta.resolve('../shifted-clock.js')}`
+    const program = fileURLToPath(import.meta.resolve('./database-writer.js'))
+    const CLOCK_SHIFT_MS = String(Date.now() - new Date().getTime())
+    const writer = TestProcess.start(
+      [process.execPath, clock, program, build.root, directory, host],
+      {
+        env: { ...process.env, CLOCK_SHIFT_MS },
+      },
+    )
+    const { stderr } = await writer.finish()
+    assert.equal(writer.child.signalCode, 'SIGKILL', stderr)
+  },
+
+  async restore(site) {
+    await site.run('clustor backup restore backup --cluster=bank --to=restored/n1')
+  },
+
+  start: () => Promise.resolve(),
+
+  read: (site, source) =>
+    withReplicas(site, source, (replicas) => Promise.all(replicas.map(readOrders))),
+
+  write: (site, source) => withReplicas(site, source, ([first]) => orderAfterExpiry(first!)),
+}
+
+async function withReplicas<Result>(
+  site: Site,
+  source: Source,
+  use: (replicas: readonly Orders[]) => Promise<Result>,
+): Promise<Result> {
+  const shop = await defineDatabaseShop(site)
+  const nodes = await openShopNodes(site, source, shop)
+  try {
+    return await use(await Promise.all(nodes.map((node) => node.replicate('orders', shop))))
+  } finally {
+    await Promise.all(nodes.map((node) => node.close()))
+  }
+}
