@@ -153,7 +153,7 @@ export const rooms = {
       'bench/command.ts',
       'src/key-value/codec.ts',
       'src/key-value/extended-commands.ts',
-      'src/machine/describe-entry.ts',
+      'src/machine/entries/describe-entry.ts',
       'src/os/disk-tmpdir.ts',
       'src/security/certificate.ts',
       'src/security/identity.ts',
@@ -193,6 +193,10 @@ export const folders = {
     ...['common', 'keys', 'proofs', 'members', 'replicas', 'partitions', 'recovery', 'control'],
     ...['observe', 'serve', 'machines', 'thread', '.'],
   ]),
+  'src/machine': layered([
+    ...['codec', 'storage', 'memory', 'sqlite', 'metadata', 'entries', 'state', 'database'],
+    ...['runtime', '.'],
+  ]),
   'src/transport': {
     wire: [],
     '.': ['wire'],
@@ -229,7 +233,7 @@ export const bench = {
   imports: ['base', 'config', 'native', 'public', 'cli', 'bench'],
   importsFiles: [
     'src/key-value/codec.ts',
-    'src/machine/fingerprint.ts',
+    'src/machine/codec/fingerprint.ts',
     'src/machine/memory/store.ts',
     'src/node/observe/mounts.ts',
     'src/os/disk-tmpdir.ts',

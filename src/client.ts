@@ -33,8 +33,8 @@ export type {
   SqliteMachineOptions,
 } from './machine/definition.js'
 export { plainCopy } from './machine/memory/plain-copy.js'
-export { memory, type MemoryStorage } from './machine/storage.js'
-export type { CommandContext, ScheduleOptions } from './machine/command-context.js'
+export { memory, type MemoryStorage } from './machine/storage/storage.js'
+export type { CommandContext, ScheduleOptions } from './machine/state/command-context.js'
 export type { EventsOptions, LiveOptions, MachineEvent } from './machine/feeds.js'
 export type { CommandOptions, MachineHandle, MachineQueryOptions } from './machine/handle.js'
 export type { PlainNodeStatus, PlainPartitionStatus } from './replica/node-status.js'

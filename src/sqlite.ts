@@ -1,6 +1,6 @@
 /** `clustor/sqlite`: replicated SQLite databases. */
-export { defineDatabase } from './machine/database/define-database.js'
-export type { DatabaseOptions } from './machine/database/define-database.js'
+export { defineDatabase } from './machine/define-database.js'
+export type { DatabaseOptions } from './machine/define-database.js'
 export type { SqlMigration } from './machine/database/migration-list.js'
 export { sqlite } from './machine/sqlite/store.js'
 export type {
@@ -11,4 +11,4 @@ export type {
   SqliteConnection,
   SqlStatement,
 } from './machine/sqlite/database-types.js'
-export type { SqliteStorage } from './machine/storage.js'
+export type { SqliteStorage } from './machine/storage/storage.js'

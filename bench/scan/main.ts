@@ -1,5 +1,5 @@
 /** What reading a large `memory()` state costs, compared with plain data: `npm run bench:scan -- [ROWS]`. */
-import { Fingerprint } from '../../src/machine/fingerprint.js'
+import { Fingerprint } from '../../src/machine/codec/fingerprint.js'
 import { MemoryStore } from '../../src/machine/memory/store.js'
 
 interface Order {

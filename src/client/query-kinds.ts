@@ -1,5 +1,5 @@
-import { decodeQuery } from '../machine/entries.js'
-import type { EngineQuery } from '../machine/entries.js'
+import { decodeQuery } from '../machine/entries/entries.js'
+import type { EngineQuery } from '../machine/entries/entries.js'
 
 /** What decides how a query is queued and repeated. */
 export interface QueryKind {

@@ -3,13 +3,13 @@
 import { setTimeout as pause } from 'node:timers/promises'
 
 import { ClustorError } from '../base/errors.js'
-import { encodeEngineQuery } from './entries.js'
-import type { EngineQuery } from './entries.js'
-import type { EventPage } from './event-log.js'
-import { decodeReply } from './replies.js'
-import { unpackTokens } from './tokens.js'
-import { readValue } from './value-reader.js'
-import { digestOf, liveIntervalMs, liveMark } from './live-queries.js'
+import { decodeReply } from './codec/replies.js'
+import { unpackTokens } from './codec/tokens.js'
+import { readValue } from './codec/value-reader.js'
+import { encodeEngineQuery } from './entries/entries.js'
+import type { EngineQuery } from './entries/entries.js'
+import type { EventPage } from './metadata/event-log.js'
+import { digestOf, liveIntervalMs, liveMark } from './runtime/live-queries.js'
 
 /** How to end a feed. */
 export interface LiveOptions {

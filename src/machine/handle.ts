@@ -1,18 +1,18 @@
 import { setTimeout as pause } from 'node:timers/promises'
 
 import { ClustorError } from '../base/errors.js'
-import { keysOf, refuseUnknown, warnUnknown } from '../options/check.js'
 import { checkedPosition, invalidArgument } from '../base/values.js'
+import { keysOf, refuseUnknown, warnUnknown } from '../options/check.js'
 import type { CallOptions } from '../transport/wire/call-options.js'
 import type { Consistency } from '../transport/wire/client-service.js'
 import { proposeDecoded } from '../transport/wire/decode-result.js'
 import type { DecodeResult } from '../transport/wire/decode-result.js'
+import { decodeReply } from './codec/replies.js'
 import type { MachineDefinition } from './definition.js'
-import { activationQuery, checkedKey, encodeCommand, encodeQuery } from './entries.js'
+import { activationQuery, checkedKey, encodeCommand, encodeQuery } from './entries/entries.js'
 import { followEvents, followQuery } from './feeds.js'
 import type { EventsOptions, LiveOptions, MachineEvent } from './feeds.js'
-import type { Activation, MachineCode } from './machine-code.js'
-import { decodeReply } from './replies.js'
+import type { Activation, MachineCode } from './metadata/machine-code.js'
 
 /** How to call a command. */
 export interface CommandOptions extends CallOptions {

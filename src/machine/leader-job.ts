@@ -4,7 +4,7 @@ import { ClustorError, messageOf } from '../base/errors.js'
 import { invalidArgument } from '../base/values.js'
 import { createHandle } from './handle.js'
 import type { AnyDefinition, MachineAccess, MachineHandle } from './handle.js'
-import type { MachineCode } from './machine-code.js'
+import type { MachineCode } from './metadata/machine-code.js'
 
 /** One leadership of this node, as a job sees it. */
 export interface Leadership {

@@ -16,18 +16,18 @@ import {
   encodeActivation,
   encodeEngineEntry,
   stampEntry,
-} from '../machine/entries.js'
-import type { CommandCall, EngineQuery } from '../machine/entries.js'
+} from '../machine/entries/entries.js'
+import type { CommandCall, EngineQuery } from '../machine/entries/entries.js'
 import { createHandle } from '../machine/handle.js'
 import type { AnyDefinition, MachineHandle } from '../machine/handle.js'
-import { offerOf, withNewestRules } from '../machine/machine-code.js'
-import type { MachineCode } from '../machine/machine-code.js'
-import { decodeReply, encodeResult } from '../machine/replies.js'
-import { packTokens } from '../machine/tokens.js'
-import { TypedMachine } from '../machine/typed-machine.js'
-import { writeValue } from '../machine/value-writer.js'
+import { offerOf, withNewestRules } from '../machine/metadata/machine-code.js'
+import type { MachineCode } from '../machine/metadata/machine-code.js'
+import { decodeReply, encodeResult } from '../machine/codec/replies.js'
+import { packTokens } from '../machine/codec/tokens.js'
+import { TypedMachine } from '../machine/runtime/typed-machine.js'
+import { writeValue } from '../machine/codec/value-writer.js'
 import { watchAmbientInput, withoutAmbientInput } from './ambient-input.js'
-import { encodeTask } from '../machine/database/recorded-entry.js'
+import { encodeTask } from '../machine/entries/recorded-entry.js'
 
 /** A machine under test: the calls of a real partition, and these. */
 export interface CheckedMachine<

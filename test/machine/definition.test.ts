@@ -5,7 +5,7 @@ import type { MachineHandle, NodeOptions } from '../../src/index.js'
 import type { Client } from '../../src/client.js'
 import { asIndex, asTerm } from '../../src/base/ids.js'
 import { SeededRandom } from '../../src/base/random.js'
-import { encodeCommand } from '../../src/machine/entries.js'
+import { encodeCommand } from '../../src/machine/entries/entries.js'
 import { checkMachine } from '../../src/testing.js'
 import { counter } from './fixtures/counter.js'
 

@@ -2,10 +2,10 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 
 import test from 'ava'
 
-import { decodeQuery, encodeQuery } from '../../src/machine/entries.js'
+import { decodeQuery, encodeQuery } from '../../src/machine/entries/entries.js'
 import { followQuery } from '../../src/machine/feeds.js'
-import { LiveQueries } from '../../src/machine/live-queries.js'
-import { encodeResult } from '../../src/machine/replies.js'
+import { LiveQueries } from '../../src/machine/runtime/live-queries.js'
+import { encodeResult } from '../../src/machine/codec/replies.js'
 
 test('other work runs between slow live queries', async (t) => {
   const order: string[] = []

@@ -1,6 +1,6 @@
 import test from 'ava'
 
-import { packShortList, unpackShortList } from '../../src/machine/short-lists.js'
+import { packShortList, unpackShortList } from '../../src/machine/codec/short-lists.js'
 import { decodePlain, encodePlain } from '../../src/transport/wire/control-codec.js'
 
 const edges = [5, 7, 8, 15, 16, 31, 32, 53].flatMap((bits) =>

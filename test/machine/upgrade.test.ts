@@ -3,7 +3,7 @@ import type { ExecutionContext } from 'ava'
 import { test } from '../sim/world/virtual-test.js'
 import { defineMachine } from '../../src/index.js'
 import type { MachineDefinition } from '../../src/index.js'
-import { commonActivation, inactive } from '../../src/machine/machine-code.js'
+import { commonActivation, inactive } from '../../src/machine/metadata/machine-code.js'
 import { TestCluster, until } from '../../src/testing.js'
 
 const v1 = defineMachine({

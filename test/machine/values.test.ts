@@ -4,12 +4,16 @@ import { runInNewContext } from 'node:vm'
 import test from 'ava'
 
 import { integerBetween, SeededRandom } from '../../src/base/random.js'
-import { inactive } from '../../src/machine/machine-code.js'
-import { objectStamps } from '../../src/machine/object-numbers.js'
-import { decodeContents, encodeContents, splitFormat } from '../../src/machine/state-snapshot.js'
-import { packTokens, unpackTokens } from '../../src/machine/tokens.js'
-import { readValue } from '../../src/machine/value-reader.js'
-import { writeValue } from '../../src/machine/value-writer.js'
+import { inactive } from '../../src/machine/metadata/machine-code.js'
+import { objectStamps } from '../../src/machine/codec/object-numbers.js'
+import {
+  decodeContents,
+  encodeContents,
+  splitFormat,
+} from '../../src/machine/state/state-snapshot.js'
+import { packTokens, unpackTokens } from '../../src/machine/codec/tokens.js'
+import { readValue } from '../../src/machine/codec/value-reader.js'
+import { writeValue } from '../../src/machine/codec/value-writer.js'
 import { encodePlain } from '../../src/transport/wire/control-codec.js'
 
 const encode = (value: unknown): Buffer => Buffer.from(packTokens(writeValue([], value, 'input')))

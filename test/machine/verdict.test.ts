@@ -1,7 +1,7 @@
 import test from 'ava'
 
-import { verdictOf } from '../../src/machine/verdict.js'
-import type { Ballot } from '../../src/machine/verdict.js'
+import { verdictOf } from '../../src/machine/metadata/verdict.js'
+import type { Ballot } from '../../src/machine/metadata/verdict.js'
 
 const conflict = (index = 5, isReplayed = false) => ({
   conflict: { index, commands: ['pay'], code: '', isReplayed },

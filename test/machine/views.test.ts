@@ -3,9 +3,9 @@ import { inspect, isDeepStrictEqual, types } from 'node:util'
 import test from 'ava'
 
 import { plainCopy } from '../../src/index.js'
-import { Fingerprint } from '../../src/machine/fingerprint.js'
+import { Fingerprint } from '../../src/machine/codec/fingerprint.js'
 import { MemoryStore } from '../../src/machine/memory/store.js'
-import type { WriteScope } from '../../src/machine/storage.js'
+import type { WriteScope } from '../../src/machine/storage/storage.js'
 
 const initial = () => ({
   total: 0,

@@ -1,8 +1,8 @@
 import ava from 'ava'
 import type { ExecutionContext } from 'ava'
 
-import { encodeTask } from '../../src/machine/database/recorded-entry.js'
-import { encodeCommand } from '../../src/machine/entries.js'
+import { encodeTask } from '../../src/machine/entries/recorded-entry.js'
+import { encodeCommand } from '../../src/machine/entries/entries.js'
 import type { AnyDefinition } from '../../src/machine/handle.js'
 import { defineDatabase } from '../../src/sqlite.js'
 import type { SqliteConnection } from '../../src/sqlite.js'

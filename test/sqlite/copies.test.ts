@@ -4,7 +4,7 @@ import type { ExecutionContext } from 'ava'
 
 import { pinState } from '../../src/apply/pinned-state.js'
 import { asIndex } from '../../src/base/ids.js'
-import type { TypedMachine } from '../../src/machine/typed-machine.js'
+import type { TypedMachine } from '../../src/machine/runtime/typed-machine.js'
 import { streamedSnapshot } from '../../src/snapshot/streamed-snapshot.js'
 import { defineMachine } from '../../src/index.js'
 import { sqlite } from '../../src/sqlite.js'

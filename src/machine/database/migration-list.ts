@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
 import { invalidArgument } from '../../base/values.js'
-import type { MigrationTask } from '../machine-code.js'
+import type { MigrationTask } from '../metadata/machine-code.js'
 
 /** One step of a database's schema. */
 export interface SqlMigration {

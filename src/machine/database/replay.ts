@@ -1,11 +1,11 @@
 /** Applies what a call did on the leader. No command runs here. */
 import type { CommittedEntry } from '../../apply/state-machine.js'
 import { messageOf } from '../../base/errors.js'
-import type { MachineState } from '../machine-state.js'
+import type { RecordedCall, RecordedEffects, Write } from '../entries/recorded-entry.js'
 import type { SqlDatabase } from '../sqlite/database-types.js'
 import { failedOutcome, isUnsupported } from '../sqlite/sql-errors.js'
-import { databaseFailed, StorageFault } from '../storage.js'
-import type { RecordedCall, RecordedEffects, Write } from './recorded-entry.js'
+import type { MachineState } from '../state/machine-state.js'
+import { databaseFailed, StorageFault } from '../storage/storage.js'
 import { StatementContext } from './write-recorder.js'
 
 /** @returns false if a statement had another outcome than on the leader.

@@ -1,8 +1,8 @@
 /** The operation `sql` of a partition's leader: docs/reference/client-protocol.md. */
-import { decodeReply } from '../replies.js'
-import { packTokens, unpackTokens } from '../tokens.js'
-import { readValue } from '../value-reader.js'
-import { writeValue } from '../value-writer.js'
+import { decodeReply } from '../codec/replies.js'
+import { packTokens, unpackTokens } from '../codec/tokens.js'
+import { readValue } from '../codec/value-reader.js'
+import { writeValue } from '../codec/value-writer.js'
 
 /** Every step is safe to repeat. `data` is the only field that may be large, and the only one that is not audited. */
 export type SqlRequest =

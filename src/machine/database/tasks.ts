@@ -1,14 +1,14 @@
 /** Applies migrations, imports and vacuums. Each is repeatable: a second entry for the same task changes nothing. */
 import type { CommittedEntry } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
-import { EntryContext } from '../command-context.js'
-import { alone } from '../group-commit.js'
-import type { AppliedBatch } from '../group-commit.js'
-import type { DatabaseHeader, Ledger } from '../ledger.js'
-import type { MachineState } from '../machine-state.js'
+import type { AppliedMigration, Task } from '../entries/recorded-entry.js'
+import type { DatabaseHeader, Ledger } from '../metadata/ledger.js'
 import type { SqlDatabase } from '../sqlite/database-types.js'
 import { quoteName } from '../sqlite/sql-statements.js'
-import type { AppliedMigration, Task } from './recorded-entry.js'
+import { EntryContext } from '../state/command-context.js'
+import type { MachineState } from '../state/machine-state.js'
+import { alone } from '../storage/group-commit.js'
+import type { AppliedBatch } from '../storage/group-commit.js'
 
 /** What a task does; null for nothing. */
 type Plan = {

@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto'
 
 import { describeValue, isBytes } from '../../base/values.js'
-import { seedOf } from '../entries.js'
-import type { WriteObserver } from '../storage.js'
-import type { Write } from './recorded-entry.js'
+import { seedOf } from '../entries/entries.js'
+import type { Write } from '../entries/recorded-entry.js'
+import type { WriteObserver } from '../storage/storage.js'
 
 /** The time and the random values of SQL in one call. Reads are not replayed, so each write has a random source of its own. */
 export class StatementContext {

@@ -1,4 +1,4 @@
-import type { Fingerprint } from '../fingerprint.js'
+import type { Fingerprint } from '../codec/fingerprint.js'
 import type { CopyOf, Draft, DraftHost, Visit } from './draft.js'
 
 /** An array is changed in place, with a journal to undo that. */

@@ -1,4 +1,4 @@
-import type { Fingerprint } from '../fingerprint.js'
+import type { Fingerprint } from '../codec/fingerprint.js'
 import type { CopyOf, Draft, DraftHost, Visit } from './draft.js'
 
 /** A Set is treated as a Map from each member to itself. */

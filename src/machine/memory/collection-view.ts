@@ -1,12 +1,12 @@
 /** The view of a Map or Set is a real one, so that Node.js and libraries recognize it. Its own methods work on the target. */
 import { inspect } from 'node:util'
 
-import { viewedCollection } from '../value-writer.js'
+import { Existing } from '../codec/object-numbers.js'
+import { viewedCollection } from '../codec/value-writer.js'
 import { CollectionDraft, valueIn } from './collection-draft.js'
 import type { Collection } from './collection-draft.js'
 import { Traps } from './draft.js'
 import type { Access, DraftHost } from './draft.js'
-import { Existing } from '../object-numbers.js'
 import { EntryIterator, ViewIterator } from './view-iterator.js'
 
 type Key = string | symbol

@@ -1,6 +1,6 @@
 import { inspect } from 'node:util'
 
-import type { Fingerprint } from '../fingerprint.js'
+import type { Fingerprint } from '../codec/fingerprint.js'
 
 export type Visit = (value: unknown, key: unknown) => void
 /** Gives the copy of a new value, and any other value itself. */

@@ -1,7 +1,7 @@
 /** Built-in functions reject a proxy of a Date or of bytes. So their view is a copy, which the commit writes back. */
 import { copyBytes } from '../../base/values.js'
-import type { Fingerprint } from '../fingerprint.js'
-import { Existing } from '../object-numbers.js'
+import type { Fingerprint } from '../codec/fingerprint.js'
+import { Existing } from '../codec/object-numbers.js'
 
 export type Bytes = Uint8Array | ArrayBuffer
 

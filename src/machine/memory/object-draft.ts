@@ -1,6 +1,6 @@
 import { inspect } from 'node:util'
 
-import type { Fingerprint } from '../fingerprint.js'
+import type { Fingerprint } from '../codec/fingerprint.js'
 import { printAs, targetKey, Traps } from './draft.js'
 import type { CopyOf, Draft, DraftHost, Visit } from './draft.js'
 import { SmallMap } from './small-map.js'

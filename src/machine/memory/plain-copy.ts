@@ -1,6 +1,6 @@
 import { ClustorError } from '../../base/errors.js'
-import { readValue } from '../value-reader.js'
-import { UnsupportedValue, writeValue } from '../value-writer.js'
+import { readValue } from '../codec/value-reader.js'
+import { UnsupportedValue, writeValue } from '../codec/value-writer.js'
 
 /** A deep copy of a `memory()` state or of a part of it, as ordinary data that may be changed and kept. Use it in place of
  *  `structuredClone`.

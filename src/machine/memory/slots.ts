@@ -1,4 +1,4 @@
-import { Existing } from '../object-numbers.js'
+import { Existing } from '../codec/object-numbers.js'
 
 /** What the engine keeps on each object of a state, in private fields that no other code can see. A table beside the state would
  *  take more memory, and would block the event loop whenever it grows. */

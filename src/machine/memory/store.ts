@@ -1,7 +1,7 @@
-import type { Store, WriteScope } from '../storage.js'
+import { Fingerprint } from '../codec/fingerprint.js'
+import type { Store, WriteScope } from '../storage/storage.js'
 import { Transaction } from './transaction.js'
 import { Views } from './views.js'
-import { Fingerprint } from '../fingerprint.js'
 
 /** A state of plain data. Commands and queries see it through views. */
 export class MemoryStore implements Store {

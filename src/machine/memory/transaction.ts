@@ -3,7 +3,7 @@
  *  The code works on views of the state's objects, and each object that it changes gets a draft. An object that the code has made
  *  itself is "new": it is handed back as it is, and the commit checks it and stores a copy. So the state never shares an object with
  *  the program, and holds nothing that a snapshot would change. */
-import type { Fingerprint } from '../fingerprint.js'
+import type { Fingerprint } from '../codec/fingerprint.js'
 import { CollectionView } from './collection-view.js'
 import { isCollection, isObject, targetKey } from './draft.js'
 import type { Draft, DraftClass, DraftHost } from './draft.js'

@@ -1,6 +1,6 @@
 /** One SQL text on one connection, with what differs between the drivers. */
 import { isBytes } from '../../base/values.js'
-import { Fingerprint } from '../fingerprint.js'
+import { Fingerprint } from '../codec/fingerprint.js'
 import type { SqlColumn, SqliteConnection } from './database-types.js'
 import type { TransactionControl } from './savepoints.js'
 import { wordsOf } from './sql-statements.js'

@@ -1,6 +1,6 @@
 import { messageOf } from '../../base/errors.js'
 import { isBytes } from '../../base/values.js'
-import type { StorageFault, WriteObserver, WriteScope } from '../storage.js'
+import type { StorageFault, WriteObserver, WriteScope } from '../storage/storage.js'
 import {
   CompiledStatement,
   defaultMode,

@@ -1,9 +1,9 @@
 import { statfsSync } from 'node:fs'
 import { dirname } from 'node:path'
 
-import type { RecordChange, TableName } from '../records.js'
-import { StorageFault } from '../storage.js'
-import type { SavedState, WriteScope } from '../storage.js'
+import type { RecordChange, TableName } from '../storage/records.js'
+import { StorageFault } from '../storage/storage.js'
+import type { SavedState, WriteScope } from '../storage/storage.js'
 import { backstopPages, Checkpointer, walBytesKept } from './checkpointer.js'
 import type { SqliteConnection } from './database-types.js'
 import { MigrationKeys } from './foreign-keys.js'

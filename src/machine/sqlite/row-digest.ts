@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 
-import type { WriteScope } from '../storage.js'
+import type { WriteScope } from '../storage/storage.js'
 import type { SqliteConnection } from './database-types.js'
 import { quoteName } from './sql-statements.js'
 

@@ -1,7 +1,7 @@
 /** What an error of SQLite means for a replica, for both drivers. */
 import { messageOf } from '../../base/errors.js'
-import { databaseFailed, StorageFault } from '../storage.js'
-import type { FaultKind } from '../storage.js'
+import { databaseFailed, StorageFault } from '../storage/storage.js'
+import type { FaultKind } from '../storage/storage.js'
 
 /** `rejection` follows from the statement and the data, so every replica gets it. */
 type Outcome = 'rejection' | FaultKind

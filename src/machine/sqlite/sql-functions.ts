@@ -1,7 +1,7 @@
 /** Replaces SQLite's clock and random source with those of the command. */
 import { createHash } from 'node:crypto'
 
-import type { WriteScope } from '../storage.js'
+import type { WriteScope } from '../storage/storage.js'
 import type { SqliteConnection } from './database-types.js'
 
 /** By function, the positions of its time values. The modifiers follow them. */

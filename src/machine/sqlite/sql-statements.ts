@@ -1,5 +1,5 @@
 /** Splits SQL text into statements and tokens. */
-import type { WriteScope } from '../storage.js'
+import type { WriteScope } from '../storage/storage.js'
 
 export interface Statement {
   readonly text: string

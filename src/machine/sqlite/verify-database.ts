@@ -2,7 +2,7 @@
  *  mistakes that all replicas share, such as a full-text index that was never filled. */
 import { setImmediate as nextTurn } from 'node:timers/promises'
 
-import { StorageFault } from '../storage.js'
+import { StorageFault } from '../storage/storage.js'
 import type { SqliteConnection } from './database-types.js'
 import { quoteName } from './sql-statements.js'
 

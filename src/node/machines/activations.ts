@@ -3,7 +3,7 @@ import type { ReplicaId } from '../../base/ids.js'
 import { gateClosedText } from '../../control-plane/gates.js'
 import type { Gate } from '../../control-plane/gates.js'
 import { codeOf } from '../../machine/definition.js'
-import { encodeActivation } from '../../machine/entries.js'
+import { encodeActivation } from '../../machine/entries/entries.js'
 import type { MachineAccess } from '../../machine/handle.js'
 import {
   commonActivation,
@@ -12,12 +12,12 @@ import {
   isSameActivation,
   offerOf,
   withNewestRules,
-} from '../../machine/machine-code.js'
-import type { Activation, MachineVersion, Offer } from '../../machine/machine-code.js'
-import { assertInitialState } from '../../machine/new-state.js'
-import { rehearseMigration } from '../../machine/rehearsal.js'
-import { Timekeeper } from '../../machine/timekeeper.js'
-import type { TypedMachine } from '../../machine/typed-machine.js'
+} from '../../machine/metadata/machine-code.js'
+import type { Activation, MachineVersion, Offer } from '../../machine/metadata/machine-code.js'
+import { rehearseMigration } from '../../machine/runtime/rehearsal.js'
+import { Timekeeper } from '../../machine/runtime/timekeeper.js'
+import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
+import { assertInitialState } from '../../machine/state/new-state.js'
 import { memberIds } from '../../raft/membership.js'
 import type { Replica } from '../../replica/replica.js'
 import type { MachineProblemFacts, TimeAheadFacts } from '../../telemetry/facts.js'

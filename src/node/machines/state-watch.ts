@@ -1,6 +1,6 @@
 import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
-import type { TypedMachine } from '../../machine/typed-machine.js'
+import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import type { Replica } from '../../replica/replica.js'
 import type { MachineProblemFacts } from '../../telemetry/facts.js'
 import type { TaskGroup } from '../common/task-group.js'

@@ -1,4 +1,4 @@
-import { databaseFailed } from '../../machine/storage.js'
+import { databaseFailed } from '../../machine/storage/storage.js'
 import type { PartitionStatus } from '../../replica/partition-status.js'
 import type { Facts, LagFacts, LostQuorumFacts, PartitionFacts } from '../../telemetry/facts.js'
 import type { NodeStatus } from '../../replica/node-status.js'

@@ -1,4 +1,4 @@
-import { TypedMachine } from '../../machine/typed-machine.js'
+import { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import type { Replica } from '../../replica/replica.js'
 
 export function typedMachineOf(replica: Replica | undefined): TypedMachine | undefined {

@@ -1,7 +1,7 @@
 import type { ReplicaDigest } from '../../control-plane/comparison.js'
-import { encodeEngineEntry } from '../../machine/entries.js'
-import { verdictOf } from '../../machine/verdict.js'
-import type { Poll, StateReport } from '../../machine/verdict.js'
+import { encodeEngineEntry } from '../../machine/entries/entries.js'
+import { verdictOf } from '../../machine/metadata/verdict.js'
+import type { Poll, StateReport } from '../../machine/metadata/verdict.js'
 import type { Replica } from '../../replica/replica.js'
 import { typedMachineOf } from '../partitions/typed-replica.js'
 

@@ -10,7 +10,7 @@ type Accounts = Engine.Replicated<ReturnType<typeof defineBank>['second']>
 /** One node with a typed state machine: a migration, idempotency keys and every kind of value, in a snapshot and in the log after it. */
 export const machinesScenario: Scenario = {
   name: 'machines',
-  isIn: (build) => build.has('src/machine/typed-machine.ts'),
+  isIn: (build) => build.has('src/machine/definition.ts'),
 
   async create(site) {
     const { first } = defineBank(await loadEngine(site))

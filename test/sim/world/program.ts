@@ -1,7 +1,7 @@
 /** What the nodes of a world run: `clustor start`, with the options that only a program can give. */
 import { KeyValueMachine, Node } from '../../../src/index.js'
 import type { NodeOptions } from '../../../src/index.js'
-import { TypedMachine } from '../../../src/machine/typed-machine.js'
+import { TypedMachine } from '../../../src/machine/runtime/typed-machine.js'
 import type { ReadonlySqlDatabase } from '../../../src/sqlite.js'
 import type { SimulatedProcess } from './runtime/process.js'
 import { connectSimulated } from './runtime/sqlite.js'

@@ -1,0 +1,113 @@
+import { randomUUID } from 'node:crypto'
+
+import { RecordTable } from '../storage/records.js'
+import type { RecordChange, TableName } from '../storage/records.js'
+import { EventLog } from './event-log.js'
+import { IdempotencyKeys } from './idempotency-keys.js'
+import { inactive, isDatabase } from './machine-code.js'
+import type { Activation } from './machine-code.js'
+import { ResultChain } from './result-chain.js'
+import type { ResultCheck } from './result-chain.js'
+import { newStanding } from './standing.js'
+import type { Standing } from './standing.js'
+import { StatementTable } from './statement-table.js'
+import { Timers } from './timers.js'
+
+/** The part of a ledger that has a fixed size. A machine without a storage has only the first two fields. */
+export interface LedgerHeader {
+  readonly activation: Activation
+  readonly nowMs: number
+  readonly results?: ResultCheck
+  readonly lastTimerSerial?: number
+  readonly lastEventIndex?: number
+  /** Only with `rules`. Unlike the rest, it differs between replicas. */
+  readonly standing?: Standing
+  readonly database?: DatabaseHeader
+}
+
+/** Of a partition that runs `defineDatabase`. */
+export interface DatabaseHeader {
+  /** The last call that has taken effect, or the last task, whatever its outcome. */
+  lastIndex: number
+  /** Whether it has data besides what migrations have written. */
+  isUsed: boolean
+  /** Whether it began as a state machine. */
+  readonly isConverted: boolean
+  isImporting: boolean
+  /** Of the last import that has begun, and the number of its last part. */
+  importId: string | null
+  importSequence: number
+}
+
+export const newDatabaseHeader = (isConverted: boolean): DatabaseHeader => ({
+  lastIndex: 0,
+  isUsed: isConverted,
+  isConverted,
+  isImporting: false,
+  importId: null,
+  importSequence: 0,
+})
+
+/** A ledger as plain data. */
+export type LedgerContents = LedgerHeader & Partial<Record<TableName, Map<string, string>>>
+
+export const emptyLedger: LedgerContents = { activation: inactive, nowMs: 0 }
+
+/** Everything that a typed machine replicates, except the user's state. */
+export class Ledger {
+  activation: Activation
+  nowMs: number
+  standing: Standing
+  readonly keys: IdempotencyKeys
+  readonly timers: Timers
+  readonly events: EventLog
+  readonly results: ResultChain
+  readonly database: DatabaseHeader
+  readonly statements: StatementTable
+  /** The checksum of each applied migration, by name. */
+  readonly migrations: RecordTable
+
+  constructor(contents: LedgerContents, onChange: (change: RecordChange) => void) {
+    const table = (name: TableName): RecordTable =>
+      new RecordTable(name, contents[name] ?? new Map<string, string>(), onChange)
+    this.activation = contents.activation
+    this.nowMs = contents.nowMs
+    this.standing = contents.standing ?? newStanding(randomUUID())
+    this.keys = new IdempotencyKeys(table('keys'))
+    this.timers = new Timers(table('timers'), contents.lastTimerSerial ?? 0)
+    this.events = new EventLog(table('events'), contents.lastEventIndex ?? 0)
+    this.database = contents.database ?? newDatabaseHeader(false)
+    this.statements = new StatementTable(table('statements'))
+    this.migrations = table('migrations')
+    this.results = new ResultChain(contents.results ?? { count: 0, hash: 0 })
+  }
+
+  get header(): LedgerHeader {
+    const { activation, nowMs } = this
+    if (activation.storage === undefined) return { activation, nowMs }
+    return {
+      activation,
+      nowMs,
+      results: this.results.newest,
+      lastTimerSerial: this.timers.lastSerial,
+      lastEventIndex: this.events.lastIndex,
+      ...(activation.rules && { standing: this.standing }),
+      ...(isDatabase(activation) && { database: this.database }),
+    }
+  }
+
+  /** It shares the tables. */
+  get contents(): LedgerContents {
+    const contents = { ...this.header, keys: this.keys.table.records }
+    if (this.activation.storage === undefined) return contents
+    return {
+      ...contents,
+      timers: this.timers.table.records,
+      events: this.events.table.records,
+      ...(isDatabase(this.activation) && {
+        statements: this.statements.table.records,
+        migrations: this.migrations.records,
+      }),
+    }
+  }
+}

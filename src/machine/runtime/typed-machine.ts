@@ -1,0 +1,287 @@
+import { executeProposals } from '../../apply/execution.js'
+import type { Execution } from '../../apply/execution.js'
+import type { PackedEntries, PackedResults } from '../../apply/packed-batch.js'
+import { applyAsPacked, ApplyPaused, definePackedMethods } from '../../apply/packed-methods.js'
+import { pinState } from '../../apply/pinned-state.js'
+import type { PinnedState } from '../../apply/pinned-state.js'
+import { timeCall } from '../../apply/slow-calls.js'
+import {
+  describeMachine,
+  isProposingRepair,
+  refuseProposals,
+  stampProposal,
+  syncState,
+} from '../../apply/state-machine.js'
+import type {
+  CommittedBatch,
+  CommittedEntry,
+  MachineContext,
+  SnapshotMoment,
+  StateMachine,
+  StateRoom,
+} from '../../apply/state-machine.js'
+import { ClustorError } from '../../base/errors.js'
+import { asIndex } from '../../base/ids.js'
+import type { LogIndex } from '../../base/ids.js'
+import { encodeResult } from '../codec/replies.js'
+import { Database } from '../database/database.js'
+import {
+  appendCheck,
+  databaseFormat,
+  decodeEntry,
+  decodeQuery,
+  looksLikeCommand,
+  stampEntry,
+  typedKind,
+} from '../entries/entries.js'
+import type { EngineQuery } from '../entries/entries.js'
+import type { Ledger } from '../metadata/ledger.js'
+import type { Activation, MachineCode } from '../metadata/machine-code.js'
+import type { StateReport } from '../metadata/verdict.js'
+import { MachineState } from '../state/machine-state.js'
+import type { Migration } from '../state/migration.js'
+import { ResultChecks } from '../state/result-checks.js'
+import { runQuery } from '../state/run-handler.js'
+import { StateLimit } from '../state/state-limit.js'
+import { EntryRunner } from './entry-runner.js'
+import { Readers } from './readers.js'
+
+/** Runs a definition as a `StateMachine`.
+ *
+ *  Which version runs and which commands exist is decided by entries of the log, never by the code that a node happens to have. A
+ *  replica that lacks what an entry needs stops; it does not skip the entry. */
+export class TypedMachine implements StateMachine {
+  readonly kind = typedKind
+  readonly code: MachineCode
+  readonly context: MachineContext | undefined
+  readonly state: MachineState
+  readonly checks: ResultChecks
+  /** Both only of a definition of `defineDatabase`. */
+  readonly database: Database | null
+  declare readonly [executeProposals]?: () => Execution
+  /** Only of a definition on disk: a replica applies entries earlier to a machine without it. */
+  declare readonly durableIndex?: () => LogIndex
+  /** Allows one last snapshot of an outvoted state. */
+  isBeingSetAside = false
+  /** A sole voter commits its commands before it answers. After a kill, edited code would repeat them, with no peer to correct it. */
+  isSoleVoter = false
+  /** Why this node's newest migration has not been applied. */
+  migrationFailure: string | null = null
+  readonly #readers = new Readers((request) => this.#answer(decodeQuery(request)))
+  readonly #runner = new EntryRunner(this, () => this.#readers.noteChange())
+  readonly #limit: StateLimit
+  #reportAtDigest: StateReport | null = null
+  #privilege: 'task' | 'verdict' | null = null
+
+  static {
+    definePackedMethods(this.prototype, {
+      apply: (machine, entries, results) => {
+        const pause = machine.state.isOnDisk ? machine.state.disk.pause : null
+        if (pause !== null) throw new ApplyPaused(pause)
+        const mayDefer = !machine.isSoleVoter || machine.database?.isActive === true
+        machine.#applyPacked(entries, results, mayDefer)
+      },
+      admit: (bytes, start, end, room) => room.bytesLeft > 0 && looksLikeCommand(bytes, start, end),
+    })
+  }
+
+  /** @throws ERR_APPLY_FAULT when the data on disk needs another version; as `MachineState`. */
+  constructor(code: MachineCode, context?: MachineContext) {
+    this.code = code
+    this.context = context
+    const migrations = code.newest.migrations?.()
+    const database = (this.database =
+      migrations === undefined ? null : new Database(this, migrations))
+    if (database !== null) this[executeProposals] = () => database.execute()
+    this.state = new MachineState(code, context)
+    this.checks = new ResultChecks(code, this.state)
+    this.#limit = new StateLimit(this.state)
+    if (code.newest.openDisk !== null) this.durableIndex = () => asIndex(this.state.savedIndex)
+    try {
+      this.#resume(this.state.savedIndex)
+    } catch (error) {
+      this.close()
+      throw error
+    }
+  }
+
+  get ledger(): Ledger {
+    return this.state.ledger
+  }
+
+  get stateBytes(): number {
+    return this.#limit.bytes
+  }
+
+  get activation(): Activation {
+    return this.ledger.activation
+  }
+
+  /** The last migration that has run or was rejected since the machine was opened; 0 for none. */
+  get migrationIndex(): number {
+    return this.#runner.migrationIndex
+  }
+
+  /** What this replica knew about its state when its last digest began. */
+  get reportAtDigest(): StateReport | null {
+    return this.#reportAtDigest
+  }
+
+  /** Lets through what is proposed within the call, which no client could propose. */
+  privileged<Value>(kind: 'task' | 'verdict', propose: () => Value): Value {
+    this.#privilege = kind
+    try {
+      return propose()
+    } finally {
+      this.#privilege = null
+    }
+  }
+
+  [describeMachine](): { version: number; remarks: string[] } {
+    const dispute = this.checks.isDisputed ? this.checks.refusal('ERR_UNAVAILABLE').message : null
+    const remarks = [dispute, this.migrationFailure].filter((remark) => remark !== null)
+    return { version: this.#migrationCount ?? this.activation.version, remarks }
+  }
+
+  [refuseProposals](): ClustorError | null {
+    return this.#privilege === null ? this.#obstacle : null
+  }
+
+  [isProposingRepair](): boolean {
+    return this.#privilege === 'verdict'
+  }
+
+  /** Why no command or query may run here. */
+  get #obstacle(): ClustorError | null {
+    if (this.checks.isDisputed) return this.checks.refusal('ERR_UNAVAILABLE')
+    return this.database?.obstacle ?? null
+  }
+
+  get #migrationCount(): number | undefined {
+    return this.database?.isActive === true ? this.ledger.migrations.records.size : undefined
+  }
+
+  admit(payload: Uint8Array, room: StateRoom = { bytesLeft: Infinity }): void {
+    if (this.#privilege !== null) return
+    this.#limit.admit(payload, room, this.#runner.running)
+    if (looksLikeCommand(payload)) return
+    const entry = decodeEntry(payload, this.activation)
+    if (entry.kind === 'verdict')
+      throw new ClustorError('ERR_COMMAND_INVALID', 'only the leader can propose a verdict')
+    if (entry.kind !== 'activation') return
+    const { version, commands, storage } = entry.to
+    const own = this.code.versions.find((each) => each.version === version)
+    const isKnown = own !== undefined && own.storage === storage
+    if (isKnown && commands.every((name) => own.commands.has(name))) return
+    const message = `the leader does not have version ${version} of the state machine with all of its commands`
+    throw new ClustorError('ERR_COMMAND_UNKNOWN', message)
+  }
+
+  [stampProposal](bytes: Buffer, start: number, end: number, endMax: number): number {
+    // A follower queues proposals without `admit`, and may be elected before it has refused them.
+    if (end > start && bytes[start] === databaseFormat && this.#privilege === null) bytes[start] = 0
+    stampEntry(bytes, Date.now(), start, end)
+    if (!this.checks.isRecording) return end
+    return appendCheck(bytes, start, end, endMax, this.ledger.results.newest)
+  }
+
+  apply(batch: CommittedBatch): readonly Uint8Array[] {
+    return applyAsPacked(batch, (entries, results) => this.#applyPacked(entries, results))
+  }
+
+  query(request: Uint8Array): Uint8Array | Promise<Uint8Array> {
+    const { name, input } = decodeQuery(request)
+    if (name === null && input === null) {
+      return encodeResult({ ...this.activation, migrationCount: this.#migrationCount })
+    }
+    if (name === null) return this.#answerEngine(input as EngineQuery | null)
+    return this.#answer({ name, input })
+  }
+
+  snapshot({ index, signal }: SnapshotMoment): AsyncIterable<Uint8Array> {
+    // Without a snapshot, the original code can still replay the log.
+    if (this.checks.isDisputed && !this.isBeingSetAside)
+      throw this.checks.refusal('ERR_SNAPSHOT_UNAVAILABLE')
+    return this.state.snapshot(index, signal)
+  }
+
+  [pinState]({ index, signal }: SnapshotMoment): PinnedState | null {
+    const assertUndisputed = (): void => {
+      if (this.checks.isDisputed) throw this.checks.refusal('ERR_SNAPSHOT_UNAVAILABLE')
+    }
+    assertUndisputed()
+    const pinned = this.state.pin(index, signal)
+    if (pinned === null) return null
+    return {
+      ...pinned,
+      read: (offset, count) => pinned.read(offset, count).finally(assertUndisputed),
+    }
+  }
+
+  [syncState]({ index }: SnapshotMoment): boolean {
+    this.state.sync(index)
+    return this.state.isOnDisk
+  }
+
+  stateDigest({ signal }: SnapshotMoment): AsyncIterable<Uint8Array> {
+    this.#reportAtDigest = this.checks.report()
+    return this.state.digest(signal)
+  }
+
+  async restore(chunks: AsyncIterable<Uint8Array>, at?: { readonly index: number }): Promise<void> {
+    await this.state.restore(chunks)
+    this.#resume(at?.index ?? 0)
+  }
+
+  /** The migration that an entry with this activation would run now. */
+  migrationTo(to: Activation, entry: CommittedEntry): Migration {
+    return { code: this.code, from: this.activation, to, entry, nowMs: this.ledger.nowMs }
+  }
+
+  close(): void {
+    this.#readers.close()
+    this.#limit.close()
+    this.state.close()
+  }
+
+  #resume(index: number): void {
+    this.#runner.use(this.activation)
+    this.checks.noteLoaded(index)
+    this.#announce(index)
+  }
+
+  #announce(index: number): void {
+    this.#readers.announce(index, this.ledger.events.lastIndex)
+    this.#limit.changed(index)
+  }
+
+  #applyPacked(entries: PackedEntries, results: PackedResults, mayDefer = false): void {
+    this.#runner.apply(entries, results, mayDefer)
+    this.#announce(entries.indexAt(entries.count - 1) ?? 0)
+  }
+
+  #assertReadable(): void {
+    const obstacle = this.#runner.running === null ? notActive() : this.#obstacle
+    if (obstacle !== null) throw obstacle
+  }
+
+  #answer({ name, input }: ReturnType<typeof decodeQuery>): Uint8Array {
+    this.#assertReadable()
+    const handler = name === null ? undefined : this.#runner.running?.queries.get(name)
+    if (name === null || handler === undefined) return this.#runner.unknown('query', String(name))
+    return timeCall(this, 'query', name, () => runQuery(this.state, { name, handler, input }))
+  }
+
+  #answerEngine(query: EngineQuery | null): Uint8Array | Promise<Uint8Array> {
+    this.#assertReadable()
+    if (this.state.commits?.isLost === true) {
+      throw new ClustorError('ERR_UNAVAILABLE', 'this replica cannot write to its database')
+    }
+    if (query?.kind === 'events') return encodeResult(this.ledger.events.page(query.after))
+    if (query?.kind !== 'wait') return encodeResult(this.activation)
+    return this.#readers.wait(query)
+  }
+}
+
+const notActive = (): ClustorError =>
+  new ClustorError('ERR_UNAVAILABLE', 'this replica has not started its state machine yet')

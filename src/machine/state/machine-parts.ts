@@ -1,0 +1,14 @@
+import type { Ledger } from '../metadata/ledger.js'
+import type { Activation, MachineCode } from '../metadata/machine-code.js'
+import type { MachineState } from './machine-state.js'
+import type { ResultChecks } from './result-checks.js'
+
+/** What the parts of a `TypedMachine` use of it. */
+export interface MachineParts {
+  readonly code: MachineCode
+  readonly state: MachineState
+  readonly ledger: Ledger
+  readonly activation: Activation
+  readonly checks: ResultChecks
+  migrationFailure: string | null
+}

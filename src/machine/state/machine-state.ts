@@ -1,0 +1,257 @@
+import { randomUUID } from 'node:crypto'
+
+import type { PinnedState } from '../../apply/pinned-state.js'
+import type { MachineContext } from '../../apply/state-machine.js'
+import { ClustorError } from '../../base/errors.js'
+import { invariant } from '../../base/invariant.js'
+import { copyingSmallValues, objectStamps } from '../codec/object-numbers.js'
+import type { ObjectNumbers } from '../codec/object-numbers.js'
+import { packTokens, unpackTokens } from '../codec/tokens.js'
+import { readValue } from '../codec/value-reader.js'
+import { writeValue } from '../codec/value-writer.js'
+import { MemoryStore } from '../memory/store.js'
+import { emptyLedger, Ledger } from '../metadata/ledger.js'
+import type { LedgerContents, LedgerHeader } from '../metadata/ledger.js'
+import type { MachineCode } from '../metadata/machine-code.js'
+import { GroupCommit } from '../storage/group-commit.js'
+import type { AppliedBatch } from '../storage/group-commit.js'
+import { tableNames } from '../storage/records.js'
+import type { RecordChange } from '../storage/records.js'
+import type { DiskStore, Store } from '../storage/storage.js'
+import { ledgerAfter, runMigration } from './migration.js'
+import type { Migration } from './migration.js'
+import {
+  decodeContents,
+  diskFormat,
+  encodeContents,
+  splitFormat,
+  withDiskFormat,
+} from './state-snapshot.js'
+
+/** The user's state and the ledger of one replica, in memory or on disk as the active version says. */
+export class MachineState {
+  readonly memory = new MemoryStore()
+  /** Open from the start if any version needs it, and empty until that version is active. */
+  readonly #disk: DiskStore | null
+  readonly #newNumbering = objectStamps()
+  #encoding = Promise.resolve()
+  #ledger = this.#ledgerOf(emptyLedger)
+  #savedIndex = 0
+  #stateId = randomUUID()
+  /** Null without a disk. */
+  readonly commits: GroupCommit | null
+
+  /** @throws ERR_SNAPSHOT_CORRUPT for a damaged database; what the driver throws. */
+  constructor({ newest }: MachineCode, context: MachineContext | undefined) {
+    if (newest.openDisk !== null && context === undefined) {
+      const message = 'a machine on SQLite needs a directory; call its definition with the context'
+      throw new ClustorError('ERR_INVALID_ARGUMENT', message)
+    }
+    this.#disk = newest.openDisk?.(context?.directory ?? '') ?? null
+    const disk = this.#disk
+    const commit = (index: number): void => {
+      disk?.commit(headerOf(this.#ledger, index))
+      this.#savedIndex = index
+    }
+    this.commits = disk && new GroupCommit({ disk, commit, reload: () => this.#load() })
+    try {
+      this.#load()
+    } catch (error) {
+      this.close()
+      throw error
+    }
+  }
+
+  get ledger(): Ledger {
+    return this.#ledger
+  }
+
+  /** See StateReport. */
+  get stateId(): string {
+    return this.#stateId
+  }
+
+  get store(): Store {
+    return this.#activeDisk ?? this.memory
+  }
+
+  /** Only while `isOnDisk`. */
+  get disk(): DiskStore {
+    invariant(this.#activeDisk !== null, 'P5')
+    return this.#activeDisk
+  }
+
+  get isOnDisk(): boolean {
+    return this.#activeDisk !== null
+  }
+
+  /** The last entry that the disk has. */
+  get savedIndex(): number {
+    return this.#savedIndex
+  }
+
+  get #activeDisk(): DiskStore | null {
+    return this.#ledger.activation.storage === 'sqlite' ? this.#disk : null
+  }
+
+  /** Applies entries atomically. After a StorageFault, it can be repeated. */
+  batch(apply: () => AppliedBatch, begin?: (disk: DiskStore) => void): void {
+    if (this.isOnDisk) this.commits?.run(apply, begin)
+    else apply()
+  }
+
+  /** See GroupCommit.flush. */
+  flush(): void {
+    this.commits?.flush()
+  }
+
+  /** Makes the state of another version, in a transaction of its own. With `rules`, nothing has changed if it throws. */
+  migrate(migration: Migration, index: number): void {
+    const ledger = this.#ledgerOf(ledgerAfter(migration, this.#ledger))
+    ledger.results.restart()
+    const disk = migration.to.storage === 'sqlite' ? this.#disk : null
+    try {
+      const state = runMigration(migration, this.memory.state, disk)
+      if (disk !== null && !this.isOnDisk) saveRecords(disk, ledger)
+      disk?.commit(headerOf(ledger, index))
+      this.memory.state = state
+    } finally {
+      disk?.rollback()
+    }
+    this.#ledger = ledger
+    if (disk !== null) this.#savedIndex = index
+  }
+
+  /** Runs a migration of a state on disk, and takes it back. */
+  rehearse(migration: Migration): void {
+    this.flush()
+    try {
+      runMigration(migration, null, this.#disk)
+    } finally {
+      this.#disk?.rollback()
+    }
+  }
+
+  /** See DiskStore.inspect. */
+  inspect(): string | null {
+    this.commits?.tryFlush()
+    return this.#activeDisk?.inspect() ?? null
+  }
+
+  /** Makes a state on disk durable as of an entry, which may be later than the last command. */
+  sync(index: number): void {
+    this.flush()
+    this.#activeDisk?.sync(headerOf(this.#ledger, index))
+    if (this.isOnDisk) this.#savedIndex = index
+  }
+
+  /** The bytes of `snapshot`; null for a state in memory. */
+  pin(index: number, signal: AbortSignal): PinnedState | null {
+    const disk = this.#activeDisk
+    if (disk === null) return null
+    this.sync(index)
+    return withDiskFormat(disk.pin(signal))
+  }
+
+  /** No entry may be applied until the first chunk is there. */
+  async *snapshot(index: number, signal: AbortSignal): AsyncGenerator<Uint8Array, void> {
+    const disk = this.#activeDisk
+    if (disk === null) {
+      const chunks = (await this.encode(signal)).reverse()
+      for (let chunk = chunks.pop(); chunk !== undefined; chunk = chunks.pop()) yield chunk
+      return
+    }
+    this.sync(index)
+    let isFirst = true
+    for await (const chunk of disk.copy(signal)) {
+      yield isFirst ? Uint8Array.of(diskFormat) : chunk
+      isFirst = false
+    }
+  }
+
+  /** No entry may be applied until the first chunk is there. */
+  async *digest(signal: AbortSignal): AsyncGenerator<Uint8Array, void> {
+    this.flush()
+    const { standing: _standing, ...shared } = this.#ledger.contents
+    const inMemory = await this.encode(signal, copyingSmallValues, shared)
+    if (this.#activeDisk !== null)
+      yield* this.#activeDisk.digest(signal, this.#ledger.activation.rules)
+    yield* inMemory
+  }
+
+  /** The ledger and the state in memory, as chunks. No entry may be applied until they are there. */
+  encode(
+    signal?: AbortSignal,
+    adapt = (numbers: ObjectNumbers): ObjectNumbers => numbers,
+    ledger = this.#ledger.contents,
+  ): Promise<Uint8Array[]> {
+    const contents = { ...ledger, state: this.memory.state }
+    const run = (): Promise<Uint8Array[]> =>
+      encodeContents(contents, adapt(this.#newNumbering()), signal)
+    // One at a time: the numbers are stored on the objects.
+    const encoded = this.#encoding.then(run)
+    this.#encoding = encoded.then(noop, noop)
+    return encoded
+  }
+
+  /** Without any bytes, the state becomes that of a new partition. */
+  async restore(chunks: AsyncIterable<Uint8Array>): Promise<void> {
+    this.#stateId = randomUUID()
+    this.commits?.end()
+    const { format, rest } = await splitFormat(chunks)
+    if (format !== null && format !== diskFormat) {
+      const { state, ...contents } = await decodeContents(format, rest)
+      if (this.isOnDisk) await this.#disk?.replace([])
+      this.#ledger = this.#ledgerOf(contents)
+      this.memory.state = state
+      this.#savedIndex = 0
+    } else if (this.#disk === null) {
+      const message =
+        "the partition's data is in SQLite, and this node's state machine has no such storage; deploy the version that the other nodes run"
+      throw new ClustorError('ERR_APPLY_FAULT', message)
+    } else {
+      await this.#disk.replace(rest)
+      this.#load()
+    }
+  }
+
+  close(): void {
+    this.commits?.end()
+    this.#disk?.close()
+  }
+
+  #load(): void {
+    const saved = this.#disk?.load() ?? null
+    const { index, ...header } =
+      saved === null
+        ? { ...emptyLedger, index: 0 }
+        : (readValue(unpackTokens(saved.header), 0, Infinity) as LedgerHeader & { index: number })
+    const table = (): Map<string, string> => new Map()
+    const tables = {
+      keys: table(),
+      timers: table(),
+      events: table(),
+      statements: table(),
+      migrations: table(),
+    }
+    for (const { table, key, record } of saved?.records ?? []) tables[table].set(key, record ?? '')
+    this.#ledger = this.#ledgerOf({ ...header, ...tables })
+    this.memory.state = null
+    this.#savedIndex = index
+  }
+
+  #ledgerOf(contents: LedgerContents): Ledger {
+    return new Ledger(contents, (change: RecordChange) => this.#activeDisk?.save(change))
+  }
+}
+
+const headerOf = (ledger: Ledger, index: number): Uint8Array =>
+  packTokens(writeValue([], { ...ledger.header, index }, 'header'))
+
+function saveRecords(disk: DiskStore, { contents }: Ledger): void {
+  for (const table of tableNames) {
+    for (const [key, record] of contents[table] ?? []) disk.save({ table, key, record })
+  }
+}
+
+const noop = (): void => undefined

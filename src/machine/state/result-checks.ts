@@ -1,0 +1,141 @@
+import { createHash } from 'node:crypto'
+
+import type { CommittedEntry } from '../../apply/state-machine.js'
+import { ClustorError } from '../../base/errors.js'
+import { checkOf, timeOf } from '../entries/entries.js'
+import { isDatabase, versionFor } from '../metadata/machine-code.js'
+import type { MachineCode } from '../metadata/machine-code.js'
+import { describeStanding, isAnswering, standingAfter } from '../metadata/standing.js'
+import type { StateReport, Verdict } from '../metadata/verdict.js'
+import type { MachineState } from './machine-state.js'
+
+const suspectsMax = 10
+
+/** Checks one replica's results against those in the log, and applies the verdicts on its state. */
+export class ResultChecks {
+  /** The last entry that a replay might not get past, so that a snapshot must cover it; 0 for none. */
+  unrepeatableIndex = 0
+  readonly #code: MachineCode
+  readonly #state: MachineState
+  readonly #openedMs = Date.now()
+  /** By command, the count of results before its last run. */
+  readonly #lastRuns = new Map<string, number>()
+  /** The count of the newest check that was applied. */
+  #checkedCount = 0
+
+  constructor(code: MachineCode, state: MachineState) {
+    this.#code = code
+    this.#state = state
+  }
+
+  /** Whether this replica records its results in the entries that it proposes. */
+  get isRecording(): boolean {
+    const { activation } = this.#state.ledger
+    return (
+      activation.storage !== undefined &&
+      !isDatabase(activation) &&
+      this.#code.checksResults &&
+      !this.isDisputed
+    )
+  }
+
+  /** Whether commands have run whose results no entry has recorded. */
+  get hasUnrecordedResults(): boolean {
+    return this.isRecording && this.#checkedCount !== this.#state.ledger.results.count
+  }
+
+  get isDisputed(): boolean {
+    return this.#code.checksResults && !isAnswering(this.#state.ledger.standing)
+  }
+
+  get isOutvoted(): boolean {
+    return this.isDisputed && this.#state.ledger.standing.outcome === 'outvoted'
+  }
+
+  /** Null for a replica that takes no part in verdicts. */
+  report(): StateReport | null {
+    const { stateId, ledger } = this.#state
+    if (ledger.activation.rules === undefined || !this.#code.checksResults) return null
+    const { origin, conflict } = ledger.standing
+    const code = conflict?.code ?? this.#sourceHash()
+    const { isOutvoted, isDisputed } = this
+    return { stateId, origin, code, conflict, isOutvoted, isAnswering: !isDisputed }
+  }
+
+  refusal(code: 'ERR_UNAVAILABLE' | 'ERR_SNAPSHOT_UNAVAILABLE'): ClustorError {
+    const cause = describeStanding(this.#state.ledger.standing)
+    const message = `this replica is not answering, because ${cause}; clustor why shows the remedy`
+    return new ClustorError(code, message)
+  }
+
+  /** `checkResults: false` also accepts a conflict that an earlier run has stored with the state. */
+  noteLoaded(index: number): void {
+    const { ledger } = this.#state
+    if (this.#code.checksResults || ledger.standing.conflict === null) return
+    ledger.standing = { ...ledger.standing, conflict: null }
+    this.unrepeatableIndex = index + 1
+  }
+
+  noteRun(command: string): void {
+    this.#lastRuns.set(command, this.#state.ledger.results.count)
+  }
+
+  noteNewVersion(): void {
+    this.#checkedCount = this.#state.ledger.results.count
+  }
+
+  /** @throws without `rules`, if the entry records other results. */
+  check(entry: CommittedEntry): void {
+    const check = checkOf(entry.payload)
+    if (check === null) return
+    const matchedCount = this.#checkedCount
+    this.#checkedCount = check.count
+    const { standing, results } = this.#state.ledger
+    if (standing.conflict !== null || !results.contradicts(check)) return
+    const suspects = [...this.#lastRuns].filter(([, count]) => count >= matchedCount)
+    this.noteConflict(
+      entry,
+      suspects.slice(0, suspectsMax).map(([name]) => name),
+    )
+  }
+
+  noteConflict({ index, payload }: CommittedEntry, commands: readonly string[]): void {
+    const { ledger } = this.#state
+    if (!this.#code.checksResults) {
+      this.unrepeatableIndex = index
+      return
+    }
+    if (ledger.activation.rules === undefined) {
+      throw new Error(
+        `a command before entry ${index} gave other results on this replica than on the leader that ran it. Either version ${ledger.activation.version} of the state machine was edited, or it is not deterministic; deploy its original code again, and make the change in a new version`,
+      )
+    }
+    if (ledger.standing.conflict !== null) return
+    // No edit changes how a database replays its log.
+    const isReplayed = !isDatabase(ledger.activation) && timeOf(payload) < this.#openedMs
+    const conflict = { index, commands, code: this.#sourceHash(), isReplayed }
+    ledger.standing = { ...ledger.standing, conflict }
+  }
+
+  applyVerdict(verdict: Verdict, verdictIndex: number): void {
+    const { ledger, stateId } = this.#state
+    // Another leader has decided since this poll was taken.
+    if (ledger.standing.verdictIndex > verdict.index) return
+    ledger.standing = standingAfter(ledger.standing, verdict, { stateId, verdictIndex })
+    if (verdict.rule === 'agreement') return
+    // Entries that an outvoted leader has stamped may still follow.
+    ledger.results.skipEarlierChecks()
+    this.unrepeatableIndex = verdictIndex
+  }
+
+  #sourceHash(): string {
+    const { activation, migrations } = this.#state.ledger
+    const sources = versionFor(this.#code, activation)?.sources
+    // Replicas that could not run a migration of a database must not outvote the writes that depend on it.
+    const texts = [
+      ...activation.commands.map((name) => sources?.get(name)),
+      ...migrations.records.values(),
+    ]
+    return createHash('sha256').update(JSON.stringify(texts)).digest('base64url').slice(0, 16)
+  }
+}

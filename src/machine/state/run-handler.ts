@@ -1,0 +1,137 @@
+/** Runs the user's commands and queries, and turns what they return or throw into replies. */
+import { isThenable } from '../../apply/machine-output.js'
+import type { CommittedEntry } from '../../apply/state-machine.js'
+import { ClustorError, isError, messageOf } from '../../base/errors.js'
+import { Fingerprint } from '../codec/fingerprint.js'
+import {
+  encodeFailure,
+  encodeRejection,
+  encodeResult,
+  packResult,
+  resultTokens,
+} from '../codec/replies.js'
+import { withoutSharing } from '../codec/value-writer.js'
+import type { CommandCall } from '../entries/entries.js'
+import { isDatabase } from '../metadata/machine-code.js'
+import type { Handler } from '../metadata/machine-code.js'
+import { StorageFault } from '../storage/storage.js'
+import { EntryContext } from './command-context.js'
+import { Effects } from './effects.js'
+import type { MachineState } from './machine-state.js'
+
+interface Call {
+  readonly name: string
+  readonly handler: Handler
+  readonly input: unknown
+}
+
+/** The message of a rejection is not compared: that of a TypeError differs between versions of Node.js. */
+export const rejectedFingerprint = 1
+
+/** @throws what another replica might not throw for the same command. */
+export function runCommand(state: MachineState, call: Call, entry: CommittedEntry): Uint8Array {
+  const run = state.ledger.activation.storage === undefined ? runInPlace : runTransaction
+  return run(state, call, entry)
+}
+
+/** @throws ERR_UNAVAILABLE if another replica could answer. */
+export function runQuery(state: MachineState, { name, handler, input }: Call): Uint8Array {
+  const answer = (view: unknown): Uint8Array => {
+    const result = handler(view, input)
+    try {
+      return encodeResult(synchronous(result))
+    } catch (error) {
+      const code = error instanceof RangeError ? 'ERR_TOO_LARGE' : 'ERR_INVALID_RETURN_VALUE'
+      return encodeFailure(code, `query ${name}: ${messageOf(error)}`)
+    }
+  }
+  try {
+    // A query has a connection of its own, which sees only commits.
+    state.flush()
+    const isGuarded = state.ledger.activation.storage !== undefined
+    return isGuarded ? state.store.read(answer) : answer(state.memory.state)
+  } catch (error) {
+    if (!(error instanceof StorageFault))
+      return encodeRejection(error, isDatabase(state.ledger.activation) ? 'stack' : 'causes')
+    const message = `this replica cannot run the query ${name}: ${error.message}`
+    throw new ClustorError('ERR_UNAVAILABLE', message, { cause: error })
+  }
+}
+
+function runTransaction(state: MachineState, call: Call, entry: CommittedEntry): Uint8Array {
+  const { ledger, store } = state
+  const fingerprint = new Fingerprint()
+  const effects = new Effects(ledger, fingerprint)
+  const context = new EntryContext(entry, ledger.nowMs, effects)
+  let rejection: Uint8Array | undefined
+  const run = (view: unknown): Uint8Array => {
+    try {
+      const result = synchronous(call.handler(view, call.input, context))
+      const tokens = resultTokens(result)
+      fingerprint.add(withoutSharing(tokens.slice(1), result))
+      return packResult(tokens)
+    } catch (error) {
+      // The error may refer to parts of the state, which can be read only now.
+      rejection = rejectionOf(error, ledger.activation.rules && 'causes')
+      throw error
+    }
+  }
+  let reply: Uint8Array
+  try {
+    reply = store.write(run, { context, fingerprint, rules: ledger.activation.rules })
+  } catch (error) {
+    assertDeterministic(error)
+    ledger.results.add(rejectedFingerprint)
+    return rejection ?? encodeRejection(error)
+  }
+  effects.commit()
+  ledger.results.add(fingerprint.value)
+  return reply
+}
+
+/** The rules of a definition without a storage: whatever the command has changed stays. */
+function runInPlace(state: MachineState, call: Call, entry: CommittedEntry): Uint8Array {
+  const context = new EntryContext(entry, state.ledger.nowMs, null)
+  let result: unknown
+  try {
+    result = call.handler(state.memory.state, call.input, context)
+  } catch (error) {
+    return rejectionOf(error)
+  }
+  try {
+    return encodeResult(synchronous(result))
+  } catch (error) {
+    return encodeFailure('ERR_RESULT_GONE', `${call.name} was applied, but ${messageOf(error)}`)
+  }
+}
+
+function rejectionOf(error: unknown, detail?: 'causes'): Uint8Array {
+  assertDeterministic(error)
+  return encodeRejection(error, detail)
+}
+
+/** Another replica may have more stack, memory or disk, and would go on where this one has stopped. */
+export function assertDeterministic(error: unknown): void {
+  if (error instanceof StorageFault) throw error
+  if (isError(error) && error.name === 'RangeError' && exhaustion.test(error.message)) throw error
+}
+
+const exhaustion =
+  /^(Maximum call stack size exceeded|Array buffer allocation failed|Out of memory)/
+
+export function synchronous(result: unknown): unknown {
+  if (!isThenable(result)) return result
+  // Its rejection must not end the process.
+  result.then(undefined, () => undefined)
+  throw new TypeError('it returned a promise; commands and queries must be synchronous')
+}
+
+/** Null if the call may run in the entry's term. */
+export function fenceRefusal(
+  { name, fence }: Pick<CommandCall, 'name' | 'fence'>,
+  { term }: CommittedEntry,
+): Uint8Array | null {
+  if (fence === 0 || fence === term) return null
+  const message = `${name} was fenced to term ${fence}, and reached the log in term ${term}; it was not applied`
+  return encodeFailure('ERR_FENCED', message)
+}

@@ -1,0 +1,130 @@
+/** Where a typed machine keeps its state, and what the engine needs from such a place. */
+import type { PinnedState } from '../../apply/pinned-state.js'
+import type { Fingerprint } from '../codec/fingerprint.js'
+import type { RecordChange } from './records.js'
+
+export type StorageKind = 'memory' | 'sqlite'
+
+/** What `memory()` returns. */
+export interface MemoryStorage {
+  /** Marks a state that is kept as plain data in memory. */
+  readonly kind: 'memory'
+}
+
+/** What `sqlite()` returns. */
+export interface SqliteStorage<Connection = unknown> {
+  /** Marks a state that is kept in a SQLite database. */
+  readonly kind: 'sqlite'
+  /** Never set: it gives `db` the type of the driver's connection, which libraries expect. */
+  readonly connection?: Connection
+}
+
+/** Keeps the state of a typed machine in memory, as plain data. Commands are transactions, and queries cannot write. */
+export const memory = (): MemoryStorage => memoryStorage
+
+const memoryStorage: MemoryStorage = Object.freeze({ kind: 'memory' })
+
+/** How each result of `sqlite()` opens a partition's database. Programs without SQLite do not load that code. */
+export const diskStorages = new WeakMap<object, (directory: string) => DiskStore>()
+
+/** Undefined for anything that neither `memory` nor `sqlite` returned. */
+export function kindOfStorage(storage: unknown): StorageKind | undefined {
+  if (storage === memoryStorage) return 'memory'
+  return diskStorages.has(storage as object) ? 'sqlite' : undefined
+}
+
+/** What one transaction runs with. */
+export interface WriteScope {
+  readonly context: { readonly now: number; readonly random: () => number }
+  /** Receives the values that are written. */
+  readonly fingerprint?: Fingerprint
+  readonly observer?: WriteObserver
+  /** Saves the cost of a savepoint. If the function throws, its changes stay. */
+  readonly hasNoUndo?: boolean
+  /** As in the activation that is in force. */
+  readonly rules?: 2 | undefined
+}
+
+/** Is told of each SQL statement that may write. */
+export interface WriteObserver {
+  /** @returns the parameters to run it with. @throws if it must not run. */
+  before(sql: string, parameters: readonly unknown[]): readonly unknown[]
+  /** @param outcome as in a `Write`. */
+  after(sql: string, parameters: readonly unknown[], outcome: number | null | 'not-run'): void
+}
+
+/** Why a store has rolled back its transaction. docs/reference/sqlite.md says what the replica does then. */
+export type FaultKind =
+  | 'locked'
+  | 'full'
+  | 'no-temporary-directory'
+  | 'damaged'
+  /** A table has no row id left. Every replica gets this, but it may have undone earlier commands of the batch. */
+  | 'ids-exhausted'
+  | 'failure'
+
+/** Begins the message of a fault that stops a replica. `why` then blames the node instead of the machine's code. */
+export const databaseFailed = 'its database failed'
+
+/** An error that a command cannot catch, because its batch must be repeated or its replica stopped. */
+export class StorageFault extends Error {
+  readonly kind: FaultKind
+
+  constructor(kind: FaultKind, message: string, cause?: unknown) {
+    super(message, { cause })
+    this.kind = kind
+  }
+}
+
+/** The state of one partition. What a function gets is valid only until it returns. */
+export interface Store {
+  read<Value>(query: (state: unknown) => Value): Value
+  /** Keeps the function's changes if it returns, and none of them if it throws. @throws what it throws; StorageFault */
+  write<Value>(command: (state: unknown) => Value, scope: WriteScope): Value
+}
+
+/** What the engine stores beside the user's tables. */
+export interface SavedState {
+  readonly header: Uint8Array
+  /** In the order in which they were set. */
+  readonly records: Iterable<RecordChange>
+}
+
+/** A state in files of its own. `write` and `save` are called between `begin` and `commit`. */
+export interface DiskStore extends Store {
+  /** Null until the first commit. */
+  load(): SavedState | null
+  begin(): void
+  /** Begins a transaction, in which `migrate` may rebuild tables. It may be rolled back and called again. @throws as `write`. */
+  beginMigration(migrate: () => void, foreignKeys?: 'ON' | 'UNCHECKED'): void
+  /** Within a transaction: `undo` takes back everything since `set`. */
+  savepoint(action: 'set' | 'undo'): void
+  /** Whether the open transaction should not wait for further batches. */
+  readonly wantsCommit: boolean
+  /** If set, writes should wait for it. That is faster, but not required. */
+  readonly pause: Promise<void> | null
+  /** Gives free pages back, outside a transaction. Without room for that, it does nothing. */
+  vacuum(): void
+  size(): { readonly bytes: number; readonly freeBytes: number }
+  /** Why the files can no longer be trusted; null if nothing is known against them. It also looks for deleted files. */
+  inspect(): string | null
+  save(change: RecordChange): void
+  /** Atomic, but not durable. */
+  commit(header: Uint8Array): void
+  /** Does nothing outside a transaction. */
+  rollback(): void
+  /** Replaces the header, and makes it and all earlier commits durable. */
+  sync(header: Uint8Array): void
+  /** The bytes of `copy` as of now, until the signal aborts. */
+  pin(signal: AbortSignal): PinnedState
+  /** The files as of the first chunk, which is empty. */
+  copy(signal: AbortSignal): AsyncIterable<Uint8Array>
+  /** Bytes that equal states have in common, as of the first chunk, which is empty. */
+  digest(signal: AbortSignal, rules: WriteScope['rules']): AsyncIterable<Uint8Array>
+  /** Replaces everything with a copy; without bytes, with an empty state. A crash leaves the old state, the new one, or none. */
+  replace(chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<void>
+  close(): void
+}
+
+/** In place of a directory: a store that only runs `write`, and leaves no files. */
+export const inMemoryDirectory = ':memory:'
