@@ -178,13 +178,13 @@ class Replicas {
   }
 
   #lookForChange({ of }: { readonly of: 'state' | 'events' }): Uint8Array {
-    return encodeResult(of === 'state' ? this.#index : this.#machines[0].ledger.events.lastIndex)
+    return encodeResult(of === 'state' ? this.#index : this.#machines[0].metadata.events.lastIndex)
   }
 
   async #fireTimers(untilMs: number): Promise<void> {
     for (let count = 0; count < firingsMax; count++) {
-      const { ledger, database, code } = this.#machines[0]
-      const { timers } = ledger
+      const { metadata, database, code } = this.#machines[0]
+      const { timers } = metadata
       const [timer] = timers.due(untilMs, 1, database === null ? undefined : code.newest.commands)
       if (timer === undefined) return
       const reply = await this.#apply(
@@ -278,7 +278,8 @@ async function bytesOf(chunks: AsyncIterable<Uint8Array>): Promise<Buffer> {
 const stateBytes = ({ state }: TypedMachine): Buffer =>
   packTokens(writeValue([], state.memory.state, 'state'))
 
-const resultHash = ({ ledger }: TypedMachine): Buffer => packTokens([ledger.results.newest.hash])
+const resultHash = ({ metadata }: TypedMachine): Buffer =>
+  packTokens([metadata.results.newest.hash])
 
 function assertSame(what: string, [first, second, restored]: readonly Uint8Array[]): void {
   const differs = (other?: Uint8Array): boolean =>

@@ -113,8 +113,8 @@ test('a transfer that throws half way changes, schedules and emits nothing', asy
 
   await t.throwsAsync(failed, { code: 'ERR_REJECTED' })
   t.is(await queries.total(), 100)
-  t.is(machine.ledger.events.lastIndex, 0)
-  t.is(machine.ledger.timers.nextDueMs, Infinity)
+  t.is(machine.metadata.events.lastIndex, 0)
+  t.is(machine.metadata.timers.nextDueMs, Infinity)
 })
 
 test('a query cannot change the state, and its type says so', async (t) => {

@@ -230,7 +230,7 @@ test('after a power failure that tears the unsynced tail, a replay gives the sam
     if (durableIndex < log.length) after.machine.apply(log.slice(durableIndex))
 
     t.deepEqual(await after.queries.items(), await queries.items())
-    t.deepEqual(after.machine.ledger.contents, machine.ledger.contents)
+    t.deepEqual(after.machine.metadata.contents, machine.metadata.contents)
   }
   t.deepEqual([...survivors], [2, 3, 4, 5])
 })

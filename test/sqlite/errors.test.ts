@@ -75,8 +75,11 @@ test('an exhausted row id rejects its command alone, however the entries are bat
 
   t.is(decodeReply(replies.at(-1)!, 'order'), 3)
   t.deepEqual(await follower.queries.items(), ['tea', 'jam', 'bun'])
-  t.deepEqual(follower.machine.ledger.results.newest, machine.ledger.results.newest)
-  t.deepEqual([follower.machine.ledger.events.lastIndex, machine.ledger.events.lastIndex], [3, 3])
+  t.deepEqual(follower.machine.metadata.results.newest, machine.metadata.results.newest)
+  t.deepEqual(
+    [follower.machine.metadata.events.lastIndex, machine.metadata.events.lastIndex],
+    [3, 3],
+  )
 })
 
 test('without a temporary directory, a command works in memory', async (t) => {

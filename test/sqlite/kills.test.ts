@@ -84,8 +84,8 @@ testNeeding(neededDriver, hasDriver, title, async (t) => {
     if (index < 5) machine.apply(source.log.slice(index))
     t.deepEqual(decodeReply(await machine.query(encodeQuery('items', undefined)), 'items'), items)
     t.deepEqual(
-      { ...machine.ledger.contents, standing: null },
-      { ...source.machine.ledger.contents, standing: null },
+      { ...machine.metadata.contents, standing: null },
+      { ...source.machine.metadata.contents, standing: null },
     )
     machine.close()
   }

@@ -4,7 +4,7 @@ export interface ObjectNumbers {
   visit(object: object): number
 }
 
-/** For commands and results, which are small. */
+/** Numbers the objects of a small value, such as an input or a result. */
 export class ObjectTable implements ObjectNumbers {
   readonly #numbers = new Map<object, number>()
 
@@ -20,7 +20,7 @@ export const Existing = function (object: object): object {
   return object
 } as unknown as new (object: object) => object
 
-/** For a state. A Map holds at most 2^24 keys and blocks the event loop each time it grows, so the number is stored on the object, in
+/** Numbers the objects of a state. A Map holds at most 2^24 keys and blocks the event loop each time it grows, so the number is stored on the object, in
  *  a private field that no other code can see.
  *  @returns a function that begins a new numbering. Only the newest numbering may be used. */
 export function objectStamps(): () => ObjectNumbers {
@@ -57,10 +57,10 @@ export function objectStamps(): () => ObjectNumbers {
   }
 }
 
-/** Items in a value, at most, that is written again instead of being referred to. */
+/** A value with at most this many items is written again instead of being referred to. */
 const smallItemsMax = 256
 
-/** For digests, which must not depend on whether small values are shared. A constant that commands put into the state is one object
+/** Adapts a numbering for digests, which must not depend on whether small values are shared. A constant that commands put into the state is one object
  *  on a replica that applied them all, and two on a replica that has restored a snapshot in between. */
 export function copyingSmallValues(numbers: ObjectNumbers): ObjectNumbers {
   return {

@@ -26,11 +26,11 @@ const causesMax = 8
 /** @throws UnsupportedValue; a RangeError when it is too large. */
 export const encodeResult = (result: unknown): Uint8Array => packResult(resultTokens(result))
 
-/** The first half of `encodeResult`. */
+/** Converts a result to the tokens of its reply. */
 export const resultTokens = (result: unknown): Token[] =>
   writeValue([null], result, 'result', limit)
 
-/** The second half. */
+/** Encodes the tokens of a reply. @throws RangeError when it is too large. */
 export function packResult(tokens: readonly Token[]): Uint8Array {
   const reply = packTokens(tokens)
   if (reply.length <= replyBytesMax) return reply

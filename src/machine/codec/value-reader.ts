@@ -5,7 +5,7 @@ import type { Token } from './tokens.js'
 interface Frame {
   readonly tag: number
   readonly container: object
-  /** Items, or bytes. */
+  /** The number of items or bytes that the container still lacks. */
   left: number
   key: unknown
 }
@@ -55,7 +55,7 @@ export const externalNumbers = 2 ** 40
 export class ValueReader {
   readonly #root: unknown[] = []
   readonly #frames: Frame[] = [{ tag: tags.array, container: this.#root, left: 1, key: null }]
-  /** By their numbers, for references. */
+  /** The objects read so far, indexed by the numbers that references use. */
   readonly #objects: object[] = []
   readonly #external: readonly object[]
   #bytesLeft: number

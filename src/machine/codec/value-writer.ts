@@ -20,7 +20,7 @@ interface Frame {
   readonly count: number
   /** The elements of an array, or the keys and values of an object. */
   readonly items: readonly unknown[]
-  /** For the other containers. */
+  /** Iterates over a container that has no `items`. */
   readonly iterator: Iterator<unknown> | null
   position: number
 }
@@ -37,7 +37,7 @@ interface ValueOptions extends Partial<Omit<WriterOptions, 'name'>> {
 }
 
 const noOptions: ValueOptions = {}
-/** `writeValue` looks at its limit after each such part. */
+/** `writeValue` checks its size limit each time that it has written this many bytes. */
 const sliceBytes = 256 * 1024
 const unsharedBytesMax = 16 * 1024 * 1024
 /** A sparse array has millions of these. */

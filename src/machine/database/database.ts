@@ -3,27 +3,27 @@ import type { CommittedEntry } from '../../apply/state-machine.js'
 import { ClustorError, messageOf } from '../../base/errors.js'
 import { encodeFailure } from '../codec/replies.js'
 import type { RecordedCall, TaskEntry } from '../entries/recorded-entry.js'
-import type { Ledger } from '../metadata/ledger.js'
 import { isDatabase } from '../metadata/machine-code.js'
 import type { MigrationTask } from '../metadata/machine-code.js'
+import type { MachineMetadata } from '../metadata/machine-metadata.js'
 import type { MachineParts } from '../state/machine-parts.js'
 import { assertDeterministic } from '../state/run-handler.js'
 import { DatabaseExecution } from './execution.js'
 import type { ExecutionHost } from './execution.js'
 import { replayCall } from './replay.js'
-import { importRunning, runTask } from './tasks.js'
+import { importInProgressError, runTask } from './tasks.js'
 
 const recentMs = 1_000
 
 /** The part of a typed machine that runs a definition of `defineDatabase` (docs/explanation/databases.md). */
 export class Database implements ExecutionHost {
   readonly migrations: readonly MigrationTask[]
-  /** Is told how long each batch of commands has run. */
+  /** Called with the duration of each batch of commands. */
   noteDuration: (durationMs: number) => void = () => undefined
-  waryCount = 0
+  savepointsLeft = 0
   readonly #machine: MachineParts
-  /** The ledger in which all migrations were found; a task may change that. */
-  #migratedLedger: Ledger | null = null
+  /** The metadata in which all migrations were found; a task may change that. */
+  #migratedMetadata: MachineMetadata | null = null
   #faultMs = -Infinity
 
   constructor(machine: MachineParts, migrations: readonly MigrationTask[]) {
@@ -31,28 +31,28 @@ export class Database implements ExecutionHost {
     this.migrations = migrations
   }
 
-  /** False in a new partition, and while `previous` runs. */
+  /** Whether the partition runs as a database. False before its first activation, and while `previous` runs. */
   get isActive(): boolean {
     return isDatabase(this.#machine.activation)
   }
 
   /** The first of this node's migrations that the partition lacks, or has with another text. */
   get pendingMigration(): MigrationTask | undefined {
-    const { ledger } = this.#machine
-    if (this.#migratedLedger === ledger || !this.isActive) return undefined
-    const applied = ledger.migrations.records
+    const { metadata } = this.#machine
+    if (this.#migratedMetadata === metadata || !this.isActive) return undefined
+    const applied = metadata.migrations.records
     const pending = this.migrations.find(({ name, checksum }) => applied.get(name) !== checksum)
     if (pending !== undefined) return pending
-    this.#migratedLedger = ledger
+    this.#migratedMetadata = metadata
     this.#machine.migrationFailure = null
     return undefined
   }
 
   /** Why this node's commands and queries cannot run. */
-  get obstacle(): ClustorError | null {
-    const { ledger, checks } = this.#machine
+  get unavailableError(): ClustorError | null {
+    const { metadata, checks } = this.#machine
     if (checks.isDisputed) return checks.refusal('ERR_UNAVAILABLE')
-    if (ledger.database.isImporting) return importRunning()
+    if (metadata.database.isImporting) return importInProgressError()
     const pending = this.pendingMigration
     if (pending === undefined) return null
     const message =
@@ -71,16 +71,16 @@ export class Database implements ExecutionHost {
   }
 
   execute(): Execution {
-    const { commits } = this.#machine.state
-    if (commits?.isLost === true) commits.tryFlush()
+    const { transaction } = this.#machine.state
+    if (transaction?.isLost === true) transaction.tryFlush()
     return new DatabaseExecution(this.#machine, this)
   }
 
   /** Within a batch of the state. @param isRejected whether a fault has kept its statements from running here. */
   applyCall(call: RecordedCall, entry: CommittedEntry, isRejected: boolean): Uint8Array {
     const { state, checks } = this.#machine
-    const { database } = state.ledger
-    if (call.base !== database.lastIndex) return notExecuted()
+    const { database } = state.metadata
+    if (call.base !== database.lastIndex) return staleBaseReply()
     database.lastIndex = entry.index
     database.isUsed ||= call.writes.length > 0 || call.effects !== null
     if (isRejected || !replayCall(state, call, entry)) checks.noteConflict(entry, [call.name])
@@ -89,8 +89,8 @@ export class Database implements ExecutionHost {
 
   /** Outside a batch. @returns whether the task has run, or why it was rejected. @throws StorageFault */
   applyTask({ task }: TaskEntry, entry: CommittedEntry, rejection?: Error): boolean | Uint8Array {
-    this.#migratedLedger = null
-    if (task.op === 'script') return notExecuted()
+    this.#migratedMetadata = null
+    if (task.op === 'script') return staleBaseReply()
     try {
       if (rejection !== undefined) throw rejection
       return runTask(this.#machine.state, task, entry)
@@ -107,7 +107,7 @@ export class Database implements ExecutionHost {
 }
 
 /** The reply to an entry that was not computed on the state to which it is applied. */
-export const notExecuted = (): Uint8Array =>
+export const staleBaseReply = (): Uint8Array =>
   encodeFailure(
     'ERR_BUSY',
     'the database changed before this call reached the log, so it was not applied; call it again',

@@ -25,9 +25,9 @@ import { StatementContext, WriteRecorder } from './write-recorder.js'
 export interface ExecutionHost {
   readonly isActive: boolean
   /** Why no command may run now. */
-  readonly obstacle: ClustorError | null
-  /** So many further commands get a savepoint of their own. */
-  waryCount: number
+  readonly unavailableError: ClustorError | null
+  /** How many more commands run within a savepoint of their own. */
+  savepointsLeft: number
   noteFault(): void
   noteDuration(durationMs: number): void
 }
@@ -40,13 +40,13 @@ interface Call {
   readonly marks: Pick<RecordedEffects, 'key' | 'fired'> | null
 }
 
-/** A savepoint copies every page that changes under it. So a command has none, and ends its batch if it writes and then throws. Where
- *  that has happened, so many commands get one. */
-const waryCommands = 256
+/** A savepoint copies every page that changes under it. So a command normally has none, and ends its batch if it writes and then
+ *  throws. After such a failure, this number of commands get one. */
+const savepointsAfterFailure = 256
 
 type Outcome = Pick<RecordedCall, 'reply' | 'writes' | 'effects'>
 
-/** Runs one batch of calls on the leader, in a transaction that is rolled back. It does not change the ledger. */
+/** Runs one batch of calls on the leader, in a transaction that is rolled back. It does not change the metadata. */
 export class DatabaseExecution implements Execution {
   isOver = false
   readonly #machine: MachineParts
@@ -63,16 +63,16 @@ export class DatabaseExecution implements Execution {
   #bytesMax = 0
 
   constructor(machine: MachineParts, host: ExecutionHost) {
-    const { ledger } = machine
+    const { metadata } = machine
     this.#machine = machine
     this.#host = host
-    this.#encodeStatement = ledger.statements.encoder()
-    this.#base = ledger.database.lastIndex
-    this.#nowMs = ledger.nowMs
+    this.#encodeStatement = metadata.statements.encoder()
+    this.#base = metadata.database.lastIndex
+    this.#nowMs = metadata.nowMs
   }
 
   run(proposal: CommittedEntry, bytesMax: number): Uint8Array {
-    if (this.#machine.state.commits?.isLost === true) {
+    if (this.#machine.state.transaction?.isLost === true) {
       this.#host.noteFault()
       throw new ClustorError('ERR_UNAVAILABLE', 'the leader cannot write to its database')
     }
@@ -81,15 +81,15 @@ export class DatabaseExecution implements Execution {
     this.#nowMs = Math.max(this.#nowMs, timeOf(proposal.payload))
     const isCall = entry.kind === 'command' || entry.kind === 'timer'
     if (isCall && this.#host.isActive) {
-      const { obstacle } = this.#host
-      if (obstacle !== null) throw obstacle
+      const { unavailableError } = this.#host
+      if (unavailableError !== null) throw unavailableError
       return entry.kind === 'command'
         ? this.#command(entry, proposal)
         : this.#timer(entry.timer, proposal)
     }
     if (entry.kind === 'task' && entry.task.op === 'script')
       return this.#script(entry.task, proposal)
-    // What it changes is known only when it has been applied.
+    // Any other entry ends the batch, because its changes are known only when it has been applied.
     if (!isCall) this.isOver = true
     return proposal.payload
   }
@@ -100,7 +100,7 @@ export class DatabaseExecution implements Execution {
   }
 
   #close(hasFault = false): void {
-    if (this.#isOpen) this.#machine.state.commits?.endTrial(hasFault)
+    if (this.#isOpen) this.#machine.state.transaction?.endTrial(hasFault)
     this.#isOpen = false
   }
 
@@ -111,14 +111,14 @@ export class DatabaseExecution implements Execution {
     const handler = this.#machine.code.newest.commands.get(name)
     const reply = (key && this.#knownReply(name, key)) ?? fenceRefusal(entry, proposal)
     if (reply !== null || handler === undefined) {
-      return this.#answer(name, reply ?? notDeployed('command', name), proposal)
+      return this.#answer(name, reply ?? notDeployedReply('command', name), proposal)
     }
     return this.#record({ name, input, handler, marks: key && { key } }, proposal)
   }
 
   #timer(timer: TimerId, proposal: CommittedEntry): Uint8Array {
-    const { ledger, code } = this.#machine
-    const call = this.#endedTimers.has(timer.key) ? null : ledger.timers.peek(timer, this.#nowMs)
+    const { metadata, code } = this.#machine
+    const call = this.#endedTimers.has(timer.key) ? null : metadata.timers.peek(timer, this.#nowMs)
     const handler = call === null ? undefined : code.newest.commands.get(call.name)
     if (call === null || handler === undefined)
       return this.#answer('', encodeResult(null), proposal)
@@ -138,7 +138,7 @@ export class DatabaseExecution implements Execution {
     name: string,
     { key, digest }: NonNullable<RecordedEffects['key']>,
   ): Uint8Array | null {
-    const known = this.#keys.get(key) ?? this.#machine.ledger.keys.find(key)
+    const known = this.#keys.get(key) ?? this.#machine.metadata.keys.find(key)
     return known === undefined ? null : (replyTo(digest, known) ?? keyReused(name))
   }
 
@@ -174,7 +174,7 @@ export class DatabaseExecution implements Execution {
     return encodeRecorded({ name: '', base, ...this.#tooLarge(call) }, proposal.payload)
   }
 
-  /** Its writes may still be in the transaction, so nothing else runs in that. */
+  /** Rejects an oversized call. Its writes may still be in the transaction, so this ends the batch. */
   #tooLarge(call: Pick<Call, 'name' | 'marks'>): Outcome {
     this.isOver = true
     const message = `the writes and the result of ${call.name.slice(0, 100)} exceed proposalBytesMax (${this.#bytesMax} bytes), so nothing was changed; split the work into several calls`
@@ -209,9 +209,9 @@ export class DatabaseExecution implements Execution {
     const { state, code } = this.#machine
     if (!this.#isOpen) {
       this.#isOpen = true
-      state.commits?.beginTrial()
+      state.transaction?.beginTrial()
     }
-    const effects = new Effects(state.ledger, null, {
+    const effects = new Effects(state.metadata, null, {
       nowMs: this.#nowMs,
       commands: code.newest.commands,
     })
@@ -220,8 +220,8 @@ export class DatabaseExecution implements Execution {
     const observer = new WriteRecorder(context, this.#bytesMax)
     const command = (database: unknown): Uint8Array =>
       encodeResult(synchronous(call.handler(database, call.input, given)))
-    const hasNoUndo = this.#host.waryCount === 0
-    if (!hasNoUndo) this.#host.waryCount -= 1
+    const hasNoUndo = this.#host.savepointsLeft === 0
+    if (!hasNoUndo) this.#host.savepointsLeft -= 1
     try {
       const reply = state.disk.write(command, { context, rules: 2, observer, hasNoUndo })
       if (observer.isOverflowing) return this.#tooLarge(call)
@@ -236,7 +236,7 @@ export class DatabaseExecution implements Execution {
       if (error instanceof StorageFault) throw error
       if (observer.writes.length > 0) {
         this.isOver ||= hasNoUndo
-        this.#host.waryCount = waryCommands
+        this.#host.savepointsLeft = savepointsAfterFailure
       }
       return observer.isOverflowing
         ? this.#tooLarge(call)
@@ -251,7 +251,7 @@ const failed = ({ marks }: Pick<Call, 'marks'>, reply: Uint8Array): Outcome => (
   effects: marks && { ...marks, timers: [], events: [] },
 })
 
-export const notDeployed = (what: 'command' | 'query', name: string): Uint8Array =>
+export const notDeployedReply = (what: 'command' | 'query', name: string): Uint8Array =>
   encodeFailure(
     'ERR_NOT_DEPLOYED',
     `the node that got the call does not have the ${what} ${name.slice(0, 100)}; retry when it is deployed on every node`,

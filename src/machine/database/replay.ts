@@ -15,10 +15,10 @@ export function replayCall(
   { writes, effects, reply }: RecordedCall,
   { payload }: CommittedEntry,
 ): boolean {
-  const { ledger, store } = state
-  const context = new StatementContext(payload, ledger.nowMs)
+  const { metadata, store } = state
+  const context = new StatementContext(payload, metadata.nowMs)
   // First, because storing a new text changes last_insert_rowid().
-  const texts = writes.map(([statement]) => ledger.statements.decode(statement))
+  const texts = writes.map(([statement]) => metadata.statements.decode(statement))
   let isSame = true
   const replay = (database: unknown): void => {
     for (const [position, write] of writes.entries()) {
@@ -45,10 +45,15 @@ function runWrite(database: SqlDatabase, sql: string, write: Write): number {
   }
 }
 
-function applyEffects({ ledger }: MachineState, effects: RecordedEffects, reply: Uint8Array): void {
+function applyEffects(
+  { metadata }: MachineState,
+  effects: RecordedEffects,
+  reply: Uint8Array,
+): void {
   const { key, fired, timers, events } = effects
-  if (fired !== undefined) ledger.timers.delete(fired)
-  for (const change of timers) ledger.timers.change(change)
-  for (const event of events) ledger.events.add(event)
-  if (key !== undefined) ledger.keys.remember(key.key, { ...key, reply }, ledger.activation.keysMax)
+  if (fired !== undefined) metadata.timers.delete(fired)
+  for (const change of timers) metadata.timers.change(change)
+  for (const event of events) metadata.events.add(event)
+  if (key !== undefined)
+    metadata.keys.remember(key.key, { ...key, reply }, metadata.activation.keysMax)
 }

@@ -6,7 +6,7 @@ import { statementsOf } from '../sqlite/sql-statements.js'
 export type SqlValue = null | number | bigint | string | Uint8Array
 
 export interface ScriptResult {
-  /** Of the last statement that returns rows. An INTEGER is a BigInt. */
+  /** The columns and rows come from the last statement that returns rows. An INTEGER is a BigInt. */
   readonly columns: readonly string[]
   readonly rows: readonly (readonly SqlValue[])[]
   /** The rows that the other statements have inserted, updated or deleted. */

@@ -2,13 +2,13 @@
 import type { CommittedEntry } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
 import type { AppliedMigration, Task } from '../entries/recorded-entry.js'
-import type { DatabaseHeader, Ledger } from '../metadata/ledger.js'
+import type { DatabaseHeader, MachineMetadata } from '../metadata/machine-metadata.js'
 import type { SqlDatabase } from '../sqlite/database-types.js'
 import { quoteName } from '../sqlite/sql-statements.js'
 import { EntryContext } from '../state/command-context.js'
 import type { MachineState } from '../state/machine-state.js'
-import { alone } from '../storage/group-commit.js'
-import type { AppliedBatch } from '../storage/group-commit.js'
+import { alone } from '../storage/shared-transaction.js'
+import type { AppliedBatch } from '../storage/shared-transaction.js'
 
 /** What a task does; null for nothing. */
 type Plan = {
@@ -20,14 +20,14 @@ type Plan = {
 
 /** @returns whether it has changed anything. @throws why it is rejected, with nothing changed; StorageFault */
 export function runTask(state: MachineState, task: Task, entry: CommittedEntry): boolean {
-  const plan = planOf(state.ledger, task)
+  const plan = planOf(state.metadata, task)
   if (plan === null) return false
   if (task.op === 'vacuum') state.disk.vacuum()
-  const scope = { context: new EntryContext(entry, state.ledger.nowMs, null), rules: 2 } as const
+  const scope = { context: new EntryContext(entry, state.metadata.nowMs, null), rules: 2 } as const
   const write = (): unknown =>
     state.disk.write((database) => plan.sql?.(database as SqlDatabase), scope)
   const note = (): AppliedBatch => {
-    const { database, migrations } = state.ledger
+    const { database, migrations } = state.metadata
     if (plan.resetsMigrations) for (const name of migrations.records.keys()) migrations.delete(name)
     for (const { name, checksum } of plan.applied ?? []) migrations.add(name, Buffer.from(checksum))
     Object.assign(database, plan.header, { lastIndex: entry.index })
@@ -40,10 +40,10 @@ export function runTask(state: MachineState, task: Task, entry: CommittedEntry):
   return true
 }
 
-function planOf(ledger: Ledger, task: Task): Plan {
-  const { importId, importSequence, isImporting, isUsed } = ledger.database
+function planOf(metadata: MachineMetadata, task: Task): Plan {
+  const { importId, importSequence, isImporting, isUsed } = metadata.database
   if (task.op === 'vacuum') return {}
-  if (task.op === 'migrate') return planMigration(ledger, task)
+  if (task.op === 'migrate') return planMigration(metadata, task)
   if (task.op === 'begin-import') {
     if (task.id === importId) return null
     if (isUsed)
@@ -73,8 +73,11 @@ function planOf(ledger: Ledger, task: Task): Plan {
   return { sql, header: { importSequence: task.sequence } }
 }
 
-function planMigration({ database, migrations }: Ledger, task: Task & { op: 'migrate' }): Plan {
-  if (database.isImporting) throw importRunning()
+function planMigration(
+  { database, migrations }: MachineMetadata,
+  task: Task & { op: 'migrate' },
+): Plan {
+  if (database.isImporting) throw importInProgressError()
   const applied = migrations.records.get(task.name)
   if (applied === task.checksum) return null
   if (applied !== undefined) {
@@ -96,7 +99,7 @@ function dropEverything(database: SqlDatabase): void {
   }
 }
 
-export const importRunning = (): ClustorError =>
+export const importInProgressError = (): ClustorError =>
   new ClustorError(
     'ERR_UNAVAILABLE',
     'an import into this partition has not finished; wait for it, or run clustor sql import again',

@@ -119,7 +119,7 @@ export function appendCheck(
   return at + checkBytes
 }
 
-/** Of a payload that `decodeEntry` accepts. */
+/** Reads the result check of a payload that `decodeEntry` accepts. */
 export function checkOf(payload: Uint8Array): ResultCheck | null {
   if (payload[0] !== checkedFormat) return null
   const end = endOfTokens(payload)

@@ -14,7 +14,7 @@ export interface Draft {
   findNew(found: Visit): void
   /** Reports each key and value that the object has gained or lost. */
   compare(gained: (item: unknown) => void, lost: (item: unknown) => void): void
-  /** Must not fail. */
+  /** Makes the changes permanent. It must not throw. */
   commit(copyOf: CopyOf, fingerprint: Fingerprint): void
   rollback(): void
 }
@@ -38,7 +38,7 @@ export interface DraftHost {
     key: unknown,
     kind: DraftClass<Target, Kind>,
   ): Kind
-  /** For operations that a snapshot would not preserve. */
+  /** Throws for an operation that a snapshot would not preserve. */
   refuse(target: object, what: string): never
 }
 

@@ -10,7 +10,7 @@ import type { Draft, DraftHost } from './draft.js'
 import { pathOf, stepTo } from './paths.js'
 import { SmallMap } from './small-map.js'
 
-/** Of one new value. Replicas must agree on it, so it is part of the format. */
+/** The size limit of one new value. Replicas must agree on it, so it is part of the format. */
 const newBytesMax = 16 * 1024 * 1024
 /** Together these keep a flat object far below `newBytesMax`. */
 const flatKeysMax = 128

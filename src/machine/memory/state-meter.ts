@@ -47,7 +47,7 @@ export class StateMeter {
     else if (!isWide) this.#schedule(endMs + pauseMs)
   }
 
-  /** The estimate is about to decide something. */
+  /** Brings the next measurement forward, because a command may be refused on this estimate. */
   hurry(): void {
     if (this.#hasChanged) this.#schedule(this.#last.endMs + this.#last.pauseMs / urgentSpeedup)
   }

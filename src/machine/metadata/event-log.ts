@@ -11,7 +11,7 @@ export interface EventPage {
 /** Replicas must agree on what they retain, so these limits are part of the format. */
 const eventsMax = 100_000
 const bytesMax = 16 * 1024 * 1024
-/** A page ends with the event that reaches it. */
+/** A page of events ends as soon as it has this size. */
 const pageBytes = 256 * 1024
 
 /** The newest events of a partition, numbered from 1 without gaps. They are replicated, so a reader can continue on any node. */

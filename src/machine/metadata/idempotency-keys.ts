@@ -3,14 +3,14 @@ import { createHash } from 'node:crypto'
 import { encodeFailure } from '../codec/replies.js'
 import type { RecordTable } from '../storage/records.js'
 
-/** Keys and replies together; beyond it the oldest keys are forgotten. Replicas must agree on it, so it is part of the format. */
+/** The size limit of all keys and replies; beyond it the oldest keys are forgotten. Replicas must agree on it, so it is part of the format. */
 const bytesMax = 64 * 1024 * 1024
 const digestBytes = 16
 
 /** The replies to the newest commands with an idempotency key. Part of the replicated state: what is forgotten depends on nothing
  *  but the order of the entries. */
 export class IdempotencyKeys {
-  /** The digest of the call, then the reply. */
+  /** Each record holds the digest of the call, followed by its reply. */
   readonly table: RecordTable
 
   constructor(table: RecordTable) {

@@ -26,9 +26,9 @@ export interface MachineVersion {
   /** The source text of each command. */
   readonly sources: ReadonlyMap<string, string>
   readonly queries: ReadonlyMap<string, Handler>
-  /** From the version before it in `MachineCode.versions`. */
+  /** Migrates the state from the preceding version in `MachineCode.versions`. */
   readonly migrate: Handler
-  /** Only of a database. */
+  /** Reads the migrations of a database. A state machine has no such function. */
   readonly migrations?: () => readonly MigrationTask[]
 }
 
@@ -45,10 +45,10 @@ export interface MachineCode {
 export interface Activation {
   /** 0 before the first activation. */
   readonly version: number
-  /** Sorted. */
+  /** The names of the commands, sorted. */
   readonly commands: readonly string[]
   readonly keysMax: number
-  /** Absent for a definition without one. */
+  /** Absent for a definition without a storage. */
   readonly storage?: StorageKind
   /** With a storage, from the gate `machine-rules` on: docs/reference/machine-format.md, "Rules". */
   readonly rules?: 2

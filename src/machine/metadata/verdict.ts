@@ -5,7 +5,7 @@ export interface Conflict {
   readonly index: number
   /** The commands that ran since the last matching check. */
   readonly commands: readonly string[]
-  /** As in `StateReport`, at that time. */
+  /** `StateReport.code` at the time of the conflict. */
   readonly code: string
   /** Whether the entry was written before this replica was started. */
   readonly isReplayed: boolean
@@ -35,7 +35,7 @@ export interface Poll {
   /** The log index of the digests. */
   readonly index: number
   readonly ballots: readonly Ballot[]
-  /** Including those that did not report. */
+  /** The number of voters, including those that did not report. */
   readonly voterCount: number
   readonly leader: string
   /** The node whose state an operator wants to keep. */

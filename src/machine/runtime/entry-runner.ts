@@ -4,9 +4,9 @@ import { timeCall } from '../../apply/slow-calls.js'
 import type { CommittedEntry } from '../../apply/state-machine.js'
 import { messageOf } from '../../base/errors.js'
 import { encodeFailure, encodeResult } from '../codec/replies.js'
-import { notExecuted } from '../database/database.js'
+import { staleBaseReply } from '../database/database.js'
 import type { Database } from '../database/database.js'
-import { notDeployed } from '../database/execution.js'
+import { notDeployedReply } from '../database/execution.js'
 import { decodeAny } from '../entries/decode-any.js'
 import type { AnyEntry, InvalidEntry } from '../entries/decode-any.js'
 import { callBytes, timeOf } from '../entries/entries.js'
@@ -29,7 +29,7 @@ import {
   rejectedFingerprint,
   runCommand,
 } from '../state/run-handler.js'
-import { alone } from '../storage/group-commit.js'
+import { alone } from '../storage/shared-transaction.js'
 import { StorageFault } from '../storage/storage.js'
 
 interface RunnerParts extends MachineParts {
@@ -123,7 +123,7 @@ export class EntryRunner {
     if (outcome !== true) {
       this.#machine.state.batch(() => {
         // It may have succeeded on the leader, whose later calls this replica must not skip.
-        this.#machine.ledger.database.lastIndex = committed.index
+        this.#machine.metadata.database.lastIndex = committed.index
         return alone(committed)
       })
     }
@@ -141,7 +141,7 @@ export class EntryRunner {
 
   #readStamp(committed: CommittedEntry): void {
     this.#machine.checks.check(committed)
-    this.#machine.ledger.nowMs = Math.max(this.#machine.ledger.nowMs, timeOf(committed.payload))
+    this.#machine.metadata.nowMs = Math.max(this.#machine.metadata.nowMs, timeOf(committed.payload))
   }
 
   #applyEntry(
@@ -151,7 +151,7 @@ export class EntryRunner {
     if (entry.kind === 'invalid') return encodeFailure('ERR_COMMAND_INVALID', entry.reason)
     this.#readStamp(committed)
     const isCall = entry.kind === 'command' || entry.kind === 'timer'
-    if (isCall && this.#machine.database?.isActive === true) return notExecuted()
+    if (isCall && this.#machine.database?.isActive === true) return staleBaseReply()
     switch (entry.kind) {
       case 'recorded':
         if (entry.writes.length > 0) this.#onChange()
@@ -185,7 +185,7 @@ export class EntryRunner {
     const { key, tokens } = entry
     if (key === null) return this.#refusal(entry, committed) ?? this.#run(entry, committed)
     const keyed = { key, call: callBytes(tokens), keysMax: this.#machine.activation.keysMax }
-    const reply = this.#machine.ledger.keys.once(keyed, () => {
+    const reply = this.#machine.metadata.keys.once(keyed, () => {
       const refusal = this.#refusal(entry, committed)
       return { reply: refusal ?? this.#run(entry, committed), hasRun: refusal === null }
     })
@@ -193,7 +193,7 @@ export class EntryRunner {
   }
 
   #fire(timer: TimerId, committed: CommittedEntry): Uint8Array {
-    const call = this.#machine.ledger.timers.take(timer, this.#machine.ledger.nowMs)
+    const call = this.#machine.metadata.timers.take(timer, this.#machine.metadata.nowMs)
     if (call === null) return encodeResult(null)
     return this.#refusal({ ...call, fence: 0 }, committed) ?? this.#run(call, committed)
   }
@@ -229,7 +229,7 @@ export class EntryRunner {
     if (isDue) versionFor(this.#machine.code, to)
     if (isDue && to.version > before) return this.#migrate(to, committed)
     this.#machine.state.batch(() => {
-      if (isDue) this.#machine.ledger.activation = to
+      if (isDue) this.#machine.metadata.activation = to
       return alone(committed)
     })
     this.use(this.#machine.activation)
@@ -251,7 +251,7 @@ export class EntryRunner {
       assertDeterministic(error)
       this.#machine.state.batch(() => {
         // The next check finds a replica on which it has succeeded.
-        this.#machine.ledger.results.add(rejectedFingerprint)
+        this.#machine.metadata.results.add(rejectedFingerprint)
         return alone(committed)
       })
       return encodeFailure('ERR_MIGRATION_FAILED', messageOf(error))
@@ -266,11 +266,11 @@ export class EntryRunner {
     this.running = versionFor(this.#machine.code, activation)
     this.#onChange()
     this.#commandNames = new Set(activation.commands)
-    this.#machine.ledger.activation = activation
+    this.#machine.metadata.activation = activation
   }
 
   unknown(what: 'command' | 'query', name: string): Uint8Array {
-    if (this.#machine.database?.isActive === true) return notDeployed(what, name)
+    if (this.#machine.database?.isActive === true) return notDeployedReply(what, name)
     const { version } = this.#machine.activation
     const message = `the partition runs version ${version} of its state machine without the ${what} ${name}; a new ${what} is available once every replica is running and has it`
     return encodeFailure('ERR_COMMAND_UNKNOWN', message)

@@ -7,14 +7,14 @@ import type { TypedMachine } from './typed-machine.js'
 /** What a timekeeper needs from its replica. */
 export interface TimekeeperHost {
   readonly name: string
-  /** 0 unless it leads. */
+  /** The term in which the replica leads; 0 on a follower. */
   readonly leadingTerm: number
   /** Resolves when entries were applied or the role has changed, and rejects once the replica has stopped. */
   nextChange(): Promise<void>
   propose(payload: Uint8Array): Promise<{ readonly result: unknown }>
 }
 
-/** Timers that are proposed at a time. */
+/** At most this many timers are proposed together. */
 const firingsMax = 256
 /** The wall clock may jump, so a far timer is not left to one long timeout. */
 const sleepMsMax = 1_000
@@ -28,7 +28,7 @@ export class Timekeeper {
   readonly #host: TimekeeperHost
   readonly #onProblem: (error: ClustorError) => void
   #timeout: NodeJS.Timeout | undefined
-  /** By the wall clock; Infinity without a timeout. */
+  /** The wall-clock time at which the timeout fires; Infinity without one. */
   #wakeMs = Infinity
   #isProposing = false
   #countAtLastWake = -1
@@ -54,8 +54,8 @@ export class Timekeeper {
 
   #plan(delayMsMin: number): void {
     if (this.#isProposing || this.#host.leadingTerm === 0) return
-    const { ledger, checks } = this.#machine
-    const dueInMs = ledger.timers.nextDueMs - this.#nowMs()
+    const { metadata, checks } = this.#machine
+    const dueInMs = metadata.timers.nextDueMs - this.#nowMs()
     if (dueInMs === Infinity && !checks.hasUnrecordedResults) return
     const delayMsMax = checks.hasUnrecordedResults ? checkDelayMs : sleepMsMax
     const delayMs = Math.max(delayMsMin, Math.min(dueInMs, delayMsMax))
@@ -82,19 +82,19 @@ export class Timekeeper {
 
   /** @returns the least pause before the next call. */
   async #proposeDue(): Promise<number> {
-    const { ledger, checks, database, code } = this.#machine
+    const { metadata, checks, database, code } = this.#machine
     // The timer of a database waits until its command is deployed.
     const deployed = database?.isActive === true ? code.newest.commands : undefined
     const nowMs = this.#nowMs()
-    const due = ledger.timers.due(nowMs, firingsMax, deployed)
-    const { count } = ledger.results.newest
+    const due = metadata.timers.due(nowMs, firingsMax, deployed)
+    const { count } = metadata.results.newest
     const isQuiet = count === this.#countAtLastWake
     this.#countAtLastWake = count
     if (due.length > 0) await Promise.all(due.map((timer) => this.#fire(timer)))
     else if (checks.hasUnrecordedResults && isQuiet) {
       await this.#host.propose(encodeEngineEntry({ kind: 'check' }))
     }
-    return due.length === 0 && ledger.timers.nextDueMs <= nowMs ? retryMs : 0
+    return due.length === 0 && metadata.timers.nextDueMs <= nowMs ? retryMs : 0
   }
 
   async #fire(timer: TimerId): Promise<void> {
@@ -111,6 +111,6 @@ export class Timekeeper {
 
   /** The partition's time never goes back, so it may be ahead of this node's clock. */
   #nowMs(): number {
-    return Math.max(Date.now(), this.#machine.ledger.nowMs)
+    return Math.max(Date.now(), this.#machine.metadata.nowMs)
   }
 }

@@ -35,8 +35,8 @@ import {
   typedKind,
 } from '../entries/entries.js'
 import type { EngineQuery } from '../entries/entries.js'
-import type { Ledger } from '../metadata/ledger.js'
 import type { Activation, MachineCode } from '../metadata/machine-code.js'
+import type { MachineMetadata } from '../metadata/machine-metadata.js'
 import type { StateReport } from '../metadata/verdict.js'
 import { MachineState } from '../state/machine-state.js'
 import type { Migration } from '../state/migration.js'
@@ -56,10 +56,10 @@ export class TypedMachine implements StateMachine {
   readonly context: MachineContext | undefined
   readonly state: MachineState
   readonly checks: ResultChecks
-  /** Both only of a definition of `defineDatabase`. */
+  /** Set, like `executeProposals`, only for a definition of `defineDatabase`. */
   readonly database: Database | null
   declare readonly [executeProposals]?: () => Execution
-  /** Only of a definition on disk: a replica applies entries earlier to a machine without it. */
+  /** Defined only for a machine on disk, because a replica can apply entries earlier if this method is absent. */
   declare readonly durableIndex?: () => LogIndex
   /** Allows one last snapshot of an outvoted state. */
   isBeingSetAside = false
@@ -105,8 +105,8 @@ export class TypedMachine implements StateMachine {
     }
   }
 
-  get ledger(): Ledger {
-    return this.state.ledger
+  get metadata(): MachineMetadata {
+    return this.state.metadata
   }
 
   get stateBytes(): number {
@@ -114,7 +114,7 @@ export class TypedMachine implements StateMachine {
   }
 
   get activation(): Activation {
-    return this.ledger.activation
+    return this.metadata.activation
   }
 
   /** The last migration that has run or was rejected since the machine was opened; 0 for none. */
@@ -127,7 +127,7 @@ export class TypedMachine implements StateMachine {
     return this.#reportAtDigest
   }
 
-  /** Lets through what is proposed within the call, which no client could propose. */
+  /** Admits the task or verdict that the callback proposes. Clients cannot propose such entries. */
   privileged<Value>(kind: 'task' | 'verdict', propose: () => Value): Value {
     this.#privilege = kind
     try {
@@ -144,7 +144,7 @@ export class TypedMachine implements StateMachine {
   }
 
   [refuseProposals](): ClustorError | null {
-    return this.#privilege === null ? this.#obstacle : null
+    return this.#privilege === null ? this.#unavailableError : null
   }
 
   [isProposingRepair](): boolean {
@@ -152,13 +152,13 @@ export class TypedMachine implements StateMachine {
   }
 
   /** Why no command or query may run here. */
-  get #obstacle(): ClustorError | null {
+  get #unavailableError(): ClustorError | null {
     if (this.checks.isDisputed) return this.checks.refusal('ERR_UNAVAILABLE')
-    return this.database?.obstacle ?? null
+    return this.database?.unavailableError ?? null
   }
 
   get #migrationCount(): number | undefined {
-    return this.database?.isActive === true ? this.ledger.migrations.records.size : undefined
+    return this.database?.isActive === true ? this.metadata.migrations.records.size : undefined
   }
 
   admit(payload: Uint8Array, room: StateRoom = { bytesLeft: Infinity }): void {
@@ -182,7 +182,7 @@ export class TypedMachine implements StateMachine {
     if (end > start && bytes[start] === databaseFormat && this.#privilege === null) bytes[start] = 0
     stampEntry(bytes, Date.now(), start, end)
     if (!this.checks.isRecording) return end
-    return appendCheck(bytes, start, end, endMax, this.ledger.results.newest)
+    return appendCheck(bytes, start, end, endMax, this.metadata.results.newest)
   }
 
   apply(batch: CommittedBatch): readonly Uint8Array[] {
@@ -235,7 +235,7 @@ export class TypedMachine implements StateMachine {
 
   /** The migration that an entry with this activation would run now. */
   migrationTo(to: Activation, entry: CommittedEntry): Migration {
-    return { code: this.code, from: this.activation, to, entry, nowMs: this.ledger.nowMs }
+    return { code: this.code, from: this.activation, to, entry, nowMs: this.metadata.nowMs }
   }
 
   close(): void {
@@ -251,7 +251,7 @@ export class TypedMachine implements StateMachine {
   }
 
   #announce(index: number): void {
-    this.#readers.announce(index, this.ledger.events.lastIndex)
+    this.#readers.announce(index, this.metadata.events.lastIndex)
     this.#limit.changed(index)
   }
 
@@ -261,8 +261,8 @@ export class TypedMachine implements StateMachine {
   }
 
   #assertReadable(): void {
-    const obstacle = this.#runner.running === null ? notActive() : this.#obstacle
-    if (obstacle !== null) throw obstacle
+    const unavailableError = this.#runner.running === null ? notActive() : this.#unavailableError
+    if (unavailableError !== null) throw unavailableError
   }
 
   #answer({ name, input }: ReturnType<typeof decodeQuery>): Uint8Array {
@@ -274,10 +274,10 @@ export class TypedMachine implements StateMachine {
 
   #answerEngine(query: EngineQuery | null): Uint8Array | Promise<Uint8Array> {
     this.#assertReadable()
-    if (this.state.commits?.isLost === true) {
+    if (this.state.transaction?.isLost === true) {
       throw new ClustorError('ERR_UNAVAILABLE', 'this replica cannot write to its database')
     }
-    if (query?.kind === 'events') return encodeResult(this.ledger.events.page(query.after))
+    if (query?.kind === 'events') return encodeResult(this.metadata.events.page(query.after))
     if (query?.kind !== 'wait') return encodeResult(this.activation)
     return this.#readers.wait(query)
   }

@@ -67,7 +67,7 @@ export class CompiledStatement {
     return variant
   }
 
-  /** For an iterator, since the shared one may be used meanwhile. */
+  /** Prepares a separate statement. An iterator needs one, because the shared statement may run meanwhile. */
   unshared({ shape, bigInts }: RowMode): DriverStatement {
     const statement = this.#connection.prepare(this.sql)
     if (shape === 'expand') callDriver(statement, ['expand'], true)
@@ -77,7 +77,7 @@ export class CompiledStatement {
   }
 }
 
-/** Indentation and line ends do not count. */
+/** Hashes SQL text, ignoring indentation and line ends. */
 export function hashOfText(sql: string): number {
   const fingerprint = new Fingerprint()
   fingerprint.addWrite(sql.replace(/\s+/g, ' ').trim(), null)

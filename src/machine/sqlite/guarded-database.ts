@@ -55,9 +55,10 @@ export class GuardedDatabase implements StatementRunner {
     this.#connection = connection
   }
 
-  /** @param scope null for a query. @throws StorageFault, even if the code has caught it; what the code throws. */
-  lend<Value>(
-    code: (database: SqlDatabase) => Value,
+  /** Runs a command or query with its `db`. @param scope null for a query.
+   *  @throws StorageFault, even if the callback has caught it; what the callback throws. */
+  withConnection<Value>(
+    callback: (database: SqlDatabase) => Value,
     scope: WriteScope | null,
     keys: MigrationKeys | null = null,
   ): Value {
@@ -74,7 +75,7 @@ export class GuardedDatabase implements StatementRunner {
     this.#rules = rules
     this.#use = use
     try {
-      const value = code(this.#database)
+      const value = callback(this.#database)
       if (use.savepoints !== null) this.#closeSavepoints(use)
       if (use.fault === null) return value
     } catch (error) {

@@ -79,10 +79,10 @@ export class OpenDatabase {
   #keys: MigrationKeys | null = null
   /** Whether statements write to no file until their transaction commits. */
   #isWorkingInMemory = false
-  /** Takes back the pragmas that were set for the current transaction alone. */
+  /** The SQL that resets the pragmas that were set for the current transaction alone. */
   #restoringPragmas = ''
   #hasReaderOldSchema = false
-  /** Of the committed schema; null until it is needed. */
+  /** Whether the committed schema has a virtual table; null until that is needed. */
   #hasVirtualTables: boolean | null = null
   #room = { bytes: 0, untilMs: -Infinity }
 
@@ -149,11 +149,11 @@ export class OpenDatabase {
       this.#hasReaderOldSchema = false
     }
     try {
-      return this.#queries.lend(query, null)
+      return this.#queries.withConnection(query, null)
     } catch (error) {
       if (!lacksFiles(error)) throw error
       this.#reader.exec('PRAGMA temp_store = MEMORY')
-      return this.#queries.lend(query, null)
+      return this.#queries.withConnection(query, null)
     }
   }
 
@@ -195,7 +195,7 @@ export class OpenDatabase {
     this.#scope = scope
     let value: Value
     try {
-      value = this.#commands.lend(command, scope, this.#keys)
+      value = this.#commands.withConnection(command, scope, this.#keys)
     } catch (error) {
       if (error instanceof StorageFault) throw this.#examine(error)
       if (scope.hasNoUndo === true) throw error

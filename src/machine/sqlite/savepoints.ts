@@ -18,7 +18,7 @@ const forms: readonly (readonly [RegExp, TransactionControl['action']])[] = [
 ]
 const tokensMax = 5
 
-/** Null for any other statement. */
+/** Parses a statement that controls a transaction; null for any other statement. */
 export function controlOf(statement: Statement): TransactionControl | null {
   if (statement.tokens.length > tokensMax) return null
   for (const [pattern, action] of forms) {
@@ -50,7 +50,7 @@ export class Savepoints {
     return { undo, release, abort: `${undo}; ${release}` }[action]
   }
 
-  /** The SQL that keeps the changes of those that are still open; null if there are none. */
+  /** The SQL that releases the savepoints that are still open; null if there are none. */
   get closing(): string | null {
     return this.#names.length === 0 ? null : 'RELEASE nested0'
   }

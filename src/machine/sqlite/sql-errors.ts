@@ -52,7 +52,7 @@ const unsupportedPattern =
 /** Whether the connection lacks a function, an extension or a syntax. SQLite has no result code for that. */
 export const isUnsupported = (error: unknown): boolean => unsupportedPattern.test(messageOf(error))
 
-/** For an error of this replica alone, or of the engine's own statements, which must not pass for a rejection. */
+/** Wraps an error of this replica alone, or of the engine's own statements, so that it is not mistaken for a rejection. */
 export function asFault(cause: unknown): StorageFault {
   if (cause instanceof StorageFault) return cause
   const outcome = outcomeOf(cause)

@@ -46,7 +46,7 @@ class SqliteStore implements DiskStore {
   /** Ends the read transactions of copies and digests. */
   readonly #releases = new Set<() => void>()
   #database: OpenDatabase | null = null
-  /** Of the files that the connections have open. */
+  /** The inodes of the files that the connections have open. */
   #inodes: Inodes = { main: undefined, wal: undefined }
   #damage: string | null = null
   /** Closing any descriptor of a file drops all POSIX locks that this process has on it, so this one outlives the connections. */

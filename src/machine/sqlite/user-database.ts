@@ -78,7 +78,7 @@ class UserStatement implements SqlStatement {
     this.#statement = statement
   }
 
-  // These four also work without their object.
+  // These are arrow functions, so that they can be passed as callbacks.
   readonly run = (...given: unknown[]): never => this.#call('run', given)
   readonly get = (...given: unknown[]): never => this.#call('get', given)
   readonly all = (...given: unknown[]): never => this.#call('all', given)

@@ -5,7 +5,7 @@ import { packTokens } from '../codec/tokens.js'
 import type { Token } from '../codec/tokens.js'
 import { withoutSharing, writeValue } from '../codec/value-writer.js'
 import { checkedKey, inputDepthMax } from '../entries/entries.js'
-import type { Ledger } from '../metadata/ledger.js'
+import type { MachineMetadata } from '../metadata/machine-metadata.js'
 import { timerBytesMax, timersMax } from '../metadata/timers.js'
 import type { TimerChange } from '../metadata/timers.js'
 import type { ScheduleOptions } from './command-context.js'
@@ -16,7 +16,7 @@ const valueLimits = { depthMax: inputDepthMax, bytesMax: 1024 * 1024 }
 const effectsMax = 10_000
 const effectBytesMax = 8 * 1024 * 1024
 
-/** What takes the place of the ledger's values on the leader of a database. */
+/** What takes the place of the metadata's values on the leader of a database. */
 interface Trial {
   readonly nowMs: number
   readonly commands: ReadonlyMap<string, unknown>
@@ -24,22 +24,22 @@ interface Trial {
 
 /** The timers and events of one command. They are copied when they are asked for, and take effect only if the command returns. */
 export class Effects {
-  readonly #ledger: Ledger
+  readonly #metadata: MachineMetadata
   readonly #fingerprint: Fingerprint | null
   readonly #trial: Trial | undefined
   readonly timers: TimerChange[] = []
   readonly events: Buffer[] = []
   #bytes = 0
 
-  constructor(ledger: Ledger, fingerprint: Fingerprint | null, trial?: Trial) {
+  constructor(metadata: MachineMetadata, fingerprint: Fingerprint | null, trial?: Trial) {
     this.#trial = trial
-    this.#ledger = ledger
+    this.#metadata = metadata
     this.#fingerprint = fingerprint
   }
 
   schedule(command: string, input: unknown, options: ScheduleOptions): void {
-    const { activation, timers } = this.#ledger
-    const { nowMs } = this.#trial ?? this.#ledger
+    const { activation, timers } = this.#metadata
+    const { nowMs } = this.#trial ?? this.#metadata
     if (!(this.#trial?.commands.has(command) ?? activation.commands.includes(command))) {
       throw new TypeError(`cannot schedule ${command}: the partition has no such command`)
     }
@@ -71,8 +71,8 @@ export class Effects {
   }
 
   commit(): void {
-    for (const change of this.timers) this.#ledger.timers.change(change)
-    for (const event of this.events) this.#ledger.events.add(event)
+    for (const change of this.timers) this.#metadata.timers.change(change)
+    for (const event of this.events) this.#metadata.events.add(event)
   }
 
   #count(fact: readonly Token[], bytes: number): void {

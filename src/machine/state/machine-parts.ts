@@ -1,5 +1,5 @@
-import type { Ledger } from '../metadata/ledger.js'
 import type { Activation, MachineCode } from '../metadata/machine-code.js'
+import type { MachineMetadata } from '../metadata/machine-metadata.js'
 import type { MachineState } from './machine-state.js'
 import type { ResultChecks } from './result-checks.js'
 
@@ -7,7 +7,7 @@ import type { ResultChecks } from './result-checks.js'
 export interface MachineParts {
   readonly code: MachineCode
   readonly state: MachineState
-  readonly ledger: Ledger
+  readonly metadata: MachineMetadata
   readonly activation: Activation
   readonly checks: ResultChecks
   migrationFailure: string | null

@@ -10,15 +10,15 @@ import { packTokens, unpackTokens } from '../codec/tokens.js'
 import { readValue } from '../codec/value-reader.js'
 import { writeValue } from '../codec/value-writer.js'
 import { MemoryStore } from '../memory/store.js'
-import { emptyLedger, Ledger } from '../metadata/ledger.js'
-import type { LedgerContents, LedgerHeader } from '../metadata/ledger.js'
 import type { MachineCode } from '../metadata/machine-code.js'
-import { GroupCommit } from '../storage/group-commit.js'
-import type { AppliedBatch } from '../storage/group-commit.js'
+import { emptyMetadata, MachineMetadata } from '../metadata/machine-metadata.js'
+import type { MetadataContents, MetadataHeader } from '../metadata/machine-metadata.js'
 import { tableNames } from '../storage/records.js'
 import type { RecordChange } from '../storage/records.js'
+import { SharedTransaction } from '../storage/shared-transaction.js'
+import type { AppliedBatch } from '../storage/shared-transaction.js'
 import type { DiskStore, Store } from '../storage/storage.js'
-import { ledgerAfter, runMigration } from './migration.js'
+import { metadataAfter, runMigration } from './migration.js'
 import type { Migration } from './migration.js'
 import {
   decodeContents,
@@ -28,18 +28,18 @@ import {
   withDiskFormat,
 } from './state-snapshot.js'
 
-/** The user's state and the ledger of one replica, in memory or on disk as the active version says. */
+/** The user's state and the metadata of one replica, in memory or on disk as the active version says. */
 export class MachineState {
   readonly memory = new MemoryStore()
   /** Open from the start if any version needs it, and empty until that version is active. */
   readonly #disk: DiskStore | null
   readonly #newNumbering = objectStamps()
   #encoding = Promise.resolve()
-  #ledger = this.#ledgerOf(emptyLedger)
+  #metadata = this.#metadataOf(emptyMetadata)
   #savedIndex = 0
   #stateId = randomUUID()
-  /** Null without a disk. */
-  readonly commits: GroupCommit | null
+  /** Null if no version of the machine is stored on disk. */
+  readonly transaction: SharedTransaction | null
 
   /** @throws ERR_SNAPSHOT_CORRUPT for a damaged database; what the driver throws. */
   constructor({ newest }: MachineCode, context: MachineContext | undefined) {
@@ -50,10 +50,10 @@ export class MachineState {
     this.#disk = newest.openDisk?.(context?.directory ?? '') ?? null
     const disk = this.#disk
     const commit = (index: number): void => {
-      disk?.commit(headerOf(this.#ledger, index))
+      disk?.commit(headerOf(this.#metadata, index))
       this.#savedIndex = index
     }
-    this.commits = disk && new GroupCommit({ disk, commit, reload: () => this.#load() })
+    this.transaction = disk && new SharedTransaction({ disk, commit, reload: () => this.#load() })
     try {
       this.#load()
     } catch (error) {
@@ -62,8 +62,8 @@ export class MachineState {
     }
   }
 
-  get ledger(): Ledger {
-    return this.#ledger
+  get metadata(): MachineMetadata {
+    return this.#metadata
   }
 
   /** See StateReport. */
@@ -75,7 +75,7 @@ export class MachineState {
     return this.#activeDisk ?? this.memory
   }
 
-  /** Only while `isOnDisk`. */
+  /** The store on disk. Use it only while `isOnDisk` is true. */
   get disk(): DiskStore {
     invariant(this.#activeDisk !== null, 'P5')
     return this.#activeDisk
@@ -85,44 +85,44 @@ export class MachineState {
     return this.#activeDisk !== null
   }
 
-  /** The last entry that the disk has. */
+  /** The index of the last entry that is committed on disk. */
   get savedIndex(): number {
     return this.#savedIndex
   }
 
   get #activeDisk(): DiskStore | null {
-    return this.#ledger.activation.storage === 'sqlite' ? this.#disk : null
+    return this.#metadata.activation.storage === 'sqlite' ? this.#disk : null
   }
 
   /** Applies entries atomically. After a StorageFault, it can be repeated. */
   batch(apply: () => AppliedBatch, begin?: (disk: DiskStore) => void): void {
-    if (this.isOnDisk) this.commits?.run(apply, begin)
+    if (this.isOnDisk) this.transaction?.run(apply, begin)
     else apply()
   }
 
-  /** See GroupCommit.flush. */
+  /** See SharedTransaction.flush. */
   flush(): void {
-    this.commits?.flush()
+    this.transaction?.flush()
   }
 
   /** Makes the state of another version, in a transaction of its own. With `rules`, nothing has changed if it throws. */
   migrate(migration: Migration, index: number): void {
-    const ledger = this.#ledgerOf(ledgerAfter(migration, this.#ledger))
-    ledger.results.restart()
+    const metadata = this.#metadataOf(metadataAfter(migration, this.#metadata))
+    metadata.results.restart()
     const disk = migration.to.storage === 'sqlite' ? this.#disk : null
     try {
       const state = runMigration(migration, this.memory.state, disk)
-      if (disk !== null && !this.isOnDisk) saveRecords(disk, ledger)
-      disk?.commit(headerOf(ledger, index))
+      if (disk !== null && !this.isOnDisk) saveRecords(disk, metadata)
+      disk?.commit(headerOf(metadata, index))
       this.memory.state = state
     } finally {
       disk?.rollback()
     }
-    this.#ledger = ledger
+    this.#metadata = metadata
     if (disk !== null) this.#savedIndex = index
   }
 
-  /** Runs a migration of a state on disk, and takes it back. */
+  /** Runs a migration of a state on disk, and rolls it back. */
   rehearse(migration: Migration): void {
     this.flush()
     try {
@@ -134,14 +134,14 @@ export class MachineState {
 
   /** See DiskStore.inspect. */
   inspect(): string | null {
-    this.commits?.tryFlush()
+    this.transaction?.tryFlush()
     return this.#activeDisk?.inspect() ?? null
   }
 
   /** Makes a state on disk durable as of an entry, which may be later than the last command. */
   sync(index: number): void {
     this.flush()
-    this.#activeDisk?.sync(headerOf(this.#ledger, index))
+    this.#activeDisk?.sync(headerOf(this.#metadata, index))
     if (this.isOnDisk) this.#savedIndex = index
   }
 
@@ -153,7 +153,7 @@ export class MachineState {
     return withDiskFormat(disk.pin(signal))
   }
 
-  /** No entry may be applied until the first chunk is there. */
+  /** Streams a snapshot. No entry may be applied until the first chunk has been yielded. */
   async *snapshot(index: number, signal: AbortSignal): AsyncGenerator<Uint8Array, void> {
     const disk = this.#activeDisk
     if (disk === null) {
@@ -169,23 +169,23 @@ export class MachineState {
     }
   }
 
-  /** No entry may be applied until the first chunk is there. */
+  /** Streams the bytes that replicas compare. No entry may be applied until the first chunk has been yielded. */
   async *digest(signal: AbortSignal): AsyncGenerator<Uint8Array, void> {
     this.flush()
-    const { standing: _standing, ...shared } = this.#ledger.contents
+    const { standing: _standing, ...shared } = this.#metadata.contents
     const inMemory = await this.encode(signal, copyingSmallValues, shared)
     if (this.#activeDisk !== null)
-      yield* this.#activeDisk.digest(signal, this.#ledger.activation.rules)
+      yield* this.#activeDisk.digest(signal, this.#metadata.activation.rules)
     yield* inMemory
   }
 
-  /** The ledger and the state in memory, as chunks. No entry may be applied until they are there. */
+  /** The metadata and the state in memory, as chunks. No entry may be applied until they are there. */
   encode(
     signal?: AbortSignal,
     adapt = (numbers: ObjectNumbers): ObjectNumbers => numbers,
-    ledger = this.#ledger.contents,
+    metadata = this.#metadata.contents,
   ): Promise<Uint8Array[]> {
-    const contents = { ...ledger, state: this.memory.state }
+    const contents = { ...metadata, state: this.memory.state }
     const run = (): Promise<Uint8Array[]> =>
       encodeContents(contents, adapt(this.#newNumbering()), signal)
     // One at a time: the numbers are stored on the objects.
@@ -194,15 +194,15 @@ export class MachineState {
     return encoded
   }
 
-  /** Without any bytes, the state becomes that of a new partition. */
+  /** Replaces the state with a snapshot. An empty snapshot gives the state of a new partition. */
   async restore(chunks: AsyncIterable<Uint8Array>): Promise<void> {
     this.#stateId = randomUUID()
-    this.commits?.end()
+    this.transaction?.end()
     const { format, rest } = await splitFormat(chunks)
     if (format !== null && format !== diskFormat) {
       const { state, ...contents } = await decodeContents(format, rest)
       if (this.isOnDisk) await this.#disk?.replace([])
-      this.#ledger = this.#ledgerOf(contents)
+      this.#metadata = this.#metadataOf(contents)
       this.memory.state = state
       this.#savedIndex = 0
     } else if (this.#disk === null) {
@@ -216,7 +216,7 @@ export class MachineState {
   }
 
   close(): void {
-    this.commits?.end()
+    this.transaction?.end()
     this.#disk?.close()
   }
 
@@ -224,8 +224,8 @@ export class MachineState {
     const saved = this.#disk?.load() ?? null
     const { index, ...header } =
       saved === null
-        ? { ...emptyLedger, index: 0 }
-        : (readValue(unpackTokens(saved.header), 0, Infinity) as LedgerHeader & { index: number })
+        ? { ...emptyMetadata, index: 0 }
+        : (readValue(unpackTokens(saved.header), 0, Infinity) as MetadataHeader & { index: number })
     const table = (): Map<string, string> => new Map()
     const tables = {
       keys: table(),
@@ -235,20 +235,20 @@ export class MachineState {
       migrations: table(),
     }
     for (const { table, key, record } of saved?.records ?? []) tables[table].set(key, record ?? '')
-    this.#ledger = this.#ledgerOf({ ...header, ...tables })
+    this.#metadata = this.#metadataOf({ ...header, ...tables })
     this.memory.state = null
     this.#savedIndex = index
   }
 
-  #ledgerOf(contents: LedgerContents): Ledger {
-    return new Ledger(contents, (change: RecordChange) => this.#activeDisk?.save(change))
+  #metadataOf(contents: MetadataContents): MachineMetadata {
+    return new MachineMetadata(contents, (change: RecordChange) => this.#activeDisk?.save(change))
   }
 }
 
-const headerOf = (ledger: Ledger, index: number): Uint8Array =>
-  packTokens(writeValue([], { ...ledger.header, index }, 'header'))
+const headerOf = (metadata: MachineMetadata, index: number): Uint8Array =>
+  packTokens(writeValue([], { ...metadata.header, index }, 'header'))
 
-function saveRecords(disk: DiskStore, { contents }: Ledger): void {
+function saveRecords(disk: DiskStore, { contents }: MachineMetadata): void {
   for (const table of tableNames) {
     for (const [key, record] of contents[table] ?? []) disk.save({ table, key, record })
   }

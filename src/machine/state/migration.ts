@@ -2,10 +2,10 @@
 import type { CommittedEntry } from '../../apply/state-machine.js'
 import { Fingerprint } from '../codec/fingerprint.js'
 import type { ActivationChange } from '../entries/entries.js'
-import { newDatabaseHeader } from '../metadata/ledger.js'
-import type { Ledger, LedgerContents } from '../metadata/ledger.js'
 import { isDatabase } from '../metadata/machine-code.js'
 import type { MachineCode } from '../metadata/machine-code.js'
+import { newDatabaseHeader } from '../metadata/machine-metadata.js'
+import type { MachineMetadata, MetadataContents } from '../metadata/machine-metadata.js'
 import type { DiskStore } from '../storage/storage.js'
 import { EntryContext } from './command-context.js'
 import { checkedState, copyOfState } from './new-state.js'
@@ -31,11 +31,14 @@ export function runMigration(
   return runSteps(migration, state, disk)
 }
 
-export function ledgerAfter({ from, to }: Migration, ledger: Ledger): LedgerContents {
-  const contents = { ...ledger.contents, activation: to }
+export function metadataAfter(
+  { from, to }: Migration,
+  metadata: MachineMetadata,
+): MetadataContents {
+  const contents = { ...metadata.contents, activation: to }
   if (isDatabase(to)) return { ...contents, database: newDatabaseHeader(from.version > 0) }
   // A snapshot without a storage has no count of results, so that count may differ between replicas. Older logs depend on it.
-  return to.rules === undefined ? { ...contents, results: ledger.results.newest } : contents
+  return to.rules === undefined ? { ...contents, results: metadata.results.newest } : contents
 }
 
 function runSteps(

@@ -3,9 +3,9 @@ import { createHash } from 'node:crypto'
 import type { CommittedEntry } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
 import { checkOf, timeOf } from '../entries/entries.js'
+import { describeDispute, isAnswering, statusAfter } from '../metadata/dispute-status.js'
 import { isDatabase, versionFor } from '../metadata/machine-code.js'
 import type { MachineCode } from '../metadata/machine-code.js'
-import { describeStanding, isAnswering, standingAfter } from '../metadata/standing.js'
 import type { StateReport, Verdict } from '../metadata/verdict.js'
 import type { MachineState } from './machine-state.js'
 
@@ -30,7 +30,7 @@ export class ResultChecks {
 
   /** Whether this replica records its results in the entries that it proposes. */
   get isRecording(): boolean {
-    const { activation } = this.#state.ledger
+    const { activation } = this.#state.metadata
     return (
       activation.storage !== undefined &&
       !isDatabase(activation) &&
@@ -41,47 +41,47 @@ export class ResultChecks {
 
   /** Whether commands have run whose results no entry has recorded. */
   get hasUnrecordedResults(): boolean {
-    return this.isRecording && this.#checkedCount !== this.#state.ledger.results.count
+    return this.isRecording && this.#checkedCount !== this.#state.metadata.results.count
   }
 
   get isDisputed(): boolean {
-    return this.#code.checksResults && !isAnswering(this.#state.ledger.standing)
+    return this.#code.checksResults && !isAnswering(this.#state.metadata.dispute)
   }
 
   get isOutvoted(): boolean {
-    return this.isDisputed && this.#state.ledger.standing.outcome === 'outvoted'
+    return this.isDisputed && this.#state.metadata.dispute.outcome === 'outvoted'
   }
 
   /** Null for a replica that takes no part in verdicts. */
   report(): StateReport | null {
-    const { stateId, ledger } = this.#state
-    if (ledger.activation.rules === undefined || !this.#code.checksResults) return null
-    const { origin, conflict } = ledger.standing
+    const { stateId, metadata } = this.#state
+    if (metadata.activation.rules === undefined || !this.#code.checksResults) return null
+    const { origin, conflict } = metadata.dispute
     const code = conflict?.code ?? this.#sourceHash()
     const { isOutvoted, isDisputed } = this
     return { stateId, origin, code, conflict, isOutvoted, isAnswering: !isDisputed }
   }
 
   refusal(code: 'ERR_UNAVAILABLE' | 'ERR_SNAPSHOT_UNAVAILABLE'): ClustorError {
-    const cause = describeStanding(this.#state.ledger.standing)
+    const cause = describeDispute(this.#state.metadata.dispute)
     const message = `this replica is not answering, because ${cause}; clustor why shows the remedy`
     return new ClustorError(code, message)
   }
 
   /** `checkResults: false` also accepts a conflict that an earlier run has stored with the state. */
   noteLoaded(index: number): void {
-    const { ledger } = this.#state
-    if (this.#code.checksResults || ledger.standing.conflict === null) return
-    ledger.standing = { ...ledger.standing, conflict: null }
+    const { metadata } = this.#state
+    if (this.#code.checksResults || metadata.dispute.conflict === null) return
+    metadata.dispute = { ...metadata.dispute, conflict: null }
     this.unrepeatableIndex = index + 1
   }
 
   noteRun(command: string): void {
-    this.#lastRuns.set(command, this.#state.ledger.results.count)
+    this.#lastRuns.set(command, this.#state.metadata.results.count)
   }
 
   noteNewVersion(): void {
-    this.#checkedCount = this.#state.ledger.results.count
+    this.#checkedCount = this.#state.metadata.results.count
   }
 
   /** @throws without `rules`, if the entry records other results. */
@@ -90,8 +90,8 @@ export class ResultChecks {
     if (check === null) return
     const matchedCount = this.#checkedCount
     this.#checkedCount = check.count
-    const { standing, results } = this.#state.ledger
-    if (standing.conflict !== null || !results.contradicts(check)) return
+    const { dispute, results } = this.#state.metadata
+    if (dispute.conflict !== null || !results.contradicts(check)) return
     const suspects = [...this.#lastRuns].filter(([, count]) => count >= matchedCount)
     this.noteConflict(
       entry,
@@ -100,36 +100,36 @@ export class ResultChecks {
   }
 
   noteConflict({ index, payload }: CommittedEntry, commands: readonly string[]): void {
-    const { ledger } = this.#state
+    const { metadata } = this.#state
     if (!this.#code.checksResults) {
       this.unrepeatableIndex = index
       return
     }
-    if (ledger.activation.rules === undefined) {
+    if (metadata.activation.rules === undefined) {
       throw new Error(
-        `a command before entry ${index} gave other results on this replica than on the leader that ran it. Either version ${ledger.activation.version} of the state machine was edited, or it is not deterministic; deploy its original code again, and make the change in a new version`,
+        `a command before entry ${index} gave other results on this replica than on the leader that ran it. Either version ${metadata.activation.version} of the state machine was edited, or it is not deterministic; deploy its original code again, and make the change in a new version`,
       )
     }
-    if (ledger.standing.conflict !== null) return
+    if (metadata.dispute.conflict !== null) return
     // No edit changes how a database replays its log.
-    const isReplayed = !isDatabase(ledger.activation) && timeOf(payload) < this.#openedMs
+    const isReplayed = !isDatabase(metadata.activation) && timeOf(payload) < this.#openedMs
     const conflict = { index, commands, code: this.#sourceHash(), isReplayed }
-    ledger.standing = { ...ledger.standing, conflict }
+    metadata.dispute = { ...metadata.dispute, conflict }
   }
 
   applyVerdict(verdict: Verdict, verdictIndex: number): void {
-    const { ledger, stateId } = this.#state
+    const { metadata, stateId } = this.#state
     // Another leader has decided since this poll was taken.
-    if (ledger.standing.verdictIndex > verdict.index) return
-    ledger.standing = standingAfter(ledger.standing, verdict, { stateId, verdictIndex })
+    if (metadata.dispute.verdictIndex > verdict.index) return
+    metadata.dispute = statusAfter(metadata.dispute, verdict, { stateId, verdictIndex })
     if (verdict.rule === 'agreement') return
     // Entries that an outvoted leader has stamped may still follow.
-    ledger.results.skipEarlierChecks()
+    metadata.results.skipEarlierChecks()
     this.unrepeatableIndex = verdictIndex
   }
 
   #sourceHash(): string {
-    const { activation, migrations } = this.#state.ledger
+    const { activation, migrations } = this.#state.metadata
     const sources = versionFor(this.#code, activation)?.sources
     // Replicas that could not run a migration of a database must not outvote the writes that depend on it.
     const texts = [

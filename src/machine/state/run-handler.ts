@@ -30,7 +30,7 @@ export const rejectedFingerprint = 1
 
 /** @throws what another replica might not throw for the same command. */
 export function runCommand(state: MachineState, call: Call, entry: CommittedEntry): Uint8Array {
-  const run = state.ledger.activation.storage === undefined ? runInPlace : runTransaction
+  const run = state.metadata.activation.storage === undefined ? runInPlace : runTransaction
   return run(state, call, entry)
 }
 
@@ -48,21 +48,21 @@ export function runQuery(state: MachineState, { name, handler, input }: Call): U
   try {
     // A query has a connection of its own, which sees only commits.
     state.flush()
-    const isGuarded = state.ledger.activation.storage !== undefined
+    const isGuarded = state.metadata.activation.storage !== undefined
     return isGuarded ? state.store.read(answer) : answer(state.memory.state)
   } catch (error) {
     if (!(error instanceof StorageFault))
-      return encodeRejection(error, isDatabase(state.ledger.activation) ? 'stack' : 'causes')
+      return encodeRejection(error, isDatabase(state.metadata.activation) ? 'stack' : 'causes')
     const message = `this replica cannot run the query ${name}: ${error.message}`
     throw new ClustorError('ERR_UNAVAILABLE', message, { cause: error })
   }
 }
 
 function runTransaction(state: MachineState, call: Call, entry: CommittedEntry): Uint8Array {
-  const { ledger, store } = state
+  const { metadata, store } = state
   const fingerprint = new Fingerprint()
-  const effects = new Effects(ledger, fingerprint)
-  const context = new EntryContext(entry, ledger.nowMs, effects)
+  const effects = new Effects(metadata, fingerprint)
+  const context = new EntryContext(entry, metadata.nowMs, effects)
   let rejection: Uint8Array | undefined
   const run = (view: unknown): Uint8Array => {
     try {
@@ -72,26 +72,26 @@ function runTransaction(state: MachineState, call: Call, entry: CommittedEntry):
       return packResult(tokens)
     } catch (error) {
       // The error may refer to parts of the state, which can be read only now.
-      rejection = rejectionOf(error, ledger.activation.rules && 'causes')
+      rejection = rejectionOf(error, metadata.activation.rules && 'causes')
       throw error
     }
   }
   let reply: Uint8Array
   try {
-    reply = store.write(run, { context, fingerprint, rules: ledger.activation.rules })
+    reply = store.write(run, { context, fingerprint, rules: metadata.activation.rules })
   } catch (error) {
     assertDeterministic(error)
-    ledger.results.add(rejectedFingerprint)
+    metadata.results.add(rejectedFingerprint)
     return rejection ?? encodeRejection(error)
   }
   effects.commit()
-  ledger.results.add(fingerprint.value)
+  metadata.results.add(fingerprint.value)
   return reply
 }
 
 /** The rules of a definition without a storage: whatever the command has changed stays. */
 function runInPlace(state: MachineState, call: Call, entry: CommittedEntry): Uint8Array {
-  const context = new EntryContext(entry, state.ledger.nowMs, null)
+  const context = new EntryContext(entry, state.metadata.nowMs, null)
   let result: unknown
   try {
     result = call.handler(state.memory.state, call.input, context)

@@ -19,7 +19,7 @@ export class StateLimit {
 
   constructor(state: MachineState) {
     this.#state = state
-    this.#meter = new StateMeter(state.memory, () => state.ledger.activation.storage === 'memory')
+    this.#meter = new StateMeter(state.memory, () => state.metadata.activation.storage === 'memory')
   }
 
   get bytes(): number {
@@ -35,15 +35,16 @@ export class StateLimit {
   /** While there is no room, a command is tried and taken back, to see what it does. @throws ERR_STATE_FULL if it adds data. */
   admit(payload: Uint8Array, { bytesLeft }: StateRoom, running: MachineVersion | null): void {
     if (bytesLeft > 0 || this.#state.isOnDisk) return
-    const { ledger } = this.#state
-    const entry = decodeEntry(payload, ledger.activation)
+    const { metadata } = this.#state
+    const entry = decodeEntry(payload, metadata.activation)
     if (entry.kind !== 'command') return
     const { name, input, key } = entry
     const handler = running?.commands.get(name)
-    if (handler === undefined || (key !== null && ledger.keys.table.get(key) !== undefined)) return
+    if (handler === undefined || (key !== null && metadata.keys.table.get(key) !== undefined))
+      return
     this.#meter.hurry()
     const next = { index: asIndex(this.#appliedIndex + 1), term: asTerm(0), payload }
-    const context = new EntryContext(next, Math.max(ledger.nowMs, Date.now()), noEffects)
+    const context = new EntryContext(next, Math.max(metadata.nowMs, Date.now()), noEffects)
     const growthBytes = this.#growthOf((view) => handler(view, input, context))
     if (growthBytes > 0) throw this.#full(name, bytesLeft)
     this.#meter.release(-growthBytes)

@@ -11,10 +11,10 @@ import { unpackTokens } from '../codec/tokens.js'
 import type { Token } from '../codec/tokens.js'
 import { ValueReader } from '../codec/value-reader.js'
 import { UnsupportedValue, ValueWriter } from '../codec/value-writer.js'
-import type { LedgerContents } from '../metadata/ledger.js'
+import type { MetadataContents } from '../metadata/machine-metadata.js'
 
 /** Everything that a typed machine replicates. */
-export type Contents = LedgerContents & { readonly state: unknown }
+export type Contents = MetadataContents & { readonly state: unknown }
 
 const format = 1
 export const diskFormat = 2

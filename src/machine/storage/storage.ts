@@ -45,7 +45,7 @@ export interface WriteScope {
   readonly rules?: 2 | undefined
 }
 
-/** Is told of each SQL statement that may write. */
+/** Receives each SQL statement that may write. */
 export interface WriteObserver {
   /** @returns the parameters to run it with. @throws if it must not run. */
   before(sql: string, parameters: readonly unknown[]): readonly unknown[]
@@ -92,7 +92,7 @@ export interface SavedState {
 
 /** A state in files of its own. `write` and `save` are called between `begin` and `commit`. */
 export interface DiskStore extends Store {
-  /** Null until the first commit. */
+  /** Reads the engine's header and records; null until the first commit. */
   load(): SavedState | null
   begin(): void
   /** Begins a transaction, in which `migrate` may rebuild tables. It may be rolled back and called again. @throws as `write`. */
@@ -101,12 +101,12 @@ export interface DiskStore extends Store {
   savepoint(action: 'set' | 'undo'): void
   /** Whether the open transaction should not wait for further batches. */
   readonly wantsCommit: boolean
-  /** If set, writes should wait for it. That is faster, but not required. */
+  /** Set while a checkpoint is finishing. Writes that await it let the checkpoint end sooner. */
   readonly pause: Promise<void> | null
-  /** Gives free pages back, outside a transaction. Without room for that, it does nothing. */
+  /** Shrinks the file, outside a transaction. Does nothing if the disk lacks the space for that. */
   vacuum(): void
   size(): { readonly bytes: number; readonly freeBytes: number }
-  /** Why the files can no longer be trusted; null if nothing is known against them. It also looks for deleted files. */
+  /** Why the files can no longer be trusted; null if no damage is known. It also looks for deleted files. */
   inspect(): string | null
   save(change: RecordChange): void
   /** Atomic, but not durable. */
@@ -126,5 +126,5 @@ export interface DiskStore extends Store {
   close(): void
 }
 
-/** In place of a directory: a store that only runs `write`, and leaves no files. */
+/** Passed as the directory, this opens a store in memory, which supports only `write`. */
 export const inMemoryDirectory = ':memory:'

@@ -87,9 +87,9 @@ export class Activations {
   /** The partitions led here whose timers are late, because an earlier entry was stamped by a clock that was ahead. */
   timesAhead(): TimeAheadFacts[] {
     return this.#tracked.running().flatMap(({ replica }) => {
-      const ledger = replica.activity.leads ? typedMachineOf(replica)?.ledger : undefined
-      if (ledger === undefined || ledger.timers.nextDueMs === Infinity) return []
-      const aheadMs = ledger.nowMs - Date.now()
+      const metadata = replica.activity.leads ? typedMachineOf(replica)?.metadata : undefined
+      if (metadata === undefined || metadata.timers.nextDueMs === Infinity) return []
+      const aheadMs = metadata.nowMs - Date.now()
       return aheadMs > aheadMsMax ? { partition: replica.name, aheadMs } : []
     })
   }

@@ -2,7 +2,7 @@ import { ClustorError } from '../../base/errors.js'
 import { operateAtLeader } from '../../client/client.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import { packData, sqlAccess } from '../../machine/database/sql-operation.js'
-import { importRunning } from '../../machine/database/tasks.js'
+import { importInProgressError } from '../../machine/database/tasks.js'
 import type { MigrationTask } from '../../machine/metadata/machine-code.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import type { Replica } from '../../replica/replica.js'
@@ -88,7 +88,7 @@ export class Databases {
       })
       if (pending === undefined) return
       if (machine.checks.isDisputed) throw machine.checks.refusal('ERR_UNAVAILABLE')
-      if (machine.ledger.database.isImporting) throw importRunning()
+      if (machine.metadata.database.isImporting) throw importInProgressError()
       try {
         await this.#send(replica.name, pending)
       } catch (error) {

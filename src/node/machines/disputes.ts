@@ -2,7 +2,7 @@ import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import { encodeEngineEntry } from '../../machine/entries/entries.js'
-import { describeStanding } from '../../machine/metadata/standing.js'
+import { describeDispute } from '../../machine/metadata/dispute-status.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import type { Replica } from '../../replica/replica.js'
 import type { MachineProblemFacts } from '../../telemetry/facts.js'
@@ -50,7 +50,7 @@ const pauseMsMax = 30_000
 const restFactor = 20
 
 /** Takes a disputed replica from its conflict through the verdict to its replacement (docs/explanation/divergence.md). Every step
- *  follows from the replica's stored standing, so it is repeated after a restart or a change of leader. */
+ *  follows from the replica's stored dispute status, so it is repeated after a restart or a change of leader. */
 export class Disputes {
   readonly #ports: DisputePorts
   readonly #watched: WatchedReplicas<Watched>
@@ -92,7 +92,7 @@ export class Disputes {
         const { name: partition } = replica
         const kind = machine.checks.isOutvoted ? 'outvoted' : 'disputed'
         const needsSnapshot = (replica.status().snapshots?.incoming ?? null) !== null
-        return { partition, kind, error: describeStanding(machine.ledger.standing), needsSnapshot }
+        return { partition, kind, error: describeDispute(machine.metadata.dispute), needsSnapshot }
       }),
       ...[...newestCopies].map(([partition, { cause, directory }]): MachineProblemFacts => {
         return { partition, kind: 'replaced', error: `${cause}; that state is in ${directory}` }
@@ -261,7 +261,7 @@ export class Disputes {
   ): void {
     const { config, host } = this.#ports
     const lifecycle = host.lifecycleOf(replica.name)
-    const cause = describeStanding(machine.ledger.standing)
+    const cause = describeDispute(machine.metadata.dispute)
     const error = new ClustorError('ERR_REPLICAS_DIFFER', cause)
     // An operator may have chosen this state meanwhile.
     if (!machine.checks.isOutvoted || lifecycle?.running?.replica !== replica) return

@@ -160,7 +160,7 @@ export class StateWatch {
 }
 
 function noteVoters(replica: Replica, machine: TypedMachine): void {
-  if (machine.state.commits !== null) machine.isSoleVoter = replica.status().voters.length === 1
+  if (machine.state.transaction !== null) machine.isSoleVoter = replica.status().voters.length === 1
 }
 
 /** An empty replica may lack the code of the version with which the log begins. */

@@ -9,7 +9,7 @@ import type { ImportStep, TaskEntry } from '../../machine/entries/recorded-entry
 import { runScript } from '../../machine/database/script.js'
 import { unpackData } from '../../machine/database/sql-operation.js'
 import type { ImportPlan, SqlRequest } from '../../machine/database/sql-operation.js'
-import { importRunning } from '../../machine/database/tasks.js'
+import { importInProgressError } from '../../machine/database/tasks.js'
 import type { Handler, MigrationTask } from '../../machine/metadata/machine-code.js'
 import { decodeReply, encodeResult } from '../../machine/codec/replies.js'
 import { runQuery } from '../../machine/state/run-handler.js'
@@ -59,7 +59,7 @@ export class SqlService {
           input: sqlOf(request),
         })
       case 'write':
-        if (machine.ledger.database.isImporting) throw importRunning()
+        if (machine.metadata.database.isImporting) throw importInProgressError()
         return propose({ op: 'script', sql: sqlOf(request), key: id() })
       case 'migrate': {
         const { sql, checksum, isBaseline } = dataOf(request) as MigrationTask
@@ -146,7 +146,7 @@ export class SqlService {
   /** Its result is the names of the migrations that the file includes. */
   #beginExport(machine: TypedMachine, id: string): Promise<Uint8Array> {
     return this.#replica.betweenBatches((_machine, index) => {
-      if (machine.ledger.database.isImporting) throw importRunning()
+      if (machine.metadata.database.isImporting) throw importInProgressError()
       if (this.#export?.id === id) this.#export.end()
       if (this.#export !== null) throw new ClustorError('ERR_BUSY', 'another export is running')
       const ending = new AbortController()
@@ -159,7 +159,7 @@ export class SqlService {
         clearTimeout(idle)
         this.#export = null
       })
-      return encodeResult([...machine.ledger.migrations.records.keys()])
+      return encodeResult([...machine.metadata.migrations.records.keys()])
     })
   }
 

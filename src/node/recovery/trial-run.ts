@@ -4,7 +4,7 @@ import { Applier } from '../../apply/applier.js'
 import { ClustorError } from '../../base/errors.js'
 import { asIndex } from '../../base/ids.js'
 import type { MachineCode } from '../../machine/metadata/machine-code.js'
-import { describeStanding } from '../../machine/metadata/standing.js'
+import { describeDispute } from '../../machine/metadata/dispute-status.js'
 import { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import { applierState, restoreMachine } from '../../replica/replica-start.js'
 import { diskFiles } from '../../snapshot/files.js'
@@ -50,10 +50,10 @@ export async function assertRunnable(
 }
 
 /** Every replica would be disputed, and none would hold the state that answered the callers. */
-function assertSameResults({ checks, database, ledger }: TypedMachine): void {
-  if (!checks.isDisputed || ledger.standing.conflict === null) return
+function assertSameResults({ checks, database, metadata }: TypedMachine): void {
+  if (!checks.isDisputed || metadata.dispute.conflict === null) return
   const hint = database === null ? '; checkResults: false accepts the new results' : ''
-  throw new ClustorError('ERR_APPLY_FAULT', describeStanding(ledger.standing) + hint)
+  throw new ClustorError('ERR_APPLY_FAULT', describeDispute(metadata.dispute) + hint)
 }
 
 async function replay(

@@ -1,11 +1,11 @@
 import type { DiskStore } from './storage.js'
 
-/** What a group commit needs from its state. */
-export interface GroupCommitPorts {
+/** What a shared transaction needs from its state. */
+export interface SharedTransactionPorts {
   readonly disk: DiskStore
   /** Commits the transaction with the header of this entry. */
   readonly commit: (index: number) => void
-  /** Reads the ledger from the disk again. */
+  /** Reads the metadata from the disk again. */
   readonly reload: () => void
 }
 
@@ -13,7 +13,7 @@ export interface GroupCommitPorts {
 export interface AppliedBatch {
   readonly lastIndex: number
   readonly count: number
-  /** Applies them again. Without it, they are committed at once. */
+  /** Applies the entries again after a rollback. A batch without this function is committed at once. */
   readonly redo?: (() => void) | undefined
 }
 
@@ -25,27 +25,28 @@ const counts = { min: 64, max: 4_000 }
 
 /** Lets many batches share one transaction of the disk. After a kill, the replica's log repeats them. After a rollback, which any
  *  StorageFault means, they are applied again before anything else uses the state. */
-export class GroupCommit {
-  readonly #ports: GroupCommitPorts
+export class SharedTransaction {
+  readonly #ports: SharedTransactionPorts
   #batches: AppliedBatch[] = []
   #count = 0
   #countMax = counts.min
-  /** `lost`: the ledger has changes that were rolled back. `busy`: the user's code may be running. */
+  /** `lost`: the metadata has changes that were rolled back. `busy`: the user's code may be running. */
   #transaction: 'none' | 'open' | 'busy' | 'lost' = 'none'
   /** Until a commit succeeds, no batch waits for a later one, so that the replica notices a lasting fault. */
   #hasFailed = false
   #timer: NodeJS.Timeout | undefined
 
-  constructor(ports: GroupCommitPorts) {
+  constructor(ports: SharedTransactionPorts) {
     this.#ports = ports
   }
 
-  /** Whether the ledger may differ from what has been applied. */
+  /** Whether the metadata may differ from what has been applied. */
   get isLost(): boolean {
     return this.#transaction === 'lost'
   }
 
-  /** If it throws, the batch has had no effect. @param begin only after `flush`. */
+  /** Applies a batch within the transaction. If this throws, the batch has had no effect.
+   *  @param begin opens the transaction in another way; call `flush` first. */
   run(apply: () => AppliedBatch, begin?: (disk: DiskStore) => void): void {
     this.#orRollBack(() => {
       this.#enter(begin)
@@ -62,7 +63,7 @@ export class GroupCommit {
     })
   }
 
-  /** Leaves no transaction open, and the ledger as the disk has it. @throws StorageFault */
+  /** Leaves no transaction open, and the metadata as the disk has it. @throws StorageFault */
   flush(): void {
     const last = this.#batches.at(-1)
     if (this.#transaction === 'busy') return
@@ -77,7 +78,7 @@ export class GroupCommit {
     })
   }
 
-  /** For callers that can do without the commit. The next batch or query meets the same fault, and reports it. */
+  /** Flushes, and ignores a fault. The next batch or query gets the same fault, and reports it. */
   tryFlush(): void {
     try {
       this.flush()
@@ -86,7 +87,7 @@ export class GroupCommit {
     }
   }
 
-  /** Until `endTrial`, the disk takes writes, and none of them is kept. @throws StorageFault */
+  /** Begins a trial, whose writes `endTrial` rolls back. @throws StorageFault */
   beginTrial(): void {
     this.#orRollBack(() => {
       this.#enter()
@@ -121,7 +122,7 @@ export class GroupCommit {
       this.#transaction = 'busy'
       return
     }
-    // First, so that waiting for a lock does not read the ledger each time.
+    // First, so that waiting for a lock does not read the metadata each time.
     begin(this.#ports.disk)
     if (this.isLost) this.#ports.reload()
     this.#transaction = 'busy'

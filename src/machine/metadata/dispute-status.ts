@@ -1,7 +1,7 @@
-/** What is known against one replica's state. It is stored and copied with that state, but is not part of its digest. Pure. */
+/** Whether one replica's state is disputed, and why. It is stored and copied with that state, but is not part of its digest. Pure. */
 import type { Conflict, Verdict } from './verdict.js'
 
-export interface Standing {
+export interface DisputeStatus {
   /** See `StateReport`. */
   readonly origin: string
   readonly conflict: Conflict | null
@@ -9,11 +9,11 @@ export interface Standing {
   readonly verdictIndex: number
   /** `absent`: a dispute was decided without this state, which may be one of those that lost. */
   readonly outcome: 'kept' | 'absent' | 'outvoted'
-  /** Of the verdict that has outvoted it. */
+  /** The commands named by the verdict that has outvoted this state. */
   readonly commands: readonly string[]
 }
 
-export const newStanding = (origin: string): Standing => ({
+export const newDisputeStatus = (origin: string): DisputeStatus => ({
   origin,
   conflict: null,
   verdictIndex: 0,
@@ -21,18 +21,18 @@ export const newStanding = (origin: string): Standing => ({
   commands: [],
 })
 
-export const isAnswering = ({ conflict, outcome }: Standing): boolean =>
+export const isAnswering = ({ conflict, outcome }: DisputeStatus): boolean =>
   conflict === null && outcome === 'kept'
 
-export function standingAfter(
-  before: Standing,
+export function statusAfter(
+  before: DisputeStatus,
   { index, rule, kept, outvoted, commands }: Verdict,
   { stateId, verdictIndex }: { readonly stateId: string; readonly verdictIndex: number },
-): Standing {
+): DisputeStatus {
   if (kept.includes(stateId)) {
     const isLater = rule === 'agreement' && (before.conflict?.index ?? 0) > index
     const conflict = isLater ? before.conflict : null
-    return { ...newStanding(`${stateId}/${verdictIndex}`), conflict, verdictIndex }
+    return { ...newDisputeStatus(`${stateId}/${verdictIndex}`), conflict, verdictIndex }
   }
   if (before.outcome === 'outvoted' || rule === 'agreement') return { ...before, verdictIndex }
   const outcome = outvoted.includes(stateId) ? 'outvoted' : 'absent'
@@ -40,7 +40,7 @@ export function standingAfter(
 }
 
 /** Why a state does not answer, as a clause. */
-export function describeStanding({ conflict, outcome, commands }: Standing): string {
+export function describeDispute({ conflict, outcome, commands }: DisputeStatus): string {
   if (outcome === 'outvoted') return `its state was outvoted${afterCommands(commands)}`
   if (conflict === null) return 'its state has not been compared since a dispute'
   return `its results differ from those in entry ${conflict.index}${afterCommands(conflict.commands)}`

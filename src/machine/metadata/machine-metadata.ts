@@ -2,39 +2,39 @@ import { randomUUID } from 'node:crypto'
 
 import { RecordTable } from '../storage/records.js'
 import type { RecordChange, TableName } from '../storage/records.js'
+import { newDisputeStatus } from './dispute-status.js'
+import type { DisputeStatus } from './dispute-status.js'
 import { EventLog } from './event-log.js'
 import { IdempotencyKeys } from './idempotency-keys.js'
 import { inactive, isDatabase } from './machine-code.js'
 import type { Activation } from './machine-code.js'
 import { ResultChain } from './result-chain.js'
 import type { ResultCheck } from './result-chain.js'
-import { newStanding } from './standing.js'
-import type { Standing } from './standing.js'
 import { StatementTable } from './statement-table.js'
 import { Timers } from './timers.js'
 
-/** The part of a ledger that has a fixed size. A machine without a storage has only the first two fields. */
-export interface LedgerHeader {
+/** The part of the metadata that has a fixed size. A machine without a storage has only the first two fields. */
+export interface MetadataHeader {
   readonly activation: Activation
   readonly nowMs: number
   readonly results?: ResultCheck
   readonly lastTimerSerial?: number
   readonly lastEventIndex?: number
-  /** Only with `rules`. Unlike the rest, it differs between replicas. */
-  readonly standing?: Standing
+  /** The stored name of `dispute`. Unlike the other fields, it differs between replicas. */
+  readonly standing?: DisputeStatus
   readonly database?: DatabaseHeader
 }
 
-/** Of a partition that runs `defineDatabase`. */
+/** The header fields of a partition that runs `defineDatabase`. */
 export interface DatabaseHeader {
   /** The last call that has taken effect, or the last task, whatever its outcome. */
   lastIndex: number
-  /** Whether it has data besides what migrations have written. */
+  /** Whether the database has data besides what migrations have written. */
   isUsed: boolean
-  /** Whether it began as a state machine. */
+  /** Whether the partition began as a state machine. */
   readonly isConverted: boolean
   isImporting: boolean
-  /** Of the last import that has begun, and the number of its last part. */
+  /** The id of the last import that has begun, and the number of its last applied part. */
   importId: string | null
   importSequence: number
 }
@@ -48,16 +48,16 @@ export const newDatabaseHeader = (isConverted: boolean): DatabaseHeader => ({
   importSequence: 0,
 })
 
-/** A ledger as plain data. */
-export type LedgerContents = LedgerHeader & Partial<Record<TableName, Map<string, string>>>
+/** The metadata as plain data. */
+export type MetadataContents = MetadataHeader & Partial<Record<TableName, Map<string, string>>>
 
-export const emptyLedger: LedgerContents = { activation: inactive, nowMs: 0 }
+export const emptyMetadata: MetadataContents = { activation: inactive, nowMs: 0 }
 
 /** Everything that a typed machine replicates, except the user's state. */
-export class Ledger {
+export class MachineMetadata {
   activation: Activation
   nowMs: number
-  standing: Standing
+  dispute: DisputeStatus
   readonly keys: IdempotencyKeys
   readonly timers: Timers
   readonly events: EventLog
@@ -67,12 +67,12 @@ export class Ledger {
   /** The checksum of each applied migration, by name. */
   readonly migrations: RecordTable
 
-  constructor(contents: LedgerContents, onChange: (change: RecordChange) => void) {
+  constructor(contents: MetadataContents, onChange: (change: RecordChange) => void) {
     const table = (name: TableName): RecordTable =>
       new RecordTable(name, contents[name] ?? new Map<string, string>(), onChange)
     this.activation = contents.activation
     this.nowMs = contents.nowMs
-    this.standing = contents.standing ?? newStanding(randomUUID())
+    this.dispute = contents.standing ?? newDisputeStatus(randomUUID())
     this.keys = new IdempotencyKeys(table('keys'))
     this.timers = new Timers(table('timers'), contents.lastTimerSerial ?? 0)
     this.events = new EventLog(table('events'), contents.lastEventIndex ?? 0)
@@ -82,7 +82,7 @@ export class Ledger {
     this.results = new ResultChain(contents.results ?? { count: 0, hash: 0 })
   }
 
-  get header(): LedgerHeader {
+  get header(): MetadataHeader {
     const { activation, nowMs } = this
     if (activation.storage === undefined) return { activation, nowMs }
     return {
@@ -91,13 +91,13 @@ export class Ledger {
       results: this.results.newest,
       lastTimerSerial: this.timers.lastSerial,
       lastEventIndex: this.events.lastIndex,
-      ...(activation.rules && { standing: this.standing }),
+      ...(activation.rules && { standing: this.dispute }),
       ...(isDatabase(activation) && { database: this.database }),
     }
   }
 
-  /** It shares the tables. */
-  get contents(): LedgerContents {
+  /** The metadata as plain data. The maps are the live tables, not copies. */
+  get contents(): MetadataContents {
     const contents = { ...this.header, keys: this.keys.table.records }
     if (this.activation.storage === undefined) return contents
     return {
