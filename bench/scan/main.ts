@@ -1,6 +1,7 @@
 /** What reading a large `memory()` state costs, compared with plain data: `npm run bench:scan -- [ROWS]`. */
 import { Fingerprint } from '../../src/machine/codec/fingerprint.js'
 import { MemoryStore } from '../../src/machine/memory/store.js'
+import { newestRules } from '../../src/machine/storage/rules.js'
 
 interface Order {
   readonly id: number
@@ -30,7 +31,11 @@ const scans: Readonly<Record<string, (state: State) => number>> = {
 const store = new MemoryStore()
 const context = { now: 0, random: Math.random }
 const command = (run: (state: State) => unknown): unknown =>
-  store.write((view) => run(view as State), { context, fingerprint: new Fingerprint(), rules: 2 })
+  store.write((view) => run(view as State), {
+    context,
+    fingerprint: new Fingerprint(),
+    rules: newestRules,
+  })
 
 function addRows({ map, list }: State, from: number): void {
   for (let id = from; id < from + batchRows; id++) {

@@ -5,6 +5,7 @@ import test from 'ava'
 import { plainCopy } from '../../src/index.js'
 import { Fingerprint } from '../../src/machine/codec/fingerprint.js'
 import { MemoryStore } from '../../src/machine/memory/store.js'
+import { newestRules, oldestRules } from '../../src/machine/storage/rules.js'
 import type { WriteScope } from '../../src/machine/storage/storage.js'
 
 const initial = () => ({
@@ -18,7 +19,7 @@ const initial = () => ({
 })
 type State = ReturnType<typeof initial>
 
-function openStore(scope: Pick<WriteScope, 'rules'> = { rules: 2 }) {
+function openStore(scope: Pick<WriteScope, 'rules'> = { rules: newestRules }) {
   const store = new MemoryStore()
   const fingerprint = new Fingerprint()
   const context = { now: 0, random: () => 0 }
@@ -51,7 +52,7 @@ test('console.log shows what a command has changed so far', (t) => {
     )
   const expected = print(changeEverything(initial()))
 
-  for (const { command, query } of [openStore(), openStore({})]) {
+  for (const { command, query } of [openStore(), openStore({ rules: oldestRules })]) {
     t.deepEqual(
       command((state) => print(changeEverything(state))),
       expected,
@@ -114,11 +115,11 @@ test('no way of reading an array lets a query change an element', (t) => {
 })
 
 test('a command has the hash that it had in 0.2.0, and an old entry still gets proxies', (t) => {
-  for (const { command, fingerprint } of [openStore(), openStore({})]) {
+  for (const { command, fingerprint } of [openStore(), openStore({ rules: oldestRules })]) {
     command(changeEverything)
     t.is(fingerprint.value, 179674764)
   }
-  t.true(openStore({}).command(({ map }) => types.isProxy(map)))
+  t.true(openStore({ rules: oldestRules }).command(({ map }) => types.isProxy(map)))
 })
 
 test('a trial run tells growing commands from others, and changes nothing', (t) => {

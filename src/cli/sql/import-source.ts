@@ -5,6 +5,7 @@ import { ClustorError, messageOf } from '../../base/errors.js'
 import type { SqliteConnection } from '../../machine/sqlite/database-types.js'
 import { assertAllowed } from '../../machine/sqlite/sql-rules.js'
 import { quoteName, statementsOf } from '../../machine/sqlite/sql-statements.js'
+import { newestRules } from '../../machine/storage/rules.js'
 import { assertIntact, loadDriver, prepareExact } from './sqlite-file.js'
 
 interface SchemaObject {
@@ -195,7 +196,7 @@ function assertImportable(object: SchemaObject): void {
     )
   }
   try {
-    for (const statement of statementsOf(object.sql, 2)) assertAllowed(statement)
+    for (const statement of statementsOf(object.sql, newestRules)) assertAllowed(statement)
   } catch (cause) {
     throw new Error(`in the definition of ${object.name}, ${messageOf(cause)}`, { cause })
   }

@@ -223,7 +223,12 @@ export class DatabaseExecution implements Execution {
     const hasNoUndo = this.#host.savepointsLeft === 0
     if (!hasNoUndo) this.#host.savepointsLeft -= 1
     try {
-      const reply = state.disk.write(command, { context, rules: 2, observer, hasNoUndo })
+      const reply = state.disk.write(command, {
+        context,
+        rules: state.metadata.rules,
+        observer,
+        hasNoUndo,
+      })
       if (observer.isOverflowing) return this.#tooLarge(call)
       const { timers, events } = effects
       const hasEffects = call.marks !== null || timers.length + events.length > 0

@@ -27,7 +27,7 @@ export function replayCall(
       if (write[1] === null ? outcome < 0 : outcome !== write[1]) isSame = false
     }
   }
-  if (writes.length > 0) store.write(replay, { context, rules: 2, hasNoUndo: true })
+  if (writes.length > 0) store.write(replay, { context, rules: metadata.rules, hasNoUndo: true })
   if (effects !== null) applyEffects(state, effects, reply)
   return isSame
 }

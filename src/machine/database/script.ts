@@ -2,6 +2,7 @@
 import { isBytes } from '../../base/values.js'
 import type { SqlDatabase } from '../sqlite/database-types.js'
 import { statementsOf } from '../sqlite/sql-statements.js'
+import { newestRules } from '../storage/rules.js'
 
 export type SqlValue = null | number | bigint | string | Uint8Array
 
@@ -18,7 +19,7 @@ const resultBytesMax = 3 * 1024 * 1024
 
 export function runScript(database: SqlDatabase, sql: string): ScriptResult {
   let result: ScriptResult = { columns: [], rows: [], changes: 0 }
-  for (const { text, tokens } of statementsOf(sql, 2)) {
+  for (const { text, tokens } of statementsOf(sql, newestRules)) {
     if (tokens.length === 0) continue
     const statement = database.prepare<SqlValue[]>(text)
     if (statement.reader) {

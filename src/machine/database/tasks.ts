@@ -23,7 +23,8 @@ export function runTask(state: MachineState, task: Task, entry: CommittedEntry):
   const plan = planOf(state.metadata, task)
   if (plan === null) return false
   if (task.op === 'vacuum') state.disk.vacuum()
-  const scope = { context: new EntryContext(entry, state.metadata.nowMs, null), rules: 2 } as const
+  const { nowMs, rules } = state.metadata
+  const scope = { context: new EntryContext(entry, nowMs, null), rules }
   const write = (): unknown =>
     state.disk.write((database) => plan.sql?.(database as SqlDatabase), scope)
   const note = (): AppliedBatch => {

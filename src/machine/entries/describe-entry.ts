@@ -3,6 +3,7 @@ import { inspect } from 'node:util'
 
 import { messageOf } from '../../base/errors.js'
 import { decodeReply } from '../codec/replies.js'
+import { newestRulesVersion } from '../storage/rules.js'
 import { databaseFormat, decodeEntry, timeOf } from './entries.js'
 import type { Entry } from './entries.js'
 import { decodeDatabaseEntry } from './recorded-entry.js'
@@ -14,7 +15,7 @@ export function describeEntry(payload: Uint8Array): Record<string, unknown> | nu
     const entry =
       payload[0] === databaseFormat
         ? decodeDatabaseEntry(payload)
-        : decodeEntry(payload, { storage: 'memory', rules: 2 })
+        : decodeEntry(payload, { storage: 'memory', rules: newestRulesVersion })
     return { time: new Date(timeOf(payload)).toISOString(), ...fieldsOf(entry) }
   } catch {
     return null

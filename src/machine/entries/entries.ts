@@ -19,6 +19,8 @@ import type { ResultCheck } from '../metadata/result-chain.js'
 import type { TimerId } from '../metadata/timers.js'
 import { isVerdict } from '../metadata/verdict.js'
 import type { Verdict } from '../metadata/verdict.js'
+import { rulesOf } from '../storage/rules.js'
+import type { Rules } from '../storage/rules.js'
 
 /** The `kind` of every typed machine. */
 export const typedKind = 'typed'
@@ -146,7 +148,7 @@ export function decodeEntry(
     const [name, key, fence] = tokens
     if (name === null) {
       const value = readValue(tokens, 1, payload.length)
-      return hasStorage && isEngineEntry(value, active) ? value : readActivation(value)
+      return hasStorage && isEngineEntry(value, rulesOf(active)) ? value : readActivation(value)
     }
     const isKey = key === null || typeof key === 'string'
     if (typeof name !== 'string' || !isKey || typeof fence !== 'number') {
@@ -228,10 +230,10 @@ function withHeader(tokens: readonly Token[]): Uint8Array {
   return payload
 }
 
-function isEngineEntry(value: unknown, { rules }: Pick<Activation, 'rules'>): value is EngineEntry {
+function isEngineEntry(value: unknown, rules: Rules): value is EngineEntry {
   const { kind, timer } = (value ?? {}) as { kind?: unknown; timer?: Partial<TimerId> | null }
   if (kind === 'verdict')
-    return rules !== undefined && isVerdict((value as Record<string, unknown>)[kind])
+    return rules.hasVerdicts && isVerdict((value as Record<string, unknown>)[kind])
   return kind === 'check' || (kind === 'timer' && typeof timer?.key === 'string')
 }
 

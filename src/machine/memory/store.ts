@@ -18,7 +18,7 @@ export class MemoryStore implements Store {
     command: (state: unknown) => Value,
     { fingerprint = new Fingerprint(), rules }: WriteScope,
   ): Value {
-    const mode = rules === undefined ? 'legacy-write' : 'write'
+    const mode = rules.usesRealCollections ? 'write' : 'legacy-write'
     const transaction = new Transaction(this.views, this.state, mode)
     try {
       return this.#run(transaction, (view) => {

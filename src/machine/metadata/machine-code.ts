@@ -1,5 +1,7 @@
 /** What a node can run of a machine, and what the replicas of a partition agree to run. */
 import { ClustorError } from '../../base/errors.js'
+import { newestRulesVersion } from '../storage/rules.js'
+import type { RulesVersion } from '../storage/rules.js'
 import type { DiskStore, StorageKind } from '../storage/storage.js'
 
 /** A function of the user. */
@@ -50,8 +52,8 @@ export interface Activation {
   readonly keysMax: number
   /** Absent for a definition without a storage. */
   readonly storage?: StorageKind
-  /** With a storage, from the gate `machine-rules` on: docs/reference/machine-format.md, "Rules". */
-  readonly rules?: 2
+  /** Set only with a storage. Read it with `rulesOf`. */
+  readonly rules?: RulesVersion
 }
 
 /** What one node could run: an activation per version, oldest first. */
@@ -107,7 +109,7 @@ export function versionFor(
 }
 
 export const withNewestRules = (activation: Activation): Activation =>
-  activation.storage === undefined ? activation : { ...activation, rules: 2 }
+  activation.storage === undefined ? activation : { ...activation, rules: newestRulesVersion }
 
 export const isSameActivation = (a: Activation, b: Activation): boolean =>
   a.version === b.version &&

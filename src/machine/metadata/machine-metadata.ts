@@ -2,6 +2,8 @@ import { randomUUID } from 'node:crypto'
 
 import { RecordTable } from '../storage/records.js'
 import type { RecordChange, TableName } from '../storage/records.js'
+import { rulesOf } from '../storage/rules.js'
+import type { Rules } from '../storage/rules.js'
 import { newDisputeStatus } from './dispute-status.js'
 import type { DisputeStatus } from './dispute-status.js'
 import { EventLog } from './event-log.js'
@@ -82,6 +84,10 @@ export class MachineMetadata {
     this.results = new ResultChain(contents.results ?? { count: 0, hash: 0 })
   }
 
+  get rules(): Rules {
+    return rulesOf(this.activation)
+  }
+
   get header(): MetadataHeader {
     const { activation, nowMs } = this
     if (activation.storage === undefined) return { activation, nowMs }
@@ -91,7 +97,7 @@ export class MachineMetadata {
       results: this.results.newest,
       lastTimerSerial: this.timers.lastSerial,
       lastEventIndex: this.events.lastIndex,
-      ...(activation.rules && { standing: this.dispute }),
+      ...(this.rules.hasVerdicts && { standing: this.dispute }),
       ...(isDatabase(activation) && { database: this.database }),
     }
   }

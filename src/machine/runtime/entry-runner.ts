@@ -29,6 +29,7 @@ import {
   rejectedFingerprint,
   runCommand,
 } from '../state/run-handler.js'
+import { rulesOf } from '../storage/rules.js'
 import { alone } from '../storage/shared-transaction.js'
 import { StorageFault } from '../storage/storage.js'
 
@@ -237,7 +238,7 @@ export class EntryRunner {
   }
 
   #migrate(to: Activation, committed: CommittedEntry): Uint8Array {
-    const mayBeRejected = to.rules !== undefined && this.#machine.activation.version > 0
+    const mayBeRejected = rulesOf(to).isolatesMigrations && this.#machine.activation.version > 0
     if (mayBeRejected) this.migrationIndex = committed.index
     try {
       const rejection = this.#rejections.get(committed.index)

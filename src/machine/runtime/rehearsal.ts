@@ -10,6 +10,7 @@ import { decodeReply } from '../codec/replies.js'
 import { encodeActivation } from '../entries/entries.js'
 import { withNewestRules } from '../metadata/machine-code.js'
 import type { Activation } from '../metadata/machine-code.js'
+import { rulesOf } from '../storage/rules.js'
 import { StorageFault } from '../storage/storage.js'
 import { TypedMachine } from './typed-machine.js'
 
@@ -24,7 +25,7 @@ export async function rehearseMigration(
   const begin = async (): Promise<Uint8Array[] | null> => {
     if (!machine.state.isOnDisk) return await machine.state.encode()
     // Before the gate is open, a migration that would lose rows is kept out of the log too.
-    for (const each of to.rules === undefined ? [withNewestRules(to), to] : [to]) {
+    for (const each of rulesOf(to).isolatesMigrations ? [to] : [withNewestRules(to), to]) {
       machine.state.rehearse(machine.migrationTo(each, entryOf(machine, each)))
     }
     return null

@@ -24,7 +24,7 @@ export class CompiledStatement {
   /** An INSERT, UPDATE or DELETE. */
   readonly countsRows: boolean
   readonly isWrite: boolean
-  /** What counts as a write without `rules`. */
+  /** What counts as a write without the rule `hashesSqlText`. */
   readonly isPlainWrite: boolean
   readonly changesSchema: boolean
   readonly #connection: SqliteConnection

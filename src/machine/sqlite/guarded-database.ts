@@ -1,5 +1,6 @@
 import { messageOf } from '../../base/errors.js'
 import { isBytes } from '../../base/values.js'
+import { newestRules } from '../storage/rules.js'
 import type { StorageFault, WriteObserver, WriteScope } from '../storage/storage.js'
 import {
   CompiledStatement,
@@ -49,7 +50,7 @@ export class GuardedDatabase implements StatementRunner {
   readonly #database = userDatabase(this)
   #use: Use | null = null
   /** The rules under which the cached statements were checked. */
-  #rules: WriteScope['rules']
+  #rules = newestRules
 
   constructor(connection: SqliteConnection) {
     this.#connection = connection
@@ -70,7 +71,7 @@ export class GuardedDatabase implements StatementRunner {
       fault: null,
       changesSchema: false,
     }
-    const rules = scope === null ? 2 : scope.rules
+    const rules = scope?.rules ?? newestRules
     if (rules !== this.#rules) this.#statements.clear()
     this.#rules = rules
     this.#use = use
@@ -97,7 +98,7 @@ export class GuardedDatabase implements StatementRunner {
   }
 
   assertExtended(method: string): void {
-    if (this.#rules !== undefined) return
+    if (this.#rules.hasFullDriverApi) return
     throw new TypeError(`${method} is available in commands once the gate machine-rules is open`)
   }
 
@@ -105,11 +106,11 @@ export class GuardedDatabase implements StatementRunner {
     const cached = this.#statements.get(sql)
     if (cached !== undefined) return cached
     const parsed = this.#parse(sql).filter(({ tokens }) => tokens.length > 0)
-    if (this.#rules !== undefined && parsed.length > 1 && parsed.some((each) => controlOf(each))) {
+    if (parsed.length > 1 && parsed.some((each) => this.#controlOf(each))) {
       throw new RangeError('prepare takes one statement; use exec for several')
     }
     const statement = this.#guard(() => {
-      if (this.#rules !== undefined) for (const each of parsed) this.#checkStrings(each)
+      if (this.#rules.checksEachStatement) for (const each of parsed) this.#checkStrings(each)
       const control = parsed[0] === undefined ? null : this.#controlOf(parsed[0])
       return new CompiledStatement(this.#connection, sql, { parsed, control })
     })
@@ -133,11 +134,11 @@ export class GuardedDatabase implements StatementRunner {
       if (observer !== undefined && statement.isWrite)
         return this.#observe(observer, statement, { method, mode, given })
       const value = this.#run(statement, method, mode, given)
-      const isHashed = this.#rules === undefined ? statement.isPlainWrite : statement.isWrite
+      const isHashed = this.#rules.hashesSqlText ? statement.isWrite : statement.isPlainWrite
       if (fingerprint === undefined || !isHashed) return value
       fingerprint.add(given.map(bindingsOf))
       if (method === 'run') fingerprint.addWrite(null, (value as RunResult).changes)
-      if (this.#rules !== undefined) fingerprint.addWrite(statement.textHash, null)
+      if (this.#rules.hashesSqlText) fingerprint.addWrite(statement.textHash, null)
       return value
     } catch (error) {
       throw classified(use, error)
@@ -149,7 +150,7 @@ export class GuardedDatabase implements StatementRunner {
     const statements = this.#parse(sql)
     this.#guard((use) => {
       if (statements.some(isSchemaChange)) this.#noteSchemaChange(use)
-      if (this.#rules === undefined) {
+      if (!this.#rules.checksEachStatement) {
         this.#connection.exec(sql)
         return
       }
@@ -183,7 +184,8 @@ export class GuardedDatabase implements StatementRunner {
     if (method === 'get') return plainRow(prepared.get(...given), mode)
     if (method === 'all') return prepared.all(...given).map((row) => plainRow(row, mode))
     const { changes, lastInsertRowid: id } = prepared.run(...given)
-    if (this.#rules === undefined) return { changes: Number(changes), lastInsertRowid: Number(id) }
+    if (!this.#rules.hasFullDriverApi)
+      return { changes: Number(changes), lastInsertRowid: Number(id) }
     // Programs for `defineMachine` rely on a number, also where their connection reads BigInts.
     const isNumber =
       this.#use?.scope?.observer === undefined &&
@@ -236,13 +238,13 @@ export class GuardedDatabase implements StatementRunner {
   }
 
   #controlOf(statement: Statement): TransactionControl | null {
-    return this.#rules === undefined ? null : controlOf(statement)
+    return this.#rules.hasFullDriverApi ? controlOf(statement) : null
   }
 
   #noteSchemaChange(use: Use): void {
     use.changesSchema = true
     this.hasChangedSchema = true
-    if (this.#rules !== undefined) this.#statements.clear()
+    if (this.#rules.checksEachStatement) this.#statements.clear()
   }
 
   #parse(sql: string): Statement[] {
@@ -293,7 +295,7 @@ export class GuardedDatabase implements StatementRunner {
   /** Reads the remaining rows of open iterators before a write. better-sqlite3 would refuse the write, and with `node:sqlite` it is
    *  undefined whether they see it. */
   #bufferIterators({ iterators }: Use): void {
-    if (this.#rules === undefined || iterators === null) return
+    if (!this.#rules.buffersIterators || iterators === null) return
     for (const source of iterators)
       source.rows = Array.from({ [Symbol.iterator]: () => source.rows }).values()
     iterators.clear()

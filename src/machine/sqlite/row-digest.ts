@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 
-import type { WriteScope } from '../storage/storage.js'
+import type { Rules } from '../storage/rules.js'
 import type { SqliteConnection } from './database-types.js'
 import { quoteName } from './sql-statements.js'
 
@@ -15,10 +15,10 @@ const runningStatements = new WeakMap<SqliteConnection, object>()
 export async function* rowChunks(
   reader: SqliteConnection,
   signal: AbortSignal,
-  rules: WriteScope['rules'],
+  rules: Rules,
 ): AsyncGenerator<Uint8Array, void> {
   let slice = ''
-  const lines = linesOf(reader, rules === undefined ? quotedRow : exactRow)
+  const lines = linesOf(reader, rules.digestsExactValues ? exactRow : quotedRow)
   // A connection cannot be closed in the middle of a statement.
   signal.addEventListener('abort', () => lines.return())
   for (const line of lines) {

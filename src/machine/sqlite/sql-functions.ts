@@ -34,7 +34,7 @@ export function replaceAmbientFunctions(
     // A driver turns every number into a REAL.
     if (name !== 'unixepoch' || !Number.isInteger(value)) return value
     const isReal =
-      values.some((each) => wordOf(each).startsWith('subsec')) && scope().rules !== undefined
+      values.some((each) => wordOf(each).startsWith('subsec')) && scope().rules.keepsSubsecondsReal
     return isReal ? value : BigInt(value as number)
   }
   const randomBytes = (count: number): Buffer =>

@@ -1,5 +1,5 @@
 /** Splits SQL text into statements and tokens. */
-import type { WriteScope } from '../storage/storage.js'
+import type { Rules } from '../storage/rules.js'
 
 export interface Statement {
   readonly text: string
@@ -22,8 +22,8 @@ const tokenPattern =
 /** SQLite skips a byte order mark before a token. Older logs depend on its being read as part of a word. */
 const tokenPatternSkippingMarks = new RegExp(`(?!\\ufeff)(?:${tokenPattern.source})`, 'g')
 
-export function* statementsOf(sql: string, rules: WriteScope['rules']): Generator<Statement, void> {
-  const pattern = rules === undefined ? tokenPattern : tokenPatternSkippingMarks
+export function* statementsOf(sql: string, rules: Rules): Generator<Statement, void> {
+  const pattern = rules.skipsByteOrderMarks ? tokenPatternSkippingMarks : tokenPattern
   let tokens: Token[] = []
   let start = 0
   for (const { 0: text, index } of sql.matchAll(pattern)) {

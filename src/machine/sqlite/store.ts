@@ -7,6 +7,7 @@ import { ClustorError, messageOf } from '../../base/errors.js'
 import { invalidArgument } from '../../base/values.js'
 import { renameWhenFree, syncDirectory } from '../../os/replace-file.js'
 import type { RecordChange } from '../storage/records.js'
+import type { Rules } from '../storage/rules.js'
 import { diskStorages, inMemoryDirectory, StorageFault } from '../storage/storage.js'
 import type { DiskStore, SavedState, SqliteStorage, WriteScope } from '../storage/storage.js'
 import type { SqliteConnection } from './database-types.js'
@@ -197,7 +198,7 @@ class SqliteStore implements DiskStore {
     }
   }
 
-  async *digest(signal: AbortSignal, rules: WriteScope['rules']): AsyncGenerator<Uint8Array, void> {
+  async *digest(signal: AbortSignal, rules: Rules): AsyncGenerator<Uint8Array, void> {
     this.#assertIntact()
     using pin = this.#pin(signal)
     yield noBytes

@@ -16,7 +16,7 @@ export interface StatementRunner {
     given: readonly unknown[],
   ): unknown
   exec(sql: string): void
-  /** @throws TypeError in a command without `rules`, as it did when the log was written. */
+  /** @throws TypeError in a command without the rule `hasFullDriverApi`, as it did when the log was written. */
   assertExtended(method: string): void
 }
 

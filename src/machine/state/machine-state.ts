@@ -105,7 +105,7 @@ export class MachineState {
     this.transaction?.flush()
   }
 
-  /** Makes the state of another version, in a transaction of its own. With `rules`, nothing has changed if it throws. */
+  /** Makes the state of another version, in a transaction of its own. With the rule `isolatesMigrations`, nothing has changed if it throws. */
   migrate(migration: Migration, index: number): void {
     const metadata = this.#metadataOf(metadataAfter(migration, this.#metadata))
     metadata.results.restart()
@@ -174,8 +174,7 @@ export class MachineState {
     this.flush()
     const { standing: _standing, ...shared } = this.#metadata.contents
     const inMemory = await this.encode(signal, copyingSmallValues, shared)
-    if (this.#activeDisk !== null)
-      yield* this.#activeDisk.digest(signal, this.#metadata.activation.rules)
+    if (this.#activeDisk !== null) yield* this.#activeDisk.digest(signal, this.#metadata.rules)
     yield* inMemory
   }
 

@@ -6,6 +6,7 @@ import { isDatabase } from '../metadata/machine-code.js'
 import type { MachineCode } from '../metadata/machine-code.js'
 import { newDatabaseHeader } from '../metadata/machine-metadata.js'
 import type { MachineMetadata, MetadataContents } from '../metadata/machine-metadata.js'
+import { rulesOf } from '../storage/rules.js'
 import type { DiskStore } from '../storage/storage.js'
 import { EntryContext } from './command-context.js'
 import { checkedState, copyOfState } from './new-state.js'
@@ -23,7 +24,7 @@ export function runMigration(
   state: unknown,
   disk: DiskStore | null,
 ): unknown {
-  if (disk !== null && migration.to.rules !== undefined) {
+  if (disk !== null && rulesOf(migration.to).isolatesMigrations) {
     disk.beginMigration(() => runSteps(migration, state, disk))
     return null
   }
@@ -38,7 +39,9 @@ export function metadataAfter(
   const contents = { ...metadata.contents, activation: to }
   if (isDatabase(to)) return { ...contents, database: newDatabaseHeader(from.version > 0) }
   // A snapshot without a storage has no count of results, so that count may differ between replicas. Older logs depend on it.
-  return to.rules === undefined ? { ...contents, results: metadata.results.newest } : contents
+  return rulesOf(to).restartsResultCount
+    ? contents
+    : { ...contents, results: metadata.results.newest }
 }
 
 function runSteps(
@@ -49,7 +52,7 @@ function runSteps(
   const scope = {
     context: new EntryContext(entry, nowMs, null),
     fingerprint: new Fingerprint(),
-    rules: to.rules,
+    rules: rulesOf(to),
   }
   const isNew = from.version === 0
   const steps = code.versions.filter(({ version }) =>
@@ -58,7 +61,7 @@ function runSteps(
   let isOnDisk = from.storage === 'sqlite'
   // `migrate` may change its argument before it throws.
   let state =
-    isNew || isOnDisk || to.rules === undefined
+    isNew || isOnDisk || !scope.rules.isolatesMigrations
       ? before
       : copyOfState(before, 'the previous version')
   for (const next of steps) {

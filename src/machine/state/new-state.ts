@@ -5,7 +5,9 @@ import { describeValue } from '../../base/values.js'
 import { Fingerprint } from '../codec/fingerprint.js'
 import { readValue } from '../codec/value-reader.js'
 import { writeValue } from '../codec/value-writer.js'
-import type { Activation, MachineCode } from '../metadata/machine-code.js'
+import type { MachineCode } from '../metadata/machine-code.js'
+import { newestRules, oldestRules } from '../storage/rules.js'
+import type { Rules } from '../storage/rules.js'
 import { inMemoryDirectory } from '../storage/storage.js'
 
 const anyContext = { now: 0, random: Math.random }
@@ -20,13 +22,13 @@ export const copyOfState = (state: unknown, source: string): unknown =>
   readValue(writeValue([], checkedState(state, source), 'state'), 0, Infinity)
 
 /** In the log, an `initial` that fails stops every replica. @throws ERR_INVALID_ARGUMENT */
-export function assertInitialState({ newest }: MachineCode, rules: Activation['rules']): void {
+export function assertInitialState({ newest }: MachineCode, rules: Rules): void {
   const disk = newest.openDisk?.(inMemoryDirectory)
   try {
     const scope = { context: anyContext, fingerprint: new Fingerprint(), rules }
     const create = (): unknown => disk?.write(newest.initial, scope)
     if (disk === undefined) copyOfState(newest.initial(), 'initial')
-    else if (rules !== undefined) disk.beginMigration(create)
+    else if (rules.isolatesMigrations) disk.beginMigration(create)
     else {
       disk.begin()
       create()
@@ -42,8 +44,8 @@ export function assertInitialState({ newest }: MachineCode, rules: Activation['r
 /** For a partition whose rules are not known yet. @throws as `assertInitialState` under the newest rules. */
 export function assertInitialStateUnderAnyRules(code: MachineCode): void {
   try {
-    assertInitialState(code, undefined)
+    assertInitialState(code, oldestRules)
   } catch {
-    assertInitialState(code, 2)
+    assertInitialState(code, newestRules)
   }
 }

@@ -55,7 +55,7 @@ export class ResultChecks {
   /** Null for a replica that takes no part in verdicts. */
   report(): StateReport | null {
     const { stateId, metadata } = this.#state
-    if (metadata.activation.rules === undefined || !this.#code.checksResults) return null
+    if (!metadata.rules.hasVerdicts || !this.#code.checksResults) return null
     const { origin, conflict } = metadata.dispute
     const code = conflict?.code ?? this.#sourceHash()
     const { isOutvoted, isDisputed } = this
@@ -84,7 +84,7 @@ export class ResultChecks {
     this.#checkedCount = this.#state.metadata.results.count
   }
 
-  /** @throws without `rules`, if the entry records other results. */
+  /** Compares this replica's results with those that an entry records. @throws if they differ, without the rule `hasVerdicts`. */
   check(entry: CommittedEntry): void {
     const check = checkOf(entry.payload)
     if (check === null) return
@@ -105,7 +105,7 @@ export class ResultChecks {
       this.unrepeatableIndex = index
       return
     }
-    if (metadata.activation.rules === undefined) {
+    if (!metadata.rules.hasVerdicts) {
       throw new Error(
         `a command before entry ${index} gave other results on this replica than on the leader that ran it. Either version ${metadata.activation.version} of the state machine was edited, or it is not deterministic; deploy its original code again, and make the change in a new version`,
       )

@@ -72,13 +72,13 @@ function runTransaction(state: MachineState, call: Call, entry: CommittedEntry):
       return packResult(tokens)
     } catch (error) {
       // The error may refer to parts of the state, which can be read only now.
-      rejection = rejectionOf(error, metadata.activation.rules && 'causes')
+      rejection = rejectionOf(error, metadata.rules.reportsErrorCauses ? 'causes' : undefined)
       throw error
     }
   }
   let reply: Uint8Array
   try {
-    reply = store.write(run, { context, fingerprint, rules: metadata.activation.rules })
+    reply = store.write(run, { context, fingerprint, rules: metadata.rules })
   } catch (error) {
     assertDeterministic(error)
     metadata.results.add(rejectedFingerprint)

@@ -2,6 +2,7 @@
 import type { PinnedState } from '../../apply/pinned-state.js'
 import type { Fingerprint } from '../codec/fingerprint.js'
 import type { RecordChange } from './records.js'
+import type { Rules } from './rules.js'
 
 export type StorageKind = 'memory' | 'sqlite'
 
@@ -41,8 +42,7 @@ export interface WriteScope {
   readonly observer?: WriteObserver
   /** Saves the cost of a savepoint. If the function throws, its changes stay. */
   readonly hasNoUndo?: boolean
-  /** As in the activation that is in force. */
-  readonly rules?: 2 | undefined
+  readonly rules: Rules
 }
 
 /** Receives each SQL statement that may write. */
@@ -120,7 +120,7 @@ export interface DiskStore extends Store {
   /** The files as of the first chunk, which is empty. */
   copy(signal: AbortSignal): AsyncIterable<Uint8Array>
   /** Bytes that equal states have in common, as of the first chunk, which is empty. */
-  digest(signal: AbortSignal, rules: WriteScope['rules']): AsyncIterable<Uint8Array>
+  digest(signal: AbortSignal, rules: Rules): AsyncIterable<Uint8Array>
   /** Replaces everything with a copy; without bytes, with an empty state. A crash leaves the old state, the new one, or none. */
   replace(chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<void>
   close(): void

@@ -18,6 +18,7 @@ import { rehearseMigration } from '../../machine/runtime/rehearsal.js'
 import { Timekeeper } from '../../machine/runtime/timekeeper.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import { assertInitialState } from '../../machine/state/new-state.js'
+import { rulesOf } from '../../machine/storage/rules.js'
 import { memberIds } from '../../raft/membership.js'
 import type { Replica } from '../../replica/replica.js'
 import type { MachineProblemFacts, TimeAheadFacts } from '../../telemetry/facts.js'
@@ -146,7 +147,7 @@ export class Activations {
     if (2 * offers.length <= others.length + 1) return false
     const common = commonActivation(from, offers)
     const to = this.#ports.mayUse('machine-rules') ? withNewestRules(common) : common
-    if (from.version === 0 && to.storage === 'sqlite') assertInitialState(machine.code, to.rules)
+    if (from.version === 0 && to.storage === 'sqlite') assertInitialState(machine.code, rulesOf(to))
     if (!isSameActivation(from, to) && (await this.#canMigrate(replica, machine, from, to))) {
       await this.#ports.accessTo(replica.name).propose(encodeActivation({ from, to }), {})
       // Another node's proposal may have come first.

@@ -159,7 +159,7 @@ export class Disputes {
 
   /** Until it has been compared, a copy has no vote of its own in a dispute. */
   #isUncomparedCopy({ replica, machine, comparedStateId }: Watched): boolean {
-    if (machine.state.stateId === comparedStateId || machine.activation.rules === undefined)
+    if (machine.state.stateId === comparedStateId || !machine.metadata.rules.hasVerdicts)
       return false
     const { voters, replica: self, appliedIndex, snapshots } = replica.status()
     const isInstalled = voters.includes(self) && appliedIndex >= (snapshots?.index ?? 0)

@@ -1,0 +1,50 @@
+/** How entries are applied: docs/reference/machine-format.md, "Rules". An activation stores a version number, so that old entries
+ *  replay to their old results. Only this file knows the versions; all other code tests a named rule. */
+
+/** The number in an activation. The first version has none. */
+export type RulesVersion = 2
+
+/** The version from which each rule applies. */
+const firstVersions = {
+  /** A migration is a transaction that may be rejected, and may turn foreign keys off. */
+  isolatesMigrations: 2,
+  /** The count of results starts again when a version adds a storage. */
+  restartsResultCount: 2,
+  /** A result that differs from the log begins a dispute, instead of stopping the replica. */
+  hasVerdicts: 2,
+  /** A rejection includes the error's non-enumerable properties and its causes. */
+  reportsErrorCauses: 2,
+  /** A command sees a Map or Set of a state in memory as a real one, instead of a proxy. */
+  usesRealCollections: 2,
+  /** The result check covers every writing statement, with its text. */
+  hashesSqlText: 2,
+  /** `db` has nested transactions, `raw`, `pluck`, `bind`, `columns` and `safeIntegers`, and `run` counts only its own rows. */
+  hasFullDriverApi: 2,
+  /** Each statement is checked and compiled against the current schema, also within `exec`. */
+  checksEachStatement: 2,
+  /** A write first reads the remaining rows of open iterators. */
+  buffersIterators: 2,
+  /** A byte order mark in SQL is skipped, instead of being read as part of a word. */
+  skipsByteOrderMarks: 2,
+  /** `unixepoch('subsec')` is a REAL at a full second too. */
+  keepsSubsecondsReal: 2,
+  /** A digest covers the exact bytes of each value, instead of SQLite's text for it. */
+  digestsExactValues: 2,
+} as const satisfies Record<string, RulesVersion>
+
+export type Rules = { readonly [Name in keyof typeof firstVersions]: boolean }
+
+export const newestRulesVersion: RulesVersion = 2
+
+export const oldestRules = rulesOfVersion(1)
+export const newestRules = rulesOfVersion(newestRulesVersion)
+
+/** The rules of an activation. Equal versions give the same object. */
+export function rulesOf({ rules }: { readonly rules?: RulesVersion }): Rules {
+  return rules === undefined ? oldestRules : newestRules
+}
+
+function rulesOfVersion(version: number): Rules {
+  const flags = Object.entries(firstVersions).map(([name, first]) => [name, version >= first])
+  return Object.fromEntries(flags) as Rules
+}
