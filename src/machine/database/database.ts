@@ -1,23 +1,20 @@
 import type { Execution } from '../../apply/execution.js'
-import type { CommittedEntry } from '../../apply/state-machine.js'
-import { ClustorError, messageOf } from '../../base/errors.js'
-import { encodeFailure } from '../codec/replies.js'
-import type { RecordedCall, TaskEntry } from '../entries/recorded-entry.js'
+import { ClustorError } from '../../base/errors.js'
 import { isDatabase } from '../metadata/machine-code.js'
 import type { MigrationTask } from '../metadata/machine-code.js'
 import type { MachineMetadata } from '../metadata/machine-metadata.js'
 import type { MachineParts } from '../state/machine-parts.js'
-import { assertDeterministic } from '../state/run-handler.js'
 import { DatabaseExecution } from './execution.js'
 import type { ExecutionHost } from './execution.js'
-import { replayCall } from './replay.js'
-import { importInProgressError, runTask } from './tasks.js'
+import { SqlApplier } from './sql-applier.js'
+import { importInProgressError } from './tasks.js'
 
 const recentMs = 1_000
 
 /** The part of a typed machine that runs a definition of `defineDatabase` (docs/explanation/databases.md). */
 export class Database implements ExecutionHost {
   readonly migrations: readonly MigrationTask[]
+  readonly applier: SqlApplier
   /** Called with the duration of each batch of commands. */
   noteDuration: (durationMs: number) => void = () => undefined
   savepointsLeft = 0
@@ -29,6 +26,7 @@ export class Database implements ExecutionHost {
   constructor(machine: MachineParts, migrations: readonly MigrationTask[]) {
     this.#machine = machine
     this.migrations = migrations
+    this.applier = new SqlApplier(machine, () => (this.#migratedMetadata = null))
   }
 
   /** Whether the partition runs as a database. False before its first activation, and while `previous` runs. */
@@ -75,40 +73,4 @@ export class Database implements ExecutionHost {
     if (transaction?.isLost === true) transaction.tryFlush()
     return new DatabaseExecution(this.#machine, this)
   }
-
-  /** Within a batch of the state. @param isRejected whether a fault has kept its statements from running here. */
-  applyCall(call: RecordedCall, entry: CommittedEntry, isRejected: boolean): Uint8Array {
-    const { state, checks } = this.#machine
-    const { database } = state.metadata
-    if (call.base !== database.lastIndex) return staleBaseReply()
-    database.lastIndex = entry.index
-    database.isUsed ||= call.writes.length > 0 || call.effects !== null
-    if (isRejected || !replayCall(state, call, entry)) checks.noteConflict(entry, [call.name])
-    return call.reply
-  }
-
-  /** Outside a batch. @returns whether the task has run, or why it was rejected. @throws StorageFault */
-  applyTask({ task }: TaskEntry, entry: CommittedEntry, rejection?: Error): boolean | Uint8Array {
-    this.#migratedMetadata = null
-    if (task.op === 'script') return staleBaseReply()
-    try {
-      if (rejection !== undefined) throw rejection
-      return runTask(this.#machine.state, task, entry)
-    } catch (error) {
-      assertDeterministic(error)
-      if (error instanceof ClustorError) return encodeFailure(error.code, error.message)
-      if (task.op !== 'migrate') return encodeFailure('ERR_REJECTED', messageOf(error))
-      return encodeFailure(
-        'ERR_MIGRATION_FAILED',
-        `the migration ${task.name} was rejected: ${messageOf(error)}`,
-      )
-    }
-  }
 }
-
-/** The reply to an entry that was not computed on the state to which it is applied. */
-export const staleBaseReply = (): Uint8Array =>
-  encodeFailure(
-    'ERR_BUSY',
-    'the database changed before this call reached the log, so it was not applied; call it again',
-  )

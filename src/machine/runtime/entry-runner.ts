@@ -4,34 +4,21 @@ import { timeCall } from '../../apply/slow-calls.js'
 import type { CommittedEntry } from '../../apply/state-machine.js'
 import { messageOf } from '../../base/errors.js'
 import { encodeFailure, encodeResult } from '../codec/replies.js'
-import { staleBaseReply } from '../database/database.js'
 import type { Database } from '../database/database.js'
-import { notDeployedReply } from '../database/execution.js'
 import { decodeAny } from '../entries/decode-any.js'
-import type { AnyEntry, InvalidEntry } from '../entries/decode-any.js'
-import { callBytes, timeOf } from '../entries/entries.js'
-import type {
-  ActivationChange,
-  CommandCall,
-  CommandEntry,
-  EngineEntry,
-} from '../entries/entries.js'
-import type { RecordedCall, TaskEntry } from '../entries/recorded-entry.js'
-import { keyReused } from '../metadata/idempotency-keys.js'
-import { isSameActivation, versionFor } from '../metadata/machine-code.js'
+import type { AnyEntry } from '../entries/decode-any.js'
+import { timeOf } from '../entries/entries.js'
+import type { ActivationChange } from '../entries/entries.js'
+import { inactive, isDatabase, isSameActivation, versionFor } from '../metadata/machine-code.js'
 import type { Activation, MachineVersion } from '../metadata/machine-code.js'
-import type { TimerId } from '../metadata/timers.js'
+import type { CallApplier } from '../state/call-applier.js'
 import type { MachineParts } from '../state/machine-parts.js'
 import type { Migration } from '../state/migration.js'
-import {
-  assertDeterministic,
-  fenceRefusal,
-  rejectedFingerprint,
-  runCommand,
-} from '../state/run-handler.js'
+import { assertDeterministic, rejectedFingerprint } from '../state/run-handler.js'
 import { rulesOf } from '../storage/rules.js'
 import { alone } from '../storage/shared-transaction.js'
 import { StorageFault } from '../storage/storage.js'
+import { CommandApplier } from './command-applier.js'
 
 interface RunnerParts extends MachineParts {
   readonly database: Database | null
@@ -41,21 +28,18 @@ interface RunnerParts extends MachineParts {
 /** Applies the committed entries of a typed machine to its state. */
 export class EntryRunner {
   readonly #machine: RunnerParts
-  readonly #onChange: () => void
-  #commandNames = new Set<string>()
+  applier: CallApplier
   /** The functions of the active version; null before the first activation. */
   running: MachineVersion | null = null
-  migrationIndex = 0
   /** By index, the entries of this batch whose error has undone the whole transaction. They are rejected when it is repeated. */
   readonly #rejections = new Map<number, Error>()
 
-  /** @param onChange is told when queries may give other results. */
-  constructor(machine: RunnerParts, onChange: () => void) {
+  constructor(machine: RunnerParts) {
     this.#machine = machine
-    this.#onChange = onChange
+    this.applier = new CommandApplier(machine, inactive, null)
   }
 
-  /** Continues after the entries that have a result. @throws ApplyDeferred while the storage cannot take the next ones.
+  /** Applies the entries that have no result yet. @throws ApplyDeferred while the storage cannot take the next ones.
    *  @param mayDefer lets a later batch commit them. */
   apply(entries: PackedEntries, results: PackedResults, mayDefer: boolean): void {
     for (let faultCount = 0; results.count < entries.count;) {
@@ -83,7 +67,8 @@ export class EntryRunner {
       return
     }
     if (entry.kind === 'task') {
-      results.add(this.#applyTask(entry, committed))
+      this.#machine.state.flush()
+      results.add(this.#applyEntry(entry, committed))
       return
     }
     this.#machine.state.batch(() => {
@@ -105,35 +90,8 @@ export class EntryRunner {
   #redo(applied: readonly CommittedEntry[]): void {
     for (const committed of applied) {
       const entry = this.#decode(committed)
-      if (entry.kind !== 'activation' && entry.kind !== 'task') this.#applyEntry(entry, committed)
+      if (entry.kind !== 'activation') this.#applyEntry(entry, committed)
     }
-  }
-
-  #applyTask(entry: TaskEntry, committed: CommittedEntry): Uint8Array {
-    this.#machine.state.flush()
-    this.#readStamp(committed)
-    this.#onChange()
-    const { op } = entry.task
-    const outcome = timeCall(this.#machine, 'function', op, () =>
-      (this.#machine.database as Database).applyTask(
-        entry,
-        committed,
-        this.#rejections.get(committed.index),
-      ),
-    )
-    if (outcome !== true) {
-      this.#machine.state.batch(() => {
-        // It may have succeeded on the leader, whose later calls this replica must not skip.
-        this.#machine.metadata.database.lastIndex = committed.index
-        return alone(committed)
-      })
-    }
-    // A migration that failed without the imported tables gets another attempt.
-    if (outcome === true && ['begin-import', 'finish-import'].includes(op))
-      this.#machine.migrationFailure = null
-    if (outcome !== false && ['migrate', 'finish-import'].includes(op))
-      this.migrationIndex = committed.index
-    return typeof outcome === 'boolean' ? encodeResult(null) : outcome
   }
 
   #decode({ payload }: CommittedEntry): AnyEntry {
@@ -146,79 +104,17 @@ export class EntryRunner {
   }
 
   #applyEntry(
-    entry: CommandEntry | EngineEntry | RecordedCall | InvalidEntry,
+    entry: Exclude<AnyEntry, { kind: 'activation' }>,
     committed: CommittedEntry,
   ): Uint8Array {
     if (entry.kind === 'invalid') return encodeFailure('ERR_COMMAND_INVALID', entry.reason)
     this.#readStamp(committed)
-    const isCall = entry.kind === 'command' || entry.kind === 'timer'
-    if (isCall && this.#machine.database?.isActive === true) return staleBaseReply()
-    switch (entry.kind) {
-      case 'recorded':
-        if (entry.writes.length > 0) this.#onChange()
-        return this.#unlessDisputed(
-          (this.#machine.database as Database).applyCall(
-            entry,
-            committed,
-            this.#rejections.has(committed.index),
-          ),
-        )
-      case 'command':
-        return this.#unlessDisputed(this.#call(entry, committed))
-      case 'timer':
-        return this.#fire(entry.timer, committed)
-      case 'verdict':
-        this.#machine.checks.applyVerdict(entry.verdict, committed.index)
-        return encodeResult(null)
-      case 'check':
-        return encodeResult(null)
+    if (entry.kind === 'check') return encodeResult(null)
+    if (entry.kind !== 'verdict') {
+      return this.applier.apply(entry, committed, this.#rejections.get(committed.index))
     }
-  }
-
-  #unlessDisputed(reply: Uint8Array): Uint8Array {
-    if (!this.#machine.checks.isDisputed) return reply
-    const message =
-      'the command was applied, but its result is withheld, because the state of this replica was disputed'
-    return encodeFailure('ERR_RESULT_GONE', message)
-  }
-
-  #call(entry: CommandEntry, committed: CommittedEntry): Uint8Array {
-    const { key, tokens } = entry
-    if (key === null) return this.#refusal(entry, committed) ?? this.#run(entry, committed)
-    const keyed = { key, call: callBytes(tokens), keysMax: this.#machine.activation.keysMax }
-    const reply = this.#machine.metadata.keys.once(keyed, () => {
-      const refusal = this.#refusal(entry, committed)
-      return { reply: refusal ?? this.#run(entry, committed), hasRun: refusal === null }
-    })
-    return reply ?? keyReused(entry.name)
-  }
-
-  #fire(timer: TimerId, committed: CommittedEntry): Uint8Array {
-    const call = this.#machine.metadata.timers.take(timer, this.#machine.metadata.nowMs)
-    if (call === null) return encodeResult(null)
-    return this.#refusal({ ...call, fence: 0 }, committed) ?? this.#run(call, committed)
-  }
-
-  #refusal(call: Pick<CommandCall, 'name' | 'fence'>, entry: CommittedEntry): Uint8Array | null {
-    return this.#commandNames.has(call.name)
-      ? fenceRefusal(call, entry)
-      : this.unknown('command', call.name)
-  }
-
-  #run({ name, input }: Pick<CommandCall, 'name' | 'input'>, entry: CommittedEntry): Uint8Array {
-    this.#machine.checks.noteRun(name)
-    const rejection = this.#rejections.get(entry.index)
-    const handler = rejection === undefined ? this.running?.commands.get(name) : throwing(rejection)
-    this.#onChange()
-    if (handler !== undefined) {
-      const call = { name, handler, input }
-      return timeCall(this.#machine, 'command', name, () =>
-        runCommand(this.#machine.state, call, entry),
-      )
-    }
-    throw new Error(
-      `the log holds the command ${name}, which this node's definition of version ${this.#machine.activation.version} lacks; deploy a definition that has it`,
-    )
+    this.#machine.checks.applyVerdict(entry.verdict, committed.index)
+    return encodeResult(null)
   }
 
   #activate({ from, to }: ActivationChange, committed: CommittedEntry): Uint8Array {
@@ -239,7 +135,7 @@ export class EntryRunner {
 
   #migrate(to: Activation, committed: CommittedEntry): Uint8Array {
     const mayBeRejected = rulesOf(to).isolatesMigrations && this.#machine.activation.version > 0
-    if (mayBeRejected) this.migrationIndex = committed.index
+    if (mayBeRejected) this.#machine.migrationIndex = committed.index
     try {
       const rejection = this.#rejections.get(committed.index)
       if (rejection !== undefined) throw rejection
@@ -262,24 +158,16 @@ export class EntryRunner {
     return encodeResult(to)
   }
 
+  /** Switches to the code of an activation, and to its way of applying entries. */
   use(activation: Activation): void {
-    if (activation.version !== this.running?.version) this.#machine.migrationFailure = null
-    this.running = versionFor(this.#machine.code, activation)
-    this.#onChange()
-    this.#commandNames = new Set(activation.commands)
-    this.#machine.metadata.activation = activation
+    const machine = this.#machine
+    if (activation.version !== this.running?.version) machine.migrationFailure = null
+    this.running = versionFor(machine.code, activation)
+    const database = isDatabase(activation) ? machine.database : null
+    this.applier = database?.applier ?? new CommandApplier(machine, activation, this.running)
+    machine.metadata.activation = activation
+    machine.noteChange()
   }
-
-  unknown(what: 'command' | 'query', name: string): Uint8Array {
-    if (this.#machine.database?.isActive === true) return notDeployedReply(what, name)
-    const { version } = this.#machine.activation
-    const message = `the partition runs version ${version} of its state machine without the ${what} ${name}; a new ${what} is available once every replica is running and has it`
-    return encodeFailure('ERR_COMMAND_UNKNOWN', message)
-  }
-}
-
-const throwing = (error: Error) => (): never => {
-  throw error
 }
 
 function deferred(cause: StorageFault): ApplyDeferred {

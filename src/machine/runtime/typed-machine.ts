@@ -67,8 +67,10 @@ export class TypedMachine implements StateMachine {
   isSoleVoter = false
   /** Why this node's newest migration has not been applied. */
   migrationFailure: string | null = null
+  /** The last migration that has run or was rejected since the machine was opened; 0 for none. */
+  migrationIndex = 0
   readonly #readers = new Readers((request) => this.#answer(decodeQuery(request)))
-  readonly #runner = new EntryRunner(this, () => this.#readers.noteChange())
+  readonly #runner = new EntryRunner(this)
   readonly #limit: StateLimit
   #reportAtDigest: StateReport | null = null
   #privilege: 'task' | 'verdict' | null = null
@@ -115,11 +117,6 @@ export class TypedMachine implements StateMachine {
 
   get activation(): Activation {
     return this.metadata.activation
-  }
-
-  /** The last migration that has run or was rejected since the machine was opened; 0 for none. */
-  get migrationIndex(): number {
-    return this.#runner.migrationIndex
   }
 
   /** What this replica knew about its state when its last digest began. */
@@ -238,6 +235,10 @@ export class TypedMachine implements StateMachine {
     return { code: this.code, from: this.activation, to, entry, nowMs: this.metadata.nowMs }
   }
 
+  noteChange(): void {
+    this.#readers.noteChange()
+  }
+
   close(): void {
     this.#readers.close()
     this.#limit.close()
@@ -268,7 +269,8 @@ export class TypedMachine implements StateMachine {
   #answer({ name, input }: ReturnType<typeof decodeQuery>): Uint8Array {
     this.#assertReadable()
     const handler = name === null ? undefined : this.#runner.running?.queries.get(name)
-    if (name === null || handler === undefined) return this.#runner.unknown('query', String(name))
+    if (name === null || handler === undefined)
+      return this.#runner.applier.unknownCallReply('query', String(name))
     return timeCall(this, 'query', name, () => runQuery(this.state, { name, handler, input }))
   }
 

@@ -11,4 +11,7 @@ export interface MachineParts {
   readonly activation: Activation
   readonly checks: ResultChecks
   migrationFailure: string | null
+  migrationIndex: number
+  /** Tells live queries that their results may have changed. */
+  noteChange(): void
 }

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto'
 
 import type { CommittedEntry } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
+import { encodeFailure } from '../codec/replies.js'
 import { checkOf, timeOf } from '../entries/entries.js'
 import { describeDispute, isAnswering, statusAfter } from '../metadata/dispute-status.js'
 import { isDatabase, versionFor } from '../metadata/machine-code.js'
@@ -66,6 +67,14 @@ export class ResultChecks {
     const cause = describeDispute(this.#state.metadata.dispute)
     const message = `this replica is not answering, because ${cause}; clustor why shows the remedy`
     return new ClustorError(code, message)
+  }
+
+  /** Returns a command's reply, or an error if this replica's results cannot be trusted. */
+  unlessDisputed(reply: Uint8Array): Uint8Array {
+    if (!this.isDisputed) return reply
+    const message =
+      'the command was applied, but its result is withheld, because the state of this replica was disputed'
+    return encodeFailure('ERR_RESULT_GONE', message)
   }
 
   /** `checkResults: false` also accepts a conflict that an earlier run has stored with the state. */

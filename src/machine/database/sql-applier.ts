@@ -1,0 +1,95 @@
+import { timeCall } from '../../apply/slow-calls.js'
+import type { CommittedEntry } from '../../apply/state-machine.js'
+import { ClustorError, messageOf } from '../../base/errors.js'
+import { encodeFailure, encodeResult } from '../codec/replies.js'
+import type { RecordedCall, TaskEntry } from '../entries/recorded-entry.js'
+import type { CallApplier, CallEntry } from '../state/call-applier.js'
+import type { MachineParts } from '../state/machine-parts.js'
+import { assertDeterministic } from '../state/run-handler.js'
+import { alone } from '../storage/shared-transaction.js'
+import { notDeployedReply } from './execution.js'
+import { replayCall } from './replay.js'
+import { runTask } from './tasks.js'
+
+/** Applies the entries of a database. They hold SQL, so none of the user's commands runs here. */
+export class SqlApplier implements CallApplier {
+  readonly unknownCallReply = notDeployedReply
+  readonly #machine: MachineParts
+  readonly #onTask: () => void
+
+  /** @param onTask is called before each task, which may change the list of applied migrations. */
+  constructor(machine: MachineParts, onTask: () => void) {
+    this.#machine = machine
+    this.#onTask = onTask
+  }
+
+  apply(entry: CallEntry, committed: CommittedEntry, rejection: Error | undefined): Uint8Array {
+    if (entry.kind === 'recorded') {
+      return this.#machine.checks.unlessDisputed(this.#applyCall(entry, committed, rejection))
+    }
+    // A command or timer is in the log only if it was appended before the partition became a database.
+    return entry.kind === 'task' ? this.#applyTask(entry, committed, rejection) : staleBaseReply()
+  }
+
+  #applyCall(call: RecordedCall, entry: CommittedEntry, rejection?: Error): Uint8Array {
+    const { state, checks } = this.#machine
+    const { database } = state.metadata
+    if (call.writes.length > 0) this.#machine.noteChange()
+    if (call.base !== database.lastIndex) return staleBaseReply()
+    database.lastIndex = entry.index
+    database.isUsed ||= call.writes.length > 0 || call.effects !== null
+    if (rejection !== undefined || !replayCall(state, call, entry)) {
+      checks.noteConflict(entry, [call.name])
+    }
+    return call.reply
+  }
+
+  #applyTask({ task }: TaskEntry, entry: CommittedEntry, rejection?: Error): Uint8Array {
+    const machine = this.#machine
+    const { op } = task
+    machine.noteChange()
+    this.#onTask()
+    const outcome = timeCall(machine, 'function', op, () => this.#runTask(task, entry, rejection))
+    if (outcome !== true) {
+      machine.state.batch(() => {
+        // The task may have succeeded on the leader, whose later calls this replica must not skip.
+        machine.metadata.database.lastIndex = entry.index
+        return alone(entry)
+      })
+    }
+    // A migration that failed without the imported tables gets another attempt.
+    if (outcome === true && ['begin-import', 'finish-import'].includes(op))
+      machine.migrationFailure = null
+    if (outcome !== false && ['migrate', 'finish-import'].includes(op))
+      machine.migrationIndex = entry.index
+    return typeof outcome === 'boolean' ? encodeResult(null) : outcome
+  }
+
+  /** @returns whether the task has changed anything, or the reply that says why it was rejected. @throws StorageFault */
+  #runTask(
+    task: TaskEntry['task'],
+    entry: CommittedEntry,
+    rejection?: Error,
+  ): boolean | Uint8Array {
+    if (task.op === 'script') return staleBaseReply()
+    try {
+      if (rejection !== undefined) throw rejection
+      return runTask(this.#machine.state, task, entry)
+    } catch (error) {
+      assertDeterministic(error)
+      if (error instanceof ClustorError) return encodeFailure(error.code, error.message)
+      if (task.op !== 'migrate') return encodeFailure('ERR_REJECTED', messageOf(error))
+      return encodeFailure(
+        'ERR_MIGRATION_FAILED',
+        `the migration ${task.name} was rejected: ${messageOf(error)}`,
+      )
+    }
+  }
+}
+
+/** The reply to an entry that was not computed on the state to which it is applied. */
+const staleBaseReply = (): Uint8Array =>
+  encodeFailure(
+    'ERR_BUSY',
+    'the database changed before this call reached the log, so it was not applied; call it again',
+  )
