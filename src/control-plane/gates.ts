@@ -35,6 +35,8 @@ export const gateTable = {
     'A rollback accepts writes only once a majority has it, an offline one first checks its peers for later writes, and backups mark entries whose time is unknown.',
   databases:
     'A partition may run a definition of `defineDatabase`, whose entries hold the SQL statements that its commands wrote.',
+  'exact-replays':
+    'A database logs each write in a form that every driver replays alike, checks its row id and returned rows, and accepts no command during an undecided dispute. SQLite partitions compare row ids, and reject the clock in an index.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type Gate = keyof typeof gateTable

@@ -1,7 +1,7 @@
 /** What a node can run of a machine, and what the replicas of a partition agree to run. */
 import { ClustorError } from '../../base/errors.js'
-import { newestRulesVersion } from '../storage/rules.js'
-import type { RulesVersion } from '../storage/rules.js'
+import { allowedRulesVersion } from '../storage/rules.js'
+import type { RulesGate, RulesVersion } from '../storage/rules.js'
 import type { DiskStore, StorageKind } from '../storage/storage.js'
 
 /** A function of the user. */
@@ -108,8 +108,16 @@ export function versionFor(
   )
 }
 
-export const withNewestRules = (activation: Activation): Activation =>
-  activation.storage === undefined ? activation : { ...activation, rules: newestRulesVersion }
+/** Raises an activation to the newest rules that the open gates allow. Rules are never lowered. */
+export function withNewestRules(
+  activation: Activation,
+  isOpen: (gate: RulesGate) => boolean = () => true,
+): Activation {
+  const rules = activation.storage && allowedRulesVersion(activation.storage, isOpen)
+  return rules !== undefined && rules > (activation.rules ?? 0)
+    ? { ...activation, rules }
+    : activation
+}
 
 export const isSameActivation = (a: Activation, b: Activation): boolean =>
   a.version === b.version &&

@@ -2,7 +2,7 @@
  *  replay to their old results. Only this file knows the versions; all other code tests a named rule. */
 
 /** The number in an activation. The first version has none. */
-export type RulesVersion = 2
+export type RulesVersion = 2 | 3
 
 /** The version from which each rule applies. */
 const firstVersions = {
@@ -30,18 +30,43 @@ const firstVersions = {
   keepsSubsecondsReal: 2,
   /** A digest covers the exact bytes of each value, instead of SQLite's text for it. */
   digestsExactValues: 2,
+  /** A write is logged with one value for each parameter, and with a hash of its row id and returned rows. */
+  checksWrites: 3,
+  /** The planner's statistics are read from the file again after each change and each rollback. */
+  reloadsStatistics: 3,
+  /** A write that reads the clock for an index or a generated column is rejected. */
+  guardsClock: 3,
+  /** The random numbers of one statement come from one stream, instead of a hash for each. */
+  streamsRandomBytes: 3,
+  /** A digest covers implicit row ids, and never reads a secondary index. */
+  digestsRowIds: 3,
+  /** The log of a database names the SQLite that ran each write, and records an undecided dispute. */
+  recordsDisputes: 3,
 } as const satisfies Record<string, RulesVersion>
 
 export type Rules = { readonly [Name in keyof typeof firstVersions]: boolean }
 
-export const newestRulesVersion: RulesVersion = 2
+export const newestRulesVersion: RulesVersion = 3
 
 export const oldestRules = rulesOfVersion(1)
+const secondRules = rulesOfVersion(2)
 export const newestRules = rulesOfVersion(newestRulesVersion)
 
 /** The rules of an activation. Equal versions give the same object. */
 export function rulesOf({ rules }: { readonly rules?: RulesVersion }): Rules {
-  return rules === undefined ? oldestRules : newestRules
+  if (rules === undefined) return oldestRules
+  return rules === 3 ? newestRules : secondRules
+}
+
+export type RulesGate = 'machine-rules' | 'exact-replays'
+
+/** The newest version that the open gates allow for a storage. Version 3 changes nothing for a state in memory. */
+export function allowedRulesVersion(
+  storage: 'memory' | 'sqlite',
+  isOpen: (gate: RulesGate) => boolean,
+): RulesVersion | undefined {
+  if (!isOpen('machine-rules')) return undefined
+  return storage === 'sqlite' && isOpen('exact-replays') ? 3 : 2
 }
 
 function rulesOfVersion(version: number): Rules {

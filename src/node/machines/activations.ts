@@ -54,6 +54,7 @@ interface Tracked {
 }
 
 const machineGates = ['machine-storage', 'machine-rules', 'databases'] as const
+const watchedGates = [...machineGates, 'exact-replays'] as const
 const lookMs = 50
 const retryMs = 500
 /** Synchronized clocks differ by less. */
@@ -146,7 +147,7 @@ export class Activations {
     const offers = [own, ...answers.flatMap((offer) => (offer ? [offer] : silent))]
     if (2 * offers.length <= others.length + 1) return false
     const common = commonActivation(from, offers)
-    const to = this.#ports.mayUse('machine-rules') ? withNewestRules(common) : common
+    const to = withNewestRules(common, this.#ports.mayUse)
     if (from.version === 0 && to.storage === 'sqlite') assertInitialState(machine.code, rulesOf(to))
     if (!isSameActivation(from, to) && (await this.#canMigrate(replica, machine, from, to))) {
       await this.#ports.accessTo(replica.name).propose(encodeActivation({ from, to }), {})
@@ -160,7 +161,7 @@ export class Activations {
     const connections = this.#ports
       .peers()
       .map(({ replica: id, connects, state }) => (state === 'connected' ? `${id}:${connects}` : id))
-    const circumstances = `${connections.join()} ${machineGates.map(this.#ports.mayUse).join()}`
+    const circumstances = `${connections.join()} ${watchedGates.map(this.#ports.mayUse).join()}`
     const isUnchanged = circumstances === this.#circumstances
     this.#circumstances = circumstances
     for (const tracked of this.#tracked.running()) {
