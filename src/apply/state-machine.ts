@@ -112,6 +112,15 @@ export interface Refusing {
   [isProposingRepair]?(): boolean
 }
 
+/** The key of `KeepingLog`. */
+export const needsWholeLog = Symbol('needs whole log')
+
+/** A machine of clustor's own whose state must not always replace that of a peer. */
+export interface KeepingLog {
+  /** Whether the log must not be compacted now, so that an absent peer can catch up with its own state. */
+  [needsWholeLog]?(): boolean
+}
+
 /** A machine of clustor's own that writes into proposals. */
 export interface Stamping {
   /** Changes the proposal `bytes[start, end)` as it enters the log, with what only the leader may decide, such as the time. Every

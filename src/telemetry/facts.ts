@@ -356,8 +356,11 @@ export interface ProofFacts {
 /** A problem of a typed state machine whose replica keeps running. */
 export interface MachineProblemFacts {
   readonly partition: string
-  readonly kind: 'damaged' | 'waiting' | 'migration' | 'disputed' | 'outvoted' | 'replaced'
+  readonly kind:
+    'damaged' | 'waiting' | 'migration' | 'disputed' | 'undecided' | 'outvoted' | 'replaced'
   readonly error: string
   /** Whether the replica is too far behind to catch up from its leader's log. */
   readonly needsSnapshot?: boolean
+  /** Whether the state has replayed writes that another driver or SQLite version ran. */
+  readonly hasOtherSqlite?: boolean
 }

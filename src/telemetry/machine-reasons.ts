@@ -1,3 +1,4 @@
+import { shellWord } from '../base/shell-word.js'
 import type { Facts, MachineProblemFacts } from './facts.js'
 import { row } from './reason-row.js'
 
@@ -7,6 +8,9 @@ const problemsOf =
     machineProblems
       .filter((problem) => problem.kind === kind)
       .map((evidence) => ({ subject: evidence.partition, evidence }))
+
+const sameSqlite =
+  'Run the same SQLite driver and version on all nodes, for example by finishing the upgrade of Node.js.'
 
 /** The rows of the table in reasons.ts that are about typed state machines. */
 export const machineReasons = {
@@ -29,11 +33,22 @@ export const machineReasons = {
     errors: [],
     find: problemsOf('disputed'),
     sentence: ({ partition, error }, node) => `${partition} is not answering on ${node}: ${error}`,
-    help: 'Start all nodes of the partition, so that their states can be compared. If a command was edited, deploy the original code again; that restores a state in memory, but not one in SQLite. Otherwise choose the state to keep: after an edit, that of a node that still answers, and without one, the state that most nodes share, not counting a node that has just copied its state from another. `clustor rebuild --partition PARTITION --source NODE` keeps this disputed state and replaces all others; acknowledged results may differ from it.',
+    help: 'Start all nodes of the partition, so that their states can be compared. If a command was edited, deploy the original code again; that restores a state in memory, but not one in SQLite. If the SQLite versions differ after a restore, restore again with the version that answered. Otherwise choose the state to keep: after an edit, that of a node that still answers, and without one, the state that most nodes share, not counting a node that has just copied its state from another. `clustor rebuild --partition PARTITION --source NODE` keeps this disputed state and replaces all others; acknowledged results may differ from it.',
     helpOf: ({ needsSnapshot }) =>
       needsSnapshot === true
         ? 'This state is too far behind to be kept. It is replaced automatically once the leader answers; if the leader is disputed too, `clustor why` shows its remedy.'
         : null,
+  }),
+  'dispute-undecided': row({
+    rank: 'data',
+    meaning:
+      'A database accepts no writes, because its replicas disagree and no [verdict](../explanation/divergence.md#disputes) has been reached.',
+    check: null,
+    errors: [],
+    find: problemsOf('undecided'),
+    sentence: ({ partition, error }) =>
+      `${partition} accepts no writes while its replicas disagree: ${error}`,
+    help: 'Start all nodes of the partition; writes continue once their states have been compared. If that does not decide it, choose the state to keep: `clustor rebuild --partition PARTITION --source NODE` keeps the one that answers now, and replaces all others.',
   }),
   'state-outvoted': row({
     rank: 'fault',
@@ -44,6 +59,10 @@ export const machineReasons = {
     sentence: ({ partition, error }, node) =>
       `${partition} is not answering on ${node}: ${error}. Acknowledged results may differ from the kept state`,
     help: 'It is replaced automatically once a replica with the kept state leads, and this disk has room for two more copies. If the kept state is lost, keep this one with `clustor rebuild --partition PARTITION --source NODE`.',
+    helpOf: ({ hasOtherSqlite, partition }, { node }) =>
+      hasOtherSqlite === true
+        ? `${sameSqlite} The replica is then replaced automatically. If the kept state is lost, keep this one with \`clustor rebuild --partition ${shellWord(partition)} --source ${shellWord(node)}\`.`
+        : null,
   }),
   'state-replaced': row({
     rank: 'warning',
@@ -55,6 +74,10 @@ export const machineReasons = {
     sentence: ({ partition, error }, node) =>
       `${partition} was replaced on ${node}, because ${error}. Acknowledged results may differ from the kept state`,
     help: 'Make the command deterministic, and change it only in a new version. If the code is right, check the disk and memory of that node. Then delete the previous state with `clustor repair NODE --forget`.',
+    helpOf: ({ hasOtherSqlite }, { node }) =>
+      hasOtherSqlite === true
+        ? `${sameSqlite} Then delete the previous state with \`clustor repair ${shellWord(node)} --forget\`.`
+        : null,
   }),
   'state-locked': row({
     rank: 'fault',

@@ -189,12 +189,13 @@ test('a database is copied if its connections read integers as BigInts', async (
 })
 
 test('a full disk defers the command even if it catches the error, and loses nothing', async (t) => {
-  const small = (file: string): SqliteConnection => {
-    const connection = connect(file)
-    connection.exec('PRAGMA max_page_count = 50')
-    return connection
-  }
-  const full = open(t, undefined, defineShop(small))
+  const connections: SqliteConnection[] = []
+  const full = open(
+    t,
+    undefined,
+    defineShop((file) => connections[connections.push(connect(file)) - 1]!),
+  )
+  connections[0]!.exec('PRAGMA max_page_count = 50')
   await full.commands.order('tea')
 
   const large = full.commands.swallow('INSERT INTO orders (item) VALUES (hex(zeroblob(500000)))')

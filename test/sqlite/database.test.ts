@@ -176,7 +176,7 @@ test('an entry has copies of the named parameters, and a text only once', async 
 
   for (let count = 0; count < 2; count++) await commands.run()
 
-  const write = { parameters: [{ id: { base64: 'YQ==' } }], changes: 1 }
+  const write = { parameters: [{ base64: 'YQ==' }], changes: 1 }
   t.deepEqual(
     log.slice(-2).map(({ payload }) => describeEntry(payload)?.['writes']),
     [[{ statement: sql, ...write }], [{ statement: 0, ...write }]],

@@ -108,6 +108,6 @@ test("the digest has exact values instead of SQLite's text for them", async (t) 
 
   t.regex(
     String(await digestOf(machine)),
-    /^t a\n0\.3333333333333333\n1\ni31\nt31\nb31\nn\nt610062\n/m,
+    /^t a\ni31,0\.3333333333333333\ni32,1\ni33,i31\ni34,t31\ni35,b31\ni36,n\ni37,t610062\n/m,
   )
 })

@@ -192,6 +192,10 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
     { machineProblems: [{ partition: 'jobs', kind: 'disputed', error: 'its results differ' }] },
     'jobs is not answering on n1: its results differ.',
   ],
+  'dispute-undecided': [
+    { machineProblems: [{ partition: 'jobs', kind: 'undecided', error: 'a voter is absent' }] },
+    'jobs accepts no writes while its replicas disagree: a voter is absent.',
+  ],
   'state-outvoted': [
     { machineProblems: [{ partition: 'jobs', kind: 'outvoted', error: 'it lost' }] },
     'jobs is not answering on n1: it lost. Acknowledged results may differ from the kept state.',

@@ -24,7 +24,8 @@ export function mix(hash: number, word: number): number {
   return ((product ^ (product >>> 13)) + 0x6b43a9b5) | 0
 }
 
-function mixValue(start: number, value: unknown): number {
+/** Mixes a scalar, bytes or an array into a hash. */
+export function mixValue(start: number, value: unknown): number {
   if (typeof value !== 'object' || value === null) return mixScalar(start, value)
   let hash = mix(start, 3)
   if (Array.isArray(value)) for (const item of value) hash = mixValue(hash, item)

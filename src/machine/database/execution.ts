@@ -59,6 +59,7 @@ export class DatabaseExecution implements Execution {
   readonly #endedTimers = new Set<string>()
   #base: number
   #nowMs: number
+  #loggedEngine: string | undefined
   #isOpen = false
   #bytesMax = 0
 
@@ -69,6 +70,7 @@ export class DatabaseExecution implements Execution {
     this.#encodeStatement = metadata.statements.encoder()
     this.#base = metadata.database.lastIndex
     this.#nowMs = metadata.nowMs
+    this.#loggedEngine = metadata.database.engine
   }
 
   run(proposal: CommittedEntry, bytesMax: number): Uint8Array {
@@ -80,6 +82,7 @@ export class DatabaseExecution implements Execution {
     this.#bytesMax = bytesMax
     this.#nowMs = Math.max(this.#nowMs, timeOf(proposal.payload))
     const isCall = entry.kind === 'command' || entry.kind === 'timer'
+    if (isCall || entry.kind === 'task') this.#machine.checks.assertNoOpenDispute()
     if (isCall && this.#host.isActive) {
       const { unavailableError } = this.#host
       if (unavailableError !== null) throw unavailableError
@@ -162,16 +165,26 @@ export class DatabaseExecution implements Execution {
     outcome: Outcome,
     proposal: CommittedEntry,
   ): Uint8Array {
-    const { reply, writes, effects } = outcome
+    const { reply, writes } = outcome
+    const effects = writes.length > 0 ? this.#withEngine(outcome.effects) : outcome.effects
     const base = this.#base
     this.#base = proposal.index
-    for (const write of writes) write[0] = this.#encodeStatement(write[0] as string)
+    for (const write of writes) write.statement = this.#encodeStatement(write.statement as string)
     const payload = encodeRecorded(
       { name: call.name, base, reply, writes, effects },
       proposal.payload,
     )
     if (payload.length <= this.#bytesMax) return payload
     return encodeRecorded({ name: '', base, ...this.#tooLarge(call) }, proposal.payload)
+  }
+
+  /** Names this node's SQLite in the first write after those of another one. */
+  #withEngine(effects: RecordedEffects | null): RecordedEffects | null {
+    const { metadata, state } = this.#machine
+    const { engine } = state.disk
+    if (this.#loggedEngine === engine || !metadata.rules.recordsDisputes) return effects
+    this.#loggedEngine = engine
+    return { timers: [], events: [], ...effects, engine }
   }
 
   /** Rejects an oversized call. Its writes may still be in the transaction, so this ends the batch. */
@@ -186,7 +199,7 @@ export class DatabaseExecution implements Execution {
   #runThroughFaults(call: Call, proposal: CommittedEntry): Outcome {
     for (let attemptsLeft = this.#isOpen ? 1 : 2; ;) {
       try {
-        return this.#run(call, proposal)
+        return this.#runWithinSizeLimit(call, proposal)
       } catch (cause) {
         if (!(cause instanceof StorageFault) || cause.kind === 'failure') throw cause
         this.#close(true)
@@ -205,12 +218,23 @@ export class DatabaseExecution implements Execution {
     }
   }
 
-  #run(call: Call, proposal: CommittedEntry): Outcome {
-    const { state, code } = this.#machine
+  /** A call that is refused for its size leaves no entry, so its idempotency key or its timer can be used again. */
+  #runWithinSizeLimit(call: Call, proposal: CommittedEntry): Outcome {
+    const { disk, transaction } = this.#machine.state
     if (!this.#isOpen) {
       this.#isOpen = true
-      state.transaction?.beginTrial()
+      transaction?.beginTrial()
     }
+    if (disk.bytesMax === Infinity) return this.#run(call, proposal)
+    const bytesMax = Math.max(disk.bytesMax, disk.size().bytes)
+    const outcome = this.#run(call, proposal)
+    if (outcome.writes.length === 0 || disk.size().bytes <= bytesMax) return outcome
+    const message = `${call.name} would grow the database beyond its max_page_count (${disk.bytesMax} bytes), so nothing was changed; delete rows, or raise that limit in connect`
+    throw new ClustorError('ERR_DISK_FULL', message, { fields: { name: call.name } })
+  }
+
+  #run(call: Call, proposal: CommittedEntry): Outcome {
+    const { state, code } = this.#machine
     const effects = new Effects(state.metadata, null, {
       nowMs: this.#nowMs,
       commands: code.newest.commands,

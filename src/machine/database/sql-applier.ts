@@ -41,6 +41,7 @@ export class SqlApplier implements CallApplier {
     if (rejection !== undefined || !replayCall(state, call, entry)) {
       checks.noteConflict(entry, [call.name])
     }
+    if (call.writes.length > 0) checks.noteReplay(entry.index)
     return call.reply
   }
 

@@ -1,9 +1,8 @@
 import { createHash } from 'node:crypto'
 
-import { describeValue, isBytes } from '../../base/values.js'
+import { isBytes } from '../../base/values.js'
 import { seedOf } from '../entries/entries.js'
-import type { Write } from '../entries/recorded-entry.js'
-import type { WriteObserver } from '../storage/storage.js'
+import type { LoggedWrite, WriteObserver } from '../storage/storage.js'
 
 /** The time and the random values of SQL in one call. Reads are not replayed, so each write has a random source of its own. */
 export class StatementContext {
@@ -32,7 +31,7 @@ export class StatementContext {
 
 /** Collects the statements with which one command writes. */
 export class WriteRecorder implements WriteObserver {
-  readonly writes: Write[] = []
+  readonly writes: LoggedWrite[] = []
   readonly #context: StatementContext
   #bytesLeft: number
 
@@ -46,53 +45,24 @@ export class WriteRecorder implements WriteObserver {
     return this.#bytesLeft < 0
   }
 
-  before(sql: string, given: readonly unknown[]): readonly unknown[] {
-    const parameters = given.map((parameter) => this.#copyParameter(parameter, sql))
-    this.#bytesLeft -= 4
+  before(values: readonly unknown[]): void {
+    this.#bytesLeft -= 4 + leastBytesOf(values)
     if (this.isOverflowing) throw new RangeError('the command writes too much for one entry')
     this.#context.select(this.writes.length)
-    return parameters
   }
 
-  after(sql: string, parameters: readonly unknown[], outcome: number | null | 'not-run'): void {
+  after(write: LoggedWrite | null): void {
     this.#context.select(null)
-    if (outcome !== 'not-run') this.writes.push([sql, outcome, ...parameters])
+    if (write !== null) this.writes.push(write)
   }
+}
 
-  #copyParameter(parameter: unknown, sql: string): unknown {
-    if (Array.isArray(parameter)) return Array.from(parameter, (value) => this.#copyValue(value))
-    if (typeof parameter !== 'object' || parameter === null) return this.#copyValue(parameter)
-    const prototype: unknown = Object.getPrototypeOf(parameter)
-    if (prototype !== null && prototype !== Object.prototype) return this.#copyValue(parameter)
-    // The values that the statement does not name stay out of the log.
-    const isNamed = (name: string): boolean =>
-      /^[$:@?]/.test(name) || ['$', ':', '@', '?'].some((prefix) => sql.includes(prefix + name))
-    return Object.fromEntries(
-      Object.entries(parameter).map(([name, value]) => [
-        name,
-        isNamed(name) ? this.#copyNamed(value) : null,
-      ]),
-    )
+function leastBytesOf(values: readonly unknown[]): number {
+  let bytes = 0
+  for (const value of values) {
+    if (typeof value === 'string') bytes += value.length
+    else if (typeof value !== 'object' || value === null) bytes += 1
+    else bytes += isBytes(value) ? value.length : leastBytesOf(Object.values(value))
   }
-
-  /** Its name may be only the beginning of another, so the driver decides whether an object is an error. */
-  #copyNamed(value: unknown): unknown {
-    return Object(value) === value && !ArrayBuffer.isView(value) ? {} : this.#copyValue(value)
-  }
-
-  #copyValue(value: unknown): unknown {
-    if (ArrayBuffer.isView(value)) {
-      this.#bytesLeft -= value.byteLength
-      return Buffer.from(
-        isBytes(value) ? value : new Uint8Array(value.buffer, value.byteOffset, value.byteLength),
-      )
-    }
-    if (Object(value) === value || typeof value === 'symbol') {
-      throw new TypeError(
-        `SQLite can bind only numbers, strings, BigInts, bytes and null, not ${describeValue(value)}`,
-      )
-    }
-    this.#bytesLeft -= typeof value === 'string' ? value.length : 1
-    return value
-  }
+  return bytes
 }

@@ -54,9 +54,9 @@ function fieldsOfCall({ name, reply, writes, effects }: RecordedCall): Record<st
   const call = {
     [effects?.fired === undefined ? 'command' : 'timer']: name,
     ...(effects?.key && { idempotencyKey: effects.key.key }),
-    writes: writes.map(([statement, outcome, ...parameters]) => ({
+    writes: writes.map(({ statement, outcome, values }) => ({
       statement,
-      parameters: asJson(parameters, new Set()),
+      parameters: asJson(values, new Set()),
       ...(outcome !== null && (outcome < 0 ? { errorCode: -outcome } : { changes: outcome })),
     })),
   }

@@ -17,8 +17,8 @@ import { isActivation } from '../metadata/machine-code.js'
 import type { Activation } from '../metadata/machine-code.js'
 import type { ResultCheck } from '../metadata/result-chain.js'
 import type { TimerId } from '../metadata/timers.js'
-import { isVerdict } from '../metadata/verdict.js'
-import type { Verdict } from '../metadata/verdict.js'
+import { isOpenDispute, isVerdict } from '../metadata/verdict.js'
+import type { OpenDispute, Verdict } from '../metadata/verdict.js'
 import { rulesOf } from '../storage/rules.js'
 import type { Rules } from '../storage/rules.js'
 
@@ -49,7 +49,7 @@ export type CommandEntry = CommandCall & {
 export type EngineEntry =
   | { readonly kind: 'timer'; readonly timer: TimerId }
   | { readonly kind: 'check' }
-  | { readonly kind: 'verdict'; readonly verdict: Verdict }
+  | { readonly kind: 'verdict'; readonly verdict: Verdict | OpenDispute }
 
 export type Entry =
   CommandEntry | EngineEntry | (ActivationChange & { readonly kind: 'activation' })
@@ -232,8 +232,12 @@ function withHeader(tokens: readonly Token[]): Uint8Array {
 
 function isEngineEntry(value: unknown, rules: Rules): value is EngineEntry {
   const { kind, timer } = (value ?? {}) as { kind?: unknown; timer?: Partial<TimerId> | null }
-  if (kind === 'verdict')
-    return rules.hasVerdicts && isVerdict((value as Record<string, unknown>)[kind])
+  if (kind === 'verdict') {
+    const { verdict } = value as Record<string, unknown>
+    return (
+      rules.hasVerdicts && (isVerdict(verdict) || (rules.recordsDisputes && isOpenDispute(verdict)))
+    )
+  }
   return kind === 'check' || (kind === 'timer' && typeof timer?.key === 'string')
 }
 

@@ -6,6 +6,7 @@ import { readValue } from '../codec/value-reader.js'
 import { scalarToken, writeValue } from '../codec/value-writer.js'
 import type { MigrationTask } from '../metadata/machine-code.js'
 import type { TimerChange } from '../metadata/timers.js'
+import type { LoggedWrite } from '../storage/storage.js'
 import { databaseFormat, headerBytes } from './entries.js'
 
 /** What one call did on the leader. */
@@ -15,19 +16,17 @@ export interface RecordedCall {
   /** The index of the last entry that had taken effect when it ran. */
   readonly base: number
   readonly reply: Uint8Array
-  readonly writes: readonly Write[]
+  readonly writes: readonly LoggedWrite[]
   readonly effects: RecordedEffects | null
 }
-
-/** A statement's text or its number in the `StatementTable`; its row count, null if it has none, or its negated error code; and its
- *  parameters. */
-export type Write = [statement: string | number, outcome: number | null, ...parameters: unknown[]]
 
 export interface RecordedEffects {
   /** The idempotency key to remember, with the digest of the call. */
   readonly key?: { readonly key: string; readonly digest: Uint8Array }
   /** The key of the timer that has fired. */
   readonly fired?: string
+  /** The leader's `DiskStore.engine`, if the previous write was run by another one. */
+  readonly engine?: string
   readonly timers: readonly TimerChange[]
   readonly events: readonly Buffer[]
 }
@@ -76,9 +75,11 @@ export interface TaskEntry {
 export function encodeRecorded(call: Omit<RecordedCall, 'kind'>, proposal: Uint8Array): Uint8Array {
   const { name, base, reply, writes, effects } = call
   const tokens: Token[] = [name, base, reply, toToken(effects)]
-  for (const write of writes) {
-    tokens.push(write.length)
-    for (const value of write) tokens.push(toToken(value))
+  for (const { statement, outcome, check, isPortable, values } of writes) {
+    // The sign of the token count tells the two forms apart.
+    if (isPortable) tokens.push(-3 - values.length, toToken(statement), outcome, check)
+    else tokens.push(2 + values.length, toToken(statement), outcome)
+    for (const value of values) tokens.push(toToken(value))
   }
   const payload = packTokens(tokens, headerBytes)
   for (let at = 1; at < headerBytes; at++) payload[at] = proposal[at] ?? 0
@@ -96,11 +97,19 @@ export function decodeDatabaseEntry(payload: Uint8Array): RecordedCall | TaskEnt
   const tokens = unpackTokens(payload, headerBytes)
   const [name, base, reply] = tokens as [string | null, number, Uint8Array]
   if (name === null) return { kind: 'task', task: readValue(tokens, 1, payload.length) as Task }
-  const writes: Write[] = []
+  const writes: LoggedWrite[] = []
   for (let at = 4; at < tokens.length;) {
-    const end = at + 1 + (tokens[at] as number)
-    writes.push(tokens.slice(at + 1, end).map(fromToken) as Write)
-    at = Math.max(end, at + 1)
+    const count = tokens[at] as number
+    const isPortable = count < 0
+    const end = at + 1 + Math.abs(count)
+    writes.push({
+      statement: fromToken(tokens[at + 1] ?? null) as string | number,
+      outcome: tokens[at + 2] as number | null,
+      check: isPortable ? (tokens[at + 3] as number | null) : null,
+      isPortable,
+      values: tokens.slice(at + (isPortable ? 4 : 3), end).map(fromToken),
+    })
+    at = end
   }
   const effects = fromToken(tokens[3] ?? null) as RecordedEffects | null
   return { kind: 'recorded', name, base, reply, writes, effects }

@@ -39,6 +39,8 @@ export interface DatabaseHeader {
   /** The id of the last import that has begun, and the number of its last applied part. */
   importId: string | null
   importSequence: number
+  /** The `DiskStore.engine` of the leader that ran the last write. */
+  engine?: string
 }
 
 export const newDatabaseHeader = (isConverted: boolean): DatabaseHeader => ({

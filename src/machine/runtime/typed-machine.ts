@@ -8,6 +8,7 @@ import { timeCall } from '../../apply/slow-calls.js'
 import {
   describeMachine,
   isProposingRepair,
+  needsWholeLog,
   refuseProposals,
   stampProposal,
   syncState,
@@ -142,6 +143,10 @@ export class TypedMachine implements StateMachine {
 
   [refuseProposals](): ClustorError | null {
     return this.#privilege === null ? this.#unavailableError : null
+  }
+
+  [needsWholeLog](): boolean {
+    return this.checks.hasOpenDispute
   }
 
   [isProposingRepair](): boolean {

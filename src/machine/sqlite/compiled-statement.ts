@@ -2,11 +2,16 @@
 import { isBytes } from '../../base/values.js'
 import { Fingerprint } from '../codec/fingerprint.js'
 import type { SqlColumn, SqliteConnection } from './database-types.js'
+import { Parameters } from './parameters.js'
 import type { TransactionControl } from './savepoints.js'
 import { wordsOf } from './sql-statements.js'
 import type { Statement } from './sql-statements.js'
 
 export type DriverStatement = ReturnType<SqliteConnection['prepare']>
+
+interface BareNames {
+  setAllowBareNamedParameters?(isOn: boolean): void
+}
 
 /** How a statement returns its rows. */
 export interface RowMode {
@@ -27,9 +32,12 @@ export class CompiledStatement {
   /** What counts as a write without the rule `hashesSqlText`. */
   readonly isPlainWrite: boolean
   readonly changesSchema: boolean
+  readonly changesStatistics: boolean
   readonly #connection: SqliteConnection
   readonly #plain: DriverStatement
   #variants: Map<string, DriverStatement> | undefined
+  #parameters: Parameters | undefined
+  #echo: DriverStatement | undefined
   #textHash: number | undefined
 
   /** @throws what the driver throws. */
@@ -42,20 +50,40 @@ export class CompiledStatement {
     this.parsed = parsed
     this.control = control
     this.#connection = connection
-    this.#plain = connection.prepare(sql)
     this.countsRows = parsed.some(changesRows)
     this.isWrite = this.countsRows || !parsed.every(beginsLikeRead)
+    this.#plain = this.#prepare()
     this.isPlainWrite = /^\s*(INSERT|UPDATE|DELETE|REPLACE)\b/i.test(sql)
     this.changesSchema = parsed.some(isSchemaChange)
+    this.changesStatistics = parsed.some(isStatisticsChange)
   }
 
   get textHash(): number {
     return (this.#textHash ??= hashOfText(this.sql))
   }
 
+  get parameters(): Parameters {
+    // `node:sqlite` ignores any further statements, and better-sqlite3 refuses them.
+    const sql = this.parsed.length > 1 ? (this.parsed[0]?.text ?? '') : this.sql
+    return (this.#parameters ??= new Parameters(sql))
+  }
+
+  /** Whether the driver refuses `get` and `all`, because the statement returns no rows. */
+  get needsRun(): boolean {
+    return (this.#plain as { reader?: boolean }).reader === false
+  }
+
+  /** The prepared `Parameters.echoSql`. */
+  echo(): DriverStatement {
+    if (this.#echo !== undefined) return this.#echo
+    this.#echo = this.#connection.prepare(this.parameters.echoSql)
+    callDriver(this.#echo, ['safeIntegers', 'setReadBigInts'], true)
+    return this.#echo
+  }
+
   /** Empty for a statement that returns no rows. */
   columns(): SqlColumn[] {
-    if ((this.#plain as { reader?: boolean }).reader === false) return []
+    if (this.needsRun) return []
     return callDriver(this.#plain, ['columns']) as SqlColumn[]
   }
 
@@ -69,10 +97,17 @@ export class CompiledStatement {
 
   /** Prepares a separate statement. An iterator needs one, because the shared statement may run meanwhile. */
   unshared({ shape, bigInts }: RowMode): DriverStatement {
-    const statement = this.#connection.prepare(this.sql)
+    const statement = this.#prepare()
     if (shape === 'expand') callDriver(statement, ['expand'], true)
     else if (shape !== 'object') callDriver(statement, ['raw', 'setReturnArrays'], true)
     if (bigInts !== undefined) callDriver(statement, ['safeIntegers', 'setReadBigInts'], bigInts)
+    return statement
+  }
+
+  #prepare(): DriverStatement {
+    const statement: DriverStatement & BareNames = this.#connection.prepare(this.sql)
+    // Logged values are bound by bare names, which a connection of `node:sqlite` may have turned off.
+    if (this.isWrite) statement.setAllowBareNamedParameters?.(true)
     return statement
   }
 }
@@ -86,6 +121,12 @@ export function hashOfText(sql: string): number {
 
 export const isSchemaChange = ({ tokens }: Statement): boolean =>
   /^\ufeff?(CREATE|ALTER|DROP)$/.test(tokens[0]?.word ?? '')
+
+/** Whether it is `ANALYZE`, or a write to one of the planner's tables. */
+export const isStatisticsChange = (statement: Statement): boolean =>
+  statement.tokens[0]?.word === 'ANALYZE' ||
+  (statement.tokens.some(({ text }) => /^\W?sqlite_stat\d\W?$/i.test(text)) &&
+    changesRows(statement))
 
 /** These keywords are reserved, so in a statement that begins with WITH they can be nothing else. */
 function changesRows(statement: Statement): boolean {

@@ -1,25 +1,28 @@
 import { messageOf } from '../../base/errors.js'
 import { isBytes } from '../../base/values.js'
 import { newestRules } from '../storage/rules.js'
-import type { StorageFault, WriteObserver, WriteScope } from '../storage/storage.js'
+import type { StorageFault, WriteScope } from '../storage/storage.js'
 import {
   CompiledStatement,
   defaultMode,
   hashOfText,
   isSchemaChange,
+  isStatisticsChange,
   plainRow,
 } from './compiled-statement.js'
 import type { DriverStatement, RowMode } from './compiled-statement.js'
 import type { SqlDatabase, SqliteConnection } from './database-types.js'
 import type { MigrationKeys } from './foreign-keys.js'
+import { recordWrite } from './logged-writes.js'
 import { controlOf, Savepoints } from './savepoints.js'
 import type { TransactionControl } from './savepoints.js'
-import { asFault, failedOutcome, outcomeOf } from './sql-errors.js'
+import { asFault, outcomeOf } from './sql-errors.js'
 import { assertAllowed, assertStringsAllowed } from './sql-rules.js'
 import { statementsOf } from './sql-statements.js'
 import type { Statement } from './sql-statements.js'
 import { userDatabase } from './user-database.js'
 import type { Method, StatementRunner } from './user-database.js'
+import type { WriterState } from './writer-state.js'
 
 /** One command or query. */
 interface Use {
@@ -39,6 +42,8 @@ interface RunResult {
   readonly lastInsertRowid: number | bigint
 }
 
+type StatementKind = Pick<CompiledStatement, 'parsed' | 'changesSchema' | 'changesStatistics'>
+
 const statementsMax = 500
 
 /** Gives the user's code a connection that follows the rules of a state machine, and behaves alike with both drivers. */
@@ -46,13 +51,19 @@ export class GuardedDatabase implements StatementRunner {
   /** Set by a statement that may change the schema, and reset by the owner of the transaction. */
   hasChangedSchema = false
   readonly #connection: SqliteConnection
+  readonly #writer: WriterState | undefined
   readonly #statements = new Map<string, CompiledStatement>()
   readonly #database = userDatabase(this)
   #use: Use | null = null
   /** The rules under which the cached statements were checked. */
   #rules = newestRules
 
-  constructor(connection: SqliteConnection) {
+  /** Runs statements that `call` has already checked. */
+  readonly #direct = { compile: this.compile.bind(this), call: this.#run.bind(this) }
+
+  /** @param writer is absent for the connection of queries. */
+  constructor(connection: SqliteConnection, writer?: WriterState) {
+    this.#writer = writer
     this.#connection = connection
   }
 
@@ -72,7 +83,10 @@ export class GuardedDatabase implements StatementRunner {
       changesSchema: false,
     }
     const rules = scope?.rules ?? newestRules
-    if (rules !== this.#rules) this.#statements.clear()
+    if (rules !== this.#rules) {
+      this.#statements.clear()
+      this.#writer?.reset(this.#rules)
+    }
     this.#rules = rules
     this.#use = use
     try {
@@ -85,15 +99,16 @@ export class GuardedDatabase implements StatementRunner {
       this.#use = null
       closeIterators(use)
       // A migration may use statements that a command may not.
-      if (keys !== null) this.#statements.clear()
+      if (keys !== null) this.forgetStatements()
       // The change may be rolled back.
       if (use.changesSchema) this.#noteSchemaChange(use)
     }
     throw use.fault
   }
 
-  /** After a change of the schema, `all` of `node:sqlite` returns as many columns as the statement had before. */
+  /** Call it when the schema may have changed. `all` of `node:sqlite` would return as many columns as the statement had before. */
   forgetStatements(): void {
+    this.#writer?.invalidate()
     this.#statements.clear()
   }
 
@@ -110,6 +125,7 @@ export class GuardedDatabase implements StatementRunner {
       throw new RangeError('prepare takes one statement; use exec for several')
     }
     const statement = this.#guard(() => {
+      this.#writer?.refreshStatistics(this.#rules)
       if (this.#rules.checksEachStatement) for (const each of parsed) this.#checkStrings(each)
       const control = parsed[0] === undefined ? null : this.#controlOf(parsed[0])
       return new CompiledStatement(this.#connection, sql, { parsed, control })
@@ -128,11 +144,11 @@ export class GuardedDatabase implements StatementRunner {
     const use = this.#current()
     try {
       if (use.keys !== null) for (const each of statement.parsed) use.keys.check(each)
-      if (statement.changesSchema) this.#noteSchemaChange(use)
       if (statement.isWrite || method === 'run') this.#bufferIterators(use)
+      this.#beforeRun(use, statement)
       const { observer, fingerprint } = use.scope ?? {}
       if (observer !== undefined && statement.isWrite)
-        return this.#observe(observer, statement, { method, mode, given })
+        return recordWrite(this.#direct, observer, this.#rules, { statement, method, mode, given })
       const value = this.#run(statement, method, mode, given)
       const isHashed = this.#rules.hashesSqlText ? statement.isWrite : statement.isPlainWrite
       if (fingerprint === undefined || !isHashed) return value
@@ -142,6 +158,9 @@ export class GuardedDatabase implements StatementRunner {
       return value
     } catch (error) {
       throw classified(use, error)
+    } finally {
+      // Recording a write may compile statements, and so refresh the writer's state too early.
+      if (statement.changesSchema || statement.changesStatistics) this.#writer?.invalidate()
     }
   }
 
@@ -169,7 +188,26 @@ export class GuardedDatabase implements StatementRunner {
     }
     this.#checkStrings(statement)
     use.keys?.check(statement)
+    this.#beforeRun(use, {
+      parsed: [statement],
+      changesSchema: isSchemaChange(statement),
+      changesStatistics: isStatisticsChange(statement),
+    })
     this.#connection.exec(statement.text)
+  }
+
+  #beforeRun(use: Use, { parsed, changesSchema, changesStatistics }: StatementKind): void {
+    const rules = this.#rules
+    if (
+      parsed[0] !== undefined &&
+      (changesSchema || (changesStatistics && rules.reloadsStatistics))
+    ) {
+      this.#writer?.beforeSchemaChange(rules, parsed[0])
+      this.#noteSchemaChange(use)
+    } else if (this.#writer?.beforeStatement(rules) === true) {
+      use.changesSchema = true
+      this.hasChangedSchema = true
+    }
   }
 
   #run(
@@ -197,37 +235,12 @@ export class GuardedDatabase implements StatementRunner {
     }
   }
 
-  /** A statement that fails is reported too, since `OR FAIL` keeps its earlier rows. */
-  #observe(
-    observer: WriteObserver,
-    statement: CompiledStatement,
-    { method, mode, given }: { method: Method; mode: RowMode; given: readonly unknown[] },
-  ): unknown {
-    const parameters = observer.before(statement.sql, given)
-    let value: unknown
-    try {
-      value = this.#run(statement, method === 'iterate' ? 'all' : method, mode, parameters)
-    } catch (error) {
-      // `node:sqlite` throws this for a returned integer, after the statement has written.
-      const hasRun = (error as { code?: unknown } | null)?.code === 'ERR_OUT_OF_RANGE'
-      observer.after(statement.sql, parameters, hasRun ? null : (failedOutcome(error) ?? 'not-run'))
-      throw error
-    }
-    const counted =
-      method === 'run'
-        ? value
-        : this.compile('SELECT changes() AS changes').shared(defaultMode).get()
-    const { changes } = counted as { changes: number | bigint }
-    observer.after(statement.sql, parameters, statement.countsRows ? Number(changes) : null)
-    return method === 'iterate' ? (value as unknown[]).values() : value
-  }
-
   #control(control: TransactionControl, method: Method): RunResult {
     const use = this.#current()
     if (method !== 'run') throw new TypeError('this statement returns no rows; use run()')
     const sql = (use.savepoints ??= new Savepoints()).translate(control)
     if (use.scope !== null) this.#connection.exec(sql)
-    if (use.changesSchema) this.#statements.clear()
+    if (use.changesSchema) this.forgetStatements()
     return { changes: 0, lastInsertRowid: 0 }
   }
 
@@ -244,7 +257,7 @@ export class GuardedDatabase implements StatementRunner {
   #noteSchemaChange(use: Use): void {
     use.changesSchema = true
     this.hasChangedSchema = true
-    if (this.#rules.checksEachStatement) this.#statements.clear()
+    if (this.#rules.checksEachStatement) this.forgetStatements()
   }
 
   #parse(sql: string): Statement[] {

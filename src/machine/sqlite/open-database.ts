@@ -3,14 +3,15 @@ import { dirname } from 'node:path'
 
 import type { RecordChange, TableName } from '../storage/records.js'
 import { StorageFault } from '../storage/storage.js'
-import type { SavedState, WriteScope } from '../storage/storage.js'
+import type { LoggedWrite, SavedState, WriteScope } from '../storage/storage.js'
 import { backstopPages, Checkpointer, walBytesKept } from './checkpointer.js'
 import type { SqliteConnection } from './database-types.js'
 import { MigrationKeys } from './foreign-keys.js'
 import { GuardedDatabase } from './guarded-database.js'
+import { replayWrite } from './logged-writes.js'
 import { asFault, outcomeOf } from './sql-errors.js'
-import { replaceAmbientFunctions } from './sql-functions.js'
 import { vacuumKeepingRowids } from './vacuum.js'
+import { reloadSchemaSql, WriterState } from './writer-state.js'
 
 /** A commit is not synced: the replica's log repeats what a power failure takes. A lock is never waited for, since that would block
  *  the event loop. */
@@ -48,7 +49,7 @@ const statements = {
   delete: 'DELETE FROM _clustor_records WHERE kind = ? AND key = ?',
 }
 
-/** The lowest default of any SQLite version. A limit below it is the user's, and counts as a full disk. */
+/** The lowest default of any SQLite version. A limit below it is the user's. */
 const defaultPageCountMax = 1_073_741_823
 /** A connection notices a new schema when it runs a statement, not when it prepares one. */
 const readSchema = 'SELECT count(*) FROM sqlite_schema'
@@ -66,6 +67,8 @@ interface RecordRow {
 
 /** The connections to one database file, with the engine's tables in it. */
 export class OpenDatabase {
+  readonly engine: string
+  readonly bytesMax: number
   readonly #connections: SqliteConnection[] = []
   /** Null for a database in memory. */
   readonly checkpoints: Checkpointer | null = null
@@ -96,7 +99,10 @@ export class OpenDatabase {
     }
     try {
       const writer = open(file)
-      replaceAmbientFunctions(writer, open(':memory:'), () => this.#currentScope())
+      this.#writer = writer
+      const state = new WriterState(writer, open(':memory:'), () => this.#currentScope())
+      this.engine = engineOf(writer)
+      this.bytesMax = this.#liftSizeLimit()
       writer.exec(setUp)
       const reader = open(file)
       reader.exec('PRAGMA busy_timeout = 0; PRAGMA query_only = ON')
@@ -105,10 +111,9 @@ export class OpenDatabase {
       const prepared = Object.entries(statements).map(([name, sql]) => [name, writer.prepare(sql)])
       if (file !== ':memory:')
         this.checkpoints = new Checkpointer({ file, connect, writer, descriptor })
-      this.#writer = writer
       this.#reader = reader
       this.#statements = Object.fromEntries(prepared) as Statements
-      this.#commands = new GuardedDatabase(writer)
+      this.#commands = new GuardedDatabase(writer, state)
       this.#queries = new GuardedDatabase(reader)
     } catch (error) {
       this.close()
@@ -144,7 +149,7 @@ export class OpenDatabase {
 
   read<Value>(query: (database: unknown) => Value): Value {
     if (this.#hasReaderOldSchema) {
-      own(() => this.#reader.exec(readSchema))
+      own(() => this.#reader.exec(`${reloadSchemaSql}; ${readSchema}`))
       this.#queries.forgetStatements()
       this.#hasReaderOldSchema = false
     }
@@ -214,6 +219,10 @@ export class OpenDatabase {
       release.run()
     })
     return value
+  }
+
+  replay(sql: string, write: LoggedWrite): boolean {
+    return replayWrite(this.#commands, this.#currentScope().rules, sql, write)
   }
 
   save({ table, key, record }: RecordChange): void {
@@ -304,6 +313,14 @@ export class OpenDatabase {
     return fault
   }
 
+  /** Replicas differ in their page counts, so `max_page_count` must not stop a replay. @returns the user's limit in bytes. */
+  #liftSizeLimit(): number {
+    const pageCountMax = this.#pragma('max_page_count')
+    if (pageCountMax >= defaultPageCountMax) return Infinity
+    this.#writer.exec(`PRAGMA max_page_count = ${defaultPageCountMax}`)
+    return pageCountMax * this.#pragma('page_size')
+  }
+
   #mayHaveVirtualTables(): boolean {
     if (this.#commands.hasChangedSchema) return true
     return (this.#hasVirtualTables ??= this.#statements.virtualTable.get() !== undefined)
@@ -326,12 +343,18 @@ export class OpenDatabase {
 
   #setForTransaction(name: string, value: string, usual: string | number): void {
     this.#restoringPragmas += `PRAGMA ${name} = ${usual};`
-    this.#writer.exec(`PRAGMA ${name} = ${value}`)
+    this.#setPragmas(`PRAGMA ${name} = ${value}`)
   }
 
   #restorePragmas(): void {
-    if (this.#restoringPragmas !== '') this.#writer.exec(this.#restoringPragmas)
+    if (this.#restoringPragmas !== '') this.#setPragmas(this.#restoringPragmas)
     this.#restoringPragmas = ''
+  }
+
+  #setPragmas(sql: string): void {
+    this.#writer.exec(sql)
+    // A change of `temp_store` discards the temporary schema.
+    this.#commands.forgetStatements()
   }
 
   #pragma(name: string): number {
@@ -342,6 +365,12 @@ export class OpenDatabase {
     if (this.#scope !== null) return this.#scope
     throw new TypeError('the clock and the random source of SQL exist only within a command')
   }
+}
+
+function engineOf(connection: SqliteConnection): string {
+  const statement = connection.prepare('SELECT sqlite_version() AS version')
+  const { version } = statement.get() as { version: string }
+  return `SQLite ${version} of ${'setReadBigInts' in statement ? 'node:sqlite' : 'better-sqlite3'}`
 }
 
 const lacksFiles = (error: unknown): boolean =>

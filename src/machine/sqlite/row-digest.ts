@@ -3,9 +3,18 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Rules } from '../storage/rules.js'
 import type { SqliteConnection } from './database-types.js'
 import { quoteName } from './sql-statements.js'
+import { namesIn, scanOf } from './table-scan.js'
 
 /** So much text is read between two turns of the event loop. */
 const sliceLength = 64 * 1024
+
+/** SQLite's limit for a table, and for a result. */
+const columnsMax = 2000
+
+const comparedTables = `pragma_table_list
+  WHERE schema = 'main' AND type = 'table' AND name NOT GLOB '_clustor*'
+    AND (name NOT GLOB 'sqlite_*' OR name = 'sqlite_sequence')
+  ORDER BY name`
 
 /** Node.js 22.13 frees a statement that only its iterator refers to. */
 const runningStatements = new WeakMap<SqliteConnection, object>()
@@ -18,7 +27,7 @@ export async function* rowChunks(
   rules: Rules,
 ): AsyncGenerator<Uint8Array, void> {
   let slice = ''
-  const lines = linesOf(reader, rules.digestsExactValues ? exactRow : quotedRow)
+  const lines = linesOf(reader, rules)
   // A connection cannot be closed in the middle of a statement.
   signal.addEventListener('abort', () => lines.return())
   for (const line of lines) {
@@ -32,27 +41,19 @@ export async function* rowChunks(
   yield Buffer.from(slice)
 }
 
-function* linesOf(
-  reader: SqliteConnection,
-  select: (columns: string[]) => string,
-): Generator<string, void> {
-  const column = (sql: string, ...parameters: unknown[]): string[] =>
-    reader
-      .prepare(sql)
-      .all(...parameters)
-      .map((row) => (row as { value: string }).value)
-  const tables = column(`
-    SELECT name AS value FROM pragma_table_list
-    WHERE schema = 'main' AND type = 'table' AND name NOT GLOB '_clustor*'
-      AND (name NOT GLOB 'sqlite_*' OR name = 'sqlite_sequence')
-    ORDER BY name`)
-  for (const table of tables) {
-    const names = column('SELECT name AS value FROM pragma_table_info(?) ORDER BY cid', table)
+function* linesOf(reader: SqliteConnection, rules: Rules): Generator<string, void> {
+  const select = rules.digestsExactValues ? exactRow : quotedRow
+  for (const table of namesIn(reader, comparedTables)) {
+    const names = namesIn(reader, 'pragma_table_info(?) ORDER BY cid', table)
     yield `${table} ${names.join()}`
-    // Without an index, rows come in the order of their primary key.
-    const statement = reader.prepare(
-      `SELECT ${select(names.map(quoteName))} FROM ${quoteName(table)} NOT INDEXED`,
-    )
+    // A vacuum renumbers the rows of sqlite_sequence, and a replica without free space skips it.
+    const hasRowIds =
+      rules.digestsRowIds && table !== 'sqlite_sequence' && names.length < columnsMax
+    const { source, keys } = hasRowIds
+      ? scanOf(reader, table)
+      : { source: `${quoteName(table)} NOT INDEXED`, keys: [] }
+    const columns = [...new Set([...keys, ...names.map(quoteName)])]
+    const statement = reader.prepare(`SELECT ${select(columns)} FROM ${source}`)
     runningStatements.set(reader, statement)
     for (const row of statement.iterate()) yield Object.values(row as object).join()
   }

@@ -1,8 +1,10 @@
 /** Replaces SQLite's clock and random source with those of the command. */
 import { createHash } from 'node:crypto'
 
+import { isBytes } from '../../base/values.js'
 import type { WriteScope } from '../storage/storage.js'
 import type { SqliteConnection } from './database-types.js'
+import { RandomStream } from './random-stream.js'
 
 /** By function, the positions of its time values. The modifiers follow them. */
 const timePositions: Readonly<Record<string, readonly number[]>> = {
@@ -14,22 +16,79 @@ const timePositions: Readonly<Record<string, readonly number[]>> = {
   strftime: [1],
   timediff: [0, 1],
 }
-const keywords = { current_date: 'date', current_time: 'time', current_timestamp: 'datetime' }
+/** By keyword, its part of `YYYY-MM-DD HH:MM:SS`. */
+const keywords = { current_date: [0, 10], current_time: [11, 19], current_timestamp: [0, 19] }
 const randomBytesMax = 1024 * 1024
 
-/** @param calendar a connection that keeps the built-in functions. It does the arithmetic. */
-export function replaceAmbientFunctions(
-  connection: SqliteConnection,
-  calendar: SqliteConnection,
-  scope: () => WriteScope,
-): void {
-  const context = (): WriteScope['context'] => scope().context
-  const statements = new Map<string, ReturnType<SqliteConnection['prepare']>>()
-  const evaluate = (name: string, given: readonly unknown[]): unknown => {
-    const values = withoutClock(name, given, () => new Date(context().now).toISOString())
+interface FunctionPorts {
+  readonly writer: SqliteConnection
+  /** A connection that keeps the built-in functions. It does the arithmetic. */
+  readonly calendar: SqliteConnection
+  readonly scope: () => WriteScope
+  /** Called when a date function is about to read the clock. */
+  readonly onClockRead: () => void
+}
+
+/** An index may use only functions that are declared deterministic, and SQLite calls those once for constant arguments. */
+const declarations = {
+  constant: { deterministic: true, varargs: true },
+  varying: { deterministic: false, varargs: true },
+}
+
+export class AmbientFunctions {
+  readonly #ports: FunctionPorts
+  readonly #statements = new Map<string, ReturnType<SqliteConnection['prepare']>>()
+  #keywords: keyof typeof declarations | null = null
+  #stream: RandomStream | null = null
+
+  constructor(ports: FunctionPorts) {
+    const { writer } = ports
+    this.#ports = ports
+    for (const name of Object.keys(timePositions)) {
+      writer.function(name, declarations.constant, (...given: unknown[]) =>
+        this.#evaluate(name, given),
+      )
+    }
+    this.declareKeywords('varying')
+    writer.function(
+      'random',
+      declarations.varying,
+      () => this.#stream?.integer() ?? this.#randomBytes(8).readBigInt64LE(),
+    )
+    writer.function('randomblob', declarations.varying, (count: unknown) =>
+      this.#randomBytes(blobBytesOf(count)),
+    )
+  }
+
+  /** SQLite's own `CURRENT_TIMESTAMP` is computed once for a statement, yet refused in an index. A replacement can have only one
+   *  of these properties at a time: `constant` gives the first, and `varying` the second. */
+  declareKeywords(kind: keyof typeof declarations): void {
+    if (this.#keywords === kind) return
+    for (const [keyword, range] of Object.entries(keywords)) {
+      this.#ports.writer.function(keyword, declarations[kind], () =>
+        this.#now()
+          .replace('T', ' ')
+          .slice(...range),
+      )
+    }
+    this.#keywords = kind
+  }
+
+  /** Reads are not replayed, so no statement may continue the random stream of another. */
+  beginStatement(): void {
+    this.#stream = null
+  }
+
+  #evaluate(name: string, given: readonly unknown[]): unknown {
+    const { calendar, scope, onClockRead } = this.#ports
+    const isDecoded = given.some(hidesText) && scope().rules.guardsClock
+    const values = withoutClock(name, isDecoded ? given.map(asSqliteReads) : given, () => {
+      onClockRead()
+      return this.#now()
+    })
     const sql = `SELECT ${name}(${values.map(() => '?').join()}) AS value`
-    const statement = statements.get(sql) ?? calendar.prepare(sql)
-    statements.set(sql, statement)
+    const statement = this.#statements.get(sql) ?? calendar.prepare(sql)
+    this.#statements.set(sql, statement)
     const { value } = statement.get(...values) as { value: unknown }
     // A driver turns every number into a REAL.
     if (name !== 'unixepoch' || !Number.isInteger(value)) return value
@@ -37,22 +96,28 @@ export function replaceAmbientFunctions(
       values.some((each) => wordOf(each).startsWith('subsec')) && scope().rules.keepsSubsecondsReal
     return isReal ? value : BigInt(value as number)
   }
-  const randomBytes = (count: number): Buffer =>
-    createHash('shake256', { outputLength: count })
-      .update(`${context().random()} ${context().random()}`)
-      .digest()
-  // An index may use only functions that are declared deterministic.
-  const pure = { deterministic: true, varargs: true }
-  const varying = { deterministic: false, varargs: true }
-  for (const name of Object.keys(timePositions)) {
-    connection.function(name, pure, (...given: unknown[]) => evaluate(name, given))
+
+  #now(): string {
+    return new Date(this.#ports.scope().context.now).toISOString()
   }
-  for (const [keyword, name] of Object.entries(keywords)) {
-    connection.function(keyword, varying, () => evaluate(name, []))
+
+  #randomBytes(count: number): Buffer {
+    if (this.#stream !== null) return this.#stream.bytes(count)
+    const { context, rules } = this.#ports.scope()
+    const seed = `${context.random()} ${context.random()}`
+    if (!rules.streamsRandomBytes)
+      return createHash('shake256', { outputLength: count }).update(seed).digest()
+    this.#stream = new RandomStream(seed)
+    return this.#stream.bytes(count)
   }
-  connection.function('random', varying, () => randomBytes(8).readBigInt64LE())
-  connection.function('randomblob', varying, (count: unknown) => randomBytes(blobBytesOf(count)))
 }
+
+/** SQLite also finds the word `now` in a blob, and before a NUL character. */
+const hidesText = (value: unknown): value is string | Uint8Array =>
+  typeof value === 'string' ? value.includes('\0') : isBytes(value)
+
+const asSqliteReads = (value: unknown): unknown =>
+  hidesText(value) ? Buffer.from(value).toString().split('\0')[0] : value
 
 function withoutClock(name: string, given: readonly unknown[], now: () => string): unknown[] {
   const values = [...given]

@@ -9,7 +9,13 @@ import { renameWhenFree, syncDirectory } from '../../os/replace-file.js'
 import type { RecordChange } from '../storage/records.js'
 import type { Rules } from '../storage/rules.js'
 import { diskStorages, inMemoryDirectory, StorageFault } from '../storage/storage.js'
-import type { DiskStore, SavedState, SqliteStorage, WriteScope } from '../storage/storage.js'
+import type {
+  DiskStore,
+  LoggedWrite,
+  SavedState,
+  SqliteStorage,
+  WriteScope,
+} from '../storage/storage.js'
 import type { SqliteConnection } from './database-types.js'
 import { OpenDatabase } from './open-database.js'
 import { rowChunks } from './row-digest.js'
@@ -42,6 +48,8 @@ const noBytes = new Uint8Array(0)
 
 /** The database file of one replica. */
 class SqliteStore implements DiskStore {
+  engine = ''
+  bytesMax = Infinity
   readonly #connect: Connect
   readonly #file: string
   /** Ends the read transactions of copies and digests. */
@@ -119,6 +127,10 @@ class SqliteStore implements DiskStore {
     } catch (error) {
       throw this.#noted(error)
     }
+  }
+
+  replay(sql: string, write: LoggedWrite): boolean {
+    return this.#open.replay(sql, write)
   }
 
   save(change: RecordChange): void {
@@ -204,6 +216,7 @@ class SqliteStore implements DiskStore {
     yield noBytes
     pin.signal.throwIfAborted()
     try {
+      await verifyDatabase(pin.reader, pin.signal)
       yield* rowChunks(pin.reader, pin.signal, rules)
     } catch (error) {
       this.#noted(asFault(error))
@@ -245,6 +258,8 @@ class SqliteStore implements DiskStore {
     this.#database = this.#namingDamage(
       () => new OpenDatabase(this.#connect, this.#file, () => this.#openDescriptor()),
     )
+    this.engine = this.#database.engine
+    this.bytesMax = this.#database.bytesMax
     this.#inodes = inodesOf(this.#file)
     this.#damage = null
   }

@@ -1,10 +1,11 @@
-/** Checks a database before it is copied. `PRAGMA integrity_check` would block the event loop for the whole file, and also reports
+/** Checks a database before it is copied or compared. `PRAGMA integrity_check` would block the event loop for the whole file, and also reports
  *  mistakes that all replicas share, such as a full-text index that was never filled. */
 import { setImmediate as nextTurn } from 'node:timers/promises'
 
 import { StorageFault } from '../storage/storage.js'
 import type { SqliteConnection } from './database-types.js'
 import { quoteName } from './sql-statements.js'
+import { namesIn, scanOf } from './table-scan.js'
 
 /** So much is read between two turns of the event loop, with each row counted as at least `rowBytesMin`. */
 const sliceBytes = 1024 * 1024
@@ -33,13 +34,10 @@ export async function verifyDatabase(reader: SqliteConnection, signal: AbortSign
 /** Yields the size of each row that it has read. */
 function* verifyTables(reader: SqliteConnection): Generator<number, void> {
   const names = (source: string, ...parameters: string[]): string[] =>
-    reader
-      .prepare(`SELECT name FROM ${source}`)
-      .all(...parameters)
-      .map((row) => (row as { name: string }).name)
+    namesIn(reader, source, ...parameters)
   for (const table of names("sqlite_schema WHERE type = 'table' AND rootpage > 0")) {
     const columns = names('pragma_table_info(?)', table)
-    const rows = `${quoteName(table)} NOT INDEXED`
+    const { source: rows, keys: rowKeys } = scanOf(reader, table)
     // The cast makes SQLite read a value's overflow pages.
     const lengths = columns.map((column) => `length(CAST(${quoteName(column)} AS BLOB))`)
     for (const row of select(reader, lengths, rows))
@@ -47,8 +45,9 @@ function* verifyTables(reader: SqliteConnection): Generator<number, void> {
     for (const index of names('pragma_index_list(?) WHERE NOT partial', table)) {
       const keys = names('pragma_index_info(?)', index)
       if (!keys.every((key) => columns.includes(key))) continue
-      const values = keys.map((key) => `hex(${quoteName(key)})`)
+      const values = [...new Set([...keys.map(quoteName), ...rowKeys])].map((key) => `hex(${key})`)
       const entries = `${quoteName(table)} INDEXED BY ${quoteName(index)}`
+      if (entries === rows) continue
       const expected = yield* checksumOf(select(reader, values, rows))
       if (expected === (yield* checksumOf(select(reader, values, entries)))) continue
       const cause = new Error(`the index ${index} does not match the table ${table}`)

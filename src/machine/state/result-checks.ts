@@ -7,7 +7,8 @@ import { checkOf, timeOf } from '../entries/entries.js'
 import { describeDispute, isAnswering, statusAfter } from '../metadata/dispute-status.js'
 import { isDatabase, versionFor } from '../metadata/machine-code.js'
 import type { MachineCode } from '../metadata/machine-code.js'
-import type { StateReport, Verdict } from '../metadata/verdict.js'
+import { contradictsLog, undecidedCauses } from '../metadata/verdict.js'
+import type { OpenDispute, StateReport, UndecidedCause, Verdict } from '../metadata/verdict.js'
 import type { MachineState } from './machine-state.js'
 
 const suspectsMax = 10
@@ -16,6 +17,10 @@ const suspectsMax = 10
 export class ResultChecks {
   /** The last entry that a replay might not get past, so that a snapshot must cover it; 0 for none. */
   unrepeatableIndex = 0
+  /** Set on the leader while it compares the replicas, if a voter contradicts the log. */
+  isAwaitingVerdict = false
+  /** Why the last comparison that this replica has heard of had no verdict; null if it had or needed none. */
+  undecidedCause: UndecidedCause | null = null
   readonly #code: MachineCode
   readonly #state: MachineState
   readonly #openedMs = Date.now()
@@ -53,14 +58,44 @@ export class ResultChecks {
     return this.isDisputed && this.#state.metadata.dispute.outcome === 'outvoted'
   }
 
+  /** Whether this state contradicts the log, and no verdict has dealt with that. */
+  get needsVerdict(): boolean {
+    return this.isDisputed && !this.isOutvoted && contradictsLog(this.#state.metadata.dispute)
+  }
+
+  /** Whether the partition is a database whose replicas disagree, so that the state that answers may yet be outvoted. */
+  get hasOpenDispute(): boolean {
+    const { dispute, activation } = this.#state.metadata
+    return dispute.openCause !== undefined || (this.isAwaitingVerdict && isDatabase(activation))
+  }
+
+  /** @throws ERR_UNAVAILABLE while a write might be lost with the state that has answered it. */
+  assertNoOpenDispute(): void {
+    if (!this.hasOpenDispute) return
+    const { openCause } = this.#state.metadata.dispute
+    const cause = openCause === undefined ? 'they are being compared' : undecidedCauses[openCause]
+    const message = `the database accepts no writes while its replicas disagree: ${cause}; clustor why shows the remedy`
+    throw new ClustorError('ERR_UNAVAILABLE', message)
+  }
+
   /** Null for a replica that takes no part in verdicts. */
   report(): StateReport | null {
     const { stateId, metadata } = this.#state
     if (!metadata.rules.hasVerdicts || !this.#code.checksResults) return null
-    const { origin, conflict } = metadata.dispute
+    const { origin, conflict, foreign } = metadata.dispute
     const code = conflict?.code ?? this.#sourceHash()
     const { isOutvoted, isDisputed } = this
-    return { stateId, origin, code, conflict, isOutvoted, isAnswering: !isDisputed }
+    const namesEngines = metadata.rules.recordsDisputes && isDatabase(metadata.activation)
+    return {
+      stateId,
+      origin,
+      code,
+      conflict,
+      isOutvoted,
+      isAnswering: !isDisputed,
+      ...(this.#state.isOnDisk && { engine: this.#state.disk.engine }),
+      ...(namesEngines && { foreignCount: foreign?.count ?? 0 }),
+    }
   }
 
   refusal(code: 'ERR_UNAVAILABLE' | 'ERR_SNAPSHOT_UNAVAILABLE'): ClustorError {
@@ -87,6 +122,12 @@ export class ResultChecks {
 
   noteRun(command: string): void {
     this.#lastRuns.set(command, this.#state.metadata.results.count)
+  }
+
+  /** Counts a database's entry whose writes were run by another SQLite than this replica's. */
+  noteReplay(index: number): void {
+    const ranOn = this.#state.metadata.database.engine
+    if (ranOn !== undefined) this.#noteEngine(ranOn, index)
   }
 
   noteNewVersion(): void {
@@ -119,22 +160,47 @@ export class ResultChecks {
         `a command before entry ${index} gave other results on this replica than on the leader that ran it. Either version ${metadata.activation.version} of the state machine was edited, or it is not deterministic; deploy its original code again, and make the change in a new version`,
       )
     }
-    if (metadata.dispute.conflict !== null) return
+    if (contradictsLog(metadata.dispute)) return
+    const isEarlier = timeOf(payload) < this.#openedMs
     // No edit changes how a database replays its log.
-    const isReplayed = !isDatabase(metadata.activation) && timeOf(payload) < this.#openedMs
-    const conflict = { index, commands, code: this.#sourceHash(), isReplayed }
+    const age =
+      isEarlier && isDatabase(metadata.activation)
+        ? ({ isReplayed: false, predatesStart: true } as const)
+        : { isReplayed: isEarlier }
+    const conflict = { index, commands, code: this.#sourceHash(), ...age }
     metadata.dispute = { ...metadata.dispute, conflict }
   }
 
-  applyVerdict(verdict: Verdict, verdictIndex: number): void {
+  applyVerdict(verdict: Verdict | OpenDispute, verdictIndex: number): void {
     const { metadata, stateId } = this.#state
     // Another leader has decided since this poll was taken.
     if (metadata.dispute.verdictIndex > verdict.index) return
+    if (verdict.rule === 'undecided') {
+      metadata.dispute = { ...metadata.dispute, openCause: verdict.cause }
+      return
+    }
+    if (
+      verdict.engine !== undefined &&
+      verdict.outvoted.includes(stateId) &&
+      metadata.dispute.foreign === undefined
+    ) {
+      this.#noteEngine(verdict.engine, verdict.index)
+    }
     metadata.dispute = statusAfter(metadata.dispute, verdict, { stateId, verdictIndex })
     if (verdict.rule === 'agreement') return
     // Entries that an outvoted leader has stamped may still follow.
     metadata.results.skipEarlierChecks()
     this.unrepeatableIndex = verdictIndex
+  }
+
+  #noteEngine(ranOn: string, index: number): void {
+    const { metadata, disk } = this.#state
+    if (ranOn === disk.engine) return
+    const count = (metadata.dispute.foreign?.count ?? 0) + 1
+    metadata.dispute = {
+      ...metadata.dispute,
+      foreign: { count, index, ranOn, replayedOn: disk.engine },
+    }
   }
 
   #sourceHash(): string {

@@ -47,10 +47,23 @@ export interface WriteScope {
 
 /** Receives each SQL statement that may write. */
 export interface WriteObserver {
-  /** @returns the parameters to run it with. @throws if it must not run. */
-  before(sql: string, parameters: readonly unknown[]): readonly unknown[]
-  /** @param outcome as in a `Write`. */
-  after(sql: string, parameters: readonly unknown[], outcome: number | null | 'not-run'): void
+  /** Called before a statement runs with these values. @throws if it must not run. */
+  before(values: readonly unknown[]): void
+  /** @param write null if the statement has not begun. */
+  after(write: LoggedWrite | null): void
+}
+
+/** One writing statement in the log of a database. */
+export interface LoggedWrite {
+  /** Its text, or its number in the `StatementTable`. */
+  statement: string | number
+  /** Its row count, null if it has none, or its negated error code. */
+  readonly outcome: number | null
+  /** A hash of its last row id and of the rows that it returned; null if none was recorded. */
+  readonly check: number | null
+  /** Whether `values` has one SQL value for each parameter. Otherwise it has the arguments that the leader's driver got. */
+  readonly isPortable: boolean
+  readonly values: readonly unknown[]
 }
 
 /** Why a store has rolled back its transaction. docs/reference/sqlite.md says what the replica does then. */
@@ -92,6 +105,10 @@ export interface SavedState {
 
 /** A state in files of its own. `write` and `save` are called between `begin` and `commit`. */
 export interface DiskStore extends Store {
+  /** The driver and the SQLite version, which may affect what a statement stores. */
+  readonly engine: string
+  /** The size limit that the user's connection has set, or Infinity. The store itself does not enforce it. */
+  readonly bytesMax: number
   /** Reads the engine's header and records; null until the first commit. */
   load(): SavedState | null
   begin(): void
@@ -108,6 +125,8 @@ export interface DiskStore extends Store {
   size(): { readonly bytes: number; readonly freeBytes: number }
   /** Why the files can no longer be trusted; null if no damage is known. It also looks for deleted files. */
   inspect(): string | null
+  /** Repeats a logged write, within the callback of `write`. @returns whether it had its recorded outcome. @throws StorageFault */
+  replay(sql: string, write: LoggedWrite): boolean
   save(change: RecordChange): void
   /** Atomic, but not durable. */
   commit(header: Uint8Array): void

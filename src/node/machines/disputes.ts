@@ -2,7 +2,8 @@ import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import { encodeEngineEntry } from '../../machine/entries/entries.js'
-import { describeDispute } from '../../machine/metadata/dispute-status.js'
+import { describeDispute, versionsDiffer } from '../../machine/metadata/dispute-status.js'
+import { undecidedCauses } from '../../machine/metadata/verdict.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import type { Replica } from '../../replica/replica.js'
 import type { MachineProblemFacts } from '../../telemetry/facts.js'
@@ -38,6 +39,8 @@ interface Watched {
   wasDisputed: boolean
   nextComparisonMs: number
   comparisonCount: number
+  /** How many peers were reachable at the last look during an open dispute. */
+  reachableCount: number
   isAsking: boolean
 }
 
@@ -46,6 +49,9 @@ const listMs = 2_000
 const callTimeoutMs = 1_000
 const replacementTimeoutMs = 10 * 60_000
 const pauseMsMax = 30_000
+/** A replica takes so many copies in a row from a leader with another SQLite version, and then none for so long. */
+const mixedCopiesMax = 3
+const mixedPauseMs = 60 * 60_000
 /** Of an undecided dispute's time, comparisons take at most the inverse of this. */
 const restFactor = 20
 
@@ -79,23 +85,23 @@ export class Disputes {
       wasDisputed: false,
       nextComparisonMs: 0,
       comparisonCount: 0,
+      reachableCount: 0,
       isAsking: false,
     })
     this.#areCopiesListed = false
   }
 
   problems(): MachineProblemFacts[] {
-    const disputed = this.#watched.running().filter(({ machine }) => machine.checks.isDisputed)
     const newestCopies = new Map(this.#copies.map((copy) => [copy.partition, copy]))
     return [
-      ...disputed.map(({ replica, machine }): MachineProblemFacts => {
-        const { name: partition } = replica
-        const kind = machine.checks.isOutvoted ? 'outvoted' : 'disputed'
-        const needsSnapshot = (replica.status().snapshots?.incoming ?? null) !== null
-        return { partition, kind, error: describeDispute(machine.metadata.dispute), needsSnapshot }
-      }),
+      ...this.#watched.running().flatMap((watched) => problemOf(watched) ?? []),
       ...[...newestCopies].map(([partition, { cause, directory }]): MachineProblemFacts => {
-        return { partition, kind: 'replaced', error: `${cause}; that state is in ${directory}` }
+        return {
+          partition,
+          kind: 'replaced',
+          error: `${cause}; that state is in ${directory}`,
+          hasOtherSqlite: cause.includes(versionsDiffer),
+        }
       }),
     ]
   }
@@ -107,8 +113,12 @@ export class Disputes {
         const voters = replica.status().configuration.incoming
         return Promise.resolve({ isAnswering: !shouldHandOver(machine), voters })
       },
-      'ask-replacement': (request) =>
-        this.#leadReplacement(this.#find(request), readInteger(request, 'replica') as ReplicaId),
+      'ask-replacement': (request) => {
+        const own = this.#find(request)
+        const { engine = null } = request
+        if (engine !== null && engine !== engineOf(own.machine)) return Promise.resolve({})
+        return this.#leadReplacement(own, readInteger(request, 'replica') as ReplicaId)
+      },
       'replace-outvoted': (request) =>
         this.#replace(this.#find(request), readInteger(request, 'source') as ReplicaId),
       'offer-state': (request) => offerState(this.#find(request).replica),
@@ -135,6 +145,7 @@ export class Disputes {
     if (isDisputed && !watched.wasDisputed) this.#begin(watched)
     watched.wasDisputed = isDisputed
     if (isDisputed ? !isOutvoted : this.#isUncomparedCopy(watched)) this.#compare(watched)
+    if (machine.metadata.dispute.openCause !== undefined) this.#resumeOpenDispute(watched)
     if (!shouldHandOver(machine) || watched.isAsking) return
     watched.isAsking = true
     const end = (): void => {
@@ -155,6 +166,18 @@ export class Disputes {
     this.#ports.onProblem(
       new ClustorError('ERR_REPLICAS_DIFFER', message, { fields: { partition } }),
     )
+  }
+
+  /** Writes wait for the verdict, so the leader compares again, and at once when a voter has returned. */
+  #resumeOpenDispute(watched: Watched): void {
+    if (!watched.replica.activity.leads || watched.nextComparisonMs === Infinity) return
+    const reachable = watched.replica
+      .status()
+      .peers.filter(({ isUnreachable }) => isUnreachable !== true)
+    if (reachable.length > watched.reachableCount)
+      watched.nextComparisonMs = watched.comparisonCount = 0
+    watched.reachableCount = reachable.length
+    this.#compare(watched)
   }
 
   /** Until it has been compared, a copy has no vote of its own in a dispute. */
@@ -200,7 +223,13 @@ export class Disputes {
     const isDue = performance.now() >= lastMs + Math.min(pauseMsMax, checkMs * 2 ** count)
     const peer = members.peers.find(({ node }) => node === leader)
     if (!machine.checks.isOutvoted || !isDue || peer === undefined) return
-    const request = { call: 'ask-replacement', partition, replica: members.self }
+    // A copy from another SQLite version may soon differ again, so after a few this replica waits for a leader with its own.
+    const isFutile =
+      count >= mixedCopiesMax &&
+      machine.metadata.dispute.foreign !== undefined &&
+      performance.now() < lastMs + mixedPauseMs
+    const engine = isFutile ? engineOf(machine) : null
+    const request = { call: 'ask-replacement', partition, replica: members.self, engine }
     await callReplica(peer.replica, request, replacementTimeoutMs).catch((error: unknown) => {
       if (error instanceof ClustorError && error.code === 'ERR_DISK_FULL')
         this.#ports.onProblem(error)
@@ -232,7 +261,8 @@ export class Disputes {
     const { name: partition } = replica
     if (!machine.checks.isOutvoted) return {}
     const { count = 0, lastMs = -Infinity } = this.#replacements.get(partition) ?? {}
-    const isRepeated = performance.now() - lastMs < 10 * pauseMsMax
+    const quietMs = machine.metadata.dispute.foreign === undefined ? 10 * pauseMsMax : mixedPauseMs
+    const isRepeated = performance.now() - lastMs < quietMs
     this.#replacements.set(partition, {
       count: isRepeated ? count + 1 : 1,
       lastMs: performance.now(),
@@ -269,6 +299,30 @@ export class Disputes {
     lifecycle.restart(() => setStateAside(config.dataDir, replica.name, { cause, snapshot, adopt }))
   }
 }
+
+function problemOf({ replica, machine }: Watched): MachineProblemFacts | null {
+  const {
+    checks,
+    metadata: { dispute },
+  } = machine
+  const { name: partition } = replica
+  if (!checks.isDisputed) {
+    if (dispute.openCause === undefined || !replica.activity.leads) return null
+    return { partition, kind: 'undecided', error: undecidedCauses[dispute.openCause] }
+  }
+  const cause = checks.isOutvoted ? null : checks.undecidedCause
+  const open = cause === null ? '' : `; there is no verdict, because ${undecidedCauses[cause]}`
+  return {
+    partition,
+    kind: checks.isOutvoted ? 'outvoted' : 'disputed',
+    error: describeDispute(dispute) + open,
+    needsSnapshot: (replica.status().snapshots?.incoming ?? null) !== null,
+    hasOtherSqlite: dispute.foreign !== undefined,
+  }
+}
+
+const engineOf = ({ state }: TypedMachine): string | null =>
+  state.isOnDisk ? state.disk.engine : null
 
 const shouldHandOver = ({ checks, database }: TypedMachine): boolean =>
   checks.isDisputed || database?.shouldHandOver === true

@@ -6,6 +6,7 @@ import type { NodeConfig } from '../../config/node-config.js'
 import { compareDigests, standingDivergence } from '../../control-plane/comparison.js'
 import type { Comparison } from '../../control-plane/comparison.js'
 import { gateClosedText } from '../../control-plane/gates.js'
+import type { UndecidedCause } from '../../machine/metadata/verdict.js'
 import { memberIds } from '../../raft/membership.js'
 import type { Replica } from '../../replica/replica.js'
 import { readText } from '../../transport/wire/control-codec.js'
@@ -80,7 +81,11 @@ export class Comparisons {
    *  @param chosen see Poll. @throws ERR_GATE_CLOSED; as `propose`. */
   async compare(partition: string, chosen?: string): Promise<SettledComparison> {
     while (this.#running.has(partition)) await this.#running.get(partition)
-    const done = this.#compare(partition, chosen).finally(() => this.#running.delete(partition))
+    const checks = typedMachineOf(this.#ports.host.get(partition) as Replica | undefined)?.checks
+    const done = this.#compare(partition, chosen).finally(() => {
+      this.#running.delete(partition)
+      if (checks !== undefined) checks.isAwaitingVerdict = false
+    })
     this.#running.set(
       partition,
       done.catch(() => null),
@@ -93,8 +98,9 @@ export class Comparisons {
       this.#replica(readText(request, 'partition'))
     return {
       'expect-mark': async (request) => {
-        await replicaOf(request).digests.expect(readText(request, 'id'))
-        return {}
+        const replica = replicaOf(request)
+        await replica.digests.expect(readText(request, 'id'))
+        return { needsVerdict: typedMachineOf(replica)?.checks.needsVerdict === true }
       },
       digest: async (request) => {
         const replica = replicaOf(request)
@@ -106,6 +112,9 @@ export class Comparisons {
         const comparison = request['comparison'] as Comparison
         const divergence = (request['divergence'] ?? null) as Comparison | null
         this.#note(replicaOf(request), comparison.index, divergence, Number(request['tookMs']))
+        const checks = typedMachineOf(replicaOf(request))?.checks
+        if (checks !== undefined)
+          checks.undecidedCause = (request['undecided'] ?? null) as UndecidedCause | null
         return Promise.resolve({})
       },
     }
@@ -117,15 +126,22 @@ export class Comparisons {
     const replica = this.#replica(partition)
     const { configuration, voters, appliedIndex } = replica.status()
     const ids = memberIds(configuration)
-    const isDisputed = typedMachineOf(replica)?.checks.isDisputed === true
+    const checks = typedMachineOf(replica)?.checks
+    const isDisputed = checks !== undefined && (checks.isDisputed || checks.hasOpenDispute)
     if ((ids.length < 2 && !isDisputed) || !replica.digests.isSupported) {
       this.#note(replica, appliedIndex, null, 0)
       return { comparison: compareDigests(partition, appliedIndex, []), settlement: 'manual' }
     }
     const request = { partition, id: randomBytes(16).toString('hex') }
-    const expecting = ids.map((id) =>
-      callReplica(id, { ...request, call: 'expect-mark' }, expectTimeoutMs),
-    )
+    const expecting = ids.map(async (id) => {
+      const { needsVerdict } = await callReplica(
+        id,
+        { ...request, call: 'expect-mark' },
+        expectTimeoutMs,
+      )
+      if (checks !== undefined && needsVerdict === true && voters.includes(id))
+        checks.isAwaitingVerdict = true
+    })
     await Promise.allSettled(expecting)
     const index = await replica.digests.mark(request.id)
     const startMs = performance.now()
@@ -161,7 +177,8 @@ export class Comparisons {
     )
     const comparison = settlement === 'undecided' ? withoutMajority(counted) : counted
     const divergence = standingDivergence(this.#known.get(replica)?.divergence ?? null, comparison)
-    const note = { call: 'note-comparison', partition, comparison, divergence, tookMs }
+    const undecided = checks?.undecidedCause ?? null
+    const note = { call: 'note-comparison', partition, comparison, divergence, tookMs, undecided }
     await Promise.allSettled(ids.map((id) => callReplica(id, note, expectTimeoutMs)))
     return { comparison, settlement }
   }

@@ -1,7 +1,9 @@
 import type { ReplicaDigest } from '../../control-plane/comparison.js'
 import { encodeEngineEntry } from '../../machine/entries/entries.js'
-import { verdictOf } from '../../machine/metadata/verdict.js'
-import type { Poll, StateReport } from '../../machine/metadata/verdict.js'
+import { isDatabase } from '../../machine/metadata/machine-code.js'
+import { hasContradiction, verdictOf } from '../../machine/metadata/verdict.js'
+import type { OpenDispute, Poll, StateReport, Verdict } from '../../machine/metadata/verdict.js'
+import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import type { Replica } from '../../replica/replica.js'
 import { typedMachineOf } from '../partitions/typed-replica.js'
 
@@ -23,20 +25,44 @@ export async function proposeVerdict(
   )
   if (machine === undefined || ballots.length < Math.max(1, compared.length)) return 'manual'
   const voterCount = answers.filter(({ isVoter }) => isVoter).length
-  const verdict = verdictOf({ ...poll, ballots, voterCount })
-  if (verdict === 'undecided') return verdict
+  const { dispute, rules, activation } = machine.metadata
+  const verdict = verdictOf({
+    ...poll,
+    ballots,
+    voterCount,
+    isOpen: dispute.openCause !== undefined,
+  })
+  if (verdict !== 'unneeded' && verdict.rule === 'undecided') {
+    if (poll.chosen !== undefined) return 'undecided'
+    machine.checks.undecidedCause = verdict.cause
+    const isNew =
+      dispute.openCause === undefined
+        ? hasContradiction(ballots)
+        : dispute.openCause !== verdict.cause
+    if (isNew && rules.recordsDisputes && isDatabase(activation))
+      await append(replica, machine, verdict)
+    return 'undecided'
+  }
+  machine.checks.undecidedCause = null
   const kept = ballots.find(
     ({ stateId, isVoter, isAnswering }) =>
       isVoter && (verdict === 'unneeded' ? isAnswering : verdict.kept.includes(stateId)),
   )
   const decided = { source: kept?.node ?? poll.leader }
-  if (verdict === 'unneeded') return decided
+  return verdict === 'unneeded' || (await append(replica, machine, verdict)) ? decided : 'undecided'
+}
+
+/** @returns false if the partition is frozen, or has another leader. The comparison is valid all the same. */
+function append(
+  replica: Replica,
+  machine: TypedMachine,
+  verdict: Verdict | OpenDispute,
+): Promise<boolean> {
   const entry = encodeEngineEntry({ kind: 'verdict', verdict })
-  // The partition may be frozen, or have another leader. The comparison is valid all the same.
   return machine
     .privileged('verdict', () => replica.propose(entry))
     .then(
-      () => decided,
-      () => 'undecided',
+      () => true,
+      () => false,
     )
 }

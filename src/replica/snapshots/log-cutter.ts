@@ -1,4 +1,6 @@
 import type { Applier } from '../../apply/applier.js'
+import { needsWholeLog } from '../../apply/state-machine.js'
+import type { KeepingLog, StateMachine } from '../../apply/state-machine.js'
 import { asIndex } from '../../base/ids.js'
 import type { LogIndex } from '../../base/ids.js'
 import type { SnapshotStore } from '../../snapshot/snapshot-store.js'
@@ -22,6 +24,7 @@ export type DiskState = 'ample' | 'short' | 'full'
 interface CutterParts {
   readonly store: SnapshotStore
   readonly log: ReplicaLog
+  readonly machine: StateMachine & KeepingLog
   readonly applier: Applier
   readonly settings: ReplicaSettings
   readonly transfers: { readonly neededFrom: LogIndex }
@@ -33,7 +36,7 @@ interface CutterParts {
 /** Why the log keeps its entries from an index on. */
 interface Claim {
   readonly from: number
-  readonly by: 'retention' | 'transfer' | 'backup'
+  readonly by: 'retention' | 'transfer' | 'backup' | 'dispute'
 }
 
 /** Knows how large the log of a replica is, and cuts it behind the newest snapshot as far as nobody needs it. */
@@ -115,16 +118,19 @@ export class LogCutter {
     if (this.#keptBy === 'transfer')
       return 'those needed by a member that is catching up from an older one'
     if (this.#keptBy === 'backup') return 'those that are not in the backup yet'
+    if (this.#keptBy === 'dispute') return 'those that a voter needs to decide a dispute'
     return this.#retention.toString()
   }
 
   /** The snapshot's own entry always stays: after a restart its term is read there. */
   #claims(snapshotIndex: LogIndex): readonly Claim[] {
-    const { store, transfers, shipper, settings, diskState } = this.#parts
+    const { store, transfers, shipper, settings, machine, diskState } = this.#parts
     const disk = diskState()
     const retained = this.#retention.keptFrom(snapshotIndex, store.nowMs())
     const claims: Claim[] = [{ by: 'retention', from: retained }]
     if (disk !== 'full') claims.push({ by: 'transfer', from: transfers.neededFrom })
+    if (disk !== 'full' && machine[needsWholeLog]?.() === true)
+      claims.push({ by: 'dispute', from: 0 })
     if (disk === 'ample' && shipper !== null) {
       // An archive that is away for long must not fill the disk.
       const bound = this.#marks.keptFrom(snapshotIndex, settings.snapshotLogBytes)
