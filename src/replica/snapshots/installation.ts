@@ -5,9 +5,9 @@ import type { InstallSnapshot } from '../../raft/messages.js'
 import { withDiskCode } from '../../snapshot/disk-error.js'
 import type { IncomingSnapshot } from '../../snapshot/incoming-snapshot.js'
 import type { SnapshotStore } from '../../snapshot/snapshot-store.js'
-import { parseManifest } from '../../snapshot/stored-snapshot.js'
 import type { StoredSnapshot } from '../../snapshot/stored-snapshot.js'
 import type { PieceSource } from '../../transport/peer/pull.js'
+import { fetchManifest, manifestPiece } from './manifest-pieces.js'
 import { decodeReplicaState } from './replica-state.js'
 import { asClustorError } from '../stop-errors.js'
 
@@ -167,7 +167,7 @@ export class Installation {
     this.#source = source
     try {
       if (this.#closed) throw new ClustorError('ERR_CLOSED', 'the partition was closed')
-      const manifest = parseManifest(await source.piece(0), `the manifest of replica ${from}`)
+      const manifest = await fetchManifest(source, from)
       const known = manifest.content_hash === begun ? this.#incoming : null
       const incoming = known ?? (await this.#store.receive(manifest))
       this.#incoming = incoming
@@ -233,7 +233,8 @@ export function piecesOf(
   const manifest = Buffer.from(JSON.stringify(snapshot.manifest))
   return {
     async piece(position) {
-      if (position === 0) return manifest
+      const part = manifestPiece(manifest, position)
+      if (part !== null) return part
       try {
         return await snapshot.verifiedChunk(position - 1)
       } catch (error) {

@@ -4,11 +4,11 @@ import { setTimeout as pause } from 'node:timers/promises'
 
 import { ClustorError } from '../../base/errors.js'
 import type { LogIndex, ReplicaId } from '../../base/ids.js'
-import { parseManifest } from '../../snapshot/stored-snapshot.js'
 import type { SnapshotStore } from '../../snapshot/snapshot-store.js'
 import type { StoredSnapshot } from '../../snapshot/stored-snapshot.js'
 import { fetchMissing } from './installation.js'
 import type { InstallationPorts } from './installation.js'
+import { fetchManifest } from './manifest-pieces.js'
 import { unlessAborted } from './unless-aborted.js'
 
 export interface ReplacementPorts extends Pick<InstallationPorts, 'pull' | 'appliedIndex'> {
@@ -57,7 +57,7 @@ async function receive(ports: ReplacementPorts, from: ReplicaId): Promise<Stored
   const close = (): void => source.close()
   signal.addEventListener('abort', close)
   try {
-    const manifest = parseManifest(await source.piece(0), `the manifest of replica ${from}`)
+    const manifest = await fetchManifest(source, from)
     if (manifest.base_index <= (store.newest?.index ?? 0))
       throw postponed("the leader's copy is too old")
     assertUndisturbed(ports)

@@ -6,7 +6,7 @@ import { ClustorError } from '../../base/errors.js'
 import type { Timer, Timers } from '../../base/timers.js'
 import { asClustorError } from '../wire/control-codec.js'
 import type { ControlMap } from '../wire/control-codec.js'
-import { frameTypes } from '../wire/frame-types.js'
+import { bodyBytesMax, frameTypes } from '../wire/frame-types.js'
 import { FramedSocket, silentChecksMax } from '../wire/framed-socket.js'
 import { encodeGreeting, protocolVersions, readWelcome } from '../wire/handshake.js'
 import { assertBodyBytesMin } from '../wire/integers.js'
@@ -36,6 +36,8 @@ export interface PullOptions {
 
 /** Type, three zeros, number of the piece. */
 const headBytes = 8
+/** A piece travels in one frame. */
+export const pieceBytesMax = bodyBytesMax - headBytes
 /** A sender that answers pings may hold pieces back for its rate limit; after so long without any its disk counts as hung. */
 const stallMs = 60_000
 
