@@ -357,7 +357,14 @@ export interface ProofFacts {
 export interface MachineProblemFacts {
   readonly partition: string
   readonly kind:
-    'damaged' | 'waiting' | 'migration' | 'disputed' | 'undecided' | 'outvoted' | 'replaced'
+    | 'damaged'
+    | 'waiting'
+    | 'importing'
+    | 'migration'
+    | 'disputed'
+    | 'undecided'
+    | 'outvoted'
+    | 'replaced'
   readonly error: string
   /** Whether the replica is too far behind to catch up from its leader's log. */
   readonly needsSnapshot?: boolean

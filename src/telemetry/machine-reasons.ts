@@ -89,6 +89,16 @@ export const machineReasons = {
       `${partition} applies no entries on ${node}: ${error}`,
     help: 'End the write transaction of the other program on `state.db`; the replica then continues automatically, as `clustor status --partition PARTITION` shows.',
   }),
+  'import-unfinished': row({
+    rank: 'fault',
+    meaning:
+      'A database answers no calls, because an import into it is running or was interrupted.',
+    check: null,
+    errors: [],
+    find: problemsOf('importing'),
+    sentence: ({ partition, error }) => `${partition} answers no calls, because ${error}`,
+    help: 'If the import is still running, wait for it. Otherwise run `clustor sql import PARTITION FILE` again, with the same flags.',
+  }),
   'migration-failed': row({
     rank: 'fault',
     canWait: true,

@@ -208,6 +208,14 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
     { machineProblems: [{ partition: 'jobs', kind: 'waiting', error: 'database is locked' }] },
     'jobs applies no entries on n1: database is locked.',
   ],
+  'import-unfinished': [
+    {
+      machineProblems: [
+        { partition: 'jobs', kind: 'importing', error: 'its import has not finished' },
+      ],
+    },
+    'jobs answers no calls, because its import has not finished.',
+  ],
   'migration-failed': [
     {
       machineProblems: [

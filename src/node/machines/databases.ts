@@ -6,6 +6,7 @@ import { importInProgressError } from '../../machine/database/tasks.js'
 import type { MigrationTask } from '../../machine/metadata/machine-code.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import type { Replica } from '../../replica/replica.js'
+import type { MachineProblemFacts } from '../../telemetry/facts.js'
 import { readInteger, readText } from '../../transport/wire/control-codec.js'
 import type { PeerHandlers } from '../common/peer-calls.js'
 import type { TaskGroup } from '../common/task-group.js'
@@ -56,6 +57,20 @@ export class Databases {
         return Promise.resolve({})
       },
     }
+  }
+
+  /** Only the leader reports an import: a follower may be replaying one that has finished. */
+  problems(): MachineProblemFacts[] {
+    return this.#watched
+      .running()
+      .filter(
+        ({ replica, machine }) => replica.activity.leads && machine.metadata.database.isImporting,
+      )
+      .map(({ replica }) => ({
+        partition: replica.name,
+        kind: 'importing',
+        error: 'its import has not finished',
+      }))
   }
 
   /** Resolves when an active database has these migrations. @throws ERR_MIGRATION_FAILED; as a query. */

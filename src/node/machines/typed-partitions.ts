@@ -117,6 +117,7 @@ export class TypedPartitions {
     return [
       ...this.#states.problems(),
       ...this.#disputes.problems(),
+      ...this.#databases.problems(),
       ...this.#activations.failedMigrations(),
     ]
   }
