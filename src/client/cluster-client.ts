@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto'
 
+import { ClustorError } from '../base/errors.js'
 import type {
   AdministrationCall,
   AdministrationOptions,
@@ -167,8 +168,18 @@ export class ClusterClient implements ClusterAdministration {
     checkClusterRequest(call, request)
     const { idempotencyKey = randomUUID(), timeoutMs = longTimeoutMs } = request
     const operation = { ...definedFields(request), idempotencyKey, timeoutMs, operation: call }
-    return (await this.#send(operation, timeoutMs + answerMs)) as Answer
+    return (await this.#send(operation, timeoutMs + answerMs).catch(withUnknownTimeout)) as Answer
   }
+}
+
+/** A node that has not answered in time may still carry out the change. */
+function withUnknownTimeout(cause: unknown): never {
+  if (!(cause instanceof ClustorError) || cause.code !== 'ERR_TIMEOUT') throw cause
+  throw new ClustorError(cause.code, cause.message, {
+    cause,
+    outcome: 'unknown',
+    fields: cause.fields,
+  })
 }
 
 /** The wire has no `undefined`: such a field would arrive as null, which the node refuses. */

@@ -129,7 +129,9 @@ export class RequestQueue implements RouteUser, DeadlineHolder {
       request.end(suspicion)
       return
     }
-    const hasGivenUp = request.isRetriedByNode && next === 'here' && !connection.ended
+    const isFinal =
+      next === 'here' || (error.effect === 'fault' && error.fields['lasting'] === true)
+    const hasGivenUp = request.isRetriedByNode && isFinal && !connection.ended
     if (
       next === 'nobody' ||
       request.isForOneNode ||

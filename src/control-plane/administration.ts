@@ -119,10 +119,12 @@ export interface RollbackRequest extends AdministrationOptions {
   readonly partition: string
   /** The last entry that is kept. */
   readonly index?: number | undefined
-  /** Keeps what had been uploaded by this time, in ms since 1970. With `index`, it selects the history that was current then. */
+  /** Keeps what was written by this time, in ms since 1970. With `index`, it selects the history that was current then. */
   readonly atMs?: number | undefined
   /** Also restores the entries of this period that the snapshot covers. */
   readonly retainLogMs?: number | undefined
+  /** From the preview. The rollback is refused if another history has begun since. By default the epoch of its first attempt. */
+  readonly endsEpoch?: number | undefined
 }
 
 /** What a rollback keeps and abandons. */
@@ -133,6 +135,8 @@ export interface RollbackPreview {
   readonly storedMs: number | null
   /** How many later entries are known, including the engine's own. */
   readonly abandonedCount: number
+  /** The epoch of the history that ends; absent if too few of the partition's nodes answer. */
+  readonly endsEpoch?: number
   /** What is left out although it may have been expected. */
   readonly warnings: readonly string[]
 }
@@ -237,7 +241,8 @@ export interface ClusterAdministration {
     } & AdministrationOptions,
   ): Promise<void>
   /** Rolls a partition back to its backup at `backupTo`. Every write that is acknowledged after it has resolved is kept.
-   *  @throws ERR_BACKUP_INCOMPLETE; ERR_MEMBERSHIP_REFUSED without a majority: repeat the call if its outcome is `unknown`; ERR_GATE_CLOSED */
+   *  @throws ERR_BACKUP_INCOMPLETE; ERR_MEMBERSHIP_REFUSED without a majority: repeat the call if its outcome is `unknown`;
+   *  ERR_HISTORY_CHANGED if its epoch has ended; ERR_GATE_CLOSED */
   rollBackPartition(request: RollbackRequest): Promise<RolledBack>
   /** Tells what `rollBackPartition` would keep and abandon, and changes nothing. @throws ERR_BACKUP_INCOMPLETE; ERR_GATE_CLOSED */
   previewRollback(request: RollbackRequest): Promise<RollbackPreview>

@@ -84,6 +84,8 @@ function applyChange(state: ControlState, { change, atMs }: ControlCommand): Con
       return applyOverrides(state, change, atMs)
     case 'note-proofs':
       return noteProofs(state, change.proofs)
+    case 'note-request':
+      return unchanged(state, change.note)
     case 'activate-keys':
       return activateKeys(state, change)
     case 'set-role':

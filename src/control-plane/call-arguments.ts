@@ -1,7 +1,7 @@
 import type { AdministrationCall } from './administration.js'
 
 const isNumber = (argument: string): boolean =>
-  /Ms$|^replicas$|^fenceEpoch$|^epoch$|^index$/.test(argument)
+  /Ms$|^replicas$|Epoch$|^epoch$|^index$/.test(argument)
 
 /** The arguments of each call; a question mark makes one optional. */
 const argumentTable: Readonly<Record<AdministrationCall, readonly string[]>> = {
@@ -20,8 +20,8 @@ const argumentTable: Readonly<Record<AdministrationCall, readonly string[]>> = {
   thawPartition: ['partition', 'fenceEpoch?'],
   deletePartition: ['partition'],
   undeletePartition: ['partition'],
-  previewRollback: ['partition', 'index?', 'atMs?', 'retainLogMs?'],
-  rollBackPartition: ['partition', 'index?', 'atMs?', 'retainLogMs?'],
+  previewRollback: ['partition', 'index?', 'atMs?', 'retainLogMs?', 'endsEpoch?'],
+  rollBackPartition: ['partition', 'index?', 'atMs?', 'retainLogMs?', 'endsEpoch?'],
   keys: [],
   activateKeys: ['epoch?'],
   roles: [],

@@ -74,6 +74,8 @@ export type ControlChange =
   | { readonly kind: 'feeds'; readonly change: FeedChange }
   | { readonly kind: 'overrides'; readonly change: OverrideChange }
   | { readonly kind: 'note-proofs'; readonly proofs: readonly ProofNote[] }
+  /** Changes nothing but the answer that is kept for its key, which is the first `note` of that key. */
+  | { readonly kind: 'note-request'; readonly target: string; readonly note: string }
   | { readonly kind: 'activate-keys'; readonly epoch: number }
   /** Null takes the role away. */
   | { readonly kind: 'set-role'; readonly name: string; readonly role: Role | null }
@@ -160,6 +162,8 @@ function readChange(value: unknown): ControlChange {
       return { kind, change: readOverrideChange(map['change']) }
     case 'note-proofs':
       return { kind, proofs: readRows(map['proofs'], readProofNote) }
+    case 'note-request':
+      return { kind, target: readWord(map, 'target'), note: readWord(map, 'note') }
     case 'activate-keys':
       return { kind, epoch: readCount(map['epoch'], 'epoch') }
     case 'set-role': {

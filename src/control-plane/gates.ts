@@ -37,6 +37,8 @@ export const gateTable = {
     'A partition may run a definition of `defineDatabase`, whose entries hold the SQL statements that its commands wrote.',
   'exact-replays':
     'A database logs each write in a form that every driver replays alike, checks its row id and returned rows, and accepts no command during an undecided dispute. SQLite partitions compare row ids, and reject the clock in an index.',
+  'exact-recovery':
+    "`_control` records which history an operator's request is about, so that a repetition on another node has no effect. Backups record when each entry was written.",
 } as const satisfies Readonly<Record<string, string>>
 
 export type Gate = keyof typeof gateTable
@@ -64,6 +66,7 @@ export const gateOfChange: Readonly<Record<ControlChange['kind'], Gate | null>> 
   feeds: 'feeds',
   overrides: 'overrides',
   'note-proofs': 'proofs',
+  'note-request': 'exact-recovery',
   'activate-keys': 'key-epochs',
   'set-role': null,
   revoke: null,

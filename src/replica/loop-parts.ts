@@ -23,6 +23,7 @@ import type { RestoredSnapshot } from './replica-start.js'
 import { coreOptions } from './settings.js'
 import type { ReplicaSettings } from './settings.js'
 import type { SnapshotTransfers } from './snapshots/snapshot-transfers.js'
+import type { WriteTimes } from './snapshots/write-times.js'
 import type { TickDriver } from './ticks.js'
 import type { TransferRequest } from './transfers.js'
 
@@ -45,6 +46,7 @@ export interface LoopParts {
   /** What tenants may write. */
   readonly tenants?: ReadonlyMap<string, TenantLimits>
   readonly observer: ReplicaObserver
+  readonly writeTimes?: WriteTimes | undefined
   /** Never blocks; may drop the message and report the replica unreachable. */
   send(message: PeerMessage): void
   /** The applied index, the role or the leader moved, or the loop stopped. */

@@ -394,6 +394,7 @@ export class ReplicaLoop {
   #execute(ready: Ready): void {
     if (ready.hardState !== undefined) this.#term = ready.hardState.term
     if (ready.softState !== undefined) this.#changeRole(ready.softState)
+    this.#parts.writeTimes?.note(ready, this.#role)
     const frames = this.#stage.take(ready.entries)
     if (frames !== undefined || ready.truncateFrom !== undefined) {
       this.#sender.offerLatest(frames ?? null)

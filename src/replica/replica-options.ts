@@ -17,6 +17,7 @@ import type { RestoredSnapshot } from './replica-start.js'
 import type { ReplicaObserver } from './proposal-times.js'
 import type { ReadGate } from './read-gate.js'
 import type { ReplicaSettings } from './settings.js'
+import type { WriteTimes } from './snapshots/write-times.js'
 import type { TickDriver } from './ticks.js'
 import type { ForwardedResult, ForwardOptions } from './replica-api.js'
 import type { LogBudget } from './snapshots/log-budget.js'
@@ -60,6 +61,10 @@ export interface ReplicaOptions<Machine extends StateMachine> {
   readonly restored?: RestoredSnapshot | undefined
   /** Where the leader brings snapshots and log; absent: nowhere. */
   readonly backup?: PartitionBackup | undefined
+  /** Dates the entries in the backup. */
+  readonly writeTimes?: WriteTimes | undefined
+  /** See BaseParts.verdictIndex. */
+  readonly verdictIndex?: () => number
   /** See BackupParts.onFailed. */
   readonly onBackupFailed?: (error: ClustorError) => void
   /** Opens the snapshot of another replica, by its content hash or the newest; absent: this replica installs none. */

@@ -3,6 +3,7 @@ import assert from 'node:assert'
 import { randomUUID } from 'node:crypto'
 import { setTimeout as pause } from 'node:timers/promises'
 
+import { Client } from '../../src/client.js'
 import { defineMachine, memory } from '../../src/index.js'
 import { encodeEngineEntry } from '../../src/machine/entries/entries.js'
 import { TypedMachine } from '../../src/machine/runtime/typed-machine.js'
@@ -146,6 +147,20 @@ test('a copy of a damaged leader does not decide its dispute with the last good 
   t.deepEqual(await lab.agreed(), ['a'])
 })
 
+test('a repeated rebuild does not choose its source in a later dispute', async (t) => {
+  await using lab = await start()
+  await lab.commands.add('a')
+  const request = { partition, source: 'n3', idempotencyKey: 'choice' }
+  const first = await lab.cluster.node('n1').cluster.rebuildReplicas(request)
+  await lab.agreed()
+  lab.itemsOf('n3')[0] = 'damaged'
+
+  t.deepEqual(await lab.cluster.node('n2').cluster.rebuildReplicas(request), first)
+
+  await lab.commands.first()
+  t.deepEqual(await lab.agreed(), ['a'])
+})
+
 test('a rollback that replays to other results is refused, unless results are not checked', async (t) => {
   await using lab = await start(original, undefined, { backupTo: '/backup' })
   await lab.commands.add('a')
@@ -164,6 +179,9 @@ test('a rollback that replays to other results is refused, unless results are no
     code: 'ERR_APPLY_FAULT',
     message: /not rolled back.*checkResults/,
   })
+  await using client = await Client.connect({ endpoints: [lab.cluster.endpoint('n1')] })
+  const remote = client.cluster.rollBackPartition({ partition, index: index! })
+  await t.throwsAsync(Promise.race([remote, pause(5_000)]), { code: 'ERR_APPLY_FAULT' })
   t.deepEqual(await lab.agreed(), ['a', 'b'])
 
   await lab.deploy(define(addEdited, { checkResults: false }))

@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
+import type { Client } from '../../src/client.js'
 import { forceNodeRecovery, inspectSurvivor } from '../../src/index.js'
 import { until } from '../../src/testing.js'
 import { clustor } from '../cluster/command.js'
@@ -62,24 +63,75 @@ for (const meanwhile of ['the leader stays', 'the leader changes', 'all nodes re
   })
 }
 
-test('a rollback says that it abandons the writes since the last upload, and --index keeps them', async (t) => {
-  const { nodes, run } = await withBackup(t)
-  const { version } = await nodes.ask(names, (client) =>
-    client.keyValue('default').put('order', 'good'),
-  )
-  const at = `--at=${new Date().toISOString()}`
-  await nodes.ask(names, (client) => client.keyValue('default').put('order', 'bad'))
-  await pause(100)
-  await run('backup', 'create')
-  const read = () => nodes.ask(names, (client) => client.keyValue('default').get('order'))
+for (const meanwhile of ['nothing happens', 'the backup is updated', 'the leader dies']) {
+  test(`a rollback to a time between two uploads keeps exactly the earlier writes, if ${meanwhile}`, async (t) => {
+    const { nodes, run } = await withBackup(t, '--backup-lag-ms=10min')
+    await pause(2_000)
+    const atMs = await nodes.ask(names, writeAroundTime)
+    if (meanwhile === 'the backup is updated') await run('backup', 'create')
+    if (meanwhile === 'the leader dies') {
+      await nodes.kill(await nodes.leader())
+      await nodes.ask(nodes.running, countRows)
+    }
 
-  t.regex(await run('backup', 'rollback', at, '--yes'), /between it and --at are abandoned too/)
-  t.is(await read(), null)
-  await run('repair', '--wait')
-  await run('backup', 'rollback', at, `--index=${version}`, '--yes')
+    const printed = await run('backup', 'rollback', `--at=${new Date(atMs).toISOString()}`, '--yes')
 
-  t.like(await read(), { version })
+    t.notRegex(printed, /warning/)
+    t.is(await nodes.ask(nodes.running, countRows), rowCount + 1)
+  })
+}
+
+async function writeAroundTime(client: Client, key = 'good'): Promise<number> {
+  await client.keyValue('default').put(key, 'v')
+  await pause(2)
+  const atMs = Date.now()
+  await pause(2)
+  await client.keyValue('default').put('bad', 'v')
+  return atMs
+}
+
+test('a rollback to a time before the first upload of a history stays in that history', async (t) => {
+  const { nodes, run } = await withBackup(t, '--backup-lag-ms=10min')
+
+  for (const key of ['one', 'two']) {
+    const atMs = await nodes.ask(names, (client) => writeAroundTime(client, key))
+    await run('backup', 'rollback', `--at=${new Date(atMs).toISOString()}`, '--yes')
+  }
+
+  const read = (key: string) => nodes.ask(names, (client) => client.keyValue('default').get(key))
+  t.deepEqual([await nodes.ask(names, countRows), await read('bad')], [rowCount + 2, null])
 })
+
+for (const stallsAfterMs of [0, 15, 40, 80, 120]) {
+  test(`a node that stalls ${stallsAfterMs} ms into a rollback does not repeat it later`, async (t) => {
+    const { nodes, write } = await withBackup(t)
+    const { index } = await nodes.ask(names, ({ cluster }) =>
+      cluster.previewRollback({ partition: 'default', atMs: Date.now() }),
+    )
+    await write('bad')
+    const request = { partition: 'default', index, idempotencyKey: 'undo', timeoutMs: 40_000 }
+    const repeat = () => nodes.ask(['n2'], ({ cluster }) => cluster.rollBackPartition(request))
+
+    await nodes.ask(['n1'], async ({ cluster }) => {
+      await cluster.nodes()
+      const first = cluster.rollBackPartition(request).catch(() => null)
+      if (stallsAfterMs > 0) await pause(stallsAfterMs)
+      nodes.signal('n1', 'SIGSTOP')
+      const isDone = await repeat().then(
+        Boolean,
+        (error: unknown) => !t.like(error, { outcome: 'unknown' }),
+      )
+      if (isDone) await nodes.ask(['n2', 'n3'], (client) => writeRows(client, 'later'))
+      nodes.signal('n1', 'SIGCONT')
+      await first
+      await until(repeat)
+      if (!isDone) await write('later')
+    })
+
+    await pause(5_000)
+    t.is(await nodes.ask(names, countRows), 2 * rowCount)
+  })
+}
 
 test('a write during a rollback survives the loss of any disk', async (t) => {
   const slow = ['--log-keep-bytes=0', '--snapshot-bytes-per-second-max=128KiB']

@@ -28,17 +28,16 @@ async function rollBack(flags: RollbackFlags, context: CommandContext): Promise<
   const { output, signal } = context
   const request = { partition, index, atMs, retainLogMs, timeoutMs }
   await administer(flags, context, async (cluster) => {
+    const preview = await cluster.previewRollback(request).catch(unlessUnknownCall)
     if (!flags.yes) {
-      const preview = await cluster.previewRollback(request).catch(unlessUnknownCall)
-      if (preview !== null) for (const line of describeRollback(preview, flags)) output.note(line)
+      if (preview !== null) output.note(describeRollback(preview))
       for (const warning of preview?.warnings ?? []) output.note(`warning: ${warning}`)
       output.note(`All later writes to ${partition} are abandoned. Other partitions are untouched.`)
       await confirm(partition, { input: process.stdin, output: process.stderr, signal })
     }
-    const done = await cluster.rollBackPartition(request)
+    const done = await cluster.rollBackPartition({ ...request, endsEpoch: preview?.endsEpoch })
     // A node of version 0.2.0 does not report it.
-    if (Object.hasOwn(done, 'abandonedCount'))
-      for (const line of describeRollback(done, flags)) output.note(line)
+    if (Object.hasOwn(done, 'abandonedCount')) output.note(describeRollback(done))
     for (const warning of done.warnings) output.note(`warning: ${warning}`)
     const line = `rolled ${partition} back to entry ${done.index} on ${done.node}; to wait for the other replicas, run clustor repair --wait`
     return { line, json: { partition, ...done } }

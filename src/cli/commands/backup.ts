@@ -83,7 +83,7 @@ const addTargetFlags = (command: Command): Command =>
     .option('--index <index>', 'restore up to this entry', readPositive)
     .option(
       '--at <time>',
-      'restore what had been uploaded by this time, such as 2026-12-17T09:30:00Z',
+      'restore what was written by this time, such as 2026-12-17T09:30:00Z',
       readTime,
     )
     .option(
@@ -194,8 +194,10 @@ async function replace(place: string, flags: RestoreFlags, context: CommandConte
       ...options,
       ...watched(flags, context),
       confirm: async (preview) => {
-        for (const line of describeRollback(preview, flags)) context.output.note(line)
-        if (!flags.yes) await confirmReplacing(member, context)
+        context.output.note(describeRollback(preview))
+        if (flags.yes) return
+        warn(preview.warnings, context)
+        await confirmReplacing(member, context)
       },
     })
   })

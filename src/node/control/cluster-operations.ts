@@ -21,6 +21,7 @@ import { readWhereabouts } from '../members/cluster-search.js'
 import type { Whereabouts } from '../members/founding.js'
 import { nodeClosed } from '../common/node-closed.js'
 import { isInternal } from '../common/partition-settings.js'
+import { unlessControlUnavailable } from '../common/request-notes.js'
 import type { SettledComparison } from '../recovery/comparisons.js'
 import { rebuildReplicas } from '../recovery/rebuild.js'
 import { readNewOverride, readOverrideScope } from './override-requests.js'
@@ -28,6 +29,9 @@ import { longTimeoutMs, PartitionOperations } from './partition-operations.js'
 import type { ClusterOperationsPorts } from './partition-operations.js'
 import { prepareSuccessor } from './succession.js'
 import { until } from './until.js'
+
+type RebuildRequest = Parameters<ClusterAdministration['rebuildReplicas']>[0]
+type Rebuilt = Awaited<ReturnType<ClusterAdministration['rebuildReplicas']>>
 
 /** Time for an election. */
 const leaderTimeoutMs = 3_000
@@ -208,13 +212,21 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
     return { settlement: 'manual', ...answer } as SettledComparison
   }
 
-  rebuildReplicas({
-    partition,
-    source,
-    timeoutMs = longTimeoutMs,
-  }: Parameters<ClusterAdministration['rebuildReplicas']>[0]): ReturnType<
-    ClusterAdministration['rebuildReplicas']
-  > {
+  /** A repetition must not choose the same source in a later dispute. */
+  async rebuildReplicas(request: RebuildRequest): Promise<Rebuilt> {
+    const notes =
+      request.source === undefined ? null : this.notesOf('rebuild', request, [request.source])
+    // This waits until a node that has stalled reaches `_control` again.
+    await notes?.keep('begun', true).catch(unlessControlUnavailable)
+    // Another node of this cluster made it.
+    const earlier = (await notes?.find('result')) as Rebuilt | undefined
+    if (earlier !== undefined) return earlier
+    const result = await this.#rebuild(request)
+    await notes?.keep('result', result).catch(unlessControlUnavailable)
+    return result
+  }
+
+  #rebuild({ partition, source, timeoutMs = longTimeoutMs }: RebuildRequest): Promise<Rebuilt> {
     const { members, callReplica } = this.#ports
     const call = async (node: string, request: ControlMap): Promise<ControlMap> => {
       const target = members.named(node).at(-1)

@@ -400,5 +400,5 @@ const leaves = (node: string): string =>
 /** What was seen of the nodes meanwhile does not make a repetition another request. */
 const digestOf = (change: ControlChange): string =>
   createHash('sha256')
-    .update(JSON.stringify({ ...change, views: undefined }))
+    .update(JSON.stringify({ ...change, views: undefined, note: undefined }))
     .digest('hex')

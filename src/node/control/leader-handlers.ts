@@ -26,7 +26,8 @@ export const leaderHandlers = (
   confirm: async (partition) => {
     const history = historyOf(partition.name)
     await partition.read(() => null, { readGate: 'quorum' })
-    return { ...history, commitIndex: partition.status().commitIndex }
+    const { commitIndex, fence } = partition.status()
+    return { ...history, commitIndex, fence }
   },
   release: async (partition, request) => {
     const history = historyOf(partition.name)

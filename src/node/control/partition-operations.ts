@@ -1,4 +1,4 @@
-import type { FenceChange } from '../../apply/fence.js'
+import type { Fence, FenceChange } from '../../apply/fence.js'
 import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import { invalidArgument, isPosition } from '../../base/values.js'
@@ -17,10 +17,13 @@ import { membersOf } from '../../control-plane/wanted-members.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { ClusterKeys } from './cluster-keys.js'
 import { isInternal } from '../common/partition-settings.js'
+import { unlessControlUnavailable } from '../common/request-notes.js'
+import type { RequestNotes } from '../common/request-notes.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
 import type { PeerNetwork } from '../members/peer-network.js'
 import type { RollbackPlan, Rollbacks } from '../recovery/rollback.js'
 import type { Authority } from './authority.js'
+import { notesOf } from './control-notes.js'
 import type { ControlPlane } from './control-plane.js'
 import type { CopyCensus } from './copy-census.js'
 import type { LeaderCalls } from './leader-calls.js'
@@ -164,11 +167,13 @@ export class PartitionOperations {
   async rollBackPartition(request: RollbackRequest): Promise<RolledBack> {
     const { members, rollbacks, isConnected, callReplica } = this.#ports
     const { partition: name, timeoutMs = longTimeoutMs } = request
+    const endMs = performance.now() + timeoutMs
     const plan = await this.#planRollback(request)
     const { holders } = plan
     if (holders.some(({ replica }) => replica === members.self)) {
-      const rolledBack = await rollbacks.run(plan, request)
-      await rollbacks.untilReplicated(plan, timeoutMs)
+      const notes = this.notesOf('rollback', request, [request.index, request.atMs])
+      const rolledBack = await rollbacks.run(plan, request, notes)
+      await rollbacks.untilReplicated(plan, rolledBack, endMs - performance.now())
       return rolledBack
     }
     const holder = holders.find(({ replica }) => isConnected(replica))
@@ -205,6 +210,15 @@ export class PartitionOperations {
     throw noControl(this.#ports.members)
   }
 
+  /** @param target the arguments that a repetition must share. */
+  protected notesOf(
+    call: string,
+    request: Named,
+    target: readonly unknown[] = [],
+  ): RequestNotes | null {
+    return notesOf(this.#ports.control(), this.#ports.authority, { ...request, call, target })
+  }
+
   /** Nobody leads a name that was mistyped, however long one waits. @throws ERR_INVALID_ARGUMENT */
   protected async assertExists(name: string): Promise<void> {
     const { host } = this.#ports
@@ -236,7 +250,8 @@ export class PartitionOperations {
     if (known === undefined || this.#ports.staleScope() === 'node') throw cannotRollBack(name)
     assertRollbackTarget(request)
     const holders = this.#ports.authority.holdersOf(name)
-    return { ...known, holders, voterCount: control.placement.voterCountOf(known) }
+    const asksLeader = this.#ports.authority.mayUse('exact-recovery')
+    return { ...known, holders, asksLeader, voterCount: control.placement.voterCountOf(known) }
   }
 
   /** A partition that came back without its files would be listed and never serve. @throws ERR_PLACEMENT_REFUSED */
@@ -252,18 +267,40 @@ export class PartitionOperations {
     throw new ClustorError('ERR_PLACEMENT_REFUSED', message, { fields: { partition: name } })
   }
 
-  /** What is said twice changes nothing, so the request needs no key. */
   async #changeFence(
     kind: FenceChange['kind'],
-    { partition, fenceEpoch = 0, timeoutMs }: Request<'freezePartition'>,
+    request: Request<'freezePartition'>,
   ): Promise<number> {
+    const { partition, fenceEpoch = 0, timeoutMs } = request
     const { leaderCalls } = this.#ports
     const control = this.#ports.control()
     // A replica of an older version could not read the entry.
     if (control !== null && !isPlaced(control)) throw gateClosed()
     await this.assertExists(partition)
-    const request = { call: 'fence', kind, epoch: fenceEpoch }
-    return Number((await leaderCalls.run(partition, request, timeoutMs))['epoch'])
+    const notes = fenceEpoch === 0 ? this.notesOf(kind, request) : null
+    const { epoch, isOver } =
+      notes === null
+        ? { epoch: fenceEpoch, isOver: false }
+        : await this.#fixFenceEpoch(kind, request, notes)
+    if (isOver) return epoch
+    return Number(
+      (await leaderCalls.run(partition, { call: 'fence', kind, epoch }, timeoutMs))['epoch'],
+    )
+  }
+
+  /** The freeze that all attempts of a request mean. A late one must not end a later freeze, or freeze again after a thaw. */
+  async #fixFenceEpoch(
+    kind: FenceChange['kind'],
+    { partition, timeoutMs }: Named,
+    notes: RequestNotes,
+  ): Promise<{ readonly epoch: number; readonly isOver: boolean }> {
+    const { fence } = await this.#ports.leaderCalls.run(partition, { call: 'confirm' }, timeoutMs)
+    // Another node of this cluster made it.
+    const { epoch, isFrozen } = fence as Fence
+    const wanted = kind === 'freeze' && !isFrozen ? epoch + 1 : epoch
+    const first = (await notes.keep('epoch', wanted).catch(unlessControlUnavailable)) ?? wanted
+    // With the epoch 0, a thaw before the first freeze would end any later one.
+    return { epoch: first, isOver: first < wanted || first === 0 }
   }
 
   /** Resolves when a majority follows a leader, and the partition is open here if it is to be. */
@@ -314,8 +351,8 @@ const cannotRollBack = (partition: string): ClustorError =>
     { fields: { partition } },
   )
 
-function assertRollbackTarget({ index, atMs, retainLogMs }: RollbackRequest): void {
-  for (const [name, value] of Object.entries({ index, atMs, retainLogMs })) {
+function assertRollbackTarget({ index, atMs, retainLogMs, endsEpoch }: RollbackRequest): void {
+  for (const [name, value] of Object.entries({ index, atMs, retainLogMs, endsEpoch })) {
     if (value !== undefined && !isPosition(value))
       throw invalidArgument(name, value, 'a whole number that is not negative')
   }

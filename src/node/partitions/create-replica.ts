@@ -6,10 +6,12 @@ import { ClustorError } from '../../base/errors.js'
 import type { LogIndex, ReplicaId } from '../../base/ids.js'
 import { SeededRandom } from '../../base/random.js'
 import type { NodeConfig } from '../../config/node-config.js'
+import { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import type { MembershipConfiguration } from '../../raft/membership.js'
 import type { ReplicaDisk } from '../../replica/replica-options.js'
 import type { RestoredSnapshot } from '../../replica/replica-start.js'
 import { Replica } from '../../replica/replica.js'
+import { WriteTimes } from '../../replica/snapshots/write-times.js'
 import type { TickDriver } from '../../replica/ticks.js'
 import { formatIdentity, sessionOwnerOf } from '../../security/identity.js'
 import { PartitionBackup } from '../../snapshot/backup/partition-backup.js'
@@ -76,6 +78,9 @@ export function createReplica<Machine extends StateMachine>(
     usesMachineStorage: () => host.ports.mayUse('machine-storage'),
     ...stored,
     backup: backupOf(name, created, register, host),
+    writeTimes: config.backupTo === null ? undefined : new WriteTimes(config.options.backupLagMs),
+    verdictIndex: () =>
+      machine instanceof TypedMachine ? machine.metadata.dispute.verdictIndex : 0,
     onBackupFailed: (error) => host.ports.onProblem(backupFailed(name, error)),
     onSnapshotFailed: (error) => host.ports.onProblem(error),
     beforeCut: () => register.save(),
@@ -139,6 +144,7 @@ function backupOf(
     isBound,
     usesControlBackups,
     marksLateUploads,
+    recordsEntryTimes: () => mayUse('exact-recovery'),
   })
 }
 

@@ -5,18 +5,21 @@ import { openArchive } from '../../snapshot/backup/archive.js'
 import {
   chooseLine,
   highestIndexOf,
+  lastIndexOf,
   planRestore,
   planRetainedLog,
 } from '../../snapshot/backup/catalogue.js'
 import type { LogPiece, RestorePlan, RestoreTarget } from '../../snapshot/backup/catalogue.js'
 import { describeGap, gapsOf } from '../../snapshot/backup/gaps.js'
-import { readHistories } from '../../snapshot/backup/histories.js'
+import { lastUploadMs } from '../../snapshot/backup/histories.js'
 import type { History } from '../../snapshot/backup/histories.js'
 import { controlName, PartitionBackup } from '../../snapshot/backup/partition-backup.js'
 import type { BackupPlace } from '../../snapshot/backup/partition-backup.js'
 import type { KeyRing } from '../../wal/key-ring.js'
 import type { HistoryEnd } from '../replicas/rollback-file.js'
 import { replayControl } from './control-backup.js'
+import { readHistoriesAt } from './dated-histories.js'
+import type { DatedHistory } from './dated-histories.js'
 
 interface BackupQuery extends RestoreTarget {
   readonly from: string
@@ -28,9 +31,6 @@ interface BackupQuery extends RestoreTarget {
   readonly signal?: AbortSignal | undefined
 }
 
-/** A restore that ends longer before the chosen time says so. */
-const unremarkedMsMax = 60_000
-
 /** What a restore reads. */
 export interface FoundBackup {
   readonly plan: RestorePlan
@@ -40,8 +40,10 @@ export interface FoundBackup {
   readonly lastIndexOfBackup: number
   /** Of the newest history. */
   readonly end: HistoryEnd
-  /** The time of the object with the last restored entry; null if only a snapshot has it. */
+  /** The time by which the last restored entry was written; null if only a snapshot has it. */
   readonly storedMs: number | null
+  /** The time of the last upload, if the restore reaches the end of its history; otherwise null. */
+  readonly endMs: number | null
   /** Set if entries that are left out may be from well before the chosen time. It is also among the warnings. */
   readonly doubt: string | null
   readonly warnings: readonly string[]
@@ -52,7 +54,7 @@ export async function findBackup(query: BackupQuery): Promise<FoundBackup> {
   const { from, cluster, partition, keys, signal, retainLogMs = 0 } = query
   const archive = await openArchive(from)
   const place = { archive, owner: { cluster, partition }, keys: () => keys, signal }
-  const all = await readHistories(place)
+  const all = await readHistoriesAt(place, query.atMs)
   const created = query.created ?? (await creationAt(place, all, query))
   const histories = created === null ? all : ofCreation(all, created)
   const history = histories[chooseLine(histories, query)]
@@ -78,6 +80,10 @@ export async function findBackup(query: BackupQuery): Promise<FoundBackup> {
       lastTerm: null,
     },
     storedMs,
+    endMs:
+      history !== undefined && plan.index >= lastIndexOf(history.pieces)
+        ? lastUploadMs(history)
+        : null,
     doubt,
     warnings: doubt === null ? warnings : [...warnings, doubt],
   }
@@ -87,11 +93,27 @@ export async function findBackup(query: BackupQuery): Promise<FoundBackup> {
 export async function findRollback(query: BackupQuery): Promise<FoundBackup> {
   const found = await findBackup(query)
   if (found.doubt === null) return found
-  const { index } = found.plan
-  const message = `${found.doubt}. Nothing was changed. Choose the last entry to keep with --index: ${index} abandons all of them`
-  throw new ClustorError('ERR_BACKUP_INCOMPLETE', message, {
-    fields: { partition: query.partition, index },
+  throw refusedRollback(found, found.doubt)
+}
+
+/** @param cause why the rollback might abandon writes from before its time. */
+export function refusedRollback(
+  { plan: { index }, backup }: FoundBackup,
+  cause: string,
+): ClustorError {
+  const message = `${cause}. Nothing was changed. To roll back anyway, choose the last entry to keep with --index: ${index} abandons all of them`
+  return new ClustorError('ERR_BACKUP_INCOMPLETE', message, {
+    fields: { partition: backup.owner.partition, index },
   })
+}
+
+/** As `findBackup`, for a new cluster. It cannot ask the old one whether later writes exist. */
+export async function findClone(query: BackupQuery): Promise<FoundBackup> {
+  const found = await findBackup(query)
+  const { partition, atMs = 0, index } = query
+  if (index !== undefined || found.endMs === null || found.endMs >= atMs) return found
+  const warning = `${partition}: the backup ends with entry ${found.plan.index}, uploaded at ${new Date(found.endMs).toISOString()}. Any write between that and the chosen time is missing`
+  return { ...found, warnings: [...found.warnings, warning] }
 }
 
 /** @param lastIndex the highest that is known of the partition. */
@@ -105,8 +127,10 @@ export const previewOf = (
   warnings,
 })
 
-export const ofCreation = (histories: readonly History[], created: number): readonly History[] =>
-  histories.filter(({ backup }) => backup.line.created === created)
+export const ofCreation = <Line extends History>(
+  histories: readonly Line[],
+  created: number,
+): readonly Line[] => histories.filter(({ backup }) => backup.line.created === created)
 
 /** As `planRestore`, with the partition's name in the error. */
 export function planOf(
@@ -135,7 +159,7 @@ async function creationAt(
   const creations = new Set(histories.map(({ backup }) => backup.line.created))
   if (creations.size < 2) return null
   const control = { ...place, owner: { ...place.owner, partition: controlName } }
-  const state = await replayControl(await readHistories(control), atMs)
+  const state = await replayControl(await readHistoriesAt(control, atMs), atMs)
   const known = state?.partitions.find(({ name }) => name === place.owner.partition)
   if (state === null || known === undefined) return null
   // The backup of `_control` may end before the name was created again.
@@ -147,7 +171,7 @@ async function creationAt(
 }
 
 function warningsOf(
-  history: History,
+  history: DatedHistory,
   siblings: readonly History[],
   { index }: RestorePlan,
   { partition, atMs, index: wanted }: BackupQuery,
@@ -169,19 +193,17 @@ function warningsOf(
     warnings.push(
       `${partition}: entries ${index + 1} to ${doubtful.lastIndex} were left out, because a clock stepped back and their upload time is unknown; to include them, use --partition and --index`,
     )
-  }
-  // Usually the partition was idle. Before the gate `guarded-rollbacks`, a backup cannot tell that from an outage.
-  const lastMs = history.pieces.find(({ lastIndex }) => lastIndex === index)?.storedMs ?? atMs
-  if (atMs - lastMs > unremarkedMsMax && highestIndexOf(history) > index) {
+  } else if (history.undated !== null) {
+    const { firstIndex, lastIndex } = history.undated
     warnings.push(
-      `${partition}: the last restored entry is from ${new Date(lastMs).toISOString()}, ${Math.round((atMs - lastMs) / 1000)} s before the chosen time. If the partition took writes in between, use --partition and an --index above ${index}`,
+      `${partition}: entries ${firstIndex} to ${lastIndex} were left out, because they were uploaded after the chosen time and the backup does not say when they were written; to include some, use --partition and --index`,
     )
   }
   return warnings
 }
 
 function doubtOf(
-  history: History,
+  history: DatedHistory,
   { index, storedMs }: Pick<RollbackPreview, 'index' | 'storedMs'>,
   { partition, atMs, index: wanted }: BackupQuery,
 ): string | null {
@@ -189,8 +211,9 @@ function doubtOf(
   const gap = gapsOf(history).find(({ firstIndex }) => firstIndex === index + 1)
   if (gap !== undefined)
     return `${partition}: ${describeGap(gap)}, and some may be older than the chosen time`
+  const undatedIndex = history.undated?.firstIndex ?? Infinity
   const late = history.lateRanges.findLast(
-    ({ firstIndex, lastIndex }) => firstIndex <= index + 1 && index < lastIndex,
+    ({ firstIndex, lastIndex }) => firstIndex <= undatedIndex && undatedIndex <= lastIndex,
   )
   if (late === undefined || storedMs === null || atMs - storedMs <= late.lagMs) return null
   return `${partition}: entries ${index + 1} to ${late.lastIndex} were uploaded late by a node that does not know when they were written, and may be up to ${Math.ceil((atMs - storedMs) / 1000)} s older than the chosen time`

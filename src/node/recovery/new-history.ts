@@ -36,7 +36,10 @@ export interface NewHistory<Staged> {
   /** Ends the old history. Nothing has changed before this is called. */
   end(staged: Staged): Promise<OldHistory>
   /** Runs the exchange of the directories while the partition is closed. A stopped node needs none. */
-  whileClosed?(exchange: () => Promise<void>): Promise<void>
+  whileClosed?(
+    exchange: () => Promise<void>,
+    begun: Pick<BegunHistory<Staged>, 'old' | 'forced'>,
+  ): Promise<void>
 }
 
 interface BegunHistory<Staged> {
@@ -84,7 +87,7 @@ export function beginHistory<Staged>(steps: NewHistory<Staged>): Promise<BegunHi
       })
       aside = await swapIn(dataDir, partition, directory)
     }
-    await (steps.whileClosed?.(exchange) ?? exchange())
+    await (steps.whileClosed?.(exchange, { old, forced }) ?? exchange())
     return { staged, old, forced, aside }
   })
 }

@@ -9,6 +9,7 @@ import { isHeldBy } from '../../control-plane/wanted-members.js'
 import { verifyDirectory } from '../../wal/inspect.js'
 import { keysOf, refuseUnknown } from '../../options/check.js'
 import { hasRollbackFile, readRollbackFile } from '../replicas/rollback-file.js'
+import { checkCoverage } from './backup-coverage.js'
 import { findRollback, previewOf } from './find-backup.js'
 import type { FoundBackup } from './find-backup.js'
 import { forceRecovery } from './force-recovery.js'
@@ -73,7 +74,10 @@ export async function replaceFromBackup(options: ReplaceOptions): Promise<Replac
   const { to, partition, keys } = options
   const { cluster, replica } = await inspectMember(options)
   const directory = path.join(to, partition)
-  const found = await findRollback(options)
+  const found = await checkCoverage(await findRollback(options), options, {
+    leader: undefined,
+    directory,
+  })
   const old = await oldHistoryOf(options, found)
   await options.confirm?.(previewOf(found, old.lastIndex))
   const { staged, aside } = await beginHistory({

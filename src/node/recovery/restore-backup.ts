@@ -27,7 +27,7 @@ import type { FrameBatch, ReplicaLog } from '../../wal/replica-log.js'
 import { keysOf, warnUnknown } from '../../options/check.js'
 import { prepareDataDirectory } from '../common/data-directory.js'
 import { withDirectoryOwner } from './directory-owner.js'
-import { findBackup } from './find-backup.js'
+import { findBackup, findClone } from './find-backup.js'
 import type { FoundBackup } from './find-backup.js'
 import { forceRecovery } from './force-recovery.js'
 import type { LedgerCodec } from './ledger-codec.js'
@@ -128,8 +128,7 @@ export async function restoreTo(
   identity: LogIdentity,
   { found, ledgerCodec }: { readonly found?: FoundBackup; readonly ledgerCodec?: LedgerCodec } = {},
 ): Promise<RestoredPartition> {
-  const { plan, retained, backup, lastIndexOfBackup, warnings } =
-    found ?? (await findBackup(source))
+  const { plan, retained, backup, lastIndexOfBackup, warnings } = found ?? (await findClone(source))
   await prepareDataDirectory(directory)
   const place = { directory, identity, source, ledgerCodec }
   if (plan.snapshot !== null) await restoreSnapshot(plan.snapshot, backup, place)

@@ -5,7 +5,7 @@ import path from 'node:path'
 import { ClustorError } from '../../base/errors.js'
 import { readName } from '../../config/settings.js'
 import { openArchive } from '../../snapshot/backup/archive.js'
-import { partitionsOf, readHistories } from '../../snapshot/backup/histories.js'
+import { partitionsOf } from '../../snapshot/backup/histories.js'
 import type { History } from '../../snapshot/backup/histories.js'
 import { controlName, isBackupDamage } from '../../snapshot/backup/partition-backup.js'
 import { prepareDataDirectory } from '../common/data-directory.js'
@@ -14,6 +14,7 @@ import { keysOf, warnUnknown } from '../../options/check.js'
 import { planCluster } from './cluster-plan.js'
 import type { ClusterBackup, ClusterPlan, ClusterTarget } from './cluster-plan.js'
 import { replayControl } from './control-backup.js'
+import { readHistoriesAt } from './dated-histories.js'
 import { withDirectoryOwner } from './directory-owner.js'
 import { assertMissing, restoreBackup } from './restore-backup.js'
 import type { RestoredPartition, RestoreOptions } from './restore-backup.js'
@@ -116,7 +117,7 @@ async function readClusterBackup(options: RestoreClusterOptions): Promise<Cluste
   const { from, cluster, keys, signal, atMs } = options
   const archive = await openArchive(from)
   const read = (partition: string): Promise<readonly History[]> =>
-    readHistories({ archive, owner: { cluster, partition }, keys: () => keys, signal })
+    readHistoriesAt({ archive, owner: { cluster, partition }, keys: () => keys, signal }, atMs)
   const names =
     options.partition === undefined
       ? (await partitionsOf(archive, signal))

@@ -13,9 +13,11 @@ import type {
 } from '../../control-plane/administration.js'
 import type { ControlNode } from '../../control-plane/control-state.js'
 import { codeOf } from '../../machine/definition.js'
+import { unlessAborted } from '../../replica/snapshots/unless-aborted.js'
 import { readInteger, readText } from '../../transport/wire/control-codec.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { PeerHandlers } from '../common/peer-calls.js'
+import type { RequestNotes } from '../common/request-notes.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
 import { firstEpoch } from '../members/log-epoch.js'
 import type { PeerNetwork } from '../members/peer-network.js'
@@ -23,11 +25,15 @@ import type { HostedReplica, PartitionHost } from '../partitions/partition-host.
 import type { Creation } from '../replicas/copies.js'
 import { inspectSurvivor } from '../replicas/survivor.js'
 import { offlineRollbackHandlers } from './accept-rollback.js'
+import { checkCoverage } from './backup-coverage.js'
+import type { LeaderCut } from './backup-coverage.js'
 import { findRollback, previewOf } from './find-backup.js'
 import type { FoundBackup } from './find-backup.js'
 import { beginHistory } from './new-history.js'
 import { restoreTo } from './restore-backup.js'
 import type { RestoreSource } from './restore-backup.js'
+import { RollbackClaim } from './rollback-claim.js'
+import type { CurrentHistory } from './rollback-claim.js'
 import { assertRunnable } from './trial-run.js'
 
 export interface RollbackPorts extends Pick<PeerNetwork, 'callReplica' | 'isConnected'> {
@@ -46,6 +52,8 @@ export interface RollbackPlan extends Creation {
   readonly holders: readonly Pick<ControlNode, 'node' | 'replica'>[]
   /** How many of them are to vote. */
   readonly voterCount: number
+  /** Whether the gate `exact-recovery` is open, so that the leader updates the backup first. */
+  readonly asksLeader: boolean
 }
 
 /** What one holder answers. */
@@ -55,6 +63,8 @@ interface Position {
   readonly lastIndex: number
   /** Of its configuration; none unless its replica runs on a complete log. */
   readonly voterSets: readonly (readonly ReplicaId[])[]
+  /** From a leader that was asked about a time. */
+  readonly cut?: LeaderCut
 }
 
 interface Round {
@@ -63,7 +73,18 @@ interface Round {
   readonly failures: readonly string[]
 }
 
+interface Attempt {
+  readonly source: RestoreSource
+  readonly found: FoundBackup
+  readonly claim: RollbackClaim
+  /** The epoch that it ends. */
+  readonly epoch: number
+}
+
 const askTimeoutMs = 10_000
+/** Together, these leave a leader time to answer. */
+const electionMs = 3_000
+const uploadTimeoutMs = 6_000
 const lookMs = 50
 /** A rollback that has its majority waits for the other connected holders for as long again, and this much more. */
 const stragglerMs = 30_000
@@ -85,7 +106,11 @@ export class Rollbacks {
       })
     return {
       ...offlineRollbackHandlers(this.#ports.host, this.#ports.config.dataDir),
-      epoch: (request) => Promise.resolve({ ...this.#positionOf(replicaOf(request)) }),
+      epoch: async (request) => {
+        const { atMs } = request
+        const cut = typeof atMs === 'number' ? await this.#cutAt(replicaOf(request), atMs) : null
+        return { ...this.#positionOf(replicaOf(request)), ...(cut && { cut }) }
+      },
       'leave-epoch': async (request) => ({
         ...(await this.#leave(replicaOf(request), readInteger(request, 'epoch'))),
       }),
@@ -93,7 +118,11 @@ export class Rollbacks {
   }
 
   /** To be called on a node that holds the partition, whose copy then becomes the only voter of a new epoch. */
-  run(plan: RollbackPlan, request: RollbackRequest): Promise<RolledBack> {
+  run(
+    plan: RollbackPlan,
+    request: RollbackRequest,
+    notes: RequestNotes | null,
+  ): Promise<RolledBack> {
     const { name } = plan
     const key = request.idempotencyKey ?? Symbol()
     const earlier = this.#runs.get(name)
@@ -102,7 +131,8 @@ export class Rollbacks {
       const message = `another rollback of ${name} is running on ${this.#ports.config.nodeId}`
       throw new ClustorError('ERR_MEMBERSHIP_REFUSED', message, { fields: { partition: name } })
     }
-    const run = { key, done: this.#rollBack(plan, request), isOver: false }
+    const claim = new RollbackClaim(name, notes, request.endsEpoch)
+    const run = { key, done: this.#runOnce(plan, request, claim).catch(asRefusal), isOver: false }
     this.#runs.set(name, run)
     run.done.then(
       () => (run.isOver = true),
@@ -115,18 +145,20 @@ export class Rollbacks {
    *  @throws ERR_TIMEOUT; ERR_CLOSED when the node closes. */
   async untilReplicated(
     { name, voterCount, holders }: RollbackPlan,
+    { epoch, index }: RolledBack,
     timeoutMs: number,
   ): Promise<void> {
     const { host, members, isConnected, signal } = this.#ports
     const wanted = Math.min(voterCount, holders.length)
     const startMs = performance.now()
-    let restoredIndex: number | undefined
     let endMs = startMs + timeoutMs
     while (!signal.aborted) {
       const status = host.get(name)?.status()
-      restoredIndex ??= status?.lastIndex
       // The restored snapshot and log begin with the voters of the old history.
-      const isReplaying = status === undefined || status.appliedIndex < (restoredIndex ?? 0)
+      const isReplaying =
+        status === undefined ||
+        status.appliedIndex <= index ||
+        (host.historyOf(name)?.epoch ?? 0) < epoch
       const count = isReplaying ? 1 : status.configuration.incoming.length
       const hasMajority = 2 * count > wanted
       if (hasMajority) endMs = Math.min(endMs, 2 * performance.now() - startMs + stragglerMs)
@@ -154,18 +186,87 @@ export class Rollbacks {
 
   /** Changes nothing, and works on any node. */
   async preview(plan: RollbackPlan, request: RollbackRequest): Promise<RollbackPreview> {
-    const found = await findRollback(this.#sourceOf(plan, request))
-    return previewOf(found, lastIndexOf(found, await this.#askHolders(plan, { call: 'epoch' })))
+    const source = this.#sourceOf(plan, request)
+    const round = await this.#askPositions(plan, source)
+    const found = await this.#find(source, round).catch(asRefusal)
+    const { epoch, namedEpoch } = currentOf(plan, round)
+    return {
+      ...previewOf(found, lastIndexOf(found, round)),
+      ...(this.#isEnough(plan, epoch, round) && { endsEpoch: namedEpoch }),
+    }
   }
 
-  async #rollBack(plan: RollbackPlan, request: RollbackRequest): Promise<RolledBack> {
-    const { config, members, machines, signal } = this.#ports
+  async #runOnce(
+    plan: RollbackPlan,
+    request: RollbackRequest,
+    claim: RollbackClaim,
+  ): Promise<RolledBack> {
     const source = this.#sourceOf(plan, request)
+    const before = await this.#askPositions(plan, source)
+    const current = currentOf(plan, before)
+    const earlier = await claim.earlierResult(current)
+    if (earlier !== undefined) return earlier
+    if (!this.#isEnough(plan, current.epoch, before)) {
+      throw (claim.hasOtherAttempt ? undecided : unreachable)(plan.name, before)
+    }
+    await claim.assertMayEnd(current)
+    const found = await this.#find(source, before)
+    try {
+      const result = await this.#rollBack(plan, { source, found, claim, epoch: current.epoch })
+      await claim.noteResult(result)
+      return result
+    } catch (error) {
+      if (!(error instanceof ClustorError) || error.code !== 'ERR_MEMBERSHIP_REFUSED') throw error
+      // Another attempt of the same request may have overtaken this one.
+      const after = await this.#askHolders(plan, { call: 'epoch' })
+      const result = await claim.earlierResult(currentOf(plan, after))
+      if (result === undefined) throw error
+      return result
+    }
+  }
+
+  async #find(source: RestoreSource, { positions }: Round): Promise<FoundBackup> {
+    const cuts = [...positions.values()].flatMap(({ cut }) => cut ?? [])
+    // A deposed leader may have answered too.
+    const [leader] = cuts.sort((a, b) => b.epoch - a.epoch || b.index - a.index)
+    const directory = path.join(this.#ports.config.dataDir, source.partition)
+    return checkCoverage(await findRollback(source), source, { leader, directory })
+  }
+
+  /** On the leader, uploads the log and finds the last entry of a time. @returns null elsewhere, or if that fails. */
+  async #cutAt({ spec, running }: HostedReplica, atMs: number): Promise<LeaderCut | null> {
+    if (running === undefined) return null
+    const { replica } = running
+    const electionEndsMs = performance.now() + electionMs
+    while (
+      !replica.isStopped &&
+      replica.status().leader === null &&
+      performance.now() < electionEndsMs
+    )
+      await pause(lookMs)
+    if (replica.status().role !== 'leader') return null
+    const find = async (): Promise<LeaderCut> => {
+      await replica.snapshots.backUpLog()
+      const { backup, plan } = await findRollback(
+        this.#sourceOf(spec, { partition: spec.name, atMs }),
+      )
+      return { node: this.#ports.config.nodeId, epoch: backup.line.epoch, index: plan.index }
+    }
+    return unlessAborted(find(), AbortSignal.timeout(uploadTimeoutMs)).catch(() => null)
+  }
+
+  async #rollBack(
+    plan: RollbackPlan,
+    { source, found, claim, epoch }: Attempt,
+  ): Promise<RolledBack> {
+    const { config, members, machines, signal } = this.#ports
     const { cluster, partition, keys } = source
-    const before = await this.#askHolders(plan, { call: 'epoch' })
-    const epoch = Math.max(...[...before.positions.values()].map((position) => position.epoch))
-    if (!this.#isEnough(plan, epoch, before)) throw unreachable(partition, before)
-    const found = await findRollback(source)
+    const resultOf = (lastIndex: number, newEpoch: number): RolledBack => ({
+      ...previewOf(found, lastIndex),
+      endsEpoch: epoch,
+      node: config.nodeId,
+      epoch: newEpoch,
+    })
     const { old, forced } = await beginHistory({
       dataDir: config.dataDir,
       partition,
@@ -183,18 +284,20 @@ export class Rollbacks {
         if (code !== undefined) await assertRunnable(staged, code, { keys, signal })
       },
       end: async () => {
+        await claim.noteLeaving(epoch)
         const left = await this.#askHolders(plan, { call: 'leave-epoch', epoch })
         if (!this.#isEnough(plan, epoch, left)) throw interrupted(partition, left)
         return { epoch, lastIndex: lastIndexOf(found, left) }
       },
-      whileClosed: async (exchange) => {
+      whileClosed: async (exchange, begun) => {
+        await claim.noteBeginning(resultOf(begun.old.lastIndex, begun.forced.epoch))
         const replica = this.#replica(plan)
         if (this.#positionOf(replica).epoch !== epoch + 1) throw overtaken(partition)
         replica.restart(exchange)
         await replica.opened()
       },
     })
-    return { ...previewOf(found, old.lastIndex), node: config.nodeId, epoch: forced.epoch }
+    return resultOf(old.lastIndex, forced.epoch)
   }
 
   #sourceOf(
@@ -205,6 +308,11 @@ export class Rollbacks {
     const { cluster, nodeId, backupTo: from } = config
     if (from === null) throw noBackup(nodeId)
     return { from, cluster, partition, created, index, atMs, retainLogMs, keys: host.keys, signal }
+  }
+
+  #askPositions(plan: RollbackPlan, { index, atMs }: RestoreSource): Promise<Round> {
+    const isByTime = plan.asksLeader && index === undefined
+    return this.#askHolders(plan, { call: 'epoch', ...(isByTime && { atMs }) })
   }
 
   async #askHolders({ name, created, holders }: RollbackPlan, call: ControlMap): Promise<Round> {
@@ -281,6 +389,26 @@ export class Rollbacks {
 const lastIndexOf = ({ lastIndexOfBackup }: FoundBackup, { positions }: Round): number =>
   Math.max(lastIndexOfBackup, ...[...positions.values()].map(({ lastIndex }) => lastIndex))
 
+function currentOf({ created }: Creation, round: Round): CurrentHistory {
+  const positions = [...round.positions.values()]
+  const epoch = Math.max(0, ...positions.map((position) => position.epoch))
+  const isRunning = positions.some((each) => each.epoch === epoch && each.voterSets.length > 0)
+  const hasMajority = ({ epoch: own, voterSets }: Position): boolean =>
+    voterSets.some(
+      (ids) => 2 * ids.filter((id) => round.positions.get(id)?.epoch === own).length > ids.length,
+    )
+  // A node with an unfinished offline rollback reports its new epoch, but does not answer while it retries.
+  const serving = isRunning ? undefined : positions.find(hasMajority)
+  return { created, epoch, namedEpoch: serving?.epoch ?? epoch, isRunning }
+}
+
+/** A client takes a fault for that of the node, and would repeat the rollback on the others until its deadline. */
+function asRefusal(cause: unknown): never {
+  if (!(cause instanceof ClustorError) || cause.effect !== 'fault') throw cause
+  const { code, message, outcome, fields } = cause
+  throw new ClustorError(code, message, { cause, outcome, fields: { ...fields, lasting: true } })
+}
+
 const noBackup = (node: string): ClustorError =>
   new ClustorError(
     'ERR_INVALID_ARGUMENT',
@@ -299,6 +427,13 @@ const unreachable = (partition: string, { failures }: Round): ClustorError =>
     'ERR_MEMBERSHIP_REFUSED',
     `${partition} was not rolled back, because too few of its nodes answer (${failures.join('; ')}). Start them; if they are permanently lost, use clustor backup restore --as replace`,
     { fields: { partition } },
+  )
+
+const undecided = (partition: string, { failures }: Round): ClustorError =>
+  new ClustorError(
+    'ERR_MEMBERSHIP_REFUSED',
+    `an earlier attempt of this rollback of ${partition} may still complete, and too few of its nodes answer (${failures.join('; ')}). Start them, and repeat the rollback if the partition does not serve the restored data`,
+    { outcome: 'unknown', fields: { partition } },
   )
 
 const interrupted = (partition: string, { failures }: Round): ClustorError =>

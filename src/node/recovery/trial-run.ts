@@ -51,7 +51,8 @@ export async function assertRunnable(
 
 /** Every replica would be disputed, and none would hold the state that answered the callers. */
 function assertSameResults({ checks, database, metadata }: TypedMachine): void {
-  if (!checks.isDisputed || metadata.dispute.conflict === null) return
+  const { conflict } = metadata.dispute
+  if (!checks.isDisputed || conflict === null || conflict.isSettled === true) return
   const hint = database === null ? '; checkResults: false accepts the new results' : ''
   throw new ClustorError('ERR_APPLY_FAULT', describeDispute(metadata.dispute) + hint)
 }

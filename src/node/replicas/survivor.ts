@@ -133,7 +133,7 @@ async function snapshotTermOf(directory: string): Promise<Term> {
 }
 
 /** The payload of an entry, without opening the log. */
-async function payloadAt(
+export async function payloadAt(
   directory: string,
   index: LogIndex,
   options: InspectOptions,

@@ -9,23 +9,22 @@ import type { LogPiece } from '../../snapshot/backup/catalogue.js'
 import { describeGap, isBridged, unrecordedGaps } from '../../snapshot/backup/gaps.js'
 import type { IndexRange } from '../../snapshot/backup/gaps.js'
 import { foreignBackup } from '../../snapshot/backup/partition-backup.js'
-import type { LineListing, PartitionBackup } from '../../snapshot/backup/partition-backup.js'
+import type { LineListing } from '../../snapshot/backup/partition-backup.js'
 import { refillTime, UploadClock } from '../../snapshot/backup/upload-times.js'
 import { countProgress } from '../../snapshot/progress.js'
 import type { Progress } from '../../snapshot/progress.js'
-import type { SnapshotStore } from '../../snapshot/snapshot-store.js'
 import { sliceBatch } from '../../wal/frames.js'
 import type { FrameBatch } from '../../wal/replica-log.js'
 import { asClustorError } from '../stop-errors.js'
 import { AppliedTimes } from './applied-times.js'
 import type { ReplicaPosition } from './applied-times.js'
-import type { StateCopies } from './state-copies.js'
+import { assertLeader, BaseUploader } from './base-uploader.js'
+import type { BaseParts } from './base-uploader.js'
+import type { WriteTimes } from './write-times.js'
 
 /** What a shipper needs of its replica. */
-export interface BackupParts extends ReplicaPosition {
-  readonly backup: PartitionBackup
-  readonly store: SnapshotStore
-  readonly copies: () => StateCopies
+export interface BackupParts extends ReplicaPosition, BaseParts {
+  readonly writeTimes: WriteTimes | undefined
   /** The first entry that the log has. */
   firstIndex(): LogIndex
   read(firstIndex: LogIndex, lastIndex: LogIndex, bytesMax: number): Promise<FrameBatch>
@@ -43,14 +42,16 @@ export interface BackupStatus {
   readonly lastError: string | null
 }
 
+type Upload = 'log' | 'base'
+
 /** Frames of one object, before compression. */
 const pieceBytesMax = 8 * 1024 * 1024
 /** The listing is checked every few rounds, and less often the more objects it has. */
 const audit = { roundsMin: 3, objectsPerRound: 500 }
-/** A machine that keeps its own files is copied this often, which bounds the log that a restore replays. */
-const baseIntervalMs = 24 * 3_600_000
 /** How long a requested backup waits for the entries in the leader's log to be applied. */
 const applyWait = { pauseMs: 10, pausesMax: 500 }
+/** The same for a copy of the state. */
+const copyWait = { pauseMs: 500, pausesMax: 120 }
 
 /** Brings the snapshots and the log of a partition into a backup, while its replica leads. */
 export class BackupShipper {
@@ -59,22 +60,20 @@ export class BackupShipper {
   readonly #closing = new AbortController()
   readonly #clock: UploadClock
   readonly #applied: AppliedTimes
+  readonly #base: BaseUploader
   #shippedIndex: LogIndex | null = null
   #roundsUntilAudit = 0
-  /** The last entry of the newest snapshot that is there. */
-  #snapshotIndex = 0
-  /** About when it was taken, by the wall clock; 0 without one. */
-  #snapshotMs = 0
   /** The last entry without which the backup is not whole; null when it is. */
   #wholeAt: LogIndex | null = null
   #shipping: Promise<void> | null = null
   #progress: Progress | null = null
   #nextMs = 0
-  #lastError: ClustorError | null = null
+  readonly #errors: Record<Upload, ClustorError | null> = { log: null, base: null }
 
   constructor(parts: BackupParts, lagMs: number) {
     this.#parts = { ...parts, backup: parts.backup.until(this.#closing.signal) }
     this.#lagMs = lagMs
+    this.#base = new BaseUploader(this.#parts)
     this.#applied = new AppliedTimes(lagMs, parts.lastIndex())
     this.#clock = new UploadClock({
       wallMs: () => parts.store.nowMs(),
@@ -91,61 +90,100 @@ export class BackupShipper {
     return this.#parts.isLeader() && this.#parts.backup.isEnabled
   }
 
+  get #lastError(): ClustorError | null {
+    return this.#errors.log ?? this.#errors.base
+  }
+
   status(): BackupStatus {
     const lastError = this.#lastError?.message ?? null
-    return { index: this.#shippedIndex, progress: this.#progress, lastError }
+    return { index: this.#shippedIndex, progress: this.#base.progress ?? this.#progress, lastError }
   }
 
   tick(nowMs: number): void {
     this.#applied.observe(this.#parts, performance.now())
+    this.#base.tick()
     if (this.#shipping !== null) return
     if (!this.#parts.isLeader()) {
       // Another leader ships meanwhile: what is there is looked up again.
       this.#shippedIndex = null
       this.#wholeAt = null
-      this.#lastError = null
+      this.#errors.log = null
+      this.#errors.base = null
     }
     if (nowMs < this.#nextMs) return
     this.#nextMs = nowMs + this.#lagMs
+    if (!this.#isActive) return
     // The status tells a failure; the next round tries again.
-    if (this.#isActive) this.#run(() => this.#round()).catch(() => undefined)
+    this.#run(() => this.#round())
+      .then(() => (this.#base.isRunning ? undefined : this.#updateBase()))
+      .catch(() => undefined)
   }
 
   /** Ships everything that is applied now, and checks that the backup can be restored up to there.
    *  @throws ERR_NOT_LEADER, ERR_BACKUP_FOREIGN, ERR_BACKUP_UNAVAILABLE, ERR_BACKUP_INCOMPLETE; ERR_GATE_CLOSED for `_control`
    *  before its gate is open. */
   async ship(): Promise<BackupStatus> {
+    await this.shipLog()
+    for (let pauses = 0; !(await this.#updateBase()); pauses++) {
+      if (pauses === copyWait.pausesMax)
+        throw incomplete(
+          'the backup needs a new copy of the state, which waits for a transfer to a peer; try again',
+        )
+      await pause(copyWait.pauseMs)
+    }
+    await this.#runNext(() => this.#assertRestorable())
+    return this.status()
+  }
+
+  /** Ships the entries that are applied now. @throws as `ship`. */
+  async shipLog(): Promise<void> {
     if (!this.#parts.backup.isEnabled) throw gateClosed()
     await this.#awaitApplied()
-    // A round that is under way may end before what is applied now.
-    while (this.#shipping !== null) await this.#shipping.catch(() => undefined)
-    this.#assertLeader()
-    await this.#run(async () => {
+    await this.#runNext(async () => {
       this.#roundsUntilAudit = 0
       await this.#round()
-      if (this.#wholeAt !== null) {
-        await this.#awaitApplied()
-        await this.#round()
-      }
-      await this.#assertRestorable()
+      if (this.#wholeAt === null) return
+      await this.#awaitApplied()
+      await this.#round()
     })
-    return this.status()
   }
 
   async close(): Promise<void> {
     this.#closing.abort(new ClustorError('ERR_CLOSED', 'the partition was closed'))
     await this.#shipping?.catch(() => undefined)
+    await this.#base.close()
+  }
+
+  /** @returns false if a transfer to a peer has delayed or replaced the copy, which is no fault of the backup. */
+  async #updateBase(): Promise<boolean> {
+    try {
+      this.#closing.signal.throwIfAborted()
+      await this.#base.update()
+      this.#errors.base = null
+      return true
+    } catch (error) {
+      const failure = asClustorError(error)
+      if (failure.code === 'ERR_BUSY' || failure.code === 'ERR_ABORTED') return false
+      throw this.#report('base', failure)
+    }
+  }
+
+  /** Waits for the round that is under way, which may end before what is applied now. */
+  async #runNext(work: () => Promise<void>): Promise<void> {
+    while (this.#shipping !== null) await this.#shipping.catch(() => undefined)
+    assertLeader(this.#parts)
+    await this.#run(work)
   }
 
   /** A new leader may not have applied all acknowledged entries yet. */
   async #awaitApplied(): Promise<void> {
-    this.#assertLeader()
+    assertLeader(this.#parts)
     const wanted = this.#parts.lastIndex()
     for (let pauses = 0; pauses < applyWait.pausesMax; pauses++) {
       if (this.#parts.appliedIndex() >= wanted) return
       await pause(applyWait.pauseMs)
       this.#closing.signal.throwIfAborted()
-      this.#assertLeader()
+      assertLeader(this.#parts)
     }
   }
 
@@ -153,12 +191,12 @@ export class BackupShipper {
     this.#shipping = work()
       .then(
         () => {
-          this.#lastError = null
+          this.#errors.log = null
         },
         (error: unknown) => {
           // A failed round may have left a repair unfinished.
           this.#roundsUntilAudit = 0
-          throw this.#report(asClustorError(error))
+          throw this.#report('log', asClustorError(error))
         },
       )
       .finally(() => {
@@ -168,10 +206,10 @@ export class BackupShipper {
     return this.#shipping
   }
 
-  #report(failure: ClustorError): ClustorError {
+  #report(upload: Upload, failure: ClustorError): ClustorError {
     const isInterrupted = this.#closing.signal.aborted || !this.#parts.isLeader()
     const isNews = failure.code !== this.#lastError?.code
-    this.#lastError = failure
+    this.#errors[upload] = failure
     if (isNews && !isInterrupted) this.#parts.onFailed(failure)
     return failure
   }
@@ -184,19 +222,17 @@ export class BackupShipper {
     const wasReplaced = (isDue || hasNews) && (await backup.hasLostClaim())
     await backup.claim()
     if (shipped === null || isDue || wasReplaced) shipped = await this.#audit()
-    // The log comes first, for a snapshot takes long, unless only the snapshot has what is missing.
-    if (shipped + 1 < this.#parts.firstIndex()) await this.#shipSnapshot()
+    // Entries after a gap cannot be restored until a snapshot covers it, so only then does the log wait for one.
+    if (shipped + 1 < this.#parts.firstIndex())
+      await this.#base.upload(this.#parts.firstIndex() - 1)
     await this.#shipLog(shipped)
-    const { store } = this.#parts
-    const isBaseOld = store.nowMs() - this.#snapshotMs >= baseIntervalMs
-    if (isBaseOld || store.newest?.hasMachineState === true) await this.#shipSnapshot()
     await this.#markWhole()
   }
 
   /** Lists the backup and repairs what is missing before its last entry. @returns that entry. */
   async #audit(): Promise<LogIndex> {
-    const listing = await this.#parts.backup.catalogue()
-    const { pieces, snapshots, brokenSnapshots, wholeMs, keys } = listing
+    const listing = await this.#base.list(() => this.#parts.backup.catalogue())
+    const { pieces, brokenSnapshots, wholeMs, keys } = listing
     const last = asIndex(lastIndexOf(pieces))
     const piece = pieces.find(({ lastIndex }) => lastIndex === last)
     if (piece !== undefined && last !== this.#shippedIndex && (await this.#contradictsLog(piece))) {
@@ -204,21 +240,18 @@ export class BackupShipper {
       throw foreignBackup(this.#parts.backup.owner, why)
     }
     this.#wholeAt = wholeMs === null ? (this.#wholeAt ?? this.#parts.lastIndex()) : null
-    this.#snapshotIndex = snapshots.at(-1)?.index ?? 0
-    const following = pieces.find(({ lastIndex }) => lastIndex >= this.#snapshotIndex)
-    this.#snapshotMs =
-      snapshots.length === 0 ? 0 : (following?.storedMs ?? this.#parts.store.nowMs())
     this.#clock.noteStored(pieces)
     const gaps = unrecordedGaps(listing).filter((gap) => this.#needsRepair(gap, listing))
     const lost = { firstIndex: last + 1, lastIndex: this.#shippedIndex ?? 0 }
-    const isCut = lost.lastIndex > Math.max(last, this.#snapshotIndex)
+    const isCut = lost.lastIndex > Math.max(last, this.#base.index)
     const [damage] = [
       ...[...gaps, ...(isCut ? [lost] : [])].map(describeGap),
-      ...brokenSnapshots.flatMap((each) => (each.index > this.#snapshotIndex ? each.damage : [])),
+      ...brokenSnapshots.flatMap((each) => (each.index > this.#base.index ? each.damage : [])),
     ]
     if (damage !== undefined) {
       this.#shippedIndex = null
-      if (this.#lastError === null) this.#report(incomplete(`${damage}; the leader repairs it`))
+      if (this.#lastError === null)
+        this.#report('log', incomplete(`${damage}; the leader repairs it`))
     }
     await this.#repair(gaps, listing)
     this.#roundsUntilAudit = Math.max(audit.roundsMin, keys.length / audit.objectsPerRound)
@@ -246,7 +279,7 @@ export class BackupShipper {
         next = asIndex(range.lastIndex + 1)
       }
       if (firstIndex === gap.firstIndex) continue
-      await this.#shipSnapshot()
+      await this.#base.upload(Math.min(gap.lastIndex, firstIndex - 1))
       await backup.recordGap({ ...gap, lastIndex: Math.min(gap.lastIndex, firstIndex - 1) })
     }
   }
@@ -273,32 +306,11 @@ export class BackupShipper {
     return stored !== null && Buffer.compare(sliceBatch(stored, index, 1).bytes, own.bytes) !== 0
   }
 
-  async #shipSnapshot(): Promise<void> {
-    const { backup, store } = this.#parts
-    const { newest: found } = store
-    // Another member's snapshot of the same entry has other bytes, and must not be written over.
-    if (found === null || found.index <= this.#snapshotIndex) return
-    const copies = this.#parts.copies()
-    const newest = copies.available ?? (await copies.make())
-    if (newest.index <= this.#snapshotIndex) return
-    const release = copies.retain(newest)
-    try {
-      await backup.putSnapshot(newest, this.#count('shipping the snapshot', 'bytes', newest.bytes))
-      this.#snapshotIndex = newest.index
-      this.#snapshotMs = store.nowMs()
-    } catch (error) {
-      if (asClustorError(error).code === 'ERR_SNAPSHOT_CORRUPT') copies.noteDamage(newest)
-      throw error
-    } finally {
-      release()
-    }
-  }
-
   async #shipLog(shipped: LogIndex): Promise<void> {
     const { backup } = this.#parts
     const last = this.#parts.appliedIndex()
     // What was cut before it was shipped is in the snapshot that is there.
-    const firstIndex = Math.min(this.#parts.firstIndex(), this.#snapshotIndex + 1)
+    const firstIndex = Math.min(this.#parts.firstIndex(), this.#base.index + 1)
     let next = asIndex(Math.max(shipped + 1, firstIndex))
     if (shipped > 0 && next > shipped + 1) {
       await backup.recordGap({ firstIndex: shipped + 1, lastIndex: next - 1 })
@@ -311,7 +323,9 @@ export class BackupShipper {
       const end = asIndex(Math.min(last, overdue?.index ?? last))
       const { range, bytes } = await this.#parts.read(next, end, pieceBytesMax)
       const ageMs = overdue === null ? 0 : performance.now() - overdue.atMs
-      await backup.putLog(range, bytes, this.#clock.next(ageMs))
+      const dated = { ...range, firstIndex: Math.max(next, this.#applied.undatedIndex + 1) }
+      const times = this.#parts.writeTimes?.take(dated, this.#clock.aheadMs())
+      await backup.putLog(range, bytes, this.#clock.next(ageMs), times)
       this.#shippedIndex = range.lastIndex
       count(range.lastIndex - next + 1)
       next = asIndex(range.lastIndex + 1)
@@ -337,13 +351,8 @@ export class BackupShipper {
   #count(step: string, unit: Progress['unit'], total: number): (more: number) => void {
     return countProgress({ step, unit, total }, (progress) => {
       this.#progress = progress
-      this.#assertLeader()
+      assertLeader(this.#parts)
     })
-  }
-
-  #assertLeader(): void {
-    if (this.#parts.isLeader()) return
-    throw new ClustorError('ERR_NOT_LEADER', 'only the leader of the partition can back it up')
   }
 
   async #markWhole(): Promise<void> {

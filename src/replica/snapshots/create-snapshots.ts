@@ -46,18 +46,21 @@ export function createSnapshots<Machine extends StateMachine>(
 }
 
 function createShipper<Machine extends StateMachine>(
-  { backup, onBackupFailed, snapshots: store, log, settings }: ReplicaOptions<Machine>,
+  options: ReplicaOptions<Machine>,
   {
     applier,
     loop,
     copies,
   }: Pick<BackupParts, 'copies'> & { readonly applier: Applier; readonly loop: ReplicaLoop },
 ): BackupShipper | null {
+  const { backup, onBackupFailed, snapshots: store, log, settings, writeTimes } = options
   if (backup === undefined || store === undefined) return null
   const parts: BackupParts = {
     backup,
     store,
     copies,
+    writeTimes,
+    verdictIndex: () => options.verdictIndex?.() ?? 0,
     hasLeader: () => loop.hasLeader,
     isLeader: () => loop.role === 'leader',
     appliedIndex: () => applier.appliedIndex,

@@ -129,6 +129,7 @@ export class Snapshots {
       stream: (ended) =>
         this.exclusively((signal) => this.#stream(AbortSignal.any([signal, ended]))),
       store: () => this.copy(),
+      renew: () => this.create(),
     })
     this.transfers = new SnapshotTransfers(parts.store, parts.settings, ports, this.copies)
     const diskState = (): DiskState => this.#diskState
@@ -228,6 +229,11 @@ export class Snapshots {
       'ERR_INVALID_ARGUMENT',
       'no backup is configured on this node: set backupTo',
     )
+  }
+
+  /** @internal As `backUp`, without waiting for a snapshot. */
+  async backUpLog(): Promise<void> {
+    await this.#shipper?.shipLog()
   }
 
   /** Summarizes the snapshots on disk, newest first, omitting those with an invalid manifest. */

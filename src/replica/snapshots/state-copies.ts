@@ -1,4 +1,5 @@
 import type { PinnedState } from '../../apply/pinned-state.js'
+import { ClustorError } from '../../base/errors.js'
 import type { SnapshotStore } from '../../snapshot/snapshot-store.js'
 import type { StoredSnapshot } from '../../snapshot/stored-snapshot.js'
 
@@ -14,6 +15,8 @@ export interface CopyPorts {
   stream(signal: AbortSignal): Promise<StreamedCopy | null>
   /** Takes a snapshot that holds the machine's state. */
   store(): Promise<StoredSnapshot>
+  /** Takes an ordinary snapshot, which supersedes a stored copy. */
+  renew(): Promise<unknown>
 }
 
 interface SharedCopy extends StreamedCopy {
@@ -53,6 +56,19 @@ export class StateCopies {
   /** Resolves with the available copy, or a new one. */
   async make(): Promise<StoredSnapshot> {
     return this.available ?? (this.#making ??= this.#make().finally(() => (this.#making = null)))
+  }
+
+  /** As `make`, for a copy that includes an entry which has been applied. */
+  async makeSince(index: number): Promise<StoredSnapshot> {
+    let copy = await this.make()
+    if (copy.index < index && copy !== this.streamed) {
+      await this.#ports.renew()
+      copy = await this.make()
+    }
+    if (copy.index >= index) return copy
+    // Ending a streamed copy would restart the transfers that read it.
+    const message = `a copy from before entry ${index} is still in use; a newer one follows`
+    throw new ClustorError('ERR_BUSY', message)
   }
 
   /** Keeps a snapshot until the returned function is called. */

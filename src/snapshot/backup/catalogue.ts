@@ -29,7 +29,7 @@ export interface Catalogue {
 export interface RestoreTarget {
   /** The last entry that is wanted. */
   readonly index?: number | undefined
-  /** Entries that were stored until then, milliseconds since 1970. */
+  /** Entries that were written until then, milliseconds since 1970. */
   readonly atMs?: number | undefined
 }
 

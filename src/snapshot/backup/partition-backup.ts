@@ -13,11 +13,14 @@ import { promisify } from 'node:util'
 import { gunzip, gzip } from 'node:zlib'
 
 import { ClustorError } from '../../base/errors.js'
+import { sliceBatch } from '../../wal/frames.js'
 import { decodeFrames } from '../../wal/native-replica-log.js'
 import type { FrameBatch } from '../../wal/replica-log.js'
 import type { KeyRing } from '../../wal/key-ring.js'
 import type { Archive } from './archive.js'
 import type { ArchivedSnapshot, Catalogue, LogPiece } from './catalogue.js'
+import { noTimes, readEntryTimes, withEntryTimes } from './entry-times.js'
+import type { EntryTimes } from './entry-times.js'
 import type { IndexRange } from './gaps.js'
 import { openSealed, sealBytes } from './sealed-bytes.js'
 import { diskFiles } from '../files.js'
@@ -50,6 +53,12 @@ export interface LateRange extends IndexRange {
   readonly lagMs: number
 }
 
+/** The contents of a log object. */
+export interface LogObject {
+  readonly frames: FrameBatch
+  readonly times: EntryTimes
+}
+
 export interface BrokenSnapshot extends ArchivedSnapshot {
   readonly damage: string
 }
@@ -59,6 +68,8 @@ export const controlName = '_control'
 
 /** Manifests that are read at the same time. */
 const readsMax = 16
+/** Chunks that are uploaded at the same time. */
+const uploadsMax = 4
 
 const firstLine: BackupLine = { created: 0, epoch: 1 }
 
@@ -82,6 +93,8 @@ interface BackupOptions extends BackupPlace {
   readonly usesControlBackups?: () => boolean
   /** Whether the gate `guarded-rollbacks` is open. */
   readonly marksLateUploads?: () => boolean
+  /** Whether the gate `exact-recovery` is open. */
+  readonly recordsEntryTimes?: () => boolean
 }
 
 export class PartitionBackup {
@@ -227,13 +240,37 @@ export class PartitionBackup {
   }
 
   /** Stores a snapshot, its manifest last.
-   *  @param onStored hears of each chunk's bytes; what it throws ends the call. @throws ERR_SNAPSHOT_CORRUPT when it has rotted. */
-  async putSnapshot(snapshot: StoredSnapshot, onStored: (bytes: number) => void): Promise<void> {
+   *  @param stored positions of the chunks that an interrupted call has stored; this call adds its own.
+   *  @param onStored gets the bytes that are stored so far; what it throws ends the call.
+   *  @throws ERR_SNAPSHOT_CORRUPT when it has rotted. */
+  async putSnapshot(
+    snapshot: StoredSnapshot,
+    stored: Set<number>,
+    onStored: (bytes: number) => void,
+  ): Promise<void> {
+    const { archive, signal } = this.#options
     const key = `${this.#prefix}snapshots/${snapshot.name}/`
-    for (const [position, { len }] of snapshot.manifest.chunks.entries()) {
-      await this.#put(key + chunkFile(position), await snapshot.verifiedChunk(position))
-      onStored(len)
+    const listed = new Set(stored.size === 0 ? [] : await archive.list(key, signal))
+    const missing = [...snapshot.manifest.chunks.entries()].filter(
+      ([position]) => !stored.has(position) || !listed.has(key + chunkFile(position)),
+    )
+    let storedBytes = missing.reduce((bytes, [, { len }]) => bytes - len, snapshot.bytes)
+    const queue = missing.values()
+    const failures: unknown[] = []
+    const putChunks = async (): Promise<void> => {
+      for (const [position, { len }] of queue) {
+        if (failures.length > 0) return
+        await this.#put(key + chunkFile(position), await snapshot.verifiedChunk(position))
+        stored.add(position)
+        onStored((storedBytes += len))
+      }
     }
+    await Promise.all(
+      Array.from({ length: uploadsMax }, () =>
+        putChunks().catch((error: unknown) => failures.push(error)),
+      ),
+    )
+    if (failures.length > 0) throw failures[0]
     const manifest = Buffer.from(JSON.stringify(snapshot.manifest))
     await this.#put(key + manifestFile, manifest)
   }
@@ -243,20 +280,30 @@ export class PartitionBackup {
     { firstIndex, lastIndex }: Pick<LogPiece, 'firstIndex' | 'lastIndex'>,
     frames: Uint8Array,
     nowMs: number,
+    times = noTimes,
   ): Promise<void> {
-    const { keys, isBound } = this.#options
+    const { keys, isBound, recordsEntryTimes } = this.#options
     const key = `${this.#prefix}log/${padded(firstIndex)}-${padded(lastIndex)}-${nowMs}`
-    const plain = await compress(frames, { level: 1 })
+    const gzipped = await compress(frames, { level: 1 })
+    const plain = recordsEntryTimes?.() === true ? withEntryTimes(gzipped, times) : gzipped
     await this.#put(key, await sealBytes(plain, keys(), isBound?.() === false ? null : key))
   }
 
+  /** The entries of a piece, which may be only the beginning of its object. @throws as `logObject`. */
+  async log(piece: LogPiece): Promise<FrameBatch> {
+    const { frames } = await this.logObject(asPiece(piece.key)[0] ?? piece)
+    return sliceBatch(frames, frames.range.firstIndex, piece.lastIndex - piece.firstIndex + 1)
+  }
+
   /** @throws ERR_BACKUP_INCOMPLETE when it is gone; ERR_SNAPSHOT_CORRUPT; as `openSealed`. */
-  async log({ key, firstIndex, lastIndex }: LogPiece): Promise<FrameBatch> {
+  async logObject({ key, firstIndex, lastIndex }: LogPiece): Promise<LogObject> {
     const stored = await this.#get(key)
     try {
-      const frames = decodeFrames(await expand(await openSealed(stored, this.#options.keys(), key)))
+      const gzipped = Buffer.from(await openSealed(stored, this.#options.keys(), key))
+      const frames = decodeFrames(await expand(gzipped))
       const { range } = frames
-      if (range.firstIndex === firstIndex && range.lastIndex === lastIndex) return frames
+      if (range.firstIndex === firstIndex && range.lastIndex === lastIndex)
+        return { frames, times: readEntryTimes(gzipped) }
       throw new Error(`it holds the entries ${range.firstIndex} to ${range.lastIndex}`)
     } catch (cause) {
       const code = cause instanceof ClustorError ? cause.code : 'ERR_SNAPSHOT_CORRUPT'

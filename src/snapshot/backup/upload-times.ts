@@ -48,6 +48,12 @@ export class UploadClock {
     return Math.max(this.#read(), this.#lastMs)
   }
 
+  /** How far these times are ahead of a wall clock that has stepped back. */
+  aheadMs(): number {
+    const clockMs = this.#read()
+    return this.#steppedMs === null ? 0 : clockMs - this.#clocks.wallMs()
+  }
+
   #read(): number {
     const wallMs = this.#clocks.wallMs()
     const monotonicMs = this.#clocks.monotonicMs()

@@ -1,0 +1,54 @@
+import { test } from '../sim/world/virtual-test.js'
+import { readdirSync, statSync } from 'node:fs'
+import { setTimeout as pause } from 'node:timers/promises'
+import type { ExecutionContext } from 'ava'
+
+import { listBackup, verifyBackup } from '../../src/index.js'
+import { until } from '../../src/testing.js'
+import { putCommand } from '../cluster/loopback-cluster.js'
+import { OperatedCluster } from '../cluster/operated-cluster.js'
+import { currentWorld } from '../sim/world/runtime/world.js'
+
+const backupTo = '/machines/store/backup'
+
+const chunksBelow = (directory: string): string[] =>
+  readdirSync(directory, { withFileTypes: true }).flatMap((entry) => {
+    const file = `${directory}/${entry.name}`
+    return entry.isDirectory() ? chunksBelow(file) : /chunk-\d+$/.test(file) ? [file] : []
+  })
+
+/** Resolves when the first chunks of a large snapshot have reached a slow archive. */
+async function duringUpload(t: ExecutionContext) {
+  const { disk } = currentWorld()!.machine('store')
+  const cluster = await OperatedCluster.found(t, ['n1'], { backupTo, backupLagMs: 100 })
+  const replica = cluster.node('n1').partition('default')!
+  for (let key = 0; key < 36; key++)
+    await replica.propose(putCommand(`k${key}`, 'v'.repeat(900_000)))
+  await replica.snapshots.backUp()
+  await replica.snapshot()
+  currentWorld()!.syncMsMax = 200
+  await until(() => chunksBelow(backupTo).length > 1)
+  return { disk, replica, status: () => replica.snapshots.status().backup! }
+}
+
+test('the log reaches the backup during the upload of a snapshot, which resumes after an outage', async (t) => {
+  const { disk, replica, status } = await duringUpload(t)
+  const early = chunksBelow(backupTo)
+  const inodes = early.map((file) => statSync(file).ino)
+
+  const { index } = await replica.propose(putCommand('later', 'v'))
+  await until(() => status().index === index)
+  t.like(await listBackup(backupTo), [{ snapshots: 0, lastIndex: index }])
+
+  disk.failing = 'everything'
+  await pause(4_000)
+  t.regex(status().lastError ?? '', /cannot be used/)
+  disk.failing = 'nothing'
+  await until(() => status().lastError === null)
+
+  t.like(await verifyBackup(backupTo), [{ snapshots: 1, damage: null }])
+  t.deepEqual(
+    early.map((file) => statSync(file).ino),
+    inodes,
+  )
+})

@@ -1,0 +1,98 @@
+import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { setTimeout as pause } from 'node:timers/promises'
+import type { ExecutionContext } from 'ava'
+
+import { listBackup, Node, restoreCluster } from '../../src/index.js'
+import { defineDatabase } from '../../src/sqlite.js'
+import { TestCluster, until } from '../../src/testing.js'
+import { connectSimulated } from '../sim/world/runtime/sqlite.js'
+import { testNeeding } from '../support/needs.js'
+import { hasDriver, neededDriver } from './fixtures/driver.js'
+
+const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
+  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
+const partition = 'default'
+const backupTo = '/backup'
+
+const bank = defineDatabase({
+  connect: connectSimulated,
+  migrations: [{ name: 'init', sql: 'CREATE TABLE account AS SELECT 1000 AS balance' }],
+  commands: {
+    withdraw: (db, sum: number) =>
+      db.prepare('UPDATE account SET balance = balance - ? WHERE balance >= ?').run(sum, sum)
+        .changes,
+  },
+  queries: { balance: (db) => db.prepare<number>('SELECT balance FROM account').pluck().get() },
+})
+
+/** The leader n1 has a wrong balance. */
+async function withDamagedLeader(t: ExecutionContext) {
+  const cluster = await TestCluster.start({
+    machines: { bank },
+    backupTo,
+    backupLagMs: 3_600_000,
+    requestTimeoutMs: 60_000,
+  })
+  t.teardown(() => cluster.remove())
+  await cluster.node('n1').replicate(partition, bank)
+  await until(() => cluster.node('n1').cluster.transferLeadership({ partition, to: 'n1' }))
+  await pause(2_000)
+  const connection = connectSimulated(`${cluster.dataDir('n1')}/default/machine/state.db`)
+  connection.exec('BEGIN; UPDATE account SET balance = 17384; COMMIT')
+  connection.close()
+  const { commands, queries } = await cluster.node('n2').replicate(partition, bank)
+  const backUp = (name = partition) =>
+    until(async () =>
+      cluster
+        .node(await cluster.leaderOf(name))
+        .partition(name)!
+        .snapshots.backUp(),
+    )
+  const untilRepaired = () =>
+    until(async () => (await cluster.node('n1').why.reasons('state-replaced')).length > 0)
+  return { cluster, commands, queries, backUp, untilRepaired }
+}
+
+test('a backup whose base was outvoted gets a new one, also if all nodes restart first', async (t) => {
+  const { cluster, commands, backUp, untilRepaired } = await withDamagedLeader(t)
+  await cluster.node('n1').partition(partition)!.snapshot()
+  await backUp()
+  t.like(await listBackup(backupTo), [{ snapshots: 1 }])
+  await cluster.node('n2').cluster.compareReplicas({ partition })
+  await untilRepaired()
+  await commands.withdraw(1)
+  for (const name of cluster.names) {
+    await until(() => cluster.node(name).partition(partition)!.snapshot())
+    await cluster.stop(name)
+  }
+  await Promise.all(cluster.names.map((name) => cluster.open(name)))
+
+  for (const name of [partition, '_control']) await backUp(name)
+
+  await restoreCluster({ from: backupTo, cluster: 'test', to: '/restored', newCluster: 'again' })
+  const addresses = { listen: '127.0.0.1:0', clientListen: '127.0.0.1:0' }
+  await using node = await Node.open({
+    cluster: 'again',
+    nodeId: 'n1',
+    dataDir: '/restored',
+    segmentBytes: 2 ** 20,
+    machines: { bank },
+    ...addresses,
+  })
+  t.is(await (await node.replicate(partition, bank)).queries.balance(), 999)
+})
+
+test('a rollback replays a conflict that a verdict has settled', async (t) => {
+  const { cluster, commands, queries, untilRepaired } = await withDamagedLeader(t)
+  await commands.withdraw(1_001)
+  await untilRepaired()
+  await commands.withdraw(1)
+  await pause(2)
+  const atMs = Date.now()
+  await pause(2)
+  await commands.withdraw(500)
+
+  await cluster.node('n2').cluster.rollBackPartition({ partition, atMs })
+
+  t.is(await until(() => queries.balance()), 999)
+})
