@@ -126,7 +126,7 @@ function untilFenced(
 }
 
 /** @returns for each partition, an entry that its backup must reach. */
-async function backUpCluster(operator: Operator): Promise<Map<string, number>> {
+export async function backUpCluster(operator: Operator): Promise<Map<string, number>> {
   const { nodes, live } = operator
   const indexes = new Map([...live].map(([name, { workload }]) => [name, workload.lastVersion]))
   const output = await runCreate(nodes)

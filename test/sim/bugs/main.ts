@@ -6,6 +6,7 @@ import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 
+import { hasDriver, neededDriver } from '../../sqlite/fixtures/driver.js'
 import { PlantedBuild } from './planted-build.js'
 import { logBugs, plantedBugs } from './planted.js'
 import { nodeBugs } from './planted-in-node.js'
@@ -36,7 +37,7 @@ const replicas =
   ]
 
 const world =
-  ({ step, isRepeated = false }: NodeBug): Simulator =>
+  ({ step, isRepeated = false, needsDatabase = false }: NodeBug): Simulator =>
   (firstSeed, seedCount) => [
     'test/sim/world/main.js',
     '--first-seed',
@@ -47,7 +48,7 @@ const world =
     step,
     '--first',
     // A recorded seed must not depend on whether a driver is installed.
-    '--no-sqlite',
+    needsDatabase ? '--database' : '--no-sqlite',
   ]
 
 const build = fileURLToPath(new URL('../../../', import.meta.url))
@@ -61,9 +62,12 @@ const { values } = parseArgs({
 })
 
 const seedByBug = JSON.parse(readFileSync(seedsFile, 'utf8')) as Record<string, number | undefined>
-const bugs = [...plantedBugs, ...logBugs, ...nodeBugs].filter(({ name }) =>
+const chosen = [...plantedBugs, ...logBugs, ...nodeBugs].filter(({ name }) =>
   name.includes(values.only),
 )
+const skipped = chosen.filter((bug) => 'needsDatabase' in bug && !hasDriver)
+for (const { name } of skipped) console.log(`- [skip] ${name} (needs ${neededDriver})`)
+const bugs = chosen.filter((bug) => !skipped.includes(bug))
 const soundSeeds = new Set<string>()
 const copy = new PlantedBuild(build)
 try {

@@ -7,9 +7,27 @@ export interface NodeBug extends PlantedBug {
   readonly step: WorldStep['kind']
   /** The step shows it so rarely that the seeds do nothing else. */
   readonly isRepeated?: boolean
+  /** Only seeds with a database are searched, which needs a SQLite driver. */
+  readonly needsDatabase?: boolean
 }
 
 export const nodeBugs: readonly NodeBug[] = [
+  {
+    name: 'a shared transaction that was rolled back is not applied again',
+    step: 'storm',
+    needsDatabase: true,
+    file: 'machine/storage/shared-transaction.js',
+    text: 'redo?.();',
+    replacement: ';',
+  },
+  {
+    name: 'a repeated rollback runs again on another node',
+    step: 'rollback-at',
+    isRepeated: true,
+    file: 'node/recovery/rollback-claim.js',
+    text: 'this.#notes = notes;',
+    replacement: 'this.#notes = null;',
+  },
   {
     name: 'an empty log votes in place of a lost one',
     step: 'unseen-loss',

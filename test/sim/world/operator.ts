@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Journal } from '../../campaign/journal.js'
 import { Operator } from '../../campaign/operator.js'
 import { describeError, eventually, expect, Violation } from '../../campaign/violation.js'
+import { LateRequests } from './late-requests.js'
 import type { WorldNodes } from './nodes.js'
 import type { Program } from './program.js'
 import { applyRemedy, askWhy } from './remedies.js'
@@ -28,6 +29,7 @@ export class WorldOperator extends Operator {
   readonly program: Program
   readonly traffic: Traffic
   readonly typed: TallyClients
+  readonly lateRequests = new LateRequests()
   readonly #note: OperatorOptions['note']
 
   constructor(
@@ -53,6 +55,12 @@ export class WorldOperator extends Operator {
     )
     this.otherPartitions.set(typedPartition, 'all')
     await this.typed.start()
+  }
+
+  override administer(
+    ...[what, call, doneCode]: Parameters<Operator['administer']>
+  ): Promise<void> {
+    return super.administer(what, this.lateRequests.record(call), doneCode)
   }
 
   override async startClients(): Promise<void> {

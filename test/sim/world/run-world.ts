@@ -22,6 +22,7 @@ import { WorldOperator } from './operator.js'
 import { faultRules } from './plan.js'
 import type { WorldPlan, WorldStep } from './plan.js'
 import { Program } from './program.js'
+import { compareWithBackup } from './restored-copy.js'
 import type { Directory } from './runtime/inodes.js'
 import { World } from './runtime/world.js'
 import { keysFile } from './settings.js'
@@ -135,6 +136,7 @@ class Run implements SeedState {
       for (const step of this.#plan.steps) {
         if (this.#failures.length === 0) await this.#runStep(step)
       }
+      if (this.#failures.length === 0) await this.#finish()
     } catch (error) {
       if (error instanceof LossReported) this.note('a loss is reported')
       else for (const problem of await diagnose(this.operator, error)) this.fail(problem)
@@ -171,6 +173,16 @@ class Run implements SeedState {
     this.#node = context.node
   }
 
+  async #finish(): Promise<void> {
+    const { operator, note } = this
+    this.#stepStart = this.events.length
+    note('requests are repeated')
+    await operator.lateRequests.repeat(operator.nodes)
+    await operator.verify()
+    note('the backup is restored')
+    await compareWithBackup(operator)
+  }
+
   async #deployDuring(step: WorldStep, perform: () => Promise<void>): Promise<void> {
     const { migration, steps } = this.#plan
     if (migration?.step !== steps.indexOf(step)) return perform()
@@ -197,6 +209,7 @@ class Run implements SeedState {
     const run = (): Promise<void> => troubled(context, trouble, context.node, operation)
     const mayAbandon = kind === 'force' || kind === 'restore' || variant === 'peers down'
     await (mayAbandon ? this.operator.typed.whileUncertain(run) : run())
+    if (mayAbandon) this.operator.lateRequests.forget()
   }
 
   /** The cluster repairs a replica that differs, which would hide the bug that made it differ. */

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 
 import { integerBetween } from '../../../../src/base/random.js'
 import { createBackup } from '../../../campaign/operations/backups.js'
-import { numberIn, succeed } from '../../../campaign/operations/commands.js'
+import { succeed } from '../../../campaign/operations/commands.js'
 import { createPartition, deletePartition } from '../../../campaign/operations/partitions.js'
 import { anyOf } from '../../../campaign/plan.js'
 import { NotApplicable } from '../../../campaign/step-context.js'
@@ -114,24 +114,22 @@ export async function rejoin(step: FaultContext): Promise<void> {
 
 /** Rolls a partition of the running cluster back to a point in time ("Roll a partition back"). */
 export async function rollBackToTime(step: FaultContext): Promise<void> {
-  const { operator, nodes, partition } = step
+  const { operator, partition } = step
   const { workload } = step.livePartition()
   if (step.events.some((event) => /^(clock jump|wrong clock)/.test(event)))
     throw new NotApplicable('--at needs synchronized clocks')
   await operator.thaw(partition)
   await operator.resumeDrained()
   const keptIndex = await createBackup(operator, partition)
-  const at = new Date().toISOString()
+  const atMs = Date.now()
   await sleep(100)
   await workload.write(10)
   const laterIndex = await createBackup(operator, partition)
   // The checks must know which history a write belongs to.
   await operator.stopClients()
-  const flags = [`--partition=${partition}`, `--at=${at}`, '--timeout=20s', '--yes', '--json']
-  const index = await eventually('the rollback succeeds', async () => {
-    const { code, stdout, stderr } = await nodes.command('backup', 'rollback', ...flags)
-    expect(code === 0, stderr)
-    return numberIn(stdout, 'index')
+  let index = 0
+  await operator.administer(`roll ${partition} back`, async (cluster, options) => {
+    index = (await cluster.rollBackPartition({ partition, atMs, ...options })).index
   })
   if (index < keptIndex || index >= laterIndex) {
     throw new Violation(`--at restored entry ${index}, but the backup then ended at ${keptIndex}`)

@@ -21,6 +21,7 @@ interface Target {
 const partitions = ['default', typedPartition]
 /** In election timeouts. */
 const stormLength = 18
+const sqliteFailureRate = 0.2
 
 export const stormFaults = {
   crash: ({ machine }) => {
@@ -131,9 +132,13 @@ export async function overlapFaults(step: FaultContext, length = stormLength): P
       await stormFaults[kind](target)
     }
   }
+  // An error of the whole disk would stop the log too, and the restart would hide how the database has coped.
+  const { disk } = step.machine
+  disk.sqliteFailureRate = sqliteFailureRate
   operator.traffic.setPace(electionMs)
   await Promise.all(Array.from({ length: integerBetween(random, 2, 3) }, injectFaults))
   operator.traffic.setPace()
+  disk.sqliteFailureRate = 0
 }
 
 function drawTarget(step: FaultContext): Target {

@@ -24,6 +24,8 @@ export class Disk {
   root = new Directory()
   /** Which calls fail with EIO. */
   failing: 'nothing' | 'changes' | 'everything' = 'nothing'
+  /** The share of SQLite's commits and checkpoints that fail with an I/O error, while all other calls succeed. */
+  sqliteFailureRate = 0
   /** How much longer than usual a sync may take. */
   extraSyncMs = 0
   readonly #world: World

@@ -64,7 +64,9 @@ function mirrorCommits(connection: SqliteConnection, files: SqliteFiles): void {
   const exec = connection.exec.bind(connection)
   const prepare = connection.prepare.bind(connection)
   const commit = <Result>(run: () => Result): Result => {
-    if (files.disk.failing !== 'nothing') throw sqliteError('IOERR', 'disk I/O error')
+    const { failing, sqliteFailureRate } = files.disk
+    const isUnlucky = sqliteFailureRate > 0 && Math.random() < sqliteFailureRate
+    if (failing !== 'nothing' || isUnlucky) throw sqliteError('IOERR', 'disk I/O error')
     if (!files.disk.hasRoomToGrow(0, commitBytes)) {
       throw sqliteError('FULL', 'database or disk is full')
     }
