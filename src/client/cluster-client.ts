@@ -111,10 +111,22 @@ export class ClusterClient implements ClusterAdministration {
     return this.#change('revokeCertificate', request)
   }
 
-  rollBackPartition(
+  /** Names the epoch, so that the client's own repetitions are safe without `_control`. A caller's key may be from an earlier epoch. */
+  async rollBackPartition(
     request: Request<'rollBackPartition'>,
   ): ReturnType<ClusterAdministration['rollBackPartition']> {
-    return this.#change('rollBackPartition', request)
+    checkClusterRequest('rollBackPartition', request)
+    if ((request.idempotencyKey ?? request.endsEpoch) !== undefined)
+      return this.#change('rollBackPartition', request)
+    // The rollback reports a refusal itself, and a node of version 0.2.0 has no preview.
+    const preview = await this.previewRollback(request).catch((error: unknown) => {
+      if (error instanceof ClustorError && error.effect === 'refused') return null
+      throw error
+    })
+    return this.#change('rollBackPartition', {
+      ...request,
+      endsEpoch: preview?.endsEpoch,
+    } as typeof request)
   }
 
   previewRollback(

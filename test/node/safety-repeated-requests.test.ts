@@ -57,6 +57,19 @@ test('a rollback of an epoch that has ended since its preview is refused', async
   t.is(await cluster.count(partition), 70)
 })
 
+test('a client rolls a partition back while _control has no majority', async (t) => {
+  const cluster = await OperatedCluster.found(t)
+  const holders = await cluster.createFilled('orders', 1)
+  const request = { partition: 'orders', atMs: Date.now() }
+  await cluster.fill('orders', 'bad', 20)
+  for (const name of cluster.running.filter((each) => !holders.includes(each)))
+    await cluster.stop(name)
+
+  await cluster.ask(holders, (client) => client.cluster.rollBackPartition(request))
+
+  t.is(await cluster.count('orders'), 50)
+})
+
 test('a late freeze does not undo a thaw, and a late thaw does not end another freeze', async (t) => {
   const cluster = await OperatedCluster.found(t)
   const [first, second] = [cluster.node('n1').cluster, cluster.node('n2').cluster]

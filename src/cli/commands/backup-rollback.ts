@@ -28,7 +28,9 @@ async function rollBack(flags: RollbackFlags, context: CommandContext): Promise<
   const { output, signal } = context
   const request = { partition, index, atMs, retainLogMs, timeoutMs }
   await administer(flags, context, async (cluster) => {
-    const preview = await cluster.previewRollback(request).catch(unlessUnknownCall)
+    const preview = flags.yes
+      ? null
+      : await cluster.previewRollback(request).catch(unlessUnknownCall)
     if (!flags.yes) {
       if (preview !== null) output.note(describeRollback(preview))
       for (const warning of preview?.warnings ?? []) output.note(`warning: ${warning}`)

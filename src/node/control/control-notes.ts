@@ -1,3 +1,4 @@
+import { ClustorError } from '../../base/errors.js'
 import type { AdministrationOptions } from '../../control-plane/administration.js'
 import type { RequestNotes } from '../common/request-notes.js'
 import type { Authority } from './authority.js'
@@ -21,17 +22,26 @@ export function notesOf(
   if (idempotencyKey === undefined || control === null || !authority.mayUse('exact-recovery'))
     return null
   const keyOf = (name: string): string => `${idempotencyKey} (${call} of ${partition}: ${name})`
+  // A rollback keeps several notes while its partition is stopped, and must not wait for each of them.
+  let failure: ClustorError | null = null
+  const noteFailure = (error: unknown): never => {
+    if (error instanceof ClustorError && error.code === 'ERR_CONTROL_UNAVAILABLE') failure = error
+    throw error
+  }
   return {
     async keep<Value>(name: string, value: Value): Promise<Value> {
+      if (failure !== null) throw failure
       const change = {
         kind: 'note-request',
         target: JSON.stringify(target),
         note: JSON.stringify(value),
       } as const
-      const first = await control.decide(change, {
-        idempotencyKey: keyOf(name),
-        timeoutMs: timeoutMs / 3,
-      })
+      const first = await control
+        .decide(change, {
+          idempotencyKey: keyOf(name),
+          timeoutMs: timeoutMs / 3,
+        })
+        .catch(noteFailure)
       return JSON.parse(String(first)) as Value
     },
     async find(name) {
