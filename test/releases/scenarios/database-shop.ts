@@ -64,7 +64,7 @@ export async function defineDatabaseShop(
         db.prepare("UPDATE orders SET state = 'expired' WHERE item = ?").run(item)
       },
     },
-    queries: { orders: (db) => db.prepare(selectOrders).all() },
+    queries: { orders: (db) => db.prepare<object>(selectOrders).all() },
   }) as unknown as Shop
 }
 
