@@ -93,7 +93,7 @@ export const addEventFileFlags = (command: Command): Command =>
     .addOption(
       new Option('--preset <name>', 'the program that wrote the records').choices(presetNames),
     )
-    .option('--source <name>', 'the sender of the records')
+    .option('--source <name>', 'the sender of records that name none; with --preset, of all')
     .option('--key <field>', 'field with the partition key, such as user')
 
 const digestOf = (fields: object): string =>

@@ -6,7 +6,7 @@ import { decodeData } from '../engine/event-data.js'
 import { asLabel } from '../engine/sources.js'
 import type { PayloadField } from '../language/payload-fields.js'
 import type { Preset, PresetName } from './presets.js'
-import { presets, usualHostFields } from './presets.js'
+import { presets, relayedHostFields, usualHostFields } from './presets.js'
 import { Stamps } from './stamps.js'
 import { withJoinedTime } from './time-columns.js'
 
@@ -14,7 +14,7 @@ import { withJoinedTime } from './time-columns.js'
 export interface MappingOptions extends EventOptions {
   /** The program that wrote the records. The other options override it. */
   readonly preset?: PresetName
-  /** The sender. Only an event with its own `id` and `source` keeps the latter, because the two are its identity. */
+  /** The sender of records that name none. With a preset, it is the sender of all. */
   readonly source?: string
   /** The field of the payload whose value is the partition key. */
   readonly key?: string
@@ -71,17 +71,16 @@ export class EventMapping {
     const time = isReadAs(given, timeMs) ? given : timeMs
     const key = this.#keyOf(isCloudEvent ? fields['data'] : fields)
     const isShipped = ownId === null && (stampMs !== null || isLoggerRecord(record))
-    const named =
-      source === '' || source === null || ownId === null ? this.#options.source : undefined
+    const named = source === '' || source === null ? this.#options.source : undefined
     const needsEnvelope =
       isShipped ||
       named !== undefined ||
       typeof source !== 'string' ||
       this.#overwrites(fields, ownId, time)
     if (needsEnvelope && !isCloudEvent) {
-      // In a shipper's record, `source` is a stream or a network peer, so the host comes first.
-      const sender =
-        named ?? (isShipped ? hostOf(fields, [...usualHostFields, 'source']) : sourceText(source))
+      const sender = isShipped
+        ? this.#senderOfShipped(fields, { isRelayed: stampMs !== null })
+        : (named ?? sourceText(source))
       return this.#wrap(
         record,
         { id, source: sender, time },
@@ -97,6 +96,14 @@ export class EventMapping {
       this.#ports.check?.check(isCloudEvent ? fields['data'] : event, record)
     }
     return isSame ? record.text : JSON.stringify(event)
+  }
+
+  /** A shipper may relay many hosts, so their names come before the option. Its field `source` is a stream or a network peer. */
+  #senderOfShipped(fields: Fields, { isRelayed }: { isRelayed: boolean }): string {
+    const relayed = isRelayed ? hostOf(fields, relayedHostFields) : undefined
+    return (
+      relayed ?? this.#options.source ?? hostOf(fields, [...usualHostFields, 'source']) ?? 'unknown'
+    )
   }
 
   /** Whether the id or the time would replace a field of the record's own that has the name of that attribute. */
@@ -125,7 +132,7 @@ export class EventMapping {
     const id = ownId ?? this.#ports.deriveId(record, time)
     return this.#wrap(
       record,
-      { id, source: options.source ?? hostOf(record.fields, hostFields), time },
+      { id, source: options.source ?? hostOf(record.fields, hostFields) ?? 'unknown', time },
       '',
     )
   }
@@ -189,8 +196,8 @@ const isLoggerRecord = ({ fields }: ObjectRecord): boolean =>
 const isName = (value: unknown): value is string =>
   typeof value === 'string' && value !== '' && value !== '-'
 
-const hostOf = (fields: Fields, paths: readonly string[]): string =>
-  paths.map((path) => fieldAt(fields, path)).find(isName) ?? 'unknown'
+const hostOf = (fields: unknown, paths: readonly string[]): string | undefined =>
+  paths.map((path) => fieldAt(fields, path)).find(isName)
 
 function sourceText(source: unknown): string {
   if (source === null || source === '') return 'file'
@@ -199,8 +206,8 @@ function sourceText(source: unknown): string {
 
 /** The sender of a record that cannot become an event, for reports. */
 export function senderOfInvalid(record: unknown, { source, preset }: MappingOptions): string {
-  const paths = preset === undefined ? [...usualHostFields, 'source'] : presets[preset].hostFields
-  return source ?? paths.map((path) => fieldAt(record, path)).find(isName) ?? ''
+  if (preset !== undefined) return source ?? hostOf(record, presets[preset].hostFields) ?? ''
+  return hostOf(record, usualHostFields) ?? source ?? hostOf(record, ['source']) ?? ''
 }
 
 const member = (value: unknown, name: string): unknown =>

@@ -21,13 +21,15 @@ export type PresetName = keyof typeof presets
 
 export const presetNames = Object.keys(presets)
 
-/** Where the host is looked for without a preset. */
-export const usualHostFields = [
+/** Without a preset, a host in one of these fields of a shipper's record wins over the option `source`. */
+export const relayedHostFields = [
   'host',
   'host.name',
   'hostname',
   'HOST',
   '_HOSTNAME',
   'kubernetes.host',
-  'kubernetes.pod_node_name',
 ]
+
+/** Where the host is looked for without a preset. */
+export const usualHostFields = [...relayedHostFields, 'kubernetes.pod_node_name']

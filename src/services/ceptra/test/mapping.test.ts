@@ -72,8 +72,10 @@ test('options name the id, the time, the source and the partition key', (t) => {
 
 const [date, timestamp, time] = [1_704_067_200.5, '2024-01-01T00:00:00.5Z', 1_704_067_200_500]
 const shipped: [name: string, record: object, options: MappingOptions, expected?: object][] = [
-  ['the parameter wins over a host', { date, host: 'client' }, { source: 'web' }],
-  ['the parameter wins over a stream', { time, source: 'stdout' }, { source: 'web' }],
+  ['a relayed host wins over the parameter', { date, hostname: 'web' }, { source: 'relay' }],
+  ['an own source wins over the parameter', { time, source: 'web' }, { source: 'relay' }],
+  ['the parameter names a logger', { time, hostname: 'pod', msg: 'x' }, { source: 'web' }],
+  ['the parameter wins over a stream', { date, source: 'stdout' }, { source: 'web' }],
   ['a dash is not a host', { date, host: '-', hostname: 'web' }, {}],
   ['Vector names the Kubernetes node', { timestamp, kubernetes: { pod_node_name: 'web' } }, {}],
   ['pino names its host', { time, hostname: 'web', msg: 'x' }, {}],
