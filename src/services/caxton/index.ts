@@ -2,6 +2,7 @@ export { CaxtonError } from './base/errors.js'
 export type { ErrorCode } from './base/error-codes.js'
 export type {
   Agent,
+  AskOptions,
   Context,
   FetchOptions,
   FetchResult,

@@ -8,7 +8,7 @@ import {
   withRetryOption,
 } from '../invocations/retries.js'
 import type { RetryOption } from '../invocations/retries.js'
-import { invocationsGate, isAtLeast } from '../state/commands.js'
+import { invocationsGate, isAtLeast, outcomesGate } from '../state/commands.js'
 import type { Format } from '../state/commands.js'
 import type { AgentKind, AgentPlan, Limits } from '../state/types.js'
 import { defaultConcurrency, priorities } from '../state/types.js'
@@ -48,6 +48,7 @@ export interface GivenAgent {
   readonly limits?: Partial<Limits>
   readonly retry?: RetryOption
   readonly sessionKeys?: boolean
+  readonly cancelWithCaller?: boolean
 }
 
 /** An agent that was checked, with its code. */
@@ -58,7 +59,7 @@ export interface CheckedAgent {
 
 const namePattern = /^[a-zA-Z0-9][a-zA-Z0-9._-]{0,62}$/
 /** By format. */
-const scriptVersions = { 2: 1, 3: 2, 4: 3 } as const
+const scriptVersions = { 2: 1, 3: 2, 4: 3, 5: 3 } as const
 const codeBytesMax = 100 * MiB
 
 /** Checks an agent as far as that is possible without a message: it must load, and say what it can do.
@@ -67,7 +68,7 @@ const codeBytesMax = 100 * MiB
 export async function checkAgent(
   pool: WorkerPool,
   given: GivenAgent,
-  { format }: { readonly format: Format } = { format: 4 },
+  { format }: { readonly format: Format } = { format: 5 },
 ): Promise<CheckedAgent> {
   checkFields(given)
   checkGate(given, format)
@@ -102,6 +103,7 @@ export async function checkAgent(
     fast,
     restarts: given.restarts ?? [],
     ...(isAtLeast(format, 3) ? format3Of(given) : {}),
+    ...(isAtLeast(format, 5) ? { cancelWithCaller: given.cancelWithCaller ?? false } : {}),
     ...offers,
     description: given.description ?? '',
     capabilities: given.capabilities ?? [],
@@ -160,9 +162,15 @@ const fields: Readonly<Record<keyof GivenAgent, readonly [fits: Check, expected:
   limits: [isLimits, `positive integers for ${Object.keys(defaultLimits).join(', ')}`],
   retry: [isRetryOption, retryOptionHelp],
   sessionKeys: [(value) => typeof value === 'boolean', 'true or false'],
+  cancelWithCaller: [(value) => typeof value === 'boolean', 'true or false'],
 }
 
-function checkGate({ name, retry, sessionKeys }: GivenAgent, format: Format): void {
+function checkGate(
+  { name, retry, sessionKeys, cancelWithCaller }: GivenAgent,
+  format: Format,
+): void {
+  if (cancelWithCaller !== undefined && !isAtLeast(format, 5))
+    throw gateClosed(`${name}: the setting cancelWithCaller needs`, outcomesGate)
   if (isAtLeast(format, 3) || (retry ?? sessionKeys) === undefined) return
   throw gateClosed(`${name}: the settings retry and sessionKeys need`, invocationsGate)
 }

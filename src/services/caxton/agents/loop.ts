@@ -4,6 +4,7 @@ import { TurnLog } from '../invocations/turn-log.js'
 import type { Ran } from '../sandbox/protocol.js'
 import { addressOf } from '../state/address.js'
 import { brokenMs } from '../state/agents.js'
+import { isAtLeast } from '../state/commands.js'
 import { originEntries, originOf } from '../state/call-answers.js'
 import type { Origin } from '../state/call-answers.js'
 import type { Turn } from '../state/commands.js'
@@ -138,8 +139,7 @@ export class AgentLoop {
         this.#woken = false
         const instance = this.#find()
         if (instance === undefined || !this.#isMine(instance) || !this.#isReady(instance)) return
-        if (instance.begun === undefined && this.#ports.machine.post.isPaused(instance.agent.app))
-          return
+        if (instance.begun === undefined && this.#ports.machine.post.isPaused(instance)) return
         const now = Date.now()
         const until = this.#key === undefined ? instance.agent.brokenUntil : 0
         const { ready, wakeAt } = readyMessages(instance.mailbox, {
@@ -275,8 +275,8 @@ export class AgentLoop {
         at,
         clock: policy === undefined ? at : clock,
         start,
-        // The result must be kept if the gate of format 4 has opened during the turn.
-        format: format === 3 ? this.#ports.format() : format,
+        // A gate that has opened during the turn decides what is kept of it.
+        format: isAtLeast(format, 3) ? this.#ports.format() : format,
         journal,
         startup,
       }

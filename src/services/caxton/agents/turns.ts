@@ -5,16 +5,17 @@ import { EffectNames, randomSeedOf, seedOf } from '../invocations/seeds.js'
 import { addressOf } from '../state/address.js'
 import { originOf } from '../state/call-answers.js'
 import type { Origin } from '../state/call-answers.js'
+import { isAtLeast } from '../state/commands.js'
 import type { Format, Turn } from '../state/commands.js'
 import type { InvocationRecords } from '../state/invocation-records.js'
 import { indexOf } from '../state/journal.js'
-import type { Journal } from '../state/journal.js'
+import type { Journal, StartEntry } from '../state/journal.js'
 import type { Deployment, Message, RetryPolicy, Waiting } from '../state/types.js'
 import type { Served } from './calls.js'
 import { messagesOf, newSeeds } from './effects.js'
 
 /** What a run begins with. */
-export type Start = Origin & { readonly keySeed?: string | undefined }
+export type Start = Origin & Pick<StartEntry, 'keySeed' | 'masksDerivedTimes'>
 
 export interface Stamp {
   /** The real time at which the run began. */
@@ -44,7 +45,11 @@ export function turnOf(place: Place, message: Message, ended: Served, stamp: Sta
       keySeed === undefined
         ? undefined
         : () =>
-            (names ??= new EffectNames(keySeed, [start.at, ...indexOf(journal).times.values()])),
+            (names ??= new EffectNames(
+              keySeed,
+              [start.at, ...indexOf(journal).times.values()],
+              start.masksDerivedTimes,
+            )),
   }
   return {
     kind: 'turn',
@@ -66,7 +71,7 @@ export function turnOf(place: Place, message: Message, ended: Served, stamp: Sta
     forget: ended.forget,
     isFinal: ended.isFinal,
     cancels: isDone ? ended.cancels : undefined,
-    result: isDone && format === 4 ? ended.result : undefined,
+    result: isDone && isAtLeast(format, 4) ? ended.result : undefined,
     startedAt: keySeed !== undefined && journal !== undefined ? start.at : undefined,
   }
 }
@@ -89,12 +94,18 @@ export function startsOf(
   const drawn = records === undefined && format !== undefined ? newSeeds(batch.length) : []
   return batch.map(({ message, tries, answers, journal }, position) => {
     if (journal !== undefined) {
-      const { times, seed, keySeed } = indexOf(journal)
-      return { at: times.get(0) ?? 0, seed, keySeed }
+      const { times, seed, keySeed, masksDerivedTimes } = indexOf(journal)
+      return { at: times.get(0) ?? 0, seed, keySeed, masksDerivedTimes }
     }
     const keySeed = records && seedOf(records, message)
     const seed = keySeed === undefined ? drawn[position] : randomSeedOf(keySeed, tries)
-    return { at, seed, keySeed, ...originOf(answers) }
+    return {
+      at,
+      seed,
+      keySeed,
+      masksDerivedTimes: isAtLeast(format, 5) || undefined,
+      ...originOf(answers),
+    }
   })
 }
 

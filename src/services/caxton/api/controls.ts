@@ -10,7 +10,7 @@ import type { LatencySummary } from '../observe/latency.js'
 import type { Resources } from '../observe/resources.js'
 import { admittedPercentage, breakerOf } from '../state/admission.js'
 import type { Breaker } from '../state/admission.js'
-import { recordsGate } from '../state/commands.js'
+import { isAtLeast, recordsGate } from '../state/commands.js'
 import type { LetterFilter } from '../state/commands.js'
 import { matchesFilter, needsReplayById } from '../state/replays.js'
 import { priorities } from '../state/types.js'
@@ -53,7 +53,7 @@ function queueRoutes(host: Host, app: FastifyInstance): void {
     return { replayed: answer.kind === 'done' ? answer.count : 0, ...(skipped > 0 && { skipped }) }
   })
   app.post<{ Body: GivenFilter | undefined }>('/v1/queues/discard', async ({ body = {} }) => {
-    if (host.format !== 4) throw gateClosed('discarding dead letters needs', recordsGate)
+    if (!isAtLeast(host.format, 4)) throw gateClosed('discarding dead letters needs', recordsGate)
     const filter = readFilter(host, body)
     needed('app, id or conversation', filter.app ?? filter.id ?? filter.conversation ?? undefined)
     const answer = await host.proposals.settle({
@@ -74,7 +74,7 @@ function readFilter(
 ): LetterFilter {
   if (![app, id].every((given) => given === undefined || isText(given)))
     throw new CaxtonError('ERR_MISSING', 400, 'app and id must be text')
-  if (format !== 4 && (app ?? id) !== undefined)
+  if (!isAtLeast(format, 4) && (app ?? id) !== undefined)
     throw gateClosed('choosing dead letters by app or id needs', recordsGate)
   return {
     conversation: conversation_id ?? null,

@@ -12,7 +12,7 @@ import {
   statusOf,
   statuses,
 } from '../invocations/report.js'
-import { recordsGate } from '../state/commands.js'
+import { isAtLeast, recordsGate } from '../state/commands.js'
 import { invocationId } from '../state/invocations.js'
 import { readTimeout } from './messages.js'
 import { needed } from './operations.js'
@@ -49,7 +49,7 @@ export function invocationRoutes(host: Host, app: FastifyInstance): void {
 export function clientInvocationRoutes(host: Host, app: FastifyInstance): void {
   app.post<{ Body: { timeout_ms?: unknown } }>('/v1/invocations/result', async ({ body }) => {
     const id = await readCurrentId(host, body)
-    if (host.format !== 4) throw gateClosed(`${id}: results need`, recordsGate)
+    if (!isAtLeast(host.format, 4)) throw gateClosed(`${id}: results need`, recordsGate)
     const { machine, delivery } = host
     const ref = refOf(readInvocation(machine, id))
     const question = machine.post.records?.find(ref) ?? {

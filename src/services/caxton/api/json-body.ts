@@ -24,6 +24,8 @@ export function parseJsonBodies(app: FastifyInstance): void {
     (request, body: Buffer, done) => {
       const refusal = checkJsonBody(body)
       if (refusal !== null) done(refusal)
+      // Some clients, such as Python's MCP SDK, send their content type with every request.
+      else if (body.length === 0 && request.method === 'DELETE') done(null, undefined)
       else return parse(request, quoteLongIntegers(body.toString()), done)
     },
   )

@@ -45,6 +45,7 @@ export function agentCommands(program: Command): void {
     .option('--memory <size>', 'memory limit; default: 10MB', readMemory)
     .option('--fast', 'bypass the log: run on every node, with at-most-once delivery and no state')
     .option('--session-keys', 'give each A2A context and MCP session a key of its own')
+    .option('--cancel-with-caller', 'cancel a turn when its asker or MCP client stops waiting')
     .option('--take-over', 'replace agents of the same names in other apps, and keep their state')
     .option(
       '--header <text...>',

@@ -15,6 +15,7 @@ export interface DeployFlags {
   readonly memory?: number
   readonly fast?: boolean
   readonly sessionKeys?: boolean
+  readonly cancelWithCaller?: boolean
   readonly header?: readonly string[]
 }
 
@@ -33,7 +34,7 @@ export async function readApp(source: string, flags: DeployFlags = {}): Promise<
 /** Flags hold for every agent of an app, and stand above its file. */
 function withFlags(
   agent: GivenAgent,
-  { priority, capabilities, hosts, memory, fast, sessionKeys }: DeployFlags,
+  { priority, capabilities, hosts, memory, fast, sessionKeys, cancelWithCaller }: DeployFlags,
 ): GivenAgent {
   const limits = memory === undefined ? undefined : { ...agent.limits, memoryBytes: memory }
   const given = Object.entries({
@@ -42,6 +43,7 @@ function withFlags(
     hosts: hosts?.map(grantOf),
     fast,
     sessionKeys,
+    cancelWithCaller,
     limits,
   }).filter(([, value]) => value !== undefined)
   return { ...agent, ...Object.fromEntries(given) }

@@ -41,7 +41,7 @@ const deadLetterNotes = (host: Host): string[] =>
     .filter(([, fill]) => fill >= 0.5)
     .map(
       ([app, fill]) =>
-        `the app ${app} has ${Math.floor(100 * fill)}% of the dead letters at which its messages are refused: see \`caxton invocation list --status failed\``,
+        `the app ${app} has ${Math.floor(100 * fill)}% of the dead letters at which messages to its failing agents and keys are refused: see \`caxton invocation list --status failed\``,
     )
 
 function notesOf(host: Host): string[] {

@@ -20,7 +20,13 @@ import { ResourceMeter } from '../observe/resources.js'
 import { TraceStore } from '../observe/trace-store.js'
 import { openCredentials } from '../config/credentials.js'
 import { electionOptions } from '../config/elections.js'
-import { instancesGate, invocationsGate, recordsGate } from '../state/commands.js'
+import {
+  instancesGate,
+  invocationsGate,
+  isAtLeast,
+  outcomesGate,
+  recordsGate,
+} from '../state/commands.js'
 import type { Format } from '../state/commands.js'
 import type { AppliedEvent } from '../state/events.js'
 import { AgentMachine } from '../state/machine.js'
@@ -141,7 +147,7 @@ export class Host {
       clientListen: 'none',
       machines: { [partitionName]: () => this.#newMachine() },
       partitions: [partitionName],
-      gates: [emergencyGate, instancesGate, invocationsGate, recordsGate],
+      gates: [emergencyGate, instancesGate, invocationsGate, recordsGate, outcomesGate],
       adopt: true,
       rejoinWhenStale: true,
       votersMax: everyNode,
@@ -196,17 +202,18 @@ export class Host {
 
   /** The newest format of entries that every node can apply. */
   get format(): Format {
-    if (this.#format === 4) return 4
+    if (this.#format === 5) return 5
     // Unlike `node.usesGate`, `features` holds right after a restart, while `_control` is still replayed.
     const features = this.node.hasControl ? this.node.control.features() : []
     const isOpen = (name: string): boolean =>
       features.some(({ gate, isEnabled }) => gate === name && isEnabled)
     const seen = this.#machine?.seenFormat
-    const hasFormat3 =
-      this.#format === 3 || seen === 3 || (isOpen(instancesGate) && isOpen(invocationsGate))
-    if (seen === 4 || (hasFormat3 && isOpen(recordsGate))) this.#format = 4
-    else if (hasFormat3) this.#format = 3
-    else if (seen === 2 || isOpen(instancesGate)) this.#format = 2
+    const has = (format: NonNullable<Format>, gate: string): boolean =>
+      isAtLeast(this.#format, format) || isAtLeast(seen, format) || isOpen(gate)
+    if (!has(2, instancesGate)) return undefined
+    if (!has(3, invocationsGate)) this.#format = 2
+    else if (!has(4, recordsGate)) this.#format = 3
+    else this.#format = has(5, outcomesGate) ? 5 : 4
     return this.#format
   }
 

@@ -1,6 +1,7 @@
 import { randomBytes, randomUUID } from 'node:crypto'
 import { ClustorError } from 'clustor'
 import type { LogIndex, Partition } from 'clustor'
+import { isAtLeast } from '../state/commands.js'
 import type { Answer, CodePart, Command, Format } from '../state/commands.js'
 import { decodeAnswers, encodeCode, encodeEntry, writeCommand } from '../state/codec.js'
 import { ownPayloads } from '../state/own-entries.js'
@@ -112,7 +113,7 @@ export class Proposals {
 
   /** Goes ahead of this node's first command after the gate of format 4 has opened. */
   #startRecords(): void {
-    if (this.#hasStartedRecords || this.#format() !== 4) return
+    if (this.#hasStartedRecords || !isAtLeast(this.#format(), 4)) return
     this.#hasStartedRecords = true
     const secret = randomBytes(16).toString('hex')
     this.proposeAlone({ kind: 'start-records', format: 4, at: Date.now(), secret }).catch(() => {

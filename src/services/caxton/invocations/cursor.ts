@@ -1,6 +1,6 @@
 import type { Call, IdRange, Progress, Timing } from '../sandbox/protocol.js'
 import { indexOf } from '../state/journal.js'
-import type { CallEntry, DivergenceEntry, Journal } from '../state/journal.js'
+import type { CallEntry, DivergenceEntry, Journal, StartEntry } from '../state/journal.js'
 import { callText, describeCall } from './describe-call.js'
 import { EffectNames } from './seeds.js'
 
@@ -28,8 +28,13 @@ export class Cursor {
   #clock: number
   #returnedAt: number | undefined
 
-  constructor(startedAt: number, read: () => Journal | undefined, keySeed?: string) {
-    this.#names = keySeed === undefined ? undefined : new EffectNames(keySeed, [startedAt])
+  constructor(
+    startedAt: number,
+    read: () => Journal | undefined,
+    { keySeed, masksDerivedTimes }: Partial<StartEntry> = {},
+  ) {
+    this.#names =
+      keySeed === undefined ? undefined : new EffectNames(keySeed, [startedAt], masksDerivedTimes)
     this.#clock = startedAt
     this.#read = read
   }

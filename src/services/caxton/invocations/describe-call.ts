@@ -15,7 +15,13 @@ export function describeCall(call: Call): CallDescription {
   const whole = content + (call.op === 'fetch' ? (call.base64 ?? '') : '')
   const excerpt = shorten(content)
   // How long a call is retried or awaited does not change what it does.
-  const request = { ...call, id: undefined, retry: undefined, timeoutMs: undefined }
+  const request = {
+    ...call,
+    id: undefined,
+    retry: undefined,
+    timeoutMs: undefined,
+    cancelWithCaller: undefined,
+  }
   return {
     target: target.length <= targetCharactersMax ? target : `${shorten(target)} ${hash(target)}`,
     digest: hash(JSON.stringify(request)),

@@ -164,7 +164,7 @@ function pauseOf(
   { instance, waiting }: OpenInvocation,
 ): string | undefined {
   const { app } = instance.agent
-  if (instance.begun === undefined && post.isPaused(app))
+  if (instance.begun === undefined && post.isPaused(instance))
     return `the app ${app} has too many dead letters; replay or discard them with \`caxton queue\``
   return parkedUntil(waiting) > 0 ? waiting.parked?.pause?.reason : undefined
 }

@@ -4,6 +4,7 @@ import { CaxtonError } from '../base/errors.js'
 import { idCharactersMax } from '../base/json.js'
 import type { Host } from '../host/host.js'
 import { addressOf } from '../state/address.js'
+import { isAtLeast } from '../state/commands.js'
 import type { InvocationRef } from '../state/invocations.js'
 import type { Agent, Message } from '../state/types.js'
 import { conversationOf, lookUp } from './report.js'
@@ -61,7 +62,7 @@ export async function submitInConversation(host: Host, message: Message): Promis
   const { router } = host.delivery
   const scoped = scopedToConversation(message)
   // Once the record has expired, only its alias tells a repetition from the same id in another conversation.
-  const hasAlias = host.format === 4 && !isUuid(message.message_id)
+  const hasAlias = isAtLeast(host.format, 4) && !isUuid(message.message_id)
   await router.submit(hasAlias ? { ...message, alias: scoped.message_id } : message)
   const isTaken = await readCommitted(host, (machine) => {
     const found = lookUp(machine, refOfRequest(message))

@@ -41,7 +41,7 @@ export class InvocationRun {
   constructor(turn: DurableTurn, ports: RunPorts) {
     this.#turn = turn
     this.#ports = ports
-    this.#cursor = new Cursor(turn.log.start.at, () => turn.log.journal(), turn.log.start.keySeed)
+    this.#cursor = new Cursor(turn.log.start.at, () => turn.log.journal(), turn.log.start)
     const previews = previewsOf(ports, turn.address, turn.message, () => Date.now())
     this.#steps = new StepRunner(turn, ports, previews)
   }
@@ -69,7 +69,7 @@ export class InvocationRun {
     const { open, outraced, siblings } = this.#cursor
     const isCancelled = this.#turn.log.read()?.cancelledAt !== undefined
     if (kind === 'done' || this.#hasJustSlept || isCancelled) return [...open.keys()]
-    // An agent that was asked must not work on after its asker has compensated.
+    // The asker may have compensated, so an asked agent that has opted in is cancelled.
     return [...outraced, ...siblings].filter((step) => open.get(step)?.op !== 'fetch')
   }
 

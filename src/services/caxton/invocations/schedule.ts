@@ -19,7 +19,7 @@ export interface Situation {
   readonly asked: ReadonlySet<number>
   /** Steps that this run has just recorded, and that no run has attempted. */
   readonly fresh: ReadonlySet<number>
-  /** Steps whose asked agent has not ended, and can be cancelled. */
+  /** Steps whose asked agent has not ended. Those that may be cancelled are also `stoppable`. */
   readonly children: ReadonlySet<number>
   /** Steps whose work an interruption stops. It lets any other request end. */
   readonly stoppable: ReadonlySet<number>
@@ -156,12 +156,16 @@ function duesOf(call: Call, { call: entry, retry, abort }: Step, situation: Situ
 
 const canThrow = (call: Call): boolean => call.op !== 'sleep' || call.isAwaited === true
 
-const needsStop = (step: number, { running, children, stopped }: Situation): boolean =>
-  (running.has(step) || children.has(step)) && !stopped.has(step)
+const cancelsChild = (step: number, { children, stoppable }: Situation): boolean =>
+  children.has(step) && stoppable.has(step)
 
-function deadlineOf(step: number, { waiting, children, stopped }: Situation): number {
+const needsStop = (step: number, situation: Situation): boolean =>
+  (situation.running.has(step) || cancelsChild(step, situation)) && !situation.stopped.has(step)
+
+function deadlineOf(step: number, situation: Situation): number {
+  const { waiting, stopped } = situation
   const due = indexOf(waiting.journal).steps[step]?.call.due ?? Infinity
-  return children.has(step) && stopped.has(step) ? due + deadlineGraceMs : due
+  return cancelsChild(step, situation) && stopped.has(step) ? due + deadlineGraceMs : due
 }
 
 /** Everything below the turn ends first: a compensation must not overtake the effect that it undoes. */

@@ -6,6 +6,7 @@ import { askPrefix } from '../state/call-answers.js'
 import type { InvocationRecords } from '../state/invocation-records.js'
 import type { Message } from '../state/types.js'
 import { identityOf } from './describe-call.js'
+import { TimeMask } from './time-mask.js'
 
 const digestOf = (text: string): string => hash('sha256', text).slice(0, 32)
 
@@ -27,16 +28,17 @@ export const randomSeedOf = (seed: string, tries: number): string =>
 export class EffectNames {
   readonly #seed: string
   readonly #taken = new Set<string>()
-  readonly #clockReadings = new Set<number>()
+  readonly #times: TimeMask
 
-  constructor(seed: string, clockReadings: Iterable<number>) {
+  constructor(seed: string, clockReadings: Iterable<number>, masksDerivedTimes = false) {
+    this.#times = new TimeMask(masksDerivedTimes)
     this.#seed = seed
     for (const at of clockReadings) this.noteClock(at)
   }
 
   /** The turn's clock differs after a restore, so its readings do not count as content. */
   noteClock(at: number): void {
-    this.#clockReadings.add(at)
+    this.#times.noteClock(at)
   }
 
   /** @param recorded the key in the journal, which stays even if a replay changes the request. */
@@ -53,15 +55,10 @@ export class EffectNames {
   }
 
   #next(prefix: string, identity: string): string {
-    const timeless = identity.replace(timestamps, (text) =>
-      this.#clockReadings.has(Number(text) || Date.parse(text)) ? '(now)' : text,
-    )
-    const stem = prefix + digestOf(`${this.#seed} ${timeless}`)
+    const stem = prefix + digestOf(`${this.#seed} ${this.#times.apply(identity)}`)
     let count = 1
     while (this.#taken.has(`${stem}-${count}`)) count += 1
     this.#taken.add(`${stem}-${count}`)
     return `${stem}-${count}`
   }
 }
-
-const timestamps = /(?<!\d)\d{13}(?!\d)|\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z/g

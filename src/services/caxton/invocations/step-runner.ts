@@ -4,12 +4,14 @@ import type { AgentLogs } from '../observe/agent-logs.js'
 import type { Call } from '../sandbox/protocol.js'
 import { splitAddress } from '../state/address.js'
 import type { InvocationRecord } from '../state/invocation-record.js'
+import { isCancelPending } from '../state/invocations.js'
 import { indexOf } from '../state/journal.js'
 import type { AnswerEntry, RetryEntry, Step } from '../state/journal.js'
 import type { Question } from '../state/ledger.js'
 import type { Agent, Message, RetryPolicy, Waiting } from '../state/types.js'
 import { attemptCall } from './attempt.js'
 import type { AttemptPorts, SentCall } from './attempt.js'
+import { cancelsWithCaller } from './cancel-with-caller.js'
 import type { Cursor } from './cursor.js'
 import { keyOf } from './describe-call.js'
 import { interruptionOf, nextAction, shortWaitMsMax } from './schedule.js'
@@ -193,7 +195,7 @@ export class StepRunner {
   }
 
   #isStoppable(step: number, call: Call): boolean {
-    if (call.op === 'ask') return this.#childOf(step, call) !== undefined
+    if (call.op === 'ask') return this.#cancellableChildOf(step, call) !== undefined
     if (call.op === 'fetch') return this.#running.get(step)?.isStreaming === true
     const startsTask = call.op === 'remote' && call.protocol === 'a2a'
     return startsTask ? this.#stepOf(step)?.task !== undefined : this.#running.has(step)
@@ -216,7 +218,7 @@ export class StepRunner {
     await running?.done
     if (this.#stepOf(step)?.answer !== undefined) return true
     if (call.op === 'remote') await this.#cancelTask(step, call)
-    const child = this.#childOf(step, call)
+    const child = this.#cancellableChildOf(step, call)
     if (child === undefined) return true
     if ((await this.#record([{ kind: 'abort', step }])) !== null) return false
     const target = { address: child.address, message: child.message_id }
@@ -259,6 +261,17 @@ export class StepRunner {
     if (call.op !== 'ask') return undefined
     const record = this.#ports.machine.post.records?.get(this.#questionOf(step, call))
     return record?.status === 'open' ? record : undefined
+  }
+
+  /** A cancellation of this turn reaches every asked turn. An asker that merely stops waiting cancels only by an opt-in. */
+  #cancellableChildOf(step: number, call: Call): InvocationRecord | undefined {
+    const child = this.#childOf(step, call)
+    if (child === undefined || call.op !== 'ask') return undefined
+    const isCancellable =
+      isCancelPending(this.#turn.log.read()) ||
+      this.#stepOf(step)?.abort !== undefined ||
+      (call.cancelWithCaller ?? cancelsWithCaller(this.#ports.machine, child.address))
+    return isCancellable ? child : undefined
   }
 
   async #record(entries: Parameters<TurnLog['record']>[0]): Promise<Stop | null> {

@@ -12,6 +12,7 @@ import type {
 } from '@modelcontextprotocol/server'
 import { CaxtonError } from '../base/errors.js'
 import type { Host } from '../host/host.js'
+import { cancelsWithCaller } from '../invocations/cancel-with-caller.js'
 import { cancelInvocation } from '../invocations/control.js'
 import { receiverFor, refOfRequest } from '../invocations/requests.js'
 import { questionTimeoutMs } from '../messages/callers.js'
@@ -198,14 +199,16 @@ class Exchange implements Caller {
     )
   }
 
+  /** MCP reports a client's timeout in the same way as a user's cancellation, so the agent must opt in. */
   async #cancel({ host, isCancelled }: Visit): Promise<void> {
-    if (this.#accepted === undefined) return
+    if (this.#accepted === undefined || !isCancelled()) return
     const id = invocationId(refOfRequest(this.#message))
     try {
       await this.#accepted
+      const waiting = await this.#readWaiting()
+      if (!cancelsWithCaller(host.machine, this.#message.receiver)) return
       // A turn that has made calls under the rules before format 3 would end without its compensation.
-      if (isCancelled() && (await this.#readWaiting())?.answers === undefined)
-        await cancelInvocation(host, id)
+      if (isCancelled() && waiting?.answers === undefined) await cancelInvocation(host, id)
     } catch (error) {
       const { code, message } = error as CaxtonError
       if (code !== 'ERR_NO_INVOCATION')

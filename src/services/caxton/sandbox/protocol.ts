@@ -73,6 +73,7 @@ export type Call =
       readonly to: string
       readonly content: unknown
       readonly timeoutMs?: number
+      readonly cancelWithCaller?: boolean
     }
   | {
       readonly id: number

@@ -8,6 +8,7 @@ export interface StoredScript {
 }
 
 const header = /^\/\/ caxton script ([123]), polyfills: (\d+)\n/
+const headerBytesMax = 64
 
 export function packScript(polyfills: string, source: string, version: 1 | 2 | 3): Buffer {
   return Buffer.from(
@@ -26,3 +27,7 @@ export function unpackScript(code: Uint8Array): StoredScript {
     source: text.slice(end),
   }
 }
+
+/** Reads only the header, so it is cheap for large code. */
+export const scriptVersionOf = (code: Uint8Array): number =>
+  unpackScript(code.subarray(0, headerBytesMax)).version

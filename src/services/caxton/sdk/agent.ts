@@ -65,6 +65,11 @@ export interface WaitOptions {
   readonly signal?: AbortSignal
 }
 
+export interface AskOptions extends WaitOptions {
+  /** Whether the asked turn is cancelled when this call times out or is aborted. By default the asked agent's setting decides. */
+  readonly cancelWithCaller?: boolean
+}
+
 /** A complete response. Redirects are not followed. */
 export interface FetchResult {
   readonly ok: boolean
@@ -101,7 +106,7 @@ export interface Context {
   /** Cancels a pending timer. */
   cancel(id: string): void
   /** Asks another agent. @returns the content of its reply. @throws if it fails, or waits for this agent. */
-  ask<Reply = unknown>(to: string, content: unknown, options?: WaitOptions): Promise<Reply>
+  ask<Reply = unknown>(to: string, content: unknown, options?: AskOptions): Promise<Reply>
   /** Waits, for days if need be. The due time outlasts crashes and deployments. */
   sleep(ms: number, options?: Pick<WaitOptions, 'signal'>): Promise<void>
   /** Waits until this invocation has got the signal. A name is signalled once, and every wait for it returns that value. */

@@ -1,4 +1,5 @@
 import { answersWithout, lastingAnswers } from './call-answers.js'
+import { isAtLeast } from './commands.js'
 import type { StateChange, Turn } from './commands.js'
 import type { TurnOutcome } from './events.js'
 import { consume, emptyResident } from './instances.js'
@@ -129,6 +130,10 @@ export function outcomeOf({ cancelledAt, tries }: Waiting, { error, isFinal }: T
   if (cancelledAt !== undefined) return 'cancelled'
   return isFinal === true || tries >= retryDelaysMs.length ? 'failed' : 'retried'
 }
+
+/** Whether a turn has failed with a `FinalError`, which since format 5 is the agent's answer rather than a fault. */
+export const isOwnAnswer = ({ format, isFinal, error = '' }: Turn): boolean =>
+  isAtLeast(format, 5) && isFinal === true && /^FinalError\b/.test(error)
 
 /** Lets the message of a failed turn wait for its next try.
  *  @returns the message when it has had its last try. */

@@ -1,5 +1,4 @@
 /** What a cancellation has left undone. */
-import { stoppedReason } from './invocations.js'
 import { indexOf } from './journal.js'
 import type { Journal, Step } from './journal.js'
 
@@ -7,41 +6,44 @@ import type { Journal, Step } from './journal.js'
 export const interruptedCalls = (journal: Journal | undefined): Step[] =>
   indexOf(journal).steps.filter((step) => step.answer?.outcome === 'cancelled' && hasEffect(step))
 
-/** A call of a cancelled turn that may be a compensation, that has not succeeded, and that no other call has followed. */
-export function lostCompensation(journal: Journal | undefined): Step | undefined {
+/** A cancelled turn that had an effect is a dead letter, unless it made calls after the cancellation and the last ones succeeded.
+ *  @returns the reason of that dead letter. */
+export function unfinishedReason(journal: Journal | undefined): string | undefined {
+  const { sent, reactions, isUnhandled } = effectsOf(journal)
+  const last = sent.at(-1)
+  const failed = reactions.find((step) => isUnhandled(step) && hasFailed(step))
+  const stopped = interruptedCalls(journal).find(isUnhandled)
+  if (last === undefined || (reactions.length > 0 && failed === undefined)) return undefined
+  const open = failed ?? stopped
+  const when = open ? `before ${open.call.target} succeeded` : `after ${last.call.target}`
+  return `it was cancelled ${when}, and its effects may remain; continue it with \`caxton queue replay --id\`, or give it up with \`caxton queue discard --id\``
+}
+
+interface Effects {
+  /** The requests and questions that the cancellation did not stop. */
+  readonly sent: readonly Step[]
+  /** The sent calls that followed the cancellation. */
+  readonly reactions: readonly Step[]
+  /** Whether the turn sent nothing after the answer of a step. */
+  readonly isUnhandled: (step: Step) => boolean
+}
+
+export function effectsOf(journal: Journal | undefined): Effects {
   const { steps } = indexOf(journal)
   const sent = steps.filter((step) => hasEffect(step) && step.answer?.outcome !== 'cancelled')
   const actedOn = sent.at(-1)?.call.after ?? -1
-  const isUnhandled = ({ call, answer }: Step): boolean =>
-    (answer?.position ?? call.after + 1) > actedOn
   const cancelledAt = steps.find(({ answer }) => answer?.outcome === 'cancelled')?.answer?.position
-  const reactions = sent.filter(({ call }) => call.after >= (cancelledAt ?? Infinity))
-  return (
-    reactions.find((step) => isUnhandled(step) && hasFailed(step)) ??
-    interruptedCalls(journal).find((step) => isUnhandled(step) && mayCompensate(step, steps))
-  )
-}
-
-/** A journal does not show which call is a compensation. One from before the cancellation may be, if an effect preceded it, and it
- *  was being retried or followed a failure, an aborted request or a signal. */
-function mayCompensate({ call, retry }: Step, steps: readonly Step[]): boolean {
-  const seen = steps.filter((step) => (step.answer?.position ?? step.call.after + 1) <= call.after)
-  const wasRetried = retry !== undefined && retry.reason !== stoppedReason
-  return seen.some(hasEffect) && (wasRetried || seen.some(maySetBack))
+  return {
+    sent,
+    reactions: sent.filter(({ call }) => call.after >= (cancelledAt ?? Infinity)),
+    isUnhandled: ({ call, answer }) => (answer?.position ?? call.after + 1) > actedOn,
+  }
 }
 
 /** Status 404 or 410 means that there was nothing to undo. */
-const hasFailed = ({ answer }: Step): boolean =>
+export const hasFailed = ({ answer }: Step): boolean =>
   answer === undefined ||
   (answer.outcome === 'failed' && !/^\{"value":\{"status":(404|410),/.test(answer.text))
 
-const hasEffect = ({ call }: Step): boolean =>
+export const hasEffect = ({ call }: Step): boolean =>
   !/^(sleep$|sample$|elicit$|signal )/.test(call.target)
-
-function maySetBack(step: Step): boolean {
-  const { call, answer } = step
-  if (answer === undefined) return hasEffect(step)
-  return (
-    answer.outcome === 'failed' || answer.outcome === 'limited' || call.target.startsWith('signal ')
-  )
-}

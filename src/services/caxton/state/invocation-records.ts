@@ -1,4 +1,5 @@
 import { weightOf } from '../base/json.js'
+import { DeadLetterShares } from './dead-letter-shares.js'
 import { awaitsReply, copyRecord, newRecord } from './invocation-record.js'
 import type { InvocationRecord, RecordedMessage } from './invocation-record.js'
 import { invocationId } from './invocations.js'
@@ -11,8 +12,6 @@ import type { DeadLetter, Message } from './types.js'
 // Every replica applies these bounds, so changing one needs a feature gate.
 export const retentionMs = 24 * 3_600_000
 export const resultBytesMax = 64 * 1024 * 1024
-/** For each app. */
-export const deadLetterShare = { count: 10_000, bytes: 64 * 1024 * 1024 }
 /** What a record counts beside its contents. */
 const recordBytes = 2_048
 /** Finding the largest group takes a pass over all of them, so records are evicted in batches. */
@@ -39,6 +38,9 @@ export class InvocationRecords implements Ledger {
   readonly #results = new RecordGroups<InvocationRecord>()
   /** Grouped by app. */
   readonly #failed = new RecordGroups<InvocationRecord>()
+  /** The dead letters that are also among the results and leave with them, grouped by app. */
+  readonly #expiring = new RecordGroups<InvocationRecord>()
+  readonly #shares = new DeadLetterShares()
   #acceptedCount: number
   #sweptAt: number
 
@@ -49,7 +51,7 @@ export class InvocationRecords implements Ledger {
   }
 
   get deadLetterCount(): number {
-    return this.#failed.count
+    return this.#failed.count + this.#expiring.count
   }
 
   get({ message_id: id, receiver }: Question): InvocationRecord | undefined {
@@ -86,11 +88,9 @@ export class InvocationRecords implements Ledger {
     return [...this.#asked.itemsOf(invocationId(asker))]
   }
 
-  /** How much of its share of dead letters an app uses: 1 at the limit. */
-  deadLetterFill(app: string): number {
-    const group = this.#failed.get(app)
-    if (group === undefined) return 0
-    return Math.max(group.items.size / deadLetterShare.count, group.bytes / deadLetterShare.bytes)
+  /** See `DeadLetterShares.fill`. */
+  deadLetterFill(app: string, address?: string): number {
+    return this.#shares.fill(app, address)
   }
 
   appsWithDeadLetters(): string[] {
@@ -141,7 +141,7 @@ export class InvocationRecords implements Ledger {
   }
 
   deadLetters(): DeadLetter[] {
-    return this.#failed.all().flatMap(({ letter }) => letter ?? [])
+    return this.#withLetters().flatMap(({ letter }) => letter ?? [])
   }
 
   *takeDeadLetters(matches: LetterTest): Generator<readonly [DeadLetter, Lineage]> {
@@ -154,8 +154,11 @@ export class InvocationRecords implements Ledger {
   /** Keeps only the results of the matching dead letters. @returns how many there were. */
   discard(matches: LetterTest, at: number): number {
     const records = this.#failedThat(matches)
-    for (const record of records)
-      this.#update(record, { status: 'discarded', at, letter: undefined })
+    for (const record of records) {
+      // The result of one discarded letter may evict a later one that expires.
+      if (this.get(record) === record)
+        this.#update(record, { status: 'discarded', at, letter: undefined })
+    }
     return records.length
   }
 
@@ -182,8 +185,14 @@ export class InvocationRecords implements Ledger {
     for (const record of records) this.#insert(copyRecord(record))
   }
 
+  #withLetters(): InvocationRecord[] {
+    const kept = this.#failed.all()
+    if (this.#expiring.count === 0) return kept
+    return [...kept, ...this.#expiring.all()].sort((left, right) => left.at - right.at)
+  }
+
   #failedThat(matches: LetterTest): InvocationRecord[] {
-    return this.#failed.all().filter(({ letter }) => letter !== undefined && matches(letter))
+    return this.#withLetters().filter(({ letter }) => letter !== undefined && matches(letter))
   }
 
   #update(record: InvocationRecord, changes: Partial<InvocationRecord>): void {
@@ -237,24 +246,34 @@ export class InvocationRecords implements Ledger {
     const asker = waitingAskerOf(record)
     if (asker !== undefined) this.#asked.add(asker, record)
     if (record.status === 'open') this.#open.add(record)
-    else if (record.status === 'failed') this.#failed.add(record.app, record)
-    else this.#results.add(resultGroupOf(record), record)
+    else if (awaitsOperator(record)) {
+      this.#failed.add(record.app, record)
+      this.#shares.count(record, 1)
+    } else this.#results.add(resultGroupOf(record), record)
+    if (record.letter?.expires === true) this.#expiring.add(record.app, record)
   }
 
   #leaveGroup(record: InvocationRecord): void {
     const asker = waitingAskerOf(record)
     if (asker !== undefined) this.#asked.delete(asker, record)
     if (record.status === 'open') this.#open.delete(record)
-    else if (record.status === 'failed') this.#failed.delete(record.app, record)
-    else this.#results.delete(resultGroupOf(record), record)
+    else if (awaitsOperator(record)) {
+      this.#shares.count(record, -1)
+      this.#failed.delete(record.app, record)
+    } else this.#results.delete(resultGroupOf(record), record)
+    if (record.letter?.expires === true) this.#expiring.delete(record.app, record)
   }
 }
+
+const awaitsOperator = ({ status, letter }: InvocationRecord): boolean =>
+  status === 'failed' && letter?.expires !== true
 
 const waitingAskerOf = ({ status, isAsk, parent }: InvocationRecord): string | undefined =>
   status === 'open' && isAsk && parent !== undefined ? invocationId(parent) : undefined
 
 /** An app's internal messages and timers do not evict the results that its clients may still fetch. */
 function resultGroupOf(record: InvocationRecord): string {
+  if (record.letter?.expires === true) return `refused ${record.app}`
   if (awaitsReply(record)) return `unanswered ${record.app}`
   if (record.generation === undefined) return `internal ${record.app}`
   return `${record.isAsk ? 'asked' : 'sent'} ${record.app}`

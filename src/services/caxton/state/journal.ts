@@ -48,6 +48,8 @@ export interface StartEntry {
   readonly seed: string
   /** The invocation's seed, from which the keys of its calls derive. Since format 4. */
   readonly keySeed?: string | undefined
+  /** See `TimeMask`. Since format 5. */
+  readonly masksDerivedTimes?: true | undefined
 }
 
 /** An attempt that failed and that the agent does not see. */
@@ -111,6 +113,7 @@ export class JournalIndex {
   readonly times = new Map<number, number>()
   seed: string | undefined
   keySeed: string | undefined
+  masksDerivedTimes: true | undefined
   bytes = 0
   /** The position of the last answer on which a recorded call may depend. */
   actedOn = -1
@@ -155,6 +158,7 @@ export class JournalIndex {
     if (entry.kind === 'start') {
       this.seed = entry.seed
       this.keySeed = entry.keySeed
+      this.masksDerivedTimes = entry.masksDerivedTimes
       this.times.set(position, entry.at)
     } else if (entry.kind === 'replay') {
       this.#reopen(entry.at)

@@ -3,6 +3,7 @@ import {
   admitTurn,
   changeState,
   countTurn,
+  isOwnAnswer,
   newResident,
   noteOutcome,
   outcomeOf,
@@ -193,6 +194,7 @@ export class AgentMachine implements StateMachine {
     if ('agent' in record) {
       this.residents.set(record.agent.name, loadResident(record))
       if (record.agent.retry !== undefined) this.#noteFormat(3)
+      if (record.agent.cancelWithCaller !== undefined) this.#noteFormat(5)
       return
     }
     if ('of' in record) {
@@ -370,10 +372,11 @@ export class AgentMachine implements StateMachine {
     } else {
       const given = postpone(instance, position, turn)
       if (given?.cancelledAt !== undefined) {
-        this.post.endCancelled(instance, given, stamp.at)
+        this.post.endCancelled(instance, given, stamp)
         closeIfEmpty(resident, instance)
       } else if (given !== null) {
-        this.post.bury({ ...given, address: instance.address }, turn.error, stamp.at)
+        const expires = isOwnAnswer(turn) || undefined
+        this.post.bury({ ...given, address: instance.address, expires }, turn.error, stamp.at)
       }
     }
     return committed
@@ -394,7 +397,7 @@ export class AgentMachine implements StateMachine {
     for (const plan of agents) {
       const resident = this.#toChange(plan.name)
       if (resident !== undefined && isAtLeast(format, 3))
-        pinRunningTurns(resident, { keepsHosts: format === 4 })
+        pinRunningTurns(resident, { keepsHosts: isAtLeast(format, 4) })
       if (resident === undefined) this.residents.set(plan.name, newResident(plan, at))
       else redeploy(resident, plan, at)
     }
@@ -416,7 +419,7 @@ export class AgentMachine implements StateMachine {
         ? [resident, ...resident.instances.values()]
         : [instance]) {
         preserve(resident, each)
-        this.post.buryAll(each, at)
+        this.post.buryAll(each, { at, format })
       }
       count += 1
     }

@@ -1,7 +1,8 @@
-import { capabilityPrefix, isCapability, splitAddress } from './address.js'
+import { addressOf, capabilityPrefix, isCapability, splitAddress } from './address.js'
 import { refusalOf } from './admission.js'
 import { awaitsAnswer, closesCycle } from './ask-cycles.js'
 import { keepAnswer, replyText } from './call-answers.js'
+import { isAtLeast } from './commands.js'
 import type { Format, LetterFilter, Turn } from './commands.js'
 import type { Happened } from './events.js'
 import { agentsFill, areKeysFull, areTimersFull, fillOf, mayPassOn } from './fill.js'
@@ -17,7 +18,7 @@ import {
   setTimer,
 } from './instances.js'
 import type { Instance, Resident, Residents } from './instances.js'
-import { interruptedCalls, lostCompensation } from './interrupted-calls.js'
+import { interruptedCalls, unfinishedReason } from './interrupted-calls.js'
 import { askerOf } from './invocation-record.js'
 import { InvocationRecords } from './invocation-records.js'
 import type { RecordsHead } from './invocation-records.js'
@@ -26,6 +27,7 @@ import { append } from './journal.js'
 import { KnownIds, knownIdsMin } from './known-ids.js'
 import type { KnownId } from './known-ids.js'
 import type { Ending, Ledger, Lineage, Question } from './ledger.js'
+import { legacyUnfinishedReason } from './legacy-cancellation.js'
 import { LegacyLedger } from './legacy-ledger.js'
 import { migrateToRecords } from './record-migration.js'
 import { matchesFilter, needsReplayById, supersedeFailedChildren } from './replays.js'
@@ -84,9 +86,9 @@ export class Post {
     return 1
   }
 
-  /** Whether an app starts no turns. Its timers and other apps could otherwise add dead letters without end. */
-  isPaused(app: string): boolean {
-    return (this.#records?.deadLetterFill(app) ?? 0) >= agentsFill
+  /** Whether an instance starts no turns. Its timers and other agents could otherwise add dead letters without end. */
+  isPaused({ agent, address }: Instance): boolean {
+    return (this.#records?.deadLetterFill(agent.app, address) ?? 0) >= agentsFill
   }
 
   /** Takes messages from outside, each id once.
@@ -167,9 +169,19 @@ export class Post {
 
   /** Keeps a message that has no effect, and tells who waits for its answer. */
   bury(given: Omit<DeadLetter, 'reason' | 'at'>, reason: string, at: number): void {
-    const { message, answers, journal, signals, wasCancelled } = given
+    const { message, answers, journal, signals, wasCancelled, expires } = given
     const address = journal && given.address
-    const letter = { message, reason, at, answers, journal, signals, address, wasCancelled }
+    const letter = {
+      message,
+      reason,
+      at,
+      answers,
+      journal,
+      signals,
+      address,
+      wasCancelled,
+      ...(expires && { expires }),
+    }
     supersedeFailedChildren(given, this.#records)
     const told = wasCancelled === true ? cancelledReason : reason
     this.#fail(message, told, { status: 'failed', at, signals, letter })
@@ -182,23 +194,23 @@ export class Post {
     this.#fail(message, cancelledReason, { status: 'cancelled', at, signals, interrupted })
   }
 
-  /** Ends a cancelled turn that has thrown. It is kept for an operator if that may have cost it its compensation. */
-  endCancelled({ address }: Instance, waiting: Waiting, at: number): void {
-    const lost = this.#records && lostCompensation(waiting.journal)
-    if (lost === undefined) {
-      this.drop(waiting, at)
-      return
-    }
-    const reason = `it was cancelled before ${lost.call.target} succeeded; if that is a compensation, send it with \`caxton queue replay --id\``
-    this.bury({ ...waiting, address, wasCancelled: true }, reason, at)
+  /** Ends a cancelled turn that has not returned. It is kept for an operator if its effects may remain. */
+  endCancelled({ address }: Instance, waiting: Waiting, { at, format }: Stamp): void {
+    const reasonOf = isAtLeast(format, 5) ? unfinishedReason : legacyUnfinishedReason
+    const reason = this.#records && reasonOf(waiting.journal)
+    if (reason === undefined) this.drop(waiting, at)
+    else this.bury({ ...waiting, address, wasCancelled: true }, reason, at)
   }
 
   /** Makes dead letters of the messages and timers of an instance that was removed. */
-  buryAll(instance: Instance, at: number): void {
+  buryAll(instance: Instance, stamp: Stamp): void {
+    const { at, format } = stamp
     while (instance.mailbox.length > 0) {
       const waiting = consume(instance, 0)
-      if (waiting.cancelledAt !== undefined) this.drop(waiting, at)
-      else this.bury({ ...waiting, address: instance.address }, 'agent-removed', at)
+      if (waiting.cancelledAt === undefined)
+        this.bury({ ...waiting, address: instance.address }, 'agent-removed', at)
+      else if (isAtLeast(format, 5)) this.endCancelled(instance, waiting, stamp)
+      else this.drop(waiting, at)
     }
     for (const message of instance.timers?.all() ?? [])
       this.#buryUndelivered(message, 'agent-removed', { at, app: instance.agent.app })
@@ -373,7 +385,9 @@ export class Post {
       ? this.#questionRefusal(message, instance, format)
       : refusalOf(this.#settings, message, at)
     if (refusal !== null) return refusal
-    const deadLetterFill = this.#records?.deadLetterFill(target.resident.agent.app) ?? 0
+    const { app, name } = target.resident.agent
+    const address = isAtLeast(format, 5) ? addressOf(name, target.key) : undefined
+    const deadLetterFill = this.#records?.deadLetterFill(app, address) ?? 0
     if (!isInternal && deadLetterFill >= 1) return 'dead-letters-full'
     if (!isInternal && target.key !== undefined && areKeysFull(target.resident)) return 'queue-full'
     if (instance === undefined) return null

@@ -149,6 +149,8 @@ export interface AgentPlan extends Offers {
   readonly loading?: { readonly at: number; readonly seed: string } | undefined
   /** Each A2A context and MCP session is a key. Since format 3. */
   readonly sessionKeys?: boolean
+  /** A turn is cancelled when its asker or MCP client stops waiting. Since format 5. */
+  readonly cancelWithCaller?: boolean
   readonly description: string
   readonly capabilities: readonly string[]
 }
@@ -251,6 +253,8 @@ export interface DeadLetter extends History {
   readonly address?: string | undefined
   /** A cancellation may have cost the turn its compensation. */
   readonly wasCancelled?: true | undefined
+  /** The agent threw a `FinalError`, so the letter is kept only as long as a result. Since format 5. */
+  readonly expires?: true | undefined
 }
 
 /** A node that has joined: where it answers, and whether it may have work. */

@@ -3,6 +3,7 @@ import { createServer } from 'node:http'
 import type { ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import test from 'ava'
+import { cancelsWithCaller } from '../invocations/cancel-with-caller.js'
 import { until } from './support/commands.js'
 import { newGate, OneNode } from './support/one-node.js'
 import type { Reply } from './support/one-node.js'
@@ -115,15 +116,95 @@ for (const [name, option] of Object.entries({
   expiring: 'timeoutMs: 300',
   aborted: 'signal: AbortSignal.timeout(300)',
 })) {
-  test(`an ${name} question cancels the asked turn`, async (t) => {
-    const seen = await node.deploy(name, family(`await ctx.ask('${name}/a', 1, { ${option} })`))
+  test(`an ${name} question that opts in cancels the asked turn`, async (t) => {
+    const seen = await node.deploy(
+      name,
+      family(`await ctx.ask('${name}/a', 1, { ${option}, cancelWithCaller: true })`),
+    )
 
     await node.ask(`${name}/parent`)
 
     await until(() => node.http(`/v1/invocations?agent=${name}/a&status=cancelled`), /@ask-/)
     t.true(callsOf(seen).includes('/undo TimeoutError'))
   })
+
+  test(`the asked turn of an ${name} question goes on, and a replay of its asker gets the reply`, async (t) => {
+    const [agent, gate] = [`${name}-order`, newGate()]
+    const seen = await node.deploy(
+      agent,
+      `await post('/charge'); await post('/ship')`,
+      () => gate.opened,
+    )
+    await node.deploy(
+      `${agent}-front`,
+      `await ctx.ask('${agent}', 1, { ${option.replace('300', '1500')} })`,
+    )
+    await node.send(`${agent}-front@1`)
+    t.is(await node.statusAtEnd(`${agent}-front@1`), 'failed')
+
+    gate.open()
+
+    await until(async () => {
+      await node.http('/v1/queues/replay', { app: `${agent}-front` })
+      return (await node.statusAtEnd(`${agent}-front@1`)) === 'completed'
+    })
+    t.deepEqual(callsOf(seen), ['/charge', '/ship'])
+  })
 }
+
+const locking = `await post('/lock'); try { await post('/work') } finally { await post('/unlock') }`
+
+test('the call in a finally block that a cancellation has stopped can be replayed', async (t) => {
+  const gate = newGate()
+  const seen = await node.deploy('locker', locking, ({ path }) =>
+    path === '/work' ? gate.opened : 'ok',
+  )
+  await node.send('locker@1')
+  await until(() => seen.length === 2)
+
+  await cancel('locker@1')
+  gate.open()
+
+  t.is(await node.statusAtEnd('locker@1'), 'failed')
+  await node.http('/v1/queues/replay', { id: 'locker@1' })
+  t.is(await node.statusAtEnd('locker@1'), 'completed')
+  t.deepEqual(callsOf(seen), ['/lock', '/work', '/unlock'])
+})
+
+test('each format keeps its rules for callers, cancelled turns and a FinalError', async (t) => {
+  const old = new OneNode()
+  await old.open({ format: 3 })
+  t.teardown(() => old.close())
+  const outcomes = []
+
+  for (const format of [3, 4, 5] as const) {
+    const name = `format${format}`
+    old.limitFormat(format)
+    await old.deploy(
+      name,
+      `if (content) throw new ctx.FinalError(); await post('/book'); await ctx.signal('never')`,
+    )
+    await old.ask(name, true)
+    await old.send(`${name}@1`)
+    await old.untilStatus(name, 'waiting')
+    await old.http('/v1/invocations/cancel', { id: name })
+    await until(async () => (await old.invocation(name)).http === 404)
+    const letters = old.host.machine.post.ledger
+      .deadLetters()
+      .filter(({ message }) => message.receiver === name)
+    outcomes.push(
+      letters.map(({ expires, wasCancelled }) =>
+        expires ? 'expires' : wasCancelled ? 'cancelled' : 'kept',
+      ),
+    )
+  }
+
+  t.deepEqual(outcomes, [['kept'], ['kept'], ['expires', 'cancelled']])
+  t.deepEqual(
+    [3, 4, 5].map((format) => cancelsWithCaller(old.host.machine, `format${format}/key`)),
+    [false, true, false],
+  )
+})
 
 test('a compensation that a cancellation has stopped is kept, and only its id replays it', async (t) => {
   const seen = await node.deploy('cruise', saga(`throw new Error('sold out')`), (_, { length }) =>

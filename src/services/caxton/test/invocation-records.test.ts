@@ -1,5 +1,5 @@
 import test from 'ava'
-import { seedOf } from '../invocations/seeds.js'
+import { EffectNames, seedOf } from '../invocations/seeds.js'
 import type { InvocationRecord } from '../state/invocation-record.js'
 import { InvocationRecords, resultBytesMax } from '../state/invocation-records.js'
 import { knownIdsMin } from '../state/known-ids.js'
@@ -56,4 +56,76 @@ test('a loaded copy picks the same record of an id that several receivers have h
   t.is(records.withId('shared').length, 2)
   t.deepEqual(copy.withId('shared'), records.withId('shared'))
   t.deepEqual(copy.replyTo('shared'), records.replyTo('shared'))
+})
+
+const megabyte = 'x'.repeat(2 ** 20)
+
+function fail(records: InvocationRecords, address: string, count: number, expires?: true): void {
+  for (let n = 0; n < count; n += 1) {
+    const sent = message(`${address}-${n}`, { receiver: address, content: megabyte })
+    records.open(sent, { address, app: 'shop', at: 0 })
+    records.end(sent, {
+      status: 'failed',
+      at: 0,
+      letter: { message: sent, reason: 'down', at: 0, expires },
+    })
+  }
+}
+
+test('failing keys are refused before the others, also in a loaded copy', (t) => {
+  const records = newRecords()
+  fail(records, 'sync/bob', 1)
+  for (const key of ['eve', 'mallory']) fail(records, `sync/${key}`, 70)
+  const copy = new InvocationRecords(records.saveHead())
+  for (const chunk of records.saveChunks()) copy.loadChunk(chunk)
+  const addresses = ['sync/eve', 'front/eve', 'sync/bob', 'sync/new', 'sync']
+  const refused = (): string[] =>
+    addresses.filter((address) => copy.deadLetterFill('shop', address) >= 1)
+
+  t.deepEqual(refused(), ['sync/eve', 'front/eve'])
+  for (let key = 0; key < 64; key += 1) fail(copy, `sync/${key}`, 1)
+  t.deepEqual(refused(), addresses)
+  copy.discard(() => true, 0)
+  t.deepEqual(refused(), [])
+})
+
+test('the dead letters of a FinalError use no share, and are bounded like results', (t) => {
+  const records = newRecords()
+  complete(records, 'shop', 'kept')
+
+  fail(records, 'trip', 100, true)
+
+  t.is(records.deadLetterFill('shop', 'trip'), 0)
+  t.is(records.deadLetterCount, 63)
+  t.is(records.deadLetters().at(-1)?.message.message_id, 'trip-99')
+  t.is(records.replyTo('kept')?.content, 'kept')
+})
+
+const firstRunAt = Date.UTC(2026, 0, 1, 9, 41, 17, 123)
+const secondsOf = (at: number): number => Math.floor(at / 1_000)
+const nameOf = (at: number, content: unknown, masksDerivedTimes = true): string =>
+  new EffectNames('seed', [at], masksDerivedTimes).messageIdOf('bank', content)
+
+for (const [form, write] of Object.entries<(now: number) => unknown>({
+  'the clock in seconds': secondsOf,
+  'the clock without milliseconds': (now) => new Date(now).toISOString().slice(0, 19),
+  'an HTTP date': (now) => new Date(now).toUTCString(),
+  'a due date': (now) => [new Date(now + 30 * 864e5), secondsOf(now) + 3_600],
+  'a copied time that equalled the clock': () => secondsOf(firstRunAt),
+})) {
+  test(`${form} does not change the name of an effect`, (t) => {
+    const later = firstRunAt + 7_654_321
+
+    t.is(nameOf(later, write(later)), nameOf(firstRunAt, write(firstRunAt)))
+  })
+}
+
+test('accounts and appointments change the name of an effect, and so do seconds before format 5', (t) => {
+  const contents = [1234567890, 1234567891, '2026-01-02T15:00:00Z', '2026-01-02T15:30:00Z']
+
+  t.is(new Set(contents.map((content) => nameOf(firstRunAt, content))).size, contents.length)
+  t.not(
+    nameOf(firstRunAt, secondsOf(firstRunAt), false),
+    nameOf(firstRunAt + 1_000, secondsOf(firstRunAt) + 1, false),
+  )
 })

@@ -141,14 +141,16 @@ test('a replay does not repeat a parallel request that was compensated for', asy
 })
 
 const endings = {
-  compensating: saga(`await Promise.all([ctx.ask('compensating/child', 1), must('/bad')])`),
+  compensating: saga(
+    `await Promise.all([ctx.ask('compensating/child', 1, { cancelWithCaller: true }), must('/bad')])`,
+  ),
   aborting: `const controller = new AbortController(), { signal } = controller
-    try { await Promise.all([ctx.ask('aborting/child', 1, { signal }), must('/hang', { signal }), must('/bad')]) }
+    try { await Promise.all([ctx.ask('aborting/child', 1, { signal, cancelWithCaller: true }), must('/hang', { signal }), must('/bad')]) }
     finally { controller.abort() }`,
 }
 
 for (const [name, body] of Object.entries(endings)) {
-  test(`a turn that fails after ${name} cancels the agent that it has asked`, async (t) => {
+  test(`a turn that fails after ${name} cancels a question that opts in`, async (t) => {
     const gate = newGate()
     await node.deploy(name, helpers + body, ({ path }) =>
       path === '/hang' ? hang() : path === '/bad' ? gate.opened.then(() => 402) : 'ok',

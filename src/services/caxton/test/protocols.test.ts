@@ -190,22 +190,47 @@ for (const [year, mode] of [
   [2025, 'legacy'],
   [2026, 'auto'],
 ] as const) {
-  test.serial(`an MCP client of ${year} cancels its invocation`, async (t) => {
-    const name = `undone${year}`
+  test.serial(
+    `an MCP client of ${year} cancels the invocation of an agent that opts in`,
+    async (t) => {
+      const name = `undone${year}`
+      const seen = await node.deploy(
+        name,
+        `await ctx.signal('go').catch(({ name }) => post('/undo', name))`,
+        undefined,
+        { cancelWithCaller: true },
+      )
+      const [client, abort] = [await mcpClient(mode), new AbortController()]
+      t.teardown(() => client.close())
+      const call = client.callTool({ name, arguments: { message: 'hi' } }, { signal: abort.signal })
+      await node.untilStatus(name, 'waiting')
+
+      abort.abort()
+
+      await t.throwsAsync(call, { any: true })
+      await until(() => seen.length === 1)
+      t.is(seen[0]?.body, 'CancelledError')
+    },
+  )
+
+  test.serial(`a turn goes on after its MCP client of ${year} has stopped waiting`, async (t) => {
+    const name = `finished${year}`
     const seen = await node.deploy(
       name,
-      `await ctx.signal('go').catch(({ name }) => post('/undo', name))`,
+      `await ctx.signal('go'); ctx.log('paid'); await ctx.sleep(200); await post('/ship')`,
     )
     const [client, abort] = [await mcpClient(mode), new AbortController()]
     t.teardown(() => client.close())
     const call = client.callTool({ name, arguments: { message: 'hi' } }, { signal: abort.signal })
     await node.untilStatus(name, 'waiting')
+    const id = String((await node.invocation(name)).id)
 
     abort.abort()
-
     await t.throwsAsync(call, { any: true })
-    await until(() => seen.length === 1)
-    t.is(seen[0]?.body, 'CancelledError')
+    await node.http('/v1/invocations/signal', { id, name: 'go' })
+
+    t.is(await node.statusAtEnd(id), 'completed')
+    t.like(seen, [{ path: '/ship' }])
   })
 
   test.serial(`a cancelled proxy cancels its call at an MCP server of ${year}`, async (t) => {
@@ -230,6 +255,8 @@ test.serial('an MCP call that is cancelled during an elicitation compensates', a
     'asking',
     `const ask = (text) => ctx.elicit(text, { type: 'object', properties: {} })
      await ask('sure?').catch(({ name }) => ask('why not?').catch(() => post('/undo', name)))`,
+    undefined,
+    { cancelWithCaller: true },
   )
   const [client, abort] = [await mcpClient('legacy'), new AbortController()]
   t.teardown(() => client.close())
@@ -242,6 +269,19 @@ test.serial('an MCP call that is cancelled during an elicitation compensates', a
 
   await until(async () => (await node.invocation('asking')).http === 404)
   t.like(seen, [{ body: 'CancelledError' }])
+})
+
+test.serial('a DELETE with a JSON content type and no body ends an MCP session', async (t) => {
+  const client = await mcpClient('legacy')
+  t.teardown(() => client.close())
+  const headers = {
+    'mcp-session-id': String(client.transport?.sessionId),
+    'content-type': 'application/json',
+  }
+  const end = async (): Promise<number> =>
+    (await fetch(`http://${node.host.listening}/mcp`, { method: 'DELETE', headers })).status
+
+  t.deepEqual([await end(), await end()], [200, 404])
 })
 
 test.serial('an empty key in the MCP URL is refused', async (t) => {

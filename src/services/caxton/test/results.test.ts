@@ -4,7 +4,8 @@ import test from 'ava'
 import { CaxtonClient } from '../index.js'
 import { findCascades } from '../observe/analysis.js'
 import { createMetrics } from '../observe/metrics.js'
-import { deadLetterShare, retentionMs } from '../state/invocation-records.js'
+import { deadLetterShare } from '../state/dead-letter-shares.js'
+import { retentionMs } from '../state/invocation-records.js'
 import { until } from './support/commands.js'
 import { OneNode } from './support/one-node.js'
 import type { Reply } from './support/one-node.js'
@@ -114,7 +115,7 @@ test.serial(
   async (t) => {
     const seen = await node.deploy(
       'bill',
-      `await post('/' + content.kind, [ctx.now, new Date(), Math.random()])
+      `await post('/' + content.kind, [ctx.now, ctx.now / 1000, ctx.now + 864e5, new Date(), Math.random()])
      if (content.kind !== 'first') return
      await ctx.ask('bill/asked', { kind: 'asked' })
      for (const n of [1, 2]) ctx.send('bill/sent', { kind: 'sent', at: ctx.now })
@@ -197,11 +198,12 @@ test.serial('an expired result differs from one that never existed', async (t) =
   t.like(await node.invocation('order/ada@order-7'), expired)
   t.like(await node.http('/v1/ask', { receiver: 'order/ada', message_id: 'order-7' }), expired)
   await t.throwsAsync(resultOf('order/ada@order-8'), { code: 'ERR_NO_INVOCATION' })
-  t.is(node.host.machine.post.ledger.deadLetterCount, 3)
+  // The dead letter of the FinalError has expired too.
+  t.is(node.host.machine.post.ledger.deadLetterCount, 2)
 })
 
 test.serial(
-  'an app with too many dead letters is refused and then paused, and no letter is dropped',
+  'an instance with too many dead letters is refused and then paused, and no letter is dropped',
   async (t) => {
     const { proposals, machine } = node.host
     await node.deploy('noisy', `return 'ran'`)
@@ -212,9 +214,10 @@ test.serial(
 
     await proposals.propose({ kind: 'replay', at: Date.now(), messages })
 
-    t.is(machine.post.ledger.deadLetterCount, lost.length + 3)
+    t.is(machine.post.ledger.deadLetterCount, lost.length + 2)
     t.like(await node.send('noisy@new'), { http: 507, code: 'dead-letters-full' })
     t.like(await node.send('odd@new'), { http: 202 })
+    t.is(await node.ask('noisy/healthy'), 'ran')
     t.like(await node.invocation('noisy@accepted'), { status: 'paused' })
     t.regex(String((await node.http('/v1/cluster')).notes), /noisy has 200%/)
     t.like(await node.http('/v1/queues/discard', {}), { http: 400 })

@@ -41,7 +41,7 @@ const sourceOf = (
   const run = async ([kind, left, right], path) => {
     if (kind === 'post') return post(path)
     if (kind === 'sleep') return Promise.race([ctx.sleep(5), ctx.signal('never')])
-    const ask = (tree, options) => ctx.ask('saga/' + id + path, { tree, id: id + path + '/child' }, options)
+    const ask = (tree, options) => ctx.ask('saga/' + id + path, { tree, id: id + path + '/child' }, { ...options, cancelWithCaller: true })
     if (kind === 'ask') return ask(['saga', ['post'], ['post']])
     if (kind === 'hasty-ask') return ask(['then', ['sleep'], ['post']], { timeoutMs: 1 + 500 * Math.random() })
     if (kind === 'hasty-post') return post(path, { timeoutMs: 200, retry: { delayMs: 300 }, headers: { hasty: 'yes' } })
@@ -194,7 +194,7 @@ class Rig {
       hosts: ['bank.test'],
       retry: { attempts: 2, delayMs: 2 },
     }
-    await deploy({ pool, proposals: delivery.proposals, machine: this.#machine, format: 4 }, [
+    await deploy({ pool, proposals: delivery.proposals, machine: this.#machine, format: 5 }, [
       agent,
     ])
   }

@@ -5,6 +5,7 @@ import type { FetchOptions } from './fetch.js'
 import { host } from './host.js'
 import { said } from './offers.js'
 import {
+  cancelWithCallerOf,
   fetchDeadline,
   milliseconds,
   readOptions,
@@ -124,7 +125,15 @@ export const ctx = {
     own.cancels.push(String(id))
   },
   ask: (to: unknown, content: unknown, options = {}): Promise<unknown> =>
-    call({ op: 'ask', to: String(to), content: copy(content) }, waitDeadline('ask', options)),
+    call(
+      {
+        op: 'ask',
+        to: String(to),
+        content: copy(content),
+        cancelWithCaller: cancelWithCallerOf(options),
+      },
+      waitDeadline('ask', options),
+    ),
   sleep(given: unknown, options?: unknown): Promise<unknown> {
     const ms = milliseconds('the argument of ctx.sleep', given)
     const signal = signalOf('sleep', readOptions('sleep', options).signal)

@@ -11,7 +11,7 @@ type Options = Readonly<Record<string, unknown>>
 
 const knownOptions = {
   fetch: ['method', 'headers', 'body', 'retry', 'timeoutMs', 'signal'],
-  ask: ['timeoutMs', 'timeout', 'signal'],
+  ask: ['timeoutMs', 'timeout', 'signal', 'cancelWithCaller'],
   signal: ['timeoutMs', 'timeout', 'signal'],
   sleep: ['signal'],
   send: ['performative', 'conversation', 'inReplyTo', 'afterMs', 'timer'],
@@ -55,6 +55,13 @@ export function waitDeadline(method: 'ask' | 'signal', given: unknown): Deadline
       ? timeoutOf(method, options.timeout)
       : milliseconds('timeoutMs', options.timeoutMs)
   return { timeoutMs, signal: signalOf(method, options.signal) }
+}
+
+export function cancelWithCallerOf(options: unknown): boolean | undefined {
+  const given = (options as Options | null)?.cancelWithCaller
+  if (given === undefined || typeof given === 'boolean') return given
+  warn('ctx.ask ignores a cancelWithCaller that is not true or false')
+  return undefined
 }
 
 export function fetchDeadline(given: unknown): Deadline {
