@@ -21,6 +21,9 @@ export interface HttpRequest {
   readonly timeoutMs?: number | undefined
   /** How long the whole exchange may take, including the response body. */
   readonly deadlineMs?: number | undefined
+  /** For a request that may take long: how long the server may be frozen. While the response is silent, the client requests `/livez`,
+   *  and fails with ETIMEDOUT if that gets no response either. Default: no such check. */
+  readonly frozenMs?: number | undefined
   /** Sends the request again if a reused connection is reset before any response, as when the server closes it as idle. The server
    *  may then receive the request twice. */
   readonly retryStale?: boolean
@@ -48,6 +51,8 @@ export class HttpClient {
   readonly #plain = new http.Agent(agentOptions)
   readonly #secure = new https.Agent(agentOptions)
   readonly #tls: () => ConnectionOptions | undefined
+  /** The probes under way, by server. Requests that wait for the same server share one. */
+  readonly #probes = new Map<string, Promise<boolean>>()
 
   /** @param tls certificates for https. A function is called for each request, so that a renewed certificate is used at once. */
   constructor(tls?: ConnectionOptions | (() => ConnectionOptions | undefined)) {
@@ -62,7 +67,8 @@ export class HttpClient {
     for (;;) {
       const outgoing = this.#open(target, request)
       try {
-        return responseOf(await exchange(outgoing, request, endMs), target)
+        const isFrozen: Probe = (timeoutMs) => this.#isFrozen(target, { ...request, timeoutMs })
+        return responseOf(await exchange(outgoing, request, endMs, isFrozen), target)
       } catch (error) {
         const isReset = (error as NodeJS.ErrnoException).code === 'ECONNRESET'
         if (request.retryStale !== true || !outgoing.reusedSocket || !isReset) throw error
@@ -76,6 +82,22 @@ export class HttpClient {
     this.#secure.destroy()
   }
 
+  /** Any response shows a running server. So does a refused connection: one that is stopping still ends its requests. */
+  #isFrozen(url: URL, { socketPath, tls, timeoutMs, signal }: HttpRequest): Promise<boolean> {
+    const server = socketPath ?? url.origin
+    const probe =
+      this.#probes.get(server) ??
+      this.request(new URL('/livez', url), { socketPath, tls, timeoutMs, signal })
+        .then((response) => response.text(1))
+        .then(
+          () => false,
+          (error: unknown) => (error as NodeJS.ErrnoException).code === 'ETIMEDOUT',
+        )
+        .finally(() => this.#probes.delete(server))
+    this.#probes.set(server, probe)
+    return probe
+  }
+
   #open(url: URL, request: HttpRequest): http.ClientRequest {
     const { method = 'GET', headers = {}, body, socketPath, signal } = request
     const length = body === undefined ? {} : { 'content-length': Buffer.byteLength(body) }
@@ -86,10 +108,34 @@ export class HttpClient {
   }
 }
 
+type Probe = (timeoutMs: number) => Promise<boolean>
+
+/** Probes the server whenever a request has received nothing for a quarter of `frozenMs`. */
+function watchForFreeze(
+  outgoing: http.ClientRequest,
+  frozenMs: number,
+  isFrozen: Probe,
+  onFrozen: () => void,
+): void {
+  let lastBytes: number | undefined
+  const timer = setInterval(() => {
+    const bytes = outgoing.socket?.bytesRead ?? 0
+    const isSilent = bytes === (lastBytes ?? bytes)
+    lastBytes = bytes
+    if (!isSilent) return
+    isFrozen(frozenMs / 2).then((hasFailed) => {
+      if (hasFailed && !outgoing.destroyed && (outgoing.socket?.bytesRead ?? 0) === bytes)
+        onFrozen()
+    }, onFrozen)
+  }, frozenMs / 4).unref()
+  outgoing.once('close', () => clearInterval(timer))
+}
+
 function exchange(
   outgoing: http.ClientRequest,
-  { body, timeoutMs = 0, deadlineMs }: HttpRequest,
+  { body, timeoutMs = 0, deadlineMs, frozenMs }: HttpRequest,
   endMs: number,
+  isFrozen: Probe,
 ): Promise<http.IncomingMessage> {
   return new Promise((resolve, reject) => {
     let incoming: http.IncomingMessage | undefined
@@ -108,6 +154,10 @@ function exchange(
       const timer = setTimeout(expire, Math.max(0, endMs - performance.now()), message)
       outgoing.once('close', () => clearTimeout(timer))
     }
+    if (frozenMs !== undefined)
+      watchForFreeze(outgoing, frozenMs, isFrozen, () =>
+        expire('the server answers neither this request nor /livez'),
+      )
     outgoing.on('error', reject)
     outgoing.once('response', (response) => {
       incoming = response

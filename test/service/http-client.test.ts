@@ -72,3 +72,27 @@ test('a response that is not JSON is reported with its server and status', async
     message: `invalid JSON response from ${url} (HTTP 502)`,
   })
 })
+
+test('frozenMs ends a request, and a response that has begun, if /livez is silent too', async (t) => {
+  const { client, url } = await serve(t, (request, response) => {
+    if (request.url === '/feed') response.write('first')
+  })
+  const read = async (route: string): Promise<string> =>
+    (await client.request(url + route, { frozenMs: 100 })).text()
+
+  for (const route of ['/call', '/feed'])
+    await t.throwsAsync(read(route), { code: 'ETIMEDOUT', message: /livez/ })
+})
+
+test('frozenMs lets a request wait while /livez gets any response', async (t) => {
+  let finish = (): unknown => undefined
+  let probeCount = 0
+  const { client, url } = await serve(t, (request, response) => {
+    if (request.url !== '/livez') finish = () => response.end('done')
+    else response.writeHead(404).end(() => ++probeCount >= 2 && finish())
+  })
+
+  const response = await client.request(url, { frozenMs: 8_000 })
+
+  t.is(await response.text(), 'done')
+})

@@ -23,6 +23,8 @@ export type EventExplanation = Explanation & { readonly health?: RuleHealth | nu
 
 /** For calls that do not read the log: a node that is silent for longer counts as gone. */
 const timeoutMs = 20_000
+/** The other calls wait for as long as their node shows that it is running. */
+const frozenMs = 30_000
 const attemptsMax = 40
 const pauseMs = 250
 
@@ -122,14 +124,16 @@ export class CeptraClient {
   async #send(path: string, request: HttpRequest): Promise<HttpAnswer> {
     for (let attempt = 1; ; attempt++) {
       const server = (path.startsWith('/append') ? this.#leader : null) ?? this.#servers[0] ?? ''
-      const answer = await send(new URL(path, server), { ...request, tls: this.#tls }).catch(
-        (cause: unknown) => {
-          // A node that is gone is no reason to give up, once the cluster has answered; a wrong address is.
-          if (attempt < (this.#hasAnswered ? attemptsMax : this.#servers.length)) return null
-          const message = `cannot reach ${server} (${messageOf(cause)}); start a cluster with \`ceptra dev\`, or name one with --server`
-          throw new CeptraError('ERR_UNREACHABLE', message, { cause })
-        },
-      )
+      const answer = await send(new URL(path, server), {
+        ...request,
+        frozenMs,
+        tls: this.#tls,
+      }).catch((cause: unknown) => {
+        // A node that is gone is no reason to give up, once the cluster has answered; a wrong address is.
+        if (attempt < (this.#hasAnswered ? attemptsMax : this.#servers.length)) return null
+        const message = `cannot reach ${server} (${messageOf(cause)}); start a cluster with \`ceptra dev\`, or name one with --server`
+        throw new CeptraError('ERR_UNREACHABLE', message, { cause })
+      })
       this.#hasAnswered ||= answer !== null
       if (answer !== null && (attempt >= attemptsMax || ![307, 429, 503].includes(answer.status)))
         return answer

@@ -23,6 +23,8 @@ export class ApiError extends Error {
 /** The nodes of `caxton dev`; the first is also where a node of its own machine answers. */
 const usualServers = [8080, 8081, 8082].map((port) => `http://127.0.0.1:${port}`)
 
+const frozenMs = 30_000
+
 /** Calls the API of the first node that answers. */
 export class ApiClient {
   #servers: readonly string[]
@@ -82,9 +84,15 @@ export class ApiClient {
   async #fetch(method: string, path: string, body?: unknown): Promise<HttpResponse> {
     const reasons: string[] = []
     for (const server of this.#servers) {
+      let isChangeSent = false
       try {
+        // A frozen node would still carry out a change when it wakes, so it must not get one that another node can take.
+        if (method !== 'GET' && this.#servers.length > 1 && server !== this.#lastServer)
+          await (await this.#http.request(`${server}/livez`, { timeoutMs: frozenMs / 2 })).text()
+        isChangeSent = method !== 'GET'
         const response = await this.#http.request(`${server}${path}`, {
           method,
+          frozenMs,
           headers: {
             ...this.#headers,
             ...(body === undefined ? {} : { 'content-type': 'application/json' }),
@@ -96,6 +104,10 @@ export class ApiClient {
         this.#lastServer = server
         return response
       } catch (error) {
+        if ((error as NodeJS.ErrnoException).code === 'ETIMEDOUT') {
+          if (isChangeSent) throw outcomeUnknown(server)
+          this.#servers = [...this.#servers.filter((each) => each !== server), server]
+        }
         reasons.push(`${server}: ${reasonOf(error)}`)
       }
     }
@@ -107,6 +119,14 @@ export class ApiClient {
     )
   }
 }
+
+const outcomeUnknown = (server: string): ApiError =>
+  new ApiError(
+    'ERR_UNREACHABLE',
+    0,
+    `${server} has stopped answering, and may still carry out the request`,
+    'check its effect at another node with --server before you repeat it',
+  )
 
 interface Refusal {
   readonly code?: string

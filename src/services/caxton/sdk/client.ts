@@ -62,6 +62,8 @@ const defaultTimeoutMs = 60_000
 const graceMs = 2_000
 /** A node accepts or queues a message within 15 s, so one that is silent for longer is given up. */
 const sendTimeoutMs = 20_000
+/** A request that waits for a turn leaves a frozen node within this time. */
+const frozenMs = 30_000
 const pauseMsMin = 50
 const pauseMsMax = 1_000
 
@@ -195,7 +197,7 @@ export class CaxtonClient {
         leftMs + graceMs,
         waitingRoutes.includes(route) ? Infinity : sendTimeoutMs,
       )
-      const request = { method: 'POST', headers: this.#headers, body, deadlineMs, signal }
+      const request = { method: 'POST', headers: this.#headers, body, deadlineMs, frozenMs, signal }
       try {
         yield* rowsOf(await this.#http.request(url, request))
         return
