@@ -8,6 +8,7 @@ import {
   fleetGate,
   isolationGate,
   lifecycleGate,
+  runsGate,
 } from '../engine/installed.js'
 import { assertNewer } from '../engine/partition.js'
 import type { Definition } from '../engine/partition.js'
@@ -133,7 +134,15 @@ export class Versions {
     const fleet = ordered && node.usesGate(fleetGate)
     const partitioned = fleet && partitions.names.length > 1
     const isolated = fleet && node.usesGate(isolationGate)
-    const flags = { bounded: node.usesGate(boundedGate), ordered, fleet, partitioned, isolated }
+    const runs = isolated && node.usesGate(runsGate)
+    const flags = {
+      bounded: node.usesGate(boundedGate),
+      ordered,
+      fleet,
+      partitioned,
+      isolated,
+      runs,
+    }
     return flagsOf((name) => flags[name])
   }
 

@@ -28,7 +28,7 @@ export class BundleHealth {
   /** Fails when events are routed by another key than the bundle declares. */
   readonly partitionKey = new Health({ subject: 'partition_key: ' })
   readonly fields: FieldTypes
-  readonly series = new SeriesChecks()
+  readonly series: SeriesChecks
   readonly #sources = new Map<Expression, Health>()
   readonly #bundle: Bundle
 
@@ -62,6 +62,7 @@ export class BundleHealth {
       for (const { name, expression } of source.samples)
         watch(expression, source, { subject: `sample ${name}: `, onFailure })
     }
+    this.series = new SeriesChecks(bundle.dialect)
     this.fields = new FieldTypes(readers, judgement)
   }
 

@@ -29,6 +29,8 @@ export interface PipelineClock
     Pick<EventClock, 'tick' | 'force' | 'catchUp' | 'load'> {
   /** The duration of an outage for whose backlogs the watermark waits. */
   readonly outageMs?: number
+  /** Whether the watermark has stopped waiting for a sender that stays too far behind. */
+  isCutOff?(sender: string): boolean
   /** Notes an event. @returns false when it is behind the watermark. */
   observe(timeMs: number, leaderMs: number, sender: string): boolean
 }

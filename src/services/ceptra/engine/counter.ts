@@ -25,6 +25,10 @@ export class CounterSeries implements Series {
     return newest === undefined ? -Infinity : paneOf(newest, this.#window.paneMs)
   }
 
+  get newestMs(): number {
+    return this.#times.at(-1) ?? -Infinity
+  }
+
   get sampleCount(): number {
     return this.#times.length
   }
@@ -50,6 +54,13 @@ export class CounterSeries implements Series {
     if (startMs >= timeMs || startMs <= timeMs - count * paneMs) return
     const nextMs = this.#times[this.#after(startMs - 1)] ?? Infinity
     if (nextMs >= timeMs) this.add(paneOf(startMs, paneMs), startMs, 0)
+  }
+
+  /** Moves the samples from a time on into an empty series. */
+  moveFrom(timeMs: number, target: CounterSeries): void {
+    const position = this.#after(timeMs - 1)
+    target.load([this.#times.splice(position), this.#values.splice(position)])
+    this.#resets = this.#resets.filter((resetMs) => resetMs < timeMs)
   }
 
   value(endPane: number): number {

@@ -8,7 +8,14 @@ export interface DataPoint {
   readonly series: string
   /** When its cumulative value was zero, if that is known. */
   readonly startMs: number | undefined
+  /** Its start time by its sender's clock. Points with different ones belong to different runs of the series. */
+  readonly run: number | undefined
+  /** The canonical text of its resource, and of the name of its scope. */
+  readonly resource: string
+  readonly scope: string
   readonly isDelta: boolean
+  /** The time of its resource's previous export, once `ExportHistory` has found it. */
+  previousExportMs: number | undefined
 }
 
 const identityFields = [
@@ -22,6 +29,12 @@ const identityFields = [
 /** The attributes of a resource that distinguish the processes behind one `source`. */
 const processAttributes = ['k8s.pod.name', 'process.pid']
 
+/** The attribute of an event that only ends its series. No source takes such an event. */
+export const staleAttribute = 'ceptrastale'
+
+export const isStaleMarker = ({ headers }: Pick<Event, 'headers'>): boolean =>
+  (headers as Readonly<Record<string, unknown>> | null)?.[staleAttribute] === true
+
 /** @returns null for any other event. */
 export function dataPointOf({ headers, payload, aheadMs }: Event): DataPoint | null {
   if (membersOf(headers)['type'] !== 'otlp.metric') return null
@@ -31,8 +44,14 @@ export function dataPointOf({ headers, payload, aheadMs }: Event): DataPoint | n
   // The start time of a wrong clock cannot be placed among the times of arrival.
   const hasStart =
     typeof startMs === 'number' && !isDelta && type !== 'gauge' && aheadMs === undefined
+  const identity = identityFields.map((name) => canonicalText(fields[name]))
+  const [resource = '', scope = ''] = identity
   return {
-    series: derivedId([canonicalText(identityFields.map((name) => fields[name]))]),
+    series: derivedId([`[${identity.join()}]`]),
+    run: Number.isFinite(startMs) && !isDelta ? Math.trunc(Number(startMs)) : undefined,
+    resource,
+    scope,
+    previousExportMs: undefined,
     startMs: hasStart ? Math.trunc(startMs) : undefined,
     isDelta,
   }

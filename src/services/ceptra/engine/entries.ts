@@ -21,8 +21,8 @@ export interface Entry {
   readonly kind: EntryKind
   readonly leaderMs: number
   readonly body: string
-  /** Of `events`: those that are too far ahead of `leaderMs` get that time, instead of being refused. */
-  readonly clampsTimes?: boolean
+  /** Of `events`: how those that are too far ahead of `leaderMs` are dated. Without it they are refused. */
+  readonly future?: keyof typeof futureCodes | undefined
 }
 
 /** An entry as the log holds it. */
@@ -31,18 +31,20 @@ export interface WireEntry {
   readonly payload: Uint8Array
 }
 
-/** The first byte of an entry `events` with `clampsTimes`. It needs the gate `ceptra-isolation`. */
-export const clampedEventsCode = 13
+/** The first byte of an entry `events` with `future`. `clamp` needs the gate `ceptra-isolation`, and `shift` needs `ceptra-runs`. */
+export const futureCodes = { clamp: 13, shift: 14 } as const
 
 const headBytes = 9
 const kindOf = new Map<number, EntryKind>(
   Object.entries(entryKinds).map(([kind, code]) => [code, kind as EntryKind]),
-).set(clampedEventsCode, 'events')
+)
+  .set(futureCodes.clamp, 'events')
+  .set(futureCodes.shift, 'events')
 
 /** kind (1 byte), leader time (8 bytes, milliseconds, big-endian), body (UTF-8). */
-export function encodeEntry({ kind, leaderMs, body, clampsTimes }: Entry): Buffer {
+export function encodeEntry({ kind, leaderMs, body, future }: Entry): Buffer {
   const bytes = Buffer.allocUnsafe(headBytes + Buffer.byteLength(body))
-  bytes.writeUInt8(clampsTimes === true ? clampedEventsCode : entryKinds[kind])
+  bytes.writeUInt8(future === undefined ? entryKinds[kind] : futureCodes[future])
   bytes.writeBigUInt64BE(BigInt(leaderMs), 1)
   bytes.write(body, headBytes)
   return bytes
@@ -56,7 +58,8 @@ export function decodeEntry(bytes: Uint8Array): Entry {
     throw new Error('the log has an entry of a kind that this version does not know')
   const leaderMs = Number(buffer.readBigUInt64BE(1))
   const body = buffer.toString('utf8', headBytes)
-  return { kind, leaderMs, body, ...(buffer[0] === clampedEventsCode && { clampsTimes: true }) }
+  const future = (['clamp', 'shift'] as const).find((name) => futureCodes[name] === buffer[0])
+  return { kind, leaderMs, body, ...(future && { future }) }
 }
 
 /** What an entry `tick` says. */

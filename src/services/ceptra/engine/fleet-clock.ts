@@ -48,6 +48,8 @@ export interface SenderStatus {
 
 /** The delays of a shipper that keeps pace differ by no more than this. */
 const steadyMs = 15_000
+/** Delays are measured in ticks, so they vary by this much even at a constant pace. */
+const tickJitterMs = 1_500
 
 const startTiming = (): Timing => ({
   uptimeMs: 0,
@@ -64,11 +66,13 @@ export class FleetClock implements PipelineClock {
   readonly #front: EventClock
   readonly #senders: Senders
   readonly #isIsolated: boolean
+  readonly #cutsOffEarly: boolean
   #timing = startTiming()
   watermark = -Infinity
 
   constructor({ time: policy, dialect }: Pick<Bundle, 'time' | 'dialect'>, memory: Account) {
     this.#isIsolated = dialect.isolated === true
+    this.#cutsOffEarly = dialect.runs === true
     this.#policy = policy
     this.#front = new EventClock(policy.latenessMs)
     this.#senders = new Senders(memory)
@@ -126,6 +130,10 @@ export class FleetClock implements PipelineClock {
     }
   }
 
+  isCutOff(name: string): boolean {
+    return this.#senders.get(name)?.isCutOff === true
+  }
+
   /** Whether an event is in order for a sender that the watermark no longer waits for. */
   isDetached(name: string, timeMs: number): boolean {
     const sender = this.#senders.get(name)
@@ -142,6 +150,7 @@ export class FleetClock implements PipelineClock {
     const { newest } = front
     const known = senders.get(name)
     if (known !== undefined && this.#protectsOthers) this.#noteSetBack(known, timeMs, leaderMs)
+    if (known?.overdue !== undefined) this.#reprieve(known, known.overdue.delayMs, timeMs)
     const isCutOff = timing.cutOff !== null && (!this.#isIsolated || known?.isCutOff === true)
     if (isCutOff && timeMs < Math.min(newest - lagMs, this.watermark)) {
       timing.cutOff = { sender: name, atMs: timing.uptimeMs }
@@ -265,6 +274,34 @@ export class FleetClock implements PipelineClock {
       : slowest.time
   }
 
+  /** A sender gets a new `idle` when it returns from a silence, or begins to catch up after it was cut off. */
+  #reprieve(sender: Sender, delayMs: number, timeMs: number): void {
+    const isCatchingUp = this.#timing.uptimeMs - timeMs < delayMs - this.#policy.idleMs
+    if (sender.position >= 0 || (sender.isCutOff === true && !isCatchingUp)) return
+    sender.overdue = undefined
+    sender.isCutOff = undefined
+  }
+
+  /** Stops waiting for each sender that has been more than `lag` behind live senders for `idle`, and has not come closer. */
+  #cutOffOverdue(): void {
+    const timing = this.#timing
+    const { uptimeMs, movedAtMs } = timing
+    const { lagMs, idleMs } = this.#policy
+    const gainMsMin = Math.max(tickJitterMs, idleMs / 10)
+    const cut = this.#senders.deactivateAll((sender) => {
+      const { time, heardAtUptimeMs, overdue } = sender
+      const delayMs = heardAtUptimeMs - time
+      if (this.newest - time <= lagMs) sender.overdue = undefined
+      else if (overdue === undefined || delayMs < overdue.delayMs - gainMsMin)
+        sender.overdue = { sinceMs: heardAtUptimeMs, delayMs }
+      const sinceMs = sender.overdue?.sinceMs ?? Infinity
+      // A sender that has not been heard again has shown no pace, and becomes idle anyway.
+      return uptimeMs - sinceMs >= idleMs && Math.min(heardAtUptimeMs, movedAtMs) > sinceMs
+    })
+    for (const sender of cut) sender.isCutOff = true
+    if (cut[0] !== undefined) timing.cutOff = { sender: cut[0].name, atMs: uptimeMs }
+  }
+
   /** A sender with a wrong clock would delay the alerts of all others for ever. */
   #limitLag(): void {
     const timing = this.#timing
@@ -273,6 +310,10 @@ export class FleetClock implements PipelineClock {
     const { slowest } = this.#senders
     const isFrontAlive = uptimeMs - movedAtMs < lagMs
     if (cutOff !== null && (!isFrontAlive || uptimeMs - cutOff.atMs > lagMs)) timing.cutOff = null
+    if (this.#cutsOffEarly) {
+      if (isFrontAlive) this.#cutOffOverdue()
+      return
+    }
     const distanceMs = this.newest - (slowest?.time ?? Infinity)
     if (slowest === undefined || distanceMs <= lagMs || !isFrontAlive) timing.overdue = null
     else if (timing.overdue === null || distanceMs < timing.overdue.distanceMs - idleMs) {

@@ -26,6 +26,9 @@ export const fleetGate = 'ceptra-fleets'
 /** Behind this gate new versions are `isolated` (format 7), and events from the future are evaluated at their arrival. */
 export const isolationGate = 'ceptra-isolation'
 
+/** Behind this gate new versions have the flag `runs` (format 8), stale markers are stored, and a batch from the future is shifted. */
+export const runsGate = 'ceptra-runs'
+
 /** A version of a bundle. Its proposer sets the flags, so that all replicas treat it alike. */
 export interface Version {
   readonly text: string
@@ -38,13 +41,28 @@ export interface Version {
   readonly partitioned?: true
   /** See `Dialect.isolated`. Only set beside `fleet`. */
   readonly isolated?: true
+  /** See `Dialect.runs`. Only set beside `isolated`. */
+  readonly runs?: true
 }
 
 /** The flags that a version can have. */
-export const versionFlags = ['bounded', 'ordered', 'fleet', 'partitioned', 'isolated'] as const
+export const versionFlags = [
+  'bounded',
+  'ordered',
+  'fleet',
+  'partitioned',
+  'isolated',
+  'runs',
+] as const
 
 /** The flags of a version that is defined with all gates open. */
-export const currentFlags = { bounded: true, ordered: true, fleet: true, isolated: true } as const
+export const currentFlags = {
+  bounded: true,
+  ordered: true,
+  fleet: true,
+  isolated: true,
+  runs: true,
+} as const
 
 /** Picks the flags that are set, always in the same order. */
 export const flagsOf = (
@@ -53,11 +71,12 @@ export const flagsOf = (
   Object.fromEntries(versionFlags.filter(isSet).map((name) => [name, true]))
 
 /** @throws BundleError */
-export const compileVersion = ({ text, ordered, fleet, isolated }: Version): Bundle =>
+export const compileVersion = ({ text, ordered, fleet, isolated, runs }: Version): Bundle =>
   compileBundle(text, {
     legacy: ordered !== true,
     fleet: fleet === true,
     isolated: isolated === true,
+    runs: runs === true,
   })
 
 interface InstalledPorts {

@@ -30,21 +30,31 @@ const spareShare = 0.25
 export const isFull = (usedBytes: number, limitBytes: number): boolean =>
   usedBytes >= admissionShare * limitBytes
 
+/** What each bundle may use whatever the others take. It is twice its room for waiting events, which count toward it. */
+export const minimumShareOf = (limitBytes: number, bundleCount: number): number =>
+  Math.floor((2 * bufferShare * limitBytes) / bundleCount)
+
 /** What one bundle uses of a budget. */
 export class Account implements Charged {
   readonly #budget: Budget
+  readonly #hasMinimumShare: boolean
   bytes = 0
+  #minimumBytes = 0
   #othersBytes = 0
   #limitBytes = Infinity
   bufferBytesMax = Infinity
 
-  constructor(budget: Budget) {
+  constructor(budget: Budget, { hasMinimumShare = false } = {}) {
+    this.#hasMinimumShare = hasMinimumShare
     this.#budget = budget
   }
 
   /** Whether new series and lanes are refused. */
   get isFull(): boolean {
-    return isFull(this.bytes + this.#othersBytes, this.#limitBytes)
+    return (
+      isFull(this.bytes + this.#othersBytes, this.#limitBytes) &&
+      isFull(this.bytes, this.#minimumBytes)
+    )
   }
 
   /** Whether memory can be spent on samples that only a backlog would need. */
@@ -54,7 +64,7 @@ export class Account implements Charged {
 
   /** Whether existing series and lanes cannot grow either. */
   get isExhausted(): boolean {
-    return this.bytes + this.#othersBytes >= this.#limitBytes
+    return this.bytes + this.#othersBytes >= this.#limitBytes && this.bytes >= this.#minimumBytes
   }
 
   /** Says why something was refused, and what to do. */
@@ -67,6 +77,8 @@ export class Account implements Charged {
     const others = this.#budget.accounts().filter((account) => account !== this)
     this.#limitBytes = this.#budget.limitBytes
     this.#othersBytes = others.reduce((total, { bytes }) => total + bytes, 0)
+    if (this.#hasMinimumShare)
+      this.#minimumBytes = minimumShareOf(this.#limitBytes, others.length + 1)
     this.bufferBytesMax = (bufferShare * this.#limitBytes) / (others.length + 1)
   }
 }

@@ -10,6 +10,7 @@ import { EventClock, finite, unsetClock } from './clock.js'
 import type { Tick } from './entries.js'
 import type { Event } from './event.js'
 import { restamped } from './event.js'
+import type { ExportHistoryState } from './export-history.js'
 import type { FieldTypesState } from './field-types.js'
 import type { FleetState, SenderStatus } from './fleet-clock.js'
 import { FleetClock } from './fleet-clock.js'
@@ -96,7 +97,7 @@ export class OrderedPipeline implements Pipeline {
 
   constructor(bundle: Bundle, { partition, budget, emit, isPartitioned = false }: PipelinePorts) {
     const { counts, late } = this
-    const memory = new Account(budget)
+    const memory = new Account(budget, { hasMinimumShare: bundle.dialect.runs === true })
     this.#fleet = bundle.dialect.fleet === true ? new FleetClock(bundle, memory) : null
     const clock = this.#fleet ?? new EventClock(bundle.time.latenessMs)
     const uncounted = new Uncounted(bundle.name)
@@ -258,6 +259,7 @@ export class OrderedPipeline implements Pipeline {
       ...(this.bundle.dialect.isolated === true && {
         isolated: { lastTrueAt: this.#selector.save(), fields: this.health.fields.save() },
       }),
+      ...(this.#sampler.exports && { exports: this.#sampler.exports.save() }),
     }
   }
 
@@ -269,6 +271,7 @@ export class OrderedPipeline implements Pipeline {
     this.health.load(state.fleet?.health ?? [])
     this.#selector.load(state.isolated?.lastTrueAt ?? [])
     if (state.isolated !== undefined) this.health.fields.load(state.isolated.fields)
+    this.#sampler.exports?.load(state.exports ?? [])
     this.#settledTo = this.clock.watermark
     Object.assign(this.counts, state.counts)
     Object.assign(this.late, state.late)
@@ -479,4 +482,5 @@ interface OrderedState {
   readonly waiting: readonly SavedArrival[]
   readonly fleet?: FleetState & { passed: number | null; health: readonly HealthState[] }
   readonly isolated?: { lastTrueAt: readonly (number | null)[]; fields: FieldTypesState }
+  readonly exports?: ExportHistoryState
 }

@@ -108,6 +108,12 @@ export class NumberSeries implements Series {
     }
   }
 
+  /** The time of the last sample up to the end of a pane; -Infinity for none. */
+  lastTimeUntil(endPane: number): number {
+    const row = this.#rowFrom(endPane + 1) - width
+    return row < this.#first ? -Infinity : read(this.#rows, row + column.lastTime)
+  }
+
   /** As `value`, with another row in place of the window's last pane. A row of another pane counts as empty. */
   protected valueWith(endPane: number, fn: RangeFunction, row: readonly number[]): number {
     if (this.#foldedEnd !== endPane) this.#fold(endPane)

@@ -16,6 +16,7 @@ import { Clock } from './legacy/clock.js'
 import type { Mark } from './marks.js'
 import { Marks } from './marks.js'
 import type { Budget } from './memory.js'
+import { minimumShareOf } from './memory.js'
 import { OrderedPipeline } from './ordered-pipeline.js'
 import type { Derived, DerivedEvent, OutboxState, Receipt } from './outbox.js'
 import { Outbox } from './outbox.js'
@@ -303,7 +304,11 @@ export class Partition {
     assertNewer(bundle, inForce)
     this.#texts.add(name, version, text)
     const othersBytes = this.usedBytes - (this.active.get(name)?.pipeline.memory.bytes ?? 0)
-    const limitBytes = this.budget.limitBytes - othersBytes
+    const bundleCount = new Set([...this.active.keys(), name]).size
+    const minimumBytes = definition.runs
+      ? minimumShareOf(this.budget.limitBytes, bundleCount)
+      : -Infinity
+    const limitBytes = Math.max(this.budget.limitBytes - othersBytes, minimumBytes)
     const staged = new Staged(
       this.name,
       { ...definition, from: Math.min(from, index + 1), limitBytes },

@@ -50,6 +50,7 @@ export interface Basis {
   /** Whether the version has the flag `fleet`. */
   readonly fleet?: true
   readonly isolated?: true
+  readonly runs?: true
 }
 
 /** An alert begins or resolves. */

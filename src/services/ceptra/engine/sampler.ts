@@ -1,9 +1,11 @@
 import type { Bundle } from '../language/bundle.js'
 import { Arrival, flag, noSamples } from './arrivals.js'
 import type { BundleHealth } from './bundle-health.js'
-import { dataPointOf, processOf } from './data-points.js'
+import type { DataPoint } from './data-points.js'
+import { dataPointOf, isStaleMarker, processOf } from './data-points.js'
 import type { Event } from './event.js'
 import { partitionKeyOf } from './event.js'
+import { ExportHistory } from './export-history.js'
 import { LabelSet, LabelSets } from './label-sets.js'
 import type { LabelValues } from './lanes.js'
 import { takesSample } from './late-events.js'
@@ -26,7 +28,9 @@ const noValues: readonly string[] = []
 
 /** Evaluates the sources of a bundle for an event, and puts its samples into the windows. */
 export class Sampler {
+  readonly exports: ExportHistory | null
   readonly #context: RuleContext
+  readonly #windows: readonly Windows[]
   readonly #rules: readonly RuleRunner[]
   readonly #late: LateSamples
   readonly #sources: Sources<Windows>
@@ -40,6 +44,8 @@ export class Sampler {
     const targetsOf = (metric: string): Windows[] =>
       windows.filter(({ named }) => named.query.range.metric === metric)
     this.#context = context
+    this.exports = ExportHistory.of(bundle, context.memory)
+    this.#windows = windows
     this.#rules = rules
     this.#late = late
     this.#sources = new Sources(bundle, { judgement, counts, targetsOf, bounded: true, health })
@@ -55,12 +61,12 @@ export class Sampler {
     judgement.moment = { event, values: noValues, at: event.time, watermark, leaderMs, view: 'all' }
     const taken = this.#sources.matching()
     if (taken.length === 0) {
-      health.fields.observe(shortened(event.source), taken, noValues)
+      this.#noteUntaken(event)
       return null
     }
     uncounted.taken(leaderMs)
     const values = this.#sources.labelsOf(taken)
-    const point = bundle.dialect.isolated === true ? dataPointOf(event) : null
+    const point = bundle.dialect.isolated === true ? this.#pointOf(event) : null
     const labels =
       point === null ? this.#labelSets.of(values) : new LabelSet([...values, point.series])
     if (this.#keyPosition >= 0) checkKey(event, labels.values[this.#keyPosition], health, bundle)
@@ -108,11 +114,12 @@ export class Sampler {
       const value = samples.values[at] as number
       for (const windows of this.#targetsOf(samples.slots[at] as number)) {
         const outcome = takesSample(windows, arrival, watermark)
-          ? windows.add(labels, time, value, point?.startMs)
+          ? windows.add(labels, time, value, point)
           : 'late'
         if (outcome === 'counted' && arrival.isDetached) windows.detach(values, watermark - time)
         if (outcome === 'counted' && point !== null) health.series.observe(windows, arrival, point)
         if (outcome === 'counted' || outcome === 'ignored' || !windows.selects(values)) continue
+        if (point !== null) windows.noteDroppedPoint(time)
         const subject = `query ${windows.named.name}`
         if (outcome === 'late') {
           this.#late.note(windows.named, event, watermark)
@@ -136,6 +143,34 @@ export class Sampler {
         if (dropped?.includes(windows.position) === true) continue
         if (step === 'wait') windows.noteWaiting(arrival)
         else windows.settle(arrival, value, step)
+      }
+    }
+  }
+
+  #pointOf(event: Event): DataPoint | null {
+    const point = dataPointOf(event)
+    if (point !== null) point.previousExportMs = this.exports?.observe(point, event.time)
+    return point
+  }
+
+  #noteUntaken(event: Event): void {
+    const { health, bundle } = this.#context
+    if (!isStaleMarker(event)) {
+      health.fields.observe(shortened(event.source), [], noValues)
+      // Any data point shows that its resource has exported.
+      if (this.exports !== null) this.#pointOf(event)
+    } else if (bundle.dialect.runs === true) this.#endSeries(event)
+  }
+
+  #endSeries(marker: Event): void {
+    const point = dataPointOf(marker)
+    if (point === null) return
+    const labels = new LabelSet([...this.#sources.labelsOfMarker(), point.series])
+    for (const windows of this.#windows) {
+      const atMs = windows.end(labels, marker.time, point)
+      if (atMs === undefined) continue
+      for (const rule of this.#rules) {
+        if (rule.evaluator.windows.includes(windows)) rule.expectChange?.(labels.values, atMs)
       }
     }
   }

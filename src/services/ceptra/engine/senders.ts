@@ -18,6 +18,8 @@ export interface Sender {
   /** Of an `isolated` version: since when its events have been more than `lag` behind its own time, by a steady distance from
    *  the leader's. Its clock was set back then; a replay of old events does not keep pace with the leader. */
   setBack?: { readonly distanceMs: number; readonly sinceMs: number } | undefined
+  /** With the flag `runs`: the uptime since which it has been more than `lag` behind without catching up, and its delay then. */
+  overdue?: { readonly sinceMs: number; readonly delayMs: number } | undefined
   /** Its place in the heap; -1 while it is idle. */
   position: number
 }
@@ -137,6 +139,7 @@ export class Senders {
       heardAtProgressMs,
       isCutOff: saved.isCutOff,
       setBack: saved.setBack,
+      overdue: saved.overdue,
       position: -1,
     }
     this.#known.set(name, sender)

@@ -1,6 +1,7 @@
 import type { Dialect } from '../language/dialect.js'
 import type { Query, RangeFunction } from '../language/promql.js'
 import { CounterSeries } from './counter.js'
+import type { DataPoint } from './data-points.js'
 import type { PaneWindow } from './panes.js'
 import { addToRow, NumberSeries } from './panes.js'
 import { DistinctSeries, QuantileSeries } from './sketches.js'
@@ -11,8 +12,12 @@ export interface OrderedSeries {
   /** Its charge to the budget, which depends only on its samples. */
   readonly bytes: number
   add(pane: number, timeMs: number, value: number): void
-  /** See `CounterSeries.start`. */
-  start?(startMs: number, timeMs: number): void
+  /** Announces the data point that the next `add` brings. @param startMs see `CounterSeries.start`. */
+  expect?(point: DataPoint, startMs: number | undefined, timeMs: number): void
+  /** Applies a stale marker. @returns whether it has ended the last value. */
+  end?(point: DataPoint, timeMs: number): boolean
+  /** The first pane after this one in which the last value ends; Infinity for none. */
+  endAfter?(pane: number): number
   settle(pane: number, timeMs: number, value: number): void
   /** Settles a sample that is older than others which were settled. */
   settleLate(pane: number, timeMs: number, value: number): void
@@ -80,7 +85,7 @@ class OrderedNumbers extends NumberSeries implements OrderedSeries {
 }
 
 /** When the watermark goes back for a sender, a series may be read before its last settled sample. Such a pane is complete. */
-class FleetNumbers extends OrderedNumbers {
+export class FleetNumbers extends OrderedNumbers {
   override settledValue(endPane: number, fn: RangeFunction): number {
     return endPane < this.settledPane ? this.value(endPane, fn) : super.settledValue(endPane, fn)
   }
@@ -103,8 +108,8 @@ class OrderedCounter implements OrderedSeries {
     this.#series.add(pane, timeMs, value)
   }
 
-  start(startMs: number, timeMs: number): void {
-    this.#series.start(startMs, timeMs)
+  expect(_point: DataPoint, startMs: number | undefined, timeMs: number): void {
+    if (startMs !== undefined) this.#series.start(startMs, timeMs)
   }
 
   settle(_pane: number, timeMs: number): void {

@@ -2,6 +2,7 @@ import type { Bundle, Source } from '../language/bundle.js'
 import type { Expression } from '../language/cel.js'
 import { toPlain } from '../language/cel.js'
 import type { BundleHealth } from './bundle-health.js'
+import { isStaleMarker } from './data-points.js'
 import { derivedId } from './hash.js'
 import type { Health } from './health.js'
 import type { LabelValues } from './lanes.js'
@@ -49,6 +50,7 @@ export class Sources<Target> {
   readonly #indexes: ReadonlyMap<SourcePlan<Target>, SampleIndex<SamplePlan<Target>>>
   readonly #labels: readonly string[]
   readonly #variables: object
+  readonly #judgement: Judgement
   readonly #counts: PipelineCounts
   readonly #bounded: boolean
 
@@ -77,12 +79,14 @@ export class Sources<Target> {
     this.#indexes = new Map(this.#plans.map((plan) => [plan, new SampleIndex(plan.samples)]))
     this.#labels = bundle.labels
     this.#variables = variablesOf(judgement, new Map())
+    this.#judgement = judgement
     this.#counts = counts
     this.#bounded = bounded
   }
 
   /** The sources that take the event. */
   matching(): readonly SourcePlan<Target>[] {
+    if (isStaleMarker(this.#judgement.moment.event)) return []
     let taken = this.#plans
     // No list is made for an event that all sources take, which is the usual case.
     for (const source of this.#plans) {
@@ -98,6 +102,17 @@ export class Sources<Target> {
     const values = this.#labels.slice()
     for (let at = 0; at < values.length; at++) values[at] = this.#labelOf(sources, at)
     return values
+  }
+
+  /** The labels of the series that a stale marker ends. It has no value, so an expression that fails for it is not a fault. */
+  labelsOfMarker(): LabelValues {
+    const valueOf = (watched: Watched | null | undefined): unknown =>
+      watched?.expression.attempt(this.#variables) ?? null
+    const sources = this.#plans.filter(({ when }) => valueOf(when) !== false)
+    return this.#labels.map((_, position) => {
+      const values = sources.map(({ labels }) => valueOf(labels[position]))
+      return shortened(asLabel(values.find((value) => value !== null) ?? ''))
+    })
   }
 
   /** The samples of a source that may have a value for the event. */

@@ -7,6 +7,7 @@ import { AggregateTree } from './aggregate.js'
 import type { Arrival } from './arrivals.js'
 import { isBefore } from './arrivals.js'
 import { finite } from './clock.js'
+import type { DataPoint } from './data-points.js'
 import { spread } from './hash.js'
 import type { LabelSet } from './label-sets.js'
 import type { LabelValues } from './lanes.js'
@@ -14,6 +15,7 @@ import { laneKey, LaneLayout } from './lanes.js'
 import type { Account } from './memory.js'
 import { textBytes } from './memory.js'
 import { paneEnd, paneOf } from './panes.js'
+import { isSavedPointSeries, makePointSeries } from './point-series.js'
 import type { OrderedSeries } from './series.js'
 import { makeSeries } from './series.js'
 
@@ -78,6 +80,8 @@ export class Windows extends LaneLayout {
   #sweptAt = -Infinity
   /** With `backlogMs`: the last pane that has been freed. */
   #freedPane = -Infinity
+  /** The time of the latest data point that was not counted. A series that appears soon after it may not be new. */
+  #droppedMs = -Infinity
 
   constructor(named: NamedQuery, bundle: Bundle, ports: WindowsPorts) {
     super(named.query, bundle)
@@ -118,31 +122,54 @@ export class Windows extends LaneLayout {
     if (lane !== undefined) lane.behindMs = behindMs
   }
 
-  /** Counts a sample in the view `all`. @param startMs when a counter was zero. */
-  add(labels: LabelSet, timeMs: number, value: number, startMs?: number): Outcome {
+  /** Counts a sample in the view `all`. */
+  add(labels: LabelSet, timeMs: number, value: number, point: DataPoint | null): Outcome {
     const { values } = labels
     let lane = this.#laneOf(labels)
     if (lane === null) return 'ignored'
     let position = lane === undefined ? -1 : this.#positionIn(lane, values)
-    if (lane === undefined || position < 0) {
+    const isNew = position < 0
+    if (lane === undefined || isNew) {
       if (this.#exceedsDomains(lane, values)) return 'lane_domains'
       if (this.#memory.isFull) return 'budget'
       lane ??= this.#addLane(values)
       position = this.#addSeries(
         lane,
         lane.group === null ? '' : this.#seriesName(values),
-        this.#make(),
+        this.#make(point !== null),
       )
     } else if (this.#memory.isExhausted) return 'budget'
     const series = lane.single ?? (lane.series[position] as OrderedSeries)
     const before = series.bytes
     const atMs = timeMs + this.#offsetMs
-    if (startMs !== undefined) series.start?.(startMs + this.#offsetMs, atMs)
+    if (point !== null) series.expect?.(point, this.#startOf(point, timeMs, isNew), atMs)
     series.add(paneOf(atMs, this.window.paneMs), atMs, this.#sample(values, value))
     this.#memory.bytes += series.bytes - before
     if (value < 0) this.hasNegative = true
     if (lane.group !== null) for (const { tree } of lane.group.trees) tree.touch(position)
     return 'counted'
+  }
+
+  noteDroppedPoint(timeMs: number): void {
+    if (this.#dialect.runs === true) this.#droppedMs = Math.max(this.#droppedMs, timeMs)
+  }
+
+  /** The series that holds the samples with these labels. */
+  seriesOf(labels: LabelSet): OrderedSeries | undefined {
+    const lane = this.#laneOf(labels)
+    return lane?.series[this.#positionIn(lane, labels.values)]
+  }
+
+  /** Applies a stale marker. @returns the time at which that changes its lane; undefined if it does not. */
+  end(labels: LabelSet, timeMs: number, point: DataPoint): number | undefined {
+    const [lane, series] = [this.#laneOf(labels), this.seriesOf(labels)]
+    const before = series?.bytes ?? 0
+    const atMs = timeMs + this.#offsetMs
+    if (!lane || series?.end?.(point, atMs) !== true) return undefined
+    this.#memory.bytes += series.bytes - before
+    for (const { tree } of lane.group?.trees ?? [])
+      tree.touch(this.#positionIn(lane, labels.values))
+    return paneEnd(paneOf(atMs, this.window.paneMs), this.window.paneMs)
   }
 
   /** Notes a counted event that waits for the watermark. */
@@ -213,13 +240,14 @@ export class Windows extends LaneLayout {
     return paneEnd(this.#offsetMs > 0 ? pane : pane + count, paneMs)
   }
 
-  /** The end of the next pane in which a sample of the lane leaves the window or, with `offset`, enters it. */
+  /** The end of the next pane in which a sample of the lane ends, leaves the window or, with `offset`, enters it. */
   nextChange(values: LabelValues, timeMs: number): number {
     const { paneMs, count } = this.window
     const endPane = paneOf(timeMs, paneMs)
     let next = Infinity
     for (const series of this.#find(values)?.series ?? []) {
       const oldest = series.paneAfter(endPane - count)
+      next = Math.min(next, series.endAfter?.(paneOf(timeMs + 1, paneMs) - 1) ?? next)
       if (oldest <= endPane) next = Math.min(next, oldest + count)
       if (this.#offsetMs > 0) next = Math.min(next, series.paneAfter(endPane))
     }
@@ -263,11 +291,13 @@ export class Windows extends LaneLayout {
       sweptAt: finite(this.#sweptAt),
       lanes,
       ...(this.backlogMs > 0 && { freedPane: finite(this.#freedPane) }),
+      ...(this.#droppedMs > -Infinity && { droppedMs: this.#droppedMs }),
     }
   }
 
   /** Fills empty windows. */
-  load({ hasNegative, sweptAt, lanes, freedPane }: WindowsState): void {
+  load({ hasNegative, sweptAt, lanes, freedPane, droppedMs }: WindowsState): void {
+    this.#droppedMs = droppedMs ?? -Infinity
     this.#freedPane = freedPane ?? -Infinity
     this.hasNegative = hasNegative
     this.#sweptAt = sweptAt ?? -Infinity
@@ -275,7 +305,7 @@ export class Windows extends LaneLayout {
       const lane = this.#addLane(values)
       lane.behindMs = behindMs
       for (const [name, saved] of members) {
-        const series = this.#make()
+        const series = this.#make(isSavedPointSeries(saved))
         series.load(saved)
         this.#addSeries(lane, name, series)
       }
@@ -284,6 +314,7 @@ export class Windows extends LaneLayout {
 
   /** The clock was reset, so the panes that were freed say nothing about the times to come. */
   rewind(): void {
+    this.#droppedMs = -Infinity
     this.#freedPane = -Infinity
   }
 
@@ -303,8 +334,24 @@ export class Windows extends LaneLayout {
     return values.length > this.#labelCount ? `${key}\0${values[this.#labelCount] ?? ''}` : key
   }
 
-  #make(): OrderedSeries {
-    return makeSeries(this.named.query, this.window, this.#dialect)
+  /** When a counter was zero: at its start, or if that is before the window, at the last export that lacked it. */
+  #startOf(
+    { startMs, previousExportMs }: DataPoint,
+    timeMs: number,
+    isNew: boolean,
+  ): number | undefined {
+    if (startMs === undefined) return undefined
+    const fromMs = timeMs - this.windowMs
+    const wasAbsent = isNew && startMs <= fromMs && this.#droppedMs <= fromMs
+    return (wasAbsent ? (previousExportMs ?? startMs) : startMs) + this.#offsetMs
+  }
+
+  #make(isOfPoints: boolean): OrderedSeries {
+    const own =
+      isOfPoints && this.#dialect.runs === true
+        ? makePointSeries(this.named.query, this.window)
+        : undefined
+    return own ?? makeSeries(this.named.query, this.window, this.#dialect)
   }
 
   #sample(values: LabelValues, value: number): number {
@@ -414,6 +461,7 @@ interface WindowsState {
   readonly hasNegative: boolean
   readonly sweptAt: number | null
   readonly lanes: readonly [LabelValues, readonly [string, never][], behindMs?: number][]
+  readonly droppedMs?: number
   readonly freedPane?: number | null
 }
 

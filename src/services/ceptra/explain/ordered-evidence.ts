@@ -1,10 +1,12 @@
 import { Arrival, noSamples } from '../engine/arrivals.js'
 import { EventClock, unsetClock } from '../engine/clock.js'
-import { dataPointOf } from '../engine/data-points.js'
+import type { DataPoint } from '../engine/data-points.js'
+import { dataPointOf, isStaleMarker } from '../engine/data-points.js'
 import type { Entry, WireEntry } from '../engine/entries.js'
 import { decodeEntry, resetsClock, tickOf } from '../engine/entries.js'
 import type { Event } from '../engine/event.js'
 import { restamped } from '../engine/event.js'
+import { ExportHistory } from '../engine/export-history.js'
 import { compileVersion } from '../engine/installed.js'
 import { LabelSet } from '../engine/label-sets.js'
 import type { LabelValues } from '../engine/lanes.js'
@@ -47,6 +49,8 @@ export class OrderedEvidence {
   readonly #event: Event
   readonly #at: number
   readonly #uncounted: Explanation['uncounted'][number][] = []
+  readonly #exports: ExportHistory | null
+  readonly #seenSeries = new Set<string>()
   #isTaken = false
   #isComplete = false
   #found: Found[] = []
@@ -59,6 +63,7 @@ export class OrderedEvidence {
     this.#question = question
     this.#bundle = bundle
     this.#rule = rule
+    this.#exports = ExportHistory.of(bundle, new Account(ownBudget()))
     this.#reader = new Rereader(question.omitted)
     this.#clock = new EventClock(bundle.time.latenessMs)
     this.#clock.load(question.clock)
@@ -79,7 +84,10 @@ export class OrderedEvidence {
     this.#event = event
     this.#at = question.at ?? event.time
     this.#enter(event, [])
-    const { values } = this.#seriesOf(event, this.#sources.labelsOf(this.#sources.matching()))
+    const values = withSeries(
+      this.#sources.labelsOf(this.#sources.matching()),
+      this.#pointOf(event),
+    )
     this.#target = new Arrival(event, new LabelSet(values), noSamples(0), decoded.leaderMs)
   }
 
@@ -123,8 +131,11 @@ export class OrderedEvidence {
   #apply(event: Event): void {
     this.#enter(event, [])
     const sources = this.#sources.matching()
+    const point = this.#pointOf(event)
+    if (point !== null && isStaleMarker(event)) this.#endSeries(point, event)
+    else if (point !== null) this.#noteExport(point, event)
     if (sources.length === 0) return
-    const { values, startMs } = this.#seriesOf(event, this.#sources.labelsOf(sources))
+    const values = withSeries(this.#sources.labelsOf(sources), point)
     this.#clock.observe(event.time, this.#reader.leaderMs)
     const isTarget = order(event, this.#target) === 0
     const counted: Windows[] = []
@@ -137,7 +148,7 @@ export class OrderedEvidence {
       }
       for (const windows of sample.targets) {
         if (!this.#isWanted(windows, event, values) || !this.#wasCounted(windows, event)) continue
-        windows.add(new LabelSet(values), event.time, value, startMs)
+        windows.add(new LabelSet(values), event.time, value, point)
         counted.push(windows)
       }
     }
@@ -146,14 +157,21 @@ export class OrderedEvidence {
     if (counted.length > 0 || role !== undefined) this.#note(event, counted, role)
   }
 
-  #seriesOf(
-    event: Event,
-    values: LabelValues,
-  ): { values: LabelValues; startMs?: number | undefined } {
-    const point = this.#bundle.dialect.isolated === true ? dataPointOf(event) : null
-    return point === null
-      ? { values }
-      : { values: [...values, point.series], startMs: point.startMs }
+  #pointOf(event: Event): DataPoint | null {
+    return this.#bundle.dialect.isolated === true ? dataPointOf(event) : null
+  }
+
+  /** These windows get only the samples of one evaluation, so they cannot tell by themselves whether a series is new. */
+  #noteExport(point: DataPoint, { time }: Event): void {
+    if (this.#exports === null) return
+    const previousExportMs = this.#exports.observe(point, time)
+    if (!this.#seenSeries.has(point.series)) point.previousExportMs = previousExportMs
+    this.#seenSeries.add(point.series)
+  }
+
+  #endSeries(point: DataPoint, { time }: Event): void {
+    const labels = new LabelSet(withSeries(this.#sources.labelsOfMarker(), point))
+    for (const { lanes } of this.#queries) lanes.end(labels, time, point)
   }
 
   #isWanted(windows: Windows, event: Event, values: LabelValues): boolean {
@@ -302,6 +320,9 @@ export class OrderedEvidence {
     return isByTime ? `the window changed without an event at ${iso(this.#at)}` : null
   }
 }
+
+const withSeries = (values: LabelValues, point: DataPoint | null): LabelValues =>
+  point === null ? values : [...values, point.series]
 
 /** Compares two places in the log. */
 const order = (a: Position, b: Position): number => a.index - b.index || a.offset - b.offset

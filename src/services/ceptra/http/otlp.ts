@@ -1,6 +1,7 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import type { AppendAnswer } from '../cluster/routing.js'
-import type { Encoding, Signal } from '../ingest/otlp-messages.js'
+import { runsGate } from '../engine/installed.js'
+import type { Encoding } from '../ingest/otlp-messages.js'
 import { encodeResponse, encodeStatus } from '../ingest/otlp-messages.js'
 import { otlpEvents } from '../ingest/otlp.js'
 import type { Services } from '../node/services.js'
@@ -27,7 +28,10 @@ export function otlpRoutes(app: FastifyInstance, services: () => Services): void
         const { key } = mappingOptionsOf(request)
         const batch = new EventBatch(request, { timeUnit: 'ms', ...(key && { key }) }, [])
         batch.isShipped = true
-        await batch.addAll(recordsOf(signal, encoding, bytesOf(request)))
+        const keepsStaleMarkers = services().node.usesGate(runsGate)
+        await batch.addAll(
+          recordsOf(otlpEvents(signal, encoding, bytesOf(request), { keepsStaleMarkers })),
+        )
         const shares = batch.lines.length === 0 ? [] : await sharesOf(services(), batch)
         const answer = await writeBatch(services(), { batch, shares }, request)
         return reply
@@ -44,9 +48,9 @@ function encodingOf({ headers }: FastifyRequest): Encoding | null {
   return type === contentTypes.protobuf ? 'protobuf' : null
 }
 
-function* recordsOf(signal: Signal, encoding: Encoding, body: Buffer): Generator<SentRecord> {
+function* recordsOf(events: Iterable<Record<string, unknown>>): Generator<SentRecord> {
   try {
-    for (const fields of otlpEvents(signal, encoding, body)) yield { fields }
+    for (const fields of events) yield { fields }
   } catch (error) {
     throw error instanceof RangeError ? invalid('a value is nested too deeply') : error
   }

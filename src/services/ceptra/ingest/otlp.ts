@@ -1,4 +1,5 @@
 /** Turns the log records and data points of an OTLP request into CloudEvents. docs/senders.md lists their fields. */
+import { staleAttribute } from '../engine/data-points.js'
 import type { Encoding, Signal } from './otlp-messages.js'
 import { decodeRequest } from './otlp-messages.js'
 
@@ -99,6 +100,7 @@ interface Item {
   readonly id?: unknown
   readonly time: number | undefined
   readonly data: object
+  readonly isStale?: boolean
 }
 
 /** The attributes of a resource that together name a sender. */
@@ -112,6 +114,7 @@ export function* otlpEvents(
   signal: Signal,
   encoding: Encoding,
   body: Buffer,
+  { keepsStaleMarkers = false } = {},
 ): Generator<Record<string, unknown>> {
   const request = decodeRequest(signal, encoding, body) as Partial<
     Record<'resourceLogs' | 'resourceMetrics', Resourced[]>
@@ -128,7 +131,8 @@ export function* otlpEvents(
       const scope = scoped.scope?.name ?? ''
       const items =
         signal === 'logs' ? logItems(scoped, encoding) : pointItems(scoped, earliestStartMs)
-      for (const { id, time, data } of items) {
+      for (const { id, time, data, isStale = false } of items) {
+        if (isStale && !keepsStaleMarkers) continue
         yield {
           specversion: '1.0',
           id,
@@ -136,6 +140,7 @@ export function* otlpEvents(
           type,
           time: time ?? null,
           partitionkey: '',
+          ...(isStale && { [staleAttribute]: true }),
           data: { ...data, resource, scope },
         }
       }
@@ -162,14 +167,14 @@ function* pointItems({ scope, metrics = [] }: Scoped, earliestStartMs: number): 
       ...(attributes.length > 0 && { scope_attributes: objectOf(attributes) }),
     }
     for (const point of dataPoints) {
-      if (((point.flags ?? 0) & noRecordedValue) !== 0) continue
+      const isStale = ((point.flags ?? 0) & noRecordedValue) !== 0
       const data = {
         ...head,
-        ...valuesOf(point),
+        ...(!isStale && valuesOf(point)),
         start_time: startOf(point, earliestStartMs),
         attributes: objectOf(point.attributes),
       }
-      yield { time: millisecondsOf(point.timeUnixNano), data }
+      yield { time: millisecondsOf(point.timeUnixNano), data, isStale }
     }
   }
 }

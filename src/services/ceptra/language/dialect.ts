@@ -6,7 +6,10 @@ export interface Dialect {
   readonly fleet?: boolean
   /** Defined after the gate `ceptra-isolation` opened: a sender's faults stay its own, and OTLP series keep their identity. */
   readonly isolated?: boolean
+  /** Defined after the gate `ceptra-runs` opened: OTLP series have runs and can end, a wrong clock holds others for `idle` at most,
+   *  and the bundle has a minimum share of the memory. */
+  readonly runs?: boolean
 }
 
 /** The dialect of a version that is defined with all gates open. */
-export const currentDialect: Dialect = { legacy: false, fleet: true, isolated: true }
+export const currentDialect: Dialect = { legacy: false, fleet: true, isolated: true, runs: true }

@@ -14,7 +14,13 @@ import { Versions } from '../cluster/versions.js'
 import { startDeliveries } from '../delivery/deliveries.js'
 import { SecretFiles } from '../delivery/secret-files.js'
 import { CeptraError } from '../errors.js'
-import { boundedGate, fleetGate, isolationGate, lifecycleGate } from '../engine/installed.js'
+import {
+  boundedGate,
+  fleetGate,
+  isolationGate,
+  lifecycleGate,
+  runsGate,
+} from '../engine/installed.js'
 import { routes } from '../http/routes.js'
 import { startDuties } from '../partition/duties.js'
 import { Partitions } from '../partition/partitions.js'
@@ -68,7 +74,7 @@ export class Ceptra {
       retainLogMs: bootSettings.values.log_retention_ms,
       retainLogBytes: Math.floor(bootSettings.values.log_retention_bytes / partitionCount),
       ...options.node,
-      gates: [boundedGate, lifecycleGate, fleetGate, isolationGate],
+      gates: [boundedGate, lifecycleGate, fleetGate, isolationGate, runsGate],
       machines: { ceptra: partitions.makeMachine },
       partitions: partitions.names,
       admin: { listen: adminBind, routes: [(app) => routes(services)(app as never)] },

@@ -1,6 +1,6 @@
 import type { CommittedBatch, StateMachine } from 'clustor'
-import type { EntryKind, WireEntry } from '../engine/entries.js'
-import { clampedEventsCode, encodeEntry, entryKinds } from '../engine/entries.js'
+import type { Entry, EntryKind, WireEntry } from '../engine/entries.js'
+import { encodeEntry, entryKinds, futureCodes } from '../engine/entries.js'
 import { EngineThread } from './engine-thread.js'
 import type { History } from './history.js'
 import { copied, pagesOf } from './history.js'
@@ -11,7 +11,7 @@ const needsWarmth = new Set<unknown>([entryKinds.activate, entryKinds.digest])
 /** Entries that are too frequent for a new view after each. */
 const routine = new Set<unknown>([
   entryKinds.events,
-  clampedEventsCode,
+  ...Object.values(futureCodes),
   entryKinds.tick,
   entryKinds.delivered,
 ])
@@ -46,8 +46,8 @@ export class EngineMachine implements StateMachine {
   }
 
   /** Makes the bytes of an entry, with the time of this node. */
-  stamp(kind: EntryKind, body: string, { clampsTimes = false } = {}): Uint8Array {
-    const payload = encodeEntry({ kind, leaderMs: Date.now(), body, clampsTimes })
+  stamp(kind: EntryKind, body: string, future?: Entry['future']): Uint8Array {
+    const payload = encodeEntry({ kind, leaderMs: Date.now(), body, future })
     this.#own.add(payload)
     return payload
   }

@@ -1,7 +1,7 @@
 import type { LogIndex, Node, Partition, PartitionStatus } from 'clustor'
 import type { EntryKind, WireEntry } from '../engine/entries.js'
 import { futureMs } from '../engine/entry-events.js'
-import { isolationGate } from '../engine/installed.js'
+import { isolationGate, runsGate } from '../engine/installed.js'
 import { CeptraError } from '../errors.js'
 import type { Refused } from './calls.js'
 import { pagesOf } from './history.js'
@@ -65,8 +65,9 @@ export class PartitionService {
   async propose<Answer>(kind: EntryKind, body: string): Promise<Answered<Answer>> {
     // A leader whose own clock is behind the log would move punctual events into the past.
     const isClockTrusted = this.view.leaderMs <= Date.now() + futureMs
-    const clampsTimes = kind === 'events' && isClockTrusted && this.#gates.usesGate(isolationGate)
-    const payload = this.#machine.stamp(kind, body, { clampsTimes })
+    const movesTimes = kind === 'events' && isClockTrusted && this.#gates.usesGate(isolationGate)
+    const future = this.#gates.usesGate(runsGate) ? 'shift' : 'clamp'
+    const payload = this.#machine.stamp(kind, body, movesTimes ? future : undefined)
     const { index, result } = await this.#partition.propose(payload)
     if (isRefused(result)) throw new CeptraError(result.refused, result.message)
     return { index, answer: result as Answer }

@@ -101,6 +101,7 @@ export const queries = {
             ...(basis && { ordered: true }),
             ...(basis?.fleet && { fleet: true }),
             ...(basis?.isolated && { isolated: true }),
+            ...(basis?.runs && { runs: true }),
           }
     const index = Math.min(derived.index, ...(basis?.steps ?? []).map((step) => step.index))
     const since = basis?.pendingSince ?? at

@@ -94,7 +94,6 @@ const faults: Record<string, Fault> = {
   },
   'a clock that is far behind': {
     make: (random) => skewed(-200 - 1e8 * random() ** 9),
-    delay: lag,
     status: /bad stays .* correct its clock/,
   },
   'a clock that jumps ahead': { make: (random) => jumping(150 * random(), 3_600), status: ahead },
@@ -223,3 +222,36 @@ for (const seed of [1, 3]) {
     })
   }
 }
+
+for (const [name, sent, dated] of [
+  ['a backlog from the future keeps its distances', [3_420, 3_510, 3_600], [-180, -90, 0]],
+  [
+    'a backlog that reaches into the past keeps them too',
+    [-10, 0, 10, 20, 30],
+    [-40, -30, -20, -10, 0],
+  ],
+  ['a stray date moves no other event', [-2, -1, 1e9], [-2, -1, 0]],
+] as const) {
+  test(name, async (t) => {
+    const server = new VirtualServer(bundleOf(['name: each, when: payload.v == 1']))
+
+    const { derived } = await server.append(sent.map((second) => record('east', second, { v: 1 })))
+
+    t.deepEqual(
+      derived.map((event) => (Date.parse(event.time) - startMs) / 1_000),
+      [...dated],
+    )
+  })
+}
+
+test('a sender that catches up is awaited beside one whose clock is wrong', async (t) => {
+  const server = new VirtualServer(bundleOf(['name: silent, absent: 15s, by: [host]'], [], time))
+
+  for (const second of range(0, 60)) {
+    await server.append([record('live', second, {}), record('west', second - 18_000, {})])
+    t.deepEqual((await server.append([record('slow', 1.5 * second - 900, {})])).late, [])
+    await server.wait(1)
+  }
+
+  t.like(server.view.bundles, [{ senders: { cutOff: 'west', active: 2 } }])
+})

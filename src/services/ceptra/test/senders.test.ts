@@ -48,7 +48,10 @@ test('a host that lost its events in an outage is not silent, although another h
   t.deepEqual(fleet.pages, ['silent dead'])
 })
 
-for (const delay of [180, 3_600]) {
+for (const [delay, senders] of [
+  [180, { active: 2, slowest: { name: 'slow' } }],
+  [3_600, { active: 1, cutOff: 'slow' }],
+] as const) {
   test(`a sender that joins ${delay} s behind the others is evaluated at once`, (t) => {
     const fleet = new Fleet(watch('30s'))
     fleet.run(100, { fast: 0 })
@@ -57,7 +60,9 @@ for (const delay of [180, 3_600]) {
     fleet.run(200, { fast: 0, slow: delay - 1 })
 
     t.deepEqual(fleet.pages, ['burst slow'])
-    t.like(fleet.view.bundles, [{ senders: { active: 2, slowest: { name: 'slow' } } }])
+    t.like(fleet.view.bundles, [{ senders }])
+    fleet.run(70, { fast: 0 })
+    t.deepEqual(fleet.pages, ['burst slow', 'silent slow'])
   })
 }
 
@@ -163,16 +168,15 @@ test('a silent sender holds the others back for time.idle', (t) => {
   t.deepEqual(timeline(fleet.said), ['firing 10'])
 })
 
-test('a sender with a wrong clock holds the others back for time.lag, and is then reported', (t) => {
+test('a sender with a wrong clock holds the others back for time.idle, and is then reported', (t) => {
   const fleet = new Fleet(watch('20s', '{lag: 1m}'))
   fleet.run(5, { a: 0, dead: 0, wrong: 7_200 })
 
-  fleet.run(65, { a: 0, wrong: 7_200 })
+  fleet.run(25, { a: 0, wrong: 7_200 })
 
-  t.true(fleet.pages.includes('silent dead'))
-  t.false(fleet.pages.includes('silent a'))
+  t.deepEqual(fleet.pages, ['silent dead'])
   t.like(fleet.view.bundles, [{ senders: { cutOff: 'wrong' } }])
-  t.like(burstOf(fleet, 'wrong', fleet.now - 7_200), { late: [0, 1, 2] })
+  t.like(burstOf(fleet, 'wrong', fleet.now - 7_200), { fired: 1, late: [0, 1, 2] })
 })
 
 test('an old event does not make a window that others share look empty', (t) => {

@@ -1,8 +1,8 @@
 import test from 'ava'
 import { otlpEvents } from '../ingest/otlp.js'
 import { range } from './support/fleet.js'
-import { counter, forDataPoints, gauge, point, resourceOf } from './support/otlp.js'
-import { bundleOf } from './support/rules.js'
+import { counter, forDataPoints, gauge, point, resourceOf, staleMarker } from './support/otlp.js'
+import { bundleOf, timeline } from './support/rules.js'
 import { VirtualServer } from './support/virtual-server.js'
 
 const echo = 'name: r, when: w.a.value > 0, emit: {payload: {value: w.a.value}}'
@@ -126,4 +126,133 @@ test('infinity and NaN keep their names, and are reported as samples', async (t)
     uncounted,
     values.map(() => ({ reason: 'not_a_number' })),
   )
+})
+
+for (const [name, starts] of [
+  ['began long ago', [-5_000, -4_000, -3_000]],
+  ['begin one after another', [-5_000, -195, -143]],
+] as const) {
+  test(`the rates of processes that share a resource and ${name} add up`, async (t) => {
+    const server = new VirtualServer(bundleWith('sum by (host) (rate(v[1m]))'))
+
+    for (const second of range(-300, 0)) {
+      const start = starts[-second % 10] ?? Infinity
+      if (start >= second) continue
+      await server.exportMetrics(
+        resourceOf({}, [counter('c', point(second, second - start, { start }))]),
+      )
+      server.restoreFromSnapshot()
+    }
+
+    t.is(Number(lastValueOf(server)).toFixed(6), '3.000000')
+    t.true(server.emitted.every(({ event }) => Number(event.data['value']) < 3.001))
+    t.true(server.agreesWithReplica)
+  })
+}
+
+test('a total whose start a collector sets to its first point does not count', async (t) => {
+  const server = new VirtualServer(increase)
+
+  for (const second of [-20, -10, 0])
+    await server.exportMetrics(
+      resourceOf({}, [counter('lost', point(second, 1e6, { start: -20 }))]),
+    )
+
+  t.deepEqual(server.emitted, [])
+})
+
+for (const [name, earlier, fired] of [
+  ['begins at zero if earlier exports lacked it', [-30, -20, -10], 1],
+  ['does not count in the second part of a first export', [-0.1], 0],
+  ['does not count after its sender was away', [-500, -490, -0.1], 0],
+] as const) {
+  test(`a counter with the start time of its process ${name}`, async (t) => {
+    const server = new VirtualServer(
+      increase.replace('{labels:', `{when: 'payload.name == "lost"', labels:`),
+    )
+    const start = -9_000
+    for (const second of earlier)
+      await server.exportMetrics(resourceOf({}, [counter('ok', point(second, 1, { start }))]))
+    server.restoreFromSnapshot()
+
+    const answer = await server.exportMetrics(
+      resourceOf({}, [counter('lost', point(0, 40, { start }))]),
+    )
+
+    t.like(answer, { fired })
+    t.true(server.agreesWithReplica)
+  })
+}
+
+for (const [name, turns, hasPid, cause] of [
+  ['fails for processes that take turns', [1, 2, 3, 1], true, /several series/],
+  ['fails for processes that share a resource', [1, 2, 1], false, /service.instance.id/],
+  ['does not fail for a process that is replaced', [1, 1, 2, 2], true, /^$/],
+] as const) {
+  test(`last_over_time ${name}`, async (t) => {
+    const server = new VirtualServer(bundleWith('last_over_time(v[1m])'))
+
+    for (const [second, pid] of turns.entries()) {
+      const metrics = ['heap', 'load'].map((kind) =>
+        gauge(kind, point(second, pid, { start: -pid })),
+      )
+      await server.exportMetrics(resourceOf(hasPid ? { 'process.pid': pid } : {}, metrics))
+    }
+
+    t.regex(server.view.bundles[0]?.health[0]?.lastError ?? '', cause)
+  })
+}
+
+for (const query of ['sum by (host) (last_over_time(v[1m]))', 'last_over_time(v[1m])']) {
+  test(`a stale marker ends the value of its own pod in ${query}`, async (t) => {
+    const rules = [
+      'name: twice, when: w.a.value > 100, for: 8s',
+      'name: once, when: w.a.value > 50, for: 0s',
+    ]
+    const server = new VirtualServer(forDataPoints(bundleOf(rules, [query])))
+    const exports = [
+      ['a', point(0, 60)],
+      ['b', point(5, 60)],
+      ['a', staleMarker(10)],
+      ['b', point(15, 60)],
+      ['b', staleMarker(20)],
+    ] as const
+
+    for (const [pod, sent] of exports) {
+      t.like(
+        await server.exportMetrics(resourceOf({ 'k8s.pod.name': pod }, [gauge('open', sent)])),
+        { accepted: 1, uncounted: [] },
+      )
+      await server.wait(5)
+      server.restoreFromSnapshot()
+    }
+    await server.wait(90)
+
+    t.deepEqual(timeline(server.emitted.map(({ event }) => event)), ['firing 0', 'resolved 20'])
+    t.true(server.agreesWithReplica)
+  })
+}
+
+test('a flood of series leaves another bundle its minimum share', async (t) => {
+  const logs = bundleOf(
+    ['name: burst, when: w.a.value >= 2, hold: 1m'],
+    ['sum by (host) (count_over_time(one[1m]))'],
+  )
+    .replaceAll('echo', 'logs')
+    .replace('{labels:', `{when: '!has(headers.type)', labels:`)
+  const server = new VirtualServer(
+    increase.replace('{labels:', `{when: 'has(headers.type)', labels:`),
+    logs,
+  )
+  await server.propose('settings', JSON.stringify({ patch: { state_bytes_max: 2 ** 18 } }))
+  const points = range(0, 500).map((path) => point(0, 1, { path }))
+  await server.exportMetrics(resourceOf({}, [counter('lost', ...points)]))
+  await server.propose('settings', JSON.stringify({ patch: { state_bytes_max: 2 ** 17 } }))
+  t.true(server.view.memory.isFull)
+
+  const { fired, uncounted } = await server.append(
+    [1, 2].map((v) => ({ host: 'web', kind: 'login', v })),
+  )
+
+  t.deepEqual([fired, uncounted], [1, []])
 })

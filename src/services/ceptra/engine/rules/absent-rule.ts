@@ -12,6 +12,9 @@ interface Lane {
   /** Its last matching event. */
   last: KeptEvent
   alert: Match | null
+  /** With the flag `runs`: the sender of its last event that was more than `lag` behind, and the bundle's time at that event.
+   *  Once that sender is cut off, the lane's silence counts from there, so a wrong clock does not look like a dead host. */
+  behind?: { readonly sender: string; readonly heardAt: number }
   /** With the flag `fleet`: the time of its newest event, also of one that waits for the watermark. */
   heardAt?: number
   /** Two successive events of the lane between which an outage lies. */
@@ -54,6 +57,8 @@ export class AbsentRule implements RuleRunner {
   arrive(arrival: Arrival): void {
     const lane = this.evaluator.isFleet ? this.#slotOf(arrival)?.state : undefined
     if (lane === undefined) return
+    if (this.#isFarBehind(arrival) && this.evaluator.atEvent(arrival, 'all').holds())
+      this.#noteBehind(arrival)
     const { outageMs = 0 } = this.evaluator.context.clock
     const { time } = arrival
     const { heardAt: from = lane.last.time, lost } = lane
@@ -78,8 +83,10 @@ export class AbsentRule implements RuleRunner {
     const { evaluator } = this
     if (evaluator.atEvent(arrival, 'all').test() !== true) return true
     const { outages, clock } = evaluator.context
-    if (outages.after(arrival.time, this.#absentMs) < clock.watermark) return false
+    const isCutOff = this.#isFarBehind(arrival) && clock.isCutOff?.(arrival.sender) === true
+    if (!isCutOff && outages.after(arrival.time, this.#absentMs) < clock.watermark) return false
     if (arrival.time >= (this.#slotOf(arrival)?.state.last.time ?? -Infinity)) this.#see(arrival)
+    if (isCutOff) this.#noteBehind(arrival)
     return true
   }
 
@@ -88,6 +95,7 @@ export class AbsentRule implements RuleRunner {
       slot.state.last = { ...slot.state.last, time: Math.min(slot.state.last.time, nowMs) }
       delete slot.state.heardAt
       delete slot.state.lost
+      delete slot.state.behind
       this.#schedule(slot)
     }
   }
@@ -106,6 +114,18 @@ export class AbsentRule implements RuleRunner {
 
   #slotOf({ values }: Arrival): Slot<Lane> | undefined {
     return this.#lanes.get(this.evaluator.laneOf(values))
+  }
+
+  #isFarBehind({ time }: Arrival): boolean {
+    const { bundle, clock } = this.evaluator.context
+    return bundle.dialect.runs === true && time < clock.newest - bundle.time.lagMs
+  }
+
+  #noteBehind(arrival: Arrival): void {
+    const lane = this.#slotOf(arrival)?.state
+    const { newest, present } = this.evaluator.context.clock
+    if (lane !== undefined)
+      lane.behind = { sender: arrival.sender, heardAt: Math.max(newest, present) }
   }
 
   #see(arrival: Arrival): void {
@@ -136,9 +156,11 @@ export class AbsentRule implements RuleRunner {
   }
 
   #schedule(slot: Slot<Lane>): void {
-    const { last, alert, lost } = slot.state
+    const { last, alert, lost, behind } = slot.state
+    const { outages, clock } = this.evaluator.context
+    const isCutOff = behind !== undefined && clock.isCutOff?.(behind.sender) === true
     const afterMs = alert === null ? this.#absentMs : (this.evaluator.rule.forgetMs ?? Infinity)
-    const due = this.evaluator.context.outages.after(last.time, afterMs)
+    const due = outages.after(isCutOff ? Math.max(last.time, behind.heardAt) : last.time, afterMs)
     const lostMs = lost !== undefined && due > lost.from ? lost.outageMs : 0
     this.#lanes.schedule(slot, Math.max(due, last.time + afterMs + lostMs))
   }

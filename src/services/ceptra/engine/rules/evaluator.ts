@@ -82,6 +82,8 @@ export interface RuleRunner {
   settle(arrival: Arrival, isStale: boolean): void
   /** The event arrived behind the watermark. @returns false if it is too late to count. */
   correct(arrival: Arrival): boolean
+  /** A stale marker ends a series of this lane, so its windows change at that time without an event. */
+  expectChange?(values: LabelValues, atMs: number): void
   /** The clock was reset to this time: no lane may remember a later one. */
   rewind(nowMs: number): void
   /** Takes over what the same rule of the former version knew from before the log that this version has read. */
@@ -249,6 +251,7 @@ export class Evaluator {
         until: { index: progress.index, offset: progress.offset },
         ...(this.isFleet && { fleet: true }),
         ...(this.context.bundle.dialect.isolated === true && { isolated: true }),
+        ...(this.context.bundle.dialect.runs === true && { runs: true }),
       },
     }
   }

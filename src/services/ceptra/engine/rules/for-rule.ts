@@ -1,5 +1,6 @@
 import type { Arrival } from '../arrivals.js'
 import { flag } from '../arrivals.js'
+import type { LabelValues } from '../lanes.js'
 import type { Match } from '../pipeline.js'
 import type { Evaluator, Handover, RuleRunner } from './evaluator.js'
 import { matchBytes } from './evaluator.js'
@@ -81,6 +82,12 @@ export class ForRule implements RuleRunner {
     const slot = this.#follow(arrival, value, at)
     if (slot !== undefined) this.#lanes.schedule(slot, Math.min(slot.due, at))
     return true
+  }
+
+  expectChange(values: LabelValues, atMs: number): void {
+    const slot = this.#lanes.get(this.evaluator.laneOf(values))
+    if (slot === undefined) return
+    this.#lanes.schedule(slot, Math.min(slot.due, this.#watcher.expectChange(slot.state, atMs)))
   }
 
   rewind(nowMs: number): void {

@@ -1,5 +1,6 @@
 import type { Arrival } from '../arrivals.js'
 import { flag, isBefore } from '../arrivals.js'
+import type { LabelValues } from '../lanes.js'
 import { laneKey } from '../lanes.js'
 import type { Basis, Match } from '../pipeline.js'
 import { windowEndOf } from '../scope.js'
@@ -186,6 +187,12 @@ export class MatchRule implements RuleRunner {
     // A delayed event may have completed the match since this one arrived.
     const holds = evaluator.atEvent(arrival, 'all').holds()
     if (holds || arrival.has(evaluator.position, flag.matched)) this.#fireEarly(arrival)
+  }
+
+  expectChange(values: LabelValues, atMs: number): void {
+    const slot = this.#watched.get(laneKey(values, this.#watchPositions))
+    if (slot !== undefined)
+      this.#watched.schedule(slot, this.#watcher.expectChange(slot.state, atMs))
   }
 
   rewind(nowMs: number): void {

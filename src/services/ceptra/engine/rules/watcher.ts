@@ -80,6 +80,14 @@ export class Watcher {
     watch.change = finite(Math.min(...changes, ...ends.filter((end) => end > at)))
   }
 
+  /** Notes a change that was not known when the lane was planned. @returns when to evaluate the lane next. */
+  expectChange(watch: Watch, atMs: number): number {
+    return (watch.change = Math.min(
+      watch.change ?? Infinity,
+      Math.max(atMs, watch.evaluatedAt ?? atMs),
+    ))
+  }
+
   /** Whether the last event of the lane has left all windows. */
   isEmpty({ last }: Watch, at: number): boolean {
     return at >= this.#emptyAt(last.time)

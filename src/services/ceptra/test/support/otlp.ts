@@ -38,3 +38,8 @@ export const forDataPoints = (text: string): string =>
     .replace('payload.host', `'payload.resource["service.name"]'`)
     .replace('payload.kind', 'payload.name')
     .replace('payload.v,', 'payload.value,')
+
+export const staleMarker = (second: number): object => ({
+  timeUnixNano: nanoseconds(second),
+  flags: 1,
+})

@@ -54,7 +54,10 @@ export class VirtualServer {
 
   exportMetrics(...resourceMetrics: object[]): Promise<EventsAnswer> {
     const body = Buffer.from(JSON.stringify({ resourceMetrics }))
-    const records = Array.from(otlpEvents('metrics', 'json', body), (fields) => ({ fields }))
+    const records = Array.from(
+      otlpEvents('metrics', 'json', body, { keepsStaleMarkers: true }),
+      (fields) => ({ fields }),
+    )
     return this.#request(body, records, { timeUnit: 'ms' })
   }
 
@@ -86,7 +89,12 @@ export class VirtualServer {
   }
 
   #apply(kind: EntryKind, body: string): unknown {
-    const bytes = encodeEntry({ kind, leaderMs: this.nowMs, body, clampsTimes: kind === 'events' })
+    const bytes = encodeEntry({
+      kind,
+      leaderMs: this.nowMs,
+      body,
+      future: kind === 'events' ? 'shift' : undefined,
+    })
     const answer = this.#partition.apply(decodeEntry(bytes), this.#log.push(bytes))
     for (const { event } of this.#partition.outbox.after(this.emitted.length, {
       limit: Infinity,
