@@ -12,6 +12,7 @@ import {
   formatManifest,
   idsFolder,
   incrementName,
+  incrementsFolder,
   keysFolder,
   keysName,
   manifestName,
@@ -30,7 +31,7 @@ interface Round {
   /** With the new segments, which are shipped, and all cursors. */
   readonly manifest: BackupManifest
   readonly state: readonly Entry[]
-  /** The last increment; null for the first. */
+  /** The last increment; null for the first, and for one that replaces an incomplete chain. */
   readonly previous: BackupManifest | null
 }
 
@@ -48,7 +49,9 @@ export async function shipIncrement(round: Round): Promise<void> {
     Object.entries(cursors ?? {}).every(([key, value]) => previous?.cursors?.[key] === value)
   if (isUnchanged && last?.keys_digest === keysDigest(round)) return removeObsolete(store, last)
 
-  const number = String(numberOf(last?.id ?? '0') + 1).padStart(roundDigits, '0')
+  const number = String(
+    (last === undefined ? await lastRoundIn(store) : numberOf(last.id)) + 1,
+  ).padStart(roundDigits, '0')
   const id = `${number}-${randomBytes(4).toString('hex')}`
   const ids = await shipIds(round, id)
   const increment: Increment = {
@@ -64,6 +67,12 @@ export async function shipIncrement(round: Round): Promise<void> {
   await store.put(incrementName(id), [text])
   await store.put(manifestName, [text])
   await removeObsolete(store, increment)
+}
+
+/** A new chain continues the numbers of what an earlier one has left, so that those files become obsolete. They may hold keys. */
+async function lastRoundIn(store: BackupStore): Promise<number> {
+  const names = [...(await store.list(incrementsFolder)), ...(await store.list(keysFolder))]
+  return names.reduce((last, name) => Math.max(last, numberOf(name) || 0), 0)
 }
 
 /** Replaces `keys.ndjson`. A key that has left the destination never returns to it, whatever this node was restored from.
@@ -169,7 +178,9 @@ function changedState({ state, previous }: Round): Increment['state'] {
 }
 
 async function removeObsolete(store: BackupStore, increment: Increment): Promise<void> {
+  const increments = increment.previous === null ? await store.list(incrementsFolder) : []
   const obsolete = [
+    ...increments.filter((name) => numberOf(name) < numberOf(increment.id)),
     // Left by a release that shipped the whole state.
     ...(increment.previous === null ? [stateName] : []),
     ...(await store.list(keysFolder)).filter((name) => numberOf(name) <= increment.keys_round),

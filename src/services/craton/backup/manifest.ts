@@ -75,8 +75,9 @@ export const keysName = 'keys.ndjson'
 /** The keys of the streams that were written to since `keys.ndjson`. */
 export const keysFolder = 'keys'
 export const idsFolder = 'ids'
+export const incrementsFolder = 'increments'
 
-export const incrementName = (id: string): string => `increments/${id}.json`
+export const incrementName = (id: string): string => `${incrementsFolder}/${id}.json`
 export const addedKeysName = (id: string): string => `${keysFolder}/${id}.ndjson`
 
 /** The number that a file's name begins with: the round of keys, the day of ids, or that of a segment. */

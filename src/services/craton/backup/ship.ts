@@ -17,6 +17,7 @@ import {
   stateName,
 } from './manifest.js'
 import { Measure } from './measure.js'
+import { findMissingFiles } from './missing-files.js'
 import { stateAt } from './rewind.js'
 import type { SourceState } from './source.js'
 import { readSource, readState } from './source.js'
@@ -27,23 +28,41 @@ import { getText, readChunks } from './stores.js'
 export interface Shipped {
   readonly position: number
   readonly segmentCount: number
+  /** The files that it had lost before the round. */
+  readonly missing: readonly string[]
 }
 
 /** Ships the complete segments that the destination lacks, and the state of their end.
+ *  @param options.checksFiles also ships again what the destination has lost.
  *  @throws already_exists when the destination holds records that this log lacks. */
-export async function ship(dataDirectory: string, store: BackupStore): Promise<Shipped> {
+export async function ship(
+  dataDirectory: string,
+  store: BackupStore,
+  { checksFiles = false } = {},
+): Promise<Shipped> {
   const log = path.join(dataDirectory, 'log')
   const text = await getText(store, manifestName)
-  const previous = text === null ? null : parseManifest(text, manifestName)
+  const found = text === null ? null : parseManifest(text, manifestName)
   const start = await readSource(dataDirectory)
-  const { measure, shippedCount } = await resume(start, previous)
+  const { measure: resumed, shippedCount } = await resume(start, found)
+  const missing =
+    checksFiles && found !== null ? await findMissingFiles(store, found, shippedCount) : []
+  // An incomplete backup starts over, but keeps the segments that it still has.
+  const previous = missing.length === 0 ? found : null
+  const measure = previous === null ? new Measure() : resumed
   const since = measure.size
-  const added: BackupSegment[] = []
-  for (let segment = shippedCount; segment < start.sealedCount; segment += 1) {
-    const name = segmentName(segment)
+  const put = (name: string): Promise<void> => {
     const file = path.join(log, name)
-    added.push(measure.segment(log, name))
-    await store.put(`log/${name}`, readChunks(file), statSync(file).mode)
+    return store.put(`log/${name}`, readChunks(file), statSync(file).mode)
+  }
+  const added: BackupSegment[] = []
+  for (
+    let segment = previous === null ? 0 : shippedCount;
+    segment < start.sealedCount;
+    segment += 1
+  ) {
+    added.push(measure.segment(log, segmentName(segment)))
+    if (segment >= shippedCount) await put(segmentName(segment))
   }
   const { size, root } = measure
   const isContinued = previous?.increment !== undefined
@@ -55,10 +74,16 @@ export async function ship(dataDirectory: string, store: BackupStore): Promise<S
       'log_damaged',
       `the records in ${log} do not match their tree; run craton-admin log verify`,
     )
+  // The manifest already names these segments, so they are written only after the tree has confirmed them.
+  for (const name of missing.filter((each) => each.startsWith('log/')))
+    await put(path.basename(name))
   const { state, cursors } = stateAt(source, size)
   const segments = isContinued ? added : [...(previous?.segments ?? []), ...added]
   const manifest = manifestOf(source.identity, size, { root, segments, cursors })
-  if (isContinued || source.identity.gates?.includes(incrementalBackupsGate) === true) {
+  if (
+    found?.increment !== undefined ||
+    source.identity.gates?.includes(incrementalBackupsGate) === true
+  ) {
     await shipIncrement({ store, source, manifest, state, previous: isContinued ? previous : null })
   } else {
     // The node may still be rolled back to a release that restores only this format.
@@ -67,7 +92,7 @@ export async function ship(dataDirectory: string, store: BackupStore): Promise<S
     await store.put(stateName, formatEntries(concatEntries([state], ids)))
     await store.put(manifestName, [formatManifest(manifest)])
   }
-  return { position: size - 1, segmentCount: start.sealedCount }
+  return { position: size - 1, segmentCount: start.sealedCount, missing }
 }
 
 /** The node's tree shows whether the shipped records are its own, so they are not read again. */

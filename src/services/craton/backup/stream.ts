@@ -26,6 +26,7 @@ const pauseMs = 1000
 const pauseMsMax = 30_000
 /** With `--once`; otherwise there is no limit, so that the backup resumes after an outage of any length. */
 const attemptsOnce = 10
+const checkFilesEveryMs = 86_400_000
 
 /** Ships each segment once when it is complete, and the keys as they are then. A segment that stays open for longer than the allowed
  *  lag is ended.
@@ -55,11 +56,12 @@ export async function stream({ source, destination, maxLag, once }: StreamOption
   }
 }
 
-/** Begins a round whenever the node has something new. */
+/** Begins a round whenever the node has something new, and once a day to check the destination's files. */
 class Shipper {
   readonly #dataDirectory: string
   readonly #store: BackupStore
-  #shipped: Shipped = { position: -1, segmentCount: 0 }
+  #shipped: Shipped = { position: -1, segmentCount: 0, missing: [] }
+  #checkedAtMs = -Infinity
   /** What the node was like when it was last shipped. */
   #seen = { sealedCount: 0, erased: -1, revoked: {} }
 
@@ -81,8 +83,11 @@ class Shipper {
     const seen = { sealedCount: sealed.length, erased: erased ?? this.#seen.erased, revoked }
     // A node that crashed has a state for its last segment only when it runs again.
     const isBehind = erased !== null && this.#shipped.segmentCount < sealed.length
-    if (isDeepStrictEqual(seen, this.#seen) && !isBehind) return false
-    const shipped = await ship(this.#dataDirectory, this.#store)
+    const checksFiles = sealed.length > 0 && Date.now() - this.#checkedAtMs >= checkFilesEveryMs
+    if (isDeepStrictEqual(seen, this.#seen) && !isBehind && !checksFiles) return false
+    const shipped = await ship(this.#dataDirectory, this.#store, { checksFiles })
+    if (checksFiles) this.#checkedAtMs = Date.now()
+    if (shipped.missing.length > 0) console.error(repairNotice(shipped.missing))
     const hasGrown = shipped.segmentCount > this.#shipped.segmentCount
     this.#shipped = shipped
     this.#seen = seen
@@ -90,6 +95,9 @@ class Shipper {
     return hasGrown
   }
 }
+
+const repairNotice = ([first, ...others]: readonly string[]): string =>
+  `craton-backup: the destination had lost ${first}${others.length > 0 ? ` and ${others.length} more` : ''}, and is complete again; a restore needs its oldest files too, so remove any rule that expires them`
 
 /** The last erasure whose key the node has destroyed; null without a server, and then nothing is erased either. An erased stream's key
  *  must leave the backup at once, not with the next segment. */

@@ -8,6 +8,7 @@ import type { ErrorCode } from '../core/errors.js'
 import { CratonError, errorTable } from '../core/errors.js'
 import type { CloudEvent } from '../core/event.js'
 import { parseKeepingDigits } from '../core/json.js'
+import { keepAliveMs } from '../core/keep-alive.js'
 import { originHeader } from '../core/origin.js'
 import type { SqlResult, Projection, Schema } from '../sql/messages.js'
 import { exactJson } from './exact-json.js'
@@ -143,12 +144,16 @@ interface CallOptions {
 const timeoutMsDefault = 30_000
 /** Work that grows with the log. */
 const longMs = 600_000
+/** A feed leaves its node after two missed keep-alives. */
+const feedSilenceMs = 2 * keepAliveMs + 1_000
 
 /** The HTTP API with types. Every method throws CratonError with the code that the server answered. */
 export class CratonClient {
   readonly #options: ClientOptions
   readonly #transport: HttpClient
   #endpoint = 0
+  /** For each feed, the endpoint after its own. */
+  readonly #nextEndpoints = new WeakMap<HttpResponse, number>()
   /** Those of the region that the tenant lives in, once that is known. */
   #endpoints: readonly string[]
 
@@ -178,7 +183,7 @@ export class CratonClient {
     return this.#json('GET', this.#tenant(`/events?${query(options)}`))
   }
 
-  /** Events from a position on, then those to come, until the signal or the loop ends. When the node that sends them is gone, the next one
+  /** Events from a position on, then those to come, until the signal or the loop ends. When the node that sends them is gone, frozen or without a leader, the next one
    *  goes on behind the last event.
    *  @throws history_changed when a recovery has abandoned that event; erased when the one stream that is followed is erased. */
   async *follow({
@@ -214,6 +219,7 @@ export class CratonClient {
       // A server of an earlier release ignores the header, where it would refuse the parameter.
       const origin = headers[originHeader]?.toString()
       await setTimeout(retryPauseMs, undefined, { signal })
+      this.#endpoint = this.#nextEndpoints.get(feed) ?? this.#endpoint
       feed = await this.#openFeed({ ...read, after }, { signal, origin })
     }
   }
@@ -331,7 +337,8 @@ export class CratonClient {
       },
       ...(body === undefined ? {} : { body: exactJson(body) }),
       signal: options.signal,
-      timeoutMs: options.follow === true ? undefined : (options.timeoutMs ?? timeoutMs),
+      timeoutMs: options.follow === true ? feedSilenceMs : (options.timeoutMs ?? timeoutMs),
+      frozenMs: (options.timeoutMs ?? timeoutMs) > timeoutMsDefault ? timeoutMsDefault : undefined,
     }
     const first = this.#endpoint
     for (let attempt = 1; ; attempt += 1) {
@@ -339,6 +346,7 @@ export class CratonClient {
       const endpoint = endpoints[(first + attempt - 1) % endpoints.length] ?? ''
       try {
         const answer = await requestFrom(this.#transport, endpoint, path, call)
+        if (options.follow === true) this.#nextEndpoints.set(answer, first + attempt)
         if (answer.status < 400) return answer
         throw await toError(answer)
       } catch (error) {

@@ -9,17 +9,23 @@ export interface ResumePoint {
   readonly position: number
   /** The origin that it saw it under; undefined for a bare position. */
   readonly origin: unknown
+  /** The origin was inferred from a `Last-Event-ID` that has none. */
+  readonly isBareId?: boolean
 }
+
+const bareIdAdvice =
+  'if you read it after the recovery, send the id of the event unchanged as Last-Event-ID, or use the parameter after; otherwise '
 
 /** Refuses a position after which a consumer would skip events.
  *  @param appendedCount events that the same request appends, which the position may be among.
  *  @throws history_changed, position_ahead, invalid_request; unavailable when the end of the log cannot be confirmed. */
 export async function assertInHistory(
   replica: Replica,
-  { position, origin }: ResumePoint,
+  { position, origin, isBareId = false }: ResumePoint,
   appendedCount = 0,
 ): Promise<void> {
-  if (origin !== undefined) assertShared(position, readOrigin(origin), replica.origin)
+  if (origin !== undefined)
+    assertShared(position, readOrigin(origin), replica.origin, isBareId ? bareIdAdvice : '')
   const isAhead = (): boolean => position >= replica.log.size + appendedCount
   // This node may only lag behind the one that the position came from.
   if (isAhead()) await replica.barrier()
@@ -32,7 +38,7 @@ function readOrigin(given: unknown): string {
   throw new CratonError('invalid_request', message)
 }
 
-function assertShared(position: number, given: string, origin: string): void {
+function assertShared(position: number, given: string, origin: string, advice: string): void {
   const size = sharedSize(given, origin)
   if (position < (size ?? 0)) return
   const remedy =
@@ -41,7 +47,7 @@ function assertShared(position: number, given: string, origin: string): void {
       : `they part after position ${size - 1}: undo what you did with later events, and resume there`
   throw new CratonError(
     'history_changed',
-    `position ${position} of ${given} is not in this log, which is ${origin}; ${remedy}`,
+    `position ${position} of ${given} is not in this log, which is ${origin}; ${advice}${remedy}`,
     { origin, parted_after: size === null ? null : String(size - 1) },
   )
 }

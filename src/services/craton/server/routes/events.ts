@@ -92,12 +92,10 @@ async function readEvents(
   const erased =
     query.stream === undefined ? null : await services.reader.erasedError(tenant, query.stream)
   if (erased !== null) throw erased
-  const origin =
-    lastId?.origin ??
-    request.headers[originHeader] ??
-    request.query.origin ??
-    (lastId && (await originOfBareIds(services.reader, services.replica.origin)))
-  await assertInHistory(services.replica, { position: query.after, origin })
+  const given = lastId?.origin ?? request.headers[originHeader] ?? request.query.origin
+  const isBareId = given === undefined && lastId !== undefined
+  const origin = isBareId ? await originOfBareIds(services.reader, services.replica.origin) : given
+  await assertInHistory(services.replica, { position: query.after, origin, isBareId })
   if (request.headers.accept?.includes('text/event-stream') !== true)
     return reply.type('application/json; charset=utf-8').send(await list(services, tenant, query))
   if (query.direction === 'backward' || query.before !== undefined)

@@ -1,7 +1,8 @@
 /** Events as they come: server-sent events. */
 import type { ServerResponse } from 'node:http'
 import type { FastifyReply } from 'fastify'
-import type { CratonError } from '../../core/errors.js'
+import { CratonError } from '../../core/errors.js'
+import { keepAliveMs } from '../../core/keep-alive.js'
 import { originHeader } from '../../core/origin.js'
 import { toCratonError } from '../cluster/replica.js'
 import { feedIdSuffix } from '../events/feed-ids.js'
@@ -10,8 +11,8 @@ import type { EventQuery } from '../events/reader.js'
 import type { Services } from '../services.js'
 
 const pageEvents = 100
-/** Proxies and clients end connections that are silent for long. */
-const keepAliveMs = 15_000
+/** A feed ends if its node has no leader at two checks in a row. An ordinary election is over sooner. */
+const leaderCheckMs = 5_000
 
 interface Feed {
   readonly response: ServerResponse
@@ -21,7 +22,7 @@ interface Feed {
   readonly idSuffix: string
 }
 
-/** Sends events until the client goes, or the tenant or the one stream that it follows is erased. */
+/** Sends events until the client goes, the node loses its leader, or the tenant or the one stream that it follows is erased. */
 export async function follow(
   services: Services,
   reply: FastifyReply,
@@ -34,6 +35,9 @@ export async function follow(
   const subscription = dispatcher.subscribe(tenant, await tenants.keys(tenant), query)
   const response = reply.hijack().raw
   response.once('close', () => subscription.wake(0))
+  const keepAlive = setInterval(() => {
+    if (!response.writableEnded) response.write(':\n\n')
+  }, keepAliveMs).unref()
   try {
     response.writeHead(200, {
       'content-type': 'text/event-stream',
@@ -45,11 +49,13 @@ export async function follow(
   } catch (error) {
     endWith(response, toCratonError(error))
   } finally {
+    clearInterval(keepAlive)
     dispatcher.unsubscribe(tenant, subscription)
   }
 }
 
-async function sendEvents({ reader }: Services, feed: Feed): Promise<void> {
+async function sendEvents(services: Services, feed: Feed): Promise<void> {
+  const { reader } = services
   const { response, tenant, query, idSuffix } = feed
   let position = query.after
   while (!response.closed) {
@@ -60,16 +66,21 @@ async function sendEvents({ reader }: Services, feed: Feed): Promise<void> {
       query.stream === undefined ? null : await reader.erasedError(tenant, query.stream)
     if (erased !== null) throw erased
     if (response.writableNeedDrain) await drained(response)
-    position = page.isLast ? Math.max(page.next, (await nextMatch(feed)) - 1) : page.next
+    position = page.isLast ? Math.max(page.next, (await nextMatch(services, feed)) - 1) : page.next
   }
 }
 
-async function nextMatch({ response, subscription }: Feed): Promise<number> {
-  for (;;) {
-    const position = await subscription.next(keepAliveMs)
+/** @throws unavailable if the node has no leader, because others may then commit events that it never gets. */
+async function nextMatch({ replica }: Services, { subscription }: Feed): Promise<number> {
+  for (let leaderlessChecks = 0; leaderlessChecks < 2;) {
+    const position = await subscription.next(leaderCheckMs)
     if (position !== null) return position
-    response.write(':\n\n')
+    leaderlessChecks = replica.leadership().leader === null ? leaderlessChecks + 1 : 0
   }
+  throw new CratonError(
+    'unavailable',
+    'this node has no leader, so its feed may miss new events; resume it at another node',
+  )
 }
 
 /** `CratonClient` takes every line that begins with `data: ` for an event. Without the optional space it can tell this one apart. */

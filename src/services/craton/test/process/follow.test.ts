@@ -49,3 +49,28 @@ test('a client follows a stream live, in order and each event once, while every 
   await following
   t.deepEqual(seen, written)
 })
+
+test('a feed leaves a frozen node, and a node without a leader ends its feeds', async (t) => {
+  t.timeout(300_000)
+  const cluster = await Cluster.start(await Bench.create(t), 3, quickElections)
+  const reader = new CratonClient({ endpoints: cluster.endpoints })
+  const writer = new CratonClient({ endpoints: cluster.endpoints.slice(1), retryMs: 120_000 })
+  t.teardown(() => {
+    writer.close()
+    reader.close()
+  })
+  await writer.append({ events: [{ subject: stream, type: 'Before' }] })
+  await cluster.untilHealthy()
+  const feed = reader.follow({ stream })
+  await feed.next()
+
+  cluster.freeze(1)
+  await writer.append({ events: [{ subject: stream, type: 'After' }] })
+
+  t.like(await feed.next(), { value: { type: 'After' } })
+  await feed.return()
+  const path = '/v1/tenants/1/events?consistency=local'
+  const lonely = await cluster.client(t, 2).request('GET', path, undefined, { follow: true })
+  for (const id of [1, 3]) await cluster.killNode(id, 'SIGKILL')
+  t.regex(await lonely.text(), /event: unavailable\ndata:.*has no leader/)
+})

@@ -143,4 +143,8 @@ test('Last-Event-ID alone tells an abandoned history from the current one', asyn
     lastId = await resume('0')
     t.is(await resume(lastId), `2@${await node.origin()}`)
   }
+  const bare = await fetch(`${node.endpoint}/v1/tenants/1/events`, {
+    headers: { 'last-event-id': '2', connection: 'close' },
+  })
+  t.regex(await bare.text(), /send the id of the event unchanged.*parameter after; otherwise.*undo/)
 })

@@ -1,4 +1,4 @@
-import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import test from 'ava'
 import { parseEntries, toLines } from '../../backup/entries.js'
@@ -165,4 +165,33 @@ test('a node knows the age of its last backup, and reports one that is overdue o
   t.regex(after(dayMs), /continuous backup has stopped/)
   await node.ship()
   t.is(after(dayMs), '')
+})
+
+test('stream ships again what its destination has lost', async (t) => {
+  const node = await LocalNode.start(t)
+  const lost = ['log', 'increments', 'ids', 'keys', 'keys.ndjson', 'BACKUP.json']
+  const backupOf = (name: string): string => path.join(node.folder, `without-${name}`)
+  for (const id of ['a', 'b', 'c']) {
+    await node.client.append({ events: [eventOf(id)] })
+    await node.ship('whole')
+  }
+  const all = await node.client.read()
+
+  for (const name of lost) {
+    cpSync(path.join(node.folder, 'whole'), backupOf(name), { recursive: true })
+    const place = path.join(backupOf(name), name)
+    rmSync(name.includes('.') ? place : path.join(place, readdirSync(place).sort()[0] ?? ''))
+    await node.ship(`without-${name}`)
+    const repaired = filesIn(backupOf(name))
+    await node.ship(`without-${name}`)
+    t.deepEqual(filesIn(backupOf(name)), repaired, name)
+    t.deepEqual(readdirSync(path.join(backupOf(name), 'keys')), [], name)
+  }
+
+  for (const name of lost) {
+    await node.loseDisk()
+    await node.restore(backupOf(name))
+    t.deepEqual(await node.client.read({ limit: all.length }), all, name)
+    t.like(await node.client.append({ events: [eventOf('a')] }), { duplicate: true }, name)
+  }
 })
