@@ -22,6 +22,7 @@ const unchecked = [
   // Fastify takes them, and has more options than the type names.
   'clustor AdminRouteOptions',
   // They are read inside the sandbox, which has no process to warn.
+  'caxton AskOptions',
   'caxton FetchOptions',
   'caxton WaitOptions',
 ]

@@ -64,7 +64,7 @@ export const metricTable = {
   ],
   caxton_dead_letters_fill_ratio: [
     'gauge',
-    'Used part of the share of dead letters, by app; at 1 its new messages are refused.',
+    'Used part of the share of dead letters, by app; at 1 messages to its failing keys are refused.',
     deadLetterFills,
     'app',
   ],

@@ -385,16 +385,30 @@ export class Post {
       ? this.#questionRefusal(message, instance, format)
       : refusalOf(this.#settings, message, at)
     if (refusal !== null) return refusal
-    const { app, name } = target.resident.agent
-    const address = isAtLeast(format, 5) ? addressOf(name, target.key) : undefined
-    const deadLetterFill = this.#records?.deadLetterFill(app, address) ?? 0
-    if (!isInternal && deadLetterFill >= 1) return 'dead-letters-full'
+    if (this.#hasTooManyDeadLetters(target, message, format)) return 'dead-letters-full'
     if (!isInternal && target.key !== undefined && areKeysFull(target.resident)) return 'queue-full'
     if (instance === undefined) return null
     const isFull = isTimer(message, format)
       ? areTimersFull(instance)
       : fillOf(instance, format) >= (isInternal ? agentsFill : 1)
     return isFull ? 'queue-full' : null
+  }
+
+  /** A failing key also refuses the questions of healthy agents. They serve other keys too, and would hang once it is paused. */
+  #hasTooManyDeadLetters(
+    { resident, key }: Target,
+    { during, sender }: Message,
+    format: Format,
+  ): boolean {
+    const { app, name } = resident.agent
+    const isFull = (address?: string): boolean =>
+      (this.#records?.deadLetterFill(app, address) ?? 0) >= 1
+    if (!isFull()) return false
+    if (!isAtLeast(format, 5)) return during === undefined
+    return (
+      isFull(addressOf(name, key)) &&
+      (during === undefined || (key !== undefined && !isFull(sender)))
+    )
   }
 
   #questionRefusal(question: Message, asked: Instance | undefined, format: Format): Refusal | null {

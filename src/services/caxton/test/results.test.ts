@@ -226,3 +226,22 @@ test.serial(
     t.like(await node.invocation('nobody@lost-7'), { status: 'discarded' })
   },
 )
+
+test.serial(
+  'a failing key does not hold up the agent that asks it for all customers',
+  async (t) => {
+    await node.deploy('sync', `return 'synced'`)
+    await node.deploy(
+      'router',
+      `return ctx.ask('sync/' + content, 1).catch(({ message }) => message)`,
+    )
+    const messages = Array.from({ length: deadLetterShare.count }, (_, n) =>
+      message(`eve-${n}`, { sender: 'sync/eve', receiver: 'nobody' }),
+    )
+
+    await node.host.proposals.propose({ kind: 'replay', at: Date.now(), messages })
+
+    t.regex(String(await node.ask('router', 'eve')), /dead.letters/)
+    t.is(await node.ask('router', 'bob'), 'synced')
+  },
+)
