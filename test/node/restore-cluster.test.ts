@@ -85,7 +85,12 @@ test('a clone has the partitions, roles and gates of the chosen time', async (t)
   await cluster.backUpAll()
 
   t.like(await cluster.restore(), { warnings: [] })
-  t.like(await cluster.restore({ atMs, to: `${to}-then` }), { warnings: [] })
+  const { warnings } = await cluster.restore({ atMs, to: `${to}-then` })
+  // A backup cannot tell an idle partition from one whose uploads went elsewhere.
+  t.deepEqual(
+    warnings.map((each) => each.split(': the backup ends with')[0]),
+    ['default', 'erased', 'orders'],
+  )
 
   const [now, then] = [readRestoredCluster(to), readRestoredCluster(`${to}-then`)]
   t.deepEqual(

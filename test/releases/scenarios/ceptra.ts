@@ -241,8 +241,10 @@ async function beginAlerts(site: Site): Promise<void> {
 async function completeAlerts(site: Site): Promise<void> {
   await sendHeat(site, [
     ['flapping', 30, 2],
-    ['other', 140, 0],
-    ['other', 141, 0],
+    ['flapping', 60, 0],
+    // Soon after the recording, the time until minute 30 counts as an outage, and not as silence.
+    ['other', 160, 0],
+    ['other', 161, 0],
   ])
   const wanted = [
     'hot firing',
