@@ -27,6 +27,10 @@ const timeoutMs = 20_000
 const frozenMs = 30_000
 const attemptsMax = 40
 const pauseMs = 250
+/** These change nothing, or count once under their key. */
+const repeatablePaths = /^\/(append|v1\/(backtest|digest|definitions\/validate))\b/
+/** These are not repeated after a broken connection either: behind a proxy, the node may still be running. */
+const destructivePaths = /^\/(v1\/abort|admin\/(reset-clock|force-recovery))\b/
 
 /** Speaks to a cluster of ceptra through any of its nodes. What is safe to repeat is repeated while there is no leader: requests
  *  with events carry a key, under which they count once. */
@@ -124,11 +128,8 @@ export class CeptraClient {
   async #send(path: string, request: HttpRequest): Promise<HttpAnswer> {
     for (let attempt = 1; ; attempt++) {
       const server = (path.startsWith('/append') ? this.#leader : null) ?? this.#servers[0] ?? ''
-      const answer = await send(new URL(path, server), {
-        ...request,
-        frozenMs,
-        tls: this.#tls,
-      }).catch((cause: unknown) => {
+      const answer = await this.#sendTo(server, path, request).catch((cause: unknown) => {
+        if (cause instanceof CeptraError) throw cause
         // A node that is gone is no reason to give up, once the cluster has answered; a wrong address is.
         if (attempt < (this.#hasAnswered ? attemptsMax : this.#servers.length)) return null
         const message = `cannot reach ${server} (${messageOf(cause)}); start a cluster with \`ceptra dev\`, or name one with --server`
@@ -143,5 +144,21 @@ export class CeptraClient {
       this.#leader = location === null ? null : new URL(location, server).origin
       if (location === null || attempt > 2) await setTimeout(pauseMs)
     }
+  }
+
+  /** A node that has not answered may still carry out a change, after the caller has gone on. So only a node that has just answered
+   *  gets one. @throws ERR_UNREACHABLE if the request must not be sent again; otherwise the connection's error. */
+  async #sendTo(server: string, path: string, request: HttpRequest): Promise<HttpAnswer> {
+    const tls = this.#tls
+    const isChange = request.method !== undefined && !repeatablePaths.test(path)
+    if (isChange) await send(new URL('/livez', server), { timeoutMs, tls })
+    return send(new URL(path, server), { ...request, frozenMs, tls }).catch((cause: unknown) => {
+      const { code } = cause as NodeJS.ErrnoException
+      const isDestructive = request.method === 'DELETE' || destructivePaths.test(path)
+      const isFinal = isDestructive ? code !== 'ECONNREFUSED' : isChange && code === 'ETIMEDOUT'
+      if (!isFinal) throw cause
+      const message = `${server} has stopped answering (${messageOf(cause)}), and may still carry out the request; check its effect with \`ceptra status\` before you repeat it`
+      throw new CeptraError('ERR_UNREACHABLE', message, { cause })
+    })
   }
 }

@@ -104,7 +104,11 @@ export class ApiClient {
         this.#lastServer = server
         return response
       } catch (error) {
-        if ((error as NodeJS.ErrnoException).code === 'ETIMEDOUT') {
+        const { code } = error as NodeJS.ErrnoException
+        // Behind a proxy, the node may still be running after a broken connection.
+        const isBroken = code === 'ECONNRESET' || code === 'EPIPE'
+        if (isChangeSent && isBroken && isDestructive(method, path)) throw outcomeUnknown(server)
+        if (code === 'ETIMEDOUT') {
           if (isChangeSent) throw outcomeUnknown(server)
           this.#servers = [...this.#servers.filter((each) => each !== server), server]
         }
@@ -119,6 +123,10 @@ export class ApiClient {
     )
   }
 }
+
+/** A late copy of such a request would destroy what was created after the command had returned. */
+const isDestructive = (method: string, path: string): boolean =>
+  method === 'DELETE' || /\/(discard|cancel|remove|rebuild|resolve|rollback)$/.test(path)
 
 const outcomeUnknown = (server: string): ApiError =>
   new ApiError(

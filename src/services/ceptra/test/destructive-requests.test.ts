@@ -1,0 +1,27 @@
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import test from 'ava'
+import { CeptraClient } from '../client.js'
+
+test('a destructive request whose answer is lost is not sent to another node', async (t) => {
+  let changeCount = 0
+  const server = createServer((request, response) => {
+    if (request.method === 'GET') {
+      response.end('{}')
+      return
+    }
+    changeCount += 1
+    request.socket.destroy()
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  t.teardown(() => server.close().closeAllConnections())
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  const client = new CeptraClient([url, url])
+  const calls = [() => client.remove('hosts'), () => client.post('/admin/force-recovery')]
+
+  for (const call of calls)
+    await t.throwsAsync(call, { code: 'ERR_UNREACHABLE', message: /may still carry out/ })
+
+  t.is(changeCount, calls.length)
+})
