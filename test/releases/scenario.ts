@@ -54,6 +54,12 @@ export class Site extends ProcessCluster {
   }
 }
 
+/** The variables of a server whose clock begins an hour after a recording, however old that is. */
+export const clockAfter = (recordedAtMs: number): Environment => ({
+  NODE_OPTIONS: `--import=${new URL('shifted-clock.js', import.meta.url).href}`,
+  CLOCK_SHIFT_MS: String(Math.round(recordedAtMs + 3_600_000 - performance.timeOrigin)),
+})
+
 /** `data` is what the release left behind; `restored` is made from its backup. */
 export type Source = 'data' | 'restored'
 

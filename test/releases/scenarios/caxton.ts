@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict'
+import { statSync } from 'node:fs'
 import { cp, mkdir, readFile, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 
 import { until } from '../../../src/testing.js'
+import { clockAfter } from '../scenario.js'
 import type { Scenario, Site } from '../scenario.js'
 
 interface Instance {
@@ -106,7 +108,10 @@ export const caxtonScenario: Scenario = {
       coordination: { cluster: { bind_addr: `${host}:7442` } },
     }
     await writeFile(site.path('config.yaml'), JSON.stringify(config))
-    site.serve('caxton server start --bootstrap --config config.yaml')
+    // Results expire after a day. The archive keeps the time of this file, which is the last to be recorded.
+    const recorded = statSync(site.path('expected.json'), { throwIfNoEntry: false })
+    const clock = hasRecords(site) && recorded !== undefined ? clockAfter(recorded.mtimeMs) : {}
+    site.serve('caxton server start --bootstrap --config config.yaml', clock)
     await until(async () => (await caxton(site, 'cluster status')).includes('Leader: node-1'))
   },
 

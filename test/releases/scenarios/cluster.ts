@@ -3,6 +3,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import type * as Remote from '../../../src/client.js'
 import { until } from '../../../src/testing.js'
 import type { Environment } from '../build.js'
+import { clockAfter } from '../scenario.js'
 import type { Scenario, Site, Source } from '../scenario.js'
 
 const nodesOf = (source: Source): number[] => (source === 'data' ? [1, 2, 3] : [1])
@@ -100,11 +101,7 @@ export const clusterScenario: Scenario = {
 /** An override lasts 30 days at most, so the nodes' clocks begin an hour after the recording. */
 function clockOf(site: Site): Environment {
   if (!existsSync(site.path('recorded-at'))) return {}
-  const recordedAtMs = Number(readFileSync(site.path('recorded-at'), 'utf8'))
-  return {
-    NODE_OPTIONS: `--import=${new URL('../shifted-clock.js', import.meta.url).href}`,
-    CLOCK_SHIFT_MS: String(Math.round(recordedAtMs + 3_600_000 - performance.timeOrigin)),
-  }
+  return clockAfter(Number(readFileSync(site.path('recorded-at'), 'utf8')))
 }
 
 /** The leases of the keys, and the changes that a watch gets from before the snapshot on. */
