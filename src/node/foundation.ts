@@ -1,4 +1,7 @@
 /** What a node reads from its options and its disk before it listens. */
+import { existsSync } from 'node:fs'
+import path from 'node:path'
+
 import type { ClustorError } from '../base/errors.js'
 import type { NodeConfig } from '../config/node-config.js'
 import { adoptionGate, ownGates } from '../control-plane/gates.js'
@@ -7,21 +10,25 @@ import { openArchive } from '../snapshot/backup/archive.js'
 import type { Archive } from '../snapshot/backup/archive.js'
 import { LeveledLogger } from '../telemetry/log-level.js'
 import { problemTeller } from '../telemetry/logger.js'
+import { assertAddressFree, parsePlace } from '../transport/sockets.js'
 import type { Machines } from './control/keeper.js'
 import { TaskGroup } from './common/task-group.js'
 import { prepareDataDirectory } from './common/data-directory.js'
 import { NodeKeys } from './keys/node-keys.js'
 import { AnchorTable } from './members/anchors.js'
 import { ClusterMembers } from './members/cluster-members.js'
-import { repairNodeFile } from './members/node-file.js'
+import { nodeFileNames, repairNodeFile } from './members/node-file.js'
 import type { NodeOptions } from './node-options.js'
 import { directoriesOf } from './common/volumes.js'
 import { assertControlOptions, readConfig } from './read-config.js'
+import { claimDirectory } from './serve/directory-claim.js'
+import type { DirectoryClaim } from './serve/directory-claim.js'
 import { assertProtected } from './serve/protection.js'
 import { RecentEvents } from '../telemetry/recent-events.js'
 
 export interface Foundation {
   readonly config: NodeConfig
+  readonly claim: DirectoryClaim
   readonly keys: NodeKeys
   readonly members: ClusterMembers
   readonly anchorTable: AnchorTable
@@ -70,24 +77,43 @@ export async function openFoundation(
   assertControlOptions(options, config)
   assertProtected(config)
   for (const directory of directoriesOf(config)) await prepareDataDirectory(directory)
-  const archive = config.backupTo === null ? null : await openArchive(config.backupTo)
-  const knownGates =
-    machines === undefined ? [] : [...ownGates, ...(adopt ? [adoptionGate] : []), ...gates]
-  await repairNodeFile(config.dataDir, onProblem)
-  const members = await ClusterMembers.open(config, knownGates)
-  const anchorTable = new AnchorTable(config.dataDir, onProblem)
-  const { tls, cluster } = config
-  const credentials =
-    rest.credentials?.retain() ??
-    (tls ? await Credentials.open(tls, cluster, onProblem) : undefined)
-  credentials?.obey(members.rules)
-  const tasks = new TaskGroup()
-  let leaveCluster: Foundation['leaveCluster'] = () => undefined
-  const leftBehind = new Promise<ClustorError>((resolve) => (leaveCluster = resolve))
-  return {
-    ...{ config, keys, members, anchorTable, credentials, archive, machines, votersMax },
-    ...{ logger, onProblem, leftBehind, leaveCluster, tasks, signal: tasks.signal },
-    recentEvents,
-    staleScope: () => (members.hasControl && !rejoinWhenStale ? 'replica' : 'node'),
+  const claim = await claimDirectory(config.dataDir)
+  try {
+    await assertNewNodeCanListen(config)
+    const archive = config.backupTo === null ? null : await openArchive(config.backupTo)
+    const knownGates =
+      machines === undefined ? [] : [...ownGates, ...(adopt ? [adoptionGate] : []), ...gates]
+    await repairNodeFile(config.dataDir, onProblem)
+    const members = await ClusterMembers.open(config, knownGates)
+    const anchorTable = new AnchorTable(config.dataDir, onProblem)
+    const { tls, cluster } = config
+    const credentials =
+      rest.credentials?.retain() ??
+      (tls ? await Credentials.open(tls, cluster, onProblem) : undefined)
+    credentials?.obey(members.rules)
+    const tasks = new TaskGroup()
+    let leaveCluster: Foundation['leaveCluster'] = () => undefined
+    const leftBehind = new Promise<ClustorError>((resolve) => (leaveCluster = resolve))
+    return {
+      ...{ config, claim, keys, members, anchorTable, credentials, archive, machines, votersMax },
+      ...{ logger, onProblem, leftBehind, leaveCluster, tasks, signal: tasks.signal },
+      recentEvents,
+      staleScope: () => (members.hasControl && !rejoinWhenStale ? 'replica' : 'node'),
+    }
+  } catch (error) {
+    claim.listener?.close()
+    throw error
+  }
+}
+
+/** A new node records its identity and its members before it listens, so its addresses are tried first. */
+async function assertNewNodeCanListen({
+  dataDir,
+  listen,
+  clientListen,
+}: NodeConfig): Promise<void> {
+  if (existsSync(path.join(dataDir, nodeFileNames.original))) return
+  for (const address of [listen, clientListen]) {
+    if (address !== '') await assertAddressFree(parsePlace(address))
   }
 }

@@ -39,7 +39,7 @@ export class Node {
   #closing: Promise<void> | null = null
 
   /** Opens a node: checks every option, proves that the directory is writable, listens.
-   *  @throws ERR_INVALID_ARGUMENT naming the option; ERR_NOT_WRITABLE; ERR_IO when an address cannot be had.
+   *  @throws ERR_INVALID_ARGUMENT naming the option; ERR_NOT_WRITABLE; ERR_LOCKED when another node has the directory; ERR_IO when an address cannot be had.
    *  @param options with `thread` the node runs in a thread of its own, whatever the event loop here does. */
   static open(options: ThreadNodeOptions): Promise<ThreadNode>
   static open(options: NodeOptions): Promise<Node>

@@ -56,6 +56,18 @@ const auditRetryMs = 5_000
 export async function openParts({ admin, registry, ...options }: NodeOptions): Promise<NodeParts> {
   warnUnknown('admin in Node.open', admin, adminKeys)
   const base = await openFoundation(options)
+  try {
+    return await openOn(base, { admin, registry })
+  } catch (error) {
+    base.claim.listener?.close()
+    throw error
+  }
+}
+
+async function openOn(
+  base: Foundation,
+  served: Parameters<NodeParts['listen']>[0],
+): Promise<NodeParts> {
   const { config, members, credentials, onProblem } = base
   const calls = new PeerCalls(({ clusterId }) => {
     if (areOtherClusters(clusterId, members.clusterId))
@@ -74,7 +86,7 @@ export async function openParts({ admin, registry, ...options }: NodeOptions): P
   })
   const parts: NodeParts = new NodeParts(base, transport, calls)
   try {
-    await parts.listen({ admin, registry })
+    await parts.listen(served)
     return parts
   } catch (error) {
     await parts.close()
@@ -178,7 +190,7 @@ export class NodeParts {
       status: (): NodeStatus => this.status(),
     }
     const service = nodeService(node, config, this)
-    this.#clients = await ClientListeners.open(config, service, credentials, onProblem)
+    this.#clients = await ClientListeners.open(this.base, service, credentials, onProblem)
     members.noteListening({ listen: this.transport.address, clientListen: this.#clientAddress })
     await administration.open(admin, registry, credentials)
     await membership.contact.firstStart

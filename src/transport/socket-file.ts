@@ -35,11 +35,11 @@ export function listenAtFile(server: Server, file: string, onListening: () => vo
     return
   }
   if (!usesPipes) {
-    server.listen({ path: file }, onListening)
+    server.listen({ path: file, exclusive: true }, onListening)
     return
   }
   const pipe = `\\\\.\\pipe\\clustor-${randomBytes(16).toString('hex')}`
-  server.listen({ path: pipe }, () => {
+  server.listen({ path: pipe, exclusive: true }, () => {
     try {
       writeFileSync(file, pipe, { flag: 'wx' })
     } catch (error) {

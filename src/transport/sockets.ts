@@ -111,9 +111,16 @@ export async function startListening<Server extends net.Server>(
   await new Promise<void>((resolve, reject) => {
     server.once('error', (cause: NodeJS.ErrnoException) => reject(cannotListen(address, cause)))
     if ('path' in address) listenAtFile(server, address.path, resolve)
-    else server.listen(address, resolve)
+    // Without `exclusive`, the workers of node:cluster would share the port.
+    else server.listen({ ...address, exclusive: true }, resolve)
   })
   return server
+}
+
+/** @throws ERR_IO as `startListening`, if the address cannot be listened on now. */
+export async function assertAddressFree(address: Place): Promise<void> {
+  const probe = net.createServer((socket) => socket.destroy())
+  await closeServer(await startListening(probe, address))
 }
 
 function listenSecurely(
@@ -143,7 +150,9 @@ export const closeServer = (server: net.Server): Promise<void> =>
 function cannotListen(address: Place, cause: NodeJS.ErrnoException): ClustorError {
   const shown = 'path' in address ? address.path : formatAddress(address)
   const remedy =
-    cause.code === 'EADDRINUSE' ? '; stop the process that uses it, or choose another address' : ''
+    cause.code === 'EADDRINUSE'
+      ? '; stop the process that uses it, or choose another address. For hot reloads and node:cluster, see docs/guide/frameworks.md'
+      : ''
   return new ClustorError('ERR_IO', `cannot listen on ${shown}: ${cause.message}${remedy}`, {
     cause,
     fields: { address: shown, errno: cause.code },

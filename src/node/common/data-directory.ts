@@ -16,7 +16,8 @@ export async function prepareDataDirectory(directory: string): Promise<void> {
       () => writeFile(probe, 'clustor\n'),
       () => shrinkReserve(reserveFileIn(directory)),
     )
-    await rm(probe)
+    // Another node that is starting on this directory may have removed the probe.
+    await rm(probe, { force: true })
   } catch (cause) {
     const { code, syscall, message } = cause as NodeJS.ErrnoException
     throw new ClustorError(

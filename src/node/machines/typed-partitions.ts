@@ -172,7 +172,7 @@ export class TypedPartitions {
       factory === definition && (wanted ?? kind) === kind ? kind : [],
     )
     if (kinds.length > 0) return kinds
-    const message = `replicate needs the definition to be registered: pass machines: { ${wanted ?? 'name'}: definition } to Node.open on every node`
+    const message = `replicate needs the definition to be registered: pass machines: { ${wanted ?? 'name'}: definition } to Node.open on every node. After a hot reload, close the node and open another: see docs/guide/frameworks.md`
     throw new ClustorError('ERR_INVALID_ARGUMENT', message)
   }
 

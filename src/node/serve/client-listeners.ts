@@ -4,6 +4,7 @@ import type { Credentials } from '../../security/credentials.js'
 import type { ResourceUse } from '../../telemetry/resource-table.js'
 import type { ClientService } from '../../transport/wire/client-service.js'
 import { ClientServer } from '../../transport/server/client-server.js'
+import type { DirectoryClaim } from './directory-claim.js'
 import { listenLocally } from './local-listener.js'
 import { groupOptions } from '../common/option-groups.js'
 
@@ -16,11 +17,12 @@ export class ClientListeners {
 
   /** @throws ERR_IO when the address cannot be had. */
   static async open(
-    { clientListen, dataDir, tls, options }: NodeConfig,
+    { config, claim }: { readonly config: NodeConfig; readonly claim: DirectoryClaim },
     service: ClientService,
     credentials: Credentials | undefined,
     onProblem: (error: ClustorError) => void,
   ): Promise<ClientListeners> {
+    const { clientListen, dataDir, tls, options } = config
     const closing = new AbortController()
     // A connection that the node's own end cuts is not a problem.
     const report = (error: ClustorError): void => {
@@ -32,7 +34,12 @@ export class ClientListeners {
       listen === '' ? null : await ClientServer.listen({ ...common, listen, service, credentials })
     // By these files its owner reaches the other nodes, too.
     const status = (): unknown => ({ ...(service.status() as object), tls })
-    const local = await listenLocally({ ...common, dataDir, service: { ...service, status } })
+    const local = await listenLocally({
+      ...common,
+      dataDir,
+      claim,
+      service: { ...service, status },
+    })
     const servers = [server, local].filter((each) => each !== null)
     return new ClientListeners(server?.address ?? '', servers, closing)
   }

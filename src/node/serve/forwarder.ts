@@ -5,7 +5,7 @@ import type { NodeConfig } from '../../config/node-config.js'
 import type { Credentials } from '../../security/credentials.js'
 import { formatSocketFile } from '../../transport/sockets.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
-import { localSocketOf } from './local-listener.js'
+import { localSocketOf } from './directory-claim.js'
 import { probeAddress } from '../../client/probe-address.js'
 
 /** What the forwarder needs from its node. */

@@ -1,16 +1,15 @@
-import { chmod, rm } from 'node:fs/promises'
-import path from 'node:path'
+import { chmod } from 'node:fs/promises'
 
 import { ClustorError } from '../../base/errors.js'
 import { ClientServer } from '../../transport/server/client-server.js'
 import type { ClientServerOptions } from '../../transport/server/client-server.js'
-import { dialSocket, formatSocketFile } from '../../transport/sockets.js'
-
-/** Where a node listens for the people of its own machine. */
-export const localSocketOf = (dataDir: string): string => path.resolve(dataDir, 'admin.sock')
+import { formatSocketFile } from '../../transport/sockets.js'
+import { localSocketOf } from './directory-claim.js'
+import type { DirectoryClaim } from './directory-claim.js'
 
 type LocalListenerOptions = Omit<ClientServerOptions, 'listen' | 'credentials' | 'onProblem'> & {
   readonly dataDir: string
+  readonly claim: DirectoryClaim
   readonly onProblem: (error: ClustorError) => void
 }
 
@@ -19,14 +18,17 @@ type LocalListenerOptions = Omit<ClientServerOptions, 'listen' | 'credentials' |
  *  @returns null when there is no such listener; onProblem has heard why. */
 export async function listenLocally({
   dataDir,
+  claim,
   ...options
 }: LocalListenerOptions): Promise<ClientServer | null> {
   const file = localSocketOf(dataDir)
   let server: ClientServer | undefined
   try {
-    if (await isAnswered(file)) throw taken(file)
-    await rm(file, { force: true })
-    server = await ClientServer.listen({ ...options, listen: formatSocketFile(file) })
+    if (claim.listener === null) throw claim.failure
+    server = await ClientServer.listen(
+      { ...options, listen: formatSocketFile(file) },
+      claim.listener,
+    )
     await chmod(file, 0o600)
     return server
   } catch (error) {
@@ -45,17 +47,3 @@ function withoutSocket(file: string, cause: unknown): ClustorError {
     { cause, fields: { path: file, ...known?.fields } },
   )
 }
-
-/** A process that was killed leaves its file behind, and nobody behind it. */
-function isAnswered(file: string): Promise<boolean> {
-  return new Promise((resolve) => {
-    const socket = dialSocket({ path: file }, undefined, () => {
-      socket.destroy()
-      resolve(true)
-    })
-    socket.once('error', () => resolve(false))
-  })
-}
-
-const taken = (file: string): ClustorError =>
-  new ClustorError('ERR_LOCKED', `another process listens at ${file}`, { fields: { path: file } })

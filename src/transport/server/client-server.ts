@@ -51,17 +51,19 @@ export class ClientServer {
   #closed: Promise<void> | null = null
 
   /** Listens.
+   *  @param bound a server without TLS that already listens at the address, and is taken over.
    *  @throws ERR_IO when the address cannot be had; ERR_INVALID_ARGUMENT for an option or address that is not valid. */
-  static async listen(options: ClientServerOptions): Promise<ClientServer> {
+  static async listen(options: ClientServerOptions, bound?: net.Server): Promise<ClientServer> {
     const settings = resolveGroup(
       ['transport'],
       [{ source: 'client server options', values: options.options ?? {} }],
     )
     const limit = new ConnectionLimit(settings.clientConnectionsMax + spareConnections)
     const listenOptions = { limit, credentials: options.credentials }
-    const listener = await listenOn(parsePlace(options.listen), listenOptions, (socket) => {
-      server.#greet(socket)
-    })
+    const greet = (socket: net.Socket): void => server.#greet(socket)
+    if (bound !== undefined)
+      limit.watch(bound.removeAllListeners('connection').on('connection', greet))
+    const listener = bound ?? (await listenOn(parsePlace(options.listen), listenOptions, greet))
     const server = new ClientServer(options, settings, listener, limit)
     return server
   }
