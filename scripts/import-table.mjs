@@ -172,6 +172,8 @@ export const rooms = {
       'src/client/client.ts',
       'src/machine/database/script.ts',
       'src/machine/database/sql-operation.ts',
+      'src/machine/migrations/conventions.ts',
+      'src/machine/migrations/import-history.ts',
       'src/machine/sqlite/compiled-statement.ts',
       'src/machine/sqlite/database-types.ts',
       'src/machine/sqlite/sql-rules.ts',
@@ -195,8 +197,8 @@ export const folders = {
     ...['observe', 'serve', 'machines', 'thread', '.'],
   ]),
   'src/machine': layered([
-    ...['codec', 'storage', 'memory', 'sqlite', 'metadata', 'entries', 'state', 'database'],
-    ...['runtime', '.'],
+    ...['codec', 'storage', 'memory', 'sqlite', 'migrations', 'metadata', 'entries', 'state'],
+    ...['database', 'runtime', '.'],
   ]),
   'src/transport': {
     wire: [],

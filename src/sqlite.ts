@@ -1,7 +1,7 @@
 /** `clustor/sqlite`: replicated SQLite databases. */
 export { defineDatabase } from './machine/define-database.js'
 export type { DatabaseOptions } from './machine/define-database.js'
-export type { SqlMigration } from './machine/database/migration-list.js'
+export type { SqlMigration } from './machine/migrations/migration.js'
 export { sqlite } from './machine/sqlite/store.js'
 export type {
   ReadonlySqlDatabase,

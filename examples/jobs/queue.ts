@@ -17,7 +17,8 @@ export const queue = defineDatabase({
   connect: (path) => new Database(path),
   migrations: new URL('../drizzle', import.meta.url),
   commands: {
-    add: (db, name: string) => drizzle(db).insert(jobs).values({ name }).returning().get().id,
+    add: (db, name: string) =>
+      drizzle({ client: db }).insert(jobs).values({ name }).returning().get().id,
 
     /** Gives the oldest ready job to a worker. If that worker dies, the timer fails the attempt. */
     claim(db, worker: string, { schedule }) {
@@ -27,7 +28,7 @@ export const queue = defineDatabase({
       const attempt = next.attempt + 1
       const expiry = { id, attempt, error: `${worker} did not report in time` }
       schedule('fail', expiry, { afterMs: leaseMs, key: `job ${id}` })
-      return drizzle(db)
+      return drizzle({ client: db })
         .update(jobs)
         .set({ state: 'running', attempt, worker })
         .where(eq(jobs.id, id))
@@ -49,18 +50,24 @@ export const queue = defineDatabase({
 
     retry(db, id: number) {
       const isWaiting = and(eq(jobs.id, id), eq(jobs.state, 'waiting'))
-      drizzle(db).update(jobs).set({ state: 'ready' }).where(isWaiting).run()
+      drizzle({ client: db }).update(jobs).set({ state: 'ready' }).where(isWaiting).run()
     },
   },
   queries: {
     /** It differs whenever another job is first in line, so it wakes the workers. */
     next: (db) => oldestReady(db),
-    newest: (db) => drizzle(db).select().from(jobs).orderBy(desc(jobs.id)).limit(50).all(),
+    newest: (db) =>
+      drizzle({ client: db }).select().from(jobs).orderBy(desc(jobs.id)).limit(50).all(),
   },
 })
 
 function oldestReady(db: Database.Database): Job | undefined {
-  return drizzle(db).select().from(jobs).where(eq(jobs.state, 'ready')).orderBy(jobs.id).get()
+  return drizzle({ client: db })
+    .select()
+    .from(jobs)
+    .where(eq(jobs.state, 'ready'))
+    .orderBy(jobs.id)
+    .get()
 }
 
 /** @returns false if the attempt has ended already. */
@@ -70,7 +77,11 @@ function end(
   { cancel, emit }: CommandContext,
 ): boolean {
   const isRunning = and(eq(jobs.id, id), eq(jobs.attempt, attempt), eq(jobs.state, 'running'))
-  const { changes } = drizzle(db).update(jobs).set({ state, error }).where(isRunning).run()
+  const { changes } = drizzle({ client: db })
+    .update(jobs)
+    .set({ state, error })
+    .where(isRunning)
+    .run()
   if (changes === 0) return false
   cancel(`job ${id}`)
   emit({ id, attempt, state })

@@ -1,7 +1,7 @@
 import { ClustorError } from '../base/errors.js'
 import { keysOf, refuseUnknown } from '../options/check.js'
-import { migrationsOf } from './database/migration-list.js'
-import type { SqlMigration } from './database/migration-list.js'
+import { migrationsOf } from './migrations/migration-list.js'
+import type { SqlMigration } from './migrations/migration.js'
 import { checkedCode, definitionOf, readHandlers, readKeysMax } from './definition.js'
 import type {
   AllSynchronous,
@@ -20,7 +20,7 @@ import { diskStorages } from './storage/storage.js'
 export interface DatabaseOptions<Connection, C, Q> {
   /** Opens a connection, such as `(path) => new Database(path)`. It is called several times. Default: `node:sqlite`. */
   readonly connect?: (path: string) => Connection
-  /** A folder of `.sql` files, which run in the order of their names, or a list. Default: none. */
+  /** A folder of `.sql` files, also as a migration tool writes it, or a list. Each migration runs once. Default: none. */
   readonly migrations?: string | URL | readonly SqlMigration[]
   /** Synchronous handlers by name. Each is a transaction, and throws to reject. */
   readonly commands: C

@@ -53,11 +53,11 @@ const warningsMax = 1_000
 const keyLengthMax = 64
 const warned = new Set<string>()
 
-/** For an argument that a released call ignores. */
-export function warnOnce(message: string): void {
+/** Emits a process warning, by default about an argument that a released call ignores. */
+export function warnOnce(message: string, code = 'CLUSTOR_UNKNOWN_OPTION'): void {
   if (warned.has(message) || warned.size >= warningsMax) return
   warned.add(message)
-  process.emitWarning(message, { type: 'ClustorWarning', code: 'CLUSTOR_UNKNOWN_OPTION' })
+  process.emitWarning(message, { type: 'ClustorWarning', code })
 }
 
 const isObject = (value: unknown): value is object =>

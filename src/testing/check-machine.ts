@@ -24,6 +24,7 @@ import { offerOf, withNewestRules } from '../machine/metadata/machine-code.js'
 import type { MachineCode } from '../machine/metadata/machine-code.js'
 import { decodeReply, encodeResult } from '../machine/codec/replies.js'
 import { packTokens } from '../machine/codec/tokens.js'
+import { stepsOf } from '../machine/migrations/plan.js'
 import { TypedMachine } from '../machine/runtime/typed-machine.js'
 import { writeValue } from '../machine/codec/value-writer.js'
 import { watchAmbientInput, withoutAmbientInput } from './ambient-input.js'
@@ -119,9 +120,10 @@ class Replicas {
       ]
       const from = first.activation
       const to = withNewestRules(offerOf(code).at(-1) ?? from)
-      const tasks = code.newest.migrations?.().map(encodeTask) ?? []
-      for (const entry of [encodeActivation({ from, to }), ...tasks]) {
-        decodeReply(await this.#apply(entry, nowMs), what)
+      decodeReply(await this.#apply(encodeActivation({ from, to }), nowMs), what)
+      const { database } = this.#machines[0]
+      for (const step of database === null ? [] : stepsOf(database.plan)) {
+        decodeReply(await this.#apply(encodeTask(step), nowMs), what)
       }
     })
   }

@@ -72,6 +72,35 @@ test('a node whose migration fails is refused, and the others go on', async (t) 
   t.deepEqual(await queries.column(texts), ['A', 'B'])
 })
 
+test('nodes with and without a replica recognize a renamed migration, and refuse an earlier one', async (t) => {
+  const adding = (name: string, text = name) => ({
+    name,
+    sql: `INSERT INTO notes VALUES (1, '${text}')`,
+  })
+  const app = defineNotes('', [init, adding('a')])
+  const names = ['n1', 'n2']
+  const cluster = await TestCluster.start({ names, machines: { app }, requestTimeoutMs: 60_000 })
+  t.teardown(() => cluster.remove())
+  await cluster.node('n1').replicate('single', app, { replicas: 1 })
+  const deploy = async (name: string, next: typeof app) => {
+    await cluster.stop(name)
+    return (await cluster.open(name, { machines: { app: next } })).replicate('single', next)
+  }
+  const migrations = [init, adding('renamed', 'a')]
+
+  for (const [position, name] of names.entries()) {
+    const merged = defineNotes('', migrations.toSpliced(1, 0, adding('early')))
+    await t.throwsAsync(deploy(name, merged), {
+      code: 'ERR_MIGRATION_FAILED',
+      message: /early comes before/,
+    })
+    migrations.push(adding(name))
+    const { queries } = await deploy(name, defineNotes('', migrations))
+
+    t.deepEqual(await queries.column(texts), ['a', ...names.slice(0, position + 1)])
+  }
+})
+
 test('within one batch, repeats are folded and what the applier skips does not run', async (t) => {
   const { cluster, commands, queries, live } = await start(t, notes, ['n1'])
   const replica = await cluster.node('n1').whenOpen(partition)

@@ -59,7 +59,6 @@ test('SQL that would escape its transaction or differ between replicas is refuse
     "ATTACH ':memory:' AS other",
     'CREATE TEMP TABLE t (a)',
     'CREATE TABLE temp.t (a)',
-    'CREATE TABLE t (a REFERENCES orders DEFERRABLE INITIALLY DEFERRED)',
     'DELETE FROM "_clustor_records"',
     "DROP TABLE '_clustor_header'",
     "ALTER TABLE main.'_CLUSTOR_records' RENAME TO mine",

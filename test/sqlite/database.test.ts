@@ -265,10 +265,6 @@ test('the statements that undo a migration never run', async (t) => {
     writeFileSync(path.join(folder, name), `INSERT INTO notes (text) VALUES ('${name}')`)
 
   t.deepEqual(await open(t, defineNotes('', folder)).queries.column(texts), ups)
-  for (const marker of ['-- migrate:down', '-- +goose Down', '-- Down']) {
-    const sql = `${init.sql}\r\n${marker}\r\nDROP TABLE notes`
-    t.throws(() => defineNotes('', [{ name: 'both', sql }]), { message: /both has a section/ })
-  }
 })
 
 test('replicas that differ in their migrations count as running different code', async (t) => {

@@ -54,7 +54,11 @@ testNeeding(
       },
       queries: {
         joined: (db) =>
-          drizzle(db).select().from(posts).innerJoin(users, eq(users.id, posts.author)).all(),
+          drizzle({ client: db })
+            .select()
+            .from(posts)
+            .innerJoin(users, eq(users.id, posts.author))
+            .all(),
         related: (db) =>
           drizzle({ client: db, schema })
             .query.users.findFirst({ with: { posts: true } })

@@ -3,7 +3,7 @@ import path from 'node:path'
 import ava from 'ava'
 import type { ExecutionContext } from 'ava'
 
-import { checksumOf } from '../../src/machine/database/migration-list.js'
+import { checksumOf } from '../../src/machine/migrations/migration.js'
 import { until } from '../../src/testing.js'
 import { shop as certifiedShop } from '../cluster/certified-shop.js'
 import { runInProcess } from '../cluster/in-process-command.js'
@@ -103,7 +103,7 @@ test('an import and an export keep every row, rowid, sequence, trigger and full-
   const dump = (name: string): unknown => {
     const db = connect(name)
     const queries = [
-      "SELECT sql FROM sqlite_schema WHERE name <> 'more' ORDER BY name",
+      "SELECT sql FROM sqlite_schema WHERE name NOT IN ('more', '_clustor_migrations') ORDER BY name",
       ...['"a ""child"', 'parent', 'own'].map(
         (table) => `SELECT rowid, typeof(v), hex(v) FROM ${table}`,
       ),
@@ -152,6 +152,10 @@ test('a file that cannot be imported whole changes nothing', async (t) => {
         'CREATE TABLE t (a); CREATE TABLE s_content (a); CREATE VIRTUAL TABLE s USING fts5(a, content=t)',
       ),
       /s_content is reserved/,
+    ],
+    [
+      file('zone.db', "CREATE TABLE t (at DEFAULT (datetime(lower('NOW'), 'localtime')))"),
+      /definition of t.*'localtime'/,
     ],
     [file('large.db', 'CREATE TABLE t AS SELECT zeroblob(2500000)'), /ERR_TOO_LARGE/],
   ]

@@ -2,10 +2,11 @@
 import { createRequire } from 'node:module'
 import path from 'node:path'
 
-import { ClustorError } from '../../base/errors.js'
+import { ClustorError, messageOf } from '../../base/errors.js'
 import { CompiledStatement } from '../../machine/sqlite/compiled-statement.js'
 import type { DriverStatement } from '../../machine/sqlite/compiled-statement.js'
 import type { SqliteConnection } from '../../machine/sqlite/database-types.js'
+import { quoteName } from '../../machine/sqlite/sql-statements.js'
 
 export type Driver = new (path: string, options?: object) => SqliteConnection
 
@@ -35,8 +36,65 @@ export const prepareExact = (connection: SqliteConnection, sql: string): DriverS
     bigInts: true,
   })
 
-/** @throws an Error with the first damage that SQLite finds. */
+/** The first column of each row. */
+export const columnOf = (
+  connection: SqliteConnection,
+  sql: string,
+  ...parameters: unknown[]
+): unknown[] =>
+  (prepareExact(connection, sql).all(...parameters) as unknown[][]).map(([value]) => value)
+
+export const hasTable = (connection: SqliteConnection, name: string): boolean =>
+  columnOf(connection, "SELECT 1 FROM sqlite_schema WHERE type = 'table' AND name = ?", name)
+    .length > 0
+
+export const rowCountOf = (connection: SqliteConnection, table: string): number =>
+  Number(columnOf(connection, `SELECT count(*) FROM ${quoteName(table)}`)[0])
+
+/** False for a virtual table that needs an extension. */
+export const isReadable = (connection: SqliteConnection, table: string): boolean =>
+  runsWithoutUserCode(() => connection.prepare(`SELECT * FROM ${quoteName(table)}`))
+
+/** This process lacks the functions that the user's `connect` registers. SQLite copies an index or a generated column without
+ *  calling them, but their names must exist. Declaring a name that is no function's does no harm. */
+export function declareUnknownFunctions(connection: SqliteConnection): void {
+  const known = new Set(columnOf(connection, 'SELECT lower(name) FROM pragma_function_list'))
+  const schema = columnOf(connection, 'SELECT lower(sql) FROM sqlite_schema').join()
+  const calls = schema.matchAll(/[\w$\u0080-\uffff]{1,80}(?=["`\]]?\s*\()|\bregexp\b/g)
+  for (const name of new Set(Array.from(calls, ([called]) => called))) {
+    if (known.has(name)) continue
+    connection.function(name, { deterministic: true, varargs: true }, () => {
+      throw new Error(`no such function: ${name}`)
+    })
+  }
+}
+
+/** A table that needs the user's functions or extensions is checked as far as that is possible without them.
+ *  @throws an Error with the first damage that SQLite finds. */
 export function assertIntact(connection: SqliteConnection): void {
-  const [finding] = prepareExact(connection, 'PRAGMA integrity_check(1)').get() as [string]
-  if (finding !== 'ok') throw new Error(`it is damaged (${finding.replace(/\s+/g, ' ')})`)
+  const check = (pragma: string): boolean =>
+    runsWithoutUserCode(() => {
+      const [finding] = prepareExact(connection, `PRAGMA ${pragma}`).get() as [string]
+      if (finding !== 'ok') throw new Error(`it is damaged (${finding.replace(/\s+/g, ' ')})`)
+    })
+  if (check('integrity_check(1)')) return
+  for (const name of columnOf(connection, "SELECT name FROM sqlite_schema WHERE type = 'table'")) {
+    const table = quoteName(String(name))
+    if (!check(`integrity_check(${table})`)) check(`quick_check(${table})`)
+  }
+}
+
+function runsWithoutUserCode(run: () => unknown): boolean {
+  try {
+    run()
+    return true
+  } catch (error) {
+    if (
+      /no such (function|module|tokenizer|collation)|unknown (function|tokenizer)/.test(
+        messageOf(error),
+      )
+    )
+      return false
+    throw error
+  }
 }

@@ -8,8 +8,10 @@ import { isBytes } from '../../base/values.js'
 import { packData } from '../../machine/database/sql-operation.js'
 import type { ImportPlan, SqlAccess } from '../../machine/database/sql-operation.js'
 import type { Progress } from '../../index.js'
-import type { ImportSource, SourceStatement } from './import-source.js'
-import { assertIntact, loadDriver } from './sqlite-file.js'
+import { keepOnlyHistory } from './file-history.js'
+import type { ImportSource } from './import-source.js'
+import { assertIntact, declareUnknownFunctions, loadDriver } from './sqlite-file.js'
+import type { SourceStatement } from './table-rows.js'
 
 export interface TransferOptions {
   readonly signal: AbortSignal
@@ -33,17 +35,18 @@ export async function importFile(
   { baseline, signal, onProgress }: TransferOptions & { readonly baseline?: string | undefined },
 ): Promise<ImportPlan> {
   const id = randomUUID()
-  const data = packData(source.drizzleHashes)
-  const plan = await send<ImportPlan>({
+  const data = packData(source.histories)
+  const { copiesShadowTables = false, ...plan } = await send<ImportPlan>({
     step: 'begin-import',
     id,
     baseline: baseline ?? null,
     data,
   })
   try {
+    const total = copiesShadowTables ? source.storedRowCount : source.rowCount
     let sequence = 0
     let done = 0
-    for (const { steps, rowCount } of batchesOf(source.statements())) {
+    for (const { steps, rowCount } of batchesOf(source.statements(copiesShadowTables))) {
       signal.throwIfAborted()
       await send({ step: 'import', id, sequence: ++sequence, data: packData(steps) }).catch(
         (cause: unknown) => {
@@ -53,7 +56,7 @@ export async function importFile(
         },
       )
       done += rowCount
-      onProgress({ step: 'importing rows', unit: 'entries', done, total: source.rowCount })
+      onProgress({ step: 'importing rows', unit: 'entries', done, total })
     }
   } catch (error) {
     // If this fails too, the next import starts over.
@@ -97,7 +100,7 @@ function* batchesOf(statements: Iterable<SourceStatement>): Generator<Batch, voi
 const bytesOf = (value: unknown): number =>
   20 + (typeof value === 'string' || isBytes(value) ? Buffer.byteLength(value) : 0)
 
-/** Writes the database as of one entry, without the engine's tables. @returns the migrations that it includes. */
+/** Writes the database as of one entry, with its history of migrations. @returns the migrations that it includes. */
 export async function exportFile(
   send: SqlAccess,
   file: string,
@@ -119,9 +122,9 @@ export async function exportFile(
     const migrations = await download(send, partial, options)
     const connection = new Database(partial)
     try {
-      connection.exec(
-        'PRAGMA journal_mode = DELETE; DROP TABLE _clustor_header; DROP TABLE _clustor_records',
-      )
+      connection.exec('PRAGMA journal_mode = DELETE')
+      declareUnknownFunctions(connection)
+      keepOnlyHistory(connection)
       assertIntact(connection)
       await using handle = await open(compact, 'wx', 0o600)
       // It leaves out deleted rows and the results that the engine has stored. Unlike a plain VACUUM, it keeps all rowids.

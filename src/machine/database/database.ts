@@ -1,8 +1,10 @@
 import type { Execution } from '../../apply/execution.js'
 import { ClustorError } from '../../base/errors.js'
 import { isDatabase } from '../metadata/machine-code.js'
-import type { MigrationTask } from '../metadata/machine-code.js'
 import type { MachineMetadata } from '../metadata/machine-metadata.js'
+import type { AppliedMigration, MigrationSet } from '../migrations/migration.js'
+import { planMigrations } from '../migrations/plan.js'
+import type { MigrationPlan } from '../migrations/plan.js'
 import type { MachineParts } from '../state/machine-parts.js'
 import { DatabaseExecution } from './execution.js'
 import type { ExecutionHost } from './execution.js'
@@ -10,23 +12,24 @@ import { SqlApplier } from './sql-applier.js'
 import { importInProgressError } from './tasks.js'
 
 const recentMs = 1_000
+const emptyPlan: MigrationPlan = { steps: [], refusal: null, warnings: [] }
 
 /** The part of a typed machine that runs a definition of `defineDatabase` (docs/explanation/databases.md). */
 export class Database implements ExecutionHost {
-  readonly migrations: readonly MigrationTask[]
+  readonly migrations: MigrationSet
   readonly applier: SqlApplier
   /** Called with the duration of each batch of commands. */
   noteDuration: (durationMs: number) => void = () => undefined
   savepointsLeft = 0
   readonly #machine: MachineParts
-  /** The metadata in which all migrations were found; a task may change that. */
-  #migratedMetadata: MachineMetadata | null = null
+  /** The last plan, which is valid until a task runs or the metadata is replaced. */
+  #planned: { readonly metadata: MachineMetadata; readonly plan: MigrationPlan } | null = null
   #faultMs = -Infinity
 
-  constructor(machine: MachineParts, migrations: readonly MigrationTask[]) {
+  constructor(machine: MachineParts, migrations: MigrationSet) {
     this.#machine = machine
     this.migrations = migrations
-    this.applier = new SqlApplier(machine, () => (this.#migratedMetadata = null))
+    this.applier = new SqlApplier(machine, () => (this.#planned = null))
   }
 
   /** Whether the partition runs as a database. False before its first activation, and while `previous` runs. */
@@ -34,16 +37,28 @@ export class Database implements ExecutionHost {
     return isDatabase(this.#machine.activation)
   }
 
-  /** The first of this node's migrations that the partition lacks, or has with another text. */
-  get pendingMigration(): MigrationTask | undefined {
+  /** The partition's migrations, in the order in which they were applied. */
+  get history(): AppliedMigration[] {
+    return Array.from(this.#machine.metadata.migrations.records, ([name, checksum]) => ({
+      name,
+      checksum,
+    }))
+  }
+
+  /** How the partition gets this node's migrations. */
+  get plan(): MigrationPlan {
     const { metadata } = this.#machine
-    if (this.#migratedMetadata === metadata || !this.isActive) return undefined
-    const applied = metadata.migrations.records
-    const pending = this.migrations.find(({ name, checksum }) => applied.get(name) !== checksum)
-    if (pending !== undefined) return pending
-    this.#migratedMetadata = metadata
-    this.#machine.migrationFailure = null
-    return undefined
+    if (this.#planned?.metadata === metadata) return this.#planned.plan
+    if (!this.isActive) return emptyPlan
+    const plan = planMigrations(this.migrations, this.history)
+    this.#planned = { metadata, plan }
+    if (this.isMigrated) this.#machine.migrationFailure = null
+    return plan
+  }
+
+  get isMigrated(): boolean {
+    const { steps, refusal } = this.plan
+    return steps.length === 0 && refusal === null
   }
 
   /** Why this node's commands and queries cannot run. */
@@ -51,16 +66,18 @@ export class Database implements ExecutionHost {
     const { metadata, checks } = this.#machine
     if (checks.isDisputed) return checks.refusal('ERR_UNAVAILABLE')
     if (metadata.database.isImporting) return importInProgressError()
-    const pending = this.pendingMigration
-    if (pending === undefined) return null
+    if (this.isMigrated) return null
+    const { steps, refusal } = this.plan
     const message =
-      this.#machine.migrationFailure ?? `this node is waiting for its migration ${pending.name}`
+      this.#machine.migrationFailure ??
+      refusal ??
+      `this node is waiting for its migration ${String(steps[0]?.name)}`
     return new ClustorError('ERR_UNAVAILABLE', message)
   }
 
   /** Whether another replica might run the commands that this one cannot. */
   get shouldHandOver(): boolean {
-    const hasFailed = this.pendingMigration !== undefined && this.#machine.migrationFailure !== null
+    const hasFailed = !this.isMigrated && this.#machine.migrationFailure !== null
     return hasFailed || performance.now() - this.#faultMs < recentMs
   }
 

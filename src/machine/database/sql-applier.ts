@@ -82,7 +82,7 @@ export class SqlApplier implements CallApplier {
       if (task.op !== 'migrate') return encodeFailure('ERR_REJECTED', messageOf(error))
       return encodeFailure(
         'ERR_MIGRATION_FAILED',
-        `the migration ${task.name} was rejected: ${messageOf(error)}`,
+        `the migration ${task.file ?? task.name} was rejected: ${messageOf(error)}`,
       )
     }
   }

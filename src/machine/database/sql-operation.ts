@@ -3,6 +3,7 @@ import { decodeReply } from '../codec/replies.js'
 import { packTokens, unpackTokens } from '../codec/tokens.js'
 import { readValue } from '../codec/value-reader.js'
 import { writeValue } from '../codec/value-writer.js'
+import type { FileHistory } from '../migrations/import-history.js'
 
 /** Every step is safe to repeat. `data` is the only field that may be large, and the only one that is not audited. */
 export type SqlRequest =
@@ -26,15 +27,20 @@ export type SqlRequest =
       readonly step: 'finish-import' | 'abort-import' | 'begin-export' | 'end-export'
       readonly id: string
     }
-  | { readonly step: 'vacuum' }
+  | { readonly step: 'vacuum' | 'history' }
 
 /** Sends a step. @returns its result. */
 export type SqlAccess = <Result = unknown>(request: SqlRequest) => Promise<Result>
+
+/** The `data` of `begin-import`. A text is a hash from Drizzle's table, which is all that an older leader understands. */
+export type ImportHistories = readonly (FileHistory | string)[]
 
 /** The result of `begin-import`: the names of the leader's migrations. */
 export interface ImportPlan {
   readonly applied: readonly string[]
   readonly pending: readonly string[]
+  /** Whether the import may write the shadow tables of virtual tables. */
+  readonly copiesShadowTables?: boolean
 }
 
 export const sqlAccess =

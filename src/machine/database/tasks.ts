@@ -1,14 +1,16 @@
 /** Applies migrations, imports and vacuums. Each is repeatable: a second entry for the same task changes nothing. */
 import type { CommittedEntry } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
-import type { AppliedMigration, Task } from '../entries/recorded-entry.js'
+import type { Task } from '../entries/recorded-entry.js'
 import type { DatabaseHeader, MachineMetadata } from '../metadata/machine-metadata.js'
+import type { AppliedMigration } from '../migrations/migration.js'
 import type { SqlDatabase } from '../sqlite/database-types.js'
 import { quoteName } from '../sqlite/sql-statements.js'
 import { EntryContext } from '../state/command-context.js'
 import type { MachineState } from '../state/machine-state.js'
 import { alone } from '../storage/shared-transaction.js'
 import type { AppliedBatch } from '../storage/shared-transaction.js'
+import { runMigration } from './run-migration.js'
 
 /** What a task does; null for nothing. */
 type Plan = {
@@ -75,10 +77,13 @@ function planOf(metadata: MachineMetadata, task: Task): Plan {
 }
 
 function planMigration(
-  { database, migrations }: MachineMetadata,
+  { database, migrations, rules }: MachineMetadata,
   task: Task & { op: 'migrate' },
 ): Plan {
   if (database.isImporting) throw importInProgressError()
+  // Another node may have applied the same text under another name since. The sender plans again.
+  const { appliedCount = migrations.records.size } = task
+  if (rules.skipsStaleMigrations && appliedCount !== migrations.records.size) return null
   const applied = migrations.records.get(task.name)
   if (applied === task.checksum) return null
   if (applied !== undefined) {
@@ -87,7 +92,9 @@ function planMigration(
     )
   }
   if (task.isBaseline && database.isConverted) return { applied: [task] }
-  return { sql: (each) => each.exec(task.sql), applied: [task] }
+  const sql = (each: SqlDatabase): void =>
+    rules.extendsMigrationSql ? runMigration(each, task, rules) : each.exec(task.sql)
+  return { sql, applied: [task] }
 }
 
 function dropEverything(database: SqlDatabase): void {

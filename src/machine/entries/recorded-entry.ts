@@ -4,8 +4,8 @@ import { packTokens, unpackTokens } from '../codec/tokens.js'
 import type { Token } from '../codec/tokens.js'
 import { readValue } from '../codec/value-reader.js'
 import { scalarToken, writeValue } from '../codec/value-writer.js'
-import type { MigrationTask } from '../metadata/machine-code.js'
 import type { TimerChange } from '../metadata/timers.js'
+import type { AppliedMigration, MigrationTask } from '../migrations/migration.js'
 import type { LoggedWrite } from '../storage/storage.js'
 import { databaseFormat, headerBytes } from './entries.js'
 
@@ -29,11 +29,6 @@ export interface RecordedEffects {
   readonly engine?: string
   readonly timers: readonly TimerChange[]
   readonly events: readonly Buffer[]
-}
-
-export interface AppliedMigration {
-  readonly name: string
-  readonly checksum: string
 }
 
 /** A statement, and the parameters of each of its runs. */

@@ -1,21 +1,12 @@
 /** What a node can run of a machine, and what the replicas of a partition agree to run. */
 import { ClustorError } from '../../base/errors.js'
+import type { MigrationSet } from '../migrations/migration.js'
 import { allowedRulesVersion } from '../storage/rules.js'
 import type { RulesGate, RulesVersion } from '../storage/rules.js'
 import type { DiskStore, StorageKind } from '../storage/storage.js'
 
 /** A function of the user. */
 export type Handler = (...given: unknown[]) => unknown
-
-/** A migration of a database, as its entry holds it. */
-export interface MigrationTask {
-  readonly op: 'migrate'
-  readonly name: string
-  readonly checksum: string
-  readonly sql: string
-  /** Whether a partition that began as a state machine already includes it. */
-  readonly isBaseline: boolean
-}
 
 /** The functions of one version. */
 export interface MachineVersion {
@@ -31,7 +22,7 @@ export interface MachineVersion {
   /** Migrates the state from the preceding version in `MachineCode.versions`. */
   readonly migrate: Handler
   /** Reads the migrations of a database. A state machine has no such function. */
-  readonly migrations?: () => readonly MigrationTask[]
+  readonly migrations?: () => MigrationSet
 }
 
 /** A definition with its predecessors. */

@@ -1,17 +1,21 @@
 /** Keeps a migration from losing the rows that refer to a table which it rebuilds (sqlite.org/lang_altertable.html, section 7). */
+import type { Rules } from '../storage/rules.js'
 import type { SqliteConnection } from './database-types.js'
 import { quoteName, unquoteName, wordsOf } from './sql-statements.js'
 import type { Statement } from './sql-statements.js'
 
+/** With `OFF`, all keys are checked at the end. `UNCHECKED` is for an import, whose file was checked. */
+export type KeyMode = 'ON' | 'OFF' | 'UNCHECKED'
+
 const keyPragma = /^PRAGMA (FOREIGN_KEYS|FOREIGN_KEY_CHECK)\b/
 const offPragma = /^PRAGMA FOREIGN_KEYS (\( )?["']?(OFF|0|NO|FALSE)\b/i
 
-/** Other tables' keys that change their rows when a row of the given table is deleted. */
-const activeKeys = `
+/** Other tables' keys to a table: with 1, those that change their rows when a parent is deleted, and with 0 those that forbid it. */
+const referringKeys = `
   SELECT child.name AS child, json_group_array(key."from") AS columns
   FROM sqlite_schema AS child, pragma_foreign_key_list(child.name) AS key
   WHERE child.type = 'table' AND key."table" = ? COLLATE NOCASE AND child.name <> key."table" COLLATE NOCASE
-    AND key.on_delete IN ('CASCADE', 'SET NULL', 'SET DEFAULT')
+    AND (key.on_delete IN ('CASCADE', 'SET NULL', 'SET DEFAULT')) = ?
   GROUP BY child.name, key.id`
 
 /** The foreign keys during one attempt of a migration. SQLite ignores `PRAGMA foreign_keys` within a transaction, so a migration
@@ -20,9 +24,9 @@ export class MigrationKeys {
   /** Set when the attempt must be repeated, even if the migration has caught the error. */
   wantsOff = false
   readonly #connection: SqliteConnection
-  readonly #mode: 'ON' | 'OFF' | 'UNCHECKED'
+  readonly #mode: KeyMode
 
-  constructor(connection: SqliteConnection, mode: 'ON' | 'OFF' | 'UNCHECKED') {
+  constructor(connection: SqliteConnection, mode: KeyMode) {
     this.#connection = connection
     this.#mode = mode
   }
@@ -33,57 +37,53 @@ export class MigrationKeys {
   }
 
   /** Call it just before a statement runs. @throws TypeError if the statement must not run with foreign keys on. */
-  check({ tokens }: Statement): void {
+  check({ tokens }: Statement, rules: Rules): void {
     if (this.#mode !== 'ON') return
-    if (
-      offPragma.test(
-        tokens
-          .slice(0, 4)
-          .map(({ text }) => text)
-          .join(' '),
-      )
-    ) {
-      this.wantsOff = true
-      throw new TypeError('the migration is repeated with foreign keys off')
-    }
+    const texts = tokens.map(({ text }) => text)
+    if (offPragma.test(texts.slice(0, 4).join(' '))) this.#repeatWithKeysOff()
     if (tokens[0]?.word !== 'DROP' || tokens[1]?.word !== 'TABLE') return
     // A name with a doubled quote is several tokens.
     const start = tokens.findLastIndex(({ word }) => ['TABLE', 'EXISTS', '.'].includes(word)) + 1
-    this.#assertUnreferenced(
-      unquoteName(
-        tokens
-          .slice(start)
-          .map(({ text }) => text)
-          .join(''),
-      ),
+    const table = unquoteName(texts.slice(start).join(''))
+    // This statement would violate a key, so it was written for a tool that turns foreign keys off.
+    if (rules.extendsMigrationSql && this.#childOf(table, { isChanged: false }) !== undefined)
+      this.#repeatWithKeysOff()
+    const child = this.#childOf(table, { isChanged: true })
+    if (child === undefined) return
+    throw new TypeError(
+      `DROP TABLE ${table} would delete or change rows of ${child}. To rebuild ${table}, begin the migration with PRAGMA foreign_keys=OFF; to remove those rows, delete them first`,
     )
   }
 
-  /** @throws TypeError if the migration has left a row without its parent. */
-  finish(): void {
-    if (this.#mode !== 'OFF') return
+  /** SQLite forgets the violations that `defer_foreign_keys` has deferred when that pragma is turned off.
+   *  @throws TypeError if the migration has left a row without its parent. */
+  finish({ wereDeferred }: { readonly wereDeferred: boolean }): void {
+    if (this.#mode !== 'OFF' && !wereDeferred) return
     const orphan = this.#connection.prepare('PRAGMA foreign_key_check').get()
     if (orphan === undefined) return
     const { table, parent } = orphan as { table: string; parent: string }
     throw new TypeError(
-      `a row of ${table} refers to a missing row of ${parent}; with foreign keys off, a migration must delete or update such rows itself`,
+      `a row of ${table} refers to a missing row of ${parent}; with foreign keys ${this.#mode === 'OFF' ? 'off' : 'deferred'}, a migration must delete or update such rows itself`,
     )
   }
 
-  #assertUnreferenced(table: string): void {
-    const keys = this.#connection.prepare(activeKeys).all(table) as {
+  #repeatWithKeysOff(): never {
+    this.wantsOff = true
+    throw new TypeError('the migration is repeated with foreign keys off')
+  }
+
+  /** A table with rows that refer to the given one. @param isChanged whether deleting their parents changes them, or is forbidden. */
+  #childOf(table: string, { isChanged }: { readonly isChanged: boolean }): string | undefined {
+    const keys = this.#connection.prepare(referringKeys).all(table, Number(isChanged)) as {
       child: string
       columns: string
     }[]
-    for (const { child, columns } of keys) {
+    return keys.find(({ child, columns }) => {
       const conditions = (JSON.parse(columns) as string[]).map(
         (name) => `${quoteName(name)} IS NOT NULL`,
       )
       const referring = `SELECT 1 FROM ${quoteName(child)} WHERE ${conditions.join(' AND ')}`
-      if (this.#connection.prepare(referring).get() === undefined) continue
-      throw new TypeError(
-        `DROP TABLE ${table} would delete or change rows of ${child}. To rebuild ${table}, begin the migration with PRAGMA foreign_keys=OFF; to remove those rows, delete them first`,
-      )
-    }
+      return this.#connection.prepare(referring).get() !== undefined
+    })?.child
   }
 }

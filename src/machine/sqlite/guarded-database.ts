@@ -12,7 +12,7 @@ import {
 } from './compiled-statement.js'
 import type { DriverStatement, RowMode } from './compiled-statement.js'
 import type { SqlDatabase, SqliteConnection } from './database-types.js'
-import type { MigrationKeys } from './foreign-keys.js'
+import type { MigrationSession } from './migration-session.js'
 import { recordWrite } from './logged-writes.js'
 import { controlOf, Savepoints } from './savepoints.js'
 import type { TransactionControl } from './savepoints.js'
@@ -29,7 +29,7 @@ interface Use {
   /** Null in a query. */
   readonly scope: WriteScope | null
   /** Null outside a migration. */
-  readonly keys: MigrationKeys | null
+  readonly migration: MigrationSession | null
   /** Node.js 22.13 frees a statement that only its iterator refers to. */
   iterators: Set<{ rows: Iterator<unknown>; readonly statement: DriverStatement }> | null
   savepoints: Savepoints | null
@@ -72,11 +72,11 @@ export class GuardedDatabase implements StatementRunner {
   withConnection<Value>(
     callback: (database: SqlDatabase) => Value,
     scope: WriteScope | null,
-    keys: MigrationKeys | null = null,
+    migration: MigrationSession | null = null,
   ): Value {
     const use: Use = {
       scope,
-      keys,
+      migration,
       iterators: null,
       savepoints: null,
       fault: null,
@@ -99,7 +99,7 @@ export class GuardedDatabase implements StatementRunner {
       this.#use = null
       closeIterators(use)
       // A migration may use statements that a command may not.
-      if (keys !== null) this.forgetStatements()
+      if (migration !== null) this.forgetStatements()
       // The change may be rolled back.
       if (use.changesSchema) this.#noteSchemaChange(use)
     }
@@ -143,7 +143,7 @@ export class GuardedDatabase implements StatementRunner {
   ): unknown {
     const use = this.#current()
     try {
-      if (use.keys !== null) for (const each of statement.parsed) use.keys.check(each)
+      if (use.migration !== null) for (const each of statement.parsed) use.migration.check(each)
       if (statement.isWrite || method === 'run') this.#bufferIterators(use)
       this.#beforeRun(use, statement)
       const { observer, fingerprint } = use.scope ?? {}
@@ -187,7 +187,7 @@ export class GuardedDatabase implements StatementRunner {
       return
     }
     this.#checkStrings(statement)
-    use.keys?.check(statement)
+    use.migration?.check(statement)
     this.#beforeRun(use, {
       parsed: [statement],
       changesSchema: isSchemaChange(statement),
@@ -263,15 +263,16 @@ export class GuardedDatabase implements StatementRunner {
   #parse(sql: string): Statement[] {
     const statements = [...statementsOf(sql, this.#rules)]
     for (const each of statements) {
-      if (this.#use?.keys?.allows(each) !== true && this.#controlOf(each) === null)
-        assertAllowed(each)
+      if (this.#controlOf(each) !== null) continue
+      if (this.#use?.migration) this.#use.migration.admit(each)
+      else assertAllowed(each, this.#rules)
     }
     return statements
   }
 
   #checkStrings(statement: Statement): void {
     if (this.#use?.scope === null) return
-    assertStringsAllowed(statement, (sql) => {
+    assertStringsAllowed(statement, this.#rules, (sql) => {
       try {
         this.#connection.prepare(sql)
         return false
@@ -316,7 +317,10 @@ export class GuardedDatabase implements StatementRunner {
 
   #current(): Use {
     const use = this.#use
-    if (use === null) throw new TypeError('the database was used outside a command or query')
+    if (use === null)
+      throw new TypeError(
+        'the database was used outside a command or query, or in another one; do not keep db, a statement or drizzle(db) between calls',
+      )
     // SQLite may have rolled the transaction back, and would commit the next statement by itself.
     if (use.fault !== null) throw use.fault
     return use

@@ -2,12 +2,15 @@ import { statfsSync } from 'node:fs'
 import { dirname } from 'node:path'
 
 import type { RecordChange, TableName } from '../storage/records.js'
+import type { Rules } from '../storage/rules.js'
 import { StorageFault } from '../storage/storage.js'
 import type { LoggedWrite, SavedState, WriteScope } from '../storage/storage.js'
 import { backstopPages, Checkpointer, walBytesKept } from './checkpointer.js'
 import type { SqliteConnection } from './database-types.js'
-import { MigrationKeys } from './foreign-keys.js'
+import { deferredKeyError, DeferredKeys } from './deferred-keys.js'
+import type { KeyMode } from './foreign-keys.js'
 import { GuardedDatabase } from './guarded-database.js'
+import { MigrationSession } from './migration-session.js'
 import { replayWrite } from './logged-writes.js'
 import { asFault, outcomeOf } from './sql-errors.js'
 import { vacuumKeepingRowids } from './vacuum.js'
@@ -77,9 +80,10 @@ export class OpenDatabase {
   readonly #reader: SqliteConnection
   readonly #statements: Statements
   readonly #commands: GuardedDatabase
+  readonly #deferredKeys: DeferredKeys
   readonly #queries: GuardedDatabase
   #scope: WriteScope | null = null
-  #keys: MigrationKeys | null = null
+  #migration: MigrationSession | null = null
   /** Whether statements write to no file until their transaction commits. */
   #isWorkingInMemory = false
   /** The SQL that resets the pragmas that were set for the current transaction alone. */
@@ -114,6 +118,7 @@ export class OpenDatabase {
       this.#reader = reader
       this.#statements = Object.fromEntries(prepared) as Statements
       this.#commands = new GuardedDatabase(writer, state)
+      this.#deferredKeys = new DeferredKeys(writer)
       this.#queries = new GuardedDatabase(reader)
     } catch (error) {
       this.close()
@@ -169,22 +174,26 @@ export class OpenDatabase {
         this.#setForTransaction('cache_spill', 'OFF', 'ON')
       }
       this.#assertSynced()
+      this.#deferredKeys.prepare()
       this.#statements.begin.run()
       this.checkpoints?.transactionBegan()
     })
   }
 
-  beginMigration(migrate: () => void, mode: 'ON' | 'OFF' | 'UNCHECKED' = 'ON'): void {
-    const keys = (this.#keys = new MigrationKeys(this.#writer, mode))
+  beginMigration(migrate: () => void, mode: KeyMode = 'ON'): void {
+    const migration = (this.#migration = new MigrationSession(this.#writer, mode))
+    const { keys } = migration
     try {
       own(() => this.#setForTransaction('foreign_keys', mode === 'ON' ? mode : 'OFF', 'ON'))
       this.begin()
       migrate()
-      keys.finish()
+      migration.finish()
+      if (this.#violatesDeferredKeys(migration.rules)) throw deferredKeyError()
     } catch (error) {
       if (!keys.wantsOff) throw outcomeOf(error) === 'rejection' ? error : asFault(error)
     } finally {
-      this.#keys = null
+      this.#migration = null
+      own(() => migration.end())
     }
     if (!keys.wantsOff) return
     this.rollback()
@@ -194,13 +203,15 @@ export class OpenDatabase {
   write<Value>(command: (database: unknown) => Value, scope: WriteScope): Value {
     const { reset, savepoint, release, undo } = this.#statements
     own(() => {
+      this.#migration?.begin(scope.rules)
       reset.run()
       if (scope.hasNoUndo !== true) savepoint.run()
     })
     this.#scope = scope
     let value: Value
     try {
-      value = this.#commands.withConnection(command, scope, this.#keys)
+      value = this.#commands.withConnection(command, scope, this.#migration)
+      if (this.#migration === null) this.#assertDeferredKeys(scope)
     } catch (error) {
       if (error instanceof StorageFault) throw this.#examine(error)
       if (scope.hasNoUndo === true) throw error
@@ -321,6 +332,21 @@ export class OpenDatabase {
     return pageCountMax * this.#pragma('page_size')
   }
 
+  #assertDeferredKeys({ rules, hasNoUndo, observer }: WriteScope): void {
+    if (!this.#violatesDeferredKeys(rules)) return
+    const error = deferredKeyError()
+    // A replayed write has passed this check on the leader, so this replica's rows differ. It could not commit them.
+    const isReplay = hasNoUndo === true && observer === undefined
+    throw isReplay ? new StorageFault('damaged', error.message, error) : error
+  }
+
+  #violatesDeferredKeys(rules: Rules): boolean {
+    return (
+      rules.checksDeferredKeys &&
+      own(() => this.#deferredKeys.areViolated(this.#commands.hasChangedSchema))
+    )
+  }
+
   #mayHaveVirtualTables(): boolean {
     if (this.#commands.hasChangedSchema) return true
     return (this.#hasVirtualTables ??= this.#statements.virtualTable.get() !== undefined)
@@ -378,9 +404,9 @@ const lacksFiles = (error: unknown): boolean =>
   (error.kind === 'full' || error.kind === 'no-temporary-directory')
 
 /** A failure of the engine's own statements must not pass for a rejection by the command. */
-function own(run: () => unknown): void {
+function own<Value>(run: () => Value): Value {
   try {
-    run()
+    return run()
   } catch (cause) {
     throw asFault(cause)
   }

@@ -28,7 +28,7 @@ export function* statementsOf(sql: string, rules: Rules): Generator<Statement, v
   let start = 0
   for (const { 0: text, index } of sql.matchAll(pattern)) {
     if (text.startsWith('--') || text.startsWith('/*')) continue
-    if (text !== ';' || isInsideTrigger(tokens)) {
+    if (text !== ';' || isInsideTrigger(tokens, rules)) {
       tokens.push({ text, offset: index - start, word: wordOf(text) })
     } else {
       yield { text: sql.slice(start, index), tokens }
@@ -41,6 +41,16 @@ export function* statementsOf(sql: string, rules: Rules): Generator<Statement, v
 
 /** The words of a statement, with single spaces between them. */
 export const wordsOf = ({ tokens }: Statement): string => tokens.map(({ word }) => word).join(' ')
+
+/** The name and the value of a pragma, in upper case and without quotes. Null for any other statement. */
+export function pragmaOf({ tokens }: Statement): { name: string; value: string } | null {
+  if (tokens[0]?.word !== 'PRAGMA') return null
+  const words = tokens
+    .filter(({ word }) => word !== '(')
+    .map(({ text }) => unquoteName(text).toUpperCase())
+  const [name = '', value = ''] = words.slice(words[1] === 'MAIN' && words[2] === '.' ? 3 : 1)
+  return { name, value }
+}
 
 /** The `word` of a token that is a quoted name. */
 export const quotedWord = (text: string): string =>
@@ -55,10 +65,12 @@ export function unquoteName(text: string): string {
 }
 
 /** The statements of a trigger end with semicolons too; the trigger ends with `; END`. */
-const isInsideTrigger = (tokens: readonly Token[]): boolean =>
-  tokens[0]?.word === 'CREATE' &&
-  tokens[1]?.word === 'TRIGGER' &&
-  !(tokens.at(-1)?.word === 'END' && tokens.at(-2)?.word === ';')
+function isInsideTrigger(tokens: readonly Token[], rules: Rules): boolean {
+  if (tokens[0]?.word !== 'CREATE') return false
+  const isTemporary = rules.extendsMigrationSql && /^TEMP(ORARY)?$/.test(tokens[1]?.word ?? '')
+  const hasEnded = tokens.at(-1)?.word === 'END' && tokens.at(-2)?.word === ';'
+  return tokens[isTemporary ? 2 : 1]?.word === 'TRIGGER' && !hasEnded
+}
 
 function wordOf(text: string): string {
   if (text.startsWith("'")) return "'"

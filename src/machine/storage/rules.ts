@@ -42,6 +42,14 @@ const firstVersions = {
   digestsRowIds: 3,
   /** The log of a database names the SQLite that ran each write, and records an undecided dispute. */
   recordsDisputes: 3,
+  /** A migration that was planned for a history of another length does nothing. */
+  skipsStaleMigrations: 3,
+  /** A migration may use temporary tables and more pragmas, and rebuild a table without a pragma. Its errors name the line. */
+  extendsMigrationSql: 3,
+  /** A foreign key may be deferred, and is then checked at the end of each command. */
+  checksDeferredKeys: 3,
+  /** An import may write the shadow tables of a virtual table. */
+  importsShadowTables: 3,
 } as const satisfies Record<string, RulesVersion>
 
 export type Rules = { readonly [Name in keyof typeof firstVersions]: boolean }

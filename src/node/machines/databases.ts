@@ -2,9 +2,17 @@ import { ClustorError } from '../../base/errors.js'
 import { operateAtLeader } from '../../client/client.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import { packData, sqlAccess } from '../../machine/database/sql-operation.js'
+import type { SqlAccess } from '../../machine/database/sql-operation.js'
 import { importInProgressError } from '../../machine/database/tasks.js'
-import type { MigrationTask } from '../../machine/metadata/machine-code.js'
+import type {
+  AppliedMigration,
+  MigrationSet,
+  MigrationTask,
+} from '../../machine/migrations/migration.js'
+import { planMigrations, stepsOf, taskOf } from '../../machine/migrations/plan.js'
+import type { MigrationPlan } from '../../machine/migrations/plan.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
+import { warnOnce } from '../../options/check.js'
 import type { Replica } from '../../replica/replica.js'
 import type { MachineProblemFacts } from '../../telemetry/facts.js'
 import { readInteger, readText } from '../../transport/wire/control-codec.js'
@@ -28,6 +36,7 @@ interface Watched {
   migrating: Promise<void> | null
 }
 
+const warningCode = 'CLUSTOR_MIGRATION'
 const checkMs = 200
 const callTimeoutMs = 1_000
 
@@ -74,16 +83,16 @@ export class Databases {
   }
 
   /** Resolves when an active database has these migrations. @throws ERR_MIGRATION_FAILED; as a query. */
-  async migrate(partition: string, migrations: readonly MigrationTask[]): Promise<void> {
+  async migrate(partition: string, set: MigrationSet): Promise<void> {
     const watched = this.#watched.get(partition)
     if (watched !== undefined) await this.#migrateReplica(watched)
-    else for (const migration of migrations) await this.#send(partition, migration)
+    else await this.#migrateRemote(partition, set)
   }
 
   #checkAll(): void {
     for (const watched of this.#watched.running()) {
       const { machine, migrating } = watched
-      const isPending = machine.database?.pendingMigration !== undefined
+      const isPending = machine.database?.isMigrated === false
       const mayTry = migrating === null && machine.migrationFailure === null
       // Without a leader, or while the partition is frozen, there is only waiting.
       if (isPending && mayTry) this.#migrateReplica(watched).catch(() => undefined)
@@ -98,14 +107,15 @@ export class Databases {
 
   async #applyPending({ replica, machine }: Watched): Promise<void> {
     for (;;) {
-      const pending = await replica.read(() => machine.database?.pendingMigration, {
-        forward: true,
-      })
-      if (pending === undefined) return
+      const database = await replica.read(() => machine.database, { forward: true })
+      if (database === null) return
+      reportWarnings(database.plan)
+      if (database.isMigrated) return
       if (machine.checks.isDisputed) throw machine.checks.refusal('ERR_UNAVAILABLE')
       if (machine.metadata.database.isImporting) throw importInProgressError()
       try {
-        await this.#send(replica.name, pending)
+        const [step] = stepsOf(database.plan)
+        if (step !== undefined) await this.#send(replica.name, step)
       } catch (error) {
         if (
           error instanceof ClustorError &&
@@ -119,11 +129,46 @@ export class Databases {
     }
   }
 
+  /** Migrates a partition of which this node has no replica. */
+  async #migrateRemote(partition: string, set: MigrationSet): Promise<void> {
+    for (;;) {
+      const history = await this.#historyOf(partition)
+      if (history === null) break
+      const plan = planMigrations(set, history)
+      reportWarnings(plan)
+      const [step] = stepsOf(plan)
+      if (step === undefined) return
+      await this.#send(partition, step)
+    }
+    // An older leader skips the migrations whose names it has applied.
+    for (const migration of set.migrations) {
+      if (migration.problem === undefined) await this.#send(partition, taskOf(migration))
+      else warnOnce(`the migration ${migration.file} ${migration.problem}`, warningCode)
+    }
+  }
+
+  /** Null if the leader's version does not report its history. */
+  async #historyOf(partition: string): Promise<AppliedMigration[] | null> {
+    try {
+      return await this.#accessTo(partition)<AppliedMigration[]>({ step: 'history' })
+    } catch (error) {
+      if (error instanceof ClustorError && error.code === 'ERR_INVALID_ARGUMENT') return null
+      throw error
+    }
+  }
+
   #send(partition: string, migration: MigrationTask): Promise<unknown> {
-    const send = sqlAccess((operation) =>
+    return this.#accessTo(partition)({
+      step: 'migrate',
+      name: migration.name,
+      data: packData(migration),
+    })
+  }
+
+  #accessTo(partition: string): SqlAccess {
+    return sqlAccess((operation) =>
       operateAtLeader(this.#ports.forwarder.client, partition, operation, {}),
     )
-    return send({ step: 'migrate', name: migration.name, data: packData(migration) })
   }
 
   /** A command that outlasts an election timeout loses its leader before it reaches the log, and would do so on every retry. */
@@ -138,4 +183,8 @@ export class Databases {
     for (const id of replica.status().voters)
       callReplica(id, request, callTimeoutMs).catch(() => undefined)
   }
+}
+
+function reportWarnings({ warnings }: MigrationPlan): void {
+  for (const warning of warnings) warnOnce(warning, warningCode)
 }

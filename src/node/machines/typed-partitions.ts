@@ -146,10 +146,11 @@ export class TypedPartitions {
     const code = checkedCode(definition)
     const kinds = this.#kindsOf(definition, options.machine)
     assertInitialStateUnderAnyRules(code)
-    const migrations = code.newest.migrations?.() ?? []
+    const migrations = code.newest.migrations?.()
     await untilDone(name, { ...options, closing: this.#closing.signal }, async () => {
       const activation = await this.#open(name, kinds, options.replicas)
-      if (isDatabase(activation)) await this.#databases.migrate(name, migrations)
+      if (isDatabase(activation) && migrations !== undefined)
+        await this.#databases.migrate(name, migrations)
       return activation.version > 0
     })
     const access = { ...this.#machineAccess(name), ...this.#leadershipAccess(name) }

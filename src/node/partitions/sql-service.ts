@@ -3,17 +3,26 @@ import type { PinnedState } from '../../apply/pinned-state.js'
 import { ClustorError } from '../../base/errors.js'
 import { invalidArgument, isBytes } from '../../base/values.js'
 import type { Database } from '../../machine/database/database.js'
-import { checksumOf, throughBaseline } from '../../machine/database/migration-list.js'
 import { encodeTask } from '../../machine/entries/recorded-entry.js'
 import type { ImportStep, TaskEntry } from '../../machine/entries/recorded-entry.js'
 import { runScript } from '../../machine/database/script.js'
 import { unpackData } from '../../machine/database/sql-operation.js'
-import type { ImportPlan, SqlRequest } from '../../machine/database/sql-operation.js'
+import type {
+  ImportHistories,
+  ImportPlan,
+  SqlRequest,
+} from '../../machine/database/sql-operation.js'
 import { importInProgressError } from '../../machine/database/tasks.js'
-import type { Handler, MigrationTask } from '../../machine/metadata/machine-code.js'
+import type { Handler } from '../../machine/metadata/machine-code.js'
+import { drizzleTable } from '../../machine/migrations/conventions.js'
+import { importedHistory } from '../../machine/migrations/import-history.js'
+import type { FileHistory } from '../../machine/migrations/import-history.js'
+import type { MigrationTask } from '../../machine/migrations/migration.js'
+import { compareWithHistory } from '../../machine/migrations/plan.js'
 import { decodeReply, encodeResult } from '../../machine/codec/replies.js'
 import { runQuery } from '../../machine/state/run-handler.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
+import type { Rules } from '../../machine/storage/rules.js'
 import type { Replica } from '../../replica/replica.js'
 import { readInteger, readText } from '../../transport/wire/control-codec.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
@@ -61,10 +70,11 @@ export class SqlService {
       case 'write':
         if (machine.metadata.database.isImporting) throw importInProgressError()
         return propose({ op: 'script', sql: sqlOf(request), key: id() })
-      case 'migrate': {
-        const { sql, checksum, isBaseline } = dataOf(request) as MigrationTask
-        return propose({ op: step, name: readText(request, 'name'), sql, checksum, isBaseline })
-      }
+      case 'history':
+        if (machine.metadata.database.isImporting) throw importInProgressError()
+        return encodeResult(this.#databaseOf(machine).history)
+      case 'migrate':
+        return propose(migrationOf(request, machine.metadata.rules))
       case 'begin-import':
         return this.#beginImport(machine, request)
       case 'import': {
@@ -125,21 +135,15 @@ export class SqlService {
   }
 
   async #beginImport(machine: TypedMachine, request: ControlMap): Promise<Uint8Array> {
-    const { migrations } = this.#databaseOf(machine)
-    // Those in the file's table __drizzle_migrations.
-    const hashes = dataOf(request) as string[]
-    const newestKnown = migrations.findLast(({ sql }) =>
-      [sql, sql.replaceAll('\n', '\r\n')].some((text) => hashes.includes(checksumOf(text))),
-    )
-    const fallback = migrations.length === 0 ? 'none' : newestKnown?.name
-    const included = throughBaseline(migrations, request['baseline'] ?? fallback)
-    const applied = included.map(({ name, checksum }) => ({ name, checksum }))
+    const set = this.#databaseOf(machine).migrations
+    const applied = importedHistory(set, historiesOf(request), request['baseline'])
     const id = readText(request, 'id')
     decodeReply(await this.#propose(machine, { op: 'begin-import', id, applied }), 'import')
-    const names = migrations.map(({ name }) => name)
+    const { pending } = compareWithHistory(set.migrations, applied)
     return encodeResult({
-      applied: names.slice(0, applied.length),
-      pending: names.slice(applied.length),
+      applied: applied.map(({ name }) => name),
+      pending: pending.map(({ name }) => name),
+      ...(machine.metadata.rules.importsShadowTables && { copiesShadowTables: true }),
     } satisfies ImportPlan)
   }
 
@@ -174,6 +178,28 @@ export class SqlService {
     // The first byte of a snapshot is its format.
     return encodeResult(await this.#export.pinned.read(offset + 1, exportChunkBytes))
   }
+}
+
+/** An entry has only the fields that the partition's rules know. */
+function migrationOf(request: ControlMap, rules: Rules): MigrationTask {
+  const { sql, checksum, isBaseline, file, allowsQuotedStrings, appliedCount } = dataOf(
+    request,
+  ) as MigrationTask
+  return {
+    op: 'migrate',
+    name: readText(request, 'name'),
+    sql,
+    checksum,
+    isBaseline,
+    ...(rules.extendsMigrationSql && { file, allowsQuotedStrings }),
+    ...(rules.skipsStaleMigrations && { appliedCount }),
+  }
+}
+
+function historiesOf(request: ControlMap): FileHistory[] {
+  const items = dataOf(request) as ImportHistories
+  const rows = items.filter((item) => typeof item === 'string').map((hash) => ({ hash }))
+  return [...items.filter((item) => typeof item !== 'string'), { table: drizzleTable, rows }]
 }
 
 function sqlOf({ sql }: ControlMap): string {

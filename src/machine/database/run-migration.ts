@@ -1,0 +1,79 @@
+/** Runs the SQL of a migration one statement at a time, so that an error can say where it is. */
+import { messageOf } from '../../base/errors.js'
+import type { MigrationTask } from '../migrations/migration.js'
+import type { SqlDatabase } from '../sqlite/database-types.js'
+import { controlOf } from '../sqlite/savepoints.js'
+import { pragmaOf, statementsOf, wordsOf } from '../sqlite/sql-statements.js'
+import type { Statement } from '../sqlite/sql-statements.js'
+import { assertDeterministic } from '../state/run-handler.js'
+import type { Rules } from '../storage/rules.js'
+import { withStandardStrings } from './quoted-strings.js'
+
+/** These tune or inspect the file and the connection, which the engine manages. They change no row, so they are skipped. */
+const skippedPragmas = new Set([
+  ...[
+    'ANALYSIS_LIMIT',
+    'AUTO_VACUUM',
+    'BUSY_TIMEOUT',
+    'CACHE_SIZE',
+    'ENCODING',
+    'INCREMENTAL_VACUUM',
+  ],
+  ...[
+    'INTEGRITY_CHECK',
+    'JOURNAL_MODE',
+    'JOURNAL_SIZE_LIMIT',
+    'MMAP_SIZE',
+    'OPTIMIZE',
+    'PAGE_SIZE',
+  ],
+  ...[
+    'QUICK_CHECK',
+    'SYNCHRONOUS',
+    'TABLE_INFO',
+    'TEMP_STORE',
+    'WAL_AUTOCHECKPOINT',
+    'WAL_CHECKPOINT',
+  ],
+])
+const excerptLengthMax = 120
+
+/** @throws an Error with the line and the statement; StorageFault */
+export function runMigration(
+  database: SqlDatabase,
+  { sql, allowsQuotedStrings = false }: MigrationTask,
+  rules: Rules,
+): void {
+  let start = 0
+  let transactionDepth = 0
+  for (const statement of statementsOf(sql, rules)) {
+    const control = controlOf(statement)
+    // Files for sqlx or Diesel commit the tool's transaction, to be able to turn foreign keys off.
+    const endsOuterTransaction =
+      control?.name === null && control.action === 'release' && transactionDepth === 0
+    if (control?.name === null && !endsOuterTransaction)
+      transactionDepth += control.action === 'open' ? 1 : -1
+    try {
+      if (!endsOuterTransaction && !isSkipped(statement))
+        database.exec(
+          allowsQuotedStrings ? withStandardStrings(database, statement) : statement.text,
+        )
+    } catch (cause) {
+      assertDeterministic(cause)
+      throw new Error(`${messageOf(cause)} (${locationOf(statement, sql.slice(0, start))})`, {
+        cause,
+      })
+    }
+    start += statement.text.length + 1
+  }
+}
+
+const isSkipped = (statement: Statement): boolean =>
+  skippedPragmas.has(pragmaOf(statement)?.name ?? '') || wordsOf(statement) === 'VACUUM'
+
+function locationOf({ text, tokens }: Statement, before: string): string {
+  const offset = tokens[0]?.offset ?? 0
+  const line = (before + text.slice(0, offset)).split('\n').length
+  const excerpt = text.slice(offset).replace(/\s+/g, ' ').trim()
+  return `line ${line}: ${excerpt.slice(0, excerptLengthMax)}${excerpt.length > excerptLengthMax ? '…' : ''}`
+}
