@@ -150,7 +150,11 @@ export class Activations {
     const to = withNewestRules(common, this.#ports.mayUse)
     if (from.version === 0 && to.storage === 'sqlite') assertInitialState(machine.code, rulesOf(to))
     if (!isSameActivation(from, to) && (await this.#canMigrate(replica, machine, from, to))) {
-      await this.#ports.accessTo(replica.name).propose(encodeActivation({ from, to }), {})
+      const entry = encodeActivation({ from, to })
+      // A database refuses proposals until it is migrated, and its migration may need the newer rules.
+      if (replica.leadingTerm !== 0 && machine.database?.isMigrated === false)
+        await machine.privileged('task', () => replica.propose(entry))
+      else await this.#ports.accessTo(replica.name).propose(entry, {})
       // Another node's proposal may have come first.
       return false
     }

@@ -12,6 +12,7 @@ import type {
 import { planMigrations, stepsOf, taskOf } from '../../machine/migrations/plan.js'
 import type { MigrationPlan } from '../../machine/migrations/plan.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
+import type { Rules } from '../../machine/storage/rules.js'
 import { warnOnce } from '../../options/check.js'
 import type { Replica } from '../../replica/replica.js'
 import type { MachineProblemFacts } from '../../telemetry/facts.js'
@@ -34,6 +35,8 @@ interface Watched {
   readonly replica: Replica
   readonly machine: TypedMachine
   migrating: Promise<void> | null
+  /** The rules under which a migration was last tried. Newer rules may accept one that has failed. */
+  triedRules?: Rules
 }
 
 const warningCode = 'CLUSTOR_MIGRATION'
@@ -91,9 +94,10 @@ export class Databases {
 
   #checkAll(): void {
     for (const watched of this.#watched.running()) {
-      const { machine, migrating } = watched
+      const { machine, migrating, triedRules } = watched
       const isPending = machine.database?.isMigrated === false
-      const mayTry = migrating === null && machine.migrationFailure === null
+      const hasFailed = machine.migrationFailure !== null && triedRules === machine.metadata.rules
+      const mayTry = migrating === null && !hasFailed
       // Without a leader, or while the partition is frozen, there is only waiting.
       if (isPending && mayTry) this.#migrateReplica(watched).catch(() => undefined)
     }
@@ -105,7 +109,8 @@ export class Databases {
     ))
   }
 
-  async #applyPending({ replica, machine }: Watched): Promise<void> {
+  async #applyPending(watched: Watched): Promise<void> {
+    const { replica, machine } = watched
     for (;;) {
       const database = await replica.read(() => machine.database, { forward: true })
       if (database === null) return
@@ -113,10 +118,12 @@ export class Databases {
       if (database.isMigrated) return
       if (machine.checks.isDisputed) throw machine.checks.refusal('ERR_UNAVAILABLE')
       if (machine.metadata.database.isImporting) throw importInProgressError()
+      watched.triedRules = machine.metadata.rules
       try {
         const [step] = stepsOf(database.plan)
         if (step !== undefined) await this.#send(replica.name, step)
       } catch (error) {
+        if (watched.triedRules !== machine.metadata.rules) continue
         if (
           error instanceof ClustorError &&
           ['ERR_MIGRATION_FAILED', 'ERR_TOO_LARGE'].includes(error.code)
