@@ -38,5 +38,8 @@ test('shared series and wrong clocks of release b498c75f replay to the state tha
     fleet.run(1)
   }
 
-  t.is(digestOf(fleet.partition), '79692f4b6d34479db709e59a3d5cc133981d0e094810638d75bdbbfbf0704198')
+  t.is(
+    digestOf(fleet.partition),
+    '79692f4b6d34479db709e59a3d5cc133981d0e094810638d75bdbbfbf0704198',
+  )
 })
