@@ -78,11 +78,11 @@ test('a disk that fails to store a snapshot is reported until it works again', a
   const cluster = await OperatedCluster.found(t, three, options)
   await cluster.stop('n3')
   await fillAndCompact(cluster)
-  await cluster.run('n3')
-  await cluster.untilReason('n3', 'catching-up')
+  // The fault comes first, because a transfer can be complete by the time that the node reports it.
   const obstacle = join(cluster.dataDir('n3'), 'default', 'incoming')
-  rmSync(obstacle, { recursive: true, force: true })
   writeFileSync(obstacle, '')
+
+  await cluster.run('n3')
 
   t.regex(await cluster.untilReason('n3', 'transfer-failed'), /disk of n3 fails to store/)
   t.false(await isReady(cluster, 'n3'))
