@@ -100,6 +100,9 @@ function merge(names: readonly OptionName[], layers: readonly OptionLayer[]): Pa
       given.add(name)
     }
   }
+  // An election timeout that the user has chosen is the whole wait.
+  const hasOwnTimeout = given.has('electionTimeoutMsMin') || given.has('electionTimeoutMsMax')
+  if (hasOwnTimeout && !given.has('electionPatienceMs')) values.set('electionPatienceMs', 0)
   checkTogether(values, given)
   // Every value has its row's type: the defaults have, and readOption returns nothing else.
   return Object.fromEntries(values)

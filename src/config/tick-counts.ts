@@ -7,6 +7,7 @@ export type Timing = Pick<
   | 'heartbeatMs'
   | 'electionTimeoutMsMin'
   | 'electionTimeoutMsMax'
+  | 'electionPatienceMs'
   | 'leaseMs'
   | 'leaseDriftMs'
   | 'longestLogWaitMs'
@@ -20,6 +21,7 @@ export interface TickCounts {
   readonly heartbeatTicks: number
   readonly electionTicksMin: number
   readonly electionTicksMax: number
+  readonly patienceTicks: number
   readonly leaseTicks: number
   readonly leaseDriftTicks: number
   readonly longestLogWaitTicks: number
@@ -37,6 +39,7 @@ export function tickCounts(timing: Timing): TickCounts {
     heartbeatTicks,
     electionTicksMin,
     electionTicksMax: Math.max(electionTicksMin, ticks(timing.electionTimeoutMsMax)),
+    patienceTicks: ticks(timing.electionPatienceMs),
     leaseTicks: ticks(timing.leaseMs),
     leaseDriftTicks: ticks(timing.leaseDriftMs),
     quiesceTicks: ticks(timing.quiesceMs),

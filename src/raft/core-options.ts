@@ -52,6 +52,8 @@ export interface CoreOptions {
   readonly electionTicksMin?: number
   /** Longest election timeout, inclusive; default 30 (300 ms). */
   readonly electionTicksMax?: number
+  /** Added to a follower's timeout and to the leader's quorum check while the silent peers are connected; default 0. */
+  readonly patienceTicks?: number
   /** Between two heartbeats of a leader; default 5 (50 ms). */
   readonly heartbeatTicks?: number
   /** Whether a campaign asks first if it could win (dissertation §9.6); default true. */

@@ -11,6 +11,7 @@ import type { MembershipChange } from './membership.js'
 import type { Message } from './messages.js'
 import { promotableLearner } from './promotion.js'
 import { propose } from './propose.js'
+import { expectStall, noteDisconnected } from './patience.js'
 import { noteUnreachable, probeUnreachable, wake, wakeFor } from './quiescence.js'
 import { askReadIndex } from './read-index.js'
 import type { AppliedState, CoreOptions } from './core-options.js'
@@ -206,8 +207,14 @@ export class Core {
   /** Messages to `id` were lost: pipelining to it stops until it answers a probe. */
   reportUnreachable(id: ReplicaId): void {
     noteUnreachable(this.#state, id)
+    noteDisconnected(this.#state, id)
     const progress = this.#state.tracker.progressOf(id)
     if (this.#state.role === 'leader' && progress?.state === 'replicate') progress.becomeProbe()
+  }
+
+  /** For the next `forTicks`, a follower waits `ticks` longer for its leader. */
+  expectStall(ticks: number, forTicks: number): void {
+    expectStall(this.#state, ticks, forTicks)
   }
 
   /** To be called now and then while the group is quiesced: it wakes when a member that was unreachable answers. */

@@ -33,6 +33,7 @@ const defaultLimits: CoreLimits = {
   leaseRoundTripTicks: 1,
   leaderTicksMin: 75,
   electionBiasTicks: 0,
+  patienceTicks: 0,
   longestLogWaitTicks: 0,
   quiesceTicks: 0,
   promotionLagEntriesMax: 0,

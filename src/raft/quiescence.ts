@@ -3,7 +3,7 @@ import type { ReplicaId } from '../base/ids.js'
 import { broadcastHeartbeat, sendHeartbeat } from './heartbeat.js'
 import type { Message } from './messages.js'
 import { isJoint } from './membership.js'
-import { jointVoteResult } from './quorum.js'
+import { reachesQuorum } from './patience.js'
 import { restartElectionTimer, type CoreState } from './state.js'
 
 /** Quiescence, off unless `quiesceTicks` is set: a group in which nothing happens sends nothing, and no timer runs in it.
@@ -74,9 +74,3 @@ export function probeUnreachable(state: CoreState): void {
     if (state.tracker.progressOf(id)?.isUnreachable === true) sendHeartbeat(state, id)
   }
 }
-
-const reachesQuorum = ({ tracker }: CoreState): boolean =>
-  jointVoteResult(
-    tracker.configuration,
-    (id) => tracker.progressOf(id)?.isUnreachable === false,
-  ) === 'vote-won'

@@ -48,6 +48,7 @@ export function becomeLeader(state: CoreState): void {
   leaveRole(state)
   restartElectionTimer(state)
   state.heartbeatElapsedTicks = 0
+  state.quorumSilentTicks = 0
   state.role = 'leader'
   state.ledSinceTicks = state.nowTicks
   state.leaseWaived = false

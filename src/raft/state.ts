@@ -32,6 +32,12 @@ export interface CoreState {
   electionElapsedTicks: number
   electionTimeoutTicks: number
   heartbeatElapsedTicks: number
+  /** The leader has not been reported unreachable since it was last heard. */
+  isLeaderConnected: boolean
+  /** A stall that a leader has announced, and until when it is expected. */
+  expectedStall: { readonly ticks: number; readonly untilTicks: number }
+  /** For how long this leader's quorum checks have failed. */
+  quorumSilentTicks: number
   /** The last heartbeat said that the round trip to this replica is high. */
   highRoundTrip: boolean
   /** How often that began. */
@@ -126,6 +132,9 @@ export function createState(options: CoreOptions): CoreState {
     electionElapsedTicks: 0,
     electionTimeoutTicks: 0,
     heartbeatElapsedTicks: 0,
+    isLeaderConnected: false,
+    expectedStall: { ticks: 0, untilTicks: 0 },
+    quorumSilentTicks: 0,
     highRoundTrip: false,
     highRoundTripCount: 0,
     widensTimeout: false,
@@ -188,6 +197,7 @@ export function hearLeader(state: CoreState, leader: ReplicaId): void {
  *  voted in the term, been removed, and come back with an empty disk, and must not vote for another one (M09). */
 export function followLeader(state: CoreState, leader: ReplicaId): void {
   state.leader = leader
+  state.isLeaderConnected = true
   state.heardTicks = state.nowTicks
   state.steppedBack = false
   if (state.vote === noReplica && state.limits.membershipGuard === 'strict') state.vote = leader

@@ -2,6 +2,7 @@ import { noReplica } from '../base/ids.js'
 import { campaign, concludeElection } from './election.js'
 import { broadcastHeartbeat } from './heartbeat.js'
 import { expireLease } from './lease.js'
+import { followerPatienceTicks, passesQuorumCheck } from './patience.js'
 import { countPromotionRounds } from './promotion.js'
 import { mayQuiesce, quiesce } from './quiescence.js'
 import { repeatForwardedReads, startReadRound } from './read-index.js'
@@ -26,7 +27,8 @@ function tickFollower(state: CoreState): void {
 
 /** Nobody leads for as long as this replica's timeout: it campaigns (Raft §5.2). */
 function tickElection(state: CoreState): void {
-  if (!isPromotable(state) || state.electionElapsedTicks < state.electionTimeoutTicks) return
+  const timeoutTicks = state.electionTimeoutTicks + followerPatienceTicks(state)
+  if (!isPromotable(state) || state.electionElapsedTicks < timeoutTicks) return
   restartElectionTimer(state)
   campaign(state)
 }
@@ -36,7 +38,7 @@ function tickLeader(state: CoreState): void {
   if (state.electionElapsedTicks >= state.limits.electionTicksMin) {
     state.electionElapsedTicks = 0
     countPromotionRounds(state)
-    if (state.limits.checkQuorum && !state.tracker.takeQuorumActive(state.id)) {
+    if (state.limits.checkQuorum && !passesQuorumCheck(state)) {
       // Dissertation §6.2: a leader that hears no quorum may have been replaced without knowing.
       becomeFollower(state, state.term, noReplica)
       return

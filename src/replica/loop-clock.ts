@@ -16,17 +16,12 @@ export interface Tick {
 
 /** A silent replica takes every hundredth tick: once a second. */
 const silentTicks = 100
-const stallMsMax = 10_000
-const patienceMs = 60_000
 
 /** The clock of a replica: which ticks count, and which a silent one leaves out. */
 export class LoopClock {
   readonly #ticks: TickDriver
   readonly #guard: StallGuard
   readonly #skipped: SkippedTicks
-  readonly #electionTimeoutMsMin: number
-  /** Until then, only one of `stride` ticks counts toward an election. */
-  #patience = { untilMs: -Infinity, stride: 1 }
   #count = 0
   #isResting = false
   #running: { readonly onTick: () => void; readonly stop: () => void } | null = null
@@ -36,7 +31,6 @@ export class LoopClock {
     { tickMs, electionTimeoutMsMin }: Pick<ReplicaSettings, 'tickMs' | 'electionTimeoutMsMin'>,
   ) {
     this.#ticks = ticks
-    this.#electionTimeoutMsMin = electionTimeoutMsMin
     this.#guard = new StallGuard(Math.max(3 * tickMs, electionTimeoutMsMin / 2), ticks.nowMs())
     this.#skipped = new SkippedTicks(tickMs, ticks.nowMs())
   }
@@ -66,19 +60,6 @@ export class LoopClock {
     this.#isResting = isSilent
     this.#guard.rest(this.#ticks.nowMs())
     this.start(this.#running.onTick)
-  }
-
-  /** For a while, a follower gives its leader twice this long to be heard from. */
-  expectStall(durationMs: number): void {
-    const nowMs = this.#ticks.nowMs()
-    const stride = Math.ceil((2 * Math.min(durationMs, stallMsMax)) / this.#electionTimeoutMsMin)
-    if (nowMs < this.#patience.untilMs && stride < this.#patience.stride) return
-    this.#patience = { untilMs: nowMs + patienceMs, stride }
-  }
-
-  /** Whether the current tick must not bring a follower closer to an election. */
-  isPatient(nowMs: number): boolean {
-    return nowMs < this.#patience.untilMs && this.#count % this.#patience.stride !== 0
   }
 
   begin(): Tick {

@@ -71,6 +71,7 @@ export type Input =
   | { readonly kind: 'self'; readonly message: Message }
   | { readonly kind: 'snapshot-failed'; readonly replica: ReplicaId }
   | { readonly kind: 'durable'; readonly acknowledgement: Acknowledgement }
+  | { readonly kind: 'expect-stall'; readonly durationMs: number }
   | { readonly kind: 'unreachable'; readonly replica: ReplicaId }
   | { readonly kind: 'tick' }
   | { readonly kind: 'campaign' }

@@ -31,7 +31,7 @@ import { ProposalTimes } from './proposal-times.js'
 import { ProposalQueue } from './proposals.js'
 import { ReadQueue } from './reads.js'
 import { ReadyExecutor } from './ready-executor.js'
-import { diskRetryTicks, proposalLimits } from './settings.js'
+import { diskRetryTicks, proposalLimits, stallTicks } from './settings.js'
 import { stepSnapshot } from './snapshots/step-snapshot.js'
 import { asClustorError, copyWith } from './stop-errors.js'
 import { LoopClock } from './loop-clock.js'
@@ -295,6 +295,9 @@ export class ReplicaLoop {
       case 'unreachable':
         this.#core.reportUnreachable(input.replica)
         return
+      case 'expect-stall':
+        this.#core.expectStall(...stallTicks(input.durationMs, this.#parts.settings))
+        return
       case 'campaign':
         this.#core.campaign()
         return
@@ -330,9 +333,7 @@ export class ReplicaLoop {
   #tick(): void {
     const { nowMs, stalledMs, skippedCount, isForDeadlines } = this.clock.begin()
     this.#core.skipTicks(skippedCount)
-    const isFollowing = this.#role === 'follower' && this.#leader !== noReplica
-    if (stalledMs === 0 && isFollowing && this.clock.isPatient(nowMs)) this.#core.skipTicks(1)
-    else if (stalledMs === 0) this.#core.tick()
+    if (stalledMs === 0) this.#core.tick()
     else if (stalledMs >= this.#parts.settings.loopStallMsMax) this.#core.surrenderLeadership()
     else this.#core.rearmElectionTimer()
     this.#sender.sendDeferred()
@@ -444,9 +445,7 @@ export class ReplicaLoop {
 
   /** What the parts tell the loop. It is an input of the next round, or noted: nothing here runs a part from inside another. */
   #ports(): LoopPorts {
-    const failed = (error: unknown): void => {
-      this.stop(asClustorError(error))
-    }
+    const failed = (error: unknown): void => this.stop(asClustorError(error))
     return {
       nowMs: () => this.#parts.ticks.nowMs(),
       send: (message) => {

@@ -428,8 +428,9 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     return this.#loop.applyError
   }
 
-  get clock(): ReplicaLoop['clock'] {
-    return this.#loop.clock
+  /** For the next minute, waits twice this long for a silent leader. */
+  expectStall(durationMs: number): void {
+    this.#loop.input({ kind: 'expect-stall', durationMs })
   }
 
   /** Changes run-time settings. */

@@ -31,6 +31,7 @@ const timingOptions = [
   'heartbeatMs',
   'electionTimeoutMsMin',
   'electionTimeoutMsMax',
+  'electionPatienceMs',
   'electionBiasMs',
   'highRoundTripMs',
 ] as const

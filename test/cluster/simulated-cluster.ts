@@ -72,6 +72,7 @@ class SimulatedNode {
   machine = new RecordingMachine()
   tick: () => void = () => undefined
   receive: (message: PeerMessage) => void = () => undefined
+  unreachable: (replica: ReplicaId) => void = () => undefined
   log = new MemoryLog()
   files = new MemoryFiles()
   /** The log in each directory. */
@@ -251,6 +252,8 @@ export class SimulatedCluster {
     node.files = node.files.restarted()
     node.logs = new Map([...node.logs].map(([directory, log]) => [directory, log.crash()]))
     dead?.close().catch(() => undefined)
+    // The connections of a dead process close.
+    for (const other of this.nodes) if (other.replica !== null) other.unreachable(node.id)
   }
 
   async restart(id: number): Promise<void> {
@@ -352,8 +355,9 @@ export class SimulatedCluster {
           }
         },
       },
-      connect: (receive) => {
+      connect: (receive, unreachable) => {
         node.receive = receive
+        node.unreachable = unreachable
         return {
           send: (message) => {
             this.#send(message)

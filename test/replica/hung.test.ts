@@ -75,12 +75,14 @@ test('E15: a leader that stood still for less than the shortest election timeout
   await cluster.closeAll()
 })
 
-test('E15: a leader that stands still is replaced within two election timeouts: no heartbeat hides it', async (t) => {
+test('E15: a leader that stands still is replaced within its patience and two election timeouts: no heartbeat hides it', async (t) => {
   const cluster = new SimulatedCluster(5)
   await cluster.elect(1)
   cluster.pause(1)
 
-  await cluster.steps(60)
+  await cluster.steps(90)
+  t.is(cluster.leader(), 1)
+  await cluster.steps(55)
 
   t.not(cluster.leader(), 1)
   await answered(cluster, cluster.propose(cluster.leader() ?? 0, 'without it'))

@@ -58,3 +58,10 @@ test('no round trip is high that is shorter than every election timeout', (t) =>
     highRoundTripTicks: 90,
   })
 })
+
+test('an election timeout of the user turns the patience off, unless that is set too', (t) => {
+  t.like(coreOf({}), { patienceTicks: 85 })
+  t.like(coreOf({ profile: 'wan' }), { patienceTicks: 85 })
+  t.like(coreOf({ electionTimeoutMsMax: 400 }), { patienceTicks: 0 })
+  t.like(coreOf({ electionTimeoutMsMin: 200, electionPatienceMs: 500 }), { patienceTicks: 50 })
+})

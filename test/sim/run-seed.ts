@@ -79,7 +79,7 @@ class Run {
     const split = (): SeededRandom => new SeededRandom(random.nextUint32())
     const options = {
       nodeCount: integerBetween(random, 0, 2) === 0 ? 5 : 3,
-      settings: drawSettings(random),
+      settings: drawSettings(random, { isPatient: seed % 7 === 0 }),
       createDisk,
     }
     this.cluster = new Cluster(split(), options, this)

@@ -12,11 +12,15 @@ const lease = (long: boolean): Partial<ReplicaSettings> =>
     : { leaseMs: 60 }
 
 /** Settings of all nodes of a cluster. Small limits, below those of the options, make pages and windows of few entries. A lease is
- *  as long as the clocks of the simulator, which drift by 20 %, leave room for. */
-export function drawSettings(random: Random): ReplicaSettings {
+ *  as long as the clocks of the simulator, which drift by 20 %, leave room for. Patience makes elections rare, so most runs have none. */
+export function drawSettings(
+  random: Random,
+  { isPatient }: { isPatient: boolean },
+): ReplicaSettings {
   const isTrueIn = (part: number): boolean => integerBetween(random, 1, part) < part
   return {
     ...defaults,
+    electionPatienceMs: isPatient ? defaults.electionPatienceMs : 0,
     preVote: isTrueIn(3),
     checkQuorum: isTrueIn(4),
     snapshotStallMs: 1_000,

@@ -33,6 +33,13 @@ export const raftRows = {
     120_000,
     'Upper bound of the randomized election timeout.',
   ),
+  electionPatienceMs: milliseconds(
+    'raft',
+    850,
+    0,
+    60_000,
+    'Added to the election timeout and the quorum check while the connection to the silent peer is open. The default is 0 if you set an election timeout.',
+  ),
   electionBiasMs: milliseconds(
     'raft',
     0,

@@ -170,7 +170,7 @@ export class Activations {
     this.#circumstances = circumstances
     for (const tracked of this.#tracked.running()) {
       const { replica } = tracked
-      if (isUnchanged && tracked.isAtRest && replica.clock.isResting) continue
+      if (isUnchanged && tracked.isAtRest && replica.activity.rests) continue
       const at = `${replica.leadingTerm} ${circumstances} ${awaitedMembers(replica)}`
       tracked.isAtRest = replica.leadingTerm === 0 || tracked.settledAt === at
       if (tracked.isAtRest || performance.now() < tracked.notBeforeMs) continue

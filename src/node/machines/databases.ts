@@ -65,7 +65,7 @@ export class Databases {
     return {
       'expect-stall': (request) => {
         const watched = this.#watched.get(readText(request, 'partition'))
-        watched?.replica.clock.expectStall(readInteger(request, 'durationMs'))
+        watched?.replica.expectStall(readInteger(request, 'durationMs'))
         return Promise.resolve({})
       },
     }
@@ -181,7 +181,8 @@ export class Databases {
   /** A command that outlasts an election timeout loses its leader before it reaches the log, and would do so on every retry. */
   #announceStall(replica: Replica, durationMs: number): void {
     const { config, callReplica } = this.#ports
-    if (durationMs < config.options.electionTimeoutMsMin * 0.75) return
+    const { electionTimeoutMsMin, electionPatienceMs } = config.options
+    if (durationMs < (electionTimeoutMsMin + electionPatienceMs) * 0.75) return
     const request = {
       call: 'expect-stall',
       partition: replica.name,

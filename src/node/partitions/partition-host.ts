@@ -70,7 +70,7 @@ export class PartitionHost {
     const logs = (): { name: string; log: RunningPartition['log']; isResting: boolean }[] =>
       [...this.#replicas].flatMap(([name, { state }]) =>
         state.kind === 'running'
-          ? { name, log: state.running.log, isResting: state.running.replica.clock.isResting }
+          ? { name, log: state.running.log, isResting: state.running.replica.activity.rests }
           : [],
       )
     watchLogs(tasks, config.dataDir, logs, (name) => this.#unlinked(name))
