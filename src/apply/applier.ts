@@ -22,7 +22,7 @@ import type { Answer, Evaluation } from './sessions.js'
 import { SkippedIndexes } from './skipped-indexes.js'
 import type { StateMachine } from './state-machine.js'
 import { TrackedBatch } from './tracked-batch.js'
-import { timeCall } from './slow-calls.js'
+import { timeCall } from './call-table.js'
 
 /** Puts a committed membership change in force, on every replica alike. Called in index order, for each entry of kind
  *  membership, after the entries before it were applied and before the applied index passes it.

@@ -53,6 +53,37 @@ export interface PartitionFacts {
   readonly stages: StageFacts | null
   /** All members as their leader sees them, itself among them; empty elsewhere. */
   readonly members: readonly MemberFacts[]
+  /** Of a typed machine, the calls that took most time on this node. */
+  readonly calls?: readonly CallFacts[]
+  /** Only the leader reports it. */
+  readonly database?: DatabaseFacts
+}
+
+export interface CallFacts {
+  readonly kind: string
+  readonly name: string
+  readonly count: number
+  readonly errorCount: number
+  readonly totalMs: number
+  readonly longestMs: number
+  readonly slowestStatement: string | null
+  /** A SQL error of the last minute. */
+  readonly fault: string | null
+}
+
+export interface DatabaseFacts {
+  readonly bytes: number
+  readonly timerCount: number
+  /** The first ones by name. */
+  readonly tables: readonly {
+    readonly name: string
+    readonly columns: number
+    readonly indexes: number
+  }[]
+  readonly tableCount: number
+  /** The last ones that were applied. */
+  readonly migrations: readonly string[]
+  readonly migrationCount: number
 }
 
 export interface MemberFacts {

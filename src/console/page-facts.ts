@@ -111,6 +111,8 @@ export interface LinkFacts {
   readonly about?: string
   /** True marks the text as a problem; ignored if `about` is set. */
   readonly isWrong?: boolean
+  /** True lets a long text break into lines; ignored if `about` is set. */
+  readonly wraps?: boolean
 }
 
 /** A receipt (C2SP tlog-proof) of a text in a log that is a tree: the browser checks it itself. */

@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs'
 import { readFile, rm } from 'node:fs/promises'
 import path from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
 
 import { ClustorError, messageOf } from '../base/errors.js'
 import { replaceFile } from '../os/replace-file.js'
@@ -16,6 +17,8 @@ export interface LastError {
 /** With these the directory is in use, another node's, or not this version's to write. */
 const foreign: readonly unknown[] = ['ERR_LOCKED', 'ERR_IDENTITY_MISMATCH', 'ERR_FORMAT_NEWER']
 
+const survivalMs = 30_000
+
 const pathIn = (dataDir: string): string => path.join(dataDir, 'last-error.json')
 
 export async function writeLastError(dataDir: string, error: unknown): Promise<void> {
@@ -24,6 +27,26 @@ export async function writeLastError(dataDir: string, error: unknown): Promise<v
   if (foreign.includes(code) || !existsSync(path.join(dataDir, 'node.json'))) return
   const last: LastError = { at: new Date().toISOString(), code, message: messageOf(error) }
   await replaceFile(pathIn(dataDir), `${JSON.stringify(last)}\n`).catch(() => undefined)
+}
+
+/** Records why a step of a node's start has failed, because its program usually exits then. The record is removed if the node is
+ *  still open a while later. */
+export async function recordingFailure<Value>(
+  { config, tasks }: { config: { dataDir: string }; tasks: { signal: AbortSignal } },
+  step: Promise<Value>,
+): Promise<Value> {
+  try {
+    return await step
+  } catch (error) {
+    if (error instanceof ClustorError && ['ERR_ABORTED', 'ERR_CLOSED'].includes(error.code))
+      throw error
+    await writeLastError(config.dataDir, error)
+    pause(survivalMs, undefined, { ref: false, signal: tasks.signal }).then(
+      () => clearLastError(config.dataDir),
+      () => undefined,
+    )
+    throw error
+  }
 }
 
 export const clearLastError = (dataDir: string): Promise<void> =>

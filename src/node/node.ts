@@ -22,6 +22,7 @@ import type { HealthChecks } from '../telemetry/health.js'
 import type { MetricsRegistry } from '../telemetry/registry.js'
 import type { RunningWork } from '../telemetry/running-work.js'
 import type { ControlFeeds } from './control/control-feeds.js'
+import { clearLastError, recordingFailure } from './last-error.js'
 import type { NodeOptions, ThreadNodeOptions } from './node-options.js'
 import { ThreadNode } from './thread/thread-node.js'
 import { handOver } from './partitions/hand-over.js'
@@ -48,7 +49,9 @@ export class Node {
   }
 
   static async #open(options: NodeOptions): Promise<Node> {
-    return new Node(await openParts(options))
+    const parts = await openParts(options)
+    await clearLastError(parts.base.config.dataDir)
+    return new Node(parts)
   }
 
   private constructor(parts: NodeParts) {
@@ -124,7 +127,10 @@ export class Node {
     definition: Definition,
     options: ReplicateOptions = {},
   ): Promise<Replicated<Definition>> {
-    return this.#parts.typed.replicate(name, definition, options)
+    return recordingFailure(
+      this.#parts.base,
+      this.#parts.typed.replicate(name, definition, options),
+    )
   }
 
   /** Closes a partition: what waits fails with ERR_CLOSED, its files stay, and it can be opened again. Nothing happens when it is
@@ -179,7 +185,7 @@ export class Node {
   /** Resolves when the node has found its cluster and, with `machines`, has opened every partition that it is to hold.
    *  @throws what a partition could not be opened with; ERR_CLOSED when the node closes. */
   ready(): Promise<void> {
-    return this.#parts.cluster.reconciler.ready()
+    return recordingFailure(this.#parts.base, this.#parts.cluster.reconciler.ready())
   }
 
   /** Takes other keys for all partitions, those opened later included: the next write of each begins a segment under the

@@ -6,7 +6,7 @@ import type { ReplicaId } from '../base/ids.js'
 import { comparedSettings } from '../config/compared.js'
 import type { ClusterFacts } from '../console/facts.js'
 import { votersMax as defaultVotersMax } from '../control-plane/wanted-members.js'
-import type { Partition } from '../replica/replica.js'
+import type { Partition, Replica } from '../replica/replica.js'
 import { CallGuard } from '../security/call-guard.js'
 import type { TcpPeerTransport } from '../transport/peer/peer-transport.js'
 import { Authority } from './control/authority.js'
@@ -309,6 +309,7 @@ export class NodeParts {
       options: config.options,
       status: () => this.status(),
       partition: (name) => this.partition(name),
+      replica: (name) => this.host.get(name) as Replica | undefined,
       administration: () => operations,
       feeds: this.feeds,
       overrides,

@@ -1,3 +1,4 @@
+import { slowestStatementClause } from './call-reasons.js'
 import type { CrashLoopFacts, EventFacts, EventKind, Facts } from './facts.js'
 import type { Reason } from './explanations.js'
 import { row, when } from './reason-row.js'
@@ -6,7 +7,7 @@ import { describeAmount, helpOfResource } from './resources.js'
 
 /** A busy node delays its event loop and its writes too. Shorter delays than this are only notes. */
 export const harmfulDelayMs = 1_000
-/** A call of this length can cause an election with the default timeouts. */
+/** A call of this length can cause an election with short timeouts. */
 const recordedCallMsMin = 250
 const repeatsMin = 3
 /** Of the last minute. */
@@ -50,7 +51,7 @@ export const eventReasons = {
     errors: [],
     find: eventsOf('slow-call'),
     sentence: (calls, node) =>
-      `The ${calls.name} of partition ${calls.partition} blocked ${node} ${howLong(calls)}`,
+      `The ${calls.name} of partition ${calls.partition} blocked ${node} ${howLong(calls)}${slowestStatementClause(calls.statement)}`,
     help: 'A node serves nothing else during a call. Make it cheaper with an index or a limit, or split it into smaller calls. `clustor why --since 1h` shows how often it happens.',
   }),
   'event-loop-lag': row<EventFacts & { lagMs?: number }>({

@@ -33,6 +33,7 @@ export interface Facts extends StandingFacts {
   readonly unsafeMounts: readonly { readonly mountPoint: string; readonly option: string }[]
   /** What has happened lately. */
   readonly events?: readonly EventFacts[]
+  readonly calls?: readonly CallFacts[]
   readonly crashLoop?: CrashLoopFacts | null
   /** Connected nodes whose client address does not answer this one. */
   readonly unreachableClients?: readonly ClientAddressFacts[]
@@ -63,9 +64,24 @@ export interface EventFacts {
   /** Of the call. */
   readonly name?: string
   readonly error?: string
+  /** The slowest statement of the last call, without its values. */
+  readonly statement?: string
   readonly count: number
   readonly longestMs: number
   readonly totalMs: number
+}
+
+/** One row of a partition's table of calls: see CallSummary. */
+export interface CallFacts {
+  readonly partition: string
+  readonly kind: string
+  readonly name: string
+  readonly count: number
+  readonly errorCount: number
+  readonly totalMs: number
+  readonly recentShare: number
+  readonly slowestStatement: string | null
+  readonly fault: { readonly message: string; readonly streak: number } | null
 }
 
 export interface CrashLoopFacts {

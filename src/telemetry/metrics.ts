@@ -53,6 +53,26 @@ export const metricTable = {
     'partition',
   ),
   clustor_partition_snapshot_age_ms: gauge('Age of the newest snapshot here.', 'partition'),
+  clustor_calls_total: counter(
+    'Calls of a state machine that ran on this node.',
+    'partition',
+    'kind',
+    'name',
+  ),
+  clustor_call_errors_total: counter(
+    'Those calls that threw or were interrupted.',
+    'partition',
+    'kind',
+    'name',
+  ),
+  clustor_call_time_ms_total: counter(
+    'The time that those calls took.',
+    'partition',
+    'kind',
+    'name',
+  ),
+  clustor_timers_pending: gauge('Timers that have not fired yet.', 'partition'),
+  clustor_database_file_bytes: gauge("Size of each of a database's files.", 'partition', 'file'),
   clustor_partitions_not_shown: gauge(
     'Partitions omitted from the metrics because of metricsPartitionsMax.',
   ),

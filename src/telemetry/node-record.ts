@@ -214,6 +214,14 @@ const quoting = [
   'timer-failed',
 ]
 
+/** A reason for a file that is given to others. */
+export function withoutQuotedErrors(reason: Reason): Reason {
+  const { code, subject } = reason
+  if (!quoting.includes(code)) return reason
+  const sentence = `${code} is reported for ${subject}; clustor why shows its error, which may quote data.`
+  return { ...reason, sentence, evidence: {} }
+}
+
 const lifecycleCodes = ['node-crashed', 'node-restarted', 'node-stopped']
 
 /** The file is not encrypted. */

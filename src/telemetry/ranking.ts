@@ -137,6 +137,14 @@ const explains: Readonly<Partial<Record<string, Rule>>> = {
   'snapshot-failed': (cause, other) => onSameNode(cause, other) && sameError(cause, other),
   'event-loop-lag': (cause, other) =>
     isOneOf(other, cause.code, 'leader-lost') || slowsDown(cause, other),
+  'call-failing': (cause, other) =>
+    repeats(cause, other) && cause.evidence?.['name'] === other.evidence?.['name'],
+  'call-expensive': (cause, other) =>
+    isOneOf(other, 'leader-lost', 'slow-writes', 'overloaded', 'event-loop-lag') ||
+    (other.subject === cause.subject &&
+      (other.code === cause.code
+        ? cause.evidence?.['name'] === other.evidence?.['name']
+        : other.code === 'slow-call' && other.evidence?.['name'] === labelOfCall(cause))),
   'slow-call': (cause, other) =>
     (repeats(cause, other) && cause.evidence?.['name'] === other.evidence?.['name']) ||
     isOneOf(other, 'leader-lost', 'slow-writes'),
@@ -187,6 +195,9 @@ const explains: Readonly<Partial<Record<string, Rule>>> = {
   'control-plane-silent': (cause, other) =>
     isOneOf(other, cause.code, 'strict-fallback', 'control-plane-expired'),
 } satisfies Partial<Record<ReasonCode | 'node-unresponsive', Rule>>
+
+const labelOfCall = ({ evidence }: Reason): string =>
+  [evidence?.['kind'], evidence?.['name']].map(String).join(' ')
 
 const commandIn = ({ help }: Reason): string | undefined => help.split('`')[1]
 

@@ -1,5 +1,6 @@
 import { shellWord } from '../base/shell-word.js'
 import { throttleReasons } from '../flow/throttle.js'
+import { callReasons } from './call-reasons.js'
 import { certificateReasons } from './certificate-reasons.js'
 import { controlReasons } from './control-reasons.js'
 import { copyReasons } from './copy-reasons.js'
@@ -133,6 +134,7 @@ export const reasonTable = {
     help: 'An election normally ends within seconds. If this persists, check that a majority of the members is running: `clustor status --partition PARTITION`. Keep every data directory.',
   }),
   ...resourceReasons,
+  ...callReasons,
   ...eventReasons,
   ...diskReasons,
   ...settingReasons,

@@ -3,7 +3,10 @@ import { messageOf } from '../base/errors.js'
 import type { ClustorError } from '../base/errors.js'
 import type { EventFacts, EventKind } from './facts.js'
 
-export interface NodeEvent extends Pick<EventFacts, 'kind' | 'partition' | 'name' | 'error'> {
+export interface NodeEvent extends Pick<
+  EventFacts,
+  'kind' | 'partition' | 'name' | 'error' | 'statement'
+> {
   readonly durationMs?: number
 }
 

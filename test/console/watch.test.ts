@@ -19,6 +19,7 @@ function watchOf(first: Changes, second: Changes = {}): ClusterWatch {
   const listeners = new Map<string, ChannelListener>()
   const open = (node: string, changes: Changes): ClusterWatch =>
     new ClusterWatch({
+      detailsOf: () => ({}),
       cluster: 'harbor',
       node,
       disk: new DiskSpace('.'),

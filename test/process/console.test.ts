@@ -1,8 +1,12 @@
 import { readdirSync } from 'node:fs'
 import test from 'ava'
 import type { PageCount, PageFacts } from '../../src/admin.js'
+import { TestCluster } from '../../src/testing.js'
 import { LoopbackCluster } from '../cluster/loopback-cluster.js'
+import { hasDriver, neededDriver } from '../sqlite/fixtures/driver.js'
+import { defineNotes, init } from '../sqlite/fixtures/notes.js'
 import { browserTest } from '../support/browser.js'
+import { testNeeding } from '../support/needs.js'
 import { quakeReceipt } from '../support/receipt-fixture.js'
 
 /** Bytes of the page and its files without compression. */
@@ -46,6 +50,33 @@ browserTest(
     await page.evaluate(`location.hash = '#/nothing'`)
     await page.getByText('there is no page nothing').waitFor()
   },
+)
+
+browserTest(
+  'the page of a database shows its calls, tables and migrations, and their names stay text',
+  async (t, page) => {
+    const app = defineNotes('', [init, { name: '<b>2</b>', sql: 'CREATE TABLE "<i>tags</i>" (a)' }])
+    const admin = { listen: '127.0.0.1:0' }
+    const cluster = await TestCluster.start({ machines: { app }, admin })
+    t.teardown(() => cluster.remove())
+    const node = cluster.node('n1')
+    const { commands, queries } = await node.replicate('default', app)
+    await commands.add('a')
+    await queries.column("SELECT count(*) FROM notes WHERE text LIKE '%secret%'")
+    await t.throwsAsync(commands.exec('DELETE FROM missing'))
+
+    await page.goto(`http://${node.admin?.addresses[0] ?? ''}/console#/partition/default`)
+
+    for (const text of [
+      'SELECT count(*) FROM notes WHERE text LIKE ?',
+      '✕ no such table: missing',
+      '<i>tags</i>',
+      '<b>2</b>',
+    ])
+      await page.getByText(text, { exact: true }).waitFor()
+    t.regex(await page.getByRole('row', { name: 'command exec' }).innerText(), /exec\s+1\s+1\s/)
+  },
+  (title, body) => testNeeding(neededDriver, hasDriver, title, body),
 )
 
 test('everything that a browser can load of the console is less than 80 KB as a node sends it', async (t) => {

@@ -3,10 +3,7 @@ import test from 'ava'
 import { asReplica } from '../../src/base/ids.js'
 import { cluster, type Cluster } from './support/cluster.js'
 
-const led = (): Cluster =>
-  cluster(3, { patienceTicks: 85 })
-    .elect(1)
-    .tick(20)
+const led = (): Cluster => cluster(3, { patienceTicks: 85 }).elect(1).tick(20)
 
 const termsOf = (group: Cluster): number[] => group.replicas.map(({ core }) => core.status().term)
 const roleOf = (group: Cluster, id: number): string => group.replica(id).core.status().role

@@ -4,6 +4,18 @@ const happened = (event: Pick<EventFacts, 'kind'> & Partial<EventFacts>): Partia
   events: [{ count: 1, longestMs: 0, totalMs: 0, ...event }],
 })
 
+const call = {
+  partition: 'orders',
+  kind: 'command',
+  name: 'bill',
+  count: 80,
+  errorCount: 78,
+  totalMs: 4_000,
+  recentShare: 0,
+  slowestStatement: 'DELETE FROM bills WHERE id = ?',
+  fault: null,
+}
+
 /** The cases of reasons.test.ts for events and probes. */
 export const eventCases = {
   'event-loop-lag': [
@@ -13,6 +25,14 @@ export const eventCases = {
   'slow-call': [
     happened({ kind: 'slow-call', partition: 'orders', name: 'query report', longestMs: 3_000 }),
     'The query report of partition orders blocked n1 for 3 s.',
+  ],
+  'call-failing': [
+    { calls: [{ ...call, fault: { message: 'no such table: bills', streak: 78 } }] },
+    'The command bill of partition orders has failed in 78 of 80 calls on n1, most recently with: no such table: bills.',
+  ],
+  'call-expensive': [
+    { calls: [{ ...call, recentShare: 0.6 }] },
+    'The command bill of partition orders takes 60 % of the time of n1, at 50.0 ms a call; its slowest statement is: DELETE FROM bills WHERE id = ?.',
   ],
   'leader-lost': [
     happened({ kind: 'election', partition: 'orders', count: 3 }),

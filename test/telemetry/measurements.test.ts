@@ -3,7 +3,7 @@ import { statfsSync } from 'node:fs'
 
 import test from 'ava'
 
-import { onSlowCall } from '../../src/apply/slow-calls.js'
+import { callTableOf } from '../../src/apply/call-table.js'
 import { Output } from '../../src/cli/output.js'
 import { defineMachine, memory } from '../../src/index.js'
 import { DiskSpace } from '../../src/node/common/disk-space.js'
@@ -28,10 +28,10 @@ test('a slow call is recorded by name, in place of the stall that it causes', as
     }),
   )
   const events = new RecentEvents()
-  onSlowCall(machine, (call) => {
+  callTableOf(machine).onSlowCall = (call) => {
     events.add({ kind: 'slow-call', ...call })
     events.add({ kind: 'stall', durationMs: 2 * call.durationMs })
-  })
+  }
 
   await Promise.all([commands.bill(), queries.report()])
 

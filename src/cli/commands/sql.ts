@@ -21,6 +21,7 @@ import { exportFile, importFile } from '../sql/transfer.js'
 interface SqlFlags extends ClientFlags {
   readonly write?: true
   readonly csv?: true
+  readonly escapeFormulas?: true
   readonly machine?: string
   readonly baseline?: string
 }
@@ -61,7 +62,13 @@ export function addSql(program: Command, context: CommandContext): void {
     subcommand('run', 'run SQL on the leader; the word run can be left out')
       .argument('<sql>', 'one or more statements')
       .option('--write', 'allow changes, as one transaction')
-      .addOption(new Option('--csv', 'print CSV').conflicts('json')),
+      .addOption(new Option('--csv', 'print CSV').conflicts('json'))
+      .addOption(
+        new Option(
+          '--escape-formulas',
+          "print CSV, with a ' before text that a spreadsheet would run",
+        ).conflicts('json'),
+      ),
     run,
   )
   add(
@@ -110,10 +117,15 @@ const run: Action = async (flags, context, sql) => {
     throw advice === undefined ? cause : new ClustorError(cause.code, advice, { cause })
   })
   const { columns, changes } = result
-  if (columns.length > 0)
-    await printRows(result, flags.json ? 'json' : flags.csv ? 'csv' : 'table', context.output)
+  if (columns.length > 0) await printRows(result, formatOf(flags), context.output)
   else if (flags.json) context.output.json({ changes })
   else context.output.line(`rows changed: ${changes}`)
+}
+
+function formatOf({ json, csv, escapeFormulas }: SqlFlags): Parameters<typeof printRows>[1] {
+  if (json) return 'json'
+  if (escapeFormulas) return 'escaped-csv'
+  return csv ? 'csv' : 'table'
 }
 
 const importInto: Action = async (flags, context, file) => {

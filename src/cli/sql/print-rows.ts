@@ -7,7 +7,7 @@ import { formatTable } from '../tables.js'
 
 export async function printRows(
   { columns, rows }: ScriptResult,
-  format: 'table' | 'csv' | 'json',
+  format: 'table' | 'csv' | 'escaped-csv' | 'json',
   output: Output,
 ): Promise<void> {
   if (format === 'table') {
@@ -15,8 +15,14 @@ export async function printRows(
       row.map((value) => printable(value === null ? 'NULL' : textOf(value))),
     )
     output.line(formatTable(columns.map(printable), cells, output))
+  } else if (format === 'escaped-csv') {
+    await printCsv(
+      [columns, ...rows].map((row) => row.map(escapeFormula)),
+      output,
+    )
   } else if (format === 'csv') {
-    for (const row of [columns, ...rows]) await output.record(row.map(csvField).join(','))
+    await printCsv([columns, ...rows], output)
+    if ([columns, ...rows].some((row) => row.some(isFormula))) output.note(formulaWarning)
   } else {
     // A join may give two columns one name.
     const keys = columns.map((name, at) =>
@@ -28,6 +34,18 @@ export async function printRows(
     await output.record(`[${objects.join(',\n')}]`)
   }
 }
+
+async function printCsv(rows: readonly (readonly SqlValue[])[], output: Output): Promise<void> {
+  for (const row of rows) await output.record(row.map(csvField).join(','))
+}
+
+const formulaWarning =
+  'warning: a spreadsheet would run some of these cells as formulas; --escape-formulas prevents that'
+
+const isFormula = (value: SqlValue): value is string =>
+  typeof value === 'string' && /^(\s*[=+\-@]|[\t\r])/.test(value)
+
+const escapeFormula = (value: SqlValue): SqlValue => (isFormula(value) ? `'${value}` : value)
 
 const textOf = (value: NonNullable<SqlValue>): string =>
   isBytes(value) ? `x'${Buffer.from(value).toString('hex')}'` : String(value)

@@ -1,6 +1,7 @@
 import type { JSX } from 'preact'
 import { isIll } from '../cluster.js'
 import type { MemberView, PartitionView } from '../cluster.js'
+import { callSection, databaseSections } from '../database.js'
 import type { ClusterFacts, PartitionFacts } from '../facts.js'
 import { memory, partitions } from '../live.js'
 import type { SectionFacts } from '../page-facts.js'
@@ -24,6 +25,8 @@ export function Partition({ name, facts }: { name: string; facts: ClusterFacts }
     return <Say title={name === '' ? 'No partition is open yet.' : `No node lists ${name}.`} />
   const members = view.members.filter((member) => member !== null)
   const reasons = facts.reasons.filter(({ subject }) => subject === view.name)
+  const calls = callSection(view.name, facts.nodes)
+  const database = view.leader?.database
   return (
     <section>
       <Say {...sentences(view)} />
@@ -52,10 +55,13 @@ export function Partition({ name, facts }: { name: string; facts: ClusterFacts }
             </section>
           )}
           <Section section={memberTable(members, view.leader)} />
+          {calls !== null && <Section section={calls} />}
           <StageCharts view={view} />
         </div>
         <div>
           {reasons.length > 0 && <Reasons key={view.name} facts={{ ...facts, reasons }} />}
+          {database &&
+            databaseSections(database).map((each) => <Section key={each.title} section={each} />)}
           {view.leader !== null && <Section section={logFacts(view.leader, facts.atMs)} />}
           <Section section={happened(view.name, facts.atMs)} />
         </div>

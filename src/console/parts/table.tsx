@@ -50,9 +50,10 @@ export function Table({ table, page, wanted = '' }: TableProperties): JSX.Elemen
 export function Cell({ cell, page }: { cell: CellFacts; page: string }): JSX.Element {
   if (typeof cell === 'string') return <>{cell}</>
   if ('share' in cell) return <Gauge {...cell} />
-  const { text, about, isWrong } = cell
+  const { text, about, isWrong, wraps } = cell
   if (about !== undefined) return <a href={`#/${page}/${encodeURIComponent(about)}`}>{text}</a>
-  return <span class={isWrong ? 'bad' : ''}>{isWrong ? `✕ ${text}` : text}</span>
+  const classes = `${isWrong ? 'bad' : ''} ${wraps ? 'wraps' : ''}`.trim()
+  return <span class={classes}>{isWrong ? `✕ ${text}` : text}</span>
 }
 
 const Gauge = ({ share, text }: GaugeFacts): JSX.Element => (

@@ -1,5 +1,5 @@
 import type { Execution } from '../../apply/execution.js'
-import { timeCall } from '../../apply/slow-calls.js'
+import { timeCall } from '../../apply/call-table.js'
 import type { CommittedEntry } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
 import { encodeFailure, encodeRejection, encodeResult } from '../codec/replies.js'
@@ -16,7 +16,7 @@ import type { SqlDatabase } from '../sqlite/database-types.js'
 import { EntryContext } from '../state/command-context.js'
 import { Effects } from '../state/effects.js'
 import type { MachineParts } from '../state/machine-parts.js'
-import { fenceRefusal, synchronous } from '../state/run-handler.js'
+import { fenceRefusal, noteRejection, scriptName, synchronous } from '../state/run-handler.js'
 import { StorageFault } from '../storage/storage.js'
 import { runScript } from './script.js'
 import { StatementContext, WriteRecorder } from './write-recorder.js'
@@ -129,7 +129,7 @@ export class DatabaseExecution implements Execution {
   }
 
   #script(request: ScriptRequest, proposal: CommittedEntry): Uint8Array {
-    const name = 'clustor sql'
+    const name = scriptName
     const key = { key: request.key, digest: digestOfCall(Buffer.from(request.sql)) }
     const reply = this.#knownReply(name, key)
     if (reply !== null) return this.#answer(name, reply, proposal)
@@ -150,7 +150,8 @@ export class DatabaseExecution implements Execution {
   }
 
   #record(call: Call, proposal: CommittedEntry): Uint8Array {
-    const outcome = timeCall(this.#machine, 'command', call.name, () =>
+    const kind = call.marks?.fired === undefined ? 'command' : 'timer'
+    const outcome = timeCall(this.#machine, kind, call.name, () =>
       this.#runThroughFaults(call, proposal),
     )
     const { key, fired, timers = [] } = outcome.effects ?? {}
@@ -263,6 +264,7 @@ export class DatabaseExecution implements Execution {
       }
     } catch (error) {
       if (error instanceof StorageFault) throw error
+      noteRejection(call.name, error)
       if (observer.writes.length > 0) {
         this.isOver ||= hasNoUndo
         this.#host.savepointsLeft = savepointsAfterFailure

@@ -1,4 +1,4 @@
-import { timeCall } from '../../apply/slow-calls.js'
+import { noteCallError, timeCall } from '../../apply/call-table.js'
 import type { CommittedEntry } from '../../apply/state-machine.js'
 import { ClustorError, messageOf } from '../../base/errors.js'
 import { encodeFailure, encodeResult } from '../codec/replies.js'
@@ -78,6 +78,7 @@ export class SqlApplier implements CallApplier {
       return runTask(this.#machine.state, task, entry)
     } catch (error) {
       assertDeterministic(error)
+      noteCallError(error)
       if (error instanceof ClustorError) return encodeFailure(error.code, error.message)
       if (task.op !== 'migrate') return encodeFailure('ERR_REJECTED', messageOf(error))
       return encodeFailure(

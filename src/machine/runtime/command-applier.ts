@@ -1,4 +1,4 @@
-import { timeCall } from '../../apply/slow-calls.js'
+import { timeCall } from '../../apply/call-table.js'
 import type { CommittedEntry } from '../../apply/state-machine.js'
 import { invariant } from '../../base/invariant.js'
 import { encodeFailure, encodeResult } from '../codec/replies.js'
@@ -41,11 +41,14 @@ export class CommandApplier implements CallApplier {
   #call(entry: CommandEntry, committed: CommittedEntry, rejection?: Error): Uint8Array {
     const { key, tokens } = entry
     if (key === null)
-      return this.#refusal(entry, committed) ?? this.#run(entry, committed, rejection)
+      return this.#refusal(entry, committed) ?? this.#run('command', entry, committed, rejection)
     const keyed = { key, call: callBytes(tokens), keysMax: this.#machine.activation.keysMax }
     const reply = this.#machine.metadata.keys.once(keyed, () => {
       const refusal = this.#refusal(entry, committed)
-      return { reply: refusal ?? this.#run(entry, committed, rejection), hasRun: refusal === null }
+      return {
+        reply: refusal ?? this.#run('command', entry, committed, rejection),
+        hasRun: refusal === null,
+      }
     })
     return reply ?? keyReused(entry.name)
   }
@@ -54,7 +57,10 @@ export class CommandApplier implements CallApplier {
     const { timers, nowMs } = this.#machine.metadata
     const call = timers.take(timer, nowMs)
     if (call === null) return encodeResult(null)
-    return this.#refusal({ ...call, fence: 0 }, committed) ?? this.#run(call, committed, rejection)
+    return (
+      this.#refusal({ ...call, fence: 0 }, committed) ??
+      this.#run('timer', call, committed, rejection)
+    )
   }
 
   #refusal(call: Pick<CommandCall, 'name' | 'fence'>, entry: CommittedEntry): Uint8Array | null {
@@ -64,6 +70,7 @@ export class CommandApplier implements CallApplier {
   }
 
   #run(
+    kind: 'command' | 'timer',
     { name, input }: Pick<CommandCall, 'name' | 'input'>,
     entry: CommittedEntry,
     rejection?: Error,
@@ -75,7 +82,7 @@ export class CommandApplier implements CallApplier {
       rejection === undefined ? this.#running?.commands.get(name) : throwing(rejection)
     if (handler !== undefined) {
       const call = { name, handler, input }
-      return timeCall(machine, 'command', name, () => runCommand(machine.state, call, entry))
+      return timeCall(machine, kind, name, () => runCommand(machine.state, call, entry))
     }
     throw new Error(
       `the log holds the command ${name}, which this node's definition of version ${machine.activation.version} lacks; deploy a definition that has it`,

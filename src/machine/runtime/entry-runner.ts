@@ -1,6 +1,6 @@
 import type { PackedEntries, PackedResults } from '../../apply/packed-batch.js'
 import { ApplyDeferred } from '../../apply/packed-methods.js'
-import { timeCall } from '../../apply/slow-calls.js'
+import { timeCall } from '../../apply/call-table.js'
 import type { CommittedEntry } from '../../apply/state-machine.js'
 import { messageOf } from '../../base/errors.js'
 import { encodeFailure, encodeResult } from '../codec/replies.js'

@@ -4,7 +4,7 @@ import type { PackedEntries, PackedResults } from '../../apply/packed-batch.js'
 import { applyAsPacked, ApplyPaused, definePackedMethods } from '../../apply/packed-methods.js'
 import { pinState } from '../../apply/pinned-state.js'
 import type { PinnedState } from '../../apply/pinned-state.js'
-import { timeCall } from '../../apply/slow-calls.js'
+import { timeCall } from '../../apply/call-table.js'
 import {
   describeMachine,
   isProposingRepair,

@@ -1,3 +1,4 @@
+import { noteStatement, statementStartMs } from '../../apply/call-table.js'
 import { messageOf } from '../../base/errors.js'
 import { isBytes } from '../../base/values.js'
 import { newestRules } from '../storage/rules.js'
@@ -142,6 +143,7 @@ export class GuardedDatabase implements StatementRunner {
     given: readonly unknown[],
   ): unknown {
     const use = this.#current()
+    const startMs = statementStartMs()
     try {
       if (use.migration !== null) for (const each of statement.parsed) use.migration.check(each)
       if (statement.isWrite || method === 'run') this.#bufferIterators(use)
@@ -159,6 +161,7 @@ export class GuardedDatabase implements StatementRunner {
     } catch (error) {
       throw classified(use, error)
     } finally {
+      noteStatement(statement.sql, startMs)
       // Recording a write may compile statements, and so refresh the writer's state too early.
       if (statement.changesSchema || statement.changesStatistics) this.#writer?.invalidate()
     }
@@ -193,7 +196,9 @@ export class GuardedDatabase implements StatementRunner {
       changesSchema: isSchemaChange(statement),
       changesStatistics: isStatisticsChange(statement),
     })
+    const startMs = statementStartMs()
     this.#connection.exec(statement.text)
+    noteStatement(statement.text, startMs)
   }
 
   #beforeRun(use: Use, { parsed, changesSchema, changesStatistics }: StatementKind): void {
@@ -217,7 +222,7 @@ export class GuardedDatabase implements StatementRunner {
     given: readonly unknown[],
   ): unknown {
     if (statement.control !== null) return this.#control(statement.control, method)
-    if (method === 'iterate') return this.#rows(statement.unshared(mode), mode, given)
+    if (method === 'iterate') return this.#rows(statement, mode, given)
     const prepared = statement.shared(mode)
     if (method === 'get') return plainRow(prepared.get(...given), mode)
     if (method === 'all') return prepared.all(...given).map((row) => plainRow(row, mode))
@@ -284,16 +289,20 @@ export class GuardedDatabase implements StatementRunner {
   }
 
   #rows(
-    statement: DriverStatement,
+    compiled: CompiledStatement,
     mode: RowMode,
     given: readonly unknown[],
   ): IterableIterator<unknown> {
+    const statement = compiled.unshared(mode)
+    let durationMs = 0
     const source = { rows: statement.iterate(...given)[Symbol.iterator](), statement }
     const iterators = (this.#current().iterators ??= new Set()).add(source)
     const rows: IterableIterator<unknown> = {
       [Symbol.iterator]: () => rows,
       next: () => {
+        const startMs = statementStartMs()
         const next = this.#guard(() => source.rows.next())
+        durationMs = noteStatement(compiled.sql, startMs, durationMs)
         if (next.done === true) iterators.delete(source)
         return next.done === true ? finished : { done: false, value: plainRow(next.value, mode) }
       },

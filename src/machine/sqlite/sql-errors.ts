@@ -1,5 +1,5 @@
 /** What an error of SQLite means for a replica, for both drivers. */
-import { messageOf } from '../../base/errors.js'
+import { isError, messageOf } from '../../base/errors.js'
 import { databaseFailed, StorageFault } from '../storage/storage.js'
 import type { FaultKind } from '../storage/storage.js'
 
@@ -45,6 +45,22 @@ export function failedOutcome(error: unknown): number | null {
   const [, primary] = /^SQLITE_([A-Z]+)/.exec(String(code)) ?? []
   return primary === undefined ? null : -(resultCodes.find(([name]) => name === primary)?.[1] ?? 1)
 }
+
+/** The message of an error of SQLite other than a constraint violation, also if a library has wrapped it. Null for any other. */
+export function sqlDefectOf(error: unknown): string | null {
+  for (
+    let each = error, depth = 0;
+    isError(each) && depth < causesMax;
+    each = each.cause, depth++
+  ) {
+    const outcome = failedOutcome(each)
+    if (outcome !== null) return outcome === constraintOutcome ? null : each.message
+  }
+  return null
+}
+
+const causesMax = 8
+const constraintOutcome = -19
 
 const unsupportedPattern =
   /^(no such (function|module|collation sequence|tokenizer)|unknown function|wrong number of arguments to function|unrecognized token|near ".*": syntax error)/

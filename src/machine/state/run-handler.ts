@@ -1,4 +1,5 @@
 /** Runs the user's commands and queries, and turns what they return or throw into replies. */
+import { noteCallError } from '../../apply/call-table.js'
 import { isThenable } from '../../apply/machine-output.js'
 import type { CommittedEntry } from '../../apply/state-machine.js'
 import { ClustorError, isError, messageOf } from '../../base/errors.js'
@@ -14,6 +15,7 @@ import { withoutSharing } from '../codec/value-writer.js'
 import type { CommandCall } from '../entries/entries.js'
 import { isDatabase } from '../metadata/machine-code.js'
 import type { Handler } from '../metadata/machine-code.js'
+import { sqlDefectOf } from '../sqlite/sql-errors.js'
 import { StorageFault } from '../storage/storage.js'
 import { EntryContext } from './command-context.js'
 import { Effects } from './effects.js'
@@ -41,6 +43,7 @@ export function runQuery(state: MachineState, { name, handler, input }: Call): U
     try {
       return encodeResult(synchronous(result))
     } catch (error) {
+      noteCallError(error)
       const code = error instanceof RangeError ? 'ERR_TOO_LARGE' : 'ERR_INVALID_RETURN_VALUE'
       return encodeFailure(code, `query ${name}: ${messageOf(error)}`)
     }
@@ -51,6 +54,7 @@ export function runQuery(state: MachineState, { name, handler, input }: Call): U
     const isGuarded = state.metadata.activation.storage !== undefined
     return isGuarded ? state.store.read(answer) : answer(state.memory.state)
   } catch (error) {
+    noteRejection(name, error)
     if (!(error instanceof StorageFault))
       return encodeRejection(error, isDatabase(state.metadata.activation) ? 'stack' : 'causes')
     const message = `this replica cannot run the query ${name}: ${error.message}`
@@ -81,6 +85,7 @@ function runTransaction(state: MachineState, call: Call, entry: CommittedEntry):
     reply = store.write(run, { context, fingerprint, rules: metadata.rules })
   } catch (error) {
     assertDeterministic(error)
+    noteRejection(call.name, error)
     metadata.results.add(rejectedFingerprint)
     return rejection ?? encodeRejection(error)
   }
@@ -96,6 +101,7 @@ function runInPlace(state: MachineState, call: Call, entry: CommittedEntry): Uin
   try {
     result = call.handler(state.memory.state, call.input, context)
   } catch (error) {
+    noteCallError(error)
     return rejectionOf(error)
   }
   try {
@@ -103,6 +109,14 @@ function runInPlace(state: MachineState, call: Call, entry: CommittedEntry): Uin
   } catch (error) {
     return encodeFailure('ERR_RESULT_GONE', `${call.name} was applied, but ${messageOf(error)}`)
   }
+}
+
+/** The name under which the statements of an administrator run. */
+export const scriptName = 'clustor sql'
+
+/** Counts a failure in the table of calls. A mistake in an administrator's statement is no defect of the program. */
+export function noteRejection(name: string, error: unknown): void {
+  noteCallError(error, name === scriptName ? null : sqlDefectOf(error))
 }
 
 function rejectionOf(error: unknown, detail?: 'causes'): Uint8Array {

@@ -12,7 +12,7 @@ import type { Options } from '../../config/options.js'
 import type { TimeCount } from '../../native/log-stats.js'
 import type { ClusterAdministration } from '../../control-plane/administration.js'
 import type { FeedViews } from '../../control-plane/feeds.js'
-import type { Partition } from '../../replica/replica.js'
+import type { Partition, Replica } from '../../replica/replica.js'
 import type { Samples } from '../../telemetry/metrics.js'
 import { Explanations } from '../../telemetry/explanations.js'
 import type { Reason } from '../../telemetry/explanations.js'
@@ -38,6 +38,7 @@ import { factsOf } from './facts.js'
 import type { Finding } from '../replicas/findings.js'
 import type { NodeRepairs } from '../replicas/repairs.js'
 import { replicaOperations } from '../partitions/client-service.js'
+import { callsOf, machineDetails, machineSamples } from './machine-facts.js'
 import { BusiestPartitions, nodeSamples } from './node-metrics.js'
 import { findUnsafeMounts } from './mounts.js'
 import { partitionMoves } from './partition-moves.js'
@@ -75,6 +76,8 @@ export interface NodeView
   /** See CatchUp.settle. */
   settle(): Promise<void>
   partition(name: string): Partition | undefined
+  /** The running replica of a partition. */
+  replica(name: string): Replica | undefined
   /** Why the members of a partition that this node leads are not as wanted yet; null when they are. */
   whyNotSettled(partition: string): string | null
   administration(): ClusterAdministration
@@ -145,6 +148,7 @@ export class Administration {
       knownGates: view.members.knownGates,
       partitions: () => this.#status().partitions,
       recentOf: (partition) => this.#view.writes.recentOf(partition),
+      detailsOf: (partition) => machineDetails(view.replica(partition)),
       reasons: () => this.why.reasons(),
       work: () => this.operations.list(),
       wanted: () => view.wanted(),
@@ -322,6 +326,7 @@ export class Administration {
         control,
         this.#lags,
       ),
+      calls: this.#replicasOf(status.partitions).flatMap(callsOf),
       syncMs: this.#syncs.medianMs,
       ...standing,
       readGate: this.#view.options.readGate,
@@ -336,6 +341,10 @@ export class Administration {
       certificateMs: this.#certificateMs(),
       ...(this.#credentials && { certificate: certificateFactsOf(this.#credentials, node) }),
     }
+  }
+
+  #replicasOf(statuses: NodeStatus['partitions']): Replica[] {
+    return statuses.flatMap(({ partition }) => this.#view.replica(partition) ?? [])
   }
 
   /** Every node holds a copy of the control plane, which is as old as its last word from the leader. */
@@ -364,7 +373,12 @@ export class Administration {
       syncTimes: this.#view.syncTimes(),
       shown,
     })
-    return { ...gauges, ...watchedSamples(facts, shown), ...this.#view.writes.samples() }
+    return {
+      ...gauges,
+      ...machineSamples(this.#replicasOf(shown)),
+      ...watchedSamples(facts, shown),
+      ...this.#view.writes.samples(),
+    }
   }
 
   #subject(registry: MetricsRegistry): AdminSubject {

@@ -18,7 +18,14 @@ import type { RecentWrites } from '../../telemetry/recent-writes.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import { clusterProblems, reasonFactsOf } from './cluster-reasons.js'
 import { clusterWork } from './cluster-work.js'
-import { PartitionReporter, encodeReport, pauseMsMax, reportBytesMax } from './node-report.js'
+import type { MachineDetails } from './machine-facts.js'
+import {
+  PartitionReporter,
+  encodeReport,
+  pauseMsMax,
+  reportBytesMax,
+  withDetails,
+} from './node-report.js'
 import type { Report } from './node-report.js'
 import { ReportExchange } from './report-exchange.js'
 import type { ReportPorts, ReportingPeer } from './report-exchange.js'
@@ -34,6 +41,7 @@ export interface ClusterWatchPorts extends ReportPorts {
   readonly knownGates: readonly string[]
   partitions(): readonly PartitionStatus[]
   recentOf(partition: string): RecentWrites | undefined
+  detailsOf(partition: string): MachineDetails
   reasons(): Promise<readonly Reason[]>
   /** What is under way here. */
   work(): Promise<readonly Operation[]>
@@ -173,7 +181,7 @@ export class ClusterWatch {
       version: packageVersion,
       gates: knownGates,
       diskFree: space && freeShareOf(space),
-      partitions: shown,
+      partitions: withDetails(shown, (partition) => this.#ports.detailsOf(partition)),
       partitionsLeftOut: statuses.length - shown.length,
       leads: statuses.filter(({ role }) => role === 'leader').length,
       ...(listed && { zone: listed.zone, state: listed.state }),

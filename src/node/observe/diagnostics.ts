@@ -3,6 +3,7 @@ import os from 'node:os'
 import type { Options } from '../../config/options.js'
 import type { Reason } from '../../telemetry/explanations.js'
 import type { HealthReport } from '../../telemetry/health.js'
+import { withoutQuotedErrors } from '../../telemetry/node-record.js'
 import { packageVersion } from '../../telemetry/package-version.js'
 import type { MetricsRegistry } from '../../telemetry/registry.js'
 import type { NodeStatus } from '../../replica/node-status.js'
@@ -43,7 +44,7 @@ export async function diagnose(node: DiagnosticPorts): Promise<Readonly<Record<s
     },
     options: node.options,
     status: plainNodeStatus(node.status()),
-    reasons,
+    reasons: reasons.map(withoutQuotedErrors),
     health,
     metrics,
   }

@@ -4,6 +4,7 @@ import type { PartitionStatus } from '../../replica/partition-status.js'
 import type { Reason } from '../../telemetry/explanations.js'
 import type { RecentWrites } from '../../telemetry/recent-writes.js'
 import type { Operation } from '../../telemetry/running-work.js'
+import type { MachineDetails } from './machine-facts.js'
 
 /** What a node says of itself, with what it finds wrong. */
 export interface Report {
@@ -19,6 +20,7 @@ export interface Report {
 const partitionsMax = 50
 /** An answer of a call has at most 60 KiB. */
 export const reportBytesMax = 58 * 1024
+const detailBytesMax = 20 * 1024
 /** What was seen before a longer pause between two looks says nothing about now. */
 export const pauseMsMax = 5_000
 /** Consoles on two nodes may look within a moment of each other, which is too short for a rate. */
@@ -47,6 +49,20 @@ export class PartitionReporter {
       .slice(0, partitionsMax)
       .map((each) => partitionFacts(each.status, each, this.#recentOf(each.status.partition)))
   }
+}
+
+/** Adds calls and tables to the first partitions, for as long as they take less than their share of a report. */
+export function withDetails(
+  partitions: readonly PartitionFacts[],
+  detailsOf: (partition: string) => MachineDetails,
+): PartitionFacts[] {
+  let bytesLeft = detailBytesMax
+  return partitions.map((facts) => {
+    if (bytesLeft <= 0) return facts
+    const details = detailsOf(facts.partition)
+    bytesLeft -= Buffer.byteLength(JSON.stringify(details))
+    return bytesLeft > 0 ? { ...facts, ...details } : facts
+  })
 }
 
 /** Lists are cut until the report fits: one that is too long would make its node look dead. */

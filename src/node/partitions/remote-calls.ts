@@ -9,7 +9,7 @@ import type { LocalRead } from '../../replica/read-gate.js'
 import type { ReadBatch } from '../../replica/reader.js'
 import type { Replies } from '../../transport/wire/client-service.js'
 import { isParked } from '../../apply/parked-polls.js'
-import { timeCall } from '../../apply/slow-calls.js'
+import { timeCall } from '../../apply/call-table.js'
 import { typedKind } from '../../machine/entries/entries.js'
 
 const noBytes = new Uint8Array(0)

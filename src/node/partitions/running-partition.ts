@@ -1,6 +1,7 @@
 /** Starts and stops the state machine and the replica on an open log. */
 import path from 'node:path'
 
+import { callTableOf } from '../../apply/call-table.js'
 import type { MachineFactory, StateMachine } from '../../apply/state-machine.js'
 import type { ClustorError } from '../../base/errors.js'
 import type { LogIndex } from '../../base/ids.js'
@@ -20,7 +21,6 @@ import { closeMachine, trackClose } from './close-machine.js'
 import { createReplica } from './create-replica.js'
 import type { ReplicaHost } from './create-replica.js'
 import { attachKeyValue } from './key-value-host.js'
-import { onSlowCall } from '../../apply/slow-calls.js'
 
 /** How to open a partition. */
 export interface OpenPartitionOptions<Machine extends StateMachine> extends Partial<
@@ -66,9 +66,10 @@ export async function startPartition(
     const directory = await machineDirectory(path.join(ports.config.dataDir, name))
     machine = await options.stateMachine({ partition: name, directory })
     trackClose(machine)
-    onSlowCall(machine, (call) =>
-      ports.recentEvents.add({ kind: 'slow-call', partition: name, ...call }),
-    )
+    const calls = callTableOf(machine)
+    calls.partition = name
+    calls.onSlowCall = (call) =>
+      ports.recentEvents.add({ kind: 'slow-call', partition: name, ...call })
     const restored = await restoreNewest(machine, storage)
     const barrier = await WriteBarrier.open(path.join(ports.config.dataDir, name), () =>
       wantedVoterCount(ports, name),

@@ -1,3 +1,4 @@
+import { timeCall } from '../../apply/call-table.js'
 import { pinState } from '../../apply/pinned-state.js'
 import type { PinnedState } from '../../apply/pinned-state.js'
 import { ClustorError } from '../../base/errors.js'
@@ -20,7 +21,7 @@ import type { FileHistory } from '../../machine/migrations/import-history.js'
 import type { MigrationTask } from '../../machine/migrations/migration.js'
 import { compareWithHistory } from '../../machine/migrations/plan.js'
 import { decodeReply, encodeResult } from '../../machine/codec/replies.js'
-import { runQuery } from '../../machine/state/run-handler.js'
+import { runQuery, scriptName } from '../../machine/state/run-handler.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import type { Rules } from '../../machine/storage/rules.js'
 import type { Replica } from '../../replica/replica.js'
@@ -62,11 +63,13 @@ export class SqlService {
     const propose = (task: TaskEntry['task']): Promise<Uint8Array> => this.#propose(machine, task)
     switch (step) {
       case 'read':
-        return runQuery(machine.state, {
-          name: 'sql',
-          handler: runScript as Handler,
-          input: sqlOf(request),
-        })
+        return timeCall(machine, 'query', scriptName, () =>
+          runQuery(machine.state, {
+            name: scriptName,
+            handler: runScript as Handler,
+            input: sqlOf(request),
+          }),
+        )
       case 'write':
         if (machine.metadata.database.isImporting) throw importInProgressError()
         return propose({ op: 'script', sql: sqlOf(request), key: id() })

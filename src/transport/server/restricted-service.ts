@@ -1,3 +1,4 @@
+import { withoutValues } from '../../base/sql-values.js'
 import type { Caller } from '../../security/identity.js'
 import { mayDo, parseIdentity, sessionOwnerOf } from '../../security/identity.js'
 import { forbidden } from '../../security/call-guard.js'
@@ -29,7 +30,9 @@ export function restrictTo(caller: Caller, service: ClientService): RestrictedSe
           operation === 'snapshots' ? 'observer' : operation === 'sql' ? 'admin' : 'operator'
         // The rows of an import and the text of a migration are in the partition's log.
         const { data: _data, ...audited } = others
-        const given = { ...audited, partition: name }
+        const { sql } = audited
+        const text = typeof sql === 'string' && { sql: withoutValues(sql) }
+        const given = { ...audited, ...text, partition: name }
         await service.guard.pass(caller, { call: operation, needed, arguments: given })
         return partition.operate({ operation, ...others })
       }

@@ -1,0 +1,104 @@
+/** What the state machines of a node report about their calls, timers and databases. */
+import { statSync } from 'node:fs'
+import path from 'node:path'
+
+import { callTableOf } from '../../apply/call-table.js'
+import type { DatabaseFacts, PartitionFacts } from '../../console/facts.js'
+import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
+import type { ReadonlySqlDatabase } from '../../machine/sqlite/database-types.js'
+import type { Replica } from '../../replica/replica.js'
+import type { CallFacts } from '../../telemetry/facts.js'
+import type { Sample, Samples } from '../../telemetry/metrics.js'
+import { typedMachineOf } from '../partitions/typed-replica.js'
+
+export type MachineDetails = Pick<PartitionFacts, 'calls' | 'database'>
+
+const databaseFiles = ['state.db', 'state.db-wal', 'state.db-journal']
+const shownMax = { calls: 20, tables: 40, migrations: 10 }
+const tablesSql = `
+  SELECT name, ncol AS columns, (SELECT count(*) FROM pragma_index_list(list.name)) AS indexes
+  FROM pragma_table_list AS list
+  WHERE schema = 'main' AND type IN ('table', 'virtual') AND name NOT GLOB 'sqlite_*' AND name NOT GLOB '[_]clustor*'
+  ORDER BY name`
+
+export function callsOf(replica: Replica): CallFacts[] {
+  const summaries = callTableOf(replica.readLocal((machine) => machine).value).summaries()
+  return summaries.map((summary) => ({ partition: replica.name, ...summary }))
+}
+
+export function machineSamples(replicas: readonly Replica[]): Samples {
+  const calls = replicas.flatMap(callsOf)
+  const ofCalls = (valueOf: (call: CallFacts) => number): Sample[] =>
+    calls.map((call) => {
+      const { partition, kind, name } = call
+      return { labels: { partition, kind, name }, value: valueOf(call) }
+    })
+  const typed = replicas.flatMap((replica) => {
+    const machine = typedMachineOf(replica)
+    return machine === undefined ? [] : { partition: replica.name, machine }
+  })
+  return {
+    clustor_calls_total: ofCalls(({ count }) => count),
+    clustor_call_errors_total: ofCalls(({ errorCount }) => errorCount),
+    clustor_call_time_ms_total: ofCalls(({ totalMs }) => totalMs),
+    clustor_timers_pending: typed.map(({ partition, machine }) => ({
+      labels: { partition },
+      value: timerCountOf(machine),
+    })),
+    clustor_database_file_bytes: typed.flatMap(({ partition, machine }) =>
+      filesOf(machine).map(({ file, bytes }) => ({ labels: { partition, file }, value: bytes })),
+    ),
+  }
+}
+
+/** What the console shows of a typed machine. Only the leader describes the database. */
+export function machineDetails(replica: Replica | undefined): MachineDetails {
+  const machine = typedMachineOf(replica)
+  if (replica === undefined || machine === undefined) return {}
+  const calls = callTableOf(machine)
+    .summaries()
+    .slice(0, shownMax.calls)
+    .map(({ recentShare: _share, fault, ...call }) => ({ ...call, fault: fault?.message ?? null }))
+  const isDescribed = replica.activity.leads && machine.state.isOnDisk
+  return { calls, ...(isDescribed && { database: databaseOf(machine) }) }
+}
+
+function databaseOf(machine: TypedMachine): DatabaseFacts {
+  const migrations = [...machine.metadata.migrations.records.keys()]
+  const tables = tablesOf(machine)
+  return {
+    bytes: filesOf(machine).reduce((sum, { bytes }) => sum + bytes, 0),
+    timerCount: timerCountOf(machine),
+    tables: tables.slice(0, shownMax.tables),
+    tableCount: tables.length,
+    migrations: migrations.slice(-shownMax.migrations),
+    migrationCount: migrations.length,
+  }
+}
+
+function tablesOf({ state }: TypedMachine): DatabaseFacts['tables'] {
+  try {
+    const rows = state.disk.read((database) =>
+      (database as ReadonlySqlDatabase).prepare<DatabaseFacts['tables'][number]>(tablesSql).all(),
+    )
+    // The user's connection may read integers as BigInts.
+    return rows.map(({ name, columns, indexes }) => ({
+      name,
+      columns: Number(String(columns)),
+      indexes: Number(String(indexes)),
+    }))
+  } catch {
+    // A database that is damaged or being replaced has a reason of its own, and the report must still be sent.
+    return []
+  }
+}
+
+const timerCountOf = ({ metadata }: TypedMachine): number => metadata.timers.table.records.size
+
+function filesOf({ state, context }: TypedMachine): { file: string; bytes: number }[] {
+  if (!state.isOnDisk || context === undefined) return []
+  return databaseFiles.flatMap((file) => {
+    const stats = statSync(path.join(context.directory, file), { throwIfNoEntry: false })
+    return stats === undefined ? [] : { file, bytes: stats.size }
+  })
+}
