@@ -86,8 +86,7 @@ export class Database implements ExecutionHost {
   }
 
   execute(): Execution {
-    const { transaction } = this.#machine.state
-    if (transaction?.isLost === true) transaction.tryFlush()
+    this.#machine.state.tryRefresh()
     return new DatabaseExecution(this.#machine, this)
   }
 }

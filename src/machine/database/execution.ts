@@ -74,7 +74,7 @@ export class DatabaseExecution implements Execution {
   }
 
   run(proposal: CommittedEntry, bytesMax: number): Uint8Array {
-    if (this.#machine.state.transaction?.isLost === true) {
+    if (this.#machine.state.isStale) {
       this.#host.noteFault()
       throw new ClustorError('ERR_UNAVAILABLE', 'the leader cannot write to its database')
     }
@@ -102,8 +102,8 @@ export class DatabaseExecution implements Execution {
     this.#host.noteDuration(performance.now() - this.#startMs)
   }
 
-  #close(hasFault = false): void {
-    if (this.#isOpen) this.#machine.state.transaction?.endTrial(hasFault)
+  #close(): void {
+    if (this.#isOpen) this.#machine.state.disk.rollback()
     this.#isOpen = false
   }
 
@@ -203,7 +203,7 @@ export class DatabaseExecution implements Execution {
         return this.#runWithinSizeLimit(call, proposal)
       } catch (cause) {
         if (!(cause instanceof StorageFault) || cause.kind === 'failure') throw cause
-        this.#close(true)
+        this.#close()
         this.isOver = true
         if (cause.kind === 'ids-exhausted')
           return failed(call, encodeRejection(new RangeError(cause.message)))
@@ -221,10 +221,10 @@ export class DatabaseExecution implements Execution {
 
   /** A call that is refused for its size leaves no entry, so its idempotency key or its timer can be used again. */
   #runWithinSizeLimit(call: Call, proposal: CommittedEntry): Outcome {
-    const { disk, transaction } = this.#machine.state
+    const { disk } = this.#machine.state
     if (!this.#isOpen) {
       this.#isOpen = true
-      transaction?.beginTrial()
+      disk.begin()
     }
     if (disk.bytesMax === Infinity) return this.#run(call, proposal)
     const bytesMax = Math.max(disk.bytesMax, disk.size().bytes)

@@ -6,7 +6,6 @@ import type { RecordedCall, TaskEntry } from '../entries/recorded-entry.js'
 import type { CallApplier, CallEntry } from '../state/call-applier.js'
 import type { MachineParts } from '../state/machine-parts.js'
 import { assertDeterministic } from '../state/run-handler.js'
-import { alone } from '../storage/shared-transaction.js'
 import { notDeployedReply } from './execution.js'
 import { replayCall } from './replay.js'
 import { runTask } from './tasks.js'
@@ -55,7 +54,7 @@ export class SqlApplier implements CallApplier {
       machine.state.batch(() => {
         // The task may have succeeded on the leader, whose later calls this replica must not skip.
         machine.metadata.database.lastIndex = entry.index
-        return alone(entry)
+        return entry.index
       })
     }
     // A migration that failed without the imported tables gets another attempt.

@@ -8,8 +8,6 @@ import type { SqlDatabase } from '../sqlite/database-types.js'
 import { quoteName } from '../sqlite/sql-statements.js'
 import { EntryContext } from '../state/command-context.js'
 import type { MachineState } from '../state/machine-state.js'
-import { alone } from '../storage/shared-transaction.js'
-import type { AppliedBatch } from '../storage/shared-transaction.js'
 import { runMigration } from './run-migration.js'
 
 /** What a task does; null for nothing. */
@@ -29,12 +27,12 @@ export function runTask(state: MachineState, task: Task, entry: CommittedEntry):
   const scope = { context: new EntryContext(entry, nowMs, null), rules }
   const write = (): unknown =>
     state.disk.write((database) => plan.sql?.(database as SqlDatabase), scope)
-  const note = (): AppliedBatch => {
+  const note = (): number => {
     const { database, migrations } = state.metadata
     if (plan.resetsMigrations) for (const name of migrations.records.keys()) migrations.delete(name)
     for (const { name, checksum } of plan.applied ?? []) migrations.add(name, Buffer.from(checksum))
     Object.assign(database, plan.header, { lastIndex: entry.index })
-    return alone(entry)
+    return entry.index
   }
   // The rows of an import come table by table; the importer has checked their foreign keys.
   state.batch(note, (disk) =>

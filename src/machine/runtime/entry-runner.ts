@@ -16,7 +16,6 @@ import type { MachineParts } from '../state/machine-parts.js'
 import type { Migration } from '../state/migration.js'
 import { assertDeterministic, rejectedFingerprint } from '../state/run-handler.js'
 import { rulesOf } from '../storage/rules.js'
-import { alone } from '../storage/shared-transaction.js'
 import { StorageFault } from '../storage/storage.js'
 import { CommandApplier } from './command-applier.js'
 
@@ -39,13 +38,12 @@ export class EntryRunner {
     this.applier = new CommandApplier(machine, inactive, null)
   }
 
-  /** Applies the entries that have no result yet. @throws ApplyDeferred while the storage cannot take the next ones.
-   *  @param mayDefer lets a later batch commit them. */
-  apply(entries: PackedEntries, results: PackedResults, mayDefer: boolean): void {
+  /** Applies the entries that have no result yet. @throws ApplyDeferred while the storage cannot take the next ones. */
+  apply(entries: PackedEntries, results: PackedResults): void {
     for (let faultCount = 0; results.count < entries.count;) {
       const start = results.count
       try {
-        this.#applyTransaction(entries, results, mayDefer)
+        this.#applyTransaction(entries, results)
       } catch (error) {
         if (!(error instanceof StorageFault) || error.kind === 'failure') throw error
         if (error.kind === 'ids-exhausted')
@@ -59,7 +57,7 @@ export class EntryRunner {
   }
 
   /** Applies an activation or a task, or the entries up to the next one. */
-  #applyTransaction(entries: PackedEntries, results: PackedResults, mayDefer: boolean): void {
+  #applyTransaction(entries: PackedEntries, results: PackedResults): void {
     let committed = entries.at(results.count)
     let entry = this.#decode(committed)
     if (entry.kind === 'activation') {
@@ -67,31 +65,21 @@ export class EntryRunner {
       return
     }
     if (entry.kind === 'task') {
-      this.#machine.state.flush()
+      this.#machine.state.refresh()
       results.add(this.#applyEntry(entry, committed))
       return
     }
     this.#machine.state.batch(() => {
-      const applied: CommittedEntry[] = []
+      let lastIndex = 0
       while (entry.kind !== 'activation' && entry.kind !== 'task') {
         results.add(this.#applyEntry(entry, committed))
-        applied.push(committed)
+        lastIndex = committed.index
         if (results.count === entries.count) break
         committed = entries.at(results.count)
         entry = this.#decode(committed)
       }
-      const redo =
-        mayDefer && this.#rejections.size === 0 ? (): void => this.#redo(applied) : undefined
-      return { lastIndex: applied.at(-1)?.index ?? 0, count: applied.length, redo }
+      return lastIndex
     })
-  }
-
-  /** Each entry is decoded again, since a command may have changed its input. */
-  #redo(applied: readonly CommittedEntry[]): void {
-    for (const committed of applied) {
-      const entry = this.#decode(committed)
-      if (entry.kind !== 'activation') this.#applyEntry(entry, committed)
-    }
   }
 
   #decode({ payload }: CommittedEntry): AnyEntry {
@@ -118,7 +106,7 @@ export class EntryRunner {
   }
 
   #activate({ from, to }: ActivationChange, committed: CommittedEntry): Uint8Array {
-    this.#machine.state.flush()
+    this.#machine.state.refresh()
     this.#readStamp(committed)
     const before = this.#machine.activation.version
     const isDue =
@@ -127,7 +115,7 @@ export class EntryRunner {
     if (isDue && to.version > before) return this.#migrate(to, committed)
     this.#machine.state.batch(() => {
       if (isDue) this.#machine.metadata.activation = to
-      return alone(committed)
+      return committed.index
     })
     this.use(this.#machine.activation)
     return encodeResult(this.#machine.activation)
@@ -149,7 +137,7 @@ export class EntryRunner {
       this.#machine.state.batch(() => {
         // The next check finds a replica on which it has succeeded.
         this.#machine.metadata.results.add(rejectedFingerprint)
-        return alone(committed)
+        return committed.index
       })
       return encodeFailure('ERR_MIGRATION_FAILED', messageOf(error))
     }

@@ -1,7 +1,7 @@
 import { executeProposals } from '../../apply/execution.js'
 import type { Execution } from '../../apply/execution.js'
 import type { PackedEntries, PackedResults } from '../../apply/packed-batch.js'
-import { applyAsPacked, ApplyPaused, definePackedMethods } from '../../apply/packed-methods.js'
+import { applyAsPacked, definePackedMethods } from '../../apply/packed-methods.js'
 import { pinState } from '../../apply/pinned-state.js'
 import type { PinnedState } from '../../apply/pinned-state.js'
 import { timeCall } from '../../apply/call-table.js'
@@ -64,8 +64,6 @@ export class TypedMachine implements StateMachine {
   declare readonly durableIndex?: () => LogIndex
   /** Allows one last snapshot of an outvoted state. */
   isBeingSetAside = false
-  /** A sole voter commits its commands before it answers. After a kill, edited code would repeat them, with no peer to correct it. */
-  isSoleVoter = false
   /** Why this node's newest migration has not been applied. */
   migrationFailure: string | null = null
   /** The last migration that has run or was rejected since the machine was opened; 0 for none. */
@@ -78,12 +76,7 @@ export class TypedMachine implements StateMachine {
 
   static {
     definePackedMethods(this.prototype, {
-      apply: (machine, entries, results) => {
-        const pause = machine.state.isOnDisk ? machine.state.disk.pause : null
-        if (pause !== null) throw new ApplyPaused(pause)
-        const mayDefer = !machine.isSoleVoter || machine.database?.isActive === true
-        machine.#applyPacked(entries, results, mayDefer)
-      },
+      apply: (machine, entries, results) => machine.#applyPacked(entries, results),
       admit: (bytes, start, end, room) => room.bytesLeft > 0 && looksLikeCommand(bytes, start, end),
     })
   }
@@ -261,8 +254,8 @@ export class TypedMachine implements StateMachine {
     this.#limit.changed(index)
   }
 
-  #applyPacked(entries: PackedEntries, results: PackedResults, mayDefer = false): void {
-    this.#runner.apply(entries, results, mayDefer)
+  #applyPacked(entries: PackedEntries, results: PackedResults): void {
+    this.#runner.apply(entries, results)
     this.#announce(entries.indexAt(entries.count - 1) ?? 0)
   }
 
@@ -281,7 +274,7 @@ export class TypedMachine implements StateMachine {
 
   #answerEngine(query: EngineQuery | null): Uint8Array | Promise<Uint8Array> {
     this.#assertReadable()
-    if (this.state.transaction?.isLost === true) {
+    if (this.state.isStale) {
       throw new ClustorError('ERR_UNAVAILABLE', 'this replica cannot write to its database')
     }
     if (query?.kind === 'events') return encodeResult(this.metadata.events.page(query.after))

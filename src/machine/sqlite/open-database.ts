@@ -5,7 +5,6 @@ import type { RecordChange, TableName } from '../storage/records.js'
 import type { Rules } from '../storage/rules.js'
 import { StorageFault } from '../storage/storage.js'
 import type { LoggedWrite, SavedState, WriteScope } from '../storage/storage.js'
-import { backstopPages, Checkpointer, walBytesKept } from './checkpointer.js'
 import type { SqliteConnection } from './database-types.js'
 import { deferredKeyError, DeferredKeys } from './deferred-keys.js'
 import type { KeyMode } from './foreign-keys.js'
@@ -23,8 +22,8 @@ const setUp = `
   PRAGMA journal_mode = WAL;
   PRAGMA synchronous = NORMAL;
   PRAGMA fullfsync = ON;
-  PRAGMA journal_size_limit = ${walBytesKept};
-  PRAGMA wal_autocheckpoint = ${backstopPages};
+  PRAGMA journal_size_limit = ${32 * 1024 * 1024};
+  PRAGMA wal_autocheckpoint = 4000;
   PRAGMA foreign_keys = ON;
   PRAGMA trusted_schema = ON;
   BEGIN;
@@ -39,9 +38,6 @@ const statements = {
   savepoint: 'SAVEPOINT command',
   release: 'RELEASE command',
   undo: 'ROLLBACK TO command',
-  trial: 'SAVEPOINT trial',
-  undoTrial: 'ROLLBACK TO trial',
-  releaseTrial: 'RELEASE trial',
   // last_insert_rowid() and changes() belong to the connection, and would otherwise depend on when the node was started.
   reset: 'REPLACE INTO _clustor_header VALUES (0, NULL)',
   setHeader: 'REPLACE INTO _clustor_header VALUES (1, ?)',
@@ -56,8 +52,6 @@ const statements = {
 const defaultPageCountMax = 1_073_741_823
 /** A connection notices a new schema when it runs a statement, not when it prepares one. */
 const readSchema = 'SELECT count(*) FROM sqlite_schema'
-const roomMs = 200
-const groupRoomBytesMin = 256 * 1024 * 1024
 const roomBytesMin = 1024 * 1024
 
 type Statements = Record<keyof typeof statements, ReturnType<SqliteConnection['prepare']>>
@@ -73,8 +67,6 @@ export class OpenDatabase {
   readonly engine: string
   readonly bytesMax: number
   readonly #connections: SqliteConnection[] = []
-  /** Null for a database in memory. */
-  readonly checkpoints: Checkpointer | null = null
   readonly #directory: string
   readonly #writer: SqliteConnection
   readonly #reader: SqliteConnection
@@ -91,10 +83,9 @@ export class OpenDatabase {
   #hasReaderOldSchema = false
   /** Whether the committed schema has a virtual table; null until that is needed. */
   #hasVirtualTables: boolean | null = null
-  #room = { bytes: 0, untilMs: -Infinity }
 
   /** @throws what the driver throws; nothing stays open then. */
-  constructor(connect: (path: string) => SqliteConnection, file: string, descriptor: () => number) {
+  constructor(connect: (path: string) => SqliteConnection, file: string) {
     this.#directory = dirname(file)
     const open = (path: string): SqliteConnection => {
       const connection = connect(path)
@@ -113,8 +104,6 @@ export class OpenDatabase {
       // The first read opens the write-ahead log, which must be the writer's even if that is deleted later.
       reader.exec(readSchema)
       const prepared = Object.entries(statements).map(([name, sql]) => [name, writer.prepare(sql)])
-      if (file !== ':memory:')
-        this.checkpoints = new Checkpointer({ file, connect, writer, descriptor })
       this.#reader = reader
       this.#statements = Object.fromEntries(prepared) as Statements
       this.#commands = new GuardedDatabase(writer, state)
@@ -124,20 +113,6 @@ export class OpenDatabase {
       this.close()
       throw error
     }
-  }
-
-  /** On a disk that is nearly full, a late commit might fail, and queries would fail with it. */
-  get wantsCommit(): boolean {
-    const nowMs = performance.now()
-    if (nowMs > this.#room.untilMs)
-      this.#room = { bytes: this.#roomBytes(), untilMs: nowMs + roomMs }
-    return this.checkpoints?.isWaiting === true || this.#room.bytes < groupRoomBytesMin
-  }
-
-  savepoint(action: 'set' | 'undo'): void {
-    if (action === 'set') this.#statements.trial.run()
-    else for (const name of ['undoTrial', 'releaseTrial'] as const) this.#statements[name].run()
-    if (this.#commands.hasChangedSchema) this.#commands.forgetStatements()
   }
 
   load(): SavedState | null {
@@ -173,10 +148,8 @@ export class OpenDatabase {
         this.#setForTransaction('temp_store', 'MEMORY', this.#pragma('temp_store'))
         this.#setForTransaction('cache_spill', 'OFF', 'ON')
       }
-      this.#assertSynced()
       this.#deferredKeys.prepare()
       this.#statements.begin.run()
-      this.checkpoints?.transactionBegan()
     })
   }
 
@@ -249,7 +222,6 @@ export class OpenDatabase {
     this.#commands.hasChangedSchema = false
     this.#isWorkingInMemory = false
     this.#restorePragmas()
-    this.checkpoints?.transactionEnded({ hasCommitted: true })
   }
 
   rollback(): void {
@@ -261,12 +233,10 @@ export class OpenDatabase {
       // There is no transaction: none has begun, or SQLite has rolled it back after a failure of the disk.
     }
     this.#restorePragmas()
-    this.checkpoints?.transactionEnded({ hasCommitted: false })
   }
 
   /** A commit in the mode FULL syncs the write-ahead log, and with it all commits since the last checkpoint. */
   sync(header: Uint8Array): void {
-    this.#assertSynced()
     this.#writer.exec('PRAGMA synchronous = FULL')
     try {
       // SQLite skips a write that changes no byte, and then has nothing to sync.
@@ -280,7 +250,6 @@ export class OpenDatabase {
 
   /** Moves all commits into the main file. @returns false if a reader is in the way. */
   checkpoint(): boolean {
-    this.checkpoints?.stop()
     const row = this.#writer.prepare('PRAGMA wal_checkpoint(TRUNCATE)').get() as {
       busy: number | bigint
     }
@@ -306,7 +275,6 @@ export class OpenDatabase {
   }
 
   close(): void {
-    this.checkpoints?.close()
     for (const connection of this.#connections.splice(0)) connection.close()
   }
 
@@ -350,11 +318,6 @@ export class OpenDatabase {
   #mayHaveVirtualTables(): boolean {
     if (this.#commands.hasChangedSchema) return true
     return (this.#hasVirtualTables ??= this.#statements.virtualTable.get() !== undefined)
-  }
-
-  #assertSynced(): void {
-    const failure = this.checkpoints?.failure ?? null
-    if (failure !== null) throw failure
   }
 
   #roomBytes(): number {

@@ -93,18 +93,6 @@ class SqliteStore implements DiskStore {
     this.#own((database) => database.begin())
   }
 
-  get wantsCommit(): boolean {
-    return this.#open.wantsCommit
-  }
-
-  get pause(): Promise<void> | null {
-    return this.#database?.checkpoints?.pause ?? null
-  }
-
-  savepoint(action: 'set' | 'undo'): void {
-    this.#own((database) => database.savepoint(action))
-  }
-
   vacuum(): void {
     this.#own((database) => database.vacuum())
   }
@@ -255,9 +243,7 @@ class SqliteStore implements DiskStore {
 
   #reconnect(): void {
     this.#assertNotClosed()
-    this.#database = this.#namingDamage(
-      () => new OpenDatabase(this.#connect, this.#file, () => this.#openDescriptor()),
-    )
+    this.#database = this.#namingDamage(() => new OpenDatabase(this.#connect, this.#file))
     this.engine = this.#database.engine
     this.bytesMax = this.#database.bytesMax
     this.#inodes = inodesOf(this.#file)
@@ -265,8 +251,7 @@ class SqliteStore implements DiskStore {
   }
 
   #openDescriptor(): number {
-    // Windows syncs only a file that is open for writing.
-    return (this.#descriptor ??= openSync(this.#file, 'r+'))
+    return (this.#descriptor ??= openSync(this.#file, 'r'))
   }
 
   #assertNotClosed(): void {

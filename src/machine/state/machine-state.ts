@@ -15,8 +15,6 @@ import { emptyMetadata, MachineMetadata } from '../metadata/machine-metadata.js'
 import type { MetadataContents, MetadataHeader } from '../metadata/machine-metadata.js'
 import { tableNames } from '../storage/records.js'
 import type { RecordChange } from '../storage/records.js'
-import { SharedTransaction } from '../storage/shared-transaction.js'
-import type { AppliedBatch } from '../storage/shared-transaction.js'
 import type { DiskStore, Store } from '../storage/storage.js'
 import { metadataAfter, runMigration } from './migration.js'
 import type { Migration } from './migration.js'
@@ -38,8 +36,8 @@ export class MachineState {
   #metadata = this.#metadataOf(emptyMetadata)
   #savedIndex = 0
   #stateId = randomUUID()
-  /** Null if no version of the machine is stored on disk. */
-  readonly transaction: SharedTransaction | null
+  /** `rolled-back`: the metadata has changes that the disk does not have. */
+  #batch: 'none' | 'running' | 'rolled-back' = 'none'
 
   /** @throws ERR_SNAPSHOT_CORRUPT for a damaged database; what the driver throws. */
   constructor({ newest }: MachineCode, context: MachineContext | undefined) {
@@ -48,12 +46,6 @@ export class MachineState {
       throw new ClustorError('ERR_INVALID_ARGUMENT', message)
     }
     this.#disk = newest.openDisk?.(context?.directory ?? '') ?? null
-    const disk = this.#disk
-    const commit = (index: number): void => {
-      disk?.commit(headerOf(this.#metadata, index))
-      this.#savedIndex = index
-    }
-    this.transaction = disk && new SharedTransaction({ disk, commit, reload: () => this.#load() })
     try {
       this.#load()
     } catch (error) {
@@ -94,15 +86,45 @@ export class MachineState {
     return this.#metadata.activation.storage === 'sqlite' ? this.#disk : null
   }
 
-  /** Applies entries atomically. After a StorageFault, it can be repeated. */
-  batch(apply: () => AppliedBatch, begin?: (disk: DiskStore) => void): void {
-    if (this.isOnDisk) this.transaction?.run(apply, begin)
-    else apply()
+  /** Whether the metadata differs from what has been applied, because a batch was rolled back. */
+  get isStale(): boolean {
+    return this.#batch === 'rolled-back'
   }
 
-  /** See SharedTransaction.flush. */
-  flush(): void {
-    this.transaction?.flush()
+  /** Applies entries in one transaction. After a StorageFault, it can be repeated.
+   *  @param apply returns the index of its last entry. */
+  batch(apply: () => number, begin = (disk: DiskStore): void => disk.begin()): void {
+    const disk = this.#activeDisk
+    if (disk === null) {
+      apply()
+      return
+    }
+    try {
+      // First, so that waiting for a lock does not read the metadata each time.
+      begin(disk)
+      this.refresh()
+      this.#batch = 'running'
+      this.#commit(disk, apply())
+      this.#batch = 'none'
+    } catch (error) {
+      if (this.#batch === 'running') this.#batch = 'rolled-back'
+      disk.rollback()
+      throw error
+    }
+  }
+
+  /** Reads stale metadata from the disk again. @throws StorageFault */
+  refresh(): void {
+    if (this.isStale) this.#load()
+  }
+
+  /** Refreshes, and ignores a fault. The next batch or query gets the same fault, and reports it. */
+  tryRefresh(): void {
+    try {
+      this.refresh()
+    } catch {
+      // `isStale` stays true.
+    }
   }
 
   /** Makes the state of another version, in a transaction of its own. With the rule `isolatesMigrations`, nothing has changed if it throws. */
@@ -124,7 +146,7 @@ export class MachineState {
 
   /** Runs a migration of a state on disk, and rolls it back. */
   rehearse(migration: Migration): void {
-    this.flush()
+    this.refresh()
     try {
       runMigration(migration, null, this.#disk)
     } finally {
@@ -134,13 +156,13 @@ export class MachineState {
 
   /** See DiskStore.inspect. */
   inspect(): string | null {
-    this.transaction?.tryFlush()
+    this.tryRefresh()
     return this.#activeDisk?.inspect() ?? null
   }
 
   /** Makes a state on disk durable as of an entry, which may be later than the last command. */
   sync(index: number): void {
-    this.flush()
+    this.refresh()
     this.#activeDisk?.sync(headerOf(this.#metadata, index))
     if (this.isOnDisk) this.#savedIndex = index
   }
@@ -171,7 +193,7 @@ export class MachineState {
 
   /** Streams the bytes that replicas compare. No entry may be applied until the first chunk has been yielded. */
   async *digest(signal: AbortSignal): AsyncGenerator<Uint8Array, void> {
-    this.flush()
+    this.refresh()
     const { standing: _standing, ...shared } = this.#metadata.contents
     const inMemory = await this.encode(signal, copyingSmallValues, shared)
     if (this.#activeDisk !== null) yield* this.#activeDisk.digest(signal, this.#metadata.rules)
@@ -196,7 +218,6 @@ export class MachineState {
   /** Replaces the state with a snapshot. An empty snapshot gives the state of a new partition. */
   async restore(chunks: AsyncIterable<Uint8Array>): Promise<void> {
     this.#stateId = randomUUID()
-    this.transaction?.end()
     const { format, rest } = await splitFormat(chunks)
     if (format !== null && format !== diskFormat) {
       const { state, ...contents } = await decodeContents(format, rest)
@@ -204,6 +225,7 @@ export class MachineState {
       this.#metadata = this.#metadataOf(contents)
       this.memory.state = state
       this.#savedIndex = 0
+      this.#batch = 'none'
     } else if (this.#disk === null) {
       const message =
         "the partition's data is in SQLite, and this node's state machine has no such storage; deploy the version that the other nodes run"
@@ -215,7 +237,6 @@ export class MachineState {
   }
 
   close(): void {
-    this.transaction?.end()
     this.#disk?.close()
   }
 
@@ -236,6 +257,12 @@ export class MachineState {
     for (const { table, key, record } of saved?.records ?? []) tables[table].set(key, record ?? '')
     this.#metadata = this.#metadataOf({ ...header, ...tables })
     this.memory.state = null
+    this.#savedIndex = index
+    this.#batch = 'none'
+  }
+
+  #commit(disk: DiskStore, index: number): void {
+    disk.commit(headerOf(this.#metadata, index))
     this.#savedIndex = index
   }
 

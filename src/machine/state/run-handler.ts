@@ -49,8 +49,7 @@ export function runQuery(state: MachineState, { name, handler, input }: Call): U
     }
   }
   try {
-    // A query has a connection of its own, which sees only commits.
-    state.flush()
+    state.refresh()
     const isGuarded = state.metadata.activation.storage !== undefined
     return isGuarded ? state.store.read(answer) : answer(state.memory.state)
   } catch (error) {

@@ -114,12 +114,6 @@ export interface DiskStore extends Store {
   begin(): void
   /** Begins a transaction, in which `migrate` may rebuild tables. It may be rolled back and called again. @throws as `write`. */
   beginMigration(migrate: () => void, foreignKeys?: 'ON' | 'UNCHECKED'): void
-  /** Within a transaction: `undo` takes back everything since `set`. */
-  savepoint(action: 'set' | 'undo'): void
-  /** Whether the open transaction should not wait for further batches. */
-  readonly wantsCommit: boolean
-  /** Set while a checkpoint is finishing. Writes that await it let the checkpoint end sooner. */
-  readonly pause: Promise<void> | null
   /** Shrinks the file, outside a transaction. Does nothing if the disk lacks the space for that. */
   vacuum(): void
   size(): { readonly bytes: number; readonly freeBytes: number }

@@ -66,7 +66,6 @@ export class StateWatch {
       snapshotIndex: 0,
     })
     skipFirstVersion(replica, machine)
-    noteVoters(replica, machine)
   }
 
   problems(): MachineProblemFacts[] {
@@ -112,7 +111,6 @@ export class StateWatch {
 
   #inspect(watched: Watched): void {
     const { replica, machine } = watched
-    noteVoters(replica, machine)
     watched.damage = machine.state.inspect()
     if (watched.damage === null) return
     const error = new ClustorError('ERR_SNAPSHOT_CORRUPT', watched.damage)
@@ -157,10 +155,6 @@ export class StateWatch {
       if (replica.activity.leads) this.#ports.compare(replica.name).catch(() => undefined)
     }
   }
-}
-
-function noteVoters(replica: Replica, machine: TypedMachine): void {
-  if (machine.state.transaction !== null) machine.isSoleVoter = replica.status().voters.length === 1
 }
 
 /** An empty replica may lack the code of the version with which the log begins. */

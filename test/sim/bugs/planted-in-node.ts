@@ -13,11 +13,11 @@ export interface NodeBug extends PlantedBug {
 
 export const nodeBugs: readonly NodeBug[] = [
   {
-    name: 'a shared transaction that was rolled back is not applied again',
+    name: 'the metadata keeps the changes of a batch that was rolled back',
     step: 'storm',
     needsDatabase: true,
-    file: 'machine/storage/shared-transaction.js',
-    text: 'redo?.();',
+    file: 'machine/state/machine-state.js',
+    text: "this.#batch = 'rolled-back';",
     replacement: ';',
   },
   {

@@ -79,7 +79,6 @@ export class Program {
       return
     }
     this.#world.scheduler.after(0, process, () => {
-      machine.state.flush()
       const connection = connectSimulated(`${machine.context!.directory}/state.db`)
       connection.exec('BEGIN; UPDATE latest SET noise = noise + 1; COMMIT')
       connection.close()
