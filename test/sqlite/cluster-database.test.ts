@@ -190,3 +190,27 @@ test('acknowledged calls survive a commit of their group that fails', async (t) 
     failureCount = 0
   }
 })
+
+test('a command beyond max_page_count is refused at once, and holds back no later one', async (t) => {
+  const limited = defineDatabase({
+    connect(file) {
+      const connection = connect(file)
+      connection.exec('PRAGMA max_page_count = 50')
+      return connection
+    },
+    migrations: [{ name: 'init', sql: 'CREATE TABLE blobs (bytes)' }],
+    commands: {
+      add: (db, size: number) =>
+        db.prepare('INSERT INTO blobs VALUES (zeroblob(?))').run(size).lastInsertRowid,
+    },
+    queries: {},
+  })
+  const { commands } = await start(t, limited, ['n1'])
+  const once = { idempotencyKey: 'large' }
+
+  const [first, large, second] = [commands.add(1), commands.add(500_000, once), commands.add(1)]
+
+  await t.throwsAsync(large, { code: 'ERR_DISK_FULL', message: /max_page_count/ })
+  t.deepEqual([await first, await second], [1, 2])
+  t.is(await commands.add(1, once), 3)
+})

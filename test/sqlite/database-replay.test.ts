@@ -114,11 +114,13 @@ test('random values are distinct, and a replay repeats them although it skips th
 })
 
 test('max_page_count refuses a command on the leader, and never stops a replay', async (t) => {
-  const limited = open(t, 'CREATE TABLE a (v)', { pragmas: 'PRAGMA max_page_count = 20' })
+  const limit = { pragmas: 'PRAGMA max_page_count = 20' }
+  const leader = open(t, 'CREATE TABLE a (v)', limit)
+  const limited = open(t, 'CREATE TABLE a (v)', limit)
   const unlimited = open(t, 'CREATE TABLE a (v)')
   const grow = 'INSERT INTO a VALUES (zeroblob(200000))'
 
-  await t.throwsAsync(limited.commands.exec(grow), {
+  await t.throwsAsync(leader.commands.exec(grow), {
     code: 'ERR_DISK_FULL',
     message: /max_page_count/,
   })

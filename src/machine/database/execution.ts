@@ -219,7 +219,8 @@ export class DatabaseExecution implements Execution {
     }
   }
 
-  /** A call that is refused for its size leaves no entry, so its idempotency key or its timer can be used again. */
+  /** A call that is refused for its size does not use up its idempotency key or its timer. A caller gets the refusal as a reply,
+   *  because a client would repeat a thrown one, and hold back the later commands that could make room. */
   #runWithinSizeLimit(call: Call, proposal: CommittedEntry): Outcome {
     const { disk } = this.#machine.state
     if (!this.#isOpen) {
@@ -231,7 +232,11 @@ export class DatabaseExecution implements Execution {
     const outcome = this.#run(call, proposal)
     if (outcome.writes.length === 0 || disk.size().bytes <= bytesMax) return outcome
     const message = `${call.name} would grow the database beyond its max_page_count (${disk.bytesMax} bytes), so nothing was changed; delete rows, or raise that limit in connect`
-    throw new ClustorError('ERR_DISK_FULL', message, { fields: { name: call.name } })
+    if (call.marks?.fired !== undefined)
+      throw new ClustorError('ERR_DISK_FULL', message, { fields: { name: call.name } })
+    // The call's writes are still in the transaction.
+    this.isOver = true
+    return failed({ marks: null }, encodeFailure('ERR_DISK_FULL', message))
   }
 
   #run(call: Call, proposal: CommittedEntry): Outcome {
