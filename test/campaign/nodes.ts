@@ -171,8 +171,14 @@ export class Nodes {
   assertNoneExited(): void {
     const [name] = this.exited
     if (name === undefined) return
-    const { ending, stderr } = this.#processes.get(name)!
-    throw new Violation(`${name} exited with ${ending()}: ${stderr().trim().split('\n').at(-1)}`)
+    const ending = this.#processes.get(name)!.ending()
+    throw new Violation(`${name} exited with ${ending}: ${this.exitMessageOf(name)}`)
+  }
+
+  /** The last line of a node that has exited without being stopped; empty for any other node. */
+  exitMessageOf(name: string): string {
+    if (!this.exited.includes(name)) return ''
+    return this.#processes.get(name)!.stderr().trim().split('\n').at(-1) ?? ''
   }
 
   /** Runs a function with a short-lived client of the given nodes. */

@@ -56,6 +56,14 @@ export class Program {
     return leaders.sort((a, b) => b.term - a.term)[0]?.name
   }
 
+  /** Whether an I/O error of SQLite has stopped the node's replica of the typed machine. */
+  hasStoppedForIo(name: string): boolean {
+    const [, node] =
+      [...this.#opened].find(([{ isAlive, machine }]) => isAlive && machine.name === name) ?? []
+    const status = node?.status().partitions.find((each) => each.partition === typedPartition)
+    return status?.role === 'stopped' && status.why.some((each) => each.includes('disk I/O error'))
+  }
+
   isAnswering(name: string): boolean {
     return this.#replicaOn(name)?.machine.checks.isDisputed === false
   }

@@ -22,6 +22,8 @@ const partitions = ['default', typedPartition]
 /** In election timeouts. */
 const stormLength = 18
 const sqliteFailureRate = 0.2
+/** A node that cannot open a partition has exited after this time. */
+const exitMs = 1_000
 
 export const stormFaults = {
   crash: ({ machine }) => {
@@ -134,11 +136,22 @@ export async function overlapFaults(step: FaultContext, length = stormLength): P
   }
   // An error of the whole disk would stop the log too, and the restart would hide how the database has coped.
   const { disk } = step.machine
+  const { sqliteFailureCount } = disk
   disk.sqliteFailureRate = sqliteFailureRate
   operator.traffic.setPace(electionMs)
   await Promise.all(Array.from({ length: integerBetween(random, 2, 3) }, injectFaults))
   operator.traffic.setPace()
   disk.sqliteFailureRate = 0
+  if (disk.sqliteFailureCount > sqliteFailureCount) await restartAfterIoError(step)
+}
+
+/** An I/O error stops a replica that applies a batch, and ends a node that is starting. The documented remedy is a restart. */
+async function restartAfterIoError({ operator, nodes, node, note }: FaultContext): Promise<void> {
+  await sleep(exitMs)
+  const hasExited = nodes.exitMessageOf(node).includes('disk I/O error')
+  if (!hasExited && !operator.program.hasStoppedForIo(node)) return
+  note(`restart after an I/O error: ${node}`)
+  await nodes.restart(node)
 }
 
 function drawTarget(step: FaultContext): Target {

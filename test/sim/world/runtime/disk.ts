@@ -26,6 +26,8 @@ export class Disk {
   failing: 'nothing' | 'changes' | 'everything' = 'nothing'
   /** The share of SQLite's commits and checkpoints that fail with an I/O error, while all other calls succeed. */
   sqliteFailureRate = 0
+  /** How many of them have failed for that reason. */
+  sqliteFailureCount = 0
   /** How much longer than usual a sync may take. */
   extraSyncMs = 0
   readonly #world: World

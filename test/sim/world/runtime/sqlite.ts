@@ -66,6 +66,7 @@ function mirrorCommits(connection: SqliteConnection, files: SqliteFiles): void {
   const commit = <Result>(run: () => Result): Result => {
     const { failing, sqliteFailureRate } = files.disk
     const isUnlucky = sqliteFailureRate > 0 && Math.random() < sqliteFailureRate
+    if (isUnlucky) files.disk.sqliteFailureCount += 1
     if (failing !== 'nothing' || isUnlucky) throw sqliteError('IOERR', 'disk I/O error')
     if (!files.disk.hasRoomToGrow(0, commitBytes)) {
       throw sqliteError('FULL', 'database or disk is full')
