@@ -170,8 +170,10 @@ export const rooms = {
       'src/telemetry/ranking.ts',
       'src/node/last-error.ts',
       'src/client/client.ts',
+      'src/machine/codec/replies.ts',
       'src/machine/database/script.ts',
       'src/machine/database/sql-operation.ts',
+      'src/machine/hrana/hrana-server.ts',
       'src/machine/migrations/conventions.ts',
       'src/machine/migrations/import-history.ts',
       'src/machine/sqlite/compiled-statement.ts',
@@ -198,7 +200,7 @@ export const folders = {
   ]),
   'src/machine': layered([
     ...['codec', 'storage', 'memory', 'sqlite', 'migrations', 'metadata', 'entries', 'state'],
-    ...['database', 'runtime', '.'],
+    ...['statements', 'database', 'runtime', 'hrana', '.'],
   ]),
   'src/transport': {
     wire: [],

@@ -15,6 +15,10 @@ export interface Execution {
   readonly isOver: boolean
   /** @param proposal with the index that it will have. @returns the payload to append, of at most `bytesMax` bytes.
    *  @throws a ClustorError if this replica cannot run it now. */
-  run(proposal: CommittedEntry, bytesMax: number): Uint8Array
+  run(proposal: CommittedEntry, bytesMax: number): Uint8Array | Hold
   end(): void
 }
+
+/** Stands for a proposal that needs the machine to itself for a while. It is called after `end`, if no entry precedes the proposal.
+ *  That stays at the head of the queue, and runs again when the promise has resolved. */
+export type Hold = () => Promise<void>

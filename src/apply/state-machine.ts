@@ -103,6 +103,7 @@ export interface Described {
 /** The keys of `Refusing`. */
 export const refuseProposals = Symbol('refuse proposals')
 export const isProposingRepair = Symbol('is proposing repair')
+export const isProposingTurn = Symbol('is proposing turn')
 
 /** A machine of clustor's own that cannot always lead. */
 export interface Refusing {
@@ -110,6 +111,9 @@ export interface Refusing {
   [refuseProposals]?(): ClustorError | null
   /** Whether the current proposal is not a caller's write, and may be needed before other replicas can be filled. */
   [isProposingRepair]?(): boolean
+  /** Whether the current proposal only waits for a `Hold`. Their number and their wait have limits of their own, so a long queue is
+   *  no reason to refuse it. */
+  [isProposingTurn]?(): boolean
 }
 
 /** The key of `KeepingLog`. */

@@ -60,6 +60,7 @@ import { ProposalSession } from './proposal-session.js'
 import { RequestQueue } from './request-queue.js'
 import type { Answered, RepeatableRequest } from './request-queue.js'
 import { Route } from './route.js'
+import { sendStatements } from './send-statements.js'
 import { SingleProposals } from './single-proposals.js'
 import { Subscription } from './subscription.js'
 import { builtInPoll, builtInQuery, kindOfTypedQuery, rawQuery } from './query-kinds.js'
@@ -119,7 +120,7 @@ interface NodeClientParts extends Pick<ClientContext, 'cluster' | 'secure'> {
 export let clientOfNode: (parts: NodeClientParts) => Client
 
 /** The way to a typed partition through a client. Not public. */
-export let machineAccessOf: (client: Client, partition: string) => MachineAccess
+export let machineAccessOf: (client: Client, partition: string) => Required<MachineAccess>
 
 /** An operation that is safe to repeat, and that only a partition's leader answers. */
 export let operateAtLeader: (
@@ -168,6 +169,8 @@ export class Client {
         ...client.#proposing(target),
         query: (request, options) =>
           client.#query(target, request, options, kindOfTypedQuery(request)),
+        statements: async (request, options) =>
+          sendStatements(client.#access(target), target, request, options),
       }
     }
   }

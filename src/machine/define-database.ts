@@ -1,4 +1,5 @@
 import { ClustorError } from '../base/errors.js'
+import { invalidArgument } from '../base/values.js'
 import { keysOf, refuseUnknown } from '../options/check.js'
 import { migrationsOf } from './migrations/migration-list.js'
 import type { SqlMigration } from './migrations/migration.js'
@@ -11,7 +12,7 @@ import type {
   Queries,
 } from './definition.js'
 import { databaseVersion, isDatabase } from './metadata/machine-code.js'
-import type { MachineVersion } from './metadata/machine-code.js'
+import type { MachineVersion, SqlGrants } from './metadata/machine-code.js'
 import type { ReadonlySqlDatabase, SqlDatabase, SqliteConnection } from './sqlite/database-types.js'
 import { sqlite } from './sqlite/store.js'
 import { diskStorages } from './storage/storage.js'
@@ -22,10 +23,12 @@ export interface DatabaseOptions<Connection, C, Q> {
   readonly connect?: (path: string) => Connection
   /** A folder of `.sql` files, also as a migration tool writes it, or a list. Each migration runs once. Default: none. */
   readonly migrations?: string | URL | readonly SqlMigration[]
-  /** Synchronous handlers by name. Each is a transaction, and throws to reject. */
-  readonly commands: C
+  /** Synchronous handlers by name. Each is a transaction, and throws to reject. Default: none. */
+  readonly commands?: C
   /** Synchronous handlers by name that only read. Default: none. */
   readonly queries?: Q
+  /** Lets callers without the role `admin` use `libsql()` and `clustor sql serve`. Default: none. */
+  readonly grants?: SqlGrants
   /** How many idempotency keys a partition remembers; the oldest is forgotten first. Default: 100,000. */
   readonly idempotencyKeysMax?: number
   /** A definition with `sqlite()` whose partitions become databases. It runs until every replica has this one. */
@@ -39,6 +42,7 @@ const optionNames = keysOf<DatabaseOptions<unknown, unknown, unknown>>({
   migrations: 0,
   commands: 0,
   queries: 0,
+  grants: 0,
   idempotencyKeysMax: 0,
   previous: 0,
   baseline: 0,
@@ -48,8 +52,8 @@ const optionNames = keysOf<DatabaseOptions<unknown, unknown, unknown>>({
  *  can be edited and deployed at any time. @throws ERR_INVALID_ARGUMENT naming the option. */
 export function defineDatabase<
   Connection extends SqliteConnection,
+  // With defaults, TypeScript would choose `Connection` before it has looked at `connect`.
   C extends Commands<SqlDatabase & Connection>,
-  // With a default, TypeScript would choose `Connection` before it has looked at `connect`.
   Q extends Queries<ReadonlySqlDatabase & Connection>,
 >(
   options: DatabaseOptions<Connection, C, Q> & AllSynchronous<C, Q>,
@@ -65,8 +69,9 @@ export function defineDatabase(
   const {
     connect = connectBuiltIn,
     migrations = [],
-    commands,
+    commands = {},
     queries = {},
+    grants = {},
     previous,
     baseline,
   } = options
@@ -82,6 +87,7 @@ export function defineDatabase(
     storage: 'sqlite',
     openDisk: diskStorages.get(sqlite(connect)) ?? null,
     migrations: migrationsOf(migrations, before === undefined ? (baseline ?? 'none') : baseline),
+    grants: checkedGrants(grants),
     initial: nothing,
     migrate: nothing,
     commands: readHandlers('commands', commands, 'defineDatabase'),
@@ -95,6 +101,13 @@ export function defineDatabase(
     checksResults: true,
   }
   return definitionOf(code, { version: 1, initial: nothing, commands, queries })
+}
+
+function checkedGrants(grants: SqlGrants): SqlGrants {
+  refuseUnknown('grants', grants, keysOf<SqlGrants>({ observerReads: 0, clientWrites: 0 }))
+  for (const [name, value] of Object.entries(grants))
+    if (typeof value !== 'boolean') throw invalidArgument(`grants.${name}`, value, 'true or false')
+  return { ...grants }
 }
 
 function connectBuiltIn(path: string): SqliteConnection {

@@ -12,7 +12,10 @@ import type { MachineDefinition } from './definition.js'
 import { activationQuery, checkedKey, encodeCommand, encodeQuery } from './entries/entries.js'
 import { followEvents, followQuery } from './feeds.js'
 import type { EventsOptions, LiveOptions, MachineEvent } from './feeds.js'
+import { isDatabase } from './metadata/machine-code.js'
 import type { Activation, MachineCode } from './metadata/machine-code.js'
+import { sqlPartition } from './statements/sql-partition.js'
+import type { SqlPartition } from './statements/sql-partition.js'
 
 /** How to call a command. */
 export interface CommandOptions extends CallOptions {
@@ -85,6 +88,8 @@ export interface MachineAccess {
     options: CallOptions,
   ) => Promise<{ readonly result: Uint8Array }>
   readonly query: (request: Uint8Array, options: MachineQueryOptions) => Promise<Uint8Array>
+  /** Absent where there is no leader to keep a transaction open. */
+  readonly statements?: SqlPartition['statements']
 }
 
 const activeLookMs = 20
@@ -131,6 +136,7 @@ export function createHandle<Definition extends AnyDefinition>(
       return followQuery(access, { name, request: encodeQuery(name, input) }, options)
     }
   return {
+    ...(isDatabase(newest) && access.statements && { [sqlPartition]: access }),
     live: Object.fromEntries([...newest.queries.keys()].map((name) => [name, live(name)])),
     events: (options: EventsOptions = noOptions) => {
       refuseUnknown('events', options, eventsOptions)

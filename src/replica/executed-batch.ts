@@ -1,7 +1,7 @@
 /** Turns the waiting proposals of an `Executing` machine into entries (docs/explanation/databases.md). */
 import type { Applier } from '../apply/applier.js'
 import { decodeProposal } from '../apply/command.js'
-import type { Execution } from '../apply/execution.js'
+import type { Execution, Hold } from '../apply/execution.js'
 import { ClustorError } from '../base/errors.js'
 import { asIndex } from '../base/ids.js'
 import type { LogIndex, Term } from '../base/ids.js'
@@ -33,19 +33,17 @@ export function executeBatch(
   { queue, applier, settings, ticks }: ExecutionParts,
   execution: Execution,
   term: Term,
-): ProposalBatch | null {
+): ProposalBatch | Hold | null {
   const { batchBytesMax, batchCountMax } = proposalLimits(settings)
   const willApply = applier.sessions.forecast(batchCountMax)
-  const execute = (bytes: Uint8Array, index: LogIndex): Executed => {
+  const execute = (bytes: Uint8Array, index: LogIndex): Executed | Hold => {
     const { stamp, refusal, payload } = decodeProposal(bytes)
     const envelope = bytes.subarray(0, bytes.length - payload.length)
     const isDue = stamp === null || willApply(index, stamp)
     // The applier answers such an entry without the machine.
     if (!isDue || refusal !== null || applier.fence.isFrozen) return { envelope, payload }
-    return {
-      envelope,
-      payload: execution.run({ index, term, payload }, executedLimitBytes(settings)),
-    }
+    const result = execution.run({ index, term, payload }, executedLimitBytes(settings))
+    return typeof result === 'function' ? result : { envelope, payload: result }
   }
   const entries: Executed[] = []
   const queuedMs = queue.nextCall?.queuedMs ?? 0
@@ -54,6 +52,8 @@ export function executeBatch(
   try {
     while (queue.nextCall?.kind === entryKinds.normal) {
       const entry = execute(queue.nextPayload(), asIndex(applier.appliedIndex + 1 + entries.length))
+      if (typeof entry === 'function' && entries.length === 0) return entry
+      if (typeof entry === 'function') break
       if (entries.length > 0 && byteCount + frameBytesOf(entry) > batchBytesMax) break
       queue.takeNext()
       byteCount += frameBytesOf(entry)

@@ -17,7 +17,7 @@ import { executeBatch } from './executed-batch.js'
 import type { FrameStage } from './frame-stage.js'
 import { membershipRefusal } from './membership-entry.js'
 import type { ProposalTimes } from './proposal-times.js'
-import type { ProposalBatch, ProposalQueue } from './proposals.js'
+import type { ProposalBatch, ProposalCall, ProposalQueue } from './proposals.js'
 import { batchWindowLimits } from './settings.js'
 import type { ReplicaSettings } from './settings.js'
 import { copyWith } from './stop-errors.js'
@@ -49,6 +49,8 @@ export class ProposalIntake {
   readonly #linger: BatchLinger
   readonly #execute: (() => Execution) | undefined
   #uncommittedCount = 0
+  /** The proposal at the head of the queue that waits for its `Hold` to end. */
+  #held: ProposalCall | undefined
 
   constructor(parts: ProposalIntakeParts) {
     this.#parts = parts
@@ -61,8 +63,7 @@ export class ProposalIntake {
   get mayPropose(): boolean {
     const { waitingCount } = this.#parts.queue
     if (waitingCount === 0 || this.#window.isFull) return false
-    if (this.#isExecutionNext && this.#parts.applier.appliedIndex < this.#parts.core.lastIndex)
-      return false
+    if (this.#isExecutionNext && !this.#mayExecute) return false
     if (this.#window.prefersLarger(waitingCount, this.#uncommittedCount)) return false
     return !this.#linger.holds(waitingCount, this.#uncommittedCount)
   }
@@ -132,10 +133,23 @@ export class ProposalIntake {
     )
   }
 
+  get #mayExecute(): boolean {
+    const { applier, core, queue } = this.#parts
+    return applier.appliedIndex >= core.lastIndex && queue.nextCall !== this.#held
+  }
+
   #takeBatch(): ProposalBatch | null {
     const term = this.#isExecutionNext ? this.#parts.core.leadingTerm : null
     if (term === null || this.#execute === undefined) return this.#parts.queue.takeBatch()
-    return executeBatch(this.#parts, this.#execute(), term)
+    const result = executeBatch(this.#parts, this.#execute(), term)
+    if (typeof result !== 'function') return result
+    const call = (this.#held = this.#parts.queue.nextCall)
+    const release = (): void => {
+      if (this.#held === call) this.#held = undefined
+      this.#parts.wake()
+    }
+    result().then(release, release)
+    return null
   }
 
   #offer(batch: ProposalBatch): MembershipDecision {

@@ -264,7 +264,8 @@ class Replicas {
 function executed({ database }: TypedMachine, proposal: CommittedEntry): CommittedEntry {
   const execution = database?.execute()
   try {
-    return { ...proposal, payload: execution?.run(proposal, 2 * 1024 * 1024) ?? proposal.payload }
+    const payload = execution?.run(proposal, 2 * 1024 * 1024)
+    return payload instanceof Uint8Array ? { ...proposal, payload } : proposal
   } finally {
     execution?.end()
   }

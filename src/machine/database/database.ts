@@ -6,8 +6,10 @@ import type { AppliedMigration, MigrationSet } from '../migrations/migration.js'
 import { planMigrations } from '../migrations/plan.js'
 import type { MigrationPlan } from '../migrations/plan.js'
 import type { MachineParts } from '../state/machine-parts.js'
+import { ClientStatements } from './client-statements.js'
 import { DatabaseExecution } from './execution.js'
 import type { ExecutionHost } from './execution.js'
+import type { InteractiveTransaction } from './interactive-transaction.js'
 import { SqlApplier } from './sql-applier.js'
 import { importInProgressError } from './tasks.js'
 
@@ -18,6 +20,8 @@ const emptyPlan: MigrationPlan = { steps: [], refusal: null, warnings: [] }
 export class Database implements ExecutionHost {
   readonly migrations: MigrationSet
   readonly applier: SqlApplier
+  readonly statements: ClientStatements
+  readonly transactions = new Map<string, InteractiveTransaction>()
   /** Called with the duration of each batch of commands. */
   noteDuration: (durationMs: number) => void = () => undefined
   savepointsLeft = 0
@@ -29,6 +33,7 @@ export class Database implements ExecutionHost {
   constructor(machine: MachineParts, migrations: MigrationSet) {
     this.#machine = machine
     this.migrations = migrations
+    this.statements = new ClientStatements(machine, this)
     this.applier = new SqlApplier(machine, () => (this.#planned = null))
   }
 

@@ -1,12 +1,12 @@
-import type { Execution } from '../../apply/execution.js'
+import type { Execution, Hold } from '../../apply/execution.js'
 import { timeCall } from '../../apply/call-table.js'
 import type { CommittedEntry } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
 import { encodeFailure, encodeRejection, encodeResult } from '../codec/replies.js'
 import { decodeAny } from '../entries/decode-any.js'
-import { callBytes, timeOf } from '../entries/entries.js'
+import { callBytes, statementsFormat, timeOf } from '../entries/entries.js'
 import type { CommandEntry } from '../entries/entries.js'
-import { encodeRecorded } from '../entries/recorded-entry.js'
+import { decodeStatements, encodeRecorded, encodeWithoutKeys } from '../entries/recorded-entry.js'
 import type { RecordedCall, RecordedEffects, ScriptRequest } from '../entries/recorded-entry.js'
 import { digestOfCall, keyReused, replyTo } from '../metadata/idempotency-keys.js'
 import type { KeyedReply } from '../metadata/idempotency-keys.js'
@@ -17,7 +17,11 @@ import { EntryContext } from '../state/command-context.js'
 import { Effects } from '../state/effects.js'
 import type { MachineParts } from '../state/machine-parts.js'
 import { fenceRefusal, noteRejection, scriptName, synchronous } from '../state/run-handler.js'
+import { runSteps } from '../statements/run-steps.js'
+import type { StepList } from '../statements/steps.js'
 import { StorageFault } from '../storage/storage.js'
+import { transactionLost, transactionName, transactionTooLarge } from './interactive-transaction.js'
+import type { InteractiveTransaction } from './interactive-transaction.js'
 import { runScript } from './script.js'
 import { StatementContext, WriteRecorder } from './write-recorder.js'
 
@@ -28,6 +32,8 @@ export interface ExecutionHost {
   readonly unavailableError: ClustorError | null
   /** How many more commands run within a savepoint of their own. */
   savepointsLeft: number
+  /** The interactive transactions that are open or wait for their turn, by id. */
+  readonly transactions: ReadonlyMap<string, InteractiveTransaction>
   noteFault(): void
   noteDuration(durationMs: number): void
 }
@@ -43,6 +49,9 @@ interface Call {
 /** A savepoint copies every page that changes under it. So a command normally has none, and ends its batch if it writes and then
  *  throws. After such a failure, this number of commands get one. */
 const savepointsAfterFailure = 256
+
+const awaitAdvice =
+  '. For a transaction with await, use libsql() of clustor/sqlite: see docs/guide/sql-libraries.md'
 
 type Outcome = Pick<RecordedCall, 'reply' | 'writes' | 'effects'>
 
@@ -73,25 +82,30 @@ export class DatabaseExecution implements Execution {
     this.#loggedEngine = metadata.database.engine
   }
 
-  run(proposal: CommittedEntry, bytesMax: number): Uint8Array {
+  run(proposal: CommittedEntry, bytesMax: number): Uint8Array | Hold {
     if (this.#machine.state.isStale) {
       this.#host.noteFault()
       throw new ClustorError('ERR_UNAVAILABLE', 'the leader cannot write to its database')
     }
-    const entry = decodeAny(proposal.payload, this.#machine.activation)
     this.#bytesMax = bytesMax
     this.#nowMs = Math.max(this.#nowMs, timeOf(proposal.payload))
+    if (proposal.payload[0] === statementsFormat && this.#host.isActive)
+      return this.#statements(proposal)
+    const entry = decodeAny(proposal.payload, this.#machine.activation)
     const isCall = entry.kind === 'command' || entry.kind === 'timer'
     if (isCall || entry.kind === 'task') this.#machine.checks.assertNoOpenDispute()
     if (isCall && this.#host.isActive) {
-      const { unavailableError } = this.#host
-      if (unavailableError !== null) throw unavailableError
+      this.#assertAvailable()
       return entry.kind === 'command'
         ? this.#command(entry, proposal)
         : this.#timer(entry.timer, proposal)
     }
     if (entry.kind === 'task' && entry.task.op === 'script')
       return this.#script(entry.task, proposal)
+    if (entry.kind === 'task' && entry.task.op === 'transaction')
+      return this.#transaction(entry.task.id, proposal)
+    if (entry.kind === 'task' && entry.task.op === 'find-outcome')
+      return this.#findOutcome(entry.task, proposal)
     // Any other entry ends the batch, because its changes are known only when it has been applied.
     if (!isCall) this.isOver = true
     return proposal.payload
@@ -105,6 +119,11 @@ export class DatabaseExecution implements Execution {
   #close(): void {
     if (this.#isOpen) this.#machine.state.disk.rollback()
     this.#isOpen = false
+  }
+
+  #assertAvailable(): void {
+    const { unavailableError } = this.#host
+    if (unavailableError !== null) throw unavailableError
   }
 
   #command(entry: CommandEntry, proposal: CommittedEntry): Uint8Array {
@@ -135,6 +154,48 @@ export class DatabaseExecution implements Execution {
     if (reply !== null) return this.#answer(name, reply, proposal)
     const handler: Handler = (database) => runScript(database as SqlDatabase, request.sql)
     return this.#record({ name, input: null, handler, marks: { key } }, proposal)
+  }
+
+  #statements(proposal: CommittedEntry): Uint8Array {
+    this.#machine.checks.assertNoOpenDispute()
+    this.#assertAvailable()
+    const handler: Handler = (database) =>
+      runSteps(database as SqlDatabase, decodeStatements(proposal.payload) as StepList)
+    return this.#record({ name: 'SQL batch', input: null, handler, marks: null }, proposal)
+  }
+
+  /** Its proposal runs twice: to get its turn, and to commit. The key lets a later leader find the outcome. */
+  #transaction(id: string, proposal: CommittedEntry): Uint8Array | Hold {
+    const transaction = this.#host.transactions.get(id)
+    this.#assertAvailable()
+    if (transaction?.phase === 'waiting')
+      return () => transaction.open(proposal.payload, this.#bytesMax)
+    if (transaction?.phase !== 'committing') throw transactionLost()
+    const writes = transaction.finish()
+    this.isOver = true
+    if ('code' in writes) return this.#answer(transactionName, encodeResult(writes), proposal)
+    const call = { name: transactionName, marks: { key: keyOfTransaction(id) } }
+    const effects = { ...call.marks, timers: [], events: [] }
+    const payload = this.#encode(call, { reply: encodeResult(null), writes, effects }, proposal)
+    if (!transaction.areKeysOff) return payload
+    const wrapped = encodeWithoutKeys(payload)
+    if (wrapped.length <= this.#bytesMax) return wrapped
+    throw transactionTooLarge()
+  }
+
+  #findOutcome({ id, base }: { id: string; base: number }, proposal: CommittedEntry): Uint8Array {
+    const { keys, activation } = this.#machine.metadata
+    const mayBeForgotten = keys.mayHaveForgotten(this.#base - base, activation.keysMax)
+    const { code, message } = transactionLost()
+    const reply =
+      this.#knownReply(transactionName, keyOfTransaction(id)) ??
+      (mayBeForgotten
+        ? encodeFailure(
+            'ERR_RESULT_GONE',
+            'the partition has forgotten the keys of that time; raise idempotencyKeysMax',
+          )
+        : encodeFailure(code, message))
+    return this.#answer(transactionName, reply, proposal)
   }
 
   #knownReply(
@@ -224,6 +285,7 @@ export class DatabaseExecution implements Execution {
   #runWithinSizeLimit(call: Call, proposal: CommittedEntry): Outcome {
     const { disk } = this.#machine.state
     if (!this.#isOpen) {
+      this.#machine.state.openTrial?.abort()
       this.#isOpen = true
       disk.begin()
     }
@@ -249,7 +311,7 @@ export class DatabaseExecution implements Execution {
     const context = new StatementContext(proposal.payload, this.#nowMs)
     const observer = new WriteRecorder(context, this.#bytesMax)
     const command = (database: unknown): Uint8Array =>
-      encodeResult(synchronous(call.handler(database, call.input, given)))
+      encodeResult(synchronous(call.handler(database, call.input, given), awaitAdvice))
     const hasNoUndo = this.#host.savepointsLeft === 0
     if (!hasNoUndo) this.#host.savepointsLeft -= 1
     try {
@@ -280,6 +342,11 @@ export class DatabaseExecution implements Execution {
     }
   }
 }
+
+const keyOfTransaction = (id: string): NonNullable<RecordedEffects['key']> => ({
+  key: id,
+  digest: digestOfCall(Buffer.from(transactionName)),
+})
 
 const failed = ({ marks }: Pick<Call, 'marks'>, reply: Uint8Array): Outcome => ({
   reply,

@@ -3,39 +3,14 @@ import { messageOf } from '../../base/errors.js'
 import type { MigrationTask } from '../migrations/migration.js'
 import type { SqlDatabase } from '../sqlite/database-types.js'
 import { controlOf } from '../sqlite/savepoints.js'
-import { pragmaOf, statementsOf, wordsOf } from '../sqlite/sql-statements.js'
+import { pragmaOf, statementsOf, tuningPragmas, wordsOf } from '../sqlite/sql-statements.js'
 import type { Statement } from '../sqlite/sql-statements.js'
 import { assertDeterministic } from '../state/run-handler.js'
 import type { Rules } from '../storage/rules.js'
 import { withStandardStrings } from './quoted-strings.js'
 
 /** These tune or inspect the file and the connection, which the engine manages. They change no row, so they are skipped. */
-const skippedPragmas = new Set([
-  ...[
-    'ANALYSIS_LIMIT',
-    'AUTO_VACUUM',
-    'BUSY_TIMEOUT',
-    'CACHE_SIZE',
-    'ENCODING',
-    'INCREMENTAL_VACUUM',
-  ],
-  ...[
-    'INTEGRITY_CHECK',
-    'JOURNAL_MODE',
-    'JOURNAL_SIZE_LIMIT',
-    'MMAP_SIZE',
-    'OPTIMIZE',
-    'PAGE_SIZE',
-  ],
-  ...[
-    'QUICK_CHECK',
-    'SYNCHRONOUS',
-    'TABLE_INFO',
-    'TEMP_STORE',
-    'WAL_AUTOCHECKPOINT',
-    'WAL_CHECKPOINT',
-  ],
-])
+const skippedPragmas = new Set([...tuningPragmas, 'INTEGRITY_CHECK', 'QUICK_CHECK', 'TABLE_INFO'])
 const excerptLengthMax = 120
 
 /** @throws an Error with the line and the statement; StorageFault */

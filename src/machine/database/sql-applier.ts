@@ -2,11 +2,13 @@ import { noteCallError, timeCall } from '../../apply/call-table.js'
 import type { CommittedEntry } from '../../apply/state-machine.js'
 import { ClustorError, messageOf } from '../../base/errors.js'
 import { encodeFailure, encodeResult } from '../codec/replies.js'
-import type { RecordedCall, TaskEntry } from '../entries/recorded-entry.js'
+import { decodeDatabaseEntry } from '../entries/recorded-entry.js'
+import type { CallWithoutKeys, RecordedCall, Task, TaskEntry } from '../entries/recorded-entry.js'
 import type { CallApplier, CallEntry } from '../state/call-applier.js'
 import type { MachineParts } from '../state/machine-parts.js'
 import { assertDeterministic } from '../state/run-handler.js'
 import { notDeployedReply } from './execution.js'
+import { beginWithoutKeys } from './interactive-transaction.js'
 import { replayCall } from './replay.js'
 import { runTask } from './tasks.js'
 
@@ -27,7 +29,24 @@ export class SqlApplier implements CallApplier {
       return this.#machine.checks.unlessDisputed(this.#applyCall(entry, committed, rejection))
     }
     // A command or timer is in the log only if it was appended before the partition became a database.
-    return entry.kind === 'task' ? this.#applyTask(entry, committed, rejection) : staleBaseReply()
+    if (entry.kind !== 'task') return staleBaseReply()
+    this.#machine.state.openTrial?.abort()
+    return entry.task.op === 'without-keys'
+      ? this.#applyWithoutKeys(entry.task, committed, rejection)
+      : this.#applyTask(entry, committed, rejection)
+  }
+
+  #applyWithoutKeys(
+    { call }: CallWithoutKeys,
+    entry: CommittedEntry,
+    rejection: Error | undefined,
+  ): Uint8Array {
+    let reply: Uint8Array = staleBaseReply()
+    this.#machine.state.batch(() => {
+      reply = this.apply(decodeDatabaseEntry(call), entry, rejection)
+      return entry.index
+    }, beginWithoutKeys)
+    return reply
   }
 
   #applyCall(call: RecordedCall, entry: CommittedEntry, rejection?: Error): Uint8Array {
@@ -71,7 +90,7 @@ export class SqlApplier implements CallApplier {
     entry: CommittedEntry,
     rejection?: Error,
   ): boolean | Uint8Array {
-    if (task.op === 'script') return staleBaseReply()
+    if (!isForReplicas(task)) return staleBaseReply()
     try {
       if (rejection !== undefined) throw rejection
       return runTask(this.#machine.state, task, entry)
@@ -87,6 +106,10 @@ export class SqlApplier implements CallApplier {
     }
   }
 }
+
+/** The other requests are in the log only if no leader has run them. */
+const isForReplicas = (task: TaskEntry['task']): task is Task =>
+  !['script', 'transaction', 'find-outcome'].includes(task.op)
 
 /** The reply to an entry that was not computed on the state to which it is applied. */
 const staleBaseReply = (): Uint8Array =>

@@ -28,6 +28,7 @@ export type SqlRequest =
       readonly id: string
     }
   | { readonly step: 'vacuum' | 'history' }
+  | { readonly step: 'grant'; readonly observerReads: boolean; readonly clientWrites: boolean }
 
 /** Sends a step. @returns its result. */
 export type SqlAccess = <Result = unknown>(request: SqlRequest) => Promise<Result>

@@ -44,6 +44,7 @@ export function runTask(state: MachineState, task: Task, entry: CommittedEntry):
 function planOf(metadata: MachineMetadata, task: Task): Plan {
   const { importId, importSequence, isImporting, isUsed } = metadata.database
   if (task.op === 'vacuum') return {}
+  if (task.op === 'grant') return { header: { grants: task.grants } }
   if (task.op === 'migrate') return planMigration(metadata, task)
   if (task.op === 'begin-import') {
     if (task.id === importId) return null

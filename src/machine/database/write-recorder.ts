@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto'
 
 import { isBytes } from '../../base/values.js'
 import { seedOf } from '../entries/entries.js'
+import { textLengthMax } from '../metadata/statement-table.js'
 import type { LoggedWrite, WriteObserver } from '../storage/storage.js'
 
 /** The time and the random values of SQL in one call. Reads are not replayed, so each write has a random source of its own. */
@@ -53,7 +54,11 @@ export class WriteRecorder implements WriteObserver {
 
   after(write: LoggedWrite | null): void {
     this.#context.select(null)
-    if (write !== null) this.writes.push(write)
+    if (write === null) return
+    this.writes.push(write)
+    // The entry has a shorter text only if the `StatementTable` lacks it.
+    const text = write.statement as string
+    if (text.length > textLengthMax) this.#bytesLeft -= text.length
   }
 }
 

@@ -42,7 +42,9 @@ function fieldsOf(entry: Entry | RecordedCall | TaskEntry): Record<string, unkno
     case 'recorded':
       return fieldsOfCall(entry)
     case 'task':
-      return { task: asJson(entry.task, new Set()) }
+      return entry.task.op === 'without-keys'
+        ? { ...fieldsOf(decodeDatabaseEntry(entry.task.call)), foreignKeys: 'off' }
+        : { task: asJson(entry.task, new Set()) }
     case 'verdict':
       return { verdict: entry.verdict }
     case 'check':

@@ -74,6 +74,8 @@ const format = 1
 const checkedFormat = 2
 /** See recorded-entry.ts. */
 export const databaseFormat = 3
+/** A library's statements. The leader runs them, and logs what they wrote. */
+export const statementsFormat = 4
 const checkBytes = 8
 const keyLengthMax = 256
 const timeOffset = 1

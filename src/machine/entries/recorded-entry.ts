@@ -4,10 +4,11 @@ import { packTokens, unpackTokens } from '../codec/tokens.js'
 import type { Token } from '../codec/tokens.js'
 import { readValue } from '../codec/value-reader.js'
 import { scalarToken, writeValue } from '../codec/value-writer.js'
+import type { SqlGrants } from '../metadata/machine-code.js'
 import type { TimerChange } from '../metadata/timers.js'
 import type { AppliedMigration, MigrationTask } from '../migrations/migration.js'
 import type { LoggedWrite } from '../storage/storage.js'
-import { databaseFormat, headerBytes } from './entries.js'
+import { databaseFormat, headerBytes, statementsFormat } from './entries.js'
 
 /** What one call did on the leader. */
 export interface RecordedCall {
@@ -53,6 +54,7 @@ export type Task =
     }
   | { readonly op: 'finish-import' | 'abort-import'; readonly id: string }
   | { readonly op: 'vacuum' }
+  | { readonly op: 'grant'; readonly grants: SqlGrants }
 
 /** An administrator's statements. The leader runs them as a command. */
 export interface ScriptRequest {
@@ -61,9 +63,20 @@ export interface ScriptRequest {
   readonly key: string
 }
 
+/** The leader replaces it with a recorded call: the writes of an interactive transaction, or only the reply to its commit. */
+export type TransactionRequest =
+  | { readonly op: 'transaction'; readonly id: string }
+  | { readonly op: 'find-outcome'; readonly id: string; readonly base: number }
+
+/** A recorded call that is replayed in a transaction of its own, with foreign keys off. */
+export interface CallWithoutKeys {
+  readonly op: 'without-keys'
+  readonly call: Uint8Array
+}
+
 export interface TaskEntry {
   readonly kind: 'task'
-  readonly task: Task | ScriptRequest
+  readonly task: Task | CallWithoutKeys | ScriptRequest | TransactionRequest
 }
 
 /** @param proposal gives the time and the seed. */
@@ -87,6 +100,22 @@ export function encodeTask(task: TaskEntry['task']): Uint8Array {
   payload[0] = databaseFormat
   return payload
 }
+
+/** @param call gives the time and the seed. */
+export function encodeWithoutKeys(call: Uint8Array): Uint8Array {
+  const payload = encodeTask({ op: 'without-keys', call })
+  payload.set(call.subarray(0, headerBytes))
+  return payload
+}
+
+export function encodeStatements(list: object): Uint8Array {
+  const payload = packTokens(writeValue([], list, 'steps'), headerBytes).fill(0, 0, headerBytes)
+  payload[0] = statementsFormat
+  return payload
+}
+
+export const decodeStatements = (payload: Uint8Array): unknown =>
+  readValue(unpackTokens(payload, headerBytes), 0, payload.length)
 
 export function decodeDatabaseEntry(payload: Uint8Array): RecordedCall | TaskEntry {
   const tokens = unpackTokens(payload, headerBytes)

@@ -39,6 +39,11 @@ export class IdempotencyKeys {
     )
   }
 
+  /** Whether a key may be gone after this many further entries. No key and reply exceed 4 MiB. */
+  mayHaveForgotten(entryCount: number, keysMax: number): boolean {
+    return entryCount > keysMax || (entryCount > 8 && this.table.bytes > bytesMax / 2)
+  }
+
   remember(key: string, { digest, reply }: KeyedReply, keysMax: number): void {
     // A disputed replica may have a key that its leader lacks.
     this.table.delete(key)

@@ -8,6 +8,14 @@ import type { DiskStore, StorageKind } from '../storage/storage.js'
 /** A function of the user. */
 export type Handler = (...given: unknown[]) => unknown
 
+/** Who besides administrators may send SQL to a database. */
+export interface SqlGrants {
+  /** Lets the role `observer`, and every higher one, read all tables. Default: false. */
+  readonly observerReads?: boolean
+  /** Lets the role `client`, and every higher one, read and change all tables and the schema. Default: false. */
+  readonly clientWrites?: boolean
+}
+
 /** The functions of one version. */
 export interface MachineVersion {
   readonly version: number
@@ -23,6 +31,7 @@ export interface MachineVersion {
   readonly migrate: Handler
   /** Reads the migrations of a database. A state machine has no such function. */
   readonly migrations?: () => MigrationSet
+  readonly grants?: SqlGrants
 }
 
 /** A definition with its predecessors. */

@@ -9,7 +9,7 @@ import type { DisputeStatus } from './dispute-status.js'
 import { EventLog } from './event-log.js'
 import { IdempotencyKeys } from './idempotency-keys.js'
 import { inactive, isDatabase } from './machine-code.js'
-import type { Activation } from './machine-code.js'
+import type { Activation, SqlGrants } from './machine-code.js'
 import { ResultChain } from './result-chain.js'
 import type { ResultCheck } from './result-chain.js'
 import { StatementTable } from './statement-table.js'
@@ -41,6 +41,8 @@ export interface DatabaseHeader {
   importSequence: number
   /** The `DiskStore.engine` of the leader that ran the last write. */
   engine?: string
+  /** What `clustor sql create` has granted. */
+  grants?: SqlGrants
 }
 
 export const newDatabaseHeader = (isConverted: boolean): DatabaseHeader => ({

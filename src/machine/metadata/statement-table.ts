@@ -2,7 +2,7 @@ import type { RecordTable } from '../storage/records.js'
 
 /** Replicas must agree on these limits, so they are part of the format. */
 const countMax = 1000
-const textLengthMax = 4096
+export const textLengthMax = 4096
 
 /** Numbers the SQL texts of a partition in the order in which entries bring them, so that later entries need only the number. A full
  *  table starts anew. */

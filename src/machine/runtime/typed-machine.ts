@@ -8,6 +8,7 @@ import { timeCall } from '../../apply/call-table.js'
 import {
   describeMachine,
   isProposingRepair,
+  isProposingTurn,
   needsWholeLog,
   refuseProposals,
   stampProposal,
@@ -24,6 +25,7 @@ import type {
 import { ClustorError } from '../../base/errors.js'
 import { asIndex } from '../../base/ids.js'
 import type { LogIndex } from '../../base/ids.js'
+import type { RoleCheck } from '../../transport/wire/client-service.js'
 import { encodeResult } from '../codec/replies.js'
 import { Database } from '../database/database.js'
 import {
@@ -33,6 +35,7 @@ import {
   decodeQuery,
   looksLikeCommand,
   stampEntry,
+  statementsFormat,
   typedKind,
 } from '../entries/entries.js'
 import type { EngineQuery } from '../entries/entries.js'
@@ -46,6 +49,8 @@ import { runQuery } from '../state/run-handler.js'
 import { StateLimit } from '../state/state-limit.js'
 import { EntryRunner } from './entry-runner.js'
 import { Readers } from './readers.js'
+
+type Privilege = 'task' | 'transaction' | 'verdict'
 
 /** Runs a definition as a `StateMachine`.
  *
@@ -72,7 +77,9 @@ export class TypedMachine implements StateMachine {
   readonly #runner = new EntryRunner(this)
   readonly #limit: StateLimit
   #reportAtDigest: StateReport | null = null
-  #privilege: 'task' | 'verdict' | null = null
+  #privilege: Privilege | null = null
+  /** Set while the proposals of a remote caller are admitted. */
+  #checkRole: RoleCheck | null = null
 
   static {
     definePackedMethods(this.prototype, {
@@ -119,12 +126,22 @@ export class TypedMachine implements StateMachine {
   }
 
   /** Admits the task or verdict that the callback proposes. Clients cannot propose such entries. */
-  privileged<Value>(kind: 'task' | 'verdict', propose: () => Value): Value {
+  privileged<Value>(kind: Privilege, propose: () => Value): Value {
     this.#privilege = kind
     try {
       return propose()
     } finally {
       this.#privilege = null
+    }
+  }
+
+  /** Admits the SQL that the callback proposes, if its caller has the role for that. */
+  forCaller(checkRole: RoleCheck, propose: () => void): void {
+    this.#checkRole = checkRole
+    try {
+      propose()
+    } finally {
+      this.#checkRole = null
     }
   }
 
@@ -146,6 +163,10 @@ export class TypedMachine implements StateMachine {
     return this.#privilege === 'verdict'
   }
 
+  [isProposingTurn](): boolean {
+    return this.#privilege === 'transaction'
+  }
+
   /** Why no command or query may run here. */
   get #unavailableError(): ClustorError | null {
     if (this.checks.isDisputed) return this.checks.refusal('ERR_UNAVAILABLE')
@@ -158,6 +179,10 @@ export class TypedMachine implements StateMachine {
 
   admit(payload: Uint8Array, room: StateRoom = { bytesLeft: Infinity }): void {
     if (this.#privilege !== null) return
+    if (payload[0] === statementsFormat && this.database !== null) {
+      this.#assertMayWriteSql()
+      return
+    }
     this.#limit.admit(payload, room, this.#runner.running)
     if (looksLikeCommand(payload)) return
     const entry = decodeEntry(payload, this.activation)
@@ -175,6 +200,7 @@ export class TypedMachine implements StateMachine {
   [stampProposal](bytes: Buffer, start: number, end: number, endMax: number): number {
     // A follower queues proposals without `admit`, and may be elected before it has refused them.
     if (end > start && bytes[start] === databaseFormat && this.#privilege === null) bytes[start] = 0
+    if (end > start && bytes[start] === statementsFormat && !this.#mayWriteSql()) bytes[start] = 0
     stampEntry(bytes, Date.now(), start, end)
     if (!this.checks.isRecording) return end
     return appendCheck(bytes, start, end, endMax, this.metadata.results.newest)
@@ -241,6 +267,21 @@ export class TypedMachine implements StateMachine {
     this.#readers.close()
     this.#limit.close()
     this.state.close()
+  }
+
+  #assertMayWriteSql(): void {
+    if (this.#checkRole === null || this.database === null)
+      throw new ClustorError('ERR_COMMAND_INVALID', 'SQL is proposed only through libsql()')
+    this.database.statements.assertAllowed('write', this.#checkRole)
+  }
+
+  #mayWriteSql(): boolean {
+    try {
+      this.#assertMayWriteSql()
+      return true
+    } catch {
+      return false
+    }
   }
 
   #resume(index: number): void {

@@ -51,7 +51,7 @@ export class CompiledStatement {
     this.control = control
     this.#connection = connection
     this.countsRows = parsed.some(changesRows)
-    this.isWrite = this.countsRows || !parsed.every(beginsLikeRead)
+    this.isWrite = parsed.some(mayWrite)
     this.#plain = this.#prepare()
     this.isPlainWrite = /^\s*(INSERT|UPDATE|DELETE|REPLACE)\b/i.test(sql)
     this.changesSchema = parsed.some(isSchemaChange)
@@ -135,8 +135,9 @@ function changesRows(statement: Statement): boolean {
   return / (INSERT|UPDATE|DELETE|INTO) /.test(wordsOf(statement))
 }
 
-const beginsLikeRead = ({ tokens }: Statement): boolean =>
-  ['SELECT', 'VALUES', 'WITH', 'EXPLAIN', undefined].includes(tokens[0]?.word)
+export const mayWrite = (statement: Statement): boolean =>
+  changesRows(statement) ||
+  !['SELECT', 'VALUES', 'WITH', 'EXPLAIN', undefined].includes(statement.tokens[0]?.word)
 
 /** @param names of the method in better-sqlite3 and in `node:sqlite`. */
 function callDriver(statement: object, names: readonly string[], ...given: unknown[]): unknown {

@@ -7,6 +7,10 @@ import type { Statement } from './sql-statements.js'
 /** With `OFF`, all keys are checked at the end. `UNCHECKED` is for an import, whose file was checked. */
 export type KeyMode = 'ON' | 'OFF' | 'UNCHECKED'
 
+interface Reader {
+  prepare(sql: string): Pick<ReturnType<SqliteConnection['prepare']>, 'get' | 'all'>
+}
+
 const keyPragma = /^PRAGMA (FOREIGN_KEYS|FOREIGN_KEY_CHECK)\b/
 const offPragma = /^PRAGMA FOREIGN_KEYS (\( )?["']?(OFF|0|NO|FALSE)\b/i
 
@@ -37,18 +41,19 @@ export class MigrationKeys {
   }
 
   /** Call it just before a statement runs. @throws TypeError if the statement must not run with foreign keys on. */
-  check({ tokens }: Statement, rules: Rules): void {
+  check(statement: Statement, rules: Rules): void {
     if (this.#mode !== 'ON') return
-    const texts = tokens.map(({ text }) => text)
-    if (offPragma.test(texts.slice(0, 4).join(' '))) this.#repeatWithKeysOff()
-    if (tokens[0]?.word !== 'DROP' || tokens[1]?.word !== 'TABLE') return
-    // A name with a doubled quote is several tokens.
-    const start = tokens.findLastIndex(({ word }) => ['TABLE', 'EXISTS', '.'].includes(word)) + 1
-    const table = unquoteName(texts.slice(start).join(''))
+    const texts = statement.tokens.slice(0, 4).map(({ text }) => text)
+    if (offPragma.test(texts.join(' '))) this.#repeatWithKeysOff()
+    const table = droppedTable(statement)
+    if (table === null) return
     // This statement would violate a key, so it was written for a tool that turns foreign keys off.
-    if (rules.extendsMigrationSql && this.#childOf(table, { isChanged: false }) !== undefined)
+    if (
+      rules.extendsMigrationSql &&
+      childOf(this.#connection, table, { isChanged: false }) !== undefined
+    )
       this.#repeatWithKeysOff()
-    const child = this.#childOf(table, { isChanged: true })
+    const child = childOf(this.#connection, table, { isChanged: true })
     if (child === undefined) return
     throw new TypeError(
       `DROP TABLE ${table} would delete or change rows of ${child}. To rebuild ${table}, begin the migration with PRAGMA foreign_keys=OFF; to remove those rows, delete them first`,
@@ -71,19 +76,41 @@ export class MigrationKeys {
     this.wantsOff = true
     throw new TypeError('the migration is repeated with foreign keys off')
   }
+}
 
-  /** A table with rows that refer to the given one. @param isChanged whether deleting their parents changes them, or is forbidden. */
-  #childOf(table: string, { isChanged }: { readonly isChanged: boolean }): string | undefined {
-    const keys = this.#connection.prepare(referringKeys).all(table, Number(isChanged)) as {
-      child: string
-      columns: string
-    }[]
-    return keys.find(({ child, columns }) => {
-      const conditions = (JSON.parse(columns) as string[]).map(
-        (name) => `${quoteName(name)} IS NOT NULL`,
-      )
-      const referring = `SELECT 1 FROM ${quoteName(child)} WHERE ${conditions.join(' AND ')}`
-      return this.#connection.prepare(referring).get() !== undefined
-    })?.child
-  }
+/** A table whose rows would be deleted or changed by the statement, if that is `DROP TABLE` and foreign keys are on. */
+export function childLostByDrop(connection: Reader, statement: Statement): string | undefined {
+  const table = droppedTable(statement)
+  return table === null ? undefined : childOf(connection, table, { isChanged: true })
+}
+
+function droppedTable({ tokens }: Statement): string | null {
+  if (tokens[0]?.word !== 'DROP' || tokens[1]?.word !== 'TABLE') return null
+  // A name with a doubled quote is several tokens.
+  const start = tokens.findLastIndex(({ word }) => ['TABLE', 'EXISTS', '.'].includes(word)) + 1
+  return unquoteName(
+    tokens
+      .slice(start)
+      .map(({ text }) => text)
+      .join(''),
+  )
+}
+
+/** A table with rows that refer to the given one. @param isChanged whether deleting their parents changes them, or is forbidden. */
+function childOf(
+  connection: Reader,
+  table: string,
+  { isChanged }: { readonly isChanged: boolean },
+): string | undefined {
+  const keys = connection.prepare(referringKeys).all(table, Number(isChanged)) as {
+    child: string
+    columns: string
+  }[]
+  return keys.find(({ child, columns }) => {
+    const conditions = (JSON.parse(columns) as string[]).map(
+      (name) => `${quoteName(name)} IS NOT NULL`,
+    )
+    const referring = `SELECT 1 FROM ${quoteName(child)} WHERE ${conditions.join(' AND ')}`
+    return connection.prepare(referring).get() !== undefined
+  })?.child
 }

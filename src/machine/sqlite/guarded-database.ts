@@ -56,6 +56,8 @@ export class GuardedDatabase implements StatementRunner {
   readonly #statements = new Map<string, CompiledStatement>()
   readonly #database = userDatabase(this)
   #use: Use | null = null
+  /** The previous part of a write in several parts. */
+  #paused: Use | null = null
   /** The rules under which the cached statements were checked. */
   #rules = newestRules
 
@@ -75,14 +77,17 @@ export class GuardedDatabase implements StatementRunner {
     scope: WriteScope | null,
     migration: MigrationSession | null = null,
   ): Value {
+    const earlier = scope?.part === 'next' || scope?.part === 'last' ? this.#paused : null
+    const isPausing = scope?.part === 'first' || scope?.part === 'next'
     const use: Use = {
       scope,
       migration,
       iterators: null,
-      savepoints: null,
+      savepoints: earlier?.savepoints ?? null,
       fault: null,
-      changesSchema: false,
+      changesSchema: earlier?.changesSchema ?? false,
     }
+    this.#paused = isPausing ? use : null
     const rules = scope?.rules ?? newestRules
     if (rules !== this.#rules) {
       this.#statements.clear()
@@ -92,7 +97,7 @@ export class GuardedDatabase implements StatementRunner {
     this.#use = use
     try {
       const value = callback(this.#database)
-      if (use.savepoints !== null) this.#closeSavepoints(use)
+      if (use.savepoints !== null && !isPausing) this.#closeSavepoints(use)
       if (use.fault === null) return value
     } catch (error) {
       if (use.fault === null) throw error
@@ -102,7 +107,7 @@ export class GuardedDatabase implements StatementRunner {
       // A migration may use statements that a command may not.
       if (migration !== null) this.forgetStatements()
       // The change may be rolled back.
-      if (use.changesSchema) this.#noteSchemaChange(use)
+      if (use.changesSchema && !isPausing) this.#noteSchemaChange(use)
     }
     throw use.fault
   }

@@ -177,13 +177,14 @@ export class OpenDatabase {
     const { reset, savepoint, release, undo } = this.#statements
     own(() => {
       this.#migration?.begin(scope.rules)
-      reset.run()
+      if (scope.part === undefined || scope.part === 'first') reset.run()
       if (scope.hasNoUndo !== true) savepoint.run()
     })
     this.#scope = scope
     let value: Value
     try {
       value = this.#commands.withConnection(command, scope, this.#migration)
+      if (scope.part === 'first' || scope.part === 'next') return value
       if (this.#migration === null) this.#assertDeferredKeys(scope)
     } catch (error) {
       if (error instanceof StorageFault) throw this.#examine(error)

@@ -73,6 +73,30 @@ export class Parameters {
     return isPlain ? values.map(copyValue) : null
   }
 
+  /** The name of each parameter with its prefix, by number. It is null for `?` and for an unused number. */
+  get names(): (string | null)[] {
+    const names = new Array<string | null>(this.#distinct.at(-1)?.number ?? 0).fill(null)
+    for (const { text, number } of this.#distinct) if (text !== '?') names[number - 1] = text
+    return names
+  }
+
+  /** The values for arguments that are given by SQLite's number of each parameter, or by its name with or without the prefix.
+   *  @throws RangeError if one is missing, or a positional one is left over. */
+  valuesOf(positional: readonly unknown[], named: Iterable<readonly [string, unknown]>): unknown[] {
+    const count = this.#distinct.at(-1)?.number ?? 0
+    if (positional.length > count)
+      throw new RangeError(
+        `the statement has ${count} parameters, and got ${positional.length} values`,
+      )
+    const byName = new Map(named)
+    return this.#distinct.map(({ text, number }) => {
+      const key = byName.has(text) ? text : text.slice(1)
+      if (byName.has(key)) return byName.get(key)
+      if (number <= positional.length) return positional[number - 1]
+      throw new RangeError(`the parameter ${text === '?' ? number : text} has no value`)
+    })
+  }
+
   /** Converts the rows of `echoSql`, read with integers as BigInts. */
   fromEcho(rows: readonly unknown[]): BoundStatement {
     const bound = new Map<number, unknown>()

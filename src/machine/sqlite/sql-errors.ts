@@ -62,6 +62,13 @@ export function sqlDefectOf(error: unknown): string | null {
 const causesMax = 8
 const constraintOutcome = -19
 
+/** The name of an error's primary result code, such as `SQLITE_CONSTRAINT`. An error of JavaScript counts as `SQLITE_ERROR`. */
+export function resultCodeOf(error: unknown): string {
+  const { code, errcode } = (error ?? {}) as { code?: unknown; errcode?: unknown }
+  if (typeof errcode !== 'number') return /^SQLITE_[A-Z]+/.exec(String(code))?.[0] ?? 'SQLITE_ERROR'
+  return `SQLITE_${resultCodes.find(([, number]) => number === (errcode & 0xff))?.[0] ?? 'ERROR'}`
+}
+
 const unsupportedPattern =
   /^(no such (function|module|collation sequence|tokenizer)|unknown function|wrong number of arguments to function|unrecognized token|near ".*": syntax error)/
 

@@ -42,6 +42,13 @@ export function* statementsOf(sql: string, rules: Rules): Generator<Statement, v
 /** The words of a statement, with single spaces between them. */
 export const wordsOf = ({ tokens }: Statement): string => tokens.map(({ word }) => word).join(' ')
 
+/** The pragmas that tune the file or the connection. The engine manages both, so it skips them. */
+export const tuningPragmas: ReadonlySet<string> = new Set([
+  ...['ANALYSIS_LIMIT', 'AUTO_VACUUM', 'BUSY_TIMEOUT', 'CACHE_SIZE', 'ENCODING', 'OPTIMIZE'],
+  ...['INCREMENTAL_VACUUM', 'JOURNAL_MODE', 'JOURNAL_SIZE_LIMIT', 'MMAP_SIZE', 'PAGE_SIZE'],
+  ...['SYNCHRONOUS', 'TEMP_STORE', 'WAL_AUTOCHECKPOINT', 'WAL_CHECKPOINT'],
+])
+
 /** The name and the value of a pragma, in upper case and without quotes. Null for any other statement. */
 export function pragmaOf({ tokens }: Statement): { name: string; value: string } | null {
   if (tokens[0]?.word !== 'PRAGMA') return null

@@ -26,9 +26,17 @@ import {
   withDiskFormat,
 } from './state-snapshot.js'
 
+/** Uncommitted writes that stay on the writing connection between turns of the event loop. */
+export interface OpenTrial {
+  /** Frees the connection. The trial can go on later, because the state does not change. */
+  suspend(): void
+  abort(): void
+}
+
 /** The user's state and the metadata of one replica, in memory or on disk as the active version says. */
 export class MachineState {
   readonly memory = new MemoryStore()
+  openTrial: OpenTrial | null = null
   /** Open from the start if any version needs it, and empty until that version is active. */
   readonly #disk: DiskStore | null
   readonly #newNumbering = objectStamps()
@@ -94,6 +102,7 @@ export class MachineState {
   /** Applies entries in one transaction. After a StorageFault, it can be repeated.
    *  @param apply returns the index of its last entry. */
   batch(apply: () => number, begin = (disk: DiskStore): void => disk.begin()): void {
+    this.openTrial?.abort()
     const disk = this.#activeDisk
     if (disk === null) {
       apply()
@@ -156,12 +165,14 @@ export class MachineState {
 
   /** See DiskStore.inspect. */
   inspect(): string | null {
+    this.openTrial?.suspend()
     this.tryRefresh()
     return this.#activeDisk?.inspect() ?? null
   }
 
   /** Makes a state on disk durable as of an entry, which may be later than the last command. */
   sync(index: number): void {
+    this.openTrial?.suspend()
     this.refresh()
     this.#activeDisk?.sync(headerOf(this.#metadata, index))
     if (this.isOnDisk) this.#savedIndex = index
@@ -217,6 +228,7 @@ export class MachineState {
 
   /** Replaces the state with a snapshot. An empty snapshot gives the state of a new partition. */
   async restore(chunks: AsyncIterable<Uint8Array>): Promise<void> {
+    this.openTrial?.abort()
     this.#stateId = randomUUID()
     const { format, rest } = await splitFormat(chunks)
     if (format !== null && format !== diskFormat) {
@@ -237,6 +249,7 @@ export class MachineState {
   }
 
   close(): void {
+    this.openTrial?.abort()
     this.#disk?.close()
   }
 

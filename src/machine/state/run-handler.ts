@@ -132,11 +132,12 @@ export function assertDeterministic(error: unknown): void {
 const exhaustion =
   /^(Maximum call stack size exceeded|Array buffer allocation failed|Out of memory)/
 
-export function synchronous(result: unknown): unknown {
+/** @param advice ends the message. A state machine has none, because its replies must be the same in a replay. */
+export function synchronous(result: unknown, advice = ''): unknown {
   if (!isThenable(result)) return result
   // Its rejection must not end the process.
   result.then(undefined, () => undefined)
-  throw new TypeError('it returned a promise; commands and queries must be synchronous')
+  throw new TypeError(`it returned a promise; commands and queries must be synchronous${advice}`)
 }
 
 /** Null if the call may run in the entry's term. */

@@ -50,6 +50,8 @@ const firstVersions = {
   checksDeferredKeys: 3,
   /** An import may write the shadow tables of a virtual table. */
   importsShadowTables: 3,
+  /** A database takes SQL from libraries. Its log may hold grants, and transactions without foreign keys. */
+  runsClientSql: 3,
 } as const satisfies Record<string, RulesVersion>
 
 export type Rules = { readonly [Name in keyof typeof firstVersions]: boolean }

@@ -42,6 +42,8 @@ export interface WriteScope {
   readonly observer?: WriteObserver
   /** Saves the cost of a savepoint. If the function throws, its changes stay. */
   readonly hasNoUndo?: boolean
+  /** With `hasNoUndo`, it joins several calls into one write, which keeps its savepoints and counters and is checked after the last. */
+  readonly part?: 'first' | 'next' | 'last'
   readonly rules: Rules
 }
 

@@ -6,6 +6,7 @@ import { machineAccessOf } from '../../client/client.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import { readPartitionName } from '../../config/settings.js'
 import type { ClusterAdministration } from '../../control-plane/administration.js'
+import { unpackData } from '../../machine/database/sql-operation.js'
 import { checkedCode } from '../../machine/definition.js'
 import { activationOf } from '../../machine/handle.js'
 import type { AnyDefinition, MachineAccess, MachineQueryOptions } from '../../machine/handle.js'
@@ -13,8 +14,9 @@ import { createReplicated, leadershipLost } from '../../machine/leader-job.js'
 import type { LeadershipAccess, Replicated } from '../../machine/leader-job.js'
 import { isDatabase } from '../../machine/metadata/machine-code.js'
 import type { Activation } from '../../machine/metadata/machine-code.js'
-import { TypedMachine } from '../../machine/runtime/typed-machine.js'
+import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import { assertInitialStateUnderAnyRules } from '../../machine/state/new-state.js'
+import type { ReplyPage, StepList } from '../../machine/statements/steps.js'
 import { keysOf, warnUnknown } from '../../options/check.js'
 import type { Replica } from '../../replica/replica.js'
 import type { MachineProblemFacts, TimeAheadFacts } from '../../telemetry/facts.js'
@@ -61,7 +63,7 @@ export interface TypedPartitionPorts {
 }
 
 /** What is behind each handle, for a node in a thread of its own. */
-export const accessOfHandle = new WeakMap<object, MachineAccess & LeadershipAccess>()
+export const accessOfHandle = new WeakMap<object, Required<MachineAccess> & LeadershipAccess>()
 
 const replicateKeys = keysOf<ReplicateOptions>({ timeoutMs: 0, signal: 0, replicas: 0, machine: 0 })
 const retryMs = 20
@@ -197,35 +199,48 @@ export class TypedPartitions {
     return activationOf(machineAccessOf(forwarder.client, name), {})
   }
 
-  #machineAccess(name: string): MachineAccess {
+  #machineAccess(name: string): Required<MachineAccess> {
     const remote = machineAccessOf(this.#ports.forwarder.client, name)
-    const query = async (
-      request: Uint8Array,
-      options: MachineQueryOptions,
-    ): Promise<Uint8Array> => {
-      const replica = this.#replica(name)
-      const machine = replica?.readLocal((each) => each).value
-      if (replica === undefined || !(machine instanceof TypedMachine) || replica.isStopped) {
-        return remote.query(request, options)
-      }
-      const { consistency, timeoutMs, signal } = options
-      if (consistency !== 'local' && replica.applyError !== null)
-        return remote.query(request, options)
-      try {
-        if (consistency === 'local') return await machine.query(request)
-        return await replica.read(() => machine.query(request), {
-          timeoutMs,
-          signal,
-          forward: true,
-        })
-      } catch (error) {
-        // The partition is being moved away or repaired here, or its database has failed.
-        if (error instanceof ClustorError && ['ERR_CLOSED', 'ERR_UNAVAILABLE'].includes(error.code))
-          return remote.query(request, options)
-        throw error
-      }
+    return {
+      ...remote,
+      query: (request, options) =>
+        this.#read(name, options, {
+          here: (machine) => machine.query(request),
+          atLeader: () => remote.query(request, options),
+        }),
+      statements: (request, options) => {
+        const atLeader = (): Promise<ReplyPage> => remote.statements(request, options)
+        if (request.step !== 'query') return atLeader()
+        const here = ({ database }: TypedMachine): ReplyPage => {
+          if (database === null)
+            throw new ClustorError('ERR_UNAVAILABLE', 'this replica has no database')
+          database.statements.assertSupported()
+          return { bytes: database.statements.query(unpackData(request.data) as StepList) }
+        }
+        return this.#read(name, options, { here, atLeader })
+      },
     }
-    return { ...remote, query }
+  }
+
+  /** Reads from this node's replica if it can answer. */
+  async #read<Value>(
+    name: string,
+    { consistency, timeoutMs, signal }: MachineQueryOptions,
+    ways: { here(machine: TypedMachine): Value | Promise<Value>; atLeader(): Promise<Value> },
+  ): Promise<Value> {
+    const replica = this.#replica(name)
+    const machine = typedMachineOf(replica)
+    if (replica === undefined || machine === undefined || replica.isStopped) return ways.atLeader()
+    if (consistency !== 'local' && replica.applyError !== null) return ways.atLeader()
+    try {
+      if (consistency === 'local') return await ways.here(machine)
+      return await replica.read(() => ways.here(machine), { timeoutMs, signal, forward: true })
+    } catch (error) {
+      // The partition is being moved away or repaired here, or its database has failed.
+      if (error instanceof ClustorError && ['ERR_CLOSED', 'ERR_UNAVAILABLE'].includes(error.code))
+        return ways.atLeader()
+      throw error
+    }
   }
 
   #leadershipAccess(partition: string): LeadershipAccess {

@@ -3,6 +3,7 @@ import { ClustorError } from '../../base/errors.js'
 import { areDifferentHistories, historyMismatch } from '../../base/history.js'
 import type { PartitionHistory } from '../../base/history.js'
 import type { LogIndex } from '../../base/ids.js'
+import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import type { Replica } from '../../replica/replica.js'
 import type {
   Consistency,
@@ -12,6 +13,7 @@ import type {
   Replies,
   Reply,
   RequestStamp,
+  RoleCheck,
   Subscriber,
   SubscriptionEntry,
 } from '../../transport/wire/client-service.js'
@@ -20,6 +22,8 @@ import { CursorCheck } from './cursor-check.js'
 import { answer, RemoteReads, RemoteWaiter } from './remote-calls.js'
 import { SessionGate } from './session-gate.js'
 import { SqlService } from './sql-service.js'
+import { StatementService } from './statement-service.js'
+import { typedMachineOf } from './typed-replica.js'
 
 const noBytes = new Uint8Array(0)
 
@@ -29,12 +33,15 @@ export class ReplicaService implements PartitionService {
   readonly #replica: Replica
   readonly #sessions: SessionGate
   readonly #cursors: CursorCheck
+  readonly #typed: TypedMachine | undefined
   #sql: SqlService | undefined
+  #statements: StatementService | undefined
 
   constructor(replica: Replica) {
     this.#replica = replica
     this.#sessions = new SessionGate(replica)
     this.#cursors = new CursorCheck(replica)
+    this.#typed = typedMachineOf(replica)
     this.machine = replica.status().machine
   }
 
@@ -57,12 +64,15 @@ export class ReplicaService implements PartitionService {
     payloads: ByteRanges,
     stamp: RequestStamp | null,
     replies: Replies,
-    { owner, tenant }: Proposer,
+    { owner, tenant, checkRole }: Proposer,
   ): void {
     const refuse = (error: unknown): void => replies.failAll(error)
+    const submit = (): void =>
+      this.#replica.proposeBatch(payloads, { session: stamp, tenant }, new RemoteWaiter(replies))
     const propose = (): void => {
       try {
-        this.#replica.proposeBatch(payloads, { session: stamp, tenant }, new RemoteWaiter(replies))
+        if (this.#typed === undefined || checkRole === undefined) submit()
+        else this.#typed.forCaller(checkRole, submit)
       } catch (error) {
         refuse(error)
       }
@@ -100,7 +110,9 @@ export class ReplicaService implements PartitionService {
     yield* this.#replica.subscriptions.remote(start, pace)
   }
 
-  async operate({ operation, ...request }: Operation): Promise<unknown> {
+  async operate({ operation, ...request }: Operation, checkRole?: RoleCheck): Promise<unknown> {
+    if (operation === 'statements' && checkRole !== undefined)
+      return (this.#statements ??= new StatementService(this.#replica)).answer(request, checkRole)
     if (operation === 'sql') return (this.#sql ??= new SqlService(this.#replica)).answer(request)
     const run = Object.hasOwn(replicaOperations, operation)
       ? replicaOperations[operation]

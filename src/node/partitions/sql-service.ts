@@ -14,7 +14,7 @@ import type {
   SqlRequest,
 } from '../../machine/database/sql-operation.js'
 import { importInProgressError } from '../../machine/database/tasks.js'
-import type { Handler } from '../../machine/metadata/machine-code.js'
+import type { Handler, SqlGrants } from '../../machine/metadata/machine-code.js'
 import { drizzleTable } from '../../machine/migrations/conventions.js'
 import { importedHistory } from '../../machine/migrations/import-history.js'
 import type { FileHistory } from '../../machine/migrations/import-history.js'
@@ -87,6 +87,9 @@ export class SqlService {
       case 'finish-import':
       case 'abort-import':
         return propose({ op: step, id: id() })
+      case 'grant':
+        this.#databaseOf(machine).statements.assertSupported()
+        return propose({ op: step, grants: grantsOf(request) })
       case 'vacuum':
         return this.#vacuum(machine)
       case 'begin-export':
@@ -204,6 +207,11 @@ function historiesOf(request: ControlMap): FileHistory[] {
   const rows = items.filter((item) => typeof item === 'string').map((hash) => ({ hash }))
   return [...items.filter((item) => typeof item !== 'string'), { table: drizzleTable, rows }]
 }
+
+const grantsOf = ({ observerReads, clientWrites }: ControlMap): SqlGrants => ({
+  observerReads: observerReads === true,
+  clientWrites: clientWrites === true,
+})
 
 function sqlOf({ sql }: ControlMap): string {
   if (typeof sql === 'string') return sql

@@ -5,6 +5,7 @@ import type { AnyDefinition, MachineAccess, MachineQueryOptions } from '../../ma
 import { createReplicated } from '../../machine/leader-job.js'
 import type { LeadershipAccess, Replicated } from '../../machine/leader-job.js'
 import type { MachineCode } from '../../machine/metadata/machine-code.js'
+import type { StatementsRequest } from '../../machine/statements/steps.js'
 import type { CallOptions } from '../../transport/wire/call-options.js'
 import type { Machines } from '../control/keeper.js'
 import { accessOfHandle } from '../machines/typed-partitions.js'
@@ -26,6 +27,7 @@ export async function replicateInThread<Definition extends AnyDefinition>(
     ...node,
     propose: async (payload, given) => ({ result: await call('propose', payload, given) }),
     query: (request, given) => call('query', request, given),
+    statements: (request, given) => call('statements', request, given),
     nextTerm: (known, signal) => call('nextTerm', known, { signal }),
     confirm: (term) => call('confirm', term),
   })
@@ -35,7 +37,7 @@ export async function replicateInThread<Definition extends AnyDefinition>(
 export class ThreadMachines {
   readonly #node: Pick<TypedPartitions, 'replicate'>
   readonly #machines: Machines
-  readonly #open = new Map<string, (MachineAccess & LeadershipAccess) | undefined>()
+  readonly #open = new Map<string, (Required<MachineAccess> & LeadershipAccess) | undefined>()
 
   constructor(node: Pick<TypedPartitions, 'replicate'>, machines: Machines = {}) {
     this.#node = node
@@ -60,6 +62,8 @@ export class ThreadMachines {
         return (await access.propose(argument as Uint8Array, options)).result
       case 'query':
         return access.query(argument as Uint8Array, options)
+      case 'statements':
+        return access.statements(argument as StatementsRequest, options)
       case 'nextTerm':
         return access.nextTerm(argument as number, options.signal ?? access.closing)
       default:

@@ -1,9 +1,14 @@
 import { withoutValues } from '../../base/sql-values.js'
-import type { Caller } from '../../security/identity.js'
+import type { Caller, CallerRole } from '../../security/identity.js'
 import { mayDo, parseIdentity, sessionOwnerOf } from '../../security/identity.js'
 import { forbidden } from '../../security/call-guard.js'
 import { trusted } from '../admit.js'
-import type { ClientService, Operation, PartitionService } from '../wire/client-service.js'
+import type {
+  ClientService,
+  Operation,
+  PartitionService,
+  RoleCheck,
+} from '../wire/client-service.js'
 
 /** A service that knows who calls. */
 export type RestrictedService = Omit<ClientService, 'guard' | 'operate'> &
@@ -25,7 +30,12 @@ export function restrictTo(caller: Caller, service: ClientService): RestrictedSe
     partition: (name) => {
       const partition = service.partition(name)
       if (partition === null) return null
+      const known = restricted.get(partition)
+      if (known !== undefined) return known
+      const checkRole = sqlRoleCheck(caller, service.guard, name)
       const operate = async ({ operation, ...others }: Operation): Promise<unknown> => {
+        if (operation === 'statements')
+          return partition.operate({ operation, ...others }, checkRole)
         const needed =
           operation === 'snapshots' ? 'observer' : operation === 'sql' ? 'admin' : 'operator'
         // The rows of an import and the text of a migration are in the partition's log.
@@ -36,17 +46,30 @@ export function restrictTo(caller: Caller, service: ClientService): RestrictedSe
         await service.guard.pass(caller, { call: operation, needed, arguments: given })
         return partition.operate({ operation, ...others })
       }
-      const found = restricted.get(partition) ?? restrictPartition(caller, partition, operate)
+      const found = restrictPartition(caller, partition, { operate, checkRole })
       restricted.set(partition, found)
       return found
     },
   }
 }
 
+/** The audit log gets one line for each connection, role and decision. The writes themselves are in the partition's log. */
+function sqlRoleCheck(caller: Caller, guard: ClientService['guard'], partition: string): RoleCheck {
+  const audited = new Set<CallerRole>()
+  return (needed) => {
+    const call = { call: 'statements', needed, arguments: { partition } }
+    // The guard reports a line that it cannot write, and the refusal follows here.
+    if (!audited.has(needed)) guard.pass(caller, call).catch(() => undefined)
+    audited.add(needed)
+    if (!mayDo(caller.role, needed))
+      throw forbidden(caller, { call: `SQL on ${partition}`, needed })
+  }
+}
+
 function restrictPartition(
   caller: Caller,
   partition: PartitionService,
-  operate: PartitionService['operate'],
+  { operate, checkRole }: Pick<PartitionService, 'operate'> & { readonly checkRole: RoleCheck },
 ): PartitionService {
   const owner = caller === trusted ? null : sessionOwnerOf(caller.name)
   const refusal = mayDo(caller.role, 'client')
@@ -59,7 +82,7 @@ function restrictPartition(
     historyRefusal: (expected) => partition.historyRefusal?.(expected) ?? null,
     propose: (payloads, stamp, replies, from) => {
       // Who has a certificate for one tenant cannot call itself another.
-      const proposer = { owner, tenant: tenant ?? from.tenant }
+      const proposer = { owner, tenant: tenant ?? from.tenant, checkRole }
       if (refusal === null) partition.propose(payloads, stamp, replies, proposer)
       else replies.failAll(refusal)
     },

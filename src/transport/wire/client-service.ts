@@ -4,7 +4,7 @@ import type { ClustorError } from '../../base/errors.js'
 import type { PartitionHistory } from '../../base/history.js'
 import type { LogIndex, Term } from '../../base/ids.js'
 import type { CallGuard } from '../../security/call-guard.js'
-import type { Caller } from '../../security/identity.js'
+import type { Caller, CallerRole } from '../../security/identity.js'
 
 /** Where a proposal stands in its session (src/apply/command.ts). */
 export interface RequestStamp {
@@ -67,12 +67,16 @@ export interface Operation {
   readonly [argument: string]: unknown
 }
 
+/** Admits a caller's SQL, for which the database decides what role is needed. @throws ERR_FORBIDDEN */
+export type RoleCheck = (needed: CallerRole) => void
+
 /** Who proposes. */
 export interface Proposer {
   /** As sessions know him; null on a port that asks nobody for a certificate. */
   readonly owner: string | null
   /** Whose share of a busy partition it is; null: nobody's. */
   readonly tenant: string | null
+  readonly checkRole?: RoleCheck
 }
 
 /** One partition as clients see it. Calls come in the order in which a client sent them. Payloads are views of receive buffers;
@@ -102,7 +106,7 @@ export interface PartitionService {
   /** Plain data (no bigint, no class): what `client.status` returns. @throws ERR_NOT_LEADER if only the leader is asked. */
   status(replica?: 'any' | 'leader'): unknown
   /** Does what an operator asks. @returns plain data. @throws (by rejection) ERR_INVALID_ARGUMENT for an unknown operation. */
-  operate(operation: Operation): Promise<unknown>
+  operate(operation: Operation, checkRole?: RoleCheck): Promise<unknown>
 }
 
 /** A node as clients see it. */

@@ -1,0 +1,163 @@
+/** What a library takes for one SQLite connection. It divides a batch into requests, and keeps the state between them.
+ *
+ *  Outside a transaction, a run of steps that ends its own transactions is one query or one log entry. A `BEGIN` that the batch leaves
+ *  open starts an interactive transaction. */
+import { classify } from '../statements/client-sql.js'
+import type { ClientSql } from '../statements/client-sql.js'
+import { conditionAfter, holds, isStepError } from '../statements/steps.js'
+import type {
+  Step,
+  StepError,
+  StepList,
+  StepOutcome,
+  StepOutcomes,
+  TransactionMode,
+} from '../statements/steps.js'
+import { SqlFailure } from './remote-database.js'
+import type { RemoteDatabase, RemoteTransaction } from './remote-database.js'
+
+type Transaction =
+  | {
+      readonly kind: 'open'
+      readonly mode: 'write' | 'read'
+      readonly remote: RemoteTransaction
+      hasWritten: boolean
+    }
+  /** Every statement fails until `ROLLBACK`. Otherwise the next one would commit by itself. */
+  | { readonly kind: 'failed'; readonly mode: 'write'; readonly error: StepError }
+
+const leftOpen: StepError = {
+  code: 'SQLITE_ABORT',
+  message:
+    'a batch has skipped its COMMIT, so its transaction was rolled back; send ROLLBACK, and run it again',
+}
+
+export class Connection {
+  readonly #database: RemoteDatabase
+  #transaction: Transaction | null = null
+  #areKeysOff = false
+
+  constructor(database: RemoteDatabase) {
+    this.#database = database
+  }
+
+  get mode(): TransactionMode {
+    return this.#transaction?.mode ?? 'autocommit'
+  }
+
+  async run(steps: readonly Step[]): Promise<StepOutcome[]> {
+    const kinds = steps.map((step) => (step.wants === 'columns' ? 'read' : classify(step.sql).kind))
+    const outcomes: StepOutcome[] = []
+    for (let step = steps[0]; step !== undefined; step = steps[outcomes.length]) {
+      const start = outcomes.length
+      if (!holds(step.condition ?? true, outcomes, this.mode)) {
+        outcomes.push(null)
+        continue
+      }
+      const end = this.#transaction === null ? endOfBatch(kinds, start) : endOfRun(kinds, start)
+      const part = steps.slice(start, end).map((each) => stepAfter(each, outcomes))
+      try {
+        if (part.length === 0) outcomes.push(await this.#control(classify(step.sql)))
+        else {
+          const hasWrites = kinds.slice(start, end).includes('write')
+          for (const outcome of await this.#send(part, { hasWrites })) outcomes.push(outcome)
+        }
+      } catch (error) {
+        if (!(error instanceof SqlFailure)) throw error
+        const failure = { code: error.code, message: error.message }
+        do outcomes.push(failure)
+        while (outcomes.length < end)
+        if (this.#transaction !== null) await this.#fail(failure)
+      }
+    }
+    return outcomes
+  }
+
+  /** Rolls back what is open. */
+  async close(): Promise<void> {
+    const transaction = this.#transaction
+    this.#transaction = null
+    if (transaction?.kind === 'open') await transaction.remote.rollback()
+  }
+
+  async #control(sql: ClientSql): Promise<StepOutcome> {
+    const transaction = this.#transaction
+    if (sql.kind === 'set-keys') this.#areKeysOff = sql.areOff
+    else if (sql.kind === 'begin') {
+      const remote = await this.#database.begin({ areKeysOff: this.#areKeysOff })
+      this.#transaction = { kind: 'open', mode: sql.mode, remote, hasWritten: false }
+    } else if (sql.kind === 'commit' && transaction?.kind === 'failed') return transaction.error
+    else if (sql.kind === 'commit' && transaction?.kind === 'open' && transaction.hasWritten) {
+      await transaction.remote.commit()
+      this.#transaction = null
+    } else await this.close()
+    return {}
+  }
+
+  async #send(
+    steps: readonly Step[],
+    { hasWrites }: { readonly hasWrites: boolean },
+  ): Promise<readonly StepOutcome[]> {
+    const transaction = this.#transaction
+    if (transaction?.kind === 'failed') return steps.map(() => transaction.error)
+    const list = { steps, mode: this.mode, ...(this.#areKeysOff && { areKeysOff: true }) }
+    if (transaction !== null) {
+      transaction.hasWritten ||= hasWrites
+      return (await transaction.remote.run(list)).outcomes
+    }
+    const { outcomes, wasLeftOpen } = await (hasWrites
+      ? this.#write(list)
+      : this.#database.query(list))
+    if (wasLeftOpen) await this.#fail(leftOpen)
+    return outcomes
+  }
+
+  /** Foreign keys can be turned off only for a transaction that no other call shares. */
+  async #write(list: StepList): Promise<StepOutcomes> {
+    if (!this.#areKeysOff) return this.#database.write(list)
+    const remote = await this.#database.begin({ areKeysOff: true })
+    try {
+      const result = await remote.run(list)
+      await remote.commit().catch((error: unknown) => {
+        // A rebuild that has stopped halfway leaves orphans, and the statement that stopped it says more than they do.
+        const cause = result.outcomes.find(isStepError)
+        const isViolation = error instanceof SqlFailure && error.code === 'SQLITE_CONSTRAINT'
+        throw isViolation && cause !== undefined ? new SqlFailure(cause) : error
+      })
+      return result
+    } catch (error) {
+      await remote.rollback()
+      throw error
+    }
+  }
+
+  async #fail(error: StepError): Promise<void> {
+    await this.close()
+    this.#transaction = { kind: 'failed', mode: 'write', error }
+  }
+}
+
+type Kinds = readonly ClientSql['kind'][]
+
+/** Outside a transaction, a request ends before a change of `foreign_keys`, and before a `BEGIN` that nothing ends. */
+function endOfBatch(kinds: Kinds, start: number): number {
+  let begin: number | null = null
+  for (let at = start; at < kinds.length; at++) {
+    if (kinds[at] === 'set-keys' && begin === null) return at
+    if (kinds[at] === 'begin') begin ??= at
+    if (kinds[at] === 'commit' || kinds[at] === 'rollback') begin = null
+  }
+  return begin ?? kinds.length
+}
+
+/** Within a transaction, a request ends before `COMMIT` or `ROLLBACK`. */
+function endOfRun(kinds: Kinds, start: number): number {
+  let end = start
+  while (end < kinds.length && kinds[end] !== 'commit' && kinds[end] !== 'rollback') end += 1
+  return end
+}
+
+const stepAfter = (step: Step, outcomes: readonly StepOutcome[]): Step =>
+  step.condition === undefined || outcomes.length === 0
+    ? step
+    : { ...step, condition: conditionAfter(step.condition, outcomes) }

@@ -1,0 +1,142 @@
+import { classify, splitScript } from '../statements/client-sql.js'
+import { isStepError } from '../statements/steps.js'
+import type { Step, StepError, StepOutcome, StepResult } from '../statements/steps.js'
+import { Connection } from './connection.js'
+import {
+  batchResultOf,
+  columnsOf,
+  ProtocolError,
+  readInteger,
+  readList,
+  readObject,
+  readStep,
+  readText,
+  resultOf,
+} from './messages.js'
+import type { Json } from './messages.js'
+import type { RemoteDatabase } from './remote-database.js'
+
+const storedCountMax = 1_000
+const storedLengthMax = 1024 * 1024
+
+/** A stream of Hrana: one connection, and the SQL texts that its client has stored. */
+export class Stream {
+  isClosed = false
+  readonly #connection: Connection
+  readonly #texts = new Map<number, string>()
+  #storedLength = 0
+
+  constructor(database: RemoteDatabase) {
+    this.#connection = new Connection(database)
+  }
+
+  /** @returns a `StreamResult`. @throws ProtocolError */
+  async answer(request: Json): Promise<Json> {
+    if (this.isClosed) throw new ProtocolError('the stream was closed by an earlier request')
+    const answer = await this.#dispatch(request)
+    if ('error' in answer) return { type: 'error', ...answer }
+    return { type: 'ok', response: { type: request['type'], ...answer } }
+  }
+
+  /** @throws ProtocolError */
+  runBatch(batch: unknown): Promise<StepOutcome[]> {
+    const steps = readList(readObject(batch, 'batch')['steps'], 'steps').map((each) => {
+      const { stmt, condition } = readObject(each, 'a step')
+      return this.#stepOf(stmt, condition)
+    })
+    return this.#connection.run(steps)
+  }
+
+  close(): Promise<void> {
+    this.isClosed = true
+    return this.#connection.close()
+  }
+
+  async #dispatch(request: Json): Promise<Json | { readonly error: StepError }> {
+    switch (request['type']) {
+      case 'execute':
+        return this.#runOne(this.#stepOf(request['stmt']), resultOf)
+      case 'batch':
+        return { result: batchResultOf(await this.runBatch(request['batch'])) }
+      case 'sequence': {
+        const error = (await this.#connection.run(scriptSteps(this.#sqlOf(request)))).find(
+          isStepError,
+        )
+        return error === undefined ? {} : { error }
+      }
+      case 'describe': {
+        const sql = this.#sqlOf(request)
+        return this.#runOne({ sql, wants: 'columns' }, (result) => descriptionOf(sql, result))
+      }
+      case 'store_sql':
+        this.#store(readInteger(request['sql_id'], 'sql_id'), readText(request['sql'], 'sql'))
+        return {}
+      case 'close_sql':
+        this.#forget(readInteger(request['sql_id'], 'sql_id'))
+        return {}
+      case 'get_autocommit':
+        return { is_autocommit: this.#connection.mode === 'autocommit' }
+      case 'close':
+        await this.close()
+        return {}
+      default:
+        throw new ProtocolError('the request has a type that Hrana 3 does not have')
+    }
+  }
+
+  async #runOne(step: Step, describe: (result: StepResult) => Json): Promise<Json> {
+    const [outcome] = await this.#connection.run([step])
+    return isStepError(outcome) ? { error: outcome } : { result: describe(outcome ?? {}) }
+  }
+
+  #stepOf(given: unknown, condition?: unknown): Step {
+    const statement = readObject(given, 'stmt')
+    return readStep(statement, this.#sqlOf(statement), condition)
+  }
+
+  #sqlOf({ sql = null, sql_id: id }: Json): string {
+    if (sql !== null) return readText(sql, 'sql')
+    const stored = this.#texts.get(readInteger(id, 'sql_id'))
+    if (stored !== undefined) return stored
+    throw new ProtocolError(`the stream has no SQL text with the id ${String(id)}; store it first`)
+  }
+
+  #store(id: number, sql: string): void {
+    if (this.#texts.has(id)) throw new ProtocolError(`the sql_id ${id} is in use; close it first`)
+    this.#storedLength += sql.length
+    if (this.#texts.set(id, sql).size <= storedCountMax && this.#storedLength <= storedLengthMax)
+      return
+    const message = `a stream can store ${storedCountMax} SQL texts of ${storedLengthMax} characters in all; close some, or send the text with each statement`
+    throw new ProtocolError(message, { status: 413, code: 'SQLITE_TOOBIG' })
+  }
+
+  #forget(id: number): void {
+    this.#storedLength -= this.#texts.get(id)?.length ?? 0
+    this.#texts.delete(id)
+  }
+}
+
+/** A script stops at its first error. Prisma's scripts defer foreign keys just before they turn them off, which makes the first
+ *  pragma needless. */
+function scriptSteps(script: string): Step[] {
+  const texts = splitScript(script).map(({ text }) => text)
+  const isNeedless = (sql: string, at: number): boolean => {
+    if (classify(sql).kind !== 'defer-keys') return false
+    const next = classify(texts[at + 1] ?? '')
+    return next.kind === 'set-keys' && next.areOff
+  }
+  return texts
+    .filter((sql, at) => !isNeedless(sql, at))
+    .map((sql, at) => ({ sql, wants: 'counts', condition: at === 0 || ['ok', at - 1] }))
+}
+
+function descriptionOf(text: string, result: StepResult): Json {
+  const sql = classify(text)
+  const isRunnable = sql.kind === 'read' || sql.kind === 'write'
+  return {
+    params: isRunnable ? sql.parameters.names.map((name) => ({ name })) : [],
+    cols: columnsOf(result),
+    is_explain: isRunnable && sql.statement.tokens[0]?.word === 'EXPLAIN',
+    is_readonly: sql.kind !== 'write',
+  }
+}

@@ -1,0 +1,134 @@
+/** The SQL that a library sends to a database, and what it gets back: docs/reference/sql-access.md. */
+
+export type SqlValue = null | number | bigint | string | Uint8Array
+
+/** Whether a step runs. A number is the position of an earlier step of the same request. */
+export type Condition =
+  | boolean
+  | readonly [test: 'ok' | 'error', step: number]
+  | readonly [test: 'not', condition: Condition]
+  | readonly [test: 'and' | 'or', conditions: readonly Condition[]]
+  | readonly [test: 'autocommit']
+
+/** One statement. */
+export interface Step {
+  readonly sql: string
+  readonly values?: readonly SqlValue[]
+  readonly named?: readonly (readonly [name: string, value: SqlValue])[]
+  readonly condition?: Condition
+  /** With `counts` its rows are dropped. With `columns` it is compiled, but does not run. */
+  readonly wants?: 'counts' | 'columns'
+}
+
+export interface StepResult {
+  /** Absent, like `rows`, if the statement returns no rows. */
+  readonly columns?: readonly (readonly [name: string, declaredType: string | null])[]
+  /** An INTEGER is a BigInt. */
+  readonly rows?: readonly (readonly SqlValue[])[]
+  readonly changes?: number
+  readonly lastRowId?: bigint
+}
+
+export interface StepError {
+  /** The name of a primary result code of SQLite, or `OUTCOME_UNKNOWN`. */
+  readonly code: string
+  readonly message: string
+}
+
+/** Null for a step whose condition did not hold. */
+export type StepOutcome = StepResult | StepError | null
+
+/** Outside a transaction, or within one that may write or only read. */
+export type TransactionMode = 'autocommit' | 'write' | 'read'
+
+/** Steps that run without a pause, and commit together. */
+export interface StepList {
+  readonly steps: readonly Step[]
+  /** The mode before the first step. */
+  readonly mode: TransactionMode
+  /** What `PRAGMA foreign_keys` reports. */
+  readonly areKeysOff?: boolean
+}
+
+export interface StepOutcomes {
+  readonly outcomes: readonly StepOutcome[]
+  /** Set if the steps began a transaction and did not end it. It was rolled back. */
+  readonly wasLeftOpen?: true
+}
+
+/** The operation `statements`. Every request is safe to repeat. `data` is a packed `StepList`. */
+export type StatementsRequest =
+  | { readonly step: 'query'; readonly data: Uint8Array }
+  | { readonly step: 'page'; readonly id: string; readonly offset: number }
+  | { readonly step: 'begin'; readonly id: string; readonly areKeysOff: boolean }
+  | {
+      readonly step: 'run'
+      readonly id: string
+      readonly sequence: number
+      readonly data: Uint8Array
+    }
+  | {
+      readonly step: 'commit'
+      readonly id: string
+      readonly sequence: number
+      readonly base: number
+    }
+  | { readonly step: 'rollback'; readonly id: string }
+
+/** A reply, or a part of one that exceeds a frame. */
+export interface ReplyPage {
+  readonly bytes: Uint8Array
+  /** Present if more follows: the step `page` fetches it. */
+  readonly id?: string
+}
+
+/** The limits of docs/reference/sql-access.md that the leader enforces. */
+export const resultBytesMax = 32 * 1024 * 1024
+export const transactionWaitMs = 10_000
+export const transactionIdleMs = 5_000
+export const transactionMsMax = 30_000
+
+export const isStepError = (outcome: StepOutcome | undefined): outcome is StepError =>
+  outcome !== null && outcome !== undefined && 'code' in outcome
+
+export function holds(
+  condition: Condition,
+  outcomes: readonly StepOutcome[],
+  mode: TransactionMode,
+): boolean {
+  if (typeof condition === 'boolean') return condition
+  const test = (each: Condition): boolean => holds(each, outcomes, mode)
+  switch (condition[0]) {
+    case 'ok':
+      return (outcomes[condition[1]] ?? null) !== null && !isStepError(outcomes[condition[1]])
+    case 'error':
+      return isStepError(outcomes[condition[1]])
+    case 'not':
+      return !test(condition[1])
+    case 'and':
+      return condition[1].every(test)
+    case 'or':
+      return condition[1].some(test)
+    case 'autocommit':
+      return mode === 'autocommit'
+  }
+}
+
+/** The same condition for a request that begins after these outcomes. */
+export function conditionAfter(condition: Condition, outcomes: readonly StepOutcome[]): Condition {
+  if (typeof condition === 'boolean') return condition
+  switch (condition[0]) {
+    case 'ok':
+    case 'error':
+      return condition[1] < outcomes.length
+        ? holds(condition, outcomes, 'autocommit')
+        : [condition[0], condition[1] - outcomes.length]
+    case 'not':
+      return ['not', conditionAfter(condition[1], outcomes)]
+    case 'and':
+    case 'or':
+      return [condition[0], condition[1].map((each) => conditionAfter(each, outcomes))]
+    case 'autocommit':
+      return condition
+  }
+}

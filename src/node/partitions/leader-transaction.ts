@@ -1,0 +1,123 @@
+import { ClustorError } from '../../base/errors.js'
+import { encodeFailure, encodeResult } from '../../machine/codec/replies.js'
+import { encodeOutcomes } from '../../machine/database/client-statements.js'
+import type { Database } from '../../machine/database/database.js'
+import {
+  InteractiveTransaction,
+  transactionLost,
+} from '../../machine/database/interactive-transaction.js'
+import { encodeTask } from '../../machine/entries/recorded-entry.js'
+import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
+import {
+  transactionIdleMs,
+  transactionMsMax,
+  transactionWaitMs,
+} from '../../machine/statements/steps.js'
+import type { StepList } from '../../machine/statements/steps.js'
+import type { Replica } from '../../replica/replica.js'
+
+export interface TransactionParts {
+  readonly replica: Replica
+  readonly machine: TypedMachine
+  readonly database: Database
+}
+
+/** The deadline of its proposal. The transaction's own limits come first. */
+const proposalTimeoutMs = 2 * (transactionWaitMs + transactionMsMax)
+
+/** An interactive transaction with its proposal and its time limits. Each method may be called again after a lost reply. */
+export class LeaderTransaction {
+  /** The reply to `begin`. It rejects with why the proposal was refused. */
+  readonly begun: Promise<Uint8Array>
+  /** The reply to `commit`, or null if its outcome is unknown here. */
+  readonly ended: Promise<Uint8Array | null>
+  readonly #transaction: InteractiveTransaction
+  readonly #withdrawal = new AbortController()
+  #timer: NodeJS.Timeout | undefined
+  #deadlineMs = Infinity
+  #last: { readonly sequence: number; readonly reply: Uint8Array } | null = null
+
+  constructor(
+    { replica, machine, database }: TransactionParts,
+    id: string,
+    options: { readonly areKeysOff: boolean },
+  ) {
+    let announce: (reply: Uint8Array) => void = () => undefined
+    const turn = new Promise<Uint8Array>((resolve) => (announce = resolve))
+    const onChange = (): void => {
+      if (this.#transaction.phase === 'open') {
+        this.#deadlineMs = performance.now() + transactionMsMax
+        this.#expireAfter(transactionIdleMs)
+        announce(encodeResult(machine.metadata.database.lastIndex))
+      } else {
+        announce(lockedReply())
+        this.#withdrawal.abort()
+      }
+    }
+    this.#transaction = new InteractiveTransaction(machine, { ...options, onChange })
+    database.transactions.set(id, this.#transaction)
+    this.#expireAfter(transactionWaitMs)
+    const call = { timeoutMs: proposalTimeoutMs, signal: this.#withdrawal.signal }
+    const proposed = machine
+      .privileged('transaction', () => replica.propose(encodeTask({ op: 'transaction', id }), call))
+      .then(({ result }) => result as Uint8Array)
+    this.begun = Promise.race([turn, proposed])
+    this.ended = proposed.catch(replyToFailure).finally(() => {
+      clearTimeout(this.#timer)
+      this.#transaction.abort()
+      database.transactions.delete(id)
+    })
+  }
+
+  run(sequence: number, list: StepList): Uint8Array {
+    if (sequence === this.#last?.sequence) return this.#last.reply
+    if (!this.#isOpenAfter(sequence - 1)) return failureReply(transactionLost())
+    try {
+      this.#last = { sequence, reply: encodeOutcomes(this.#transaction.run(list)) }
+      this.#expireAfter(transactionIdleMs)
+      return this.#last.reply
+    } catch (error) {
+      this.rollback()
+      if (error instanceof ClustorError) return failureReply(error)
+      throw error
+    }
+  }
+
+  commit(sequence: number): Promise<Uint8Array | null> {
+    if (this.#isOpenAfter(sequence)) {
+      clearTimeout(this.#timer)
+      this.#transaction.commit()
+    } else this.rollback()
+    return this.ended
+  }
+
+  /** Does nothing once the commit has begun. */
+  rollback(): void {
+    if (this.#transaction.phase !== 'committing') this.#transaction.abort()
+  }
+
+  #isOpenAfter(sequence: number): boolean {
+    return this.#transaction.phase === 'open' && sequence === (this.#last?.sequence ?? 0)
+  }
+
+  #expireAfter(delayMs: number): void {
+    clearTimeout(this.#timer)
+    const leftMs = Math.max(0, this.#deadlineMs - performance.now())
+    this.#timer = setTimeout(() => this.rollback(), Math.min(delayMs, leftMs)).unref()
+  }
+}
+
+export const failureReply = ({ code, message }: ClustorError): Uint8Array =>
+  encodeFailure(code, message)
+
+function replyToFailure(error: unknown): Uint8Array | null {
+  if (!(error instanceof ClustorError) || error.outcome === 'unknown') return null
+  const isLasting = ['ERR_TOO_LARGE', 'ERR_DISK_FULL', 'ERR_FROZEN'].includes(error.code)
+  return failureReply(isLasting ? error : transactionLost())
+}
+
+const lockedReply = (): Uint8Array =>
+  encodeFailure(
+    'ERR_ABORTED',
+    `the database is locked: other transactions have kept this one waiting for ${transactionWaitMs / 1000} s; make them shorter, or try again`,
+  )

@@ -1,0 +1,126 @@
+import { ClustorError } from '../../base/errors.js'
+import { invalidArgument, isBytes } from '../../base/values.js'
+import { encodeResult } from '../../machine/codec/replies.js'
+import { transactionLost } from '../../machine/database/interactive-transaction.js'
+import { unpackData } from '../../machine/database/sql-operation.js'
+import { encodeTask } from '../../machine/entries/recorded-entry.js'
+import type { ReplyPage, StatementsRequest, StepList } from '../../machine/statements/steps.js'
+import type { Replica } from '../../replica/replica.js'
+import type { RoleCheck } from '../../transport/wire/client-service.js'
+import { readInteger, readText } from '../../transport/wire/control-codec.js'
+import type { ControlMap } from '../../transport/wire/control-codec.js'
+import { failureReply, LeaderTransaction } from './leader-transaction.js'
+import type { TransactionParts } from './leader-transaction.js'
+import { ReplyPages } from './reply-pages.js'
+import { typedMachineOf } from './typed-replica.js'
+
+/** Those that are open or wait for their turn. */
+const transactionsMax = 1_024
+const idLengthMax = 64
+
+/** Serves the operation `statements` of one replica: the reads and the interactive transactions of libraries. */
+export class StatementService {
+  readonly #replica: Replica
+  readonly #pages = new ReplyPages()
+  readonly #transactions = new Map<string, LeaderTransaction>()
+
+  constructor(replica: Replica) {
+    this.#replica = replica
+  }
+
+  async answer(request: ControlMap, checkRole: RoleCheck): Promise<ReplyPage> {
+    const step = readText(request, 'step') as StatementsRequest['step']
+    if (step !== 'page') return this.#pages.first(await this.#reply(step, request, checkRole))
+    const page = this.#pages.next(idOf(request), readInteger(request, 'offset'))
+    if (page !== null) return page
+    this.#assertLeader()
+    const message = 'the rest of a large result was lost with its leader; run the query again'
+    throw new ClustorError('ERR_NOT_FOUND', message)
+  }
+
+  async #reply(step: string, request: ControlMap, checkRole: RoleCheck): Promise<Uint8Array> {
+    if (step === 'query') {
+      return this.#replica.read(() => {
+        const { database } = this.#parts()
+        database.statements.assertAllowed('read', checkRole)
+        return database.statements.query(stepsOf(request))
+      })
+    }
+    // Only its caller knows the id of an open transaction, so the steps after `begin` need no role.
+    const id = idOf(request)
+    const known = this.#transactions.get(id)
+    switch (step) {
+      case 'begin':
+        return this.#begin(id, request, checkRole)
+      case 'run':
+        if (known !== undefined)
+          return known.run(readInteger(request, 'sequence'), stepsOf(request))
+        this.#assertLeader()
+        return failureReply(transactionLost())
+      case 'commit':
+        return (
+          (await known?.commit(readInteger(request, 'sequence'))) ??
+          this.#findOutcome(id, readInteger(request, 'base'), checkRole)
+        )
+      case 'rollback':
+        if (known === undefined) this.#assertLeader()
+        known?.rollback()
+        return encodeResult(null)
+      default:
+        throw invalidArgument('step', step, 'a step of the operation statements')
+    }
+  }
+
+  /** The read keeps a deposed leader from showing old rows to a transaction that never commits. */
+  async #begin(id: string, request: ControlMap, checkRole: RoleCheck): Promise<Uint8Array> {
+    const parts = await this.#replica.read(() => this.#parts())
+    parts.database.statements.assertAllowed('write', checkRole)
+    const known = this.#transactions.get(id)
+    if (known !== undefined) return known.begun
+    if (this.#transactions.size === transactionsMax) {
+      const message = `${transactionsMax} transactions are waiting for ${this.#replica.name}; start fewer at a time`
+      return failureReply(new ClustorError('ERR_BUSY', message))
+    }
+    const transaction = new LeaderTransaction(parts, id, {
+      areKeysOff: request['areKeysOff'] === true,
+    })
+    this.#transactions.set(id, transaction)
+    const forget = (): boolean => this.#transactions.delete(id)
+    transaction.ended.then(forget, forget)
+    return transaction.begun
+  }
+
+  /** Asks through the log. Once that entry is committed, the transaction is either before it, or can never commit. */
+  async #findOutcome(id: string, base: number, checkRole: RoleCheck): Promise<Uint8Array> {
+    const { machine, database } = await this.#replica.read(() => this.#parts())
+    database.statements.assertAllowed('write', checkRole)
+    const entry = encodeTask({ op: 'find-outcome', id, base })
+    const { result } = await machine.privileged('task', () => this.#replica.propose(entry))
+    return result as Uint8Array
+  }
+
+  /** A client that has lost its connection may ask any node about what the leader holds. */
+  #assertLeader(): void {
+    if (this.#replica.leadingTerm === 0) throw this.#replica.notLeader()
+  }
+
+  #parts(): TransactionParts {
+    const replica = this.#replica
+    const machine = typedMachineOf(replica)
+    const database = machine?.database ?? null
+    if (machine !== undefined && database !== null) return { replica, machine, database }
+    const message = `partition ${replica.name} is not a database; create one with defineDatabase or clustor sql create`
+    throw new ClustorError('ERR_MACHINE_MISMATCH', message, { fields: { partition: replica.name } })
+  }
+}
+
+function idOf(request: ControlMap): string {
+  const id = readText(request, 'id')
+  if (id.length <= idLengthMax) return id
+  throw invalidArgument('id', id, `at most ${idLengthMax} characters`)
+}
+
+function stepsOf({ data }: ControlMap): StepList {
+  if (isBytes(data)) return unpackData(data) as StepList
+  throw invalidArgument('data', data, 'bytes')
+}

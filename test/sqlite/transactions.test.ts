@@ -1,0 +1,172 @@
+import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { setTimeout as pause } from 'node:timers/promises'
+import type { ExecutionContext } from 'ava'
+
+import type { SqlPartition } from '../../src/machine/statements/sql-partition.js'
+import { testNeeding } from '../support/needs.js'
+import { hasDriver, neededDriver } from './fixtures/driver.js'
+import { partitionOf, TestStream } from './fixtures/hrana.js'
+import { sqlCluster } from './fixtures/sql-cluster.js'
+
+const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
+  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
+
+const insert = (value: string): string => `INSERT INTO a (v) VALUES ('${value}')`
+const busy = { code: 'SQLITE_BUSY' }
+
+/** A stream whose requests of one step are sent a second time after `between`, as after a lost reply. */
+function repeating(handle: object, step: string, between: () => Promise<unknown>): TestStream {
+  const partition = partitionOf(handle)
+  const statements: SqlPartition['statements'] = async (request, options) => {
+    if (request.step === step) await partition.statements(request, options).then(between)
+    return partition.statements(request, options)
+  }
+  return new TestStream(handle, { ...partition, statements })
+}
+
+test('nothing sees or logs a transaction before its commit; reads go on, and writers wait', async (t) => {
+  const { open, handle, leader, replicaOf } = await sqlCluster(t)
+  const stream = open()
+  await stream.run('BEGIN')
+  const { commitIndex } = replicaOf(leader).status()
+
+  await stream.run(insert('first'))
+  const writes = [handle.commands.add('command'), open().run(insert('batch'))]
+  await pause(2_000)
+  t.is(await open().run('SELECT count(*) FROM a'), '0')
+  t.is(await handle.queries.count(), 0)
+  t.is(replicaOf(leader).status().commitIndex, commitIndex)
+  await stream.runAll(insert('second'), 'COMMIT')
+  await Promise.all(writes)
+
+  t.is(await stream.run('SELECT v FROM a ORDER BY id'), 'first,second,command,batch')
+})
+
+test('concurrent transactions lose no update', async (t) => {
+  const { open } = await sqlCluster(t)
+  await open().run('INSERT INTO a VALUES (1, 0)')
+  const increment = async (stream: TestStream): Promise<void> => {
+    await stream.run('BEGIN DEFERRED')
+    const value = Number(await stream.run('SELECT v FROM a'))
+    await pause(30)
+    await stream.runAll(`UPDATE a SET v = ${value + 1}`, 'COMMIT')
+  }
+
+  await Promise.all(Array.from({ length: 30 }, open).map(increment))
+
+  t.is(await open().run('SELECT v FROM a'), '30')
+})
+
+test('a transaction commits the times, random values, counters and savepoints that it saw, also across a snapshot', async (t) => {
+  const { open, leader, replicaOf, assertEqualReplicas } = await sqlCluster(t)
+  const stream = open()
+  const drawn = "INSERT INTO a (v) VALUES (random() || unixepoch('subsec')) RETURNING v"
+
+  await stream.run('BEGIN')
+  const [first, time] = [await stream.run(drawn), await stream.run("SELECT datetime('subsec')")]
+  await stream.runAll('SAVEPOINT s', 'CREATE TABLE undone (a)', insert('undone'))
+  await replicaOf(leader).snapshot()
+  await pause(1_500)
+  await stream.run('ROLLBACK TO s')
+  await t.throwsAsync(stream.run(insert(first)), { code: 'SQLITE_CONSTRAINT' })
+  const second = await stream.run(drawn)
+  await stream.run('INSERT INTO child VALUES (last_insert_rowid())')
+  t.is(await stream.run("SELECT datetime('subsec')"), time)
+  await stream.run('COMMIT')
+
+  t.is(await stream.run('SELECT v FROM a ORDER BY id'), `${first},${second}`)
+  t.is(await stream.run('SELECT a FROM child'), '2')
+  await t.throwsAsync(stream.run('SELECT * FROM undone'), { message: /no such table/ })
+  await assertEqualReplicas()
+})
+
+test('a deferred key is checked at the commit, and a read-only transaction cannot write', async (t) => {
+  const stream = (await sqlCluster(t)).open()
+
+  await stream.runAll('BEGIN', 'INSERT INTO late VALUES (1)', insert('parent'), 'COMMIT')
+  await stream.runAll('BEGIN', 'INSERT INTO late VALUES (2)')
+  await t.throwsAsync(stream.run('COMMIT'), { code: 'SQLITE_CONSTRAINT' })
+  await stream.runAll('ROLLBACK', 'BEGIN TRANSACTION READONLY')
+  await t.throwsAsync(stream.run('DELETE FROM late'), { code: 'SQLITE_READONLY' })
+
+  t.is(await stream.run('SELECT a FROM late'), '1')
+  await stream.run('COMMIT')
+})
+
+test('a transaction that awaits an outside write ends at the idle limit, and a busy one at the total limit', async (t) => {
+  const { open, handle } = await sqlCluster(t)
+  const stream = open()
+
+  await stream.runAll('BEGIN', insert('idle'))
+  await handle.commands.add('outside')
+  await t.throwsAsync(stream.run(insert('later')), busy)
+  await t.throwsAsync(stream.run('COMMIT'), busy)
+  await stream.runAll('ROLLBACK', 'BEGIN', insert('long'))
+  const waiting = t.throwsAsync(open().run('BEGIN'), { ...busy, message: /is locked/ })
+  for (let count = 0; count < 7; count++) await pause(4_000).then(() => stream.run('SELECT 1'))
+  await pause(4_000)
+  await t.throwsAsync(stream.run('COMMIT'), busy)
+  await waiting
+
+  t.is(await open().run('SELECT v FROM a'), 'outside')
+})
+
+test('a transaction whose writes exceed an entry is rolled back', async (t) => {
+  const { open } = await sqlCluster(t)
+  const stream = open()
+  await stream.runAll('BEGIN', insert('a'.repeat(60_000)))
+
+  await t.throwsAsync(stream.runAll(insert('b'.repeat(60_000)), 'COMMIT'), {
+    code: 'SQLITE_TOOBIG',
+  })
+
+  await open().run(insert('small'))
+  t.is(await open().run('SELECT v FROM a'), 'small')
+})
+
+test('a transaction that loses its leader fails with SQLITE_BUSY and changes nothing', async (t) => {
+  const { open, cluster, leader, assertEqualReplicas } = await sqlCluster(t)
+  const [moved, stopped] = [open(), open()]
+  const to = cluster.names.findLast((name) => name !== leader)!
+  await pause(1_000)
+
+  await moved.runAll('BEGIN', insert('moved'))
+  await cluster.node(leader).cluster.transferLeadership({ partition: 'default', to })
+  await open().run(insert('kept'))
+  await t.throwsAsync(moved.run('SELECT 1'), busy)
+  await assertEqualReplicas()
+  await stopped.runAll('BEGIN', insert('stopped'))
+  await cluster.stop(to)
+  await t.throwsAsync(stopped.run('COMMIT'), busy)
+
+  t.is(await open().run('SELECT v FROM a'), 'kept')
+})
+
+test('a statement or a commit whose reply is lost takes effect once, also at a new leader', async (t) => {
+  const { open, handle, cluster, leader } = await sqlCluster(t)
+  const row = 'INSERT INTO a VALUES (NULL, NULL)'
+
+  for (const step of ['begin', 'run', 'commit'])
+    await repeating(handle, step, () => pause(1)).runAll('BEGIN', row, 'COMMIT')
+  await repeating(handle, 'commit', () => cluster.stop(leader)).runAll('BEGIN', row, 'COMMIT')
+
+  t.is(await open().run('SELECT count(*) FROM a'), '4')
+})
+
+test('a commit whose outcome cannot be found is not reported as SQLITE_BUSY', async (t) => {
+  const { open, handle, cluster } = await sqlCluster(t, { idempotencyKeysMax: 1 })
+  const unknown = { code: 'OUTCOME_UNKNOWN' }
+  const forget = () => open().runAll('BEGIN', insert('later'), 'COMMIT')
+  const stream = open()
+
+  await t.throwsAsync(
+    repeating(handle, 'commit', forget).runAll('BEGIN', insert('forgotten'), 'COMMIT'),
+    unknown,
+  )
+  await stream.runAll('BEGIN', insert('no quorum'))
+  const leader = await cluster.leaderOf()
+  const host = cluster.names.find((name) => name !== leader)
+  for (const name of cluster.names) if (name !== host) await cluster.stop(name)
+
+  await t.throwsAsync(stream.run('COMMIT'), unknown)
+})
