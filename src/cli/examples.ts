@@ -78,6 +78,8 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'snapshot list': ['clustor snapshot list'],
   'snapshot verify': ['clustor snapshot verify'],
   'sql run': ['clustor sql run shop "SELECT * FROM orders LIMIT 5" --csv'],
+  'sql create': ['clustor sql create shop --client-writes'],
+  'sql serve': ['clustor sql serve shop --listen 127.0.0.1:8080'],
   'sql import': ['clustor sql import shop shop.db --baseline 0000_init'],
   'sql export': ['clustor sql export shop copy.db'],
   'sql vacuum': ['clustor sql vacuum shop'],

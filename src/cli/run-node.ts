@@ -9,6 +9,7 @@ import { KeyValueMachine, Node, runNode } from '../index.js'
 import type { CommandContext } from './context.js'
 import { assertSelfTest } from './self-test.js'
 import { tuneServerHeap } from './server-heap.js'
+import { hostedDatabases } from './sql/hosted-database.js'
 import { printable } from '../base/control-characters.js'
 
 /** How the node ends besides by a signal. */
@@ -20,7 +21,7 @@ export interface NodeLifetime {
   readonly json?: true
 }
 
-/** Runs a node with the built-in key-value machine in every partition, until it is told to stop or fails. */
+/** Runs a node with the built-in machines, a key-value store and a database without commands, until it is told to stop or fails. */
 export async function runKeyValueNode(
   config: NodeConfig,
   lifetime: NodeLifetime,
@@ -161,7 +162,7 @@ function nodeOptions({
     ...(zone === '' ? {} : { zone }),
     ...(join === null ? {} : { join: join.length === 0 ? ('invitation' as const) : join }),
   }
-  const machines = { 'key-value': () => new KeyValueMachine() }
+  const machines = { 'key-value': () => new KeyValueMachine(), ...hostedDatabases() }
   return {
     ...options,
     ...settings,

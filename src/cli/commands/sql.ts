@@ -9,16 +9,21 @@ import { sqlAccess } from '../../machine/database/sql-operation.js'
 import type { SqlAccess } from '../../machine/database/sql-operation.js'
 import { connect, connectToAny } from '../connect.js'
 import type { CommandContext } from '../context.js'
-import { addClientFlags } from '../flags.js'
-import type { ClientFlags } from '../flags.js'
+import { addClientFlags, readPositive } from '../flags.js'
 import { progressNotes } from '../progress-notes.js'
 import { formatSize } from '../quantities.js'
 import { workTimeoutMs } from '../snapshot-work.js'
+import { createDatabase, hostedMachine } from '../sql/hosted-database.js'
 import { ImportSource } from '../sql/import-source.js'
 import { printRows } from '../sql/print-rows.js'
+import { defaultListen, serve } from '../sql/serve.js'
+import type { ServeFlags } from '../sql/serve.js'
 import { exportFile, importFile } from '../sql/transfer.js'
 
-interface SqlFlags extends ClientFlags {
+interface SqlFlags extends ServeFlags {
+  readonly replicas?: number
+  readonly clientWrites?: true
+  readonly observerReads?: true
   readonly write?: true
   readonly csv?: true
   readonly escapeFormulas?: true
@@ -29,6 +34,7 @@ interface SqlFlags extends ClientFlags {
 type Action = (flags: SqlFlags, context: CommandContext, argument: string) => Promise<void>
 
 const stepTimeoutMs = 60_000
+const servedTimeoutMs = 10_000
 
 /** Replaces messages of the node that are written for programs. */
 const adviceByMessage = [
@@ -45,7 +51,9 @@ const adviceByMessage = [
 
 /** `clustor sql`: queries a partition's SQLite database, and moves data in and out. */
 export function addSql(program: Command, context: CommandContext): void {
-  const sql = program.command('sql').description('query, import or export a SQLite database')
+  const sql = program
+    .command('sql')
+    .description('create, query, serve, import or export a SQLite database')
   const add = (command: Command, action: Action, timeoutMs = stepTimeoutMs): void => {
     addClientFlags(command, context, timeoutMs).action(() => {
       const [partition = '', argument = ''] = command.args
@@ -72,9 +80,31 @@ export function addSql(program: Command, context: CommandContext): void {
     run,
   )
   add(
+    subcommand('create', 'create an empty database on nodes of clustor start, or change its grants')
+      .option('--replicas <count>', 'how many nodes hold it; by default 3, or all', readPositive)
+      .option('--client-writes', 'let the role client read and write it with SQL')
+      .option('--observer-reads', 'let the role observer read it with SQL'),
+    create,
+  )
+  add(
+    subcommand('serve', "serve it to libSQL's clients over HTTP, until Ctrl-C")
+      .option('--listen <host:port>', `loopback unless TLS is given; by default ${defaultListen}`)
+      .option(
+        '--token-file <file>',
+        'the token that clients need; also CLUSTOR_SQL_TOKEN; by default a new one',
+      )
+      .option('--tls-cert <file>', 'the certificate of the server, in PEM')
+      .option('--tls-key <file>', 'its private key, in PEM'),
+    serve,
+    servedTimeoutMs,
+  )
+  add(
     subcommand('import', 'fill a new partition from a SQLite file')
       .argument('<file>', 'the database to read')
-      .option('--machine <name>', "the definition's name in machines; by default the partition's")
+      .option(
+        '--machine <name>',
+        "the definition's name in machines; by default the partition's, or else sql",
+      )
       .option('--baseline <migration>', 'the last migration that the file includes, or none'),
     importInto,
   )
@@ -128,13 +158,30 @@ function formatOf({ json, csv, escapeFormulas }: SqlFlags): Parameters<typeof pr
   return csv ? 'csv' : 'table'
 }
 
+const create: Action = async (flags, context) => {
+  const { partition, replicas, clientWrites = false, observerReads = false } = flags
+  await using client = await connectToAny(flags, context)
+  const existing = (await client.cluster.partitions()).find((row) => row.partition === partition)
+  const isNew = existing?.machine !== hostedMachine
+  if (isNew)
+    await createDatabase(client, { partition, ...(replicas && { replicas }) }, [hostedMachine])
+  await withAccess(flags, context, (send) => send({ step: 'grant', clientWrites, observerReads }))
+  const [writer, reader] = [clientWrites ? 'client' : 'admin', observerReads && 'observer']
+  if (flags.json) context.output.json({ partition, created: isNew, clientWrites, observerReads })
+  else
+    context.output.line(
+      `the database ${partition} ${isNew ? 'was created' : 'exists'}; writes need the role ${writer}, and reads ${reader || writer}`,
+    )
+}
+
 const importInto: Action = async (flags, context, file) => {
-  const { partition, machine = partition, baseline } = flags
+  const { partition, machine, baseline } = flags
   const { output, signal } = context
   using source = ImportSource.open(file)
   await using client = await connectToAny(flags, context)
   const exists = (await client.cluster.partitions()).some((row) => row.partition === partition)
-  if (!exists) await client.cluster.createPartition({ partition, machine })
+  const machines = machine === undefined ? [partition, hostedMachine] : [machine]
+  if (!exists) await createDatabase(client, { partition }, machines)
   const options = { baseline, signal, onProgress: progressNotes(output, flags) }
   const plan = await withAccess(flags, context, (send) => importFile(send, source, options))
   if (flags.json) output.json({ partition, rows: source.rowCount, ...plan })

@@ -218,3 +218,7 @@ example 'sql run' prints tea
 example 'sql export'
 grep -q tea copy.db
 example 'sql vacuum'
+example 'sql serve' interrupted
+stop_nodes
+clustor dev
+example 'sql create'

@@ -16,7 +16,7 @@ echo '{ "type": "module" }' >package.json
 clustor() {
   case $* in
     *--validate* | *--help) node "$main" "$@" ;;
-    start* | dev*) keep_running node "$main" "$@" --json ;;
+    start* | dev* | 'sql serve'*) keep_running node "$main" "$@" --json ;;
     *--watch | 'console --identity'*) interrupted node "$main" "$@" ;;
     # Exit code 3 of these two is a report, such as of a slow write on a busy machine.
     why* | status*) node "$main" "$@" || [[ $? == 3 ]] ;;

@@ -1,0 +1,143 @@
+import { readFileSync, writeFileSync } from 'node:fs'
+import { request as requestSecurely } from 'node:https'
+import path from 'node:path'
+import { once } from 'node:events'
+import type { IncomingMessage } from 'node:http'
+import ava from 'ava'
+import type { ExecutionContext } from 'ava'
+
+import { hostedDatabases } from '../../src/cli/sql/hosted-database.js'
+import { Client } from '../../src/client.js'
+import { auditFileIn } from '../../src/security/audit-log.js'
+import type { IdentityKind } from '../../src/security/identity.js'
+import { defineDatabase } from '../../src/sqlite.js'
+import { TestProcess, until } from '../../src/testing.js'
+import { shop as certifiedShop } from '../cluster/certified-shop.js'
+import { startCommand } from '../cluster/command.js'
+import { runInProcess } from '../cluster/in-process-command.js'
+import { testNeeding } from '../support/needs.js'
+import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
+import { TestStream } from './fixtures/hrana.js'
+import { newDirectory } from './fixtures/notes.js'
+
+const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
+  testNeeding(neededDriver, hasDriver, title, body, ava.serial)
+
+const closed = defineDatabase({ connect })
+const readable = defineDatabase({ connect, grants: { observerReads: true } })
+
+async function start(t: ExecutionContext, machines = { closed, readable, ...hostedDatabases() }) {
+  const { open, issue } = await certifiedShop(t)
+  const directory = newDirectory(t)
+  const node = await open({ machines, dataDir: path.join(directory, 'data') })
+  t.teardown(() => node.close())
+  await node.replicate('default', closed)
+  const endpoints = [node.status().clientListen]
+  const where = ['--endpoints', endpoints.join(), '--identity', await issue('admin', 'root')]
+  const streamsOf = async (kind: IdentityKind) => {
+    const client = await Client.connect({ endpoints, identity: await issue(kind, kind) })
+    t.teardown(() => client.close())
+    return async (partition: string) => new TestStream(await client.machine(partition, closed))
+  }
+  const sql = (...words: string[]) => runInProcess(['sql', ...words, ...where], {})
+  return { node, directory, where, issue, streamsOf, sql }
+}
+
+test('SQL needs an administrator, unless a definition or sql create grants more', async (t) => {
+  const { node, directory, streamsOf, sql } = await start(t)
+  await node.replicate('readable', readable)
+  t.regex(
+    (await sql('create', 'shared', '--client-writes')).stdout,
+    /was created; writes need the role client/,
+  )
+  const [admin, client, observer] = [
+    await streamsOf('admin'),
+    await streamsOf('client'),
+    await streamsOf('observer'),
+  ]
+  const allowed = async (open: typeof admin, partition: string): Promise<string> => {
+    const attempt = async (...statements: string[]) =>
+      (await open(partition)).runAll(...statements).then(
+        () => 'yes',
+        (error: unknown) =>
+          (error as { code: string }).code === 'SQLITE_AUTH' ? 'no' : String(error),
+      )
+    const write = 'CREATE TABLE IF NOT EXISTS t (a)'
+    return [
+      await attempt('SELECT 1'),
+      await attempt(write),
+      await attempt('BEGIN', write, 'COMMIT'),
+    ].join(' ')
+  }
+
+  t.is(await allowed(admin, 'default'), 'yes yes yes')
+  t.is(await allowed(client, 'default'), 'no no no')
+  t.is(await allowed(client, 'readable'), 'yes no no')
+  t.is(await allowed(observer, 'readable'), 'yes no no')
+  t.is(await allowed(client, 'shared'), 'yes yes yes')
+  t.is(await allowed(observer, 'shared'), 'no no no')
+  t.regex((await sql('create', 'shared')).stdout, /exists; writes need the role admin/)
+  t.is(await allowed(client, 'shared'), 'no no no')
+  const audit = () => readFileSync(auditFileIn(path.join(directory, 'data')), 'utf8').split('\n')
+  t.truthy(await until(() => audit().find((line) => /statements.*refused/.test(line))))
+})
+
+test('sql import makes a database without commands, and sql create says how to get a driver', async (t) => {
+  const { directory, sql } = await start(t)
+  const file = path.join(directory, 'old.db')
+  const source = connect(file)
+  source.exec("CREATE TABLE t (a); INSERT INTO t VALUES ('imported')")
+  source.close()
+
+  await sql('import', 'old', file)
+
+  t.is((await sql('old', 'SELECT a FROM t', '--csv')).stdout, 'a\nimported\n')
+  t.regex(
+    (await (await start(t, { closed, readable })).sql('create', 'new')).stderr,
+    /install better-sqlite3/,
+  )
+})
+
+test('sql serve requires its token, and TLS beyond loopback', async (t) => {
+  const { directory, where, issue, sql } = await start(t)
+  const serve = async (...words: string[]): Promise<URL> => {
+    const server = new TestProcess(
+      startCommand(['sql', 'serve', 'default', '--listen=127.0.0.1:0', ...words, ...where]),
+    )
+    t.teardown(() => server.kill('SIGTERM').then(() => undefined))
+    return new URL((await server.printed(/^http.*/))[0])
+  }
+  const [token, tokenFile] = ['a-token-of-the-user', path.join(directory, 'token')]
+  writeFileSync(tokenFile, `${token}\n`)
+  const identity = await issue('node', 'server')
+  const tls = [
+    '--tls-cert',
+    path.join(identity, 'cert.pem'),
+    '--tls-key',
+    path.join(identity, 'key.pem'),
+  ]
+  const [plain, secure] = await Promise.all([serve(), serve('--token-file', tokenFile, ...tls)])
+  const body = JSON.stringify({ requests: [{ type: 'execute', stmt: { sql: 'SELECT 42' } }] })
+  const post = (bearer: string) =>
+    fetch(new URL('/v2/pipeline', plain), {
+      method: 'POST',
+      headers: { authorization: `Bearer ${bearer}` },
+      body,
+    })
+  const options = {
+    ca: readFileSync(path.join(identity, 'ca.pem')),
+    headers: { authorization: `Bearer ${token}` },
+  }
+
+  t.regex(await (await post(plain.searchParams.get('authToken')!)).text(), /"value":"42"/)
+  t.is((await post(token)).status, 401)
+  t.is(secure.search, '')
+  const [response] = (await once(
+    requestSecurely(new URL('/v3', secure), options).end(),
+    'response',
+  )) as [IncomingMessage]
+  t.is(response.resume().statusCode, 200)
+  t.regex((await sql('serve', 'default', '--listen=0.0.0.0:0')).stderr, /add --tls-cert/)
+  writeFileSync(tokenFile, 'short')
+  t.regex((await sql('serve', 'default', '--token-file', tokenFile)).stderr, /at least 16/)
+})
