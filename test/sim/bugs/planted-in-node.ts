@@ -21,6 +21,18 @@ export const nodeBugs: readonly NodeBug[] = [
     replacement: ';',
   },
   {
+    name: 'a transaction gives up its turn between a read and its first write',
+    step: 'storm',
+    needsDatabase: true,
+    file: 'machine/hrana/connection.js',
+    text: 'transaction.hasWritten ||= hasWrites;',
+    replacement: `if (hasWrites && !transaction.hasWritten) {
+      await transaction.remote.rollback();
+      transaction.remote = await this.#database.begin({ areKeysOff: false });
+    }
+    transaction.hasWritten ||= hasWrites;`,
+  },
+  {
     name: 'a repeated rollback runs again on another node',
     step: 'rollback-at',
     isRepeated: true,

@@ -1,12 +1,15 @@
 import { integerBetween } from '../../../../src/base/random.js'
 import { Client } from '../../../../src/client.js'
+import { machineAccessOf } from '../../../../src/client/client.js'
 import type { MachineHandle } from '../../../../src/machine/handle.js'
+import type { SqlPartition } from '../../../../src/machine/statements/sql-partition.js'
 import { anyOf } from '../../../campaign/plan.js'
 import { codeOf, describeError, eventually, expect } from '../../../campaign/violation.js'
 import { wasNotApplied } from '../../../history/recorder.js'
 import { check, checkEqual, ignoreOutage } from './checks.js'
 import { TallyModel } from './tally-model.js'
 import type { Call } from './tally-model.js'
+import { addInTransaction } from './tally-transaction.js'
 import { tally, typedPartition } from './tally.js'
 import type { Receipt, Row } from './tally.js'
 import type { Traffic } from './traffic.js'
@@ -16,11 +19,13 @@ type Handle = MachineHandle<typeof tally>
 const timeoutMs = 3_000
 const timerKeys = ['a', 'b', 'c']
 
-/** The clients of the typed partition: two that send bursts, one that reads, and short-lived ones that start at any node. */
+/** The clients of the typed partition: two that send bursts and transactions, one that reads, and short-lived ones that start at any node. */
 export class TallyClients {
   readonly #model = new TallyModel()
   readonly #traffic: Traffic
+  readonly #isDatabase: () => boolean
   readonly #clients: Client[] = []
+  readonly #partitions = new WeakMap<Handle, SqlPartition>()
   readonly #events: unknown[] = []
   #handle: Handle | null = null
   #stopping = new AbortController()
@@ -29,8 +34,9 @@ export class TallyClients {
   /** The operator may abandon the results of calls that were sent before this time. */
   #certainFromMs = 0
 
-  constructor(traffic: Traffic) {
+  constructor(traffic: Traffic, isDatabase: () => boolean) {
     this.#traffic = traffic
+    this.#isDatabase = isDatabase
   }
 
   async start(): Promise<void> {
@@ -110,11 +116,16 @@ export class TallyClients {
   async #connect(): Promise<Handle> {
     const client = await this.#traffic.connect()
     this.#clients.push(client)
-    return eventually(`${typedPartition} is active`, () => client.machine(typedPartition, tally))
+    const handle = await eventually(`${typedPartition} is active`, () =>
+      client.machine(typedPartition, tally),
+    )
+    this.#partitions.set(handle, machineAccessOf(client, typedPartition))
+    return handle
   }
 
   async #sendBurst(handle: Handle): Promise<void> {
     const traffic = this.#traffic
+    if (this.#isDatabase() && traffic.chance(40)) return this.#transact(handle)
     const keyed = this.#model.calls.filter(({ idempotencyKey }) => idempotencyKey !== undefined)
     const deadlineMs = anyOf(traffic.random, [300, timeoutMs, 20_000, 20_000])
     const send = (call: Call) => this.#send(handle, call, deadlineMs).catch(ignoreOutage)
@@ -130,6 +141,20 @@ export class TallyClients {
     const earlier = anyOf(traffic.random, traffic.chance(50) ? keyed : keyed.slice(-3))
     if (earlier.isApplied && traffic.chance(25)) await this.#reuseKey(handle, earlier)
     else await Promise.all([send(earlier), send(earlier)])
+  }
+
+  async #transact(handle: Handle): Promise<void> {
+    const traffic = this.#traffic
+    const text = traffic.drawText(`text ${this.#model.calls.length}`)
+    const input = { text, throws: traffic.chance(10), timer: null, cancels: null }
+    const call = this.#model.begin(input, { hasKey: false })
+    const sentMs = performance.now()
+    call.attemptCount += 1
+    const pauseMs = integerBetween(traffic.random, 0, anyOf(traffic.random, [5, 50, 500]))
+    const outcome = await addInTransaction(this.#partitions.get(handle)!, call.input, pauseMs)
+    if (sentMs < this.#certainFromMs) return
+    if (outcome === 'not-applied') call.attemptCount -= 1
+    else if (outcome !== 'unknown') this.#model.acknowledge(call, outcome)
   }
 
   #drawCall(): Call {
