@@ -4,6 +4,7 @@ import { defineMachine, memory } from '../../src/index.js'
 import type { CommandContext } from '../../src/index.js'
 import { defineDatabase, sqlite } from '../../src/sqlite.js'
 import type { ReadonlySqlDatabase, SqlDatabase, SqliteConnection } from '../../src/sqlite.js'
+import { accountsPerBranch, tellersPerBranch } from './system.js'
 
 export interface Payment {
   readonly aid: number
@@ -12,6 +13,12 @@ export interface Payment {
   readonly delta: number
   /** False for a simple update, which leaves tellers and branches alone. */
   readonly isTpcb: boolean
+}
+
+export function drawPayment(scale: number, isTpcb = true): Payment {
+  const draw = (count: number): number => Math.floor(Math.random() * count)
+  const [aid, tid] = [draw(scale * accountsPerBranch), draw(scale * tellersPerBranch)]
+  return { aid, tid, bid: draw(scale), delta: draw(10_001) - 5_000, isTpcb }
 }
 
 export interface Rows {

@@ -5,13 +5,15 @@ import { once } from 'node:events'
 import path from 'node:path'
 import { Client, ClustorError } from '../../src/client.js'
 import type { MachineHandle } from '../../src/client.js'
+import { libsql } from '../../src/sqlite.js'
 import { freePortRange } from '../../src/testing.js'
 import { runClosedLoop } from '../cluster/closed-loop.js'
 import { killChildren } from '../cluster/processes.js'
-import { banks, connect } from './bank.js'
+import { banks, connect, drawPayment } from './bank.js'
 import type { BankName, Rows } from './bank.js'
+import { payThroughLibsql } from './libraries.js'
 import type { Reading } from './member.js'
-import { accountsPerBranch, tellersPerBranch } from './system.js'
+import { accountsPerBranch, isLibraryLoad, tellersPerBranch } from './system.js'
 import type { Load, Sample, SqlSystem, SystemSettings } from './system.js'
 
 type Bank = MachineHandle<(typeof banks)[BankName]>
@@ -93,21 +95,14 @@ async function fill({ commands }: Bank, { scale, signal }: SystemSettings): Prom
 }
 
 async function measure(
-  { commands, queries }: Bank,
+  bank: Bank,
   read: () => Promise<Reading[]>,
   { load, clients, seconds, scale, signal }: Load & SystemSettings,
 ): Promise<Sample> {
-  const draw = (count: number): number => Math.floor(Math.random() * count)
+  const pay = isLibraryLoad(load) ? payThroughLibsql(load, libsql(bank)) : bank.commands.pay
   const request = (): Promise<unknown> => {
-    const aid = draw(scale * accountsPerBranch)
-    if (load === 'select') return queries.balance(aid)
-    return commands.pay({
-      aid,
-      tid: draw(scale * tellersPerBranch),
-      bid: draw(scale),
-      delta: draw(10_001) - 5_000,
-      isTpcb: load === 'tpcb',
-    })
+    const payment = drawPayment(scale, load !== 'update')
+    return load === 'select' ? bank.queries.balance(payment.aid) : pay(payment)
   }
   const before = await read()
   const result = await runClosedLoop({

@@ -6,6 +6,9 @@ import path from 'node:path'
 import { promisify } from 'node:util'
 import { ClustorError, messageOf } from '../../src/base/errors.js'
 import { freePortRange, until } from '../../src/testing.js'
+import { runClosedLoop } from '../cluster/closed-loop.js'
+import { drawPayment } from './bank.js'
+import { payThroughPostgres } from './libraries.js'
 import { accountsPerBranch, tellersPerBranch } from './system.js'
 import type { Load, Sample, SqlSystem, SystemSettings } from './system.js'
 
@@ -70,6 +73,7 @@ export class Postgres implements SqlSystem {
   }
 
   async measure({ load, clients, seconds }: Load): Promise<Sample> {
+    if (load === 'drizzle') return this.#measureDrizzle({ load, clients, seconds })
     const { scale, directory } = this.#settings
     const lines = [
       `\\set aid random(1, ${scale * accountsPerBranch})`,
@@ -101,6 +105,31 @@ export class Postgres implements SqlSystem {
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.allSettled(
       this.#started.map((name) => this.#run('pg_ctl', ['stop', '-D', name, '-m', 'immediate'])),
+    )
+  }
+
+  async #measureDrizzle({ clients, seconds }: Load): Promise<Sample> {
+    const { scale, signal } = this.#settings
+    const login = { user: 'bench', password: this.#password, database: 'postgres' }
+    await using pool = payThroughPostgres({
+      host: '127.0.0.1',
+      port: this.#port,
+      max: clients,
+      ...login,
+    })
+    const result = await runClosedLoop({
+      clients,
+      // The pool connects meanwhile.
+      warmUpMs: 1_000,
+      measuredMs: 1_000 * seconds,
+      request: () => pool.pay(drawPayment(scale)),
+      signal,
+      onMeasured: () => undefined,
+    })
+    if (result.failed === 0) return { perSecond: result.operations / result.seconds }
+    throw new ClustorError(
+      'ERR_UNAVAILABLE',
+      `${result.failed} transactions failed on PostgreSQL; use an idle machine`,
     )
   }
 

@@ -1,11 +1,14 @@
 import { rm } from 'node:fs/promises'
+import { ClustorError } from '../../src/client.js'
 import { describeMachine } from '../cluster/machine.js'
 import type { Machine } from '../cluster/machine.js'
 import type { RunContext } from '../flags.js'
 import { makeWorkDirectory } from '../work-directory.js'
 import type { BankName } from './bank.js'
 import { startClustor } from './clustor.js'
+import { loadPackage } from './libraries.js'
 import { findPostgres, Postgres } from './postgres.js'
+import { isLibraryLoad } from './system.js'
 import type { LoadName, Sample } from './system.js'
 
 export type SystemName = BankName | 'postgres'
@@ -36,6 +39,7 @@ export interface SqlReport {
 
 /** The systems take turns, each with new tables, and only one runs at a time. */
 export async function benchSql(settings: SqlSettings, context: RunContext): Promise<SqlReport> {
+  assertSupported(settings)
   if (settings.systems.includes('postgres')) findPostgres()
   const measurements: Measurement[] = []
   for (let round = 1; round <= settings.rounds; round++) {
@@ -50,6 +54,18 @@ export async function benchSql(settings: SqlSettings, context: RunContext): Prom
     }
   }
   return { machine: describeMachine(context.directory), settings, measurements }
+}
+
+function assertSupported({ systems, loads }: SqlSettings): void {
+  for (const load of loads.filter(isLibraryLoad)) {
+    const able = load === 'drizzle' ? ['database', 'postgres'] : ['database']
+    const other = systems.find((system) => !able.includes(system))
+    if (other !== undefined) {
+      const message = `the load ${load} runs on ${able.join(' and ')}, not on ${other}; pass --definition database`
+      throw new ClustorError('ERR_INVALID_ARGUMENT', message)
+    }
+    loadPackage('@libsql/client/http')
+  }
 }
 
 async function measureSystem(

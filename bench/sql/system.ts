@@ -1,8 +1,15 @@
 /** What `clustor bench sql` measures. */
 
-/** pgbench's `tpcb-like`, `simple-update` and `select-only`. */
-export const loadNames = ['tpcb', 'update', 'select'] as const
+/** Through libSQL's client: tpcb as one batch, tpcb as a transaction of Drizzle, and transactions of many statements. */
+const libraryLoads = ['batch', 'drizzle', 'inserts-100', 'inserts-1000'] as const
+export type LibraryLoad = (typeof libraryLoads)[number]
+
+/** The first three are pgbench's `tpcb-like`, `simple-update` and `select-only`. */
+export const loadNames = ['tpcb', 'update', 'select', ...libraryLoads] as const
 export type LoadName = (typeof loadNames)[number]
+
+export const isLibraryLoad = (load: LoadName): load is LibraryLoad =>
+  (libraryLoads as readonly string[]).includes(load)
 
 /** For each unit of pgbench's scale, which has one branch. */
 export const accountsPerBranch = 100_000
