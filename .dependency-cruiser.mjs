@@ -81,7 +81,8 @@ export default {
   ],
   options: {
     doNotFollow: { path: 'node_modules' },
-    exclude: '/dist/',
+    // The last two install packages of their own, which a fresh clone lacks.
+    exclude: '/dist/|^test/libraries/|^examples/accounts/',
     includeOnly: '^(src|examples|bench|test|scripts|node_modules)/|^node:|^[a-z_]+$',
     tsPreCompilationDeps: true,
     tsConfig: { fileName: 'tsconfig.json' },

@@ -46,7 +46,7 @@ export function stagesOf(seed) {
     // Packing builds the checkout again, under the feet of any other job.
     {
       name: 'package and Node.js 24',
-      jobs: [...withBetterSqlite(), ...tarball(), ...onNode24()],
+      jobs: [...withBetterSqlite(), ...tarball(), ...onNode24(), ...withLibraries()],
       atOnce: 1,
     },
   ]
@@ -163,6 +163,16 @@ function onNode24() {
   ])
   if (existsSync(process.env.NODE_24 ?? '')) return [preferringNode24(job)]
   return [{ ...job, lacks: 'the path of Node.js 24 in NODE_24' }]
+}
+
+/** @returns {Job[]} These packages are too large for the root's `npm install`, so each folder installs its own. */
+function withLibraries() {
+  const install = 'npm ci --prefer-offline --no-progress --loglevel=error'
+  return ['test/libraries', 'examples/accounts'].map((folder) => {
+    const job = { name: folder, command: ['bash', '-c', `cd ${folder} && ${install} && npm test`] }
+    if (existsSync(process.env.NODE_24 ?? '')) return preferringNode24(job)
+    return { ...job, lacks: 'the path of Node.js 24 in NODE_24' }
+  })
 }
 
 /**

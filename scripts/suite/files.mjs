@@ -61,13 +61,20 @@ export function filesOf(set) {
 export function testFiles() {
   return ['.', ...workspaces()]
     .map((folder) => path.join(folder, 'test'))
-    .flatMap((folder) =>
-      readdirSync(path.join(packageRoot, folder), { recursive: true }).map((name) =>
-        path.join(folder, name),
-      ),
-    )
-    .filter((file) => file.endsWith('.test.ts'))
+    .flatMap(testsBelow)
     .sort()
+}
+
+/**
+ * @param {string} folder
+ * @returns {string[]} without those of the packages that test/libraries installs
+ */
+function testsBelow(folder) {
+  return readdirSync(path.join(packageRoot, folder), { withFileTypes: true }).flatMap((entry) => {
+    const file = path.join(folder, entry.name)
+    if (entry.isDirectory()) return entry.name === 'node_modules' ? [] : testsBelow(file)
+    return file.endsWith('.test.ts') ? file : []
+  })
 }
 
 /**

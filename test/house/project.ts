@@ -23,15 +23,13 @@ export function projectFileExists(file: string): boolean {
 
 /** All files below the folders, with their path below the package root; a missing folder holds none. */
 export function projectFiles(folders: readonly string[], extensions: readonly string[]): string[] {
-  return folders
-    .filter(projectFileExists)
-    .flatMap((folder) =>
-      readdirSync(path.join(packageRoot, folder), { recursive: true, withFileTypes: true }),
-    )
-    .filter((entry) => entry.isFile() && extensions.includes(path.extname(entry.name)))
-    .map((entry) => path.relative(packageRoot, path.join(entry.parentPath, entry.name)))
-    .filter((file) => !/(^|\/)(dist|node_modules)\//.test(file))
-    .sort()
+  const filesIn = (folder: string): string[] =>
+    readdirSync(path.join(packageRoot, folder), { withFileTypes: true }).flatMap((entry) => {
+      const file = path.join(folder, entry.name)
+      if (entry.isFile()) return extensions.includes(path.extname(file)) ? file : []
+      return entry.isDirectory() && !/^(dist|node_modules)$/.test(entry.name) ? filesIn(file) : []
+    })
+  return folders.filter(projectFileExists).flatMap(filesIn).sort()
 }
 
 /** Loads a hand-written module of scripts/, which is not compiled. */

@@ -12,6 +12,10 @@ const typedElsewhere: Partial<Record<string, readonly string[]>> = {
   'docs/guide/containers.md': ['sh'],
   // test/sqlite/cluster-tutorial.test.ts
   'docs/tutorial.md': ['sh', 'js', 'sql'],
+  // test/libraries/guide.mjs
+  'docs/guide/sql-libraries.md': ['js'],
+  // The example has packages of its own, and its test makes the same requests.
+  'examples/accounts/README.md': ['sh'],
   // procedures.test.ts
   'docs/specification.md': ['sh'],
   // guide.test.ts of craton

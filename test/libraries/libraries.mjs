@@ -1,0 +1,7 @@
+// The files share one cluster, so they run in one process.
+import './client.mjs'
+import './drizzle.mjs'
+import './kysely.mjs'
+import './prisma.mjs'
+import './native-client.mjs'
+import './guide.mjs'
