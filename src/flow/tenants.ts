@@ -39,7 +39,8 @@ export class Tenants {
   /** How long a tenant must wait until its rate admits one more; 0: not at all. */
   waitMs(tenant: string, nowMs: number): number {
     const dueMs = this.#dueMs.get(tenant) ?? 0
-    return Math.max(0, Math.ceil(dueMs - nowMs - burstMs))
+    // A rounding error in the sum of intervals must not become a wait of one millisecond.
+    return Math.max(0, Math.ceil(dueMs - nowMs - burstMs - 1e-6))
   }
 
   /** Whether less waits for a tenant than its share of the room.
