@@ -9,6 +9,7 @@ import type { Handler, MachineCode, MachineVersion } from './metadata/machine-co
 import { TypedMachine } from './runtime/typed-machine.js'
 import type { ReadonlySqlDatabase, SqlDatabase } from './sqlite/database-types.js'
 import type { CommandContext } from './state/command-context.js'
+import { awaitAdvice } from './state/run-handler.js'
 import { diskStorages, kindOfStorage } from './storage/storage.js'
 import type { MemoryStorage, SqliteStorage } from './storage/storage.js'
 
@@ -281,8 +282,9 @@ export function readHandlers(
 function readFunction(name: string, value: unknown, caller?: string): Handler {
   if (typeof value !== 'function') throw invalidArgument(name, value, 'a function')
   if (!types.isAsyncFunction(value) && !types.isGeneratorFunction(value)) return value as Handler
+  const advice = caller === 'defineDatabase' ? awaitAdvice : ''
   throw invalid(
-    `needs ${name} to be synchronous; do I/O in the caller or in whileLeader, and end a query of Drizzle with .run(), .get(), .all() or .sync() instead of awaiting it`,
+    `needs ${name} to be synchronous; do I/O in the caller or in whileLeader, and end a query of Drizzle with .run(), .get(), .all() or .sync() instead of awaiting it${advice}`,
     caller,
   )
 }

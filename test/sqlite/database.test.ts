@@ -159,7 +159,7 @@ test('a command that is asynchronous, recurses or writes too much changes nothin
   const commands = { run: async () => await Promise.resolve() }
   // @ts-expect-error -- It is a type error too.
   t.throws(() => defineDatabase({ connect, commands }), {
-    message: /defineDatabase needs commands.run to be synchronous/,
+    message: /defineDatabase needs commands.run to be synchronous.* use libsql\(\)/,
   })
 })
 

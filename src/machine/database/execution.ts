@@ -16,7 +16,13 @@ import type { SqlDatabase } from '../sqlite/database-types.js'
 import { EntryContext } from '../state/command-context.js'
 import { Effects } from '../state/effects.js'
 import type { MachineParts } from '../state/machine-parts.js'
-import { fenceRefusal, noteRejection, scriptName, synchronous } from '../state/run-handler.js'
+import {
+  awaitAdvice,
+  fenceRefusal,
+  noteRejection,
+  scriptName,
+  synchronous,
+} from '../state/run-handler.js'
 import { runSteps } from '../statements/run-steps.js'
 import type { StepList } from '../statements/steps.js'
 import { StorageFault } from '../storage/storage.js'
@@ -49,9 +55,6 @@ interface Call {
 /** A savepoint copies every page that changes under it. So a command normally has none, and ends its batch if it writes and then
  *  throws. After such a failure, this number of commands get one. */
 const savepointsAfterFailure = 256
-
-const awaitAdvice =
-  '. For a transaction with await, use libsql() of clustor/sqlite: see docs/guide/sql-libraries.md'
 
 type Outcome = Pick<RecordedCall, 'reply' | 'writes' | 'effects'>
 

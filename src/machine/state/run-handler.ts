@@ -132,6 +132,10 @@ export function assertDeterministic(error: unknown): void {
 const exhaustion =
   /^(Maximum call stack size exceeded|Array buffer allocation failed|Out of memory)/
 
+/** Ends the errors about asynchronous work in a command of a database. */
+export const awaitAdvice =
+  '. For a transaction with await, use libsql() of clustor/sqlite: see docs/guide/sql-libraries.md'
+
 /** @param advice ends the message. A state machine has none, because its replies must be the same in a replay. */
 export function synchronous(result: unknown, advice = ''): unknown {
   if (!isThenable(result)) return result
