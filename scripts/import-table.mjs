@@ -83,7 +83,7 @@ export const rooms = {
   },
   machine: {
     pure: false,
-    imports: ['base', 'options', 'os', 'apply', 'transport'],
+    imports: ['base', 'options', 'os', 'native', 'apply', 'transport'],
     packages: ['msgpackr', 'sorted-btree'],
   },
   'control-plane': {
@@ -271,7 +271,8 @@ export const nativeRooms = {
   crypto: ['base', 'os'],
   wal: ['base', 'os', 'crypto'],
   rows: ['base'],
-  binding: ['base', 'os', 'crypto', 'wal', 'rows'],
+  sql: ['os'],
+  binding: ['sql', 'base', 'os', 'crypto', 'wal', 'rows'],
   simulation: ['base', 'os', 'wal', 'binding'],
   fuzz: ['base', 'os', 'crypto', 'wal'],
   test: ['base', 'os', 'crypto', 'wal', 'rows'],

@@ -7,12 +7,13 @@
 #include "binding/open_progress.h"
 #include "binding/repair_functions.h"
 #include "binding/row_table_object.h"
+#include "binding/sql_functions.h"
 
 namespace clustor {
 namespace {
 
 // Counted up when a function of the addon changes; the loader compares it with its own.
-constexpr int kInterfaceVersion = 11;
+constexpr int kInterfaceVersion = 12;
 
 Napi::Object Initialize(Napi::Env env, Napi::Object exports) {
   // Node deletes it with the environment.
@@ -31,6 +32,7 @@ Napi::Object Initialize(Napi::Env env, Napi::Object exports) {
               Napi::Function::New<&SalvageDirectoryJs>(env, "salvageDirectory"));
   exports.Set("runRawBench", Napi::Function::New<&RunRawBenchJs>(env, "runRawBench"));
   exports.Set("RowTable", RowTableObject::Class(env));
+  exports.Set("sql", SqlFunctions(env));
   return exports;
 }
 
@@ -42,3 +44,8 @@ static Napi::Object InitializeAddon(Napi::Env env, Napi::Object exports) {
 }
 
 NODE_API_MODULE(clustor, InitializeAddon)
+
+// The entry point with which a SQLite driver loads the addon as an extension.
+extern "C" NAPI_MODULE_EXPORT int clustor_sql_init(void*, char**, const void* table) {
+  return clustor::InitializeSqlExtension(table);
+}

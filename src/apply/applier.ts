@@ -15,7 +15,7 @@ import { changeFence, frozen, noFence } from './fence.js'
 import type { Fence } from './fence.js'
 import { isThenable } from './machine-output.js'
 import type { PackedEntries } from './packed-batch.js'
-import { ApplyDeferred, packedApplyOf } from './packed-methods.js'
+import { ApplyDeferred, ApplyPaused, packedApplyOf } from './packed-methods.js'
 import { Refused } from './refusal.js'
 import { AnswerRun, resultGone, SessionTable } from './sessions.js'
 import type { Answer, Evaluation } from './sessions.js'
@@ -224,6 +224,8 @@ export class Applier {
       applyPacked(this.#machine, entries, packedResults)
       return packedResults
     } catch (error) {
+      if (error instanceof ApplyPaused)
+        return error.until.then(() => this.#runMachine(plan, range, retry))
       if (!(error instanceof ApplyDeferred))
         throw applyFault(range, entries, entries.indexAt(packedResults.count), error)
       if (retry === undefined) throw error

@@ -121,6 +121,13 @@ export class CallTable {
       this.onSlowCall({ name: `${kind} ${name}`, durationMs: Math.round(durationMs), ...statement })
   }
 
+  /** Records work on a thread, which takes no time from the event loop. */
+  recordBackground(name: string, durationMs: number): void {
+    this.#rowOf('function', name).add(durationMs, newTrace())
+    if (callChannel.hasSubscribers)
+      callChannel.publish({ partition: this.partition, kind: 'function', name, durationMs })
+  }
+
   /** The calls with the most time come first. */
   summaries(): CallSummary[] {
     const nowMs = performance.now()

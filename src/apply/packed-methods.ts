@@ -58,3 +58,13 @@ export function applyAsPacked(
 
 /** Thrown by a packed `apply` that cannot go on for now. It is called again with the same entries, and the results so far. */
 export class ApplyDeferred extends ClustorError {}
+
+/** The same for a wait that is no fault. */
+export class ApplyPaused extends Error {
+  readonly until: Promise<void>
+
+  constructor(until: Promise<void>) {
+    super('the state machine is waiting for work on a thread')
+    this.until = until
+  }
+}

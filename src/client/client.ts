@@ -1,24 +1,21 @@
-import type tls from 'node:tls'
-
 import { ClustorError } from '../base/errors.js'
 import { checkedHistory } from '../base/history.js'
 import type { PartitionHistory } from '../base/history.js'
 import { asIndex } from '../base/ids.js'
 import type { LogIndex } from '../base/ids.js'
-import type { Random } from '../base/random.js'
 import { copyBytes, payloadBytes } from '../base/values.js'
 import type { Payload } from '../base/values.js'
-import type { OptionsOf } from '../config/options.js'
-import type { TlsSettings } from '../config/tls-settings.js'
-import { optionTable } from '../config/options.js'
-import { readOption, resolveGroup } from '../config/resolve.js'
 import { readName } from '../config/settings.js'
 import type { PartitionCalls } from '../key-value/calls.js'
 import { KeyValueClient } from '../key-value/client.js'
 import { checkedCode } from '../machine/definition.js'
+import { writeTimeLeft } from '../machine/entries/caller-time.js'
 import { typedKind } from '../machine/entries/entries.js'
 import { createHandle, untilActive } from '../machine/handle.js'
 import type { AnyDefinition, MachineAccess, MachineHandle } from '../machine/handle.js'
+import { inactive } from '../machine/metadata/machine-code.js'
+import type { Activation } from '../machine/metadata/machine-code.js'
+import { rulesOf } from '../machine/storage/rules.js'
 import type { PlainNodeStatus, PlainPartitionStatus } from '../replica/node-status.js'
 import type { CallOptions, ProposalOptions, QueryOptions } from '../transport/wire/call-options.js'
 import {
@@ -43,9 +40,10 @@ import {
 import type { Operation, SubscriptionEntry } from '../transport/wire/client-service.js'
 import { decodePlain } from '../transport/wire/control-codec.js'
 import { bodyBytesMax } from '../transport/wire/frame-types.js'
-import { parsePlace } from '../transport/sockets.js'
 import { systemTimers } from '../os/timers.js'
 import type { ClusterAdministration } from '../control-plane/administration.js'
+import { processRandom, readContext, readEndpoints } from './client-options.js'
+import type { ClientOptions } from './client-options.js'
 import { ClusterClient } from './cluster-client.js'
 import { ClusterIdentity } from './cluster-identity.js'
 import { clientClosed } from './context.js'
@@ -66,22 +64,7 @@ import { Subscription } from './subscription.js'
 import { builtInPoll, builtInQuery, kindOfTypedQuery, rawQuery } from './query-kinds.js'
 import type { QueryKind } from './query-kinds.js'
 
-/** How to reach a cluster. Every option of the group `client` may be given too. */
-export interface ClientOptions extends Partial<OptionsOf<'client'>> {
-  /** Client addresses of some of its nodes, `host:port`; others are found through them. `unix:DIR/admin.sock` is the node of this
-   *  machine whose data directory is DIR. */
-  readonly endpoints: readonly string[]
-  /** The cluster's name; absent: whatever cluster answers. */
-  readonly cluster?: string | undefined
-  /** Directory that `clustor security issue` made for this client: cert.pem, key.pem, ca.pem. Or these files by name. */
-  readonly identity?: string | TlsSettings | undefined
-  /** The same as options of Node.js; without both: plain TCP. */
-  readonly tls?: tls.ConnectionOptions | undefined
-  /** Time that a connection attempt may take. */
-  readonly connectTimeoutMs?: number | undefined
-  /** Ends `connect`; has no effect on a connected client. */
-  readonly signal?: AbortSignal | undefined
-}
+export type { ClientOptions }
 
 /** Where a subscription begins. */
 export interface SubscribeOptions {
@@ -119,10 +102,15 @@ interface NodeClientParts extends Pick<ClientContext, 'cluster' | 'secure'> {
 /** A client that connects when it is first used, to endpoints that may change. Not public. */
 export let clientOfNode: (parts: NodeClientParts) => Client
 
-/** The way to a typed partition through a client. Not public. */
-export let machineAccessOf: (client: Client, partition: string) => Required<MachineAccess>
+/** The way to a typed partition through a client. With the partition's activation, calls may say how long they wait. Not public. */
+export let machineAccessOf: (
+  client: Client,
+  partition: string,
+  active?: Activation,
+) => Required<MachineAccess>
 
-/** An operation that is safe to repeat, and that only a partition's leader answers. */
+/** An operation that is safe to repeat, and that only a partition's leader answers. One with a `timeoutMs` may keep that node busy for
+ *  so long. */
 export let operateAtLeader: (
   client: Client,
   partition: string,
@@ -160,15 +148,17 @@ export class Client {
         writeOperate(writer, tag, operation)
       const { payload } = await client
         .#access(partition)
-        .requests.send({ partition, write }, options)
+        .requests.send({ partition, write, waitsForSilentNode: 'timeoutMs' in operation }, options)
       return decodePlain(payload, bodyBytesMax)
     }
-    machineAccessOf = (client, partition) => {
+    machineAccessOf = (client, partition, active = inactive) => {
       const target = machineTarget(partition, typedKind)
+      const timing = { isTimed: rulesOf(active).sendsCallerTime }
+      if (timing.isTimed) client.#access(target).session.writeTimeLeft = writeTimeLeft
       return {
         ...client.#proposing(target),
         query: (request, options) =>
-          client.#query(target, request, options, kindOfTypedQuery(request)),
+          client.#query(target, request, options, kindOfTypedQuery(request, timing)),
         statements: async (request, options) =>
           sendStatements(client.#access(target), target, request, options),
       }
@@ -342,9 +332,8 @@ export class Client {
     warnUnknown('machine', options, callKeys)
     const { timeoutMs = this.#context.options.requestTimeoutMs, signal } = options
     const code = checkedCode(definition)
-    const access = machineAccessOf(this, partition)
-    await untilActive(access, { timeoutMs, signal })
-    return createHandle(code, access)
+    const active = await untilActive(machineAccessOf(this, partition), { timeoutMs, signal })
+    return createHandle(code, machineAccessOf(this, partition, active))
   }
 
   /** Ends all connections. What is under way fails with ERR_CLOSED; what was sent may still be applied. */
@@ -397,8 +386,10 @@ export class Client {
     const access = consistency === 'local' ? null : this.#access(partition)
     const queue = (kind.isPoll ? access?.polls : access?.requests) ?? this.#anyQueue
     const userCode = kind.describe?.bind(null, request)
-    const write: RepeatableRequest['write'] = (writer, tag) =>
-      writeQuery(writer, tag, consistency, request)
+    const write: RepeatableRequest['write'] = (writer, tag, sent) => {
+      const timed = kind.withTimeLeft?.(request, sent.timeLeftMs(this.#context.timers.now()))
+      writeQuery(writer, tag, consistency, timed ?? request)
+    }
     return queue.send({ partition, write, userCode }, options).then(payloadOf)
   }
 
@@ -436,37 +427,6 @@ export class Client {
 }
 
 const payloadOf = ({ payload }: Answered): Uint8Array => payload
-
-function readEndpoints({ endpoints }: ClientOptions): readonly string[] {
-  for (const endpoint of endpoints) parsePlace(endpoint)
-  if (endpoints.length > 0) return [...new Set(endpoints)]
-  throw new ClustorError('ERR_INVALID_ARGUMENT', 'endpoints is empty; name at least one node')
-}
-
-function readContext(options: ClientOptions, secure: ClientContext['secure']): ClientContext {
-  const {
-    endpoints: _endpoints,
-    signal: _signal,
-    cluster = null,
-    tls: _tls,
-    identity: _identity,
-    connectTimeoutMs = optionTable.connectTimeoutMs.default,
-    ...values
-  } = options
-  const source = 'Client.connect'
-  return {
-    options: resolveGroup(['client'], [{ source, values }]),
-    connectTimeoutMs: Number(readOption('connectTimeoutMs', connectTimeoutMs, source)),
-    cluster,
-    clusterIdentity: new ClusterIdentity(),
-    secure,
-    timers: systemTimers,
-    random: processRandom,
-  }
-}
-
-/** Spreads pauses; nothing is decided by it. */
-const processRandom: Random = { nextUint32: () => Math.floor(Math.random() * 2 ** 32) }
 
 /** 0 stands for the first entry that the log has. */
 function asFirstIndex(from: number | undefined): LogIndex {

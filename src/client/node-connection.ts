@@ -26,7 +26,7 @@ import { isListening } from '../transport/probe.js'
 const backlogBytesMax = 1024 * 1024
 /** A node that owes an answer and does not even say that it lives counts as lost after this time and some round trips more: the
  *  others have elected a leader by then. */
-const silenceMsMin = 600
+export const silenceMsMin = 600
 const overdueCheckMs = 100
 
 type ConnectionContext = Omit<ClientContext, 'options' | 'random'> & {

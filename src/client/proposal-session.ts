@@ -36,6 +36,8 @@ const noSession = asIndex(0)
  *  a change of leader everything unanswered is sent again, in order, and the session table drops what was applied before.
  *  docs/reference/client-protocol.md, "Sessions". */
 export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder {
+  /** Writes into a proposal how long its caller still waits, each time it is sent. */
+  writeTimeLeft: ((payload: Uint8Array, timeLeftMs: number) => void) | null = null
   readonly #partition: string
   readonly #route: Route
   readonly #context: ClientContext
@@ -226,6 +228,7 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
       acknowledgedSequence: this.#headSequence - 1,
     }
     const tag = connection.begin(this.#target, proposal)
+    this.writeTimeLeft?.(proposal.payload, proposal.deadlineMs - this.#context.timers.now())
     writePropose(connection.writer, tag, stamp, proposal.payload)
     proposal.request = tag.request
     proposal.sends += 1

@@ -12,6 +12,7 @@ import type { Timer } from '../base/timers.js'
 import { aborted, clientClosed, deadlinePassed, withOutcome } from './context.js'
 import type { ClientContext } from './context.js'
 import type { DeadlineHolder, Deadlines } from './deadlines.js'
+import { silenceMsMin } from './node-connection.js'
 import type { NodeConnection, PendingRequest } from './node-connection.js'
 import type { Route, RouteUser } from './route.js'
 import { SendWindow } from './send-window.js'
@@ -34,13 +35,17 @@ export interface RepeatableRequest {
   readonly isForOneNode?: boolean
   /** Present if it runs the user's code, which may block or end a node. It names the request for an error. */
   readonly userCode?: (() => string) | undefined
-  write(writer: FrameWriter, tag: RequestTag): void
+  /** It waits for a silent node until its deadline, so that it does not run a second time. */
+  readonly waitsForSilentNode?: boolean
+  /** `request` tells how long the answer of this node is awaited. */
+  write(writer: FrameWriter, tag: RequestTag, request: { timeLeftMs(nowMs: number): number }): void
 }
 
 /** One lost node is an ordinary failover. With a second one, the request itself may be the cause. */
 const lostNodesMax = 2
 /** The share of its remaining time for which user code waits for a silent node. The rest is for one attempt elsewhere. */
 const waitingShare = 3 / 4
+const answerMarginMs = 100
 
 /** Sends requests over a route, each by itself: again and again until an answer, a lasting refusal or the deadline. */
 export class RequestQueue implements RouteUser, DeadlineHolder {
@@ -274,16 +279,23 @@ class Request implements PendingRequest {
   }
 
   waitsUntilMs(silentAtMs: number): number {
+    if (this.#repeatable.waitsForSilentNode === true) return Infinity
     if (this.#repeatable.userCode === undefined) return silentAtMs
     if (this.#lostNodes !== null) return Infinity
     return silentAtMs + waitingShare * (this.deadlineMs - silentAtMs)
+  }
+
+  /** A node that answers within this time is not left for another, even if it is silent meanwhile. */
+  timeLeftMs(nowMs: number): number {
+    const leavesAtMs = this.waitsUntilMs(nowMs + silenceMsMin) - answerMarginMs
+    return Math.min(this.deadlineMs, leavesAtMs) - nowMs
   }
 
   sendOver(connection: NodeConnection): void {
     const tag = connection.begin(this.#repeatable.partition, this)
     this.#connection = connection
     this.#request = tag.request
-    this.#repeatable.write(connection.writer, tag)
+    this.#repeatable.write(connection.writer, tag, this)
   }
 
   answered(index: LogIndex, bytes: Buffer, start: number, end: number): void {

@@ -1,4 +1,5 @@
 import type { ReplyPage, StatementsRequest } from '../machine/statements/steps.js'
+import { systemTimers } from '../os/timers.js'
 import type { CallOptions } from '../transport/wire/call-options.js'
 import { writeOperate } from '../transport/wire/client-codec.js'
 import { decodePlain } from '../transport/wire/control-codec.js'
@@ -12,8 +13,14 @@ export async function sendStatements(
   request: StatementsRequest,
   options: CallOptions,
 ): Promise<ReplyPage> {
-  const write: RepeatableRequest['write'] = (writer, tag) =>
-    writeOperate(writer, tag, { ...request, operation: 'statements' })
+  const write: RepeatableRequest['write'] = (writer, tag, sent) => {
+    const timeoutMs = Math.max(1, Math.ceil(sent.timeLeftMs(systemTimers.now())))
+    writeOperate(writer, tag, {
+      ...request,
+      ...(request.step === 'query' && { timeoutMs }),
+      operation: 'statements',
+    })
+  }
   const userCode = request.step === 'query' ? (): string => 'an SQL query' : undefined
   const queue = request.step === 'begin' ? polls : requests
   const { payload } = await queue.send({ partition, write, userCode }, options)

@@ -165,9 +165,11 @@ export async function activationOf(
 export async function untilActive(
   access: MachineAccess,
   options: CallOptions & { readonly timeoutMs: number },
-): Promise<void> {
+): Promise<Activation> {
   const deadlineMs = performance.now() + options.timeoutMs
-  while ((await activationOf(access, options)).version === 0) {
+  for (;;) {
+    const activation = await activationOf(access, options)
+    if (activation.version > 0) return activation
     if (performance.now() > deadlineMs) {
       const message = "the partition's replicas have no version of its state machine in common"
       throw new ClustorError('ERR_TIMEOUT', message)

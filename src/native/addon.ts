@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { ClustorError, messageOf } from '../base/errors.js'
 import { missingPackageAdvice, prebuildsFolder, packageRoot } from './package-files.js'
 import type { NativeRowsClass } from './rows.js'
+import type { NativeSql } from './sql.js'
 
 /** Keys on their way to the addon, which copies them at once. */
 export interface NativeKeys {
@@ -323,6 +324,7 @@ export interface NativeAddon {
   ): void
   parseFrames(bytes: Uint8Array): NativeFrameRange
   readonly RowTable: NativeRowsClass
+  readonly sql: NativeSql
   verifyDirectory(
     directory: string,
     walDirectory: string,
@@ -355,7 +357,7 @@ export interface NativeAddon {
 }
 
 /** Must equal kInterfaceVersion of native/binding/addon.cc. */
-const interfaceVersion = 11
+const interfaceVersion = 12
 
 let loaded: NativeAddon | null = null
 
@@ -365,6 +367,18 @@ let loaded: NativeAddon | null = null
 export function loadAddon(): NativeAddon {
   loaded ??= checkedAddon()
   return loaded
+}
+
+/** The file of the addon; null if it cannot be loaded. */
+export function addonFile(): string | null {
+  try {
+    const addon = loadAddon()
+    const { cache } = createRequire(join(packageRoot ?? '', 'package.json'))
+    const files = Object.keys(cache).filter((file) => file.endsWith('.node'))
+    return files.find((file) => cache[file]?.exports === addon) ?? null
+  } catch {
+    return null
+  }
 }
 
 function checkedAddon(): NativeAddon {

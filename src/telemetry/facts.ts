@@ -376,6 +376,7 @@ export interface MachineProblemFacts {
     | 'damaged'
     | 'waiting'
     | 'importing'
+    | 'busy'
     | 'migration'
     | 'disputed'
     | 'undecided'

@@ -99,6 +99,17 @@ export const machineReasons = {
     sentence: ({ partition, error }) => `${partition} answers no calls, because ${error}`,
     help: 'If the import is still running, wait for it. Otherwise run `clustor sql import PARTITION FILE` again, with the same flags.',
   }),
+  'database-busy': row({
+    rank: 'degraded',
+    meaning:
+      'A replica has applied no entry for a second or more, because it is running a migration or a vacuum on a thread.',
+    check: null,
+    errors: [],
+    find: problemsOf('busy'),
+    sentence: ({ partition, error }, node) =>
+      `Calls to ${partition} on ${node} wait while it ${error}`,
+    help: 'Wait; `clustor status --partition PARTITION` shows the progress. A migration that a node only tries is not in the log yet, and ends when the nodes that have it are stopped.',
+  }),
   'migration-failed': row({
     rank: 'fault',
     canWait: true,

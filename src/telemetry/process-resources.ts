@@ -1,22 +1,11 @@
 /** Measures the resources that belong to the process. */
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { totalmem } from 'node:os'
-import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8'
-import { resourceLimits } from 'node:worker_threads'
 
+import { heapUse as measureHeap } from '../os/heap-use.js'
 import type { ResourceUse } from './resource-table.js'
 
-/** V8 aborts when the old generation is full. Its `heap_size_limit` includes the young one, which is much of a small heap. */
-export function heapUse(): ResourceUse {
-  const { used_heap_size: used, heap_size_limit: total } = getHeapStatistics()
-  const flags = [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' ')
-  const flag = [...flags.matchAll(/--max[-_]old[-_]space[-_]size[= ](\d+)/g)].at(-1)?.[1]
-  const oldBytes = Number(flag ?? resourceLimits.maxOldGenerationSizeMb ?? 0) * 2 ** 20
-  const limit = oldBytes > 0 ? Math.min(oldBytes, total) : total
-  if (limit === total) return { resource: 'heap', used, limit }
-  const young = getHeapSpaceStatistics().filter(({ space_name: name }) => name === 'new_space')
-  return { resource: 'heap', used: Math.max(0, used - (young[0]?.space_used_size ?? 0)), limit }
-}
+export const heapUse = (): ResourceUse => ({ resource: 'heap', ...measureHeap() })
 
 /** The limit of the container or control group, or else the memory of the machine. */
 export const memoryLimitBytes = (): number =>

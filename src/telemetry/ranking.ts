@@ -131,6 +131,9 @@ const explains: Readonly<Partial<Record<string, Rule>>> = {
     other.subject === cause.subject &&
     onSameNode(cause, other) &&
     other.code === 'state-machine-behind',
+  'database-busy': (cause, other) =>
+    other.subject === cause.subject &&
+    isOneOf(other, cause.code, lagging, outcomes, 'state-machine-behind', 'catching-up'),
   'progress-overdue': (cause, other) =>
     repeats(cause, other) && cause.evidence?.['activity'] === other.evidence?.['activity'],
   'backup-failed': sameError,

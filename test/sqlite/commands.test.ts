@@ -192,7 +192,9 @@ test('a full disk defers the command even if it catches the error, and loses not
   const full = open(
     t,
     undefined,
-    defineShop((file) => connections[connections.push(connect(file)) - 1]!),
+    defineShop((file) =>
+      file === ':memory:' ? connect(file) : connections[connections.push(connect(file)) - 1]!,
+    ),
   )
   connections[0]!.exec('PRAGMA max_page_count = 50')
   await full.commands.order('tea')

@@ -34,6 +34,10 @@ export const eventCases = {
     { calls: [{ ...call, recentShare: 0.6 }] },
     'The command bill of partition orders takes 60 % of the time of n1, at 50.0 ms a call; its slowest statement is: DELETE FROM bills WHERE id = ?.',
   ],
+  'database-busy': [
+    { machineProblems: [{ partition: 'orders', kind: 'busy', error: 'vacuums its database' }] },
+    'Calls to orders on n1 wait while it vacuums its database.',
+  ],
   'leader-lost': [
     happened({ kind: 'election', partition: 'orders', count: 3 }),
     'orders lost its leader and elected n1 3 times within a minute.',

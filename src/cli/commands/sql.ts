@@ -35,6 +35,7 @@ type Action = (flags: SqlFlags, context: CommandContext, argument: string) => Pr
 
 const stepTimeoutMs = 60_000
 const servedTimeoutMs = 10_000
+const answerMarginMs = 500
 
 /** Replaces messages of the node that are written for programs. */
 const adviceByMessage = [
@@ -137,9 +138,13 @@ async function withAccess<Value>(
 }
 
 const run: Action = async (flags, context, sql) => {
+  // The node's error says more than the client's, so it must arrive first.
+  const timeoutMs = Math.ceil(Math.max(flags.timeout - answerMarginMs, flags.timeout * 0.9))
   const result = await withAccess(flags, context, (send) =>
     send<ScriptResult>(
-      flags.write ? { step: 'write', sql, id: randomUUID() } : { step: 'read', sql },
+      flags.write
+        ? { step: 'write', sql, id: randomUUID(), timeoutMs }
+        : { step: 'read', sql, timeoutMs },
     ),
   ).catch((cause: unknown) => {
     if (!(cause instanceof ClustorError)) throw cause
@@ -205,7 +210,9 @@ const exportFrom: Action = async (flags, context, file) => {
 
 const vacuum: Action = async (flags, context) => {
   const { partition } = flags
-  const bytes = await withAccess(flags, context, (send) => send<number>({ step: 'vacuum' }))
+  const bytes = await withAccess(flags, context, (send) =>
+    send<number>({ step: 'vacuum', id: randomUUID() }),
+  )
   if (flags.json) context.output.json({ partition, bytes })
   else context.output.line(`the database of ${partition} now has ${formatSize(bytes)}`)
 }

@@ -22,6 +22,20 @@ export const nodeRows = {
   proposalBytesMax: compared(
     bytes('node', 2 * MiB, 1 * KiB, 3 * MiB, 'Maximum size of a proposal.'),
   ),
+  sqlTimeoutMs: milliseconds(
+    'node',
+    60_000,
+    0,
+    86_400_000,
+    'With several voters, interrupts the SQL of a timer, a live query or another call whose caller has given no timeout; 0 disables this.',
+  ),
+  migrationTimeoutMs: milliseconds(
+    'node',
+    0,
+    0,
+    86_400_000,
+    "Interrupts the trial of a database's migration, which then fails; 0 disables this.",
+  ),
   proposalQueueMax: count(
     'node',
     65_536,

@@ -1,6 +1,7 @@
 import { timeCall } from '../../apply/call-table.js'
 import { ClustorError } from '../../base/errors.js'
 import type { RoleCheck } from '../../transport/wire/client-service.js'
+import { encodeFailure } from '../codec/replies.js'
 import { packTokens } from '../codec/tokens.js'
 import { writeValue } from '../codec/value-writer.js'
 import type { SqlDatabase } from '../sqlite/database-types.js'
@@ -8,7 +9,7 @@ import type { MachineParts } from '../state/machine-parts.js'
 import { runSteps } from '../statements/run-steps.js'
 import { resultBytesMax } from '../statements/steps.js'
 import type { StepList, StepOutcomes } from '../statements/steps.js'
-import { StorageFault } from '../storage/storage.js'
+import { CallStopped, StorageFault } from '../storage/storage.js'
 import type { ExecutionHost } from './execution.js'
 
 /** Decides whether a database takes SQL from a caller, and answers its reads. */
@@ -40,14 +41,18 @@ export class ClientStatements {
   }
 
   /** Runs steps on the connection of queries, which sees the last commit. @throws ERR_UNAVAILABLE */
-  query(list: StepList): Uint8Array {
+  query(list: StepList, timeoutMs = this.#machine.defaultTimeoutMs()): Uint8Array {
     const { unavailableError } = this.#host
     if (unavailableError !== null) throw unavailableError
     const run = (database: unknown): StepOutcomes => runSteps(database as SqlDatabase, list)
     try {
       const { disk } = this.#machine.state
-      return encodeOutcomes(timeCall(this.#machine, 'query', 'SQL query', () => disk.read(run)))
+      return encodeOutcomes(
+        timeCall(this.#machine, 'query', 'SQL query', () => disk.read(run, timeoutMs)),
+      )
     } catch (cause) {
+      if (cause instanceof CallStopped)
+        return encodeFailure(cause.code, cause.sentenceFor('the query'))
       if (!(cause instanceof StorageFault)) throw cause
       const message = `this replica cannot run the query: ${cause.message}`
       throw new ClustorError('ERR_UNAVAILABLE', message, { cause })

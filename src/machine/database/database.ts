@@ -10,6 +10,7 @@ import { ClientStatements } from './client-statements.js'
 import { DatabaseExecution } from './execution.js'
 import type { ExecutionHost } from './execution.js'
 import type { InteractiveTransaction } from './interactive-transaction.js'
+import { LongWork } from './long-work.js'
 import { SqlApplier } from './sql-applier.js'
 import { importInProgressError } from './tasks.js'
 
@@ -22,6 +23,7 @@ export class Database implements ExecutionHost {
   readonly applier: SqlApplier
   readonly statements: ClientStatements
   readonly transactions = new Map<string, InteractiveTransaction>()
+  readonly longWork: LongWork
   /** Called with the duration of each batch of commands. */
   noteDuration: (durationMs: number) => void = () => undefined
   savepointsLeft = 0
@@ -34,7 +36,8 @@ export class Database implements ExecutionHost {
     this.#machine = machine
     this.migrations = migrations
     this.statements = new ClientStatements(machine, this)
-    this.applier = new SqlApplier(machine, () => (this.#planned = null))
+    this.longWork = new LongWork(machine)
+    this.applier = new SqlApplier(machine, this.longWork, () => (this.#planned = null))
   }
 
   /** Whether the partition runs as a database. False before its first activation, and while `previous` runs. */
@@ -83,7 +86,8 @@ export class Database implements ExecutionHost {
   /** Whether another replica might run the commands that this one cannot. */
   get shouldHandOver(): boolean {
     const hasFailed = !this.isMigrated && this.#machine.migrationFailure !== null
-    return hasFailed || performance.now() - this.#faultMs < recentMs
+    const isTrying = this.longWork.isTrying && this.longWork.durationMs > recentMs
+    return hasFailed || isTrying || performance.now() - this.#faultMs < recentMs
   }
 
   noteFault(): void {

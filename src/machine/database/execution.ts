@@ -3,8 +3,9 @@ import { timeCall } from '../../apply/call-table.js'
 import type { CommittedEntry } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
 import { encodeFailure, encodeRejection, encodeResult } from '../codec/replies.js'
+import { deadlineOf, withWholeSeed } from '../entries/caller-time.js'
 import { decodeAny } from '../entries/decode-any.js'
-import { callBytes, statementsFormat, timeOf } from '../entries/entries.js'
+import { callBytes, databaseFormat, statementsFormat, timeOf } from '../entries/entries.js'
 import type { CommandEntry } from '../entries/entries.js'
 import { decodeStatements, encodeRecorded, encodeWithoutKeys } from '../entries/recorded-entry.js'
 import type { RecordedCall, RecordedEffects, ScriptRequest } from '../entries/recorded-entry.js'
@@ -25,7 +26,7 @@ import {
 } from '../state/run-handler.js'
 import { runSteps } from '../statements/run-steps.js'
 import type { StepList } from '../statements/steps.js'
-import { StorageFault } from '../storage/storage.js'
+import { CallStopped, StorageFault } from '../storage/storage.js'
 import { transactionLost, transactionName, transactionTooLarge } from './interactive-transaction.js'
 import type { InteractiveTransaction } from './interactive-transaction.js'
 import { runScript } from './script.js'
@@ -56,6 +57,9 @@ interface Call {
  *  throws. After such a failure, this number of commands get one. */
 const savepointsAfterFailure = 256
 
+/** A call whose caller has given up may still be applied, so it gets this much time. */
+const timeoutMsMin = 1_000
+
 type Outcome = Pick<RecordedCall, 'reply' | 'writes' | 'effects'>
 
 /** Runs one batch of calls on the leader, in a transaction that is rolled back. It does not change the metadata. */
@@ -74,6 +78,7 @@ export class DatabaseExecution implements Execution {
   #loggedEngine: string | undefined
   #isOpen = false
   #bytesMax = 0
+  #timeoutMs = Infinity
 
   constructor(machine: MachineParts, host: ExecutionHost) {
     const { metadata } = machine
@@ -85,7 +90,20 @@ export class DatabaseExecution implements Execution {
     this.#loggedEngine = metadata.database.engine
   }
 
-  run(proposal: CommittedEntry, bytesMax: number): Uint8Array | Hold {
+  run(queued: CommittedEntry, bytesMax: number): Uint8Array | Hold {
+    if (!this.#host.isActive) return this.#execute(queued, bytesMax)
+    const deadlineMs = deadlineOf(queued.payload)
+    this.#timeoutMs =
+      deadlineMs === null
+        ? this.#machine.defaultTimeoutMs()
+        : Math.max(timeoutMsMin, deadlineMs - Date.now())
+    // The proposal of a transaction is run twice, and needs the same seed both times.
+    if (queued.payload[0] === databaseFormat) return this.#execute(queued, bytesMax)
+    const { index, term } = queued
+    return this.#execute({ index, term, payload: withWholeSeed(queued.payload) }, bytesMax)
+  }
+
+  #execute(proposal: CommittedEntry, bytesMax: number): Uint8Array | Hold {
     if (this.#machine.state.isStale) {
       this.#host.noteFault()
       throw new ClustorError('ERR_UNAVAILABLE', 'the leader cannot write to its database')
@@ -269,6 +287,7 @@ export class DatabaseExecution implements Execution {
         if (!(cause instanceof StorageFault) || cause.kind === 'failure') throw cause
         this.#close()
         this.isOver = true
+        if (cause instanceof CallStopped) return stopped(call, cause)
         if (cause.kind === 'ids-exhausted')
           return failed(call, encodeRejection(new RangeError(cause.message)))
         if (--attemptsLeft > 0) continue
@@ -323,6 +342,7 @@ export class DatabaseExecution implements Execution {
         rules: state.metadata.rules,
         observer,
         hasNoUndo,
+        timeoutMs: this.#timeoutMs,
       })
       if (observer.isOverflowing) return this.#tooLarge(call)
       const { timers, events } = effects
@@ -356,6 +376,13 @@ const failed = ({ marks }: Pick<Call, 'marks'>, reply: Uint8Array): Outcome => (
   writes: [],
   effects: marks && { ...marks, timers: [], events: [] },
 })
+
+/** A timer ends. An idempotency key stays unused, so that the call can be repeated with more time. */
+function stopped({ name, marks }: Call, cause: CallStopped): Outcome {
+  noteRejection(name, cause)
+  const reply = encodeFailure(cause.code, cause.sentenceFor(name))
+  return failed({ marks: marks?.fired === undefined ? null : marks }, reply)
+}
 
 export const notDeployedReply = (what: 'command' | 'query', name: string): Uint8Array =>
   encodeFailure(

@@ -118,7 +118,12 @@ export class InteractiveTransaction implements OpenTrial {
     if (trial === null || this.phase === 'ended') throw transactionLost()
     if (!this.#isOnConnection) this.#resume(trial)
     const { disk } = this.#machine.state
-    const scope = { ...this.#scopeOf(trial), observer: trial.recorder, part }
+    const scope = {
+      ...this.#scopeOf(trial),
+      observer: trial.recorder,
+      part,
+      timeoutMs: transactionMsMax,
+    }
     const value = disk.write((database) => use(database as SqlDatabase), scope)
     if (trial.recorder.isOverflowing) throw transactionTooLarge()
     if (trial.databaseBytesMax === Infinity || disk.size().bytes <= trial.databaseBytesMax)

@@ -13,12 +13,31 @@ import { withStandardStrings } from './quoted-strings.js'
 const skippedPragmas = new Set([...tuningPragmas, 'INTEGRITY_CHECK', 'QUICK_CHECK', 'TABLE_INFO'])
 const excerptLengthMax = 120
 
+export interface MigrationStep {
+  readonly statement: Statement
+  /** The text of the migration before it. */
+  readonly before: string
+}
+
 /** @throws an Error with the line and the statement; StorageFault */
 export function runMigration(
   database: SqlDatabase,
   { sql, allowsQuotedStrings = false }: MigrationTask,
   rules: Rules,
 ): void {
+  for (const step of stepsOfMigration(sql, rules)) {
+    const { statement } = step
+    try {
+      database.exec(allowsQuotedStrings ? withStandardStrings(database, statement) : statement.text)
+    } catch (cause) {
+      assertDeterministic(cause)
+      throw locatedError(cause, step)
+    }
+  }
+}
+
+/** The statements of a migration that are not skipped. */
+export function* stepsOfMigration(sql: string, rules: Rules): Generator<MigrationStep, void> {
   let start = 0
   let transactionDepth = 0
   for (const statement of statementsOf(sql, rules)) {
@@ -28,20 +47,14 @@ export function runMigration(
       control?.name === null && control.action === 'release' && transactionDepth === 0
     if (control?.name === null && !endsOuterTransaction)
       transactionDepth += control.action === 'open' ? 1 : -1
-    try {
-      if (!endsOuterTransaction && !isSkipped(statement))
-        database.exec(
-          allowsQuotedStrings ? withStandardStrings(database, statement) : statement.text,
-        )
-    } catch (cause) {
-      assertDeterministic(cause)
-      throw new Error(`${messageOf(cause)} (${locationOf(statement, sql.slice(0, start))})`, {
-        cause,
-      })
-    }
+    if (!endsOuterTransaction && !isSkipped(statement))
+      yield { statement, before: sql.slice(0, start) }
     start += statement.text.length + 1
   }
 }
+
+export const locatedError = (cause: unknown, { statement, before }: MigrationStep): Error =>
+  new Error(`${messageOf(cause)} (${locationOf(statement, before)})`, { cause })
 
 const isSkipped = (statement: Statement): boolean =>
   skippedPragmas.has(pragmaOf(statement)?.name ?? '') || wordsOf(statement) === 'VACUUM'

@@ -15,7 +15,12 @@ export interface ScriptResult {
 }
 
 /** Leaves room for the encoding in a reply of 4 MiB. */
-const resultBytesMax = 3 * 1024 * 1024
+export const resultBytesMax = 3 * 1024 * 1024
+
+export const resultTooLarge = (rowCount: number): RangeError =>
+  new RangeError(
+    `the result exceeds 3 MiB after ${rowCount} rows; add a LIMIT, or use clustor sql export`,
+  )
 
 export function runScript(database: SqlDatabase, sql: string): ScriptResult {
   let result: ScriptResult = { columns: [], rows: [], changes: 0 }
@@ -39,11 +44,7 @@ function readRows(source: Iterable<SqlValue[]>): SqlValue[][] {
     for (const value of row) {
       byteCount += 16 + (typeof value === 'string' || isBytes(value) ? Buffer.byteLength(value) : 0)
     }
-    if (byteCount > resultBytesMax) {
-      throw new RangeError(
-        `the result exceeds 3 MiB after ${rows.length} rows; add a LIMIT, or use clustor sql export`,
-      )
-    }
+    if (byteCount > resultBytesMax) throw resultTooLarge(rows.length)
     rows.push(row)
   }
   return rows

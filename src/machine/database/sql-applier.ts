@@ -9,18 +9,21 @@ import type { MachineParts } from '../state/machine-parts.js'
 import { assertDeterministic } from '../state/run-handler.js'
 import { notDeployedReply } from './execution.js'
 import { beginWithoutKeys } from './interactive-transaction.js'
+import type { LongWork } from './long-work.js'
 import { replayCall } from './replay.js'
-import { runTask } from './tasks.js'
+import { migrationFailure, runTask } from './tasks.js'
 
 /** Applies the entries of a database. They hold SQL, so none of the user's commands runs here. */
 export class SqlApplier implements CallApplier {
   readonly unknownCallReply = notDeployedReply
   readonly #machine: MachineParts
+  readonly #longWork: LongWork
   readonly #onTask: () => void
 
   /** @param onTask is called before each task, which may change the list of applied migrations. */
-  constructor(machine: MachineParts, onTask: () => void) {
+  constructor(machine: MachineParts, longWork: LongWork, onTask: () => void) {
     this.#machine = machine
+    this.#longWork = longWork
     this.#onTask = onTask
   }
 
@@ -93,16 +96,13 @@ export class SqlApplier implements CallApplier {
     if (!isForReplicas(task)) return staleBaseReply()
     try {
       if (rejection !== undefined) throw rejection
-      return runTask(this.#machine.state, task, entry)
+      return runTask(this.#machine.state, task, entry, this.#longWork.takePrepared(entry.index))
     } catch (error) {
       assertDeterministic(error)
       noteCallError(error)
       if (error instanceof ClustorError) return encodeFailure(error.code, error.message)
       if (task.op !== 'migrate') return encodeFailure('ERR_REJECTED', messageOf(error))
-      return encodeFailure(
-        'ERR_MIGRATION_FAILED',
-        `the migration ${task.file ?? task.name} was rejected: ${messageOf(error)}`,
-      )
+      return encodeFailure('ERR_MIGRATION_FAILED', migrationFailure(task, error))
     }
   }
 }

@@ -7,9 +7,19 @@ import type { FileHistory } from '../migrations/import-history.js'
 
 /** Every step is safe to repeat. `data` is the only field that may be large, and the only one that is not audited. */
 export type SqlRequest =
-  | { readonly step: 'read'; readonly sql: string }
-  | { readonly step: 'write'; readonly sql: string; readonly id: string }
-  | { readonly step: 'migrate'; readonly name: string; readonly data: Uint8Array }
+  | { readonly step: 'read'; readonly sql: string; readonly timeoutMs?: number }
+  | {
+      readonly step: 'write'
+      readonly sql: string
+      readonly id: string
+      readonly timeoutMs?: number
+    }
+  | {
+      readonly step: 'migrate'
+      readonly name: string
+      readonly data: Uint8Array
+      readonly isTried?: boolean
+    }
   | {
       readonly step: 'begin-import'
       readonly id: string
@@ -27,7 +37,8 @@ export type SqlRequest =
       readonly step: 'finish-import' | 'abort-import' | 'begin-export' | 'end-export'
       readonly id: string
     }
-  | { readonly step: 'vacuum' | 'history' }
+  | { readonly step: 'vacuum'; readonly id?: string }
+  | { readonly step: 'history' }
   | { readonly step: 'grant'; readonly observerReads: boolean; readonly clientWrites: boolean }
 
 /** Sends a step. @returns its result. */

@@ -1,13 +1,17 @@
 /** Applies migrations, imports and vacuums. Each is repeatable: a second entry for the same task changes nothing. */
 import type { CommittedEntry } from '../../apply/state-machine.js'
-import { ClustorError } from '../../base/errors.js'
+import { ClustorError, messageOf } from '../../base/errors.js'
+import { asIndex, asTerm } from '../../base/ids.js'
+import { stampEntry } from '../entries/entries.js'
+import { encodeTask } from '../entries/recorded-entry.js'
 import type { Task } from '../entries/recorded-entry.js'
 import type { DatabaseHeader, MachineMetadata } from '../metadata/machine-metadata.js'
-import type { AppliedMigration } from '../migrations/migration.js'
+import type { AppliedMigration, MigrationTask } from '../migrations/migration.js'
 import type { SqlDatabase } from '../sqlite/database-types.js'
 import { quoteName } from '../sqlite/sql-statements.js'
 import { EntryContext } from '../state/command-context.js'
 import type { MachineState } from '../state/machine-state.js'
+import type { BackgroundConnection } from '../storage/background.js'
 import { runMigration } from './run-migration.js'
 
 /** What a task does; null for nothing. */
@@ -18,8 +22,14 @@ type Plan = {
   readonly applied?: readonly AppliedMigration[]
 } | null
 
-/** @returns whether it has changed anything. @throws why it is rejected, with nothing changed; StorageFault */
-export function runTask(state: MachineState, task: Task, entry: CommittedEntry): boolean {
+/** @param prepared has run the task's SQL, in a transaction that is still open.
+ *  @returns whether it has changed anything. @throws why it is rejected, with nothing changed; StorageFault */
+export function runTask(
+  state: MachineState,
+  task: Task,
+  entry: CommittedEntry,
+  prepared: BackgroundConnection | null,
+): boolean {
   const plan = planOf(state.metadata, task)
   if (plan === null) return false
   if (task.op === 'vacuum') state.disk.vacuum()
@@ -36,10 +46,41 @@ export function runTask(state: MachineState, task: Task, entry: CommittedEntry):
   }
   // The rows of an import come table by table; the importer has checked their foreign keys.
   state.batch(note, (disk) =>
-    disk.beginMigration(write, task.op === 'migrate' ? 'ON' : 'UNCHECKED'),
+    prepared === null
+      ? disk.beginMigration(write, task.op === 'migrate' ? 'ON' : 'UNCHECKED')
+      : disk.adopt(prepared),
   )
   return true
 }
+
+/** Runs a migration on the event loop, and rolls it back. @throws as `runTask`. */
+export function tryMigration(state: MachineState, task: MigrationTask, timeoutMs: number): void {
+  const sql = planOf(state.metadata, task)?.sql
+  if (sql === undefined) return
+  const { disk, metadata } = state
+  const nowMs = Math.max(Date.now(), metadata.nowMs)
+  const entry = { index: asIndex(0), term: asTerm(0), payload: encodeTask(task) }
+  stampEntry(entry.payload, nowMs)
+  const scope = { context: new EntryContext(entry, nowMs, null), rules: metadata.rules, timeoutMs }
+  try {
+    disk.beginMigration(() => disk.write((database) => sql(database as SqlDatabase), scope))
+  } finally {
+    disk.rollback()
+  }
+}
+
+/** Whether the migration would run now, rather than be skipped or rejected at once. */
+export function runsSql(metadata: MachineMetadata, task: MigrationTask): boolean {
+  if (metadata.database.isImporting || metadata.migrations.records.has(task.name)) return false
+  return planMigration(metadata, task)?.sql !== undefined
+}
+
+export const migrationFailure = ({ file, name }: MigrationTask, error: unknown): string =>
+  `the migration ${file ?? name} was rejected: ${messageOf(error)}`
+
+/** Whether a vacuum has succeeded. */
+export const hasShrunk = ({ bytes, freeBytes }: { bytes: number; freeBytes: number }): boolean =>
+  freeBytes <= bytes / 10 + 1024 * 1024
 
 function planOf(metadata: MachineMetadata, task: Task): Plan {
   const { importId, importSequence, isImporting, isUsed } = metadata.database

@@ -62,6 +62,7 @@ export interface LivePoll {
 
 /** What a handle asks besides the user's queries. */
 export type EngineQuery =
+  | { readonly kind: 'timed'; readonly request: Uint8Array; readonly timeoutMs: number }
   | { readonly kind: 'events'; readonly after: number | null }
   | {
       readonly kind: 'wait'

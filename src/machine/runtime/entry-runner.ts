@@ -28,6 +28,8 @@ interface RunnerParts extends MachineParts {
 export class EntryRunner {
   readonly #machine: RunnerParts
   applier: CallApplier
+  /** Whether the caller of `apply` understands ApplyPaused. */
+  mayPause = false
   /** The functions of the active version; null before the first activation. */
   running: MachineVersion | null = null
   /** By index, the entries of this batch whose error has undone the whole transaction. They are rejected when it is repeated. */
@@ -66,6 +68,8 @@ export class EntryRunner {
     }
     if (entry.kind === 'task') {
       this.#machine.state.refresh()
+      if (this.mayPause && entry.task.op === 'migrate')
+        this.#machine.database?.longWork.runAhead(entry.task, committed.index)
       results.add(this.#applyEntry(entry, committed))
       return
     }

@@ -28,11 +28,13 @@ import type { LogIndex } from '../../base/ids.js'
 import type { RoleCheck } from '../../transport/wire/client-service.js'
 import { encodeResult } from '../codec/replies.js'
 import { Database } from '../database/database.js'
+import { keepTimeLeft, sentTimeLeft } from '../entries/caller-time.js'
 import {
   appendCheck,
   databaseFormat,
   decodeEntry,
   decodeQuery,
+  headerBytes,
   looksLikeCommand,
   stampEntry,
   statementsFormat,
@@ -73,6 +75,7 @@ export class TypedMachine implements StateMachine {
   migrationFailure: string | null = null
   /** The last migration that has run or was rejected since the machine was opened; 0 for none. */
   migrationIndex = 0
+  defaultTimeoutMs = (): number => Infinity
   readonly #readers = new Readers((request) => this.#answer(decodeQuery(request)))
   readonly #runner = new EntryRunner(this)
   readonly #limit: StateLimit
@@ -83,7 +86,8 @@ export class TypedMachine implements StateMachine {
 
   static {
     definePackedMethods(this.prototype, {
-      apply: (machine, entries, results) => machine.#applyPacked(entries, results),
+      apply: (machine, entries, results) =>
+        machine.#applyPacked(entries, results, { mayPause: true }),
       admit: (bytes, start, end, room) => room.bytesLeft > 0 && looksLikeCommand(bytes, start, end),
     })
   }
@@ -147,7 +151,8 @@ export class TypedMachine implements StateMachine {
 
   [describeMachine](): { version: number; remarks: string[] } {
     const dispute = this.checks.isDisputed ? this.checks.refusal('ERR_UNAVAILABLE').message : null
-    const remarks = [dispute, this.migrationFailure].filter((remark) => remark !== null)
+    const progress = this.database?.longWork.progress ?? null
+    const remarks = [dispute, this.migrationFailure, progress].filter((remark) => remark !== null)
     return { version: this.#migrationCount ?? this.activation.version, remarks }
   }
 
@@ -201,7 +206,10 @@ export class TypedMachine implements StateMachine {
     // A follower queues proposals without `admit`, and may be elected before it has refused them.
     if (end > start && bytes[start] === databaseFormat && this.#privilege === null) bytes[start] = 0
     if (end > start && bytes[start] === statementsFormat && !this.#mayWriteSql()) bytes[start] = 0
+    const keepsTime = this.database?.isActive === true && end - start >= headerBytes
+    const timeLeftMs = keepsTime ? sentTimeLeft(bytes, start) : 0
     stampEntry(bytes, Date.now(), start, end)
+    if (keepsTime) keepTimeLeft(bytes, start, timeLeftMs)
     if (!this.checks.isRecording) return end
     return appendCheck(bytes, start, end, endMax, this.metadata.results.newest)
   }
@@ -210,13 +218,14 @@ export class TypedMachine implements StateMachine {
     return applyAsPacked(batch, (entries, results) => this.#applyPacked(entries, results))
   }
 
-  query(request: Uint8Array): Uint8Array | Promise<Uint8Array> {
+  /** @param timeoutMs after which the query's SQL is interrupted. */
+  query(request: Uint8Array, timeoutMs?: number): Uint8Array | Promise<Uint8Array> {
     const { name, input } = decodeQuery(request)
     if (name === null && input === null) {
       return encodeResult({ ...this.activation, migrationCount: this.#migrationCount })
     }
     if (name === null) return this.#answerEngine(input as EngineQuery | null)
-    return this.#answer({ name, input })
+    return this.#answer({ name, input }, timeoutMs)
   }
 
   snapshot({ index, signal }: SnapshotMoment): AsyncIterable<Uint8Array> {
@@ -295,7 +304,12 @@ export class TypedMachine implements StateMachine {
     this.#limit.changed(index)
   }
 
-  #applyPacked(entries: PackedEntries, results: PackedResults): void {
+  #applyPacked(
+    entries: PackedEntries,
+    results: PackedResults,
+    { mayPause } = { mayPause: false },
+  ): void {
+    this.#runner.mayPause = mayPause
     this.#runner.apply(entries, results)
     this.#announce(entries.indexAt(entries.count - 1) ?? 0)
   }
@@ -305,12 +319,17 @@ export class TypedMachine implements StateMachine {
     if (unavailableError !== null) throw unavailableError
   }
 
-  #answer({ name, input }: ReturnType<typeof decodeQuery>): Uint8Array {
+  #answer(
+    { name, input }: ReturnType<typeof decodeQuery>,
+    timeoutMs = this.defaultTimeoutMs(),
+  ): Uint8Array {
     this.#assertReadable()
     const handler = name === null ? undefined : this.#runner.running?.queries.get(name)
     if (name === null || handler === undefined)
       return this.#runner.applier.unknownCallReply('query', String(name))
-    return timeCall(this, 'query', name, () => runQuery(this.state, { name, handler, input }))
+    return timeCall(this, 'query', name, () =>
+      runQuery(this.state, { name, handler, input }, timeoutMs),
+    )
   }
 
   #answerEngine(query: EngineQuery | null): Uint8Array | Promise<Uint8Array> {
@@ -318,6 +337,7 @@ export class TypedMachine implements StateMachine {
     if (this.state.isStale) {
       throw new ClustorError('ERR_UNAVAILABLE', 'this replica cannot write to its database')
     }
+    if (query?.kind === 'timed') return this.#answer(decodeQuery(query.request), query.timeoutMs)
     if (query?.kind === 'events') return encodeResult(this.metadata.events.page(query.after))
     if (query?.kind !== 'wait') return encodeResult(this.activation)
     return this.#readers.wait(query)

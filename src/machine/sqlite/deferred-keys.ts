@@ -13,7 +13,7 @@ const createProbe = `
     id INTEGER PRIMARY KEY,
     parent AS (_clustor_searched(id)) REFERENCES _clustor_parent DEFERRABLE INITIALLY DEFERRED);
   INSERT OR IGNORE INTO _clustor_probe._clustor_child (id) VALUES (1)`
-const findDeferredKey =
+export const findDeferredKey =
   "SELECT 1 FROM sqlite_schema WHERE type = 'table' AND sql LIKE '%initially%deferred%'"
 
 export class DeferredKeys {
@@ -39,6 +39,11 @@ export class DeferredKeys {
     const isNeeded = this.#schemaHasKeys()
     this.#connection.exec(isNeeded ? createProbe : 'DETACH _clustor_probe')
     this.#probe = isNeeded ? 'committed' : 'absent'
+  }
+
+  /** Call this when another connection has changed the schema. */
+  invalidate(): void {
+    this.#hasKeys = null
   }
 
   /** Whether a commit would fail now. @param hasChangedSchema whether the open transaction may have changed the schema. */

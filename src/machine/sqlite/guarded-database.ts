@@ -3,6 +3,7 @@ import { messageOf } from '../../base/errors.js'
 import { isBytes } from '../../base/values.js'
 import { newestRules } from '../storage/rules.js'
 import type { StorageFault, WriteScope } from '../storage/storage.js'
+import { allRows } from './bounded-rows.js'
 import {
   CompiledStatement,
   defaultMode,
@@ -230,7 +231,14 @@ export class GuardedDatabase implements StatementRunner {
     if (method === 'iterate') return this.#rows(statement, mode, given)
     const prepared = statement.shared(mode)
     if (method === 'get') return plainRow(prepared.get(...given), mode)
-    if (method === 'all') return prepared.all(...given).map((row) => plainRow(row, mode))
+    if (method === 'all') {
+      // What every replica runs must not depend on the heap of one.
+      const scope = this.#use?.scope
+      const isLocal = scope === null || scope?.observer !== undefined
+      return isLocal
+        ? allRows(prepared, mode, given)
+        : prepared.all(...given).map((row) => plainRow(row, mode))
+    }
     const { changes, lastInsertRowid: id } = prepared.run(...given)
     if (!this.#rules.hasFullDriverApi)
       return { changes: Number(changes), lastInsertRowid: Number(id) }

@@ -3,7 +3,7 @@
 import { oldestRules } from '../storage/rules.js'
 import type { Rules } from '../storage/rules.js'
 import type { SqliteConnection } from './database-types.js'
-import { MigrationKeys } from './foreign-keys.js'
+import { isKeyPragma, MigrationKeys, runKeyCheck } from './foreign-keys.js'
 import type { KeyMode } from './foreign-keys.js'
 import { outcomeOf } from './sql-errors.js'
 import { assertAllowed, createsTemporaryObject } from './sql-rules.js'
@@ -26,6 +26,11 @@ interface DefensiveSwitches {
   enableDefensive?(isOn: boolean): unknown
 }
 
+/** Whether it is a pragma that a migration may use under the rule `extendsMigrationSql`. */
+export const isMigrationPragma = (statement: Statement): boolean =>
+  isKeyPragma(statement) ||
+  [...connectionPragmas, ...storedPragmas].includes(pragmaOf(statement)?.name ?? '')
+
 export class MigrationSession {
   readonly keys: MigrationKeys
   readonly #connection: SqliteConnection & DefensiveSwitches
@@ -38,7 +43,7 @@ export class MigrationSession {
   #hasLiftedDefense = false
 
   constructor(connection: SqliteConnection, mode: KeyMode) {
-    this.keys = new MigrationKeys(connection, mode)
+    this.keys = new MigrationKeys(mode)
     this.#connection = connection
     this.#isImport = mode === 'UNCHECKED'
   }
@@ -55,7 +60,7 @@ export class MigrationSession {
 
   /** Call this before a statement is compiled, which is when a pragma takes effect. @throws TypeError if it is refused. */
   admit(statement: Statement): void {
-    if (this.keys.allows(statement)) return
+    if (isKeyPragma(statement)) return
     const isExtended = this.#rules.extendsMigrationSql
     const pragma = isExtended ? (pragmaOf(statement)?.name ?? '') : ''
     if (connectionPragmas.includes(pragma)) this.#savePragma(pragma)
@@ -67,7 +72,7 @@ export class MigrationSession {
 
   /** Call this just before a statement runs. @throws as `MigrationKeys.check`. */
   check(statement: Statement): void {
-    this.keys.check(statement, this.#rules)
+    runKeyCheck(this.#connection, this.keys.check(statement, this.#rules))
   }
 
   /** Call this after the SQL has succeeded. @throws as `MigrationKeys.finish`. */
@@ -76,7 +81,10 @@ export class MigrationSession {
       if (this.#keptObjects?.has(name) === false)
         this.#connection.exec(`DROP ${type} IF EXISTS temp.${quoteName(name)}`)
     }
-    this.keys.finish({ wereDeferred: this.#pragmas.has('DEFER_FOREIGN_KEYS') })
+    runKeyCheck(
+      this.#connection,
+      this.keys.finish({ wereDeferred: this.#pragmas.has('DEFER_FOREIGN_KEYS') }),
+    )
     this.#restorePragmas()
   }
 

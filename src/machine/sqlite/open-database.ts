@@ -1,18 +1,22 @@
 import { statfsSync } from 'node:fs'
 import { dirname } from 'node:path'
 
+import type { BackgroundConnection, BackgroundOptions } from '../storage/background.js'
 import type { RecordChange, TableName } from '../storage/records.js'
 import type { Rules } from '../storage/rules.js'
 import { StorageFault } from '../storage/storage.js'
 import type { LoggedWrite, SavedState, WriteScope } from '../storage/storage.js'
 import type { SqliteConnection } from './database-types.js'
 import { deferredKeyError, DeferredKeys } from './deferred-keys.js'
+import { openWithHandle, withWatchdog } from './driver-handles.js'
 import type { KeyMode } from './foreign-keys.js'
 import { GuardedDatabase } from './guarded-database.js'
 import { MigrationSession } from './migration-session.js'
 import { replayWrite } from './logged-writes.js'
 import { asFault, outcomeOf } from './sql-errors.js'
-import { vacuumKeepingRowids } from './vacuum.js'
+import { quoteText } from './sql-statements.js'
+import { ThreadConnection } from './thread-connection.js'
+import { dropVacuumIndexes, vacuumKeepingRowids } from './vacuum.js'
 import { reloadSchemaSql, WriterState } from './writer-state.js'
 
 /** A commit is not synced: the replica's log repeats what a power failure takes. A lock is never waited for, since that would block
@@ -70,10 +74,14 @@ export class OpenDatabase {
   readonly #directory: string
   readonly #writer: SqliteConnection
   readonly #reader: SqliteConnection
+  readonly #writerState: WriterState
   readonly #statements: Statements
   readonly #commands: GuardedDatabase
   readonly #deferredKeys: DeferredKeys
   readonly #queries: GuardedDatabase
+  readonly #threads = new Set<BackgroundConnection>()
+  /** The connection whose transaction `save` and `commit` continue, if it is not the writer. */
+  #adopted: BackgroundConnection | null = null
   #scope: WriteScope | null = null
   #migration: MigrationSession | null = null
   /** Whether statements write to no file until their transaction commits. */
@@ -93,18 +101,21 @@ export class OpenDatabase {
       return connection
     }
     try {
-      const writer = open(file)
+      const calendar = open(':memory:')
+      const writer = openWithHandle(() => open(file), calendar)
       this.#writer = writer
-      const state = new WriterState(writer, open(':memory:'), () => this.#currentScope())
+      const state = new WriterState(writer, calendar, () => this.#currentScope())
       this.engine = engineOf(writer)
       this.bytesMax = this.#liftSizeLimit()
       writer.exec(setUp)
-      const reader = open(file)
+      dropVacuumIndexes(writer)
+      const reader = openWithHandle(() => open(file), calendar)
       reader.exec('PRAGMA busy_timeout = 0; PRAGMA query_only = ON')
       // The first read opens the write-ahead log, which must be the writer's even if that is deleted later.
       reader.exec(readSchema)
       const prepared = Object.entries(statements).map(([name, sql]) => [name, writer.prepare(sql)])
       this.#reader = reader
+      this.#writerState = state
       this.#statements = Object.fromEntries(prepared) as Statements
       this.#commands = new GuardedDatabase(writer, state)
       this.#deferredKeys = new DeferredKeys(writer)
@@ -127,18 +138,20 @@ export class OpenDatabase {
     return { header: Buffer.from(row.value), records }
   }
 
-  read<Value>(query: (database: unknown) => Value): Value {
+  read<Value>(query: (database: unknown) => Value, timeoutMs?: number): Value {
+    const run = (): Value =>
+      withWatchdog(this.#reader, timeoutMs, () => this.#queries.withConnection(query, null))
     if (this.#hasReaderOldSchema) {
       own(() => this.#reader.exec(`${reloadSchemaSql}; ${readSchema}`))
       this.#queries.forgetStatements()
       this.#hasReaderOldSchema = false
     }
     try {
-      return this.#queries.withConnection(query, null)
+      return run()
     } catch (error) {
       if (!lacksFiles(error)) throw error
       this.#reader.exec('PRAGMA temp_store = MEMORY')
-      return this.#queries.withConnection(query, null)
+      return run()
     }
   }
 
@@ -151,6 +164,20 @@ export class OpenDatabase {
       this.#deferredKeys.prepare()
       this.#statements.begin.run()
     })
+  }
+
+  openBackground(options: BackgroundOptions): BackgroundConnection | null {
+    const model = options.access === 'read' ? this.#reader : this.#writer
+    if (model === this.#writer) own(() => this.#writerState.releaseSchema())
+    const connection = ThreadConnection.open(model, options)
+    if (connection === null) return null
+    this.#threads.add(connection)
+    connection.onClose = () => this.#threads.delete(connection)
+    return connection
+  }
+
+  adopt(connection: BackgroundConnection): void {
+    this.#adopted = connection
   }
 
   beginMigration(migrate: () => void, mode: KeyMode = 'ON'): void {
@@ -183,7 +210,9 @@ export class OpenDatabase {
     this.#scope = scope
     let value: Value
     try {
-      value = this.#commands.withConnection(command, scope, this.#migration)
+      value = withWatchdog(this.#writer, scope.timeoutMs, () =>
+        this.#commands.withConnection(command, scope, this.#migration),
+      )
       if (scope.part === 'first' || scope.part === 'next') return value
       if (this.#migration === null) this.#assertDeferredKeys(scope)
     } catch (error) {
@@ -211,13 +240,14 @@ export class OpenDatabase {
   }
 
   save({ table, key, record }: RecordChange): void {
-    if (record === null) this.#statements.delete.run(table, Buffer.from(key))
-    else this.#statements.add.run(table, Buffer.from(key), Buffer.from(record, 'latin1'))
+    if (record === null) this.#run('delete', table, Buffer.from(key))
+    else this.#run('add', table, Buffer.from(key), Buffer.from(record, 'latin1'))
   }
 
   commit(header: Uint8Array): void {
-    this.#statements.setHeader.run(header)
-    this.#statements.commit.run()
+    this.#run('setHeader', header)
+    this.#run('commit')
+    if (this.#adopted !== null) this.#noteForeignSchema()
     if (this.#commands.hasChangedSchema) this.#hasVirtualTables = null
     this.#hasReaderOldSchema ||= this.#commands.hasChangedSchema
     this.#commands.hasChangedSchema = false
@@ -226,6 +256,8 @@ export class OpenDatabase {
   }
 
   rollback(): void {
+    this.#adopted?.close()
+    this.#adopted = null
     if (this.#commands.hasChangedSchema) this.#commands.forgetStatements()
     this.#commands.hasChangedSchema = false
     try {
@@ -276,7 +308,23 @@ export class OpenDatabase {
   }
 
   close(): void {
+    for (const connection of this.#threads) connection.close()
     for (const connection of this.#connections.splice(0)) connection.close()
+  }
+
+  #run(name: keyof Statements, ...values: (string | Uint8Array)[]): void {
+    if (this.#adopted === null) this.#statements[name].run(...values)
+    else this.#adopted.exec(statements[name].replaceAll('?', () => literalOf(values.shift() ?? '')))
+  }
+
+  /** The adopted connection has committed a migration, which the writer has not seen. */
+  #noteForeignSchema(): void {
+    this.#adopted?.close()
+    this.#adopted = null
+    this.#writer.exec(`${reloadSchemaSql}; ${readSchema}`)
+    this.#commands.forgetStatements()
+    this.#commands.hasChangedSchema = true
+    this.#deferredKeys.invalidate()
   }
 
   /** A statement may find no room on the data volume, none for a temporary file, or no row id. The next attempt works in memory,
@@ -362,6 +410,9 @@ function engineOf(connection: SqliteConnection): string {
   const { version } = statement.get() as { version: string }
   return `SQLite ${version} of ${'setReadBigInts' in statement ? 'node:sqlite' : 'better-sqlite3'}`
 }
+
+const literalOf = (value: string | Uint8Array): string =>
+  typeof value === 'string' ? quoteText(value) : `x'${Buffer.from(value).toString('hex')}'`
 
 const lacksFiles = (error: unknown): boolean =>
   error instanceof StorageFault &&

@@ -1,6 +1,6 @@
 /** What an error of SQLite means for a replica, for both drivers. */
 import { isError, messageOf } from '../../base/errors.js'
-import { databaseFailed, StorageFault } from '../storage/storage.js'
+import { CallStopped, databaseFailed, StorageFault } from '../storage/storage.js'
 import type { FaultKind } from '../storage/storage.js'
 
 /** `rejection` follows from the statement and the data, so every replica gets it. */
@@ -17,6 +17,7 @@ const resultCodes: readonly (readonly [name: string, number: number, outcome: Ou
   ['LOCKED', 6, 'rejection'],
   // A full-text index does not match its content table.
   ['CORRUPT_VTAB', 267, 'rejection'],
+  ['INTERRUPT', 9, 'stopped'],
   ['BUSY', 5, 'locked'],
   ['PROTOCOL', 15, 'locked'],
   // SQLite also uses this code when AUTOINCREMENT has no id left; `OpenDatabase` tells the two apart.
@@ -31,6 +32,7 @@ const resultCodes: readonly (readonly [name: string, number: number, outcome: Ou
 
 /** better-sqlite3 gives the name of the extended code, and `node:sqlite` its number. An error of JavaScript is a rejection. */
 export function outcomeOf(error: unknown): Outcome {
+  if (error instanceof CallStopped) return error.kind
   const { code, errcode } = (error ?? {}) as { code?: unknown; errcode?: unknown }
   if (typeof errcode === 'number') return lookUp(errcode) ?? lookUp(errcode & 0xff) ?? 'failure'
   const [, extended, primary] = /^SQLITE_(([A-Z]+)\w*)/.exec(String(code)) ?? []

@@ -50,6 +50,9 @@ export function assertAllowed(
 export const createsTemporaryObject = (statement: Statement): boolean =>
   [temporaryKeyword, temporarySchema].some((pattern) => pattern.test(wordsOf(statement)))
 
+export const hasReservedString = ({ tokens }: Statement): boolean =>
+  tokens.some(({ text }) => reservedText.test(text))
+
 /** SQLite also takes a string for a name, as in `DROP TABLE 'name'`. A string is a name where NULL would be a syntax error.
  *  @param isSyntaxError asks SQLite's parser. @throws as `assertAllowed`. */
 export function assertStringsAllowed(

@@ -65,6 +65,8 @@ export const quotedWord = (text: string): string =>
 
 export const quoteName = (name: string): string => `"${name.replaceAll('"', '""')}"`
 
+export const quoteText = (text: string): string => `'${text.replaceAll("'", "''")}'`
+
 export function unquoteName(text: string): string {
   const quote = /^["'`]/.exec(text)?.[0]
   if (quote !== undefined) return text.slice(1, -1).replaceAll(quote + quote, quote)

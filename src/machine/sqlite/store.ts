@@ -6,6 +6,7 @@ import type { PinnedState } from '../../apply/pinned-state.js'
 import { ClustorError, messageOf } from '../../base/errors.js'
 import { invalidArgument } from '../../base/values.js'
 import { renameWhenFree, syncDirectory } from '../../os/replace-file.js'
+import type { BackgroundConnection, BackgroundOptions } from '../storage/background.js'
 import type { RecordChange } from '../storage/records.js'
 import type { Rules } from '../storage/rules.js'
 import { diskStorages, inMemoryDirectory, StorageFault } from '../storage/storage.js'
@@ -79,10 +80,10 @@ class SqliteStore implements DiskStore {
     return this.#namingDamage(() => this.#open.load())
   }
 
-  read<Value>(query: (state: unknown) => Value): Value {
+  read<Value>(query: (state: unknown) => Value, timeoutMs?: number): Value {
     if (this.#isClosed) throw new StorageFault('locked', 'its database is closed')
     try {
-      return this.#open.read(query)
+      return this.#open.read(query, timeoutMs)
     } catch (error) {
       throw this.#noted(error)
     }
@@ -91,6 +92,14 @@ class SqliteStore implements DiskStore {
   begin(): void {
     if (this.#lacksSpace) this.#freeSpace()
     this.#own((database) => database.begin())
+  }
+
+  openBackground(options: BackgroundOptions): BackgroundConnection | null {
+    return this.#open.openBackground(options)
+  }
+
+  adopt(connection: BackgroundConnection): void {
+    this.#open.adopt(connection)
   }
 
   vacuum(): void {

@@ -79,6 +79,12 @@ export class WriterState {
     this.#clockGuard.isIndexing = first === 'CREATE' && ['INDEX', 'UNIQUE'].includes(second)
   }
 
+  /** Call it before another connection may change the schema, which would orphan the temporary triggers of this one. */
+  releaseSchema(): void {
+    this.#clockGuard.remove()
+    this.invalidate()
+  }
+
   #begin(rules: Rules): void {
     this.refreshStatistics(rules)
     this.#functions.beginStatement()

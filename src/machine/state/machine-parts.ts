@@ -12,6 +12,8 @@ export interface MachineParts {
   readonly checks: ResultChecks
   migrationFailure: string | null
   migrationIndex: number
+  /** The time limit for SQL whose caller has not said how long it waits. */
+  readonly defaultTimeoutMs: () => number
   /** Tells live queries that their results may have changed. */
   noteChange(): void
 }

@@ -16,7 +16,7 @@ import type { CommandCall } from '../entries/entries.js'
 import { isDatabase } from '../metadata/machine-code.js'
 import type { Handler } from '../metadata/machine-code.js'
 import { sqlDefectOf } from '../sqlite/sql-errors.js'
-import { StorageFault } from '../storage/storage.js'
+import { CallStopped, StorageFault } from '../storage/storage.js'
 import { EntryContext } from './command-context.js'
 import { Effects } from './effects.js'
 import type { MachineState } from './machine-state.js'
@@ -37,7 +37,11 @@ export function runCommand(state: MachineState, call: Call, entry: CommittedEntr
 }
 
 /** @throws ERR_UNAVAILABLE if another replica could answer. */
-export function runQuery(state: MachineState, { name, handler, input }: Call): Uint8Array {
+export function runQuery(
+  state: MachineState,
+  { name, handler, input }: Call,
+  timeoutMs: number,
+): Uint8Array {
   const answer = (view: unknown): Uint8Array => {
     const result = handler(view, input)
     try {
@@ -51,9 +55,10 @@ export function runQuery(state: MachineState, { name, handler, input }: Call): U
   try {
     state.refresh()
     const isGuarded = state.metadata.activation.storage !== undefined
-    return isGuarded ? state.store.read(answer) : answer(state.memory.state)
+    return isGuarded ? state.store.read(answer, timeoutMs) : answer(state.memory.state)
   } catch (error) {
     noteRejection(name, error)
+    if (error instanceof CallStopped) return encodeFailure(error.code, error.sentenceFor(name))
     if (!(error instanceof StorageFault))
       return encodeRejection(error, isDatabase(state.metadata.activation) ? 'stack' : 'causes')
     const message = `this replica cannot run the query ${name}: ${error.message}`
@@ -115,7 +120,8 @@ export const scriptName = 'clustor sql'
 
 /** Counts a failure in the table of calls. A mistake in an administrator's statement is no defect of the program. */
 export function noteRejection(name: string, error: unknown): void {
-  noteCallError(error, name === scriptName ? null : sqlDefectOf(error))
+  const defect = error instanceof CallStopped ? error.message : sqlDefectOf(error)
+  noteCallError(error, name === scriptName ? null : defect)
 }
 
 function rejectionOf(error: unknown, detail?: 'causes'): Uint8Array {

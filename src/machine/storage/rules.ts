@@ -52,6 +52,10 @@ const firstVersions = {
   importsShadowTables: 3,
   /** A database takes SQL from libraries. Its log may hold grants, and transactions without foreign keys. */
   runsClientSql: 3,
+  /** A call says how long its caller still waits. */
+  sendsCallerTime: 3,
+  /** Each replica vacuums on request, without an entry in the log. */
+  vacuumsInTurn: 3,
 } as const satisfies Record<string, RulesVersion>
 
 export type Rules = { readonly [Name in keyof typeof firstVersions]: boolean }

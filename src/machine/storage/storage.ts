@@ -1,6 +1,7 @@
 /** Where a typed machine keeps its state, and what the engine needs from such a place. */
 import type { PinnedState } from '../../apply/pinned-state.js'
 import type { Fingerprint } from '../codec/fingerprint.js'
+import type { BackgroundConnection, BackgroundOptions } from './background.js'
 import type { RecordChange } from './records.js'
 import type { Rules } from './rules.js'
 
@@ -44,6 +45,8 @@ export interface WriteScope {
   readonly hasNoUndo?: boolean
   /** With `hasNoUndo`, it joins several calls into one write, which keeps its savepoints and counters and is checked after the last. */
   readonly part?: 'first' | 'next' | 'last'
+  /** Its SQL is interrupted after this long. Never set it for an entry of the log. */
+  readonly timeoutMs?: number
   readonly rules: Rules
 }
 
@@ -76,6 +79,8 @@ export type FaultKind =
   | 'damaged'
   /** A table has no row id left. Every replica gets this, but it may have undone earlier commands of the batch. */
   | 'ids-exhausted'
+  /** See CallStopped. */
+  | 'stopped'
   | 'failure'
 
 /** Begins the message of a fault that stops a replica. `why` then blames the node instead of the machine's code. */
@@ -91,9 +96,31 @@ export class StorageFault extends Error {
   }
 }
 
+/** The engine has ended a query or a trial. That may have rolled the whole transaction back, so the call runs no more SQL. */
+export class CallStopped extends StorageFault {
+  readonly code: 'ERR_TIMEOUT' | 'ERR_TOO_LARGE'
+
+  /** @param reason completes "it was stopped, because …". */
+  constructor(code: CallStopped['code'], reason: string) {
+    super('stopped', reason)
+    this.code = code
+  }
+
+  sentenceFor(name: string): string {
+    return `${name} was stopped and has changed nothing, because ${this.message}`
+  }
+}
+
+export const outOfTime = (timeoutMs: number): CallStopped =>
+  new CallStopped(
+    'ERR_TIMEOUT',
+    `its SQL was still running after ${Math.round(timeoutMs)} ms; make it faster with an index or a limit, or give it more time`,
+  )
+
 /** The state of one partition. What a function gets is valid only until it returns. */
 export interface Store {
-  read<Value>(query: (state: unknown) => Value): Value
+  /** @param timeoutMs after which its SQL is interrupted. */
+  read<Value>(query: (state: unknown) => Value, timeoutMs?: number): Value
   /** Keeps the function's changes if it returns, and none of them if it throws. @throws what it throws; StorageFault */
   write<Value>(command: (state: unknown) => Value, scope: WriteScope): Value
 }
@@ -116,6 +143,10 @@ export interface DiskStore extends Store {
   begin(): void
   /** Begins a transaction, in which `migrate` may rebuild tables. It may be rolled back and called again. @throws as `write`. */
   beginMigration(migrate: () => void, foreignKeys?: 'ON' | 'UNCHECKED'): void
+  /** Null where SQL cannot run on a thread. */
+  openBackground(options: BackgroundOptions): BackgroundConnection | null
+  /** In place of `begin`: `save`, `commit` and `rollback` continue the open transaction of that connection, and close it. */
+  adopt(connection: BackgroundConnection): void
   /** Shrinks the file, outside a transaction. Does nothing if the disk lacks the space for that. */
   vacuum(): void
   size(): { readonly bytes: number; readonly freeBytes: number }

@@ -18,6 +18,7 @@ export type PeerCallName =
   | 'end-override'
   | ('facts' | 'led' | 'load' | 'machine-offer')
   | ('machine-standing' | 'ask-replacement' | 'replace-outvoted' | 'offer-state' | 'expect-stall')
+  | 'vacuum'
 
 export type PeerHandler = (request: ControlMap) => Promise<ControlMap>
 export type PeerHandlers = Readonly<Partial<Record<PeerCallName, PeerHandler>>>

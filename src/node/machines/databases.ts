@@ -20,7 +20,10 @@ import { readInteger, readText } from '../../transport/wire/control-codec.js'
 import type { PeerHandlers } from '../common/peer-calls.js'
 import type { TaskGroup } from '../common/task-group.js'
 import type { PeerNetwork } from '../members/peer-network.js'
+import { maintenanceOf } from '../partitions/sql-service.js'
 import type { Forwarder } from '../serve/forwarder.js'
+import { MigrationTrials } from './migration-trials.js'
+import { Vacuums } from './vacuums.js'
 import { WatchedReplicas } from './watched-replicas.js'
 
 /** What databases need from their node. */
@@ -34,6 +37,8 @@ export interface DatabasePorts extends Pick<PeerNetwork, 'callReplica'> {
 interface Watched {
   readonly replica: Replica
   readonly machine: TypedMachine
+  readonly trials: MigrationTrials
+  readonly vacuums: Vacuums
   migrating: Promise<void> | null
   /** The rules under which a migration was last tried. Newer rules may accept one that has failed. */
   triedRules?: Rules
@@ -41,6 +46,8 @@ interface Watched {
 
 const warningCode = 'CLUSTOR_MIGRATION'
 const checkMs = 200
+const reportedWorkMsMin = 1_000
+const votersMemoryMs = 1_000
 const callTimeoutMs = 1_000
 
 /** Has the migrations of this node applied to the databases that it holds, and lets their leaders finish slow commands. */
@@ -56,9 +63,23 @@ export class Databases {
   }
 
   add(replica: Replica, machine: TypedMachine): void {
-    if (machine.database === null) return
-    machine.database.noteDuration = (durationMs) => this.#announceStall(replica, durationMs)
-    this.#watched.add({ replica, machine, migrating: null })
+    const { config, callReplica } = this.#ports
+    const { sqlTimeoutMs, migrationTimeoutMs } = config.options
+    const { database } = machine
+    const hasOtherVoters = watchVoters(replica)
+    // SQL that blocks a sole voter costs no leadership, so any duration can succeed there.
+    machine.defaultTimeoutMs = () =>
+      sqlTimeoutMs > 0 && hasOtherVoters() ? sqlTimeoutMs : Infinity
+    if (database === null) return
+    database.noteDuration = (durationMs) => this.#announceStall(replica, durationMs)
+    database.longWork.isStopped = () => replica.isStopped
+    const trials = new MigrationTrials(replica, database, migrationTimeoutMs || Infinity)
+    const vacuums = new Vacuums({ replica, machine, database }, callReplica)
+    maintenanceOf.set(machine, {
+      tryMigration: (task) => trials.forOtherNode(task),
+      vacuum: (id) => vacuums.all(id),
+    })
+    this.#watched.add({ replica, machine, trials, vacuums, migrating: null })
   }
 
   peerHandlers(): PeerHandlers {
@@ -68,11 +89,28 @@ export class Databases {
         watched?.replica.expectStall(readInteger(request, 'durationMs'))
         return Promise.resolve({})
       },
+      vacuum: (request) => {
+        const partition = readText(request, 'partition')
+        const outcome = this.#watched.get(partition)?.vacuums.own(readText(request, 'id'))
+        return Promise.resolve(outcome ?? { failure: `its replica of ${partition} is not running` })
+      },
     }
   }
 
-  /** Only the leader reports an import: a follower may be replaying one that has finished. */
   problems(): MachineProblemFacts[] {
+    return [...this.#imports(), ...this.#longWork()]
+  }
+
+  #longWork(): MachineProblemFacts[] {
+    return this.#watched.running().flatMap(({ replica, machine }) => {
+      const { progress = null, durationMs = 0 } = machine.database?.longWork ?? {}
+      if (progress === null || durationMs < reportedWorkMsMin) return []
+      return { partition: replica.name, kind: 'busy', error: progress }
+    })
+  }
+
+  /** Only the leader reports an import: a follower may be replaying one that has finished. */
+  #imports(): MachineProblemFacts[] {
     return this.#watched
       .running()
       .filter(
@@ -121,7 +159,9 @@ export class Databases {
       watched.triedRules = machine.metadata.rules
       try {
         const [step] = stepsOf(database.plan)
-        if (step !== undefined) await this.#send(replica.name, step)
+        if (step === undefined) continue
+        await watched.trials.forOwnCode(step)
+        await this.#send(replica.name, step, { isTried: true })
       } catch (error) {
         if (watched.triedRules !== machine.metadata.rules) continue
         if (
@@ -164,11 +204,16 @@ export class Databases {
     }
   }
 
-  #send(partition: string, migration: MigrationTask): Promise<unknown> {
+  #send(
+    partition: string,
+    migration: MigrationTask,
+    trial: { isTried?: true } = {},
+  ): Promise<unknown> {
     return this.#accessTo(partition)({
       step: 'migrate',
       name: migration.name,
       data: packData(migration),
+      ...trial,
     })
   }
 
@@ -190,6 +235,17 @@ export class Databases {
     }
     for (const id of replica.status().voters)
       callReplica(id, request, callTimeoutMs).catch(() => undefined)
+  }
+}
+
+/** A status is too expensive for each call. */
+function watchVoters(replica: Replica): () => boolean {
+  let known = { hasOthers: false, untilMs: -Infinity }
+  return () => {
+    const nowMs = performance.now()
+    if (nowMs >= known.untilMs)
+      known = { hasOthers: replica.status().voters.length > 1, untilMs: nowMs + votersMemoryMs }
+    return known.hasOthers
   }
 }
 

@@ -12,7 +12,7 @@ import { activationOf } from '../../machine/handle.js'
 import type { AnyDefinition, MachineAccess, MachineQueryOptions } from '../../machine/handle.js'
 import { createReplicated, leadershipLost } from '../../machine/leader-job.js'
 import type { LeadershipAccess, Replicated } from '../../machine/leader-job.js'
-import { isDatabase } from '../../machine/metadata/machine-code.js'
+import { inactive, isDatabase } from '../../machine/metadata/machine-code.js'
 import type { Activation } from '../../machine/metadata/machine-code.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import { assertInitialStateUnderAnyRules } from '../../machine/state/new-state.js'
@@ -149,13 +149,14 @@ export class TypedPartitions {
     const kinds = this.#kindsOf(definition, options.machine)
     assertInitialStateUnderAnyRules(code)
     const migrations = code.newest.migrations?.()
+    let activation = inactive
     await untilDone(name, { ...options, closing: this.#closing.signal }, async () => {
-      const activation = await this.#open(name, kinds, options.replicas)
+      activation = await this.#open(name, kinds, options.replicas)
       if (isDatabase(activation) && migrations !== undefined)
         await this.#databases.migrate(name, migrations)
       return activation.version > 0
     })
-    const access = { ...this.#machineAccess(name), ...this.#leadershipAccess(name) }
+    const access = { ...this.#machineAccess(name, activation), ...this.#leadershipAccess(name) }
     const handle = createReplicated<Definition>(code, access)
     accessOfHandle.set(handle, access)
     return handle
@@ -199,13 +200,13 @@ export class TypedPartitions {
     return activationOf(machineAccessOf(forwarder.client, name), {})
   }
 
-  #machineAccess(name: string): Required<MachineAccess> {
-    const remote = machineAccessOf(this.#ports.forwarder.client, name)
+  #machineAccess(name: string, active: Activation): Required<MachineAccess> {
+    const remote = machineAccessOf(this.#ports.forwarder.client, name, active)
     return {
       ...remote,
       query: (request, options) =>
         this.#read(name, options, {
-          here: (machine) => machine.query(request),
+          here: (machine) => machine.query(request, options.timeoutMs),
           atLeader: () => remote.query(request, options),
         }),
       statements: (request, options) => {
@@ -215,7 +216,12 @@ export class TypedPartitions {
           if (database === null)
             throw new ClustorError('ERR_UNAVAILABLE', 'this replica has no database')
           database.statements.assertSupported()
-          return { bytes: database.statements.query(unpackData(request.data) as StepList) }
+          return {
+            bytes: database.statements.query(
+              unpackData(request.data) as StepList,
+              options.timeoutMs,
+            ),
+          }
         }
         return this.#read(name, options, { here, atLeader })
       },

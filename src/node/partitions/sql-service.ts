@@ -1,9 +1,13 @@
+import { randomUUID } from 'node:crypto'
+
 import { timeCall } from '../../apply/call-table.js'
 import { pinState } from '../../apply/pinned-state.js'
 import type { PinnedState } from '../../apply/pinned-state.js'
 import { ClustorError } from '../../base/errors.js'
 import { invalidArgument, isBytes } from '../../base/values.js'
+import { readInBackground } from '../../machine/database/background-read.js'
 import type { Database } from '../../machine/database/database.js'
+import { writeTimeLeft } from '../../machine/entries/caller-time.js'
 import { encodeTask } from '../../machine/entries/recorded-entry.js'
 import type { ImportStep, TaskEntry } from '../../machine/entries/recorded-entry.js'
 import { runScript } from '../../machine/database/script.js'
@@ -13,14 +17,14 @@ import type {
   ImportPlan,
   SqlRequest,
 } from '../../machine/database/sql-operation.js'
-import { importInProgressError } from '../../machine/database/tasks.js'
+import { hasShrunk, importInProgressError } from '../../machine/database/tasks.js'
 import type { Handler, SqlGrants } from '../../machine/metadata/machine-code.js'
 import { drizzleTable } from '../../machine/migrations/conventions.js'
 import { importedHistory } from '../../machine/migrations/import-history.js'
 import type { FileHistory } from '../../machine/migrations/import-history.js'
 import type { MigrationTask } from '../../machine/migrations/migration.js'
 import { compareWithHistory } from '../../machine/migrations/plan.js'
-import { decodeReply, encodeResult } from '../../machine/codec/replies.js'
+import { decodeReply, encodeFailure, encodeResult } from '../../machine/codec/replies.js'
 import { runQuery, scriptName } from '../../machine/state/run-handler.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import type { Rules } from '../../machine/storage/rules.js'
@@ -35,6 +39,15 @@ interface Export {
   readonly end: () => void
   readonly idle: NodeJS.Timeout
 }
+
+/** The work on a database that needs more than its replica. */
+interface Maintenance {
+  tryMigration(task: MigrationTask): Promise<void>
+  vacuum(id: string): Promise<void>
+}
+
+/** The node sets it for each database that it opens. */
+export const maintenanceOf = new WeakMap<TypedMachine, Maintenance>()
 
 const exportChunkBytes = 2 * 1024 * 1024
 const exportIdleMs = 30_000
@@ -63,21 +76,19 @@ export class SqlService {
     const propose = (task: TaskEntry['task']): Promise<Uint8Array> => this.#propose(machine, task)
     switch (step) {
       case 'read':
-        return timeCall(machine, 'query', scriptName, () =>
-          runQuery(machine.state, {
-            name: scriptName,
-            handler: runScript as Handler,
-            input: sqlOf(request),
-          }),
-        )
+        return this.#read(machine, sqlOf(request), timeoutOf(request) ?? machine.defaultTimeoutMs())
       case 'write':
         if (machine.metadata.database.isImporting) throw importInProgressError()
-        return propose({ op: 'script', sql: sqlOf(request), key: id() })
+        return this.#propose(
+          machine,
+          { op: 'script', sql: sqlOf(request), key: id() },
+          timeoutOf(request),
+        )
       case 'history':
         if (machine.metadata.database.isImporting) throw importInProgressError()
         return encodeResult(this.#databaseOf(machine).history)
       case 'migrate':
-        return propose(migrationOf(request, machine.metadata.rules))
+        return this.#migrate(machine, request)
       case 'begin-import':
         return this.#beginImport(machine, request)
       case 'import': {
@@ -91,7 +102,7 @@ export class SqlService {
         this.#databaseOf(machine).statements.assertSupported()
         return propose({ op: step, grants: grantsOf(request) })
       case 'vacuum':
-        return this.#vacuum(machine)
+        return this.#vacuum(machine, 'id' in request ? id() : randomUUID())
       case 'begin-export':
         return this.#beginExport(machine, id())
       default:
@@ -122,20 +133,55 @@ export class SqlService {
     })
   }
 
-  async #propose(machine: TypedMachine, task: TaskEntry['task']): Promise<Uint8Array> {
+  async #propose(
+    machine: TypedMachine,
+    task: TaskEntry['task'],
+    timeoutMs?: number,
+  ): Promise<Uint8Array> {
     this.#databaseOf(machine)
     const entry = encodeTask(task)
+    if (timeoutMs !== undefined) writeTimeLeft(entry, timeoutMs)
     const proposed = machine.privileged('task', () =>
       this.#replica.propose(entry, { timeoutMs: taskTimeoutMs }),
     )
     return (await proposed).result as Uint8Array
   }
 
+  async #read(machine: TypedMachine, sql: string, timeoutMs: number): Promise<Uint8Array> {
+    const deadlineMs = performance.now() + timeoutMs
+    const call = { name: scriptName, handler: runScript as Handler, input: sql }
+    return (
+      (await readInBackground(machine, sql, timeoutMs)) ??
+      timeCall(machine, 'query', scriptName, () =>
+        runQuery(machine.state, call, deadlineMs - performance.now()),
+      )
+    )
+  }
+
+  async #migrate(machine: TypedMachine, request: ControlMap): Promise<Uint8Array> {
+    const task = migrationOf(request, machine.metadata.rules)
+    try {
+      if (request['isTried'] !== true) await this.#maintenanceOf(machine).tryMigration(task)
+    } catch (error) {
+      if (!(error instanceof ClustorError) || error.code !== 'ERR_MIGRATION_FAILED') throw error
+      return encodeFailure(error.code, error.message)
+    }
+    return this.#propose(machine, task)
+  }
+
+  #maintenanceOf(machine: TypedMachine): Maintenance {
+    this.#databaseOf(machine)
+    const maintenance = maintenanceOf.get(machine)
+    if (maintenance !== undefined) return maintenance
+    throw new ClustorError('ERR_BUSY', `the database of ${this.#replica.name} is not open yet`)
+  }
+
   /** Its result is the size of the database afterwards. */
-  async #vacuum(machine: TypedMachine): Promise<Uint8Array> {
-    decodeReply(await this.#propose(machine, { op: 'vacuum' }), 'vacuum')
-    const { bytes, freeBytes } = machine.state.disk.size()
-    if (freeBytes <= bytes / 10 + 1024 * 1024) return encodeResult(bytes)
+  async #vacuum(machine: TypedMachine, id: string): Promise<Uint8Array> {
+    if (machine.metadata.rules.vacuumsInTurn) await this.#maintenanceOf(machine).vacuum(id)
+    else decodeReply(await this.#propose(machine, { op: 'vacuum' }), 'vacuum')
+    const size = machine.state.disk.size()
+    if (hasShrunk(size)) return encodeResult(size.bytes)
     const message = `the leader could not vacuum ${this.#replica.name}; it needs free disk space of twice the data, and a temporary directory`
     throw new ClustorError('ERR_REJECTED', message)
   }
@@ -212,6 +258,9 @@ const grantsOf = ({ observerReads, clientWrites }: ControlMap): SqlGrants => ({
   observerReads: observerReads === true,
   clientWrites: clientWrites === true,
 })
+
+const timeoutOf = (request: ControlMap): number | undefined =>
+  'timeoutMs' in request ? readInteger(request, 'timeoutMs') : undefined
 
 function sqlOf({ sql }: ControlMap): string {
   if (typeof sql === 'string') return sql

@@ -43,7 +43,8 @@ export class StatementService {
       return this.#replica.read(() => {
         const { database } = this.#parts()
         database.statements.assertAllowed('read', checkRole)
-        return database.statements.query(stepsOf(request))
+        const timeoutMs = 'timeoutMs' in request ? readInteger(request, 'timeoutMs') : undefined
+        return database.statements.query(stepsOf(request), timeoutMs)
       })
     }
     // Only its caller knows the id of an open transaction, so the steps after `begin` need no role.

@@ -36,6 +36,8 @@ export function installNativeLog(): void {
   simulated.setSystem(nativeSystem)
   const addon = loadAddon()
   replace(addon, 'openProgress', () => simulated.openProgress())
+  // SQL on a thread, and the watchdog, would follow real time.
+  replace(addon.sql, 'takeIdentified', () => null)
   for (const name of offlineCalls) {
     replace(addon, name, (world, ...given: unknown[]) =>
       delayed(world, (simulated[name] as Call)(...given)),
