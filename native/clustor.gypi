@@ -20,6 +20,8 @@
       'native/rows/plain_commands.cc',
       'native/rows/row_arena.cc',
       'native/rows/row_tree.cc',
+      'native/sqlite/entry_point.cc',
+      'native/sqlite/recorded_call.cc',
       'native/wal/format/frame.cc',
       'native/wal/format/merkle.cc',
       'native/wal/format/segment_cipher.cc',

@@ -21,12 +21,13 @@ const addonPath = path.join(packageRoot, 'build', 'Release', 'clustor.node')
 const logPath = path.join(packageRoot, 'build', 'native.log')
 /** What make prints for each source file. */
 const compileLine = /^ +CXX\(target\) .*\n/gm
-const addonRooms = ['base', 'os', 'crypto', 'wal', 'rows', 'binding']
+const addonRooms = ['base', 'os', 'crypto', 'wal', 'rows', 'pages', 'sqlite', 'binding']
 const gypText = "{ 'includes': ['native/clustor.gypi'] }\n"
 
 main()
 
 async function main() {
+  copySqliteHeaders()
   if (process.argv.includes('--list-sources')) {
     process.stdout.write(addonSources().join('\n') + '\n')
     return
@@ -42,6 +43,19 @@ async function main() {
     if (force || !isUpToDate()) await build(force)
   } finally {
     fs.rmSync(lock, { force: true })
+  }
+}
+
+/** The addon is a SQLite extension. A checkout takes the headers from better-sqlite3, and the tarball carries them. */
+function copySqliteHeaders() {
+  const folder = path.join(packageRoot, 'native', 'vendor')
+  for (const name of ['sqlite3.h', 'sqlite3ext.h']) {
+    const copy = path.join(folder, name)
+    if (fs.existsSync(copy)) continue
+    const driver = path.dirname(require.resolve('better-sqlite3/package.json'))
+    fs.mkdirSync(folder, { recursive: true })
+    fs.copyFileSync(path.join(driver, 'deps', 'sqlite3', name), `${copy}.${process.pid}`)
+    fs.renameSync(`${copy}.${process.pid}`, copy)
   }
 }
 

@@ -5,7 +5,7 @@ import { readdirSync } from 'node:fs'
 import path from 'node:path'
 import { packageRoot, runSteps } from './steps.mjs'
 
-const cppFiles = filesBelow('native').filter((file) => /\.(cc|h)$/.test(file))
+const cppFiles = filesBelow('native').filter((file) => /^(?!native.vendor).*\.(cc|h)$/.test(file))
 
 const fixes = [
   { name: 'routes, metrics and reasons', command: ['node', 'scripts/management-tables.mjs'] },

@@ -7,6 +7,7 @@ export { KeyValueMachine } from './key-value/machine.js'
 export type {
   CommittedBatch,
   CommittedEntry,
+  DatabaseFileStatus,
   MachineContext,
   MachineFactory,
   SnapshotMoment,

@@ -23,6 +23,12 @@ enum class PlantedBug : uint8_t {
   kSkipRollback,       // A block that met a shortage stays where it was written.
   kSkipPrefixRecord,   // Segments go and the ledger does not say so.
   kSkipSettlingCopy,   // Recovery writes the last block in place without a copy of it.
+  // The five syncs of a checkpoint of the page store.
+  kSkipJournalNameSync,
+  kSkipOldPagesSync,
+  kSkipJournalHeaderSync,
+  kSkipNewPagesSync,
+  kSkipCommitSync,
 };
 
 #ifdef CLUSTOR_PLANTED_BUGS

@@ -5,15 +5,17 @@
 #include "binding/inspect_functions.h"
 #include "binding/log_object.h"
 #include "binding/open_progress.h"
+#include "binding/page_functions.h"
 #include "binding/repair_functions.h"
 #include "binding/row_table_object.h"
 #include "binding/sql_functions.h"
+#include "binding/sqlite_functions.h"
 
 namespace clustor {
 namespace {
 
 // Counted up when a function of the addon changes; the loader compares it with its own.
-constexpr int kInterfaceVersion = 12;
+constexpr int kInterfaceVersion = 13;
 
 Napi::Object Initialize(Napi::Env env, Napi::Object exports) {
   // Node deletes it with the environment.
@@ -33,6 +35,8 @@ Napi::Object Initialize(Napi::Env env, Napi::Object exports) {
   exports.Set("runRawBench", Napi::Function::New<&RunRawBenchJs>(env, "runRawBench"));
   exports.Set("RowTable", RowTableObject::Class(env));
   exports.Set("sql", SqlFunctions(env));
+  exports.Set("pages", PageFunctions(env));
+  exports.Set("sqlite", SqliteFunctions(env));
   return exports;
 }
 
@@ -44,8 +48,3 @@ static Napi::Object InitializeAddon(Napi::Env env, Napi::Object exports) {
 }
 
 NODE_API_MODULE(clustor, InitializeAddon)
-
-// The entry point with which a SQLite driver loads the addon as an extension.
-extern "C" NAPI_MODULE_EXPORT int clustor_sql_init(void*, char**, const void* table) {
-  return clustor::InitializeSqlExtension(table);
-}

@@ -46,6 +46,14 @@ class File {
   // The system need not keep this range in memory, so that the next read comes from the disk. Only
   // advice; unsynced bytes stay.
   virtual void DropCache(uint64_t, uint64_t) {}
+
+  // The rest is for the page store.
+  // Makes the file so long. Durable after SyncData.
+  virtual Status Truncate(uint64_t) { return Status::FromErrno(ENOSYS, "ftruncate", ""); }
+  // An exclusive lock on a range of bytes, of the kind that SQLite uses. It belongs to this File,
+  // so it also keeps out others in the same process. False if any of them has a lock there.
+  virtual StatusOr<bool> TryLock(uint64_t, uint64_t) { return true; }
+  virtual void Unlock(uint64_t, uint64_t) {}
 };
 
 // A held lock; released on destruction.

@@ -18,6 +18,11 @@
 #include "os/env.h"
 #include "os/posix_platform.h"
 
+// macOS has had it since 10.13, and declares it since 14.
+#if defined(__APPLE__) && !defined(F_OFD_SETLK)
+#define F_OFD_SETLK 90
+#endif
+
 namespace clustor {
 
 namespace {
@@ -118,7 +123,35 @@ class PosixFile final : public File {
   }
 #endif
 
+  Status Truncate(uint64_t bytes) override {
+    int result;
+    do {
+      result = ftruncate(descriptor_.get(), static_cast<off_t>(bytes));
+    } while (result != 0 && errno == EINTR);
+    return result == 0 ? Status::Ok() : Status::FromErrno(errno, "ftruncate", path_);
+  }
+
+  StatusOr<bool> TryLock(uint64_t offset, uint64_t bytes) override {
+    if (SetLock(F_WRLCK, offset, bytes)) return true;
+    if (errno == EAGAIN || errno == EACCES) return false;
+    return Status::FromErrno(errno, "fcntl", path_);
+  }
+
+  void Unlock(uint64_t offset, uint64_t bytes) override { SetLock(F_UNLCK, offset, bytes); }
+
  private:
+  // An ordinary lock belongs to the process, and ends when any descriptor of the file is closed. It
+  // is only for systems without the other kind.
+  bool SetLock(short type, uint64_t offset, uint64_t bytes) {
+    struct flock range {};
+    range.l_type = type;
+    range.l_whence = SEEK_SET;
+    range.l_start = static_cast<off_t>(offset);
+    range.l_len = static_cast<off_t>(bytes);
+    if (fcntl(descriptor_.get(), F_OFD_SETLK, &range) == 0) return true;
+    return errno == EINVAL && fcntl(descriptor_.get(), F_SETLK, &range) == 0;
+  }
+
   // One write of what follows the first `done` bytes: as much as one call takes.
   StatusOr<size_t> WriteSome(uint64_t offset, const Pieces& pieces, uint64_t done) {
     std::array<iovec, kVectorsMax> vectors;

@@ -94,6 +94,10 @@ class WindowsFile final : public File {
                                   error == ERROR_NOT_SUPPORTED || error == ERROR_INVALID_FUNCTION;
       if (!is_unsupported) return LastError("FileAllocationInfo", path_);
     }
+    return Truncate(bytes);
+  }
+
+  Status Truncate(uint64_t bytes) override {
     FILE_END_OF_FILE_INFO end{};
     end.EndOfFile.QuadPart = static_cast<LONGLONG>(bytes);
     if (!SetFileInformationByHandle(handle_.get(), FileEndOfFileInfo, &end, sizeof(end))) {
@@ -106,6 +110,19 @@ class WindowsFile final : public File {
     LARGE_INTEGER bytes;
     if (!GetFileSizeEx(handle_.get(), &bytes)) return LastError("GetFileSizeEx", path_);
     return static_cast<uint64_t>(bytes.QuadPart);
+  }
+
+  StatusOr<bool> TryLock(uint64_t offset, uint64_t bytes) override {
+    OVERLAPPED at = At(offset);
+    constexpr DWORD kFlags = LOCKFILE_EXCLUSIVE_LOCK | LOCKFILE_FAIL_IMMEDIATELY;
+    if (LockFileEx(handle_.get(), kFlags, 0, static_cast<DWORD>(bytes), 0, &at)) return true;
+    if (GetLastError() == ERROR_LOCK_VIOLATION) return false;
+    return LastError("LockFileEx", path_);
+  }
+
+  void Unlock(uint64_t offset, uint64_t bytes) override {
+    OVERLAPPED at = At(offset);
+    UnlockFileEx(handle_.get(), 0, static_cast<DWORD>(bytes), 0, &at);
   }
 
  private:

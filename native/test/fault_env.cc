@@ -133,6 +133,16 @@ class FaultFile final : public File {
     return env_->Grow(inode_.get(), bytes, "fallocate", path_);
   }
 
+  // Until the next sync, a crash may bring back what was cut off, or garbage in its place.
+  Status Truncate(uint64_t bytes) override {
+    RETURN_IF_ERROR(env_->Meet(Call::kAllocate, path_, "ftruncate"));
+    for (uint64_t s = bytes / kSector; s * kSector < inode_->seen.bytes(); ++s) {
+      inode_->dirty.insert(s);
+    }
+    inode_->seen.Resize(bytes);
+    return Status::Ok();
+  }
+
   StatusOr<uint64_t> Bytes() override { return inode_->seen.bytes(); }
 
  private:

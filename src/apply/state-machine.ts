@@ -97,7 +97,21 @@ export const describeMachine = Symbol('describe machine')
 
 /** A machine of clustor's own that adds to the status of its partition. */
 export interface Described {
-  [describeMachine]?(): { readonly version: number; readonly remarks: readonly string[] }
+  [describeMachine]?(): MachineDescription
+}
+
+export interface MachineDescription {
+  readonly version: number
+  readonly remarks: readonly string[]
+  readonly databaseFile?: DatabaseFileStatus
+}
+
+/** How a replica keeps its SQLite database. */
+export interface DatabaseFileStatus {
+  /** `wal` is a plain SQLite file. The others are files of the page store. */
+  readonly format: 'wal' | 'checksummed' | 'encrypted'
+  /** The oldest key epoch that the file needs; 0 unless it is encrypted. */
+  readonly keyEpoch: number
 }
 
 /** The keys of `Refusing`. */

@@ -39,6 +39,8 @@ export const gateTable = {
     'A database logs each write in a form that every driver replays alike, checks its row id and returned rows, and accepts no command during an undecided dispute. SQLite partitions compare row ids, and reject the clock in an index. Foreign keys may be deferred, migrations may use more SQL, and an import copies virtual tables as they are. Libraries may send SQL and open transactions. Calls carry their timeouts, and replicas vacuum one at a time.',
   'exact-recovery':
     "`_control` records which history an operator's request is about, so that a repetition on another node has no effect. Backups record when each entry was written.",
+  'page-store':
+    'The file of a SQLite partition has a checksum in every page, or is encrypted. Programs that read `state.db` lag by ten seconds or more, unless the option `databaseFormat` is `wal`.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type Gate = keyof typeof gateTable

@@ -3,8 +3,10 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { ClustorError, messageOf } from '../base/errors.js'
 import { missingPackageAdvice, prebuildsFolder, packageRoot } from './package-files.js'
+import type { NativePages } from './pages.js'
 import type { NativeRowsClass } from './rows.js'
 import type { NativeSql } from './sql.js'
+import type { NativeSqlite } from './sqlite.js'
 
 /** Keys on their way to the addon, which copies them at once. */
 export interface NativeKeys {
@@ -325,6 +327,8 @@ export interface NativeAddon {
   parseFrames(bytes: Uint8Array): NativeFrameRange
   readonly RowTable: NativeRowsClass
   readonly sql: NativeSql
+  readonly pages: NativePages
+  readonly sqlite: NativeSqlite
   verifyDirectory(
     directory: string,
     walDirectory: string,
@@ -357,7 +361,7 @@ export interface NativeAddon {
 }
 
 /** Must equal kInterfaceVersion of native/binding/addon.cc. */
-const interfaceVersion = 12
+const interfaceVersion = 13
 
 let loaded: NativeAddon | null = null
 
@@ -369,24 +373,23 @@ export function loadAddon(): NativeAddon {
   return loaded
 }
 
-/** The file of the addon; null if it cannot be loaded. */
-export function addonFile(): string | null {
-  try {
-    const addon = loadAddon()
-    const { cache } = createRequire(join(packageRoot ?? '', 'package.json'))
-    const files = Object.keys(cache).filter((file) => file.endsWith('.node'))
-    return files.find((file) => cache[file]?.exports === addon) ?? null
-  } catch {
-    return null
-  }
-}
-
 function checkedAddon(): NativeAddon {
   const addon = findAddon()
-  if (addon.interfaceVersion === interfaceVersion) return addon
+  if (addon.interfaceVersion === interfaceVersion) {
+    let file: string | undefined
+    addon.sqlite.extensionFile = () => (file ??= fileOf(addon))
+    return addon
+  }
   throw unavailable(
     `its interface is ${addon.interfaceVersion}, ${interfaceVersion} is needed; compile it again with \`npm run build:native\`, or for a bundle install the version of clustor that was bundled`,
   )
+}
+
+function fileOf(addon: NativeAddon): string {
+  const modules = Object.entries(createRequire(join(packageRoot ?? '', 'package.json')).cache)
+  const [file] = modules.find(([name, each]) => name.endsWith('.node') && each?.exports === addon) ?? []
+  if (file !== undefined) return file
+  throw unavailable('this runtime does not say which file it was loaded from')
 }
 
 function findAddon(): NativeAddon {

@@ -1,14 +1,9 @@
 /** The watchdog and the threads of SQL (native/binding/sql_functions.cc). */
-
-/** A connection of a driver. */
-export interface NativeSqlConnection {
-  readonly kind: 'connection'
-}
+import type { Handle } from './pages.js'
+import type { NativeConnection } from './sqlite.js'
 
 /** A further connection, whose statements run on a thread. */
-export interface NativeSqlThread {
-  readonly kind: 'thread'
-}
+export type NativeSqlThread = Handle<'thread'>
 
 export interface NativeSqlOutcome {
   /** SQLite's extended result code; 0 for success. */
@@ -21,17 +16,15 @@ export interface NativeSqlOutcome {
 }
 
 export interface NativeSql {
-  /** While it is on, a new connection gets the SQL function `_clustor_identify`, if its driver has loaded `clustor_sql_init`. */
-  setMarking(isOn: boolean): void
-  /** The connection that has just called that function. */
-  takeIdentified(): NativeSqlConnection | null
   /** From the timeout until `disarm`, the connection's statements are interrupted. */
-  arm(connection: NativeSqlConnection, timeoutMs: number): void
-  disarm(connection: NativeSqlConnection): void
+  arm(connection: NativeConnection, timeoutMs: number): void
+  disarm(connection: NativeConnection): void
   /** Null for a database in memory, or if its file cannot be opened. */
-  open(connection: NativeSqlConnection): NativeSqlThread | null
+  open(connection: NativeConnection): NativeSqlThread | null
   /** Makes each call of a function fail. @returns whether that has worked. */
   refuse(thread: NativeSqlThread, name: string, isDeterministic: boolean): boolean
+  /** For its next `VACUUM INTO`. */
+  reserveRoomForSeals(thread: NativeSqlThread): void
   /** Runs statements on the calling thread. Null if the connection is closed or busy. */
   exec(thread: NativeSqlThread, sql: string): NativeSqlOutcome | null
   /** @param resultBytesMax 0 discards the rows. @returns whether the statement has begun. */

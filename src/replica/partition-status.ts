@@ -1,6 +1,6 @@
 import type { Fence } from '../apply/fence.js'
 import { describeMachine } from '../apply/state-machine.js'
-import type { Described, StateMachine } from '../apply/state-machine.js'
+import type { DatabaseFileStatus, Described, StateMachine } from '../apply/state-machine.js'
 import type { ClustorError } from '../base/errors.js'
 import type { PartitionHistory } from '../base/history.js'
 import type { Credits } from '../flow/throttle.js'
@@ -41,6 +41,8 @@ export interface PartitionStatus {
   readonly machine: string | null
   /** Of a typed machine, what `version()` gives on this replica. */
   readonly machineVersion?: number
+  /** Of a state in SQLite. */
+  readonly databaseFile?: DatabaseFileStatus
   /** Memory that the state takes, about; null when the machine does not tell. */
   readonly stateBytes: number | null
   /** The numeric id of the replica that reports. */
@@ -143,6 +145,7 @@ export function buildStatus(parts: StatusParts): PartitionStatus {
     ...(parts.history !== undefined && { history: parts.history }),
     machine: parts.machine.kind ?? null,
     ...(described && { machineVersion: described.version }),
+    ...(described?.databaseFile && { databaseFile: described.databaseFile }),
     stateBytes: parts.machine.stateBytes ?? null,
     replica: core.id,
     role: stopError === null ? core.role : 'stopped',

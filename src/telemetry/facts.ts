@@ -375,6 +375,9 @@ export interface MachineProblemFacts {
   readonly kind:
     | 'damaged'
     | 'waiting'
+    | 'read-outside'
+    | 'unconverted'
+    | 'unencrypted'
     | 'importing'
     | 'busy'
     | 'migration'

@@ -89,6 +89,40 @@ export const machineReasons = {
       `${partition} applies no entries on ${node}: ${error}`,
     help: 'End the write transaction of the other program on `state.db`; the replica then continues automatically, as `clustor status --partition PARTITION` shows.',
   }),
+  'checkpoint-blocked': row({
+    rank: 'warning',
+    meaning:
+      "Another program keeps a read transaction open on a replica's `state.db`. Writes go on, but the file is not updated and the log is not compacted.",
+    check: 'disks',
+    errors: [],
+    find: problemsOf('read-outside'),
+    sentence: ({ partition, error }, node) =>
+      `Another program has been reading the database file of ${partition} on ${node} ${error}`,
+    help: 'End the transaction of the other program. For long reads, use a file from `clustor sql export PARTITION FILE`.',
+  }),
+  'conversion-failed': row({
+    rank: 'warning',
+    canWait: true,
+    meaning:
+      "A replica's database file could not be given its [format](database-files.md) or the active key. The old file is whole, and stays in use.",
+    check: 'disks',
+    errors: [],
+    find: problemsOf('unconverted'),
+    sentence: ({ partition, error }, node) =>
+      `The database file of ${partition} on ${node} could not be rewritten: ${error}`,
+    help: 'Remove the cause; the node tries again every 30 seconds. `clustor status --partition PARTITION` shows the format of each replica.',
+  }),
+  'database-unencrypted': row({
+    rank: 'warning',
+    canWait: true,
+    meaning: "A replica's database file is [not encrypted](database-files.md#encryption), although the node has keys or was told to encrypt it.",
+    check: null,
+    errors: [],
+    find: problemsOf('unencrypted'),
+    sentence: ({ partition, error }, node) =>
+      `The database file of ${partition} on ${node} is not encrypted: ${error}`,
+    help: 'Run `clustor upgrade finalize`, and restart each node with `keysFile` and `databaseFormat = "encrypted"`. To keep the file readable, set `databaseFormat` to `checksummed` or `wal`.',
+  }),
   'import-unfinished': row({
     rank: 'fault',
     meaning:

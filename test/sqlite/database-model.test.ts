@@ -22,6 +22,7 @@ for (const seed of seeds) {
       const { log, rows } = record(newDirectory(t), seed, rulesOf(seed))
 
       t.deepEqual(replay(newDirectory(t), log), rows)
+      t.deepEqual(replay(newDirectory(t), log, 'javascript'), rows)
     },
   )
 }

@@ -188,6 +188,18 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
     { machineProblems: [{ partition: 'jobs', kind: 'damaged', error: 'state.db is damaged' }] },
     'The database of jobs on n1 must be replaced: state.db is damaged.',
   ],
+  'checkpoint-blocked': [
+    { machineProblems: [{ partition: 'jobs', kind: 'read-outside', error: 'for 12 s' }] },
+    'Another program has been reading the database file of jobs on n1 for 12 s.',
+  ],
+  'conversion-failed': [
+    { machineProblems: [{ partition: 'jobs', kind: 'unconverted', error: 'the disk is full' }] },
+    'The database file of jobs on n1 could not be rewritten: the disk is full.',
+  ],
+  'database-unencrypted': [
+    { machineProblems: [{ partition: 'jobs', kind: 'unencrypted', error: 'it has no key' }] },
+    'The database file of jobs on n1 is not encrypted: it has no key.',
+  ],
   'state-disputed': [
     { machineProblems: [{ partition: 'jobs', kind: 'disputed', error: 'its results differ' }] },
     'jobs is not answering on n1: its results differ.',

@@ -5,7 +5,9 @@
 #include "binding/inspect_functions.h"
 #include "binding/log_object.h"
 #include "binding/open_progress.h"
+#include "binding/page_functions.h"
 #include "binding/repair_functions.h"
+#include "binding/sqlite_functions.h"
 #include "simulation/world/script_env.h"
 
 namespace clustor {
@@ -25,6 +27,8 @@ Napi::Object InitializeWorld(Napi::Env env, Napi::Object exports) {
   exports.Set("dumpDirectory", Napi::Function::New<&DumpDirectoryJs>(env));
   exports.Set("rewriteDirectory", Napi::Function::New<&RewriteDirectoryJs>(env));
   exports.Set("salvageDirectory", Napi::Function::New<&SalvageDirectoryJs>(env));
+  exports.Set("pages", PageFunctions(env));
+  exports.Set("sqlite", SqliteFunctions(env));
   return exports;
 }
 

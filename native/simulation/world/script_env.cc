@@ -87,6 +87,10 @@ class ScriptFile final : public File {
     return Syscall("fallocate", path_, descriptor_, bytes).status();
   }
 
+  Status Truncate(uint64_t bytes) override {
+    return Syscall("ftruncate", path_, descriptor_, bytes).status();
+  }
+
   StatusOr<uint64_t> Bytes() override { return ToNumber(Syscall("fstat", path_, descriptor_)); }
 
  private:

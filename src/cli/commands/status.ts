@@ -1,6 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Command } from 'commander'
 import type { NodeRow } from '../../client.js'
+import type { DatabaseFileStatus } from '../../index.js'
 import type { NodeView, UnreachedNode } from '../cluster-view.js'
 import { leaderOf, viewCluster } from '../cluster-view.js'
 import type { CommandContext } from '../context.js'
@@ -90,9 +91,24 @@ function show(nodes: readonly NodeView[], flags: StatusFlags, output: Output): v
   output.line(formatTable(head, nodes.map(rowOf), output, figures))
   const { machineVersion } = (leader?.details ?? {}) as { machineVersion?: unknown }
   if (typeof machineVersion === 'number') output.line(`machine version: ${machineVersion}`)
+  for (const line of databaseLines(nodes)) output.line(line)
   for (const line of snapshotRemarks(nodes)) output.line(line)
   for (const line of nodes.flatMap(remarksOf)) output.line(output.red(line))
   if (leader === null) output.line(output.red(`no node leads partition ${flags.partition}`))
+}
+
+/** One line for each format that a replica's SQLite file has. */
+function databaseLines(nodes: readonly NodeView[]): string[] {
+  const nodesByFormat = new Map<string, string[]>()
+  for (const node of nodes) {
+    if (!node.reachable) continue
+    const { databaseFile } = node.details as { databaseFile?: DatabaseFileStatus }
+    if (databaseFile === undefined) continue
+    const { format, keyEpoch } = databaseFile
+    const text = keyEpoch > 0 ? `${format}, key epoch ${keyEpoch}` : format
+    nodesByFormat.set(text, [...(nodesByFormat.get(text) ?? []), node.nodeId])
+  }
+  return [...nodesByFormat].map(([text, names]) => `database file: ${text} (${names.join(', ')})`)
 }
 
 /** What is not as it should be: a node that stopped, a disk that is full or does not answer. */

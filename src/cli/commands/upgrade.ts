@@ -80,7 +80,9 @@ async function finalize(cluster: ClusterAdministration, { timeout }: ClientFlags
     gates.length === 0
       ? 'nothing to finalize: all feature gates that the nodes support are open'
       : `the cluster uses ${gates.join(', ')}; versions without these gates can no longer join`
-  return { line, json: { gates } }
+  const note =
+    '\nSQLite files are now converted, one replica at a time. Other programs that read state.db will lag by ten seconds or more; the option databaseFormat = "wal" avoids that'
+  return { line: gates.includes('page-store') ? line + note : line, json: { gates } }
 }
 
 const restart = ({ next, to, why }: UpgradeReport): string =>

@@ -56,6 +56,12 @@ export const nodeRows = {
     ['rate', 'pid'],
     "rate: size the leader's queue by its drain rate. pid: also shrink it while writes wait longer than `admissionMs`.",
   ),
+  databaseFormat: choice(
+    'node',
+    'auto',
+    ['auto', 'encrypted', 'checksummed', 'wal'],
+    'The format of SQLite files. auto: checksummed, but a new file is encrypted if the node has keys. wal: a plain file that other programs can read without lag.',
+  ),
   selfTest: switched('node', false, 'Run clustor selftest at startup, and exit if it fails.'),
   stateBytesMax: compared(
     bytes(

@@ -3,6 +3,7 @@ import { ClustorError } from '../../base/errors.js'
 import type { MigrationSet } from '../migrations/migration.js'
 import { allowedRulesVersion } from '../storage/rules.js'
 import type { RulesGate, RulesVersion } from '../storage/rules.js'
+import type { FilePlace } from '../storage/file-host.js'
 import type { DiskStore, StorageKind } from '../storage/storage.js'
 
 /** A function of the user. */
@@ -21,7 +22,7 @@ export interface MachineVersion {
   readonly version: number
   readonly storage: StorageKind | undefined
   /** Null unless the storage is on disk. */
-  readonly openDisk: ((directory: string) => DiskStore) | null
+  readonly openDisk: ((place: FilePlace) => DiskStore) | null
   readonly initial: Handler
   readonly commands: ReadonlyMap<string, Handler>
   /** The source text of each command. */

@@ -52,7 +52,8 @@ export class EntryRunner {
           this.#rejections.set(entries.at(results.count).index, new RangeError(error.message))
         results.truncate(start)
         // The store changes its settings after some faults, so the first one is not yet a reason to wait.
-        if (error.kind !== 'ids-exhausted' && ++faultCount > 1) throw deferred(error)
+        const isResolved = error.kind === 'ids-exhausted' || error.kind === 'needs-javascript'
+        if (!isResolved && ++faultCount > 1) throw deferred(error)
       }
     }
     if (this.#rejections.size > 0) this.#rejections.clear()
@@ -60,8 +61,8 @@ export class EntryRunner {
 
   /** Applies an activation or a task, or the entries up to the next one. */
   #applyTransaction(entries: PackedEntries, results: PackedResults): void {
-    let committed = entries.at(results.count)
-    let entry = this.#decode(committed)
+    const committed = entries.at(results.count)
+    const entry = this.#decode(committed)
     if (entry.kind === 'activation') {
       results.add(this.#activate(entry, committed))
       return
@@ -74,16 +75,26 @@ export class EntryRunner {
       return
     }
     this.#machine.state.batch(() => {
-      let lastIndex = 0
-      while (entry.kind !== 'activation' && entry.kind !== 'task') {
-        results.add(this.#applyEntry(entry, committed))
-        lastIndex = committed.index
-        if (results.count === entries.count) break
-        committed = entries.at(results.count)
-        entry = this.#decode(committed)
-      }
-      return lastIndex
+      this.#applyCalls(entries, results, { committed, entry })
+      return entries.indexAt(results.count - 1) ?? 0
     })
+  }
+
+  /** Applies the entries up to the next activation or task. @param first is decoded already. */
+  #applyCalls(
+    entries: PackedEntries,
+    results: PackedResults,
+    first: { readonly committed: CommittedEntry; readonly entry: AnyEntry },
+  ): void {
+    const start = results.count
+    while (results.count < entries.count) {
+      if (this.#rejections.size === 0) this.applier.applyPacked?.(entries, results)
+      if (results.count === entries.count) return
+      const committed = results.count === start ? first.committed : entries.at(results.count)
+      const entry = results.count === start ? first.entry : this.#decode(committed)
+      if (entry.kind === 'activation' || entry.kind === 'task') return
+      results.add(this.#applyEntry(entry, committed))
+    }
   }
 
   #decode({ payload }: CommittedEntry): AnyEntry {

@@ -12,6 +12,7 @@ import { withNewestRules } from '../metadata/machine-code.js'
 import type { Activation } from '../metadata/machine-code.js'
 import { rulesOf } from '../storage/rules.js'
 import { StorageFault } from '../storage/storage.js'
+import { fileHosts } from '../storage/file-host.js'
 import { TypedMachine } from './typed-machine.js'
 
 /** Tries a migration without keeping it: on disk in a transaction that is rolled back, otherwise on a copy of the state.
@@ -47,17 +48,18 @@ async function migrateCopy(
   }
   await remove()
   if (directory !== undefined) await mkdir(directory)
+  const place = directory === undefined ? undefined : { partition: '', directory }
+  const host = context && fileHosts.get(context)
+  // The copy is encrypted if the file would be. It needs no last checkpoint.
+  if (place !== undefined && host !== undefined) fileHosts.set(place, { ...host, closeMs: 0 })
   let copy: TypedMachine | undefined
   try {
-    copy = new TypedMachine(
-      code,
-      directory === undefined ? undefined : { partition: '', directory },
-    )
+    copy = new TypedMachine(code, place)
     await copy.restore(Readable.from(chunks.splice(0)))
     for (const reply of copy.apply([entryOf(copy, to)])) decodeReply(reply, 'migrate')
     await copy.state.encode()
   } finally {
-    copy?.close()
+    await copy?.close()
     await remove()
   }
 }

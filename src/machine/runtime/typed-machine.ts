@@ -2,7 +2,7 @@ import { executeProposals } from '../../apply/execution.js'
 import type { Execution } from '../../apply/execution.js'
 import type { PackedEntries, PackedResults } from '../../apply/packed-batch.js'
 import { applyAsPacked, definePackedMethods } from '../../apply/packed-methods.js'
-import { pinState } from '../../apply/pinned-state.js'
+import { flushState, pinState, stageState } from '../../apply/pinned-state.js'
 import type { PinnedState } from '../../apply/pinned-state.js'
 import { timeCall } from '../../apply/call-table.js'
 import {
@@ -18,6 +18,7 @@ import type {
   CommittedBatch,
   CommittedEntry,
   MachineContext,
+  MachineDescription,
   SnapshotMoment,
   StateMachine,
   StateRoom,
@@ -49,6 +50,7 @@ import type { Migration } from '../state/migration.js'
 import { ResultChecks } from '../state/result-checks.js'
 import { runQuery } from '../state/run-handler.js'
 import { StateLimit } from '../state/state-limit.js'
+import type { FileFormat } from '../storage/file-host.js'
 import { EntryRunner } from './entry-runner.js'
 import { Readers } from './readers.js'
 
@@ -71,6 +73,8 @@ export class TypedMachine implements StateMachine {
   declare readonly durableIndex?: () => LogIndex
   /** Allows one last snapshot of an outvoted state. */
   isBeingSetAside = false
+  /** While its file gets another format, the replica applies no entries. */
+  isConverting = false
   /** Why this node's newest migration has not been applied. */
   migrationFailure: string | null = null
   /** The last migration that has run or was rejected since the machine was opened; 0 for none. */
@@ -107,7 +111,9 @@ export class TypedMachine implements StateMachine {
     try {
       this.#resume(this.state.savedIndex)
     } catch (error) {
-      this.close()
+      this.#readers.close()
+      this.#limit.close()
+      this.state.abandon()
       throw error
     }
   }
@@ -149,11 +155,16 @@ export class TypedMachine implements StateMachine {
     }
   }
 
-  [describeMachine](): { version: number; remarks: string[] } {
+  [describeMachine](): MachineDescription {
     const dispute = this.checks.isDisputed ? this.checks.refusal('ERR_UNAVAILABLE').message : null
     const progress = this.database?.longWork.progress ?? null
     const remarks = [dispute, this.migrationFailure, progress].filter((remark) => remark !== null)
-    return { version: this.#migrationCount ?? this.activation.version, remarks }
+    const file = this.state.isOnDisk ? this.state.file : null
+    return {
+      version: this.#migrationCount ?? this.activation.version,
+      remarks,
+      ...(file && { databaseFile: { format: file.format, keyEpoch: file.keyEpoch } }),
+    }
   }
 
   [refuseProposals](): ClustorError | null {
@@ -175,6 +186,7 @@ export class TypedMachine implements StateMachine {
   /** Why no command or query may run here. */
   get #unavailableError(): ClustorError | null {
     if (this.checks.isDisputed) return this.checks.refusal('ERR_UNAVAILABLE')
+    if (this.isConverting) return convertingError()
     return this.database?.unavailableError ?? null
   }
 
@@ -248,9 +260,17 @@ export class TypedMachine implements StateMachine {
     }
   }
 
-  [syncState]({ index }: SnapshotMoment): boolean {
+  [syncState](at: SnapshotMoment): boolean | Promise<boolean> {
+    return this[stageState](at) && (this.state.flush()?.then(() => true) ?? true)
+  }
+
+  [stageState]({ index }: SnapshotMoment): boolean {
     this.state.sync(index)
     return this.state.isOnDisk
+  }
+
+  async [flushState](): Promise<void> {
+    await this.state.flush()
   }
 
   stateDigest({ signal }: SnapshotMoment): AsyncIterable<Uint8Array> {
@@ -268,14 +288,27 @@ export class TypedMachine implements StateMachine {
     return { code: this.code, from: this.activation, to, entry, nowMs: this.metadata.nowMs }
   }
 
+  /** Call it between two batches. Callers wait meanwhile, or go to another replica. */
+  async convertFile(format: FileFormat, signal: AbortSignal): Promise<void> {
+    signal.throwIfAborted()
+    this.state.openTrial?.abort()
+    this.isConverting = true
+    try {
+      await this.state.file?.convert(format, signal)
+    } finally {
+      this.isConverting = false
+    }
+  }
+
   noteChange(): void {
     this.#readers.noteChange()
   }
 
-  close(): void {
+  /** @returns a promise if its file needs a last checkpoint, which only a node's machines do. */
+  close(): unknown {
     this.#readers.close()
     this.#limit.close()
-    this.state.close()
+    return this.state.close()
   }
 
   #assertMayWriteSql(): void {
@@ -343,6 +376,9 @@ export class TypedMachine implements StateMachine {
     return this.#readers.wait(query)
   }
 }
+
+const convertingError = (): ClustorError =>
+  new ClustorError('ERR_UNAVAILABLE', 'this replica is converting its database file')
 
 const notActive = (): ClustorError =>
   new ClustorError('ERR_UNAVAILABLE', 'this replica has not started its state machine yet')

@@ -1,26 +1,26 @@
-import { statfsSync } from 'node:fs'
-import { dirname } from 'node:path'
-
 import type { BackgroundConnection, BackgroundOptions } from '../storage/background.js'
 import type { RecordChange, TableName } from '../storage/records.js'
 import type { Rules } from '../storage/rules.js'
 import { StorageFault } from '../storage/storage.js'
 import type { LoggedWrite, SavedState, WriteScope } from '../storage/storage.js'
+import { freeBytesBeside } from './checkpoints.js'
 import type { SqliteConnection } from './database-types.js'
 import { deferredKeyError, DeferredKeys } from './deferred-keys.js'
-import { openWithHandle, withWatchdog } from './driver-handles.js'
+import { handleOf } from './extension.js'
 import type { KeyMode } from './foreign-keys.js'
 import { GuardedDatabase } from './guarded-database.js'
 import { MigrationSession } from './migration-session.js'
 import { replayWrite } from './logged-writes.js'
+import { StatementReplayer } from './replayer.js'
 import { asFault, outcomeOf } from './sql-errors.js'
 import { quoteText } from './sql-statements.js'
 import { ThreadConnection } from './thread-connection.js'
 import { dropVacuumIndexes, vacuumKeepingRowids } from './vacuum.js'
+import { withWatchdog } from './watchdog.js'
 import { reloadSchemaSql, WriterState } from './writer-state.js'
 
 /** A commit is not synced: the replica's log repeats what a power failure takes. A lock is never waited for, since that would block
- *  the event loop. */
+ *  the event loop. The page store ignores the pragmas of the write-ahead log. */
 const setUp = `
   PRAGMA busy_timeout = 0;
   PRAGMA journal_mode = WAL;
@@ -70,8 +70,9 @@ interface RecordRow {
 export class OpenDatabase {
   readonly engine: string
   readonly bytesMax: number
+  readonly replayer: StatementReplayer | null = null
   readonly #connections: SqliteConnection[] = []
-  readonly #directory: string
+  readonly #file: string
   readonly #writer: SqliteConnection
   readonly #reader: SqliteConnection
   readonly #writerState: WriterState
@@ -94,7 +95,7 @@ export class OpenDatabase {
 
   /** @throws what the driver throws; nothing stays open then. */
   constructor(connect: (path: string) => SqliteConnection, file: string) {
-    this.#directory = dirname(file)
+    this.#file = file
     const open = (path: string): SqliteConnection => {
       const connection = connect(path)
       this.#connections.unshift(connection)
@@ -102,14 +103,14 @@ export class OpenDatabase {
     }
     try {
       const calendar = open(':memory:')
-      const writer = openWithHandle(() => open(file), calendar)
+      const writer = open(file)
       this.#writer = writer
       const state = new WriterState(writer, calendar, () => this.#currentScope())
       this.engine = engineOf(writer)
       this.bytesMax = this.#liftSizeLimit()
       writer.exec(setUp)
       dropVacuumIndexes(writer)
-      const reader = openWithHandle(() => open(file), calendar)
+      const reader = open(file)
       reader.exec('PRAGMA busy_timeout = 0; PRAGMA query_only = ON')
       // The first read opens the write-ahead log, which must be the writer's even if that is deleted later.
       reader.exec(readSchema)
@@ -120,6 +121,7 @@ export class OpenDatabase {
       this.#commands = new GuardedDatabase(writer, state)
       this.#deferredKeys = new DeferredKeys(writer)
       this.#queries = new GuardedDatabase(reader)
+      this.replayer = this.#newReplayer()
     } catch (error) {
       this.close()
       throw error
@@ -166,13 +168,16 @@ export class OpenDatabase {
     })
   }
 
-  openBackground(options: BackgroundOptions): BackgroundConnection | null {
+  /** @param onWritten is called when a connection that may have committed is closed. */
+  openBackground(options: BackgroundOptions, onWritten: () => void): BackgroundConnection | null {
     const model = options.access === 'read' ? this.#reader : this.#writer
     if (model === this.#writer) own(() => this.#writerState.releaseSchema())
     const connection = ThreadConnection.open(model, options)
     if (connection === null) return null
     this.#threads.add(connection)
-    connection.onClose = () => this.#threads.delete(connection)
+    connection.onClose = () => {
+      if (this.#threads.delete(connection) && options.access === 'write') onWritten()
+    }
     return connection
   }
 
@@ -308,6 +313,7 @@ export class OpenDatabase {
   }
 
   close(): void {
+    this.replayer?.forget()
     for (const connection of this.#threads) connection.close()
     for (const connection of this.#connections.splice(0)) connection.close()
   }
@@ -327,6 +333,27 @@ export class OpenDatabase {
     this.#deferredKeys.invalidate()
   }
 
+  #newReplayer(): StatementReplayer | null {
+    const handle = handleOf(this.#writer)
+    if (handle === undefined) return null
+    const within = (scope: WriteScope, run: () => void): void => {
+      this.#scope = scope
+      try {
+        own(run)
+      } finally {
+        this.#scope = null
+      }
+    }
+    const replayer = new StatementReplayer(handle, {
+      writer: this.#writer,
+      commands: this.#commands,
+      within,
+      mayHaveVirtualTables: () => this.#mayHaveVirtualTables(),
+    })
+    this.#commands.onForget = () => replayer.forget()
+    return replayer
+  }
+
   /** A statement may find no room on the data volume, none for a temporary file, or no row id. The next attempt works in memory,
    *  which cures the second, and moves the first to the commit. */
   #examine(fault: StorageFault): StorageFault {
@@ -337,7 +364,7 @@ export class OpenDatabase {
       return new StorageFault('ids-exhausted', message, fault.cause)
     }
     // A transaction can be larger than memory, so it stays on a disk that is plainly full.
-    this.#isWorkingInMemory = fault.kind !== 'full' || this.#roomBytes() >= roomBytesMin
+    this.#isWorkingInMemory = fault.kind !== 'full' || freeBytesBeside(this.#file) >= roomBytesMin
     return fault
   }
 
@@ -367,16 +394,6 @@ export class OpenDatabase {
   #mayHaveVirtualTables(): boolean {
     if (this.#commands.hasChangedSchema) return true
     return (this.#hasVirtualTables ??= this.#statements.virtualTable.get() !== undefined)
-  }
-
-  #roomBytes(): number {
-    try {
-      const { bavail, bsize } = statfsSync(this.#directory)
-      return bavail * bsize
-    } catch {
-      // The store's inspection finds a deleted directory.
-      return 0
-    }
   }
 
   #setForTransaction(name: string, value: string, usual: string | number): void {

@@ -10,7 +10,7 @@ import type {
   BackgroundRows,
 } from '../storage/background.js'
 import type { SqliteConnection } from './database-types.js'
-import { handleOf } from './driver-handles.js'
+import { handleOf } from './extension.js'
 
 /** The settings of a connection that can change what a statement does. */
 const copiedPragmas = [
@@ -50,7 +50,7 @@ export class ThreadConnection implements BackgroundConnection {
 
   /** @param model the driver's connection that it stands in for. @returns null if it cannot. */
   static open(model: SqliteConnection, options: BackgroundOptions): ThreadConnection | null {
-    const handle = sharesItsFile(model) ? handleOf(model) : undefined
+    const handle = handleOf(model)
     const thread = handle === undefined ? null : loadAddon().sql.open(handle)
     if (thread === null) return null
     const connection = new ThreadConnection(thread, options.assertWanted)
@@ -87,6 +87,11 @@ export class ThreadConnection implements BackgroundConnection {
     checked(outcome)
   }
 
+  /** For its next `VACUUM INTO`. */
+  reserveRoomForSeals(): void {
+    loadAddon().sql.reserveRoomForSeals(this.#thread)
+  }
+
   close(): void {
     this.#isClosed = true
     loadAddon().sql.close(this.#thread)
@@ -116,11 +121,6 @@ export class ThreadConnection implements BackgroundConnection {
     this.exec(setUp[access])
     return true
   }
-}
-
-/** Only with a write-ahead log does a connection that opens the plain file see the last commit, and leave readers alone. */
-function sharesItsFile(model: SqliteConnection): boolean {
-  return Object.values(model.prepare('PRAGMA journal_mode').get() as object)[0] === 'wal'
 }
 
 /** The error has the form of one of `node:sqlite`. */

@@ -13,6 +13,8 @@ import { MemoryStore } from '../memory/store.js'
 import type { MachineCode } from '../metadata/machine-code.js'
 import { emptyMetadata, MachineMetadata } from '../metadata/machine-metadata.js'
 import type { MetadataContents, MetadataHeader } from '../metadata/machine-metadata.js'
+import { fileHosts } from '../storage/file-host.js'
+import type { FileCare } from '../storage/file-host.js'
 import { tableNames } from '../storage/records.js'
 import type { RecordChange } from '../storage/records.js'
 import type { DiskStore, Store } from '../storage/storage.js'
@@ -53,11 +55,16 @@ export class MachineState {
       const message = 'a machine on SQLite needs a directory; call its definition with the context'
       throw new ClustorError('ERR_INVALID_ARGUMENT', message)
     }
-    this.#disk = newest.openDisk?.(context?.directory ?? '') ?? null
+    const place = {
+      directory: context?.directory ?? '',
+      host: context && fileHosts.get(context),
+      kind: newest.migrations === undefined ? 'machine' : 'database',
+    } as const
+    this.#disk = newest.openDisk?.(place) ?? null
     try {
       this.#load()
     } catch (error) {
-      this.close()
+      this.abandon()
       throw error
     }
   }
@@ -79,6 +86,11 @@ export class MachineState {
   get disk(): DiskStore {
     invariant(this.#activeDisk !== null, 'P5')
     return this.#activeDisk
+  }
+
+  /** Null if no version of the machine is stored on disk. */
+  get file(): FileCare | null {
+    return this.#disk?.file ?? null
   }
 
   get isOnDisk(): boolean {
@@ -170,7 +182,12 @@ export class MachineState {
     return this.#activeDisk?.inspect() ?? null
   }
 
-  /** Makes a state on disk durable as of an entry, which may be later than the last command. */
+  /** See DiskStore.flush. */
+  flush(): Promise<void> | null {
+    return this.#activeDisk?.flush() ?? null
+  }
+
+  /** Stores an entry's index, which may be later than the last command, with a state on disk. It is durable after `flush`. */
   sync(index: number): void {
     this.openTrial?.suspend()
     this.refresh()
@@ -248,9 +265,15 @@ export class MachineState {
     }
   }
 
-  close(): void {
+  /** See DiskStore.close. */
+  close(): Promise<void> | null {
     this.openTrial?.abort()
-    this.#disk?.close()
+    return this.#disk?.close() ?? null
+  }
+
+  /** Closes a state that has applied nothing. */
+  abandon(): void {
+    this.#disk?.abandon()
   }
 
   #load(): void {

@@ -23,7 +23,7 @@ export const copyOfState = (state: unknown, source: string): unknown =>
 
 /** In the log, an `initial` that fails stops every replica. @throws ERR_INVALID_ARGUMENT */
 export function assertInitialState({ newest }: MachineCode, rules: Rules): void {
-  const disk = newest.openDisk?.(inMemoryDirectory)
+  const disk = newest.openDisk?.({ directory: inMemoryDirectory })
   try {
     const scope = { context: anyContext, fingerprint: new Fingerprint(), rules }
     const create = (): unknown => disk?.write(newest.initial, scope)
@@ -37,7 +37,7 @@ export function assertInitialState({ newest }: MachineCode, rules: Rules): void 
     const message = `the definition's initial state is invalid: ${messageOf(cause)}`
     throw new ClustorError('ERR_INVALID_ARGUMENT', message, { cause })
   } finally {
-    disk?.close()
+    disk?.abandon()
   }
 }
 

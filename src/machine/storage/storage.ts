@@ -1,7 +1,9 @@
 /** Where a typed machine keeps its state, and what the engine needs from such a place. */
+import type { PackedEntries } from '../../apply/packed-batch.js'
 import type { PinnedState } from '../../apply/pinned-state.js'
 import type { Fingerprint } from '../codec/fingerprint.js'
 import type { BackgroundConnection, BackgroundOptions } from './background.js'
+import type { FileCare, FilePlace } from './file-host.js'
 import type { RecordChange } from './records.js'
 import type { Rules } from './rules.js'
 
@@ -27,7 +29,7 @@ export const memory = (): MemoryStorage => memoryStorage
 const memoryStorage: MemoryStorage = Object.freeze({ kind: 'memory' })
 
 /** How each result of `sqlite()` opens a partition's database. Programs without SQLite do not load that code. */
-export const diskStorages = new WeakMap<object, (directory: string) => DiskStore>()
+export const diskStorages = new WeakMap<object, (place: FilePlace) => DiskStore>()
 
 /** Undefined for anything that neither `memory` nor `sqlite` returned. */
 export function kindOfStorage(storage: unknown): StorageKind | undefined {
@@ -37,7 +39,12 @@ export function kindOfStorage(storage: unknown): StorageKind | undefined {
 
 /** What one transaction runs with. */
 export interface WriteScope {
-  readonly context: { readonly now: number; readonly random: () => number }
+  readonly context: {
+    readonly now: number
+    readonly random: () => number
+    /** Changes with each statement, where those begin without JavaScript. */
+    readonly statement?: number
+  }
   /** Receives the values that are written. */
   readonly fingerprint?: Fingerprint
   readonly observer?: WriteObserver
@@ -71,6 +78,22 @@ export interface LoggedWrite {
   readonly values: readonly unknown[]
 }
 
+/** The entries of a batch, and the arrays of native/sqlite/replayer.h. */
+export interface ReplayRun {
+  readonly entries: PackedEntries
+  readonly cursor: Float64Array
+  readonly replayed: Uint32Array
+}
+
+/** Repeats logged writes in the addon. */
+export interface Replayer {
+  /** Offers it a statement that `DiskStore.replay` has just run. */
+  learn(number: number, sql: string): void
+  forget(): void
+  /** @returns false if a write had another outcome, after which the transaction must be rolled back. @throws StorageFault */
+  run(run: ReplayRun, scope: WriteScope): boolean
+}
+
 /** Why a store has rolled back its transaction. docs/reference/sqlite.md says what the replica does then. */
 export type FaultKind =
   | 'locked'
@@ -81,6 +104,8 @@ export type FaultKind =
   | 'ids-exhausted'
   /** See CallStopped. */
   | 'stopped'
+  /** The native replay has met something that JavaScript must look into. */
+  | 'needs-javascript'
   | 'failure'
 
 /** Begins the message of a fault that stops a replica. `why` then blames the node instead of the machine's code. */
@@ -134,6 +159,9 @@ export interface SavedState {
 
 /** A state in files of its own. `write` and `save` are called between `begin` and `commit`. */
 export interface DiskStore extends Store {
+  readonly file: FileCare
+  /** Null if the driver cannot load the addon. */
+  readonly replayer: Replayer | null
   /** The driver and the SQLite version, which may affect what a statement stores. */
   readonly engine: string
   /** The size limit that the user's connection has set, or Infinity. The store itself does not enforce it. */
@@ -159,8 +187,10 @@ export interface DiskStore extends Store {
   commit(header: Uint8Array): void
   /** Does nothing outside a transaction. */
   rollback(): void
-  /** Replaces the header, and makes it and all earlier commits durable. */
+  /** Replaces the header. It and all earlier commits are durable after `flush`. */
   sync(header: Uint8Array): void
+  /** Commits may go on meanwhile. @returns null if there is nothing to wait for. */
+  flush(): Promise<void> | null
   /** The bytes of `copy` as of now, until the signal aborts. */
   pin(signal: AbortSignal): PinnedState
   /** The files as of the first chunk, which is empty. */
@@ -169,7 +199,10 @@ export interface DiskStore extends Store {
   digest(signal: AbortSignal, rules: Rules): AsyncIterable<Uint8Array>
   /** Replaces everything with a copy; without bytes, with an empty state. A crash leaves the old state, the new one, or none. */
   replace(chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<void>
-  close(): void
+  /** @returns null if the files are closed already. It never rejects. */
+  close(): Promise<void> | null
+  /** Closes the files at once, as a kill would. */
+  abandon(): void
 }
 
 /** Passed as the directory, this opens a store in memory, which supports only `write`. */

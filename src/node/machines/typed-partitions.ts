@@ -35,6 +35,7 @@ import type { Forwarder } from '../serve/forwarder.js'
 import { Activations } from './activations.js'
 import { Databases } from './databases.js'
 import { Disputes } from './disputes.js'
+import { FileWatch } from './file-watch.js'
 import { StateWatch } from './state-watch.js'
 
 /** How to create or open a typed partition. Without `timeoutMs`, `replicate` waits for as long as the cluster has no quorum. */
@@ -75,6 +76,7 @@ export class TypedPartitions {
   readonly #ports: TypedPartitionPorts
   readonly #activations: Activations
   readonly #states: StateWatch
+  readonly #files: FileWatch
   readonly #disputes: Disputes
   readonly #databases: Databases
   readonly #closing = new AbortController()
@@ -95,6 +97,7 @@ export class TypedPartitions {
       ports.operations.compareReplicas({ partition })
     this.#disputes = new Disputes({ ...ports, compare })
     this.#databases = new Databases(ports)
+    this.#files = new FileWatch(ports)
     this.#states = new StateWatch({
       tasks: ports.tasks,
       members: ports.members,
@@ -111,6 +114,7 @@ export class TypedPartitions {
     const machine = typedMachineOf(replica)
     if (machine?.code.newest.storage === undefined) return
     this.#states.add(replica, machine)
+    this.#files.add(replica, machine)
     this.#disputes.add(replica, machine)
     this.#databases.add(replica, machine)
   }
@@ -118,6 +122,7 @@ export class TypedPartitions {
   problems(): MachineProblemFacts[] {
     return [
       ...this.#states.problems(),
+      ...this.#files.problems(),
       ...this.#disputes.problems(),
       ...this.#databases.problems(),
       ...this.#activations.failedMigrations(),
@@ -132,6 +137,7 @@ export class TypedPartitions {
   peerHandlers(): PeerHandlers {
     return {
       ...this.#activations.peerHandlers(),
+      ...this.#files.peerHandlers(),
       ...this.#disputes.peerHandlers(),
       ...this.#databases.peerHandlers(),
     }
@@ -237,7 +243,7 @@ export class TypedPartitions {
     const replica = this.#replica(name)
     const machine = typedMachineOf(replica)
     if (replica === undefined || machine === undefined || replica.isStopped) return ways.atLeader()
-    if (consistency !== 'local' && replica.applyError !== null) return ways.atLeader()
+    if (consistency !== 'local' && (replica.applyError !== null || machine.isConverting)) return ways.atLeader()
     try {
       if (consistency === 'local') return await ways.here(machine)
       return await replica.read(() => ways.here(machine), { timeoutMs, signal, forward: true })

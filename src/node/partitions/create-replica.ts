@@ -19,6 +19,7 @@ import type { KeyRing } from '../../wal/key-ring.js'
 import type { PeerRegister } from '../members/peer-register.js'
 import { retainOptions } from '../common/option-groups.js'
 import type { Retain } from '../common/option-groups.js'
+import type { DatabaseHost } from './database-host.js'
 import type { PartitionHostPorts } from './host-ports.js'
 import { isInternal, partitionSettings } from '../common/partition-settings.js'
 import type { PartitionStorage } from '../replicas/partition-storage.js'
@@ -49,6 +50,7 @@ export interface ReplicaHost {
   readonly ports: PartitionHostPorts
   readonly stateBudget: StateBudget
   readonly historyBudget: HistoryBudget
+  readonly databases: DatabaseHost
   readonly disk: ReplicaDisk
   readonly ticks: TickDriver
   readonly keys: () => KeyRing | undefined

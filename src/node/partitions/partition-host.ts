@@ -33,6 +33,7 @@ import { startPartition, stopPartition } from './running-partition.js'
 import type { OpenPartitionOptions, RunningPartition } from './running-partition.js'
 import { machineResources } from './key-value-host.js'
 import { StateBudget } from './state-budget.js'
+import { DatabaseHost } from './database-host.js'
 import { HistoryBudget } from './history-budget.js'
 
 export type HostedReplica = ReplicaLifecycle<RunningPartition>
@@ -61,7 +62,7 @@ export class PartitionHost {
     const ticks = new SystemTicks(config.options.tickMs)
     const stateBudget = new StateBudget(config.options.stateBytesMax)
     const historyBudget = new HistoryBudget()
-    this.#shared = { ports, disk, keys, ticks, stateBudget, historyBudget }
+    this.#shared = { ports, disk, keys, ticks, stateBudget, historyBudget, databases: new DatabaseHost(ports) }
     tasks.every('trim its watch history', trimMs, () =>
       historyBudget.rebalance(this.#running().map(({ machine }) => machine)),
     )
@@ -152,6 +153,11 @@ export class PartitionHost {
     const { members, config } = this.#ports
     const isKnown = this.logs.get(name, 0) !== undefined && members.peers.length > 0
     return isKnown && !this.has(name) && !existsSync(path.join(config.dataDir, name))
+  }
+
+  /** See DatabaseHost.keyEpoch. */
+  get databaseKeyEpoch(): number {
+    return this.#shared.databases.keyEpoch
   }
 
   get keys(): KeyRing | undefined {
@@ -302,6 +308,7 @@ export class PartitionHost {
         if (isRunning) await replica.rotateKeys(ring)
       }
     }
+    await this.#shared.databases.rotateKeys(ring)
     this.#keys = ring
   }
 

@@ -5,6 +5,7 @@ import { callTableOf } from '../../apply/call-table.js'
 import type { MachineFactory, StateMachine } from '../../apply/state-machine.js'
 import type { ClustorError } from '../../base/errors.js'
 import type { LogIndex } from '../../base/ids.js'
+import { fileHosts } from '../../machine/storage/file-host.js'
 import type { Replica } from '../../replica/replica.js'
 import type { ReplicaLog } from '../../wal/replica-log.js'
 import { machineDirectory } from '../common/data-directory.js'
@@ -64,7 +65,10 @@ export async function startPartition(
   let machine: StateMachine | undefined
   try {
     const directory = await machineDirectory(path.join(ports.config.dataDir, name))
-    machine = await options.stateMachine({ partition: name, directory })
+    const context = { partition: name, directory }
+    await host.databases.prepare(host.keys())
+    fileHosts.set(context, host.databases.hostFor(name))
+    machine = await options.stateMachine(context)
     trackClose(machine)
     const calls = callTableOf(machine)
     calls.partition = name

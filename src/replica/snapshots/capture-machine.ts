@@ -1,5 +1,7 @@
 /** The state machine's part of a snapshot. */
 import { durableIndexOf, snapshotChunks } from '../../apply/machine-output.js'
+import { stageState } from '../../apply/pinned-state.js'
+import type { Pinning } from '../../apply/pinned-state.js'
 import { syncState } from '../../apply/state-machine.js'
 import type { SnapshotMoment, StateMachine } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
@@ -14,13 +16,13 @@ export function assertCapturable(machine: StateMachine, at: SnapshotMoment): voi
 }
 
 /** Between two batches. The machine's first chunk is taken here: a generator runs only then.
- *  @returns null if the machine has made its own files durable instead. */
+ *  @returns null if the machine keeps the state in its own files instead. They are durable after its `flushState`. */
 export async function captureMachine(
-  machine: StateMachine,
+  machine: StateMachine & Pinning,
   at: SnapshotMoment,
   { maySync, onPiece }: { readonly maySync: boolean; readonly onPiece: (bytes: number) => void },
 ): Promise<AsyncIterable<Uint8Array> | null> {
-  if (maySync && machine[syncState] !== undefined && (await machine[syncState](at))) {
+  if (maySync && (await (machine[stageState]?.(at) ?? machine[syncState]?.(at))) ) {
     const durableIndex = durableIndexOf(machine)
     if (durableIndex < at.index) throw notDurable(durableIndex, at.index)
     return null

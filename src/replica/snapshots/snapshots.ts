@@ -1,5 +1,5 @@
 import type { Applier } from '../../apply/applier.js'
-import { pinState } from '../../apply/pinned-state.js'
+import { flushState, pinState } from '../../apply/pinned-state.js'
 import type { Pinning } from '../../apply/pinned-state.js'
 import type { SnapshotMoment, StateMachine } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
@@ -435,6 +435,8 @@ export class Snapshots {
       const { snapshot } = moment.applied
       // An entry may be applied before it is durable here, but a snapshot that counts must not be ahead of its log.
       await this.#ports.whenDurable(snapshot.index)
+      const flushed = moment.machineState === null && (this.#machine as Pinning)[flushState]?.()
+      if (flushed instanceof Promise) await unlessAborted(flushed, signal)
       const onVerified = this.#count('reading the snapshot back', null)
       await this.#store.take({ ...snapshot, ...moment }, { signal, onVerified })
       this.#ports.noteSnapshot(snapshot)

@@ -3,8 +3,8 @@ import { KeyValueMachine, Node } from '../../../src/index.js'
 import type { NodeOptions } from '../../../src/index.js'
 import { TypedMachine } from '../../../src/machine/runtime/typed-machine.js'
 import type { ReadonlySqlDatabase } from '../../../src/sqlite.js'
+import { alterDatabase } from '../../sqlite/fixtures/alter.js'
 import type { SimulatedProcess } from './runtime/process.js'
-import { connectSimulated } from './runtime/sqlite.js'
 import { currentWorld } from './runtime/world.js'
 import type { World } from './runtime/world.js'
 import { drawDatabase } from './workload/tally-database.js'
@@ -87,9 +87,7 @@ export class Program {
       return
     }
     this.#world.scheduler.after(0, process, () => {
-      const connection = connectSimulated(`${machine.context!.directory}/state.db`)
-      connection.exec('BEGIN; UPDATE latest SET noise = noise + 1; COMMIT')
-      connection.close()
+      alterDatabase(machine, 'UPDATE latest SET noise = noise + 1')
     })
   }
 

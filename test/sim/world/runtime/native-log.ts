@@ -6,6 +6,7 @@ import { loadAddon } from '../../../../src/native/addon.js'
 import type { NativeAddon, NativeLog } from '../../../../src/native/addon.js'
 import { packageRoot } from '../../../../src/native/package-files.js'
 import type { PumpedLog } from '../../../support/simulated-machine.js'
+import { installNativePages } from './native-pages.js'
 import { nativeSystem } from './native-system.js'
 import { syncMs } from './node-fs.js'
 import { inThreadPool, replace } from './replace.js'
@@ -34,10 +35,9 @@ const offlineCalls = [
 
 export function installNativeLog(): void {
   simulated.setSystem(nativeSystem)
+  installNativePages(simulated, addonFile)
   const addon = loadAddon()
   replace(addon, 'openProgress', () => simulated.openProgress())
-  // SQL on a thread, and the watchdog, would follow real time.
-  replace(addon.sql, 'takeIdentified', () => null)
   for (const name of offlineCalls) {
     replace(addon, name, (world, ...given: unknown[]) =>
       delayed(world, (simulated[name] as Call)(...given)),

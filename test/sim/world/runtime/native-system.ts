@@ -55,6 +55,9 @@ export const nativeSystem = {
     const file = fileOf(world, descriptor)
     file.resize(Math.max(size, file.size))
   }),
+  ftruncate: syscall((world, descriptor: number, size: number) =>
+    fileOf(world, descriptor).resize(size),
+  ),
   fstat: syscall((world, descriptor: number) => fileOf(world, descriptor).size),
   unlink: syscall((world, file: string) => remove(world, file)),
   rename: syscall(rename),

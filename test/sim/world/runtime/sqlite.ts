@@ -1,7 +1,11 @@
 /** Connections of the real SQLite driver to databases on simulated disks. */
+import fs from 'node:fs'
+
 import type { SqliteConnection } from '../../../../src/machine/sqlite/database-types.js'
 import { connect as connectReal } from '../../../sqlite/fixtures/driver.js'
+import type { Disk } from './disk.js'
 import type { Inode } from './inodes.js'
+import { isConnectingPaged } from './native-pages.js'
 import type { SimulatedProcess } from './process.js'
 import { SqliteFiles } from './sqlite-files.js'
 import { open } from './syscalls.js'
@@ -27,6 +31,7 @@ const synchronousFull = 2
 export function connectSimulated(file: string): SqliteConnection {
   if (file === ':memory:') return connectReal(file)
   const world = currentWorld()!
+  if (isConnectingPaged()) return connectPaged(world, file)
   const database = withSqliteErrors(() => openDatabase(world, file))
   const connection = connectReal(database.files.realPath)
   database.connectionCount += 1
@@ -50,6 +55,31 @@ export function connectSimulated(file: string): SqliteConnection {
   return connection
 }
 
+/** The page store does its own writing on the simulated disk. */
+function connectPaged(world: World, file: string): SqliteConnection {
+  const connection = connectReal(file)
+  const close = connection.close.bind(connection)
+  const forgetExit = world.current.onExit(() => connection.close())
+  connection.close = () => {
+    connection.close = () => undefined
+    forgetExit()
+    close()
+  }
+  connection.exec('PRAGMA page_size = 1024')
+  const { disk } = world.locate(file)
+  wrapCommits(connection, (run) => {
+    failRandomly(disk)
+    return run()
+  })
+  return connection
+}
+
+function failRandomly(disk: Disk): void {
+  if (disk.sqliteFailureRate === 0 || Math.random() >= disk.sqliteFailureRate) return
+  disk.sqliteFailureCount += 1
+  throw sqliteError('IOERR', 'disk I/O error')
+}
+
 function openDatabase(world: World, file: string): OpenDatabase {
   const { inode } = open(world, file, 'a')
   const known = databases.get(inode)
@@ -61,13 +91,10 @@ function openDatabase(world: World, file: string): OpenDatabase {
 }
 
 function mirrorCommits(connection: SqliteConnection, files: SqliteFiles): void {
-  const exec = connection.exec.bind(connection)
   const prepare = connection.prepare.bind(connection)
-  const commit = <Result>(run: () => Result): Result => {
-    const { failing, sqliteFailureRate } = files.disk
-    const isUnlucky = sqliteFailureRate > 0 && Math.random() < sqliteFailureRate
-    if (isUnlucky) files.disk.sqliteFailureCount += 1
-    if (failing !== 'nothing' || isUnlucky) throw sqliteError('IOERR', 'disk I/O error')
+  wrapCommits(connection, (run) => {
+    failRandomly(files.disk)
+    if (files.disk.failing !== 'nothing') throw sqliteError('IOERR', 'disk I/O error')
     if (!files.disk.hasRoomToGrow(0, commitBytes)) {
       throw sqliteError('FULL', 'database or disk is full')
     }
@@ -75,7 +102,29 @@ function mirrorCommits(connection: SqliteConnection, files: SqliteFiles): void {
     const { synchronous } = prepare('PRAGMA synchronous').get() as { synchronous: number }
     withSqliteErrors(() => files.mirror(synchronous >= synchronousFull ? 'synced' : 'unsynced'))
     return result
+  })
+  const prepareMirrored = connection.prepare.bind(connection)
+  connection.prepare = (sql) => {
+    if (sql !== 'VACUUM INTO ?') return prepareMirrored(sql)
+    const statement = prepare(sql)
+    const run = statement.run.bind(statement)
+    statement.run = (target: string) => {
+      const copy = `${files.realPath}.copy`
+      fs.rmSync(copy, { force: true })
+      const result = run(copy)
+      withSqliteErrors(() => fs.writeFileSync(target, fs.readFileSync(copy)))
+      return result
+    }
+    return statement
   }
+}
+
+function wrapCommits(
+  connection: SqliteConnection,
+  commit: <Result>(run: () => Result) => Result,
+): void {
+  const exec = connection.exec.bind(connection)
+  const prepare = connection.prepare.bind(connection)
   connection.exec = (sql) => (changesFiles.test(sql) ? commit(() => exec(sql)) : exec(sql))
   connection.prepare = (sql) => {
     const statement = prepare(sql)

@@ -7,25 +7,24 @@
 #include <vector>
 
 #include "os/thread.h"
-#include "sql/api.h"
-#include "sql/watchdog.h"
+#include "sqlite/library.h"
 
-namespace clustor::sql {
+namespace clustor {
 
-struct Cell {
-  int type = kNull;
+struct SqlCell {
+  int type = SQLITE_NULL;
   int64_t integer = 0;
   double real = 0;
   std::string bytes;
 };
 
-struct Outcome {
+struct SqlOutcome {
   // SQLite's extended result code, and its message.
-  int code = kOk;
+  int code = SQLITE_OK;
   std::string message;
   std::vector<std::string> columns;
   // Row after row.
-  std::vector<Cell> cells;
+  std::vector<SqlCell> cells;
   // The statement was ended early, because its rows exceeded the limit.
   bool is_cut = false;
 };
@@ -33,36 +32,38 @@ struct Outcome {
 // All methods are called by one thread, and none but IsRunning and Close while a statement runs.
 class SqlThread {
  public:
-  explicit SqlThread(const Api& api) : api_(api) {}
+  explicit SqlThread(SqliteApi api) : api_(api) {}
   ~SqlThread() { Close(); }
 
   // Opens the file of `driver`, with the strictest settings that a driver has.
   bool Open(const DriverConnection& driver);
+  // For its next VACUUM INTO.
+  void ReserveRoomForSeals() { ReserveSealBytes(api_, db_); }
   // Makes each call of a function fail, in place of the built-in one.
   bool Refuse(const std::string& name, bool is_deterministic);
   // Runs statements on the calling thread. With a limit of 0, their rows are discarded.
-  Outcome Run(const std::string& sql, uint64_t result_bytes_max);
+  SqlOutcome Run(const std::string& sql, uint64_t result_bytes_max);
   // Begins Run on the thread. False when the system has no thread to give.
   bool Start(std::string sql, uint64_t result_bytes_max);
   bool IsRunning() const { return is_running_.load(std::memory_order_acquire); }
   bool IsOpen() const { return db_ != nullptr; }
   // The outcome of the last Start.
-  Outcome Take();
+  SqlOutcome Take();
   // Interrupts a running statement, waits for it, and rolls back.
   void Close();
 
  private:
-  int ReadRows(Statement* statement, uint64_t bytes_max, Outcome* outcome) const;
-  Cell ReadCell(Statement* statement, int column) const;
+  int ReadRows(sqlite3_stmt* statement, uint64_t bytes_max, SqlOutcome* outcome) const;
+  SqlCell ReadCell(sqlite3_stmt* statement, int column) const;
 
-  const Api api_;
-  Database* db_ = nullptr;
+  const SqliteApi api_;
+  sqlite3* db_ = nullptr;
   Thread thread_;
   // While it is true, the fields below belong to the thread.
   std::atomic<bool> is_running_ = false;
   std::string sql_;
   uint64_t result_bytes_max_ = 0;
-  Outcome outcome_;
+  SqlOutcome outcome_;
 };
 
-}  // namespace clustor::sql
+}  // namespace clustor

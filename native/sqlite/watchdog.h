@@ -10,16 +10,9 @@
 
 #include "os/mutex.h"
 #include "os/thread.h"
-#include "sql/api.h"
+#include "sqlite/library.h"
 
-namespace clustor::sql {
-
-// A connection that belongs to a driver.
-struct DriverConnection {
-  const Api api;
-  // Null once the driver has closed it. Only the connection's own thread changes it.
-  Database* db;
-};
+namespace clustor {
 
 class Watchdog {
  public:
@@ -47,4 +40,4 @@ class Watchdog {
   std::vector<Armed> armed_ GUARDED_BY(mutex_);
 };
 
-}  // namespace clustor::sql
+}  // namespace clustor

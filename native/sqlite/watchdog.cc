@@ -1,8 +1,8 @@
-#include "sql/watchdog.h"
+#include "sqlite/watchdog.h"
 
 #include <algorithm>
 
-namespace clustor::sql {
+namespace clustor {
 namespace {
 
 constexpr uint64_t kRepeatNs = 1'000'000;
@@ -44,7 +44,7 @@ void Watchdog::Run() {
     // this thread once for each timeout, and not once for each call.
     if (wake_ns_ <= now_ns) wake_ns_ = UINT64_MAX;
     for (const auto& [connection, deadline_ns] : armed_) {
-      if (deadline_ns <= now_ns) connection->api.Interrupt(connection->db);
+      if (deadline_ns <= now_ns) connection->library->api->interruptx(connection->database);
       wake_ns_ = std::min(wake_ns_, deadline_ns <= now_ns ? now_ns + kRepeatNs : deadline_ns);
     }
     if (wake_ns_ == UINT64_MAX) {
@@ -55,4 +55,4 @@ void Watchdog::Run() {
   }
 }
 
-}  // namespace clustor::sql
+}  // namespace clustor

@@ -1,0 +1,58 @@
+// BlockFile: blocks of one size that need not outlive the process. Each is checksummed, or
+// encrypted under a random key that is never stored. The checksums and tags stay in memory, so a
+// block cannot be replaced with an earlier one. Any thread.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/status.h"
+#include "crypto/aead.h"
+#include "os/env.h"
+#include "os/mutex.h"
+#include "pages/page_format.h"
+
+namespace clustor {
+
+enum class Secrecy : uint8_t { kReadable, kEncrypted };
+
+// What the name of a temporary file has after that of its database, until it is unlinked.
+inline constexpr char kTemporarySuffix[] = "-temporary-";
+
+class BlockFile {
+ public:
+  // On a file without a name, beside the database. It is never synced.
+  static StatusOr<std::shared_ptr<BlockFile>> CreateBeside(Env* env, const std::string& database,
+                                                           Secrecy secrecy);
+  static StatusOr<std::shared_ptr<BlockFile>> Create(Env* env, std::unique_ptr<File> file,
+                                                     Secrecy secrecy);
+  BlockFile(std::unique_ptr<File> file, std::optional<AesGcm> cipher)
+      : file_(std::move(file)), cipher_(std::move(cipher)) {}
+
+  // Returns the index of the block. REQUIRES: all blocks have the same size.
+  StatusOr<uint32_t> Add(ConstPage block) EXCLUDES(mutex_);
+  // Errors: kSnapshotCorrupt, kIo.
+  Status Read(uint32_t index, Page block) EXCLUDES(mutex_);
+  // The next block takes its place, so that the file stays small.
+  void Remove(uint32_t index) EXCLUDES(mutex_);
+
+ private:
+  struct BlockSeal {
+    // The IV, which counts the writes of this file; or the checksum.
+    uint64_t number = 0;
+    GcmTag tag{};
+  };
+
+  const std::unique_ptr<File> file_;
+  Mutex mutex_;
+  std::optional<AesGcm> cipher_ GUARDED_BY(mutex_);
+  uint64_t write_count_ GUARDED_BY(mutex_) = 0;
+  std::vector<BlockSeal> seals_ GUARDED_BY(mutex_);
+  std::vector<uint32_t> free_ GUARDED_BY(mutex_);
+  std::vector<std::byte> encrypted_ GUARDED_BY(mutex_);
+};
+
+}  // namespace clustor

@@ -1,0 +1,161 @@
+#include "pages/checkpoint.h"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "base/planted_bug.h"
+
+namespace clustor {
+namespace {
+
+// Neighbouring pages are written with one call.
+constexpr size_t kRunBytesMax = 256 * 1024;
+
+}  // namespace
+
+PageImage::Pointer Checkpoint::Find(uint32_t number) const {
+  const auto found = plan_.pages.find(number);
+  return found == plan_.pages.end() ? nullptr : found->second;
+}
+
+StatusOr<PageStore::Progress> Checkpoint::Continue(uint64_t bytes_max) {
+  using Progress = PageStore::Progress;
+  bytes_left_ = static_cast<int64_t>(bytes_max);
+  if (step_ == Step::kBegin) RETURN_IF_ERROR(Begin());
+  if (step_ == Step::kSaveOldPages) RETURN_IF_ERROR(SaveOldPages());
+  if (step_ == Step::kActivate) {
+    const StatusOr<bool> is_alone = plan_.file->ExcludeReaders();
+    RETURN_IF_ERROR(is_alone.status());
+    if (!*is_alone) return Progress::kReaderInTheWay;
+    RETURN_IF_ERROR(journal_->Activate());
+    step_ = Step::kWriteNewPages;
+    next_page_ = 1;
+    const MutexLock lock(&store_->mutex_);
+    store_->seals_.Resize(plan_.page_count);
+  }
+  if (step_ == Step::kWriteNewPages) RETURN_IF_ERROR(WriteNewPages());
+  if (step_ != Step::kCommit) return Progress::kMore;
+  RETURN_IF_ERROR(Commit());
+  return Progress::kDone;
+}
+
+Status Checkpoint::Begin() {
+  Env* const env = store_->options_.env;
+  RETURN_IF_ERROR(sealer_.BeginWriting(env));
+  StatusOr<JournalWriter> journal =
+      JournalWriter::Create(env, store_->path(), plan_.page_bytes, plan_.old_page_count);
+  RETURN_IF_ERROR(journal.status());
+  journal_.emplace(std::move(*journal));
+  step_ = Step::kSaveOldPages;
+
+  const uint32_t epoch = sealer_.epoch();
+  const MutexLock lock(&store_->mutex_);
+  if (epoch != store_->scan_epoch_) store_->scan_epoch_ = 0;
+  if (epoch != store_->coming_epoch_) store_->coming_epoch_ = 0;
+  store_->newest_epoch_ = std::max(store_->newest_epoch_, epoch);
+  store_->oldest_epoch_ = std::min(store_->oldest_epoch_, epoch);
+  const bool is_uniform = epoch == plan_.uniform_epoch || plan_.old_page_count == 0;
+  oldest_epoch_ = is_uniform ? epoch : store_->oldest_epoch_;
+  return Status::Ok();
+}
+
+Status Checkpoint::SaveOldPages() {
+  // First what an earlier call has found no room for.
+  if (next_page_ > 0) RETURN_IF_ERROR(journal_->Sync());
+  std::vector<std::byte> page(plan_.page_bytes);
+  std::vector<std::byte> opened;
+  for (; bytes_left_ > 0; bytes_left_ -= plan_.page_bytes) {
+    const uint32_t number = NextOldPage(next_page_);
+    if (number >= plan_.old_page_count) break;
+    RETURN_IF_ERROR(plan_.file->ReadPage(number, page));
+    opened = page;
+    RETURN_IF_ERROR(Retire(number, opened));
+    // The file is cut only after the commit.
+    if (number < plan_.page_count) journal_->Add(number, page);
+    next_page_ = number + 1;
+  }
+  RETURN_IF_ERROR(journal_->Sync());
+  if (NextOldPage(next_page_) >= plan_.old_page_count) step_ = Step::kActivate;
+  return Status::Ok();
+}
+
+uint32_t Checkpoint::NextOldPage(uint32_t number) const {
+  const auto next = plan_.pages.lower_bound(number);
+  if (next != plan_.pages.end()) return next->first;
+  const uint32_t cut = std::max(number, plan_.page_count);
+  return IsLockPage(cut, plan_.page_bytes) ? cut + 1 : cut;
+}
+
+Status Checkpoint::Retire(uint32_t number, Page stored) {
+  const MutexLock lock(&store_->mutex_);
+  // Damage in a page that is replaced does not stop the checkpoint.
+  if (!store_->seals_.Knows(number)) store_->seals_.Observe(number, sealer_.SealOf(stored));
+  PageImage::Pointer image;
+  for (PageStore::View* view : store_->views_) {
+    const auto preserved = view->preserved_.find(number);
+    if (preserved == view->preserved_.end() || preserved->second != nullptr) continue;
+    if (image == nullptr) {
+      const Status status = store_->OpenStored(number, stored);
+      StatusOr<PageImage::Pointer> made = status.ok() ? store_->NewImage(number, stored)
+                                                      : std::make_shared<const PageImage>(status);
+      RETURN_IF_ERROR(made.status());
+      image = std::move(*made);
+    }
+    preserved->second = image;
+  }
+  return Status::Ok();
+}
+
+Status Checkpoint::WriteNewPages() {
+  const size_t page_bytes = plan_.page_bytes;
+  std::vector<std::byte> run(kRunBytesMax);
+  auto next = plan_.pages.lower_bound(next_page_);
+  if (next != plan_.pages.end() && bytes_left_ <= 0) return Status::Ok();
+  while (next != plan_.pages.end() && bytes_left_ > 0) {
+    const uint32_t first = next->first;
+    uint32_t count = 0;
+    for (; next != plan_.pages.end() && next->first == first + count; ++next, ++count) {
+      if (count * page_bytes == run.size() || bytes_left_ <= 0) break;
+      const Page page = Page(run).subspan(count * page_bytes, page_bytes);
+      RETURN_IF_ERROR(next->second->Read(page));
+      RETURN_IF_ERROR(sealer_.Seal(next->first, page));
+      bytes_left_ -= plan_.page_bytes;
+      const MutexLock lock(&store_->mutex_);
+      store_->seals_.Replace(next->first, sealer_.SealOf(page));
+    }
+    const ConstPage sealed = ConstPage(run).first(count * page_bytes);
+    RETURN_IF_ERROR(plan_.file->get()->WriteAt(uint64_t{first} * page_bytes, sealed));
+    next_page_ = first + count;
+  }
+  const bool is_complete = next == plan_.pages.end();
+  if (is_complete) RETURN_IF_ERROR(WriteFirstPage());
+  if (!IsPlanted(PlantedBug::kSkipNewPagesSync)) RETURN_IF_ERROR(SyncOnce(plan_.file->get()));
+  if (is_complete) step_ = Step::kCommit;
+  return Status::Ok();
+}
+
+Status Checkpoint::WriteFirstPage() {
+  FileSummary summary{.oldest_epoch = oldest_epoch_};
+  {
+    const MutexLock lock(&store_->mutex_);
+    summary.seal_sum = store_->seals_.sum();
+  }
+  std::vector<std::byte> page(plan_.page_bytes);
+  RETURN_IF_ERROR(Find(0)->Read(page));
+  RETURN_IF_ERROR(sealer_.Seal(0, page, summary));
+  return plan_.file->get()->WriteAt(0, page);
+}
+
+Status Checkpoint::Commit() {
+  RETURN_IF_ERROR(journal_->Deactivate());
+  if (plan_.page_count < plan_.old_page_count) {
+    RETURN_IF_ERROR(plan_.file->get()->Truncate(uint64_t{plan_.page_count} * plan_.page_bytes));
+  }
+  plan_.file->AdmitReaders();
+  const MutexLock lock(&store_->mutex_);
+  store_->oldest_epoch_ = oldest_epoch_;
+  return Status::Ok();
+}
+
+}  // namespace clustor

@@ -1,0 +1,279 @@
+#include "pages/page_store.h"
+
+#include <algorithm>
+#include <cstring>
+#include <utility>
+
+#include "pages/checkpoint.h"
+
+namespace clustor {
+namespace {
+
+StatusOr<std::vector<std::byte>> ReadStart(File* file) {
+  std::vector<std::byte> start(kPageBytesMax);
+  const StatusOr<size_t> bytes = file->ReadAt(0, start);
+  RETURN_IF_ERROR(bytes.status());
+  start.resize(*bytes);
+  return start;
+}
+
+// A process that ends between creating a temporary file and unlinking it leaves an empty one.
+Status RemoveTemporaryFiles(Env* env, const std::string& path) {
+  const std::string directory = DirectoryOf(path);
+  const StatusOr<std::vector<std::string>> names = env->ListDirectory(directory);
+  RETURN_IF_ERROR(names.status());
+  const std::string prefix = path.substr(directory.size() + 1) + kTemporarySuffix;
+  for (const std::string& name : *names) {
+    if (name.starts_with(prefix)) RETURN_IF_ERROR(env->RemoveFile(directory + "/" + name));
+  }
+  return Status::Ok();
+}
+
+std::string NameOfPage(uint32_t number) { return "page " + std::to_string(uint64_t{number} + 1); }
+
+}  // namespace
+
+StatusOr<PageFormat> InspectDatabase(Env* env, const std::string& path) {
+  RETURN_IF_ERROR(RecoverDatabase(env, path));
+  const StatusOr<bool> exists = env->FileExists(path);
+  RETURN_IF_ERROR(exists.status());
+  if (!*exists) return PageFormat::kEmpty;
+  const StatusOr<std::unique_ptr<File>> file = env->OpenFile(path, OpenMode::kReadOnly);
+  RETURN_IF_ERROR(file.status());
+  const StatusOr<std::vector<std::byte>> start = ReadStart(file->get());
+  RETURN_IF_ERROR(start.status());
+  return FormatOf(*start);
+}
+
+StatusOr<std::shared_ptr<PageStore>> PageStore::Open(PageStoreOptions options) {
+  const auto store = std::make_shared<PageStore>(std::move(options));
+  if (!store->options_.is_probe) RETURN_IF_ERROR(store->Load());
+  return store;
+}
+
+Status PageStore::Load() {
+  const MutexLock lock(&mutex_);
+  RETURN_IF_ERROR(RecoverDatabase(options_.env, path()));
+  StatusOr<std::shared_ptr<LockedFile>> file = LockedFile::Open(options_.env, path());
+  RETURN_IF_ERROR(file.status());
+  file_ = std::move(*file);
+  RETURN_IF_ERROR(RemoveTemporaryFiles(options_.env, path()));
+  StatusOr<std::vector<std::byte>> start = ReadStart(file_->get());
+  RETURN_IF_ERROR(start.status());
+  const StatusOr<uint64_t> bytes = file_->get()->Bytes();
+  RETURN_IF_ERROR(bytes.status());
+  if (!start->empty()) return LoadFirstPage(*start, *bytes);
+  secrecy_ = options_.secrecy;
+  RETURN_IF_ERROR(options_.env->RandomBytes(salt_));
+  sealer_.emplace(keys(), salt_);
+  if (secrecy_ == Secrecy::kReadable) return Status::Ok();
+  oldest_epoch_ = newest_epoch_ = ActiveEpoch();
+  return sealer_->RequireKey(oldest_epoch_);
+}
+
+Status PageStore::LoadFirstPage(Page start, uint64_t file_bytes) {
+  const PageFormat format = FormatOf(start);
+  const bool is_sealed = format == PageFormat::kChecksummed || format == PageFormat::kEncrypted;
+  const uint32_t page_bytes = is_sealed ? PageBytesOf(start) : 0;
+  if (page_bytes == 0 || page_bytes > start.size()) {
+    return DamagedFile(path(), "its header is invalid");
+  }
+  const Page page = start.first(page_bytes);
+  if (format == PageFormat::kEncrypted) {
+    secrecy_ = Secrecy::kEncrypted;
+    salt_ = SaltOf(page);
+  }
+  sealer_.emplace(keys(), salt_);
+  const FileSummary summary = sealer_->SummaryOf(page);
+  newest_epoch_ = sealer_->EpochOf(page);
+  oldest_epoch_ = summary.oldest_epoch;
+  const StatusOr<bool> is_intact = sealer_->Open(0, page);
+  RETURN_IF_ERROR(is_intact.status());
+  if (!*is_intact) return DamagedFile(path(), NameOfPage(0) + " does not match its checksum");
+  if (secrecy_ == Secrecy::kEncrypted) RETURN_IF_ERROR(sealer_->RequireKey(oldest_epoch_));
+  extent_ = {page_bytes, PageCountOf(page)};
+  if (extent_.page_count == 0 || file_bytes / page_bytes < extent_.page_count) {
+    return DamagedFile(path(), "it is shorter than its header says");
+  }
+  first_page_ = std::make_shared<const PageImage>(options_.host, page);
+  seals_.Reset(extent_.page_count, summary.seal_sum);
+  seals_.Observe(0, 0);
+  const uint64_t lock_page = kLockByteOffset / page_bytes;
+  if (lock_page < extent_.page_count) seals_.Observe(static_cast<uint32_t>(lock_page), 0);
+  return Status::Ok();
+}
+
+PageStoreStatus PageStore::status() {
+  const MutexLock lock(&mutex_);
+  return {changed_.size() * uint64_t{extent_.page_bytes}, oldest_epoch_, damage_};
+}
+
+StatusOr<std::shared_ptr<BlockFile>> PageStore::NewTemporaryFile() const {
+  return BlockFile::CreateBeside(options_.env, path(), secrecy_);
+}
+
+// The file is read without the mutex. Meanwhile a checkpoint may begin to write that page, which
+// then has an image, or even end.
+Status PageStore::Read(const View& view, uint32_t number, Page page) {
+  std::optional<uint64_t> count_at_read;
+  for (;;) {
+    PageImage::Pointer image;
+    std::shared_ptr<LockedFile> file;
+    {
+      const MutexLock lock(&mutex_);
+      RETURN_IF_ERROR(failure_);
+      image = Find(view, number);
+      if (image == nullptr && count_at_read == checkpoint_count_) return OpenStored(number, page);
+      count_at_read = checkpoint_count_;
+      if (image == nullptr) file = file_;
+    }
+    if (image == nullptr) {
+      RETURN_IF_ERROR(file->ReadPage(number, page));
+      continue;
+    }
+    Status status = image->Read(page);
+    if (status.ok()) return status;
+    const MutexLock lock(&mutex_);
+    return Noted(std::move(status));
+  }
+}
+
+Status PageStore::OpenStored(uint32_t number, Page page) {
+  const uint32_t seal = number == 0 ? 0 : sealer_->SealOf(page);
+  const uint32_t epoch = sealer_->EpochOf(page);
+  const bool has_valid_epoch = epoch >= oldest_epoch_ && epoch <= newest_epoch_;
+  const StatusOr<bool> is_intact = has_valid_epoch ? sealer_->Open(number, page) : false;
+  RETURN_IF_ERROR(is_intact.status());
+  if (!*is_intact) {
+    return Noted(DamagedFile(path(), NameOfPage(number) + " does not match its checksum"));
+  }
+  if (!seals_.Observe(number, seal)) {
+    return Noted(DamagedFile(path(), "the disk has lost a write of " + NameOfPage(number)));
+  }
+  if (seals_.IsConsistent()) return Status::Ok();
+  return Noted(DamagedFile(path(), "the disk has lost a write of some page"));
+}
+
+Status PageStore::Noted(Status status) {
+  if (status.code() == StatusCode::kSnapshotCorrupt && damage_.ok()) damage_ = status;
+  return status;
+}
+
+bool PageStore::BeginCheckpoint() {
+  const MutexLock lock(&mutex_);
+  if (checkpoint_ != nullptr || changed_.empty() || file_ == nullptr) return false;
+  changed_[0] = first_page_;
+  checkpoint_ = std::make_shared<Checkpoint>(
+      this, Checkpoint::Plan{.pages = std::exchange(changed_, {}),
+                             .page_bytes = extent_.page_bytes,
+                             .page_count = extent_.page_count,
+                             .old_page_count = seals_.page_count(),
+                             .uniform_epoch = std::exchange(coming_epoch_, 0),
+                             .file = file_});
+  spill_ = nullptr;
+  return true;
+}
+
+StatusOr<PageStore::Progress> PageStore::ContinueCheckpoint(uint64_t bytes_max) {
+  // Declared first: freeing its pages takes time, and must not hold the mutex.
+  std::shared_ptr<Checkpoint> checkpoint;
+  {
+    const MutexLock lock(&mutex_);
+    RETURN_IF_ERROR(failure_);
+    checkpoint = checkpoint_;
+  }
+  if (checkpoint == nullptr) return Progress::kDone;
+  const StatusOr<Progress> progress = checkpoint->Continue(bytes_max);
+  const MutexLock lock(&mutex_);
+  if (!progress.ok() && !progress.status().IsShortage() && failure_.ok()) {
+    failure_ = Noted(progress.status());
+  }
+  if (progress.ok() && *progress == Progress::kDone) {
+    checkpoint_ = nullptr;
+    ++checkpoint_count_;
+  }
+  return progress;
+}
+
+void PageStore::AdmitReaders() {
+  const MutexLock lock(&mutex_);
+  if (checkpoint_ != nullptr && !checkpoint_->is_writing_file()) file_->AdmitReaders();
+}
+
+StatusOr<uint32_t> PageStore::Scan(uint32_t first, uint64_t bytes_max, ScanMode mode) {
+  std::vector<std::byte> page;
+  std::shared_ptr<LockedFile> file;
+  uint32_t page_count = 0;
+  {
+    const MutexLock lock(&mutex_);
+    RETURN_IF_ERROR(failure_);
+    RETURN_IF_ERROR(damage_);
+    page.resize(extent_.page_bytes);
+    page_count = seals_.page_count();
+    file = file_;
+    // A checkpoint that is running may have an older key.
+    if (mode == ScanMode::kReencrypt && first == 0) scan_epoch_ = checkpoint_ ? 0 : ActiveEpoch();
+  }
+  if (page_count == 0) return 0;
+  const uint64_t count_max = std::max<uint64_t>(1, bytes_max / page.size());
+  const auto end = static_cast<uint32_t>(std::min<uint64_t>(page_count, first + count_max));
+  if (mode == ScanMode::kScrub) {
+    file->get()->DropCache(uint64_t{first} * page.size(), count_max * page.size());
+  }
+  for (uint32_t number = first; number < end; ++number) {
+    if (!IsLockPage(number, page.size())) RETURN_IF_ERROR(ScanPage(number, page, mode));
+  }
+  if (end < page_count) return end;
+  const MutexLock lock(&mutex_);
+  if (mode == ScanMode::kReencrypt && scan_epoch_ != 0 && failure_.ok()) {
+    coming_epoch_ = std::exchange(scan_epoch_, 0);
+    changed_[0] = first_page_;
+  }
+  return 0;
+}
+
+Status PageStore::ScanPage(uint32_t number, Page page, ScanMode mode) {
+  std::optional<uint64_t> count_at_read;
+  for (;;) {
+    std::shared_ptr<LockedFile> file;
+    {
+      const MutexLock lock(&mutex_);
+      RETURN_IF_ERROR(failure_);
+      const bool is_replaced = checkpoint_ != nullptr && checkpoint_->Replaces(number);
+      if (is_replaced || number >= seals_.page_count()) return Status::Ok();
+      if (count_at_read == checkpoint_count_) {
+        const bool is_due = mode == ScanMode::kReencrypt && sealer_->EpochOf(page) != scan_epoch_;
+        RETURN_IF_ERROR(OpenStored(number, page));
+        if (!is_due || number >= extent_.page_count || Newest(number)) return Status::Ok();
+        StatusOr<PageImage::Pointer> image = NewImage(number, page);
+        if (image.ok()) changed_[number] = std::move(*image);
+        return image.status();
+      }
+      count_at_read = checkpoint_count_;
+      file = file_;
+    }
+    RETURN_IF_ERROR(file->ReadPage(number, page));
+  }
+}
+
+void PageStore::Close() {
+  const MutexLock lock(&mutex_);
+  failure_ = Status(StatusCode::kClosed, "the database is closed");
+  file_ = nullptr;
+  checkpoint_ = nullptr;
+  first_page_ = nullptr;
+  spill_ = nullptr;
+  changed_.clear();
+}
+
+std::shared_ptr<const KeyHolder> PageStore::keys() const {
+  if (secrecy_ == Secrecy::kReadable) return nullptr;
+  return {options_.host, &options_.host->keys};
+}
+
+uint32_t PageStore::ActiveEpoch() const {
+  const std::shared_ptr<const KeyRing> ring = keys() ? keys()->Get() : nullptr;
+  return ring == nullptr ? 0 : ring->active_dek();
+}
+
+}  // namespace clustor

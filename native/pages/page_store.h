@@ -1,0 +1,196 @@
+// PageStore: a database file, and above it the pages that have changed since its last checkpoint.
+//
+//   transaction   the pages of the one writer; a commit moves them to the next level
+//   changed       committed pages, in memory or in a temporary file
+//   frozen        those that the running checkpoint writes (checkpoint.h)
+//   file          the state at some earlier commit
+//
+// A crash loses all but the file, and the Raft log repeats the rest. A reader has a View of one
+// commit. Before a page changes, each open view gets its old version, so neither a commit nor a
+// checkpoint waits for a reader. Any thread may call any method.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "base/status.h"
+#include "os/env.h"
+#include "os/mutex.h"
+#include "pages/block_file.h"
+#include "pages/journal.h"
+#include "pages/page_format.h"
+#include "pages/page_image.h"
+#include "pages/seal_table.h"
+
+namespace clustor {
+
+class Checkpoint;
+
+struct PageStoreOptions {
+  Env* env = nullptr;
+  std::string path;
+  std::shared_ptr<PageHost> host;
+  // For an empty file. Any other file keeps its format.
+  Secrecy secrecy = Secrecy::kReadable;
+  // The store is empty, and never touches the file. It shows whether a driver can use one.
+  bool is_probe = false;
+};
+
+struct PageStoreStatus {
+  // Of the pages that the next checkpoint has to write.
+  uint64_t changed_bytes = 0;
+  uint32_t oldest_epoch = 0;
+  // The first damage that was found.
+  Status damage;
+};
+
+// Recovers the file if that is needed. Errors: kLocked, kIo.
+StatusOr<PageFormat> InspectDatabase(Env* env, const std::string& path);
+
+class PageStore : public std::enable_shared_from_this<PageStore> {
+ public:
+  // The database at one commit, with its holder's own writes. One thread at a time.
+  class View {
+   public:
+    explicit View(std::shared_ptr<PageStore> store);
+    ~View();
+    View(const View&) = delete;
+    View& operator=(const View&) = delete;
+
+    uint64_t Bytes() const;
+    // Returns how many bytes there were; the rest of `into` is zeroed. Seals read as zeros.
+    // Errors: kSnapshotCorrupt, kKeyUnknownEpoch, kIo, kClosed.
+    StatusOr<size_t> ReadAt(uint64_t offset, std::span<std::byte> into);
+
+    // False while there is another writer, or if there was a commit since this view was opened.
+    bool BeginWrite();
+    bool is_writing() const { return transaction_.has_value(); }
+    // REQUIRES for these three: is_writing(). A failed write leaves the page as it was.
+    // Errors: a shortage; kInvalidArgument for anything but a whole page with room for its seal.
+    Status WriteAt(uint64_t offset, ConstPage page);
+    void Truncate(uint64_t bytes);
+    // Cannot fail. The view then shows this commit, and is still the writer.
+    void Commit();
+    // Discards what has not been committed.
+    void EndWrite();
+
+   private:
+    friend class PageStore;
+    friend class Checkpoint;
+
+    struct Extent {
+      // 0 for an empty database.
+      uint32_t page_bytes = 0;
+      uint32_t page_count = 0;
+    };
+    struct Transaction {
+      Extent extent;
+      PageImages pages;
+    };
+
+    const Extent& extent() const { return transaction_ ? transaction_->extent : extent_; }
+    Status ReadPage(uint32_t number, Page page);
+
+    const std::shared_ptr<PageStore> store_;
+    std::optional<Transaction> transaction_;
+    // The rest is changed only under the store's mutex.
+    Extent extent_;
+    uint64_t commit_count_ = 0;
+    // The pages that later commits have changed. Null: the file still has this view's version.
+    PageImages preserved_;
+  };
+
+  enum class Progress : uint8_t { kDone, kMore, kReaderInTheWay };
+  enum class ScanMode : uint8_t {
+    kVerify,
+    kScrub,      // Reads from the disk, not from the system's cache.
+    kReencrypt,  // Leaves each page of another key epoch to the next checkpoint.
+  };
+
+  // Errors: kLocked, kSnapshotCorrupt, kKeyUnknownEpoch, kIo.
+  static StatusOr<std::shared_ptr<PageStore>> Open(PageStoreOptions options);
+  explicit PageStore(PageStoreOptions options) : options_(std::move(options)) {}
+
+  const std::string& path() const { return options_.path; }
+  Secrecy secrecy() const { return secrecy_; }
+  PageStoreStatus status() EXCLUDES(mutex_);
+  // A temporary file that is as secret as the database.
+  StatusOr<std::shared_ptr<BlockFile>> NewTemporaryFile() const;
+
+  // Freezes the changed pages. False if there are none, or an earlier checkpoint has not ended.
+  bool BeginCheckpoint() EXCLUDES(mutex_);
+  // Moves about so many bytes, and waits for the disk. One call at a time. After a shortage it can
+  // be repeated; any other failure is final for the store.
+  StatusOr<Progress> ContinueCheckpoint(uint64_t bytes_max) EXCLUDES(mutex_);
+  // After kReaderInTheWay, other programs cannot begin to read until this is called.
+  // REQUIRES: ContinueCheckpoint is not running.
+  void AdmitReaders() EXCLUDES(mutex_);
+
+  // Checks about so many bytes of the file. Returns the page to go on with; 0 at the end.
+  StatusOr<uint32_t> Scan(uint32_t first, uint64_t bytes_max, ScanMode mode) EXCLUDES(mutex_);
+
+  // Releases the file without a checkpoint. Every later read or write fails with kClosed.
+  void Close() EXCLUDES(mutex_);
+
+ private:
+  friend class Checkpoint;
+
+  Status Load() EXCLUDES(mutex_);
+  Status LoadFirstPage(Page start, uint64_t file_bytes) REQUIRES(mutex_);
+
+  // The newest committed version; null if that is in the file.
+  PageImage::Pointer Newest(uint32_t number) const REQUIRES(mutex_);
+  PageImage::Pointer Find(const View& view, uint32_t number) const REQUIRES(mutex_);
+  Status Read(const View& view, uint32_t number, Page page) EXCLUDES(mutex_);
+  Status ScanPage(uint32_t number, Page page, ScanMode mode) EXCLUDES(mutex_);
+  // Checks and opens a page as the file has it.
+  Status OpenStored(uint32_t number, Page page) REQUIRES(mutex_);
+  Status Noted(Status status) REQUIRES(mutex_);
+
+  StatusOr<PageImage::Pointer> NewImage(uint32_t number, ConstPage page) REQUIRES(mutex_);
+  void Commit(View* writer) EXCLUDES(mutex_);
+  void Preserve(const View* writer, uint32_t number) REQUIRES(mutex_);
+
+  std::shared_ptr<const KeyHolder> keys() const;
+  uint32_t ActiveEpoch() const;
+
+  // Constant after Open.
+  const PageStoreOptions options_;
+  Secrecy secrecy_ = Secrecy::kReadable;
+  FileSalt salt_{};
+
+  Mutex mutex_;
+  // Ends all use of the store.
+  Status failure_ GUARDED_BY(mutex_);
+  Status damage_ GUARDED_BY(mutex_);
+  std::shared_ptr<LockedFile> file_ GUARDED_BY(mutex_);
+  std::optional<PageSealer> sealer_ GUARDED_BY(mutex_);
+  SealTable seals_ GUARDED_BY(mutex_);
+
+  View::Extent extent_ GUARDED_BY(mutex_);
+  uint64_t commit_count_ GUARDED_BY(mutex_) = 0;
+  // Every transaction reads it, and every checkpoint writes it.
+  PageImage::Pointer first_page_ GUARDED_BY(mutex_);
+  PageImages changed_ GUARDED_BY(mutex_);
+  // Each checkpoint ends its use, so the system rarely has to write any of it to the disk.
+  std::shared_ptr<BlockFile> spill_ GUARDED_BY(mutex_);
+  std::shared_ptr<Checkpoint> checkpoint_ GUARDED_BY(mutex_);
+  // Of those that have ended.
+  uint64_t checkpoint_count_ GUARDED_BY(mutex_) = 0;
+  std::vector<View*> views_ GUARDED_BY(mutex_);
+  const View* writer_ GUARDED_BY(mutex_) = nullptr;
+
+  // The range of the key epochs in the file.
+  uint32_t oldest_epoch_ GUARDED_BY(mutex_) = 0;
+  uint32_t newest_epoch_ GUARDED_BY(mutex_) = 0;
+  // The epoch that the running scan re-encrypts with; 0 if a page may keep another one.
+  uint32_t scan_epoch_ GUARDED_BY(mutex_) = 0;
+  // The epoch that all pages have once the changed ones are written; 0 if that is not known.
+  uint32_t coming_epoch_ GUARDED_BY(mutex_) = 0;
+};
+
+}  // namespace clustor

@@ -1,0 +1,163 @@
+// PageStore::View, and what a commit does to the other views.
+#include <algorithm>
+#include <cstring>
+#include <utility>
+
+#include "pages/checkpoint.h"
+#include "pages/page_store.h"
+
+namespace clustor {
+
+PageStore::View::View(std::shared_ptr<PageStore> store) : store_(std::move(store)) {
+  const MutexLock lock(&store_->mutex_);
+  extent_ = store_->extent_;
+  commit_count_ = store_->commit_count_;
+  store_->views_.push_back(this);
+}
+
+PageStore::View::~View() {
+  EndWrite();
+  const MutexLock lock(&store_->mutex_);
+  std::erase(store_->views_, this);
+}
+
+uint64_t PageStore::View::Bytes() const {
+  return uint64_t{extent().page_count} * extent().page_bytes;
+}
+
+StatusOr<size_t> PageStore::View::ReadAt(uint64_t offset, std::span<std::byte> into) {
+  const size_t present = offset < Bytes() ? std::min<uint64_t>(into.size(), Bytes() - offset) : 0;
+  const size_t page_bytes = extent().page_bytes;
+  for (size_t done = 0; done < present;) {
+    const auto number = static_cast<uint32_t>((offset + done) / page_bytes);
+    const size_t start = (offset + done) % page_bytes;
+    const size_t count = std::min(present - done, page_bytes - start);
+    if (count == page_bytes) {
+      RETURN_IF_ERROR(ReadPage(number, into.subspan(done, count)));
+    } else {
+      const std::unique_ptr<std::byte[]> page(new std::byte[page_bytes]);
+      RETURN_IF_ERROR(ReadPage(number, {page.get(), page_bytes}));
+      std::memcpy(&into[done], &page[start], count);
+    }
+    done += count;
+  }
+  std::ranges::fill(into.subspan(present), std::byte{0});
+  return present;
+}
+
+Status PageStore::View::ReadPage(uint32_t number, Page page) {
+  if (transaction_) {
+    const auto own = transaction_->pages.find(number);
+    if (own != transaction_->pages.end()) return own->second->Read(page);
+  }
+  if (number >= extent_.page_count || IsLockPage(number, page.size()))
+    return PageImage().Read(page);
+  return store_->Read(*this, number, page);
+}
+
+bool PageStore::View::BeginWrite() {
+  const MutexLock lock(&store_->mutex_);
+  if (store_->writer_ != nullptr || commit_count_ != store_->commit_count_) return false;
+  store_->writer_ = this;
+  transaction_ = Transaction{extent_, {}};
+  return true;
+}
+
+Status PageStore::View::WriteAt(uint64_t offset, ConstPage page) {
+  Extent& extent = transaction_->extent;
+  const size_t page_bytes = extent.page_bytes == 0 ? page.size() : extent.page_bytes;
+  const bool is_page = page.size() == page_bytes && page_bytes > 0 && offset % page_bytes == 0;
+  if (!is_page || (offset == 0 && !(HasRoomForSeals(page) && PageBytesOf(page) == page_bytes))) {
+    return Status(StatusCode::kInvalidArgument, "SQLite wrote a page that cannot be sealed");
+  }
+  const auto number = static_cast<uint32_t>(offset / page_bytes);
+  if (!IsLockPage(number, page_bytes)) {
+    const MutexLock lock(&store_->mutex_);
+    StatusOr<PageImage::Pointer> image = store_->NewImage(number, page);
+    RETURN_IF_ERROR(image.status());
+    transaction_->pages.insert_or_assign(transaction_->pages.end(), number, std::move(*image));
+  }
+  extent = {static_cast<uint32_t>(page_bytes), std::max(extent.page_count, number + 1)};
+  return Status::Ok();
+}
+
+void PageStore::View::Truncate(uint64_t bytes) {
+  auto& [extent, pages] = *transaction_;
+  if (extent.page_bytes == 0) return;
+  extent.page_count = static_cast<uint32_t>(bytes / extent.page_bytes);
+  pages.erase(pages.lower_bound(extent.page_count), pages.end());
+}
+
+void PageStore::View::Commit() {
+  auto& [extent, pages] = *transaction_;
+  if (pages.empty()) return;
+  // SQLite does not write a new page that is free again.
+  for (uint32_t number = extent_.page_count; number < extent.page_count; ++number) {
+    if (pages.contains(number) || IsLockPage(number, extent.page_bytes)) continue;
+    pages[number] = std::make_shared<const PageImage>();
+  }
+  store_->Commit(this);
+  // It holds the replaced versions now, which are freed outside the mutex.
+  pages.clear();
+}
+
+void PageStore::View::EndWrite() {
+  if (!transaction_) return;
+  transaction_.reset();
+  const MutexLock lock(&store_->mutex_);
+  store_->writer_ = nullptr;
+}
+
+void PageStore::Commit(View* writer) {
+  auto& [extent, pages] = *writer->transaction_;
+  const MutexLock lock(&mutex_);
+  if (views_.size() > 1) {
+    for (const auto& [number, image] : pages) Preserve(writer, number);
+    for (uint32_t cut = extent.page_count; cut < extent_.page_count; ++cut) Preserve(writer, cut);
+  }
+  if (const auto first = pages.find(0); first != pages.end()) first_page_ = first->second;
+  for (auto& [number, image] : pages) changed_[number].swap(image);
+  changed_.erase(changed_.lower_bound(extent.page_count), changed_.end());
+  writer->extent_ = extent_ = extent;
+  writer->commit_count_ = ++commit_count_;
+}
+
+void PageStore::Preserve(const View* writer, uint32_t number) {
+  for (View* view : views_) {
+    if (view == writer || number >= view->extent_.page_count) continue;
+    view->preserved_.try_emplace(number, Newest(number));
+  }
+}
+
+PageImage::Pointer PageStore::Newest(uint32_t number) const {
+  if (number == 0) return first_page_;
+  if (const auto found = changed_.find(number); found != changed_.end()) return found->second;
+  return checkpoint_ == nullptr ? nullptr : checkpoint_->Find(number);
+}
+
+PageImage::Pointer PageStore::Find(const View& view, uint32_t number) const {
+  const auto found = view.preserved_.find(number);
+  return found != view.preserved_.end() ? found->second : Newest(number);
+}
+
+// Half of the memory is for any page. The other half is for pages that are written again and again,
+// and for all pages once the disk is full.
+StatusOr<PageImage::Pointer> PageStore::NewImage(uint32_t number, ConstPage page) {
+  RETURN_IF_ERROR(failure_);
+  const PageHost& host = *options_.host;
+  const uint64_t used_bytes = host.memory_bytes.load(std::memory_order_relaxed);
+  const bool has_memory = used_bytes < host.memory_bytes_max;
+  const auto is_hot = [](const PageImage::Pointer& old) { return old && old->is_in_memory(); };
+  if (number == 0 || used_bytes < host.memory_bytes_max / 2 ||
+      (has_memory && is_hot(Newest(number)))) {
+    return std::make_shared<const PageImage>(options_.host, page);
+  }
+  StatusOr<std::shared_ptr<BlockFile>> file = spill_ != nullptr ? spill_ : NewTemporaryFile();
+  if (file.ok()) spill_ = *file;
+  const StatusOr<uint32_t> index = file.ok() ? spill_->Add(page) : file.status();
+  if (index.ok()) return std::make_shared<const PageImage>(spill_, *index);
+  if (!has_memory || !index.status().IsShortage()) return index.status();
+  return std::make_shared<const PageImage>(options_.host, page);
+}
+
+}  // namespace clustor

@@ -1,0 +1,17 @@
+// A virtual file system (sqlite.org/vfs.html) that shows a PageStore to SQLite as a database with a
+// rollback journal. That journal serves only ROLLBACK and savepoints, and is a ScratchFile. A read
+// transaction is a view of the store, so readers and the writer never wait for each other. All
+// other files go to the driver's own VFS.
+#pragma once
+
+#include "sqlite/library.h"
+
+namespace clustor {
+
+// Fills in `library->vfs`. REQUIRES: the other fields are set.
+void InitializeVfs(SqliteLibrary* library);
+
+// Whether the main database of a connection is a PageStore.
+bool IsPaged(SqliteApi api, sqlite3* database);
+
+}  // namespace clustor

@@ -1,0 +1,286 @@
+#include "sqlite/vfs_files.h"
+
+#include <atomic>
+#include <cstring>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "pages/scratch_file.h"
+
+namespace clustor {
+namespace {
+
+// The journal of a usual batch fits.
+constexpr size_t kJournalMemoryBytes = 4 * 1024 * 1024;
+
+struct OpenNames {
+  Mutex mutex;
+  std::multiset<std::string, std::less<>> names GUARDED_BY(mutex);
+};
+
+OpenNames& TheOpenNames() {
+  static OpenNames& names = *new OpenNames;
+  return names;
+}
+
+// Relaxed: the thread that makes a temporary file has opened its database.
+std::atomic<int> encrypted_file_count{0};
+
+// One connection's database file.
+struct PagedFile {
+  PagedFile(SqliteApi its_api, std::shared_ptr<PageStore> its_store, const char* its_name)
+      : api(its_api), store(std::move(its_store)), name(its_name) {
+    if (store->secrecy() == Secrecy::kEncrypted) encrypted_file_count.fetch_add(1);
+    OpenNames& open = TheOpenNames();
+    const MutexLock lock(&open.mutex);
+    open.names.insert(name);
+  }
+  ~PagedFile() {
+    if (store->secrecy() == Secrecy::kEncrypted) encrypted_file_count.fetch_sub(1);
+    OpenNames& open = TheOpenNames();
+    const MutexLock lock(&open.mutex);
+    open.names.erase(open.names.find(name));
+  }
+
+  const SqliteApi api;
+  const std::shared_ptr<PageStore> store;
+  const std::string name;
+  // Present while SQLite holds a lock.
+  std::optional<PageStore::View> view;
+};
+
+// What SQLite allocates for a file.
+template <typename State>
+struct Handle : sqlite3_file {
+  State* state;
+};
+static_assert(sizeof(Handle<PagedFile>) <= kVfsFileBytes);
+
+template <typename State>
+State& StateOf(sqlite3_file* file) {
+  return *static_cast<Handle<State>*>(file)->state;
+}
+
+template <typename State>
+int Open(sqlite3_file* file, const sqlite3_io_methods* methods, State* state) {
+  file->pMethods = methods;
+  static_cast<Handle<State>*>(file)->state = state;
+  return SQLITE_OK;
+}
+
+template <typename State>
+int Close(sqlite3_file* file) {
+  delete &StateOf<State>(file);
+  return SQLITE_OK;
+}
+
+int ResultOf(const Status& status, int other_failure) {
+  if (status.ok()) return SQLITE_OK;
+  if (status.IsShortage()) return SQLITE_FULL;
+  return status.code() == StatusCode::kSnapshotCorrupt ? SQLITE_IOERR_CORRUPTFS : other_failure;
+}
+
+template <typename Source>
+int Read(Source* source, void* to, int count, sqlite3_int64 offset) {
+  const std::span into(static_cast<std::byte*>(to), static_cast<size_t>(count));
+  const StatusOr<size_t> bytes = source->ReadAt(static_cast<uint64_t>(offset), into);
+  if (!bytes.ok()) return ResultOf(bytes.status(), SQLITE_IOERR_READ);
+  return *bytes == into.size() ? SQLITE_OK : SQLITE_IOERR_SHORT_READ;
+}
+
+template <typename Target>
+int Write(Target* target, const void* from, int count, sqlite3_int64 offset) {
+  const std::span bytes(static_cast<const std::byte*>(from), static_cast<size_t>(count));
+  return ResultOf(target->WriteAt(static_cast<uint64_t>(offset), bytes), SQLITE_IOERR_WRITE);
+}
+
+// SQLite reads the header and the size without a lock, too.
+template <typename Use>
+int WithView(sqlite3_file* file, Use use) {
+  PagedFile& paged = StateOf<PagedFile>(file);
+  if (paged.view) return use(&*paged.view);
+  PageStore::View view(paged.store);
+  return use(&view);
+}
+
+PageStore::View* WriterOf(sqlite3_file* file) {
+  std::optional<PageStore::View>& view = StateOf<PagedFile>(file).view;
+  return view && view->is_writing() ? &*view : nullptr;
+}
+
+int Lock(sqlite3_file* file, int level) {
+  PagedFile& paged = StateOf<PagedFile>(file);
+  if (!paged.view) paged.view.emplace(paged.store);
+  const bool is_granted =
+      level == SQLITE_LOCK_SHARED || paged.view->is_writing() || paged.view->BeginWrite();
+  return is_granted ? SQLITE_OK : SQLITE_BUSY;
+}
+
+int Unlock(sqlite3_file* file, int level) {
+  std::optional<PageStore::View>& view = StateOf<PagedFile>(file).view;
+  if (view) view->EndWrite();
+  if (level == SQLITE_LOCK_NONE) view.reset();
+  return SQLITE_OK;
+}
+
+// `words` is the result, the name and the argument.
+int InterceptPragma(PagedFile* paged, char** words) {
+  const auto is = [&](const char* name) { return paged->api->stricmp(words[1], name) == 0; };
+  if (words[2] == nullptr) return SQLITE_NOTFOUND;
+  // A driver that encrypts by itself must get the plain path, and must not lose its key silently.
+  if (is("key") || is("hexkey") || is("textkey") || is("cipher")) return SQLITE_ERROR;
+  // As with a write-ahead log, VACUUM keeps the page size.
+  if (is("page_size") && PageStore::View(paged->store).Bytes() > 0) return SQLITE_OK;
+  // The engine has several connections, and needs ROLLBACK.
+  return is("locking_mode") || is("journal_mode") ? SQLITE_OK : SQLITE_NOTFOUND;
+}
+
+int Control(sqlite3_file* file, int operation, void* argument) {
+  if (operation == SQLITE_FCNTL_PRAGMA) {
+    return InterceptPragma(&StateOf<PagedFile>(file), static_cast<char**>(argument));
+  }
+  if (operation != SQLITE_FCNTL_COMMIT_PHASETWO) return SQLITE_NOTFOUND;
+  if (PageStore::View* const writer = WriterOf(file)) writer->Commit();
+  return SQLITE_OK;
+}
+
+// Version 1 has neither shared memory nor mapping, so every page is read through the store.
+constexpr sqlite3_io_methods CommonMethods() {
+  sqlite3_io_methods methods{};
+  methods.iVersion = 1;
+  methods.xSync = [](sqlite3_file*, int) { return SQLITE_OK; };
+  methods.xLock = methods.xUnlock = methods.xSync;
+  methods.xCheckReservedLock = [](sqlite3_file*, int* is_reserved) { return *is_reserved = 0; };
+  methods.xFileControl = [](sqlite3_file*, int, void*) { return SQLITE_NOTFOUND; };
+  methods.xSectorSize = [](sqlite3_file*) { return 512; };
+  methods.xDeviceCharacteristics = [](sqlite3_file*) { return SQLITE_IOCAP_POWERSAFE_OVERWRITE; };
+  return methods;
+}
+
+constexpr sqlite3_io_methods kPagedMethods = [] {
+  sqlite3_io_methods methods = CommonMethods();
+  methods.xClose = Close<PagedFile>;
+  methods.xRead = [](sqlite3_file* file, void* to, int count, sqlite3_int64 offset) {
+    return WithView(file, [&](PageStore::View* view) { return Read(view, to, count, offset); });
+  };
+  methods.xWrite = [](sqlite3_file* file, const void* from, int count, sqlite3_int64 offset) {
+    PageStore::View* const writer = WriterOf(file);
+    return writer == nullptr ? SQLITE_IOERR_WRITE : Write(writer, from, count, offset);
+  };
+  methods.xTruncate = [](sqlite3_file* file, sqlite3_int64 bytes) {
+    PageStore::View* const writer = WriterOf(file);
+    if (writer == nullptr) return SQLITE_IOERR_TRUNCATE;
+    writer->Truncate(static_cast<uint64_t>(bytes));
+    return SQLITE_OK;
+  };
+  methods.xFileSize = [](sqlite3_file* file, sqlite3_int64* bytes) {
+    return WithView(file, [&](PageStore::View* view) {
+      *bytes = static_cast<sqlite3_int64>(view->Bytes());
+      return SQLITE_OK;
+    });
+  };
+  methods.xLock = Lock;
+  methods.xUnlock = Unlock;
+  methods.xFileControl = Control;
+  return methods;
+}();
+
+constexpr sqlite3_io_methods kScratchMethods = [] {
+  sqlite3_io_methods methods = CommonMethods();
+  methods.xClose = Close<ScratchFile>;
+  methods.xRead = [](sqlite3_file* file, void* to, int count, sqlite3_int64 offset) {
+    return Read(&StateOf<ScratchFile>(file), to, count, offset);
+  };
+  methods.xWrite = [](sqlite3_file* file, const void* from, int count, sqlite3_int64 offset) {
+    return Write(&StateOf<ScratchFile>(file), from, count, offset);
+  };
+  methods.xTruncate = [](sqlite3_file* file, sqlite3_int64 bytes) {
+    StateOf<ScratchFile>(file).Truncate(static_cast<uint64_t>(bytes));
+    return SQLITE_OK;
+  };
+  methods.xFileSize = [](sqlite3_file* file, sqlite3_int64* bytes) {
+    *bytes = static_cast<sqlite3_int64>(StateOf<ScratchFile>(file).Bytes());
+    return SQLITE_OK;
+  };
+  return methods;
+}();
+
+// A temporary file of the driver's VFS, which chooses its directory.
+class SystemFile final : public File {
+ public:
+  explicit SystemFile(const sqlite3_vfs& system)
+      : memory_(static_cast<size_t>(system.szOsFile) / sizeof(std::max_align_t) + 1) {}
+  ~SystemFile() override {
+    if (get()->pMethods != nullptr) get()->pMethods->xClose(get());
+  }
+
+  sqlite3_file* get() { return reinterpret_cast<sqlite3_file*>(memory_.data()); }
+
+  Status WriteAt(uint64_t offset, std::span<const std::byte> bytes) override {
+    return StatusOf(get()->pMethods->xWrite(get(), bytes.data(), static_cast<int>(bytes.size()),
+                                            static_cast<sqlite3_int64>(offset)));
+  }
+  StatusOr<size_t> ReadAt(uint64_t offset, std::span<std::byte> into) override {
+    RETURN_IF_ERROR(StatusOf(get()->pMethods->xRead(
+        get(), into.data(), static_cast<int>(into.size()), static_cast<sqlite3_int64>(offset))));
+    return into.size();
+  }
+  // A BlockFile needs none of these.
+  Status SyncData() override { return StatusOf(SQLITE_MISUSE); }
+  Status Allocate(uint64_t) override { return StatusOf(SQLITE_MISUSE); }
+  StatusOr<uint64_t> Bytes() override { return StatusOf(SQLITE_MISUSE); }
+
+ private:
+  static Status StatusOf(int result) {
+    if (result == SQLITE_OK) return Status::Ok();
+    return Status(result == SQLITE_FULL ? StatusCode::kDiskFull : StatusCode::kIo,
+                  "a temporary file of SQLite has failed");
+  }
+
+  std::vector<std::max_align_t> memory_;
+};
+
+}  // namespace
+
+int OpenPagedFile(SqliteApi api, sqlite3_file* file, std::shared_ptr<PageStore> store,
+                  const char* name) {
+  return Open(file, &kPagedMethods, new PagedFile(api, std::move(store), name));
+}
+
+int OpenJournalFile(sqlite3_file* file, sqlite3_file* database) {
+  const auto open = [store = StateOf<PagedFile>(database).store] {
+    return store->NewTemporaryFile();
+  };
+  return Open(file, &kScratchMethods, new ScratchFile(kJournalMemoryBytes, open));
+}
+
+int OpenSecretFile(sqlite3_vfs* system, sqlite3_file* file, int flags) {
+  file->pMethods = nullptr;
+  auto plain = std::make_unique<SystemFile>(*system);
+  const int result = system->xOpen(system, nullptr, plain->get(), flags, nullptr);
+  if (result != SQLITE_OK) return result;
+  const StatusOr<std::shared_ptr<BlockFile>> blocks =
+      BlockFile::Create(PosixEnv(), std::move(plain), Secrecy::kEncrypted);
+  if (!blocks.ok()) return SQLITE_CANTOPEN;
+  return Open(file, &kScratchMethods, new ScratchFile(0, [blocks] { return blocks; }));
+}
+
+bool IsPagedFile(const sqlite3_file* file) {
+  return file != nullptr && file->pMethods == &kPagedMethods;
+}
+
+bool IsHiddenName(const char* name) {
+  const std::string_view whole(name);
+  const size_t dash = whole.rfind('-');
+  if (!whole.ends_with("-journal") && !whole.ends_with("-wal")) return false;
+  OpenNames& open = TheOpenNames();
+  const MutexLock lock(&open.mutex);
+  return open.names.contains(whole.substr(0, dash));
+}
+
+bool IsAnyEncryptedFileOpen() { return encrypted_file_count.load(std::memory_order_relaxed) > 0; }
+
+}  // namespace clustor

@@ -1,0 +1,28 @@
+// The files of page_vfs.h, as SQLite calls them.
+#pragma once
+
+#include <memory>
+
+#include "pages/page_store.h"
+#include "sqlite/library.h"
+
+namespace clustor {
+
+// The most that the functions below store in a sqlite3_file.
+inline constexpr int kVfsFileBytes = 2 * sizeof(void*);
+
+// These return a result code of SQLite, and initialize the file if that is SQLITE_OK.
+int OpenPagedFile(SqliteApi api, sqlite3_file* file, std::shared_ptr<PageStore> store,
+                  const char* name);
+// REQUIRES: IsPagedFile(database).
+int OpenJournalFile(sqlite3_file* file, sqlite3_file* database);
+// Encrypts a temporary file of the driver's VFS.
+int OpenSecretFile(sqlite3_vfs* system, sqlite3_file* file, int flags);
+
+bool IsPagedFile(const sqlite3_file* file);
+// Whether it is the journal or the write-ahead log of a paged file that is open.
+bool IsHiddenName(const char* name);
+// SQLite does not say which database a temporary file is for.
+bool IsAnyEncryptedFileOpen();
+
+}  // namespace clustor

@@ -1,0 +1,92 @@
+/** Loads the addon into a driver's SQLite, and finds the native handles of that driver's connections. */
+import { messageOf } from '../../base/errors.js'
+import { loadAddon } from '../../native/addon.js'
+import type { NativePageStore } from '../../native/pages.js'
+import type { NativeConnection, NativeLibrary } from '../../native/sqlite.js'
+import type { SqliteConnection } from './database-types.js'
+
+export type Connect = (path: string) => SqliteConnection
+
+interface Extensible extends SqliteConnection {
+  loadExtension(path: string): unknown
+}
+
+type DriverClass = new (path: string, options: object) => Extensible
+
+const handles = new WeakMap<SqliteConnection, NativeConnection>()
+
+/** Undefined if the driver cannot load extensions. */
+export const handleOf = (connection: SqliteConnection): NativeConnection | undefined =>
+  handles.get(connection)
+
+/** The user's `connect`, and the SQLite behind it. */
+export class Driver {
+  /** Null if it cannot load extensions. */
+  readonly library: NativeLibrary | null = null
+  /** Why `library` is null. */
+  readonly problem: string | null = null
+  readonly #connect: Connect
+
+  /** @throws what `connect` throws. */
+  constructor(connect: Connect) {
+    this.#connect = connect
+    const sample = connect(':memory:')
+    try {
+      this.library = loadInto(sample)
+    } catch (error) {
+      this.problem = `its SQLite driver cannot load extensions (${messageOf(error)})`
+    } finally {
+      sample.close()
+    }
+  }
+
+  /** A connection through the driver's own file system. */
+  connect(path: string): SqliteConnection {
+    return path === ':memory:' ? this.#connect(path) : this.#open(path, null)
+  }
+
+  /** @throws what `connect` throws; a TypeError if the connection does not use the store. */
+  connectPaged(path: string, store: NativePageStore): SqliteConnection {
+    const connection = this.#open(path, store)
+    if (handles.has(connection)) return connection
+    connection.close()
+    throw new TypeError("connect does not open the given path with SQLite's default file system")
+  }
+
+  #open(path: string, store: NativePageStore | null): SqliteConnection {
+    if (this.library === null) return this.#connect(path)
+    const opened: SqliteConnection[] = []
+    const handle = loadAddon().sqlite.connect(this.library, store, () => {
+      const connection = this.#connect(path)
+      opened.push(connection)
+      return positionOf(connection)
+    })
+    const [connection] = opened as [SqliteConnection]
+    if (handle !== null) handles.set(connection, handle)
+    return connection
+  }
+}
+
+/** A connection that the user's code never sees loads it, so `connect` need not allow extensions. */
+function loadInto(sample: SqliteConnection): NativeLibrary {
+  const { sqlite } = loadAddon()
+  const loader = new (sample.constructor as DriverClass)(':memory:', { allowExtension: true })
+  try {
+    loader.loadExtension(sqlite.extensionFile())
+  } finally {
+    loader.close()
+  }
+  const library = sqlite.takeLibrary()
+  if (library === null) throw new Error('loadExtension had no effect')
+  return library
+}
+
+function positionOf(connection: SqliteConnection): number | null {
+  try {
+    const row = connection.prepare('SELECT _clustor_connection() AS position').get()
+    return Number((row as { position: unknown }).position)
+  } catch {
+    // It belongs to another SQLite.
+    return null
+  }
+}

@@ -1,0 +1,51 @@
+/** What a node provides for the database files of its machines: docs/reference/database-files.md. */
+import type { MachineContext } from '../../apply/state-machine.js'
+import type { NativePageHost, SealedFormat } from '../../native/pages.js'
+
+/** `wal` is a plain SQLite file with a write-ahead log. The others are files of the page store. */
+export type FileFormat = 'wal' | SealedFormat
+
+export interface FileHost {
+  readonly pages: NativePageHost
+  /** How long a file that is being closed may take for its last checkpoint. */
+  readonly closeMs: number
+  /** Runs a piece of work on the disk. Only a few run at a time for all databases of the node. */
+  inTurn<Value>(work: () => Promise<Value>): Promise<Value>
+  /** The format that a file should have. @param current null for a file that is written anew. */
+  wantedFormat(current: FileFormat | null, kind: 'database' | 'machine'): FileFormat
+}
+
+/** Where a store keeps its file. Without a host, that is always a plain one. */
+export interface FilePlace {
+  readonly directory: string
+  readonly host?: FileHost | undefined
+  readonly kind?: 'database' | 'machine'
+}
+
+/** By the context that a node passes to a machine's factory. Programs see only the context's own fields. */
+export const fileHosts = new WeakMap<MachineContext, FileHost>()
+
+/** The file of a store, as its node looks after it. */
+export interface FileCare {
+  readonly format: FileFormat
+  /** Of the database, with the pages that the file does not have yet. */
+  readonly bytes: number
+  /** It stays `wal` for a driver that cannot use the page store. */
+  readonly wantedFormat: FileFormat
+  /** Why the driver cannot use the page store; null if it can, or was not asked to. */
+  readonly driverProblem: string | null
+  /** The oldest key epoch that the file needs; 0 unless it is encrypted. */
+  readonly keyEpoch: number
+  /** For how long another program's reader has kept checkpoints from ending. */
+  readonly blockedMs: number
+  /** Makes each commit reach the file before it returns, as far as the disk allows. */
+  writesThrough: boolean
+  /** Looks for damage in the whole file. @throws if it finds any. */
+  verify(signal: AbortSignal): Promise<void>
+  /** Replaces the file with one of another format. No entry may be applied meanwhile. A failure leaves the old file. */
+  convert(format: FileFormat, signal: AbortSignal): Promise<void>
+  /** Checks the next pages on the disk. */
+  scrub(byteCount: number): Promise<void>
+  /** Rewrites the pages that have another key epoch than the active one, while commits go on. */
+  reencrypt(): Promise<void>
+}

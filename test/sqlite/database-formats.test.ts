@@ -1,0 +1,117 @@
+/** How a cluster chooses, converts and repairs the files of a database. In virtual time, on simulated disks. */
+import '../sim/world/runtime/install.js'
+
+import { readFileSync, writeFileSync } from 'node:fs'
+import { setTimeout as pause } from 'node:timers/promises'
+
+import type { ExecutionContext } from 'ava'
+
+import { KeyRing } from '../../src/index.js'
+import { defineDatabase } from '../../src/sqlite.js'
+import { TestCluster, until } from '../../src/testing.js'
+import type { TestClusterOptions } from '../../src/testing.js'
+import { connectSimulated } from '../sim/world/runtime/sqlite.js'
+import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { testNeeding } from '../support/needs.js'
+import { over, told } from '../support/told.js'
+import { machineOn } from './fixtures/alter.js'
+import { hasDriver, neededDriver } from './fixtures/driver.js'
+
+const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
+  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
+
+const notes = defineDatabase({
+  connect: connectSimulated,
+  migrations: [{ name: 'schema', sql: 'CREATE TABLE notes (text)' }],
+  commands: { add: (db, text: string) => db.prepare('INSERT INTO notes VALUES (?)').run(text) },
+  queries: { all: (db) => db.prepare<string>('SELECT text FROM notes').pluck().all() },
+})
+
+const ringOf = (...epochs: number[]): KeyRing => {
+  const keys = Object.fromEntries(epochs.map((epoch) => [epoch, Buffer.alloc(32, epoch)]))
+  return KeyRing.fromBytes({ dek: keys, mac: keys, activeDek: epochs[0]!, activeMac: epochs[0]! })
+}
+
+async function start(t: ExecutionContext, options: TestClusterOptions) {
+  const cluster = await TestCluster.start({ machines: { notes }, ...options })
+  t.teardown(() => cluster.remove())
+  const on = (name: string) => cluster.node(name).replicate('default', notes)
+  await (await on('n1')).commands.add('the secret')
+  const files = () =>
+    cluster.names.map((name) => cluster.node(name).partition('default')?.status().databaseFile)
+  return {
+    cluster,
+    on,
+    pathOf: (name: string) => `${cluster.dataDir(name)}/default/machine/state.db`,
+    untilAll: (format: string, keyEpoch = 0) =>
+      until(() => files().every((file) => file?.format === format && file.keyEpoch === keyEpoch)),
+    restart: async (changed: TestClusterOptions) => {
+      await Promise.all(cluster.names.map((name) => cluster.stop(name)))
+      await Promise.all(cluster.names.map((name) => cluster.open(name, changed)))
+      await Promise.all(cluster.names.map(on))
+    },
+  }
+}
+
+test('plain files are converted one at a time, while writes go on', async (t) => {
+  const { cluster, on, untilAll, restart } = await start(t, { databaseFormat: 'wal' })
+  await untilAll('wal')
+  await restart({ databaseFormat: 'auto' })
+  const { commands, queries } = await on('n1')
+  const counts = new Set<number>()
+  const watching = setInterval(() => {
+    counts.add(cluster.names.filter((name) => machineOn(cluster, name).isConverting).length)
+  }, 1)
+
+  let count = 1
+  for (const endMs = Date.now() + 10_000; Date.now() < endMs; count++) {
+    await commands.add('more')
+    await pause(100)
+  }
+
+  clearInterval(watching)
+  await untilAll('checksummed')
+  t.deepEqual([...counts].sort(), [0, 1])
+  t.is((await queries.all()).length, count)
+  t.like(await cluster.node('n1').cluster.compareReplicas({ partition: 'default' }), {
+    differing: [],
+  })
+})
+
+test('an existing file is encrypted when the operator asks, and why says so', async (t) => {
+  const { cluster, pathOf, untilAll, restart } = await start(t, {
+    keys: ringOf(1),
+    databaseFormat: 'checksummed',
+  })
+  await restart({ databaseFormat: 'auto' })
+  await told('database-unencrypted', cluster.node('n2'))
+  await until(() => readFileSync(pathOf('n2')).includes('the secret'))
+
+  await restart({ databaseFormat: 'encrypted' })
+
+  await untilAll('encrypted', 1)
+  await over('database-unencrypted', cluster.node('n2'))
+  t.false(readFileSync(pathOf('n2')).includes('the secret'))
+})
+
+test('a new file of a node with keys is encrypted, and follows a rotation', async (t) => {
+  const { cluster, on, untilAll } = await start(t, { keys: ringOf(1, 2) })
+  await untilAll('encrypted', 1)
+
+  await cluster.node('n1').cluster.activateKeys({ epoch: 2 })
+
+  await untilAll('encrypted', 2)
+  t.deepEqual(await (await on('n3')).queries.all(), ['the secret'])
+})
+
+test('the scrubber finds a flipped bit that nobody reads, and the replica repairs itself', async (t) => {
+  const { cluster, on, pathOf } = await start(t, { scrubIntervalMs: 1_000 })
+  await until(() => readFileSync(pathOf('n2')).includes('the secret'))
+  const text = readFileSync(pathOf('n2'), 'latin1').replace('the secret', 'the sebret')
+
+  writeFileSync(pathOf('n2'), Buffer.from(text, 'latin1'), { flag: 'r+' })
+
+  await until(() => cluster.node('n2').repairs.list()[0]?.state === 'done')
+  const { queries } = await on('n2')
+  t.deepEqual(await queries.all(undefined, { consistency: 'local' }), ['the secret'])
+})
