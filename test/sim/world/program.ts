@@ -11,6 +11,9 @@ import { drawDatabase } from './workload/tally-database.js'
 import { editedCode, firstVersion, secondVersion, typedPartition } from './workload/tally.js'
 import type { Definition, State, TallyStorage } from './workload/tally.js'
 
+/** Each start of a node takes the next one, so that files are converted in both directions. */
+const formats = ['auto', 'auto', 'wal', 'auto', 'encrypted', 'auto', 'checksummed'] as const
+
 const programs = new WeakMap<World, Program>()
 const openNode: (options: NodeOptions) => Promise<Node> = Node.open.bind(Node)
 
@@ -30,6 +33,7 @@ export class Program {
   readonly #firstStorage: TallyStorage
   readonly #outdated: SimulatedProcess[] = []
   readonly #opened = new Map<SimulatedProcess, Node>()
+  #startCount = 0
 
   constructor(world: World, storage: TallyStorage) {
     this.#world = world
@@ -103,6 +107,7 @@ export class Program {
     const node = await openNode({
       ...options,
       machines: { ...machines, [typedPartition]: definition },
+      databaseFormat: formats[this.#startCount++ % formats.length]!,
       ...(this.controlPlane === 'adopting' && { adopt: true }),
     })
     this.#opened.set(process, node)

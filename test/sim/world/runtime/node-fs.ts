@@ -164,6 +164,8 @@ class FileHandle {
   readonly write = (data: Data): Promise<void> => this.#run(() => append(this.#file, data))
   readonly writeFile = this.write
   readonly appendFile = this.write
+  readonly read = (buffer: Buffer, start: number, count: number, position: number) =>
+    this.#run(() => ({ buffer, bytesRead: this.#file.read(position, count).copy(buffer, start) }))
   readonly truncate = (size: number): Promise<void> => this.#run(() => this.#file.resize(size))
   readonly stat = (): Promise<object> => this.#run(() => statsOf(this.#file.inode))
   readonly sync = (): Promise<void> => this.#run(() => this.#file.sync(), syncMs)

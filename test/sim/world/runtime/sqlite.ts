@@ -76,6 +76,8 @@ function connectPaged(world: World, file: string): SqliteConnection {
 
 function failRandomly(disk: Disk): void {
   if (disk.sqliteFailureRate === 0 || Math.random() >= disk.sqliteFailureRate) return
+  // The replica repeats its batch after this one, and stops after the other.
+  if (Math.random() < 0.5) throw sqliteError('FULL', 'database or disk is full')
   disk.sqliteFailureCount += 1
   throw sqliteError('IOERR', 'disk I/O error')
 }
