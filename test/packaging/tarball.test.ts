@@ -59,6 +59,7 @@ test('the tarball holds what a user needs and nothing else', (t) => {
     `${prebuildFolder}/clustor.glibc.node`,
     'native/clustor.gypi',
     'native/wal/format/format.h',
+    'native/vendor/sqlite3ext.h',
     'scripts/build-native.cjs',
     'data/earthquakes.ndjson',
   ]) {
