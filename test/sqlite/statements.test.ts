@@ -90,6 +90,32 @@ test('a batch follows its conditions, and a failed script leaves no part of its 
   await assertEqualReplicas()
 })
 
+test('a batch that fails as a whole has no error for a step that depends on a failed one', async (t) => {
+  const stream = (await sqlCluster(t)).open()
+  const send = async (...texts: string[]) => {
+    const steps = texts.map((sql, at) => ({
+      stmt: { sql },
+      condition: at === 0 ? null : { type: 'ok', step: at - 1 },
+    }))
+    const batch = { steps: [...steps, { stmt: { sql: 'SELECT 1' } }] }
+    const result = await stream.send({ type: 'batch', batch })
+    const errors = (result as { step_errors: ({ code: string } | null)[] }).step_errors
+    return errors.map((error) => error?.code ?? null)
+  }
+  const [violated, tooBig] = ['SQLITE_CONSTRAINT', 'SQLITE_TOOBIG']
+  const large = `INSERT INTO a VALUES (1, '${'x'.repeat(200_000)}')`
+
+  t.deepEqual(await send('BEGIN', 'INSERT INTO late VALUES (9)', 'COMMIT'), [
+    violated,
+    null,
+    null,
+    violated,
+  ])
+  await stream.run('BEGIN')
+  t.deepEqual(await send(large, 'SELECT 2'), [tooBig, null, tooBig])
+  t.deepEqual(await send('SELECT 2', 'SELECT 3'), [tooBig, null, tooBig])
+})
+
 test('each write applies once through a failover', async (t) => {
   const { open, cluster, leader } = await sqlCluster(t)
 

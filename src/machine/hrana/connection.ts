@@ -65,8 +65,10 @@ export class Connection {
       } catch (error) {
         if (!(error instanceof SqlFailure)) throw error
         const failure = { code: error.code, message: error.message }
-        do outcomes.push(failure)
-        while (outcomes.length < end)
+        outcomes.push(failure)
+        // libSQL's client awaits only the first error of a batch. Another one would be an unhandled rejection, and end its process.
+        for (const { condition = true } of steps.slice(outcomes.length, end))
+          outcomes.push(holds(condition, outcomes, this.mode) ? failure : null)
         if (this.#transaction !== null) await this.#fail(failure)
       }
     }
@@ -99,7 +101,7 @@ export class Connection {
     { hasWrites }: { readonly hasWrites: boolean },
   ): Promise<readonly StepOutcome[]> {
     const transaction = this.#transaction
-    if (transaction?.kind === 'failed') return steps.map(() => transaction.error)
+    if (transaction?.kind === 'failed') throw new SqlFailure(transaction.error)
     const list = { steps, mode: this.mode, ...(this.#areKeysOff && { areKeysOff: true }) }
     if (transaction !== null) {
       transaction.hasWritten ||= hasWrites
