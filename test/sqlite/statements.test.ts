@@ -165,6 +165,18 @@ test('a table rebuild keeps child rows with foreign keys off, and is refused wit
   await assertEqualReplicas()
 })
 
+test('a NUL character cannot cut a statement short', async (t) => {
+  const stream = (await sqlCluster(t)).open()
+  await stream.script("INSERT INTO a VALUES (1, 'x'); INSERT INTO child VALUES (1)")
+
+  for (const sql of ['DELETE FROM a \0 WHERE id = 2', 'DROP TABLE a\0b']) {
+    await t.throwsAsync(stream.run(sql), { message: /NUL character/ })
+    await t.throwsAsync(stream.script(sql), { message: /NUL character/ })
+  }
+
+  t.is(await stream.run('SELECT count(*) FROM child'), '1')
+})
+
 test('a result may exceed a frame, and whatever exceeds a limit is refused', async (t) => {
   const { open, handle } = await sqlCluster(t)
   const stream = open()

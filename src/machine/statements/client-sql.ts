@@ -40,6 +40,9 @@ const catalogs = new Map([
 export function classify(sql: string): ClientSql {
   const cached = cache.get(sql)
   if (cached !== undefined) return cached
+  // SQLite would stop there, and run a shorter statement than the one that is checked.
+  if (sql.includes('\0'))
+    return { kind: 'refused', reason: 'the SQL has a NUL character; pass such text as a parameter' }
   const [statement, another] = splitScript(sql)
   const result: ClientSql =
     another !== undefined
