@@ -118,11 +118,11 @@ test('sql serve requires its token, and TLS beyond loopback', async (t) => {
   ]
   const [plain, secure] = await Promise.all([serve(), serve('--token-file', tokenFile, ...tls)])
   const body = JSON.stringify({ requests: [{ type: 'execute', stmt: { sql: 'SELECT 42' } }] })
-  const post = (bearer: string) =>
+  const post = (bearer: string, padding = 0) =>
     fetch(new URL('/v2/pipeline', plain), {
       method: 'POST',
       headers: { authorization: `Bearer ${bearer}` },
-      body,
+      body: body.padEnd(padding),
     })
   const options = {
     ca: readFileSync(path.join(identity, 'ca.pem')),
@@ -131,6 +131,10 @@ test('sql serve requires its token, and TLS beyond loopback', async (t) => {
 
   t.regex(await (await post(plain.searchParams.get('authToken')!)).text(), /"value":"42"/)
   t.is((await post(token)).status, 401)
+  for (const mebibytes of [17, 40]) {
+    const refusal = await post(plain.searchParams.get('authToken')!, mebibytes * 2 ** 20)
+    t.like(await refusal.json(), { code: 'SQLITE_TOOBIG' })
+  }
   t.is(secure.search, '')
   const [response] = (await once(
     requestSecurely(new URL('/v3', secure), options).end(),

@@ -105,17 +105,15 @@ function listenerOf(
   }
 }
 
-/** Null if it exceeds the limit. */
+/** Null if it exceeds the limit. The excess is read and dropped, because a client that is still sending would miss the answer. */
 async function readBody(request: IncomingMessage): Promise<string | null> {
-  if (Number(request.headers['content-length']) > requestBytesMax) return null
   const chunks: Buffer[] = []
   let byteCount = 0
-  for await (const chunk of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
+  for await (const chunk of request as AsyncIterable<Buffer>) {
     byteCount += chunk.length
-    if (byteCount > requestBytesMax) return null
-    chunks.push(chunk)
+    if (byteCount <= requestBytesMax) chunks.push(chunk)
   }
-  return Buffer.concat(chunks).toString()
+  return byteCount > requestBytesMax ? null : Buffer.concat(chunks).toString()
 }
 
 async function readToken(
