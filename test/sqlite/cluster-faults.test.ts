@@ -180,7 +180,7 @@ test('a damaged only replica is restored from its backup', async (t) => {
 })
 
 test('a leader whose database is locked hands over, and catches up afterwards', async (t) => {
-  const { cluster, handle, on } = await start(t)
+  const { cluster, handle, on } = await start(t, { databaseFormat: 'wal' })
   const leader = await cluster.leaderOf()
   const { queries } = await on(leader)
   const other = connect(databaseIn(cluster.dataDir(leader)))
@@ -279,7 +279,7 @@ test('a database that is ahead of its log is refused, and the remedy works', asy
 })
 
 test('a leader with a changed value is outvoted, and gets the right state while a follower is down', async (t) => {
-  const { cluster, on } = await withNote(t)
+  const { cluster, on } = await withNote(t, { databaseFormat: 'wal' })
   await cluster.stop('n1')
   const file = databaseIn(cluster.dataDir('n1'))
   writeFileSync(file, readFileSync(file, 'latin1').replace('the note', 'the nose'), 'latin1')

@@ -52,9 +52,10 @@ export class WriterState {
     this.#hasSeenStatistics ||=
       this.#writer.prepare("SELECT 1 FROM sqlite_schema WHERE name GLOB 'sqlite_stat*'").get() !==
       undefined
-    // The savepoint makes each full-text index write what it holds back, before it is disconnected.
-    if (this.#hasSeenStatistics)
-      this.#writer.exec(`SAVEPOINT reload; RELEASE reload; ${reloadSchemaSql}`)
+    // The savepoint makes each full-text index write what it holds back, before it is disconnected. That alters changes(), so it
+    // must not depend on what this connection has seen.
+    this.#writer.exec('SAVEPOINT reload; RELEASE reload')
+    if (this.#hasSeenStatistics) this.#writer.exec(reloadSchemaSql)
     this.#areStatisticsStale = false
   }
 
