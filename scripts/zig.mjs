@@ -151,7 +151,8 @@ function writeInputs(folder) {
     'algorithm array atomic deque functional map memory optional span string variant vector'
   const inputs = {
     'standard.h': headers.replace(/(\w+) ?/g, '#include <$1>\n'),
-    'exports.map': '{ global: napi_register_module_v1; node_api_module_*; sqlite3_extension_init; local: *; };\n',
+    'exports.map':
+      '{ global: napi_register_module_v1; node_api_module_*; sqlite3_extension_init; local: *; };\n',
     'node-api.c': windowsImports(),
   }
   for (const [name, text] of Object.entries(inputs)) {

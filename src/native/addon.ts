@@ -387,7 +387,8 @@ function checkedAddon(): NativeAddon {
 
 function fileOf(addon: NativeAddon): string {
   const modules = Object.entries(createRequire(join(packageRoot ?? '', 'package.json')).cache)
-  const [file] = modules.find(([name, each]) => name.endsWith('.node') && each?.exports === addon) ?? []
+  const [file] =
+    modules.find(([name, each]) => name.endsWith('.node') && each?.exports === addon) ?? []
   if (file !== undefined) return file
   throw unavailable('this runtime does not say which file it was loaded from')
 }

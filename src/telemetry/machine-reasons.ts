@@ -115,7 +115,8 @@ export const machineReasons = {
   'database-unencrypted': row({
     rank: 'warning',
     canWait: true,
-    meaning: "A replica's database file is [not encrypted](database-files.md#encryption), although the node has keys or was told to encrypt it.",
+    meaning:
+      "A replica's database file is [not encrypted](database-files.md#encryption), although the node has keys or was told to encrypt it.",
     check: null,
     errors: [],
     find: problemsOf('unencrypted'),

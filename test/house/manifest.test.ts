@@ -78,7 +78,15 @@ test('CMake and node-gyp build the same sources of the core, and all of them', (
     .split('\n')
     .filter((line) => line.endsWith('.cc'))
   const existing = projectFiles(
-    ['native/base', 'native/os', 'native/crypto', 'native/rows', 'native/pages', 'native/sqlite', 'native/wal'],
+    [
+      'native/base',
+      'native/os',
+      'native/crypto',
+      'native/rows',
+      'native/pages',
+      'native/sqlite',
+      'native/wal',
+    ],
     ['.cc'],
   ).map((file) => file.split(path.sep).slice(1).join('/'))
 

@@ -27,7 +27,9 @@ export function projectFiles(folders: readonly string[], extensions: readonly st
     readdirSync(path.join(packageRoot, folder), { withFileTypes: true }).flatMap((entry) => {
       const file = path.join(folder, entry.name)
       if (entry.isFile()) return extensions.includes(path.extname(file)) ? file : []
-      return entry.isDirectory() && !/^(dist|node_modules|vendor)$/.test(entry.name) ? filesIn(file) : []
+      return entry.isDirectory() && !/^(dist|node_modules|vendor)$/.test(entry.name)
+        ? filesIn(file)
+        : []
     })
   return folders.filter(projectFileExists).flatMap(filesIn).sort()
 }

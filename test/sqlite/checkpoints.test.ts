@@ -112,7 +112,10 @@ testNeeding(
     t.throws(() => writeFileSync(ballast, Buffer.alloc(16 << 20)), { code: 'ENOSPC' })
 
     await t.throwsAsync(store.flush()!, { code: 'ERR_DISK_FULL' })
-    t.like(t.throws(() => run('INSERT INTO a VALUES (zeroblob(3000000))')), { kind: 'full' })
+    t.like(
+      t.throws(() => run('INSERT INTO a VALUES (zeroblob(3000000))')),
+      { kind: 'full' },
+    )
     t.like(size(), { n: 1_000_000 })
 
     rmSync(ballast)

@@ -81,7 +81,10 @@ test('a checksummed file is a SQLite file, which lags until a checkpoint', async
   await sync(machine)
   t.is(countOutside(file), 1000)
   const outside = connect(file)
-  t.throws(() => outside.exec('PRAGMA busy_timeout = 0; BEGIN IMMEDIATE'), { message: /locked/, any: true })
+  t.throws(() => outside.exec('PRAGMA busy_timeout = 0; BEGIN IMMEDIATE'), {
+    message: /locked/,
+    any: true,
+  })
   outside.close()
 })
 
@@ -154,7 +157,9 @@ for (const from of formats) {
       }
       await source.commands.exec(fill(1))
       await source.machine.close()
-      t.like(await open(t, to, source).queries.select('SELECT count(*) AS n FROM notes'), { n: 335 })
+      t.like(await open(t, to, source).queries.select('SELECT count(*) AS n FROM notes'), {
+        n: 335,
+      })
     }
   })
 }

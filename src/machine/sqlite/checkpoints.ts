@@ -142,7 +142,7 @@ export class Checkpoints {
   async #runSteps(): Promise<void> {
     const { store, host } = this.#ports
     this.#begin()
-    for (let waitedMs = 0; this.#isUnfinished; ) {
+    for (let waitedMs = 0; this.#isUnfinished;) {
       let startMs = 0
       const result = await host.inTurn(() => {
         startMs = performance.now()

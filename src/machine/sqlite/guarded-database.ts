@@ -125,7 +125,11 @@ export class GuardedDatabase implements StatementRunner {
   /** Runs work that writes rows through the connection itself, as `withConnection` would let a command do. */
   withPreparedWriter(scope: WriteScope, work: () => void): void {
     this.withConnection(() => {
-      this.#beforeRun(this.#current(), { parsed: [], changesSchema: false, changesStatistics: false })
+      this.#beforeRun(this.#current(), {
+        parsed: [],
+        changesSchema: false,
+        changesStatistics: false,
+      })
       work()
     }, scope)
   }

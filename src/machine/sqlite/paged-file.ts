@@ -88,7 +88,7 @@ export class PagedFile implements DatabaseFile {
   }
 
   async verify(_reader: unknown, signal: AbortSignal): Promise<void> {
-    for (let page = 0; ; ) {
+    for (let page = 0; ;) {
       signal.throwIfAborted()
       page = await this.#scan(page, scanBytes, 'verify')
       if (page === 0) return
@@ -102,7 +102,7 @@ export class PagedFile implements DatabaseFile {
   /** A pass that begins beside a checkpoint does not count, so `keyEpoch` says whether to call this again. */
   async reencrypt(): Promise<void> {
     await this.flush()
-    for (let page = 0; ; ) {
+    for (let page = 0; ;) {
       page = await this.#scan(page, scanBytes, 'reencrypt')
       const { changedBytes } = this.#native.status(this.#store)
       if (page === 0 || changedBytes >= reencryptedBytesMax) await this.flush()

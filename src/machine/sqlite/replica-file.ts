@@ -352,7 +352,7 @@ function removeIncomingFiles(directory: string): void {
 }
 
 export async function* chunksOf(pinned: PinnedState): AsyncGenerator<Uint8Array, void> {
-  for (let offset = 0; ; ) {
+  for (let offset = 0; ;) {
     const chunk = await pinned.read(offset, chunkBytes)
     if (chunk.length === 0) return
     offset += chunk.length

@@ -178,7 +178,11 @@ export class FileWatch {
 }
 
 /** After a kill, edited code would repeat the commands that a sole voter's file lacks, with no peer to correct it. */
-function noteVoters({ replica, machine, file }: Pick<Watched, 'replica' | 'machine' | 'file'>): void {
+function noteVoters({
+  replica,
+  machine,
+  file,
+}: Pick<Watched, 'replica' | 'machine' | 'file'>): void {
   const runsCommands = machine.database?.isActive !== true && file.format !== 'wal'
   file.writesThrough = runsCommands && replica.status().voters.length === 1
 }

@@ -243,7 +243,8 @@ export class TypedPartitions {
     const replica = this.#replica(name)
     const machine = typedMachineOf(replica)
     if (replica === undefined || machine === undefined || replica.isStopped) return ways.atLeader()
-    if (consistency !== 'local' && (replica.applyError !== null || machine.isConverting)) return ways.atLeader()
+    if (consistency !== 'local' && (replica.applyError !== null || machine.isConverting))
+      return ways.atLeader()
     try {
       if (consistency === 'local') return await ways.here(machine)
       return await replica.read(() => ways.here(machine), { timeoutMs, signal, forward: true })

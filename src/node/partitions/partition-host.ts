@@ -62,7 +62,15 @@ export class PartitionHost {
     const ticks = new SystemTicks(config.options.tickMs)
     const stateBudget = new StateBudget(config.options.stateBytesMax)
     const historyBudget = new HistoryBudget()
-    this.#shared = { ports, disk, keys, ticks, stateBudget, historyBudget, databases: new DatabaseHost(ports) }
+    this.#shared = {
+      ports,
+      disk,
+      keys,
+      ticks,
+      stateBudget,
+      historyBudget,
+      databases: new DatabaseHost(ports),
+    }
     tasks.every('trim its watch history', trimMs, () =>
       historyBudget.rebalance(this.#running().map(({ machine }) => machine)),
     )

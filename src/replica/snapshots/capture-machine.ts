@@ -22,7 +22,7 @@ export async function captureMachine(
   at: SnapshotMoment,
   { maySync, onPiece }: { readonly maySync: boolean; readonly onPiece: (bytes: number) => void },
 ): Promise<AsyncIterable<Uint8Array> | null> {
-  if (maySync && (await (machine[stageState]?.(at) ?? machine[syncState]?.(at))) ) {
+  if (maySync && (await (machine[stageState]?.(at) ?? machine[syncState]?.(at)))) {
     const durableIndex = durableIndexOf(machine)
     if (durableIndex < at.index) throw notDurable(durableIndex, at.index)
     return null
