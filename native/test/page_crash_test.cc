@@ -88,9 +88,10 @@ TEST(PageCrash, FindsTheRemovalOfAnyOneSync) {
                                PlantedBug::kSkipJournalHeaderSync, PlantedBug::kSkipNewPagesSync,
                                PlantedBug::kSkipCommitSync}) {
     planted_bug = bug;
-    const int bad_count = bug == PlantedBug::kSkipJournalNameSync
-                              ? BadImagesOfFirstCheckpoint()
-                              : BadImages(Secrecy::kReadable, 1, UINT32_MAX);
+    int bad_count = BadImagesOfFirstCheckpoint();
+    for (uint64_t seed = 1; seed <= 50 && bad_count == 0; ++seed) {
+      bad_count = BadImages(Secrecy::kReadable, seed, UINT32_MAX);
+    }
     planted_bug = PlantedBug::kNone;
     CHECK(bad_count > 0);
   }

@@ -47,7 +47,9 @@ inline StatusOr<std::shared_ptr<PageStore>> OpenStore(Env* env, Secrecy secrecy,
 }
 
 inline void FillPage(Page page, std::mt19937_64* random) {
-  std::ranges::fill(page.first(page.size() - kSealBytes), static_cast<std::byte>((*random)()));
+  // The checksum of a journal's record samples few bytes, and misses damage in an empty page.
+  const auto filler = static_cast<std::byte>((*random)() % 2 == 0 ? 0 : (*random)());
+  std::ranges::fill(page.first(page.size() - kSealBytes), filler);
   const uint64_t version = (*random)();
   std::memcpy(&page[200], &version, sizeof(version));
   std::memcpy(&page[300], kSecret, sizeof(kSecret));
