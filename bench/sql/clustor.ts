@@ -1,6 +1,7 @@
 /** Three node processes, and their callers in this one. */
 import { fork } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import path from 'node:path'
 import { Client, ClustorError } from '../../src/client.js'
@@ -18,10 +19,15 @@ import type { Load, Sample, SqlSystem, SystemSettings } from './system.js'
 
 type Bank = MachineHandle<(typeof banks)[BankName]>
 
+/** `encrypted` is `database` on nodes with keys. */
+export type Definition = BankName | 'encrypted'
+
 const names = ['n1', 'n2', 'n3']
 const fillCount = 5_000
 
-export async function startClustor(name: BankName, settings: SystemSettings): Promise<SqlSystem> {
+export async function startClustor(kind: Definition, settings: SystemSettings): Promise<SqlSystem> {
+  const name = kind === 'encrypted' ? 'database' : kind
+  const key = kind === 'encrypted' ? randomBytes(32).toString('hex') : ''
   const version = name === 'memory' ? 'in memory' : sqliteVersion()
   const port = await freePortRange(2 * names.length)
   const address = (offset: number): string => `127.0.0.1:${port + offset}`
@@ -35,7 +41,7 @@ export async function startClustor(name: BankName, settings: SystemSettings): Pr
       dataDir: path.join(settings.directory, nodeId),
       members,
     }
-    return fork(new URL('member.js', import.meta.url), [name, JSON.stringify(options)])
+    return fork(new URL('member.js', import.meta.url), [name, JSON.stringify(options), key])
   })
   const ended = Promise.race(children.map((child) => once(child, 'exit'))).then(() => {
     throw new ClustorError(
@@ -121,11 +127,13 @@ async function measure(
     )
   const most = (readings: Reading[], field: keyof Reading): number =>
     Math.max(...readings.map((reading) => reading[field]))
-  const cpuUsOf = (readings: Reading[]): number =>
-    readings.reduce((sum, { cpuUs }) => sum + cpuUs, 0)
+  const perTransaction = (field: keyof Reading): number =>
+    after.reduce((sum, reading, at) => sum + reading[field] - (before[at]?.[field] ?? 0), 0) /
+    result.operations
   const nodes = {
     p99Ms: result.p99Us / 1000,
-    cpuUs: (cpuUsOf(after) - cpuUsOf(before)) / result.operations,
+    cpuUs: perTransaction('cpuUs'),
+    writtenBytes: perTransaction('writtenBytes'),
     stallMs: most(after, 'stallMs'),
     residentBytes: most(after, 'residentBytes'),
     elections: most(after, 'term') - most(before, 'term'),

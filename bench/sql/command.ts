@@ -4,14 +4,14 @@ import { readPositive, readPositives } from '../../src/cli/flags.js'
 import { addRunFlags, listOption, runContextOf } from '../flags.js'
 import type { BenchFlags } from '../flags.js'
 import { printReport } from '../report.js'
-import type { BankName } from './bank.js'
+import type { Definition } from './clustor.js'
 import { formatSqlReport } from './format.js'
 import { benchSql } from './run.js'
 import { loadNames } from './system.js'
 import type { LoadName } from './system.js'
 
 interface SqlFlags extends Omit<BenchFlags, 'payload'> {
-  readonly definition: readonly BankName[]
+  readonly definition: readonly Definition[]
   readonly against?: readonly 'postgres'[]
   readonly load: readonly LoadName[]
   readonly clients: readonly number[]
@@ -22,14 +22,14 @@ interface SqlFlags extends Omit<BenchFlags, 'payload'> {
 
 /** `clustor bench sql`. */
 export function addBenchSql(bench: Command, context: CommandContext): void {
-  const kinds: BankName[] = ['database', 'sqlite', 'memory']
+  const kinds: Definition[] = ['database', 'encrypted', 'sqlite', 'memory']
   const command = bench
     .command('sql')
     .description("measure pgbench's transactions on three nodes")
     .addOption(
       listOption(
         '--definition <kinds>',
-        'defineDatabase, or the storage of a machine',
+        'defineDatabase, the same with keys, or the storage of a machine',
         kinds,
       ).default(['database', 'sqlite']),
     )
@@ -47,7 +47,12 @@ export function addBenchSql(bench: Command, context: CommandContext): void {
       [1, 16, 64, 256],
     )
     .option('--scale <count>', 'branches of 100,000 accounts each', readPositive, 10)
-    .option('--seconds <count>', 'measured seconds of a load', readPositive, 3)
+    .option(
+      '--seconds <count>',
+      'measured seconds of a load; 10 cover a checkpoint',
+      readPositive,
+      10,
+    )
     .option('--warm-up <seconds>', 'load before the first measurement of a round', readPositive, 8)
   addRunFlags(command, 3).action(async (flags: SqlFlags) => {
     const {

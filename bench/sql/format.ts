@@ -12,6 +12,7 @@ const head = [
   'range',
   'p99 ms',
   'CPU µs',
+  'KiB written',
   'stall ms',
   'MiB',
   'elections',
@@ -42,7 +43,7 @@ export function formatSqlReport({ machine, settings, measurements }: SqlReport):
     notes: [
       formatMachine(machine),
       ...new Set(measurements.map(({ system, version }) => `${system}: ${version}`)),
-      `${whole(scale * accountsPerBranch)} accounts; medians of ${rounds} × ${seconds} s. CPU time is that of all nodes; stall and memory are the largest of any node.`,
+      `${whole(scale * accountsPerBranch)} accounts; medians of ${rounds} × ${seconds} s. CPU time and bytes are those of all nodes for one transaction; stall and memory are the largest of any node.`,
     ],
     tables: loads.map((load) => ({
       title: load,
@@ -65,6 +66,7 @@ function rowOf(group: readonly Measurement[]): string[] {
   const ofNodes = [
     median(all('p99Ms')).toFixed(1),
     whole(median(all('cpuUs'))),
+    (median(all('writtenBytes')) / 1024).toFixed(1),
     whole(Math.max(...all('stallMs'))),
     whole(Math.max(...all('residentBytes')) / 2 ** 20),
     whole(all('elections').reduce((sum, count) => sum + count)),

@@ -1,12 +1,14 @@
 /** One node of `clustor bench sql`, with default options. It answers each message of its parent with a `Reading`. */
+import { existsSync, readFileSync } from 'node:fs'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
-import { Node } from '../../src/index.js'
+import { KeyRing, Node } from '../../src/index.js'
 import type { NodeOptions } from '../../src/index.js'
 import { banks } from './bank.js'
 import type { BankName } from './bank.js'
 
 export interface Reading {
   readonly cpuUs: number
+  readonly writtenBytes: number
   /** Since the previous reading. */
   readonly stallMs: number
   readonly residentBytes: number
@@ -16,9 +18,16 @@ export interface Reading {
 const resolutionMs = 10
 
 process.on('disconnect', () => process.exit())
-const [name, options = '{}'] = process.argv.slice(2)
+const [name, options = '{}', key = ''] = process.argv.slice(2)
 const bank = banks[name as BankName]
-const node = await Node.open({ ...(JSON.parse(options) as NodeOptions), machines: { bank } })
+const epochs = { 1: Buffer.from(key, 'hex') }
+const node = await Node.open({
+  ...(JSON.parse(options) as NodeOptions),
+  ...(key !== '' && {
+    keys: KeyRing.fromBytes({ dek: epochs, mac: epochs, activeDek: 1, activeMac: 1 }),
+  }),
+  machines: { bank },
+})
 await node.replicate('default', bank)
 const delay = monitorEventLoopDelay({ resolution: resolutionMs })
 delay.enable()
@@ -27,11 +36,20 @@ function report(): void {
   const { user, system } = process.cpuUsage()
   process.send?.({
     cpuUs: user + system,
+    writtenBytes: writtenBytes(),
     stallMs: delay.max / 1e6,
     residentBytes: process.memoryUsage.rss(),
     term: node.partition('default')?.status().term ?? 0,
   } satisfies Reading)
   delay.reset()
+}
+
+/** Pages of a temporary file that was closed before the kernel wrote them count as cancelled. */
+function writtenBytes(): number {
+  const text = existsSync('/proc/self/io') ? readFileSync('/proc/self/io', 'utf8') : ''
+  const field = (name: string): number =>
+    Number(new RegExp(`^${name}: (\\d+)`, 'm').exec(text)?.[1] ?? 0)
+  return field('write_bytes') - field('cancelled_write_bytes')
 }
 
 process.on('message', report)

@@ -4,14 +4,14 @@ import { describeMachine } from '../cluster/machine.js'
 import type { Machine } from '../cluster/machine.js'
 import type { RunContext } from '../flags.js'
 import { makeWorkDirectory } from '../work-directory.js'
-import type { BankName } from './bank.js'
 import { startClustor } from './clustor.js'
+import type { Definition } from './clustor.js'
 import { loadPackage } from './libraries.js'
 import { findPostgres, Postgres } from './postgres.js'
 import { isLibraryLoad } from './system.js'
 import type { LoadName, Sample } from './system.js'
 
-export type SystemName = BankName | 'postgres'
+export type SystemName = Definition | 'postgres'
 
 export interface SqlSettings {
   readonly systems: readonly SystemName[]
