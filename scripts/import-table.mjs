@@ -271,6 +271,7 @@ export const nativeRooms = {
   crypto: ['base', 'os'],
   wal: ['base', 'os', 'crypto'],
   rows: ['base'],
+  vendor: [],
   pages: ['base', 'os', 'crypto'],
   sqlite: ['base', 'os', 'pages', 'vendor'],
   binding: ['base', 'os', 'crypto', 'wal', 'rows', 'pages', 'sqlite'],

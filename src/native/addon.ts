@@ -2,24 +2,12 @@ import { existsSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { ClustorError, messageOf } from '../base/errors.js'
+import type { NativeKeys } from './keys.js'
 import { missingPackageAdvice, prebuildsFolder, packageRoot } from './package-files.js'
 import type { NativePages } from './pages.js'
 import type { NativeRowsClass } from './rows.js'
 import type { NativeSql } from './sql.js'
 import type { NativeSqlite } from './sqlite.js'
-
-/** Keys on their way to the addon, which copies them at once. */
-export interface NativeKeys {
-  readonly dekEpochs: Uint32Array
-  readonly macEpochs: Uint32Array
-  /** 32 bytes for each epoch: first the data keys, then the MAC keys. */
-  readonly bytes: Uint8Array
-  /** 0: none. */
-  readonly activeDek: number
-  readonly activeMac: number
-  /** Segments without the protection that an active key gives are read; else refused. */
-  readonly allowPlain: boolean
-}
 
 /** A block that a log is known to have reached (native/wal/options.h). */
 export interface NativeAnchor {

@@ -1,5 +1,5 @@
 /** The page store (native/binding/page_functions.cc). */
-import type { NativeKeys } from './addon.js'
+import type { NativeKeys } from './keys.js'
 
 /** An object that only the addon can look into. */
 export interface Handle<Kind extends string> {

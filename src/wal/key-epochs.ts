@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 
-import type { NativeKeys } from '../native/addon.js'
+import type { NativeKeys } from '../native/keys.js'
 import { withKeys } from './key-ring.js'
 import type { KeyRing } from './key-ring.js'
 import { keyBytes } from './keys.js'

@@ -1,5 +1,5 @@
 import { ClustorError, messageOf } from '../base/errors.js'
-import type { NativeKeys } from '../native/addon.js'
+import type { NativeKeys } from '../native/keys.js'
 import { keysOf as optionKeysOf, warnUnknown } from '../options/check.js'
 import { readKeyFile } from './key-file.js'
 import { HeldKeys, type KeyRingKeys } from './keys.js'

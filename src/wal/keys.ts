@@ -1,5 +1,5 @@
 import { ClustorError } from '../base/errors.js'
-import type { NativeKeys } from '../native/addon.js'
+import type { NativeKeys } from '../native/keys.js'
 
 /** Bytes of every key: AES-256 and HMAC-SHA256. */
 export const keyBytes = 32

@@ -9,7 +9,7 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
-import type { NativeKeys } from '../../src/native/addon.js'
+import type { NativeKeys } from '../../src/native/keys.js'
 import { createKeyFile, rotateKeyFile } from '../../src/wal/key-file.js'
 import { KeyRing, withKeys } from '../../src/wal/key-ring.js'
 import type { KeyRingKeys } from '../../src/wal/keys.js'
