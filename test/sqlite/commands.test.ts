@@ -216,7 +216,7 @@ test('after a power failure that tears the unsynced tail, a replay gives the sam
   const { commands, queries, machine, log, directory } = open(t)
   const wal = (root: string): string => path.join(root, 'state.db-wal')
   await commands.order('synced')
-  machine[syncState](at(2))
+  await machine[syncState](at(2))
   const syncedBytes = statSync(wal(directory)).size
   for (const item of 'abc') await commands.order(item, { idempotencyKey: item })
   const stepBytes = Math.ceil((statSync(wal(directory)).size - syncedBytes) / 7)
