@@ -33,6 +33,8 @@ interface Watched {
 }
 
 const checkMs = 500
+/** Of thousands of databases, some at a time. */
+const filesPerCheck = 25
 const callTimeoutMs = 1_000
 const retryMs = 30_000
 /** Two replicas that have claimed the turn at once both wait, for a random part of this. */
@@ -44,6 +46,7 @@ const blockedMsMin = 10_000
 export class FileWatch {
   readonly #ports: FileWatchPorts
   readonly #watched: WatchedReplicas<Watched>
+  #checkCount = 0
 
   constructor(ports: FileWatchPorts) {
     this.#ports = ports
@@ -95,7 +98,9 @@ export class FileWatch {
     const running = this.#watched.running()
     // One file at a time takes disk space and a thread.
     let mayRewrite = running.every(({ work }) => work === 'none' || work === 'scrubbing')
-    for (const watched of running) {
+    const roundCount = Math.ceil(running.length / filesPerCheck)
+    const round = this.#checkCount++ % roundCount
+    for (const watched of running.filter((_, position) => position % roundCount === round)) {
       noteVoters(watched)
       if (watched.work !== 'none') continue
       if (!this.#needsRewrite(watched.file)) watched.failure = null
