@@ -1,18 +1,18 @@
 /** The operating system as the C++ log sees it: native/simulation/world/script_env.cc calls these methods. */
 import path from 'node:path'
 
-import type { SimulatedProcess } from './process.js'
 import { find, list, mkdir, open, remove, rename } from './syscalls.js'
 import type { OpenFile } from './syscalls.js'
 import { isSystemError } from './system-error.js'
 import { currentWorld } from './world.js'
 import type { World } from './world.js'
 
-const descriptors = new WeakMap<SimulatedProcess, OpenFile[]>()
+/** Of all processes, because a fault may read a node's database from outside. */
+const descriptors = new WeakMap<World, OpenFile[]>()
 
-function filesOf({ current }: World): OpenFile[] {
-  const files = descriptors.get(current) ?? []
-  descriptors.set(current, files)
+function filesOf(world: World): OpenFile[] {
+  const files = descriptors.get(world) ?? []
+  descriptors.set(world, files)
   return files
 }
 
