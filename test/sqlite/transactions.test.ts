@@ -3,7 +3,9 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
 import type { SqlPartition } from '../../src/machine/statements/sql-partition.js'
+import { until } from '../../src/testing.js'
 import { testNeeding } from '../support/needs.js'
+import { machineOn } from './fixtures/alter.js'
 import { hasDriver, neededDriver } from './fixtures/driver.js'
 import { partitionOf, TestStream } from './fixtures/hrana.js'
 import { sqlCluster } from './fixtures/sql-cluster.js'
@@ -169,4 +171,24 @@ test('a commit whose outcome cannot be found is not reported as SQLITE_BUSY', as
   for (const name of cluster.names) if (name !== host) await cluster.stop(name)
 
   await t.throwsAsync(stream.run('COMMIT'), unknown)
+})
+
+test('a transaction that gets its turn during a conversion stays one transaction', async (t) => {
+  const { cluster, leader, open, replicaOf, assertEqualReplicas } = await sqlCluster(t)
+  const machine = machineOn(cluster, leader)
+  const file = machine.state.file!
+  const [first, second] = [open(), open()]
+  await first.runAll('BEGIN', insert('first'))
+  const begun = second.runAll('BEGIN', insert('before'))
+  await until(() => machine.database!.transactions.size === 2)
+  // The conversion of a large file outlasts a statement.
+  const convert = file.convert.bind(file)
+  file.convert = (...given) => begun.then(() => convert(...given))
+
+  const { signal } = new AbortController()
+  await replicaOf(leader).betweenBatches(() => machine.convertFile(file.format, signal))
+  await second.runAll(insert('after'), 'COMMIT')
+
+  t.is(await open().run('SELECT v FROM a ORDER BY id'), 'before,after')
+  await assertEqualReplicas()
 })

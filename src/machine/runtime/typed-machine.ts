@@ -297,6 +297,8 @@ export class TypedMachine implements StateMachine {
       await this.state.file?.convert(format, signal)
     } finally {
       this.isConverting = false
+      // A transaction that got its turn meanwhile has begun on a connection that is closed now.
+      this.state.openTrial?.suspend()
     }
   }
 
