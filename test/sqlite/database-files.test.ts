@@ -287,3 +287,17 @@ for (const [what, open_] of Object.entries<typeof connect>({
     t.regex(care.driverProblem ?? '', /its SQLite driver/)
   })
 }
+
+test('the write-ahead log of a deleted file does not stay beside a new one', async (t) => {
+  const old = open(t, 'wal')
+  await old.commands.exec(fill(5))
+  const directory = temporaryDirectory(t)
+  cpSync(`${old.file}-wal`, path.join(directory, 'state.db-wal'))
+
+  const { commands, machine, file } = open(t, 'checksummed', { directory })
+  await commands.exec(fill(1))
+  await sync(machine)
+
+  t.is(countOutside(file), 1)
+  t.false(readdirSync(directory).includes('state.db-wal'))
+})

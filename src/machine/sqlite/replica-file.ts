@@ -265,6 +265,8 @@ export class ReplicaFile implements FileCare {
   #openFile(): DatabaseFile {
     const { path } = this
     const found = this.#place.host && pageFormats[loadAddon().pages.inspect(path)]
+    // The log of a deleted plain file has readable rows, and other programs would take it for that of the new file.
+    if (found === 'empty') for (const suffix of ['-wal', '-shm']) rmSync(path + suffix, removal)
     const format = found === 'empty' ? this.#formatFor(null) : found
     if (format === 'checksummed' || format === 'encrypted') {
       const ports = this.#pagedPorts()
