@@ -141,7 +141,10 @@ Status PageStore::Read(const View& view, uint32_t number, Page page) {
 Status PageStore::OpenStored(uint32_t number, Page page) {
   const uint32_t seal = number == 0 ? 0 : sealer_->SealOf(page);
   const uint32_t epoch = sealer_->EpochOf(page);
-  const bool has_valid_epoch = epoch >= oldest_epoch_ && epoch <= newest_epoch_;
+  // A flipped bit must not pass for a missing key. After the active epoch has gone down, the first
+  // page does not have the newest one.
+  const bool has_valid_epoch =
+      epoch >= oldest_epoch_ && (epoch <= newest_epoch_ || sealer_->RequireKey(epoch).ok());
   const StatusOr<bool> is_intact = has_valid_epoch ? sealer_->Open(number, page) : false;
   RETURN_IF_ERROR(is_intact.status());
   if (!*is_intact) {

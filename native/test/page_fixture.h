@@ -22,9 +22,9 @@ inline constexpr Secrecy kSecrecies[] = {Secrecy::kReadable, Secrecy::kEncrypted
 // A plain SQLite file, as far as the store looks into one.
 using Database = std::vector<std::byte>;
 
-inline void SetEpochs(PageHost* host, uint32_t oldest, uint32_t active) {
+inline void SetEpochs(PageHost* host, uint32_t oldest, uint32_t active, uint32_t newest = 0) {
   const auto ring = std::make_shared<KeyRing>();
-  for (uint32_t epoch = oldest; epoch <= active; ++epoch) {
+  for (uint32_t epoch = oldest; epoch <= std::max(active, newest); ++epoch) {
     std::array<std::byte, kKeyBytes> key;
     key.fill(static_cast<std::byte>(epoch));
     ring->AddDek(epoch, key);

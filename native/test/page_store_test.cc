@@ -153,6 +153,18 @@ TEST(PageStore, NeedsAnOldKeyOnlyUntilItIsReencrypted) {
   CHECK(Recover(filled.env.Copy().get(), with_new_key).value() == filled.model);
 }
 
+TEST(PageStore, ReadsANewerEpochAfterTheActiveOneHasGoneDown) {
+  Filled filled(Secrecy::kEncrypted);
+  SetEpochs(filled.host.get(), 1, 2);
+  filled.Rewrite();
+
+  SetEpochs(filled.host.get(), 1, 1, 2);
+  filled.Rewrite();
+
+  const StatusOr<Database> found = Recover(filled.env.Copy().get(), filled.host);
+  CHECK(found.ok() && *found == filled.model);
+}
+
 TEST(PageFileWriter, SealsACopyThatComesInPiecesOfAnySize) {
   Filled source(Secrecy::kReadable);
   for (const size_t piece_bytes : {33, 1024, 5000}) {
