@@ -34,7 +34,7 @@ export const callReasons = {
     find: ({ calls = [] }) => calls.filter(({ fault }) => fault !== null).map(withSubject),
     sentence: ({ kind, name, partition, errorCount, count, fault }, node) =>
       `The ${kind} ${name} of partition ${partition} has failed in ${errorCount} of ${count} calls on ${node}, most recently with: ${fault?.message}`,
-    help: 'Deploy code that matches the schema, or correct the statement. `clustor sql PARTITION "SELECT sql FROM sqlite_schema"` shows the schema.',
+    help: 'Deploy code that matches the schema, or correct the statement. `clustor sql query PARTITION "SELECT sql FROM sqlite_schema"` shows the schema.',
   }),
   'call-expensive': row<CallFacts>({
     rank: 'degraded',

@@ -56,6 +56,7 @@ const freeMs = 300
 /** A snapshot that is being taken ends first. */
 const expectTimeoutMs = 15_000
 const digestTimeoutMs = 10 * 60_000
+const reachCheckMs = 500
 
 /** Compares the replicas of the partitions that this node leads, and keeps what any leader has found (docs/explanation/divergence.md). */
 export class Comparisons {
@@ -149,11 +150,8 @@ export class Comparisons {
       const row = { node: members.get(id)?.node ?? `replica ${id}`, isVoter: voters.includes(id) }
       try {
         await expecting[at]
-        assertCanReachMark(replica, id)
-        const { digest, report = null } = await callReplica(
-          id,
-          { ...request, call: 'digest' },
-          digestTimeoutMs,
+        const { digest, report = null } = await whileReachable(replica, id, () =>
+          callReplica(id, { ...request, call: 'digest' }, digestTimeoutMs),
         )
         return {
           ...row,
@@ -223,6 +221,21 @@ export class Comparisons {
     const message = `${this.#ports.config.nodeId} does not run ${partition} at present`
     throw new ClustorError('ERR_UNAVAILABLE', message, { fields: { partition } })
   }
+}
+
+/** The leader may learn only during the call that the replica needs a snapshot. */
+async function whileReachable(
+  leader: Replica,
+  id: ReplicaId,
+  call: () => Promise<ControlMap>,
+): Promise<ControlMap> {
+  assertCanReachMark(leader, id)
+  let timer: NodeJS.Timeout | undefined
+  return new Promise<ControlMap>((resolve, reject) => {
+    const check = async (): Promise<void> => assertCanReachMark(leader, id)
+    timer = setInterval(() => void check().catch(reject), reachCheckMs).unref()
+    call().then(resolve, reject)
+  }).finally(() => clearInterval(timer))
 }
 
 /** A disputed leader makes no copy of its state, so waiting for a replica that needs one would only delay the verdict. */
