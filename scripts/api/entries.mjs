@@ -14,11 +14,17 @@ export const entries = {
   },
   './client': {
     introduction: 'The remote client, and [the key-value store](../../guide/key-value.md).',
-    main: { Client: 'README.md#a-remote-client', KeyValueClient: 'README.md#a-remote-client' },
+    main: {
+      Client: 'docs/guide/key-value.md#read-and-write',
+      KeyValueClient: 'docs/guide/key-value.md#read-and-write',
+    },
   },
   './log': {
     introduction: 'The durable log, without replication.',
-    main: { DurableLog: 'README.md#the-log-alone', verifyProof: 'docs/examples/encrypted-log.mjs' },
+    main: {
+      DurableLog: 'docs/guide/log.md#append-and-read',
+      verifyProof: 'docs/examples/encrypted-log.mjs',
+    },
   },
   './sqlite': {
     introduction: 'Replicated SQLite databases.',

@@ -32,15 +32,16 @@ interface Typing {
   readonly blocks: readonly Block[]
   readonly isolation: typeof asUser
   readonly timeoutMs?: number
+  /** The folder in which the shell starts; by default an empty one. */
+  readonly cwd?: string
 }
 
 /** Types blocks into a shell.
  *  @returns also a report that explains a failure. */
 export async function type(
   t: ExecutionContext,
-  { script, blocks, isolation, timeoutMs = 5 * 60_000 }: Typing,
+  { script, blocks, isolation, timeoutMs = 5 * 60_000, cwd = temporaryDirectory(t) }: Typing,
 ): Promise<Ended & { report: string }> {
-  const cwd = temporaryDirectory(t)
   mkdirSync(path.join(cwd, 'blocks'))
   for (const [at, { language, text }] of blocks.entries()) {
     writeFileSync(path.join(cwd, 'blocks', `${String(at).padStart(2, '0')}.${language}`), text)

@@ -13,24 +13,26 @@ import { temporaryDirectory } from '../support/temporary-directory.js'
 
 const sourceRoot = fileURLToPath(new URL('../../src', import.meta.url))
 
-const entryPoints = new Map([
-  ['clustor/client', 'client.js'],
-  ['clustor/log', 'log.js'],
-])
+const entryPoints = {
+  'clustor/client': { file: 'client.js', guide: 'key-value.md', end: 'await client.close()' },
+  'clustor/log': { file: 'log.js', guide: 'log.md', end: '' },
+}
+type Entry = keyof typeof entryPoints
 
-/** The JavaScript of README.md that imports an entry point and has a word. */
-async function exampleOf(entry: string, word: string): Promise<string> {
-  const page = await readFile(join(packageRoot(), 'README.md'), 'utf8')
+/** The JavaScript of a guide that imports an entry point and has a word. */
+async function exampleOf(entry: Entry, word: string): Promise<string> {
+  const { guide, end } = entryPoints[entry]
+  const page = await readFile(join(packageRoot(), 'docs/guide', guide), 'utf8')
   const blocks = [...page.matchAll(/```js\n([\s\S]*?)```/g)].map(([, code = '']) => code)
   const example = blocks.find((code) => code.includes(`from '${entry}'`) && code.includes(word))
-  if (example === undefined) throw new Error(`README.md has no example of ${entry}`)
-  return example
+  if (example === undefined) throw new Error(`${guide} has no example of ${entry}`)
+  return example + end
 }
 
 /** Runs the example as it stands, over the compiled entry point and with other addresses. */
-async function runExample(entry: string, addresses: readonly string[], word = ''): Promise<Ended> {
+async function runExample(entry: Entry, addresses: readonly string[], word = ''): Promise<Ended> {
   const example = await exampleOf(entry, word)
-  const file = pathToFileURL(join(sourceRoot, entryPoints.get(entry) ?? '')).href
+  const file = pathToFileURL(join(sourceRoot, entryPoints[entry].file)).href
   let code = example.replace(`from '${entry}'`, `from '${file}'`)
   for (const address of addresses) code = code.replace(/'127\.0\.0\.1:260\d\d'/, `'${address}'`)
   return withDirectory(async (directory) => {
@@ -41,9 +43,8 @@ async function runExample(entry: string, addresses: readonly string[], word = ''
   })
 }
 
-test('the replicated counter of README.md counts on three processes while its leader is killed', async (t) => {
+test('the replicated counter of docs/examples counts on three processes while its leader is killed', async (t) => {
   const file = join(packageRoot(), 'docs/examples/counter.mjs')
-  t.is(await exampleOf('clustor', 'whileLeader'), await readFile(file, 'utf8'))
   const nodes = await startCounters(t, file, temporaryDirectory(t))
   const numbers = ({ stdout }: TestProcess, pattern: RegExp): number[] =>
     [...stdout.matchAll(pattern)].map(([, number]) => Number(number))
@@ -78,7 +79,7 @@ test('the replicated counter of README.md counts on three processes while its le
   }
 })
 
-test('the client of README.md runs', async (t) => {
+test('the client of the key-value guide runs', async (t) => {
   const cluster = await DevCluster.start([], keepingLeader)
   const endpoints = cluster.ready.nodes.map(({ client }) => client)
 
@@ -89,14 +90,14 @@ test('the client of README.md runs', async (t) => {
   t.is(await cluster.interrupt(), 0)
 })
 
-test('the log of README.md runs', async (t) => {
+test('the log of its guide runs', async (t) => {
   const { code, stdout, stderr } = await runExample('clustor/log', [])
 
   t.is(code, 0, stderr)
   t.is(stdout, 'created\n1 a\n2 b\n3 c\n')
 })
 
-test('the encrypted log of README.md runs', async (t) => {
+test('the encrypted log of its guide runs', async (t) => {
   const { stdout, stderr } = await runExample('clustor/log', [], 'KeyRing')
 
   t.is(stdout, 'true\n', stderr)

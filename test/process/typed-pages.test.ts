@@ -11,6 +11,7 @@ const typedElsewhere: Partial<Record<string, readonly string[]>> = {
   // containers.test.ts
   'docs/guide/containers.md': ['sh'],
   // test/sqlite/cluster-tutorial.test.ts
+  'README.md': ['js'],
   'docs/tutorial.md': ['sh', 'js', 'sql'],
   // test/libraries/guide.mjs
   'docs/guide/sql-libraries.md': ['js'],

@@ -7,7 +7,7 @@ import { emptyConsumer } from '../packaging/packed.js'
 import { startCounters } from '../support/readme-counter.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
-test("the last commit, installed from its git URL, runs the README's example and the command", async (t) => {
+test('the last commit, installed from its git URL, runs the counter example and the command', async (t) => {
   t.timeout(1_200_000)
   const consumer = emptyConsumer(temporaryDirectory(t))
   const url = `git+${pathToFileURL(packageRoot).href}`
@@ -15,11 +15,10 @@ test("the last commit, installed from its git URL, runs the README's example and
   const install = consumer.runWithCompiler('npm', 'install', url, '--prefer-offline')
 
   t.is(install.exitCode, 0, install.output)
-  const readme = readFileSync(
-    path.join(consumer.directory, 'node_modules/clustor/README.md'),
+  const example = readFileSync(
+    path.join(consumer.directory, 'node_modules/clustor/docs/examples/counter.mjs'),
     'utf8',
   )
-  const [, example = ''] = /```js\n(\/\/ Run in three terminals[^]*?)```/.exec(readme) ?? []
   writeFileSync(path.join(consumer.directory, 'example.mjs'), example)
   const counters = await startCounters(t, 'example.mjs', consumer.directory)
   for (const counter of counters) await counter.printed(/added 5 to make \d+/)

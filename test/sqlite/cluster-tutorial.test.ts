@@ -1,6 +1,43 @@
+import { execFile } from 'node:child_process'
+import { cpSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import path from 'node:path'
+import { promisify } from 'node:util'
+import { freeAddresses } from '../../src/testing/loopback.js'
 import { blocksOf, isOutput } from '../docs/blocks.js'
 import { asUser, type } from '../docs/typing.js'
+import { packageRoot } from '../house/project.js'
 import { testNeeding } from '../support/needs.js'
+import { temporaryDirectory } from '../support/temporary-directory.js'
+
+const execute = promisify(execFile)
+const isNode24 = Number.parseInt(process.versions.node) >= 24
+
+/** Runs a shell script as a user would: with the test's Node.js, and without what npm tells the scripts of this checkout. */
+async function shell(script: string, cwd: string): Promise<string> {
+  const inherited = Object.entries(process.env).filter(
+    ([name]) => !/^npm_(package|lifecycle|execpath|command|config_local_prefix)/.test(name),
+  )
+  const env = {
+    ...Object.fromEntries(inherited),
+    PATH: [path.dirname(process.execPath), process.env['PATH']].join(path.delimiter),
+    ROOT: packageRoot,
+    npm_config_prefer_offline: 'true',
+    npm_config_audit: 'false',
+  }
+  return (await execute('bash', ['-ec', script], { cwd, env })).stdout.trim()
+}
+
+/** Writes the checkout's tarball into a folder. It gets the addon that is compiled already, which saves a second build. */
+async function packInto(folder: string): Promise<void> {
+  const tarball = await shell('npm pack --ignore-scripts --silent "$ROOT"', folder)
+  await execute('tar', ['-xf', tarball], { cwd: folder })
+  cpSync(
+    path.join(packageRoot, 'build/Release/clustor.node'),
+    path.join(folder, `package/prebuilds/linux-${process.arch}/clustor.glibc.node`),
+  )
+  await execute('tar', ['-czf', tarball, 'package'], { cwd: folder })
+  rmSync(path.join(folder, 'package'), { recursive: true })
+}
 
 /** An ellipsis in the tutorial stands for text that differs from run to run. */
 function patternOf(shown: string): RegExp {
@@ -10,16 +47,21 @@ function patternOf(shown: string): RegExp {
 
 testNeeding(
   `Node.js 24, ${asUser.needs}`,
-  Number.parseInt(process.versions.node) >= 24 && asUser.isPossible,
+  isNode24 && asUser.isPossible,
   'each step of the tutorial prints what the page shows',
   async (t) => {
     const timeoutMs = 4 * 60_000
-    t.timeout(timeoutMs + 10_000)
+    t.timeout(timeoutMs + 6 * 60_000)
     const blocks = blocksOf('docs/tutorial.md')
+    const [install, ...steps] = blocks.filter((block) => !isOutput(block))
+    const cwd = temporaryDirectory(t)
+    await packInto(cwd)
+    await shell(install?.text ?? 'false', cwd)
 
     const { code, stdout, report } = await type(t, {
       script: 'tutorial',
-      blocks: blocks.filter((block) => !isOutput(block)),
+      blocks: steps,
+      cwd,
       isolation: asUser,
       timeoutMs,
     })
@@ -33,3 +75,15 @@ testNeeding(
     }
   },
 )
+
+testNeeding('Node.js 24', isNode24, "the README's database books a seat once", async (t) => {
+  const cwd = temporaryDirectory(t)
+  const [address = ''] = await freeAddresses(1)
+  const example = blocksOf('README.md').find(({ language }) => language === 'js')?.text ?? ''
+  writeFileSync(path.join(cwd, 'seats.mjs'), example.replace('127.0.0.1:26040', address))
+  mkdirSync(path.join(cwd, 'node_modules'))
+  symlinkSync(packageRoot, path.join(cwd, 'node_modules/clustor'))
+
+  t.is(await shell('node seats.mjs', cwd), 'booked')
+  t.is(await shell('node seats.mjs', cwd), 'already taken')
+})

@@ -2,7 +2,7 @@ import type { ExecutionContext } from 'ava'
 
 import { freePortRange, TestProcess } from '../../src/testing.js'
 
-/** Starts the README's replicated counter on three processes, which end with the test. */
+/** Starts docs/examples/counter.mjs on three processes, which end with the test. */
 export async function startCounters(
   t: ExecutionContext,
   file: string,

@@ -61,10 +61,11 @@ apt purge --yes clustor
 userdel clustor
 
 # The registry supplies the dependencies. clustor is this checkout's tarball, with the addon that is compiled already.
-tar -xf "$(command npm pack --ignore-scripts --silent "$ROOT")"
+tarball=$(command npm pack --ignore-scripts --silent "$ROOT")
+tar -xf "$tarball"
 install -D "$ROOT/build/Release/clustor.node" "package/prebuilds/linux-$(node -p process.arch)/clustor.glibc.node"
-tar -cf clustor.tar package
-npm() { online npm "${@/#clustor/./clustor.tar}"; }
+tar -czf "$tarball" package
+npm() { online npm "$@"; }
 type_next
 type_sh "$(grep -l sudoedit blocks/*)"
 has_data

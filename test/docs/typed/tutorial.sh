@@ -1,5 +1,7 @@
-# The package is already linked into the parent of the tutorial's folder.
-npm() { [[ $* == 'install clustor' ]]; }
+# The first block was typed before this shell began, because it needs the registry. Only what it has installed is used.
+rm -r node_modules
+cd shop
+clustor() { node_modules/.bin/clustor "$@"; }
 
 # Each file is saved under the name in its first line.
 type_js() { cp "$1" "$(head -1 "$1" | cut -d ' ' -f 2)"; }

@@ -1,0 +1,3 @@
+prints '3 c' type_next
+clustor keys create keys.json
+prints true type_next
