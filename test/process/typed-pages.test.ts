@@ -17,6 +17,8 @@ const typedElsewhere: Partial<Record<string, readonly string[]>> = {
   'docs/guide/sql-libraries.md': ['js'],
   // The example has packages of its own, and its test makes the same requests.
   'examples/accounts/README.md': ['sh'],
+  // No test types this page: it needs three machines, each with its own systemd.
+  'docs/guide/production.md': ['sh', 'js'],
   // procedures.test.ts
   'docs/specification.md': ['sh'],
   // guide.test.ts of craton
