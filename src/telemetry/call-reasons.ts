@@ -34,7 +34,7 @@ export const callReasons = {
     find: ({ calls = [] }) => calls.filter(({ fault }) => fault !== null).map(withSubject),
     sentence: ({ kind, name, partition, errorCount, count, fault }, node) =>
       `The ${kind} ${name} of partition ${partition} has failed in ${errorCount} of ${count} calls on ${node}, most recently with: ${fault?.message}`,
-    help: 'Deploy code that matches the schema, or correct the statement. `clustor sql query PARTITION "SELECT sql FROM sqlite_schema"` shows the schema.',
+    help: 'Deploy code that matches the schema, or correct the statement. `clustor sql run PARTITION "SELECT sql FROM sqlite_schema"` shows the schema.',
   }),
   'call-expensive': row<CallFacts>({
     rank: 'degraded',
@@ -45,6 +45,6 @@ export const callReasons = {
     find: (facts) => busiestCalls(facts).map(withSubject),
     sentence: ({ kind, name, partition, recentShare, totalMs, count, slowestStatement }, node) =>
       `The ${kind} ${name} of partition ${partition} takes ${Math.round(100 * recentShare)} % of the time of ${node}, at ${(totalMs / count).toFixed(1)} ms a call${slowestStatementClause(slowestStatement)}`,
-    help: 'Call it less often, or make it cheaper; a foreign key needs an index on the referring column. `clustor sql PARTITION "EXPLAIN QUERY PLAN STATEMENT"` shows whether a statement scans a table.',
+    help: 'Call it less often, or make it cheaper; a foreign key needs an index on the referring column. `clustor sql run PARTITION "EXPLAIN QUERY PLAN STATEMENT"` shows whether a statement scans a table.',
   }),
 } as const
