@@ -227,11 +227,11 @@ test('a raw machine is closed once, after its last apply', async (t) => {
   }
   const cluster = await start(t, { names: ['n1'], machines: { slow: () => machine } })
   const partition = await cluster.node('n1').whenOpen('default')
-  const proposed = partition.propose('a', { forward: true }).catch(() => undefined)
-  await until(() => events.length === 1)
+  const proposed = partition.propose('a', { forward: true })
+  await Promise.race([proposed, until(() => events.length > 0)])
 
   events.push('closing')
-  await Promise.all([cluster.stop('n1'), proposed])
+  await Promise.all([cluster.stop('n1'), proposed.catch(() => undefined)])
   machine.close()
 
   t.deepEqual(events, ['apply', 'closing', 'applied', 'close'])
