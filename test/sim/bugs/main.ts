@@ -132,9 +132,9 @@ function simulate(
 ): Finding | null {
   const [program = '', ...flags] = simulator(String(firstSeed), seedCount)
   const words = [path.join(folder, program), ...flags]
-  const { stdout, stderr } = spawnSync(process.execPath, words, { encoding: 'utf8' })
+  const { stdout, stderr, signal } = spawnSync(process.execPath, words, { encoding: 'utf8' })
   const [, seed, verdict = ''] = /^seed (\d+): (.*)$/m.exec(stderr) ?? []
   if (seed !== undefined) return { seed: Number(seed), verdict }
   if (/ passed, /.test(stdout)) return null
-  throw new Error(`the simulator ended without a verdict:\n${stderr}`)
+  throw new Error(`the simulator ended without a verdict (${signal}):\n${stdout}${stderr}`)
 }
