@@ -7,6 +7,9 @@ import { packageRoot, runSteps } from './steps.mjs'
 
 const cppFiles = filesBelow('native').filter((file) => /^(?!native.vendor).*\.(cc|h)$/.test(file))
 
+/** ESLint keeps the types of all projects in memory, which is close to Node.js's default limit. */
+const largeHeap = { NODE_OPTIONS: '--max-old-space-size=8192' }
+
 const fixes = [
   { name: 'routes, metrics and reasons', command: ['node', 'scripts/management-tables.mjs'] },
   { name: 'docs/reference/api', command: ['node', 'scripts/api-reference.mjs'] },
@@ -15,14 +18,14 @@ const fixes = [
     command: ['node', 'dist/src/cli/main.js', 'selftest', '--out', 'docs/catalog'],
   },
   { name: 'deploy/grafana/clustor.json', command: ['node', 'scripts/dashboard.mjs'] },
-  { name: 'eslint', command: ['eslint', '--fix', '.'] },
+  { name: 'eslint', command: ['eslint', '--fix', '.'], environment: largeHeap },
   { name: 'prettier', command: ['prettier', '--write', '--log-level', 'warn', '.'] },
   { name: 'clang-format', command: ['clang-format', '-i', ...cppFiles] },
 ]
 
 const checks = [
   // The longest first: the others run beside it.
-  { name: 'eslint', command: ['eslint', '--max-warnings', '0', '.'] },
+  { name: 'eslint', command: ['eslint', '--max-warnings', '0', '.'], environment: largeHeap },
   { name: 'prettier', command: ['prettier', '--check', '--log-level', 'warn', '.'] },
   { name: 'clang-format', command: ['clang-format', '--dry-run', '--Werror', ...cppFiles] },
   {
