@@ -53,6 +53,8 @@ testNeeding(
     // Without its periodic commit, the device changes only when the program syncs.
     const options = ['-o', 'loop,commit=600,noinit_itable']
     const cut = (format: FileFormat, step: number): number => {
+      // New files: `mount` would reuse a loop device that a lazy unmount has not released yet.
+      for (const file of [image, afterCut]) rmSync(file, { force: true })
       execFileSync('mkfs.ext4', ['-qF', '-b4096', image, '64M'])
       using _mounted = mount(volume, ...options, image)
       const words = [churn, volume, format, String(step)]
