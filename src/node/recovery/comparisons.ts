@@ -229,24 +229,28 @@ async function whileReachable(
   id: ReplicaId,
   call: () => Promise<ControlMap>,
 ): Promise<ControlMap> {
-  assertCanReachMark(leader, id)
+  if (needsWithheldCopy(leader, id)) throw waitsForVerdict()
   let timer: NodeJS.Timeout | undefined
   return new Promise<ControlMap>((resolve, reject) => {
-    const check = async (): Promise<void> => assertCanReachMark(leader, id)
-    timer = setInterval(() => void check().catch(reject), reachCheckMs).unref()
+    timer = setInterval(() => {
+      if (needsWithheldCopy(leader, id)) reject(waitsForVerdict())
+    }, reachCheckMs).unref()
     call().then(resolve, reject)
   }).finally(() => clearInterval(timer))
 }
 
 /** A disputed leader makes no copy of its state, so waiting for a replica that needs one would only delay the verdict. */
-function assertCanReachMark(leader: Replica, id: ReplicaId): void {
+function needsWithheldCopy(leader: Replica, id: ReplicaId): boolean {
   const machine = typedMachineOf(leader)
-  if (machine?.checks.isDisputed !== true || !machine.state.isOnDisk) return
+  if (machine?.checks.isDisputed !== true || !machine.state.isOnDisk) return false
   const { peers, firstIndex } = leader.status()
   const peer = peers.find(({ replica }) => replica === id)
-  if (peer === undefined || (peer.state !== 'snapshot' && peer.nextIndex >= firstIndex)) return
+  return peer !== undefined && (peer.state === 'snapshot' || peer.nextIndex < firstIndex)
+}
+
+function waitsForVerdict(): ClustorError {
   const message = 'the replica needs a snapshot, which it gets once the dispute is settled'
-  throw new ClustorError('ERR_UNAVAILABLE', message)
+  return new ClustorError('ERR_UNAVAILABLE', message)
 }
 
 /** Equal digests are no majority if they are copies of one state. */
