@@ -21,6 +21,7 @@ import { metricTable } from '../../src/telemetry/metrics.js'
 import { shop } from '../cluster/certified-shop.js'
 import { ended } from '../cluster/command.js'
 import { machines, putCommand, untilChange } from '../cluster/loopback-cluster.js'
+import { counter } from '../machine/fixtures/counter.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
 const routes = ownRoutes({} as AdminSubject)
@@ -198,10 +199,12 @@ test('O04: the audit log names what the path names, whatever the body claims', a
 })
 
 test('a scrape has every metric of the table with its labels, and no other', async (t) => {
-  const { partition, call } = await stage(t, {
+  const { node, partition, call } = await stage(t, {
+    machines: { ...machines, counter },
     metricsPlain: false,
     backupTo: temporaryDirectory(t),
   })
+  await (await node.replicate('orders', counter)).commands.add(1)
   await partition.snapshot()
   await t.throwsAsync(partition.propose(new Uint8Array(4_000_000)), { code: 'ERR_TOO_LARGE' })
 
@@ -213,7 +216,9 @@ test('a scrape has every metric of the table with its labels, and no other', asy
     labels.match(/\w+(?==")/g)?.filter((label) => label !== 'le') ?? [],
   ])
 
-  const wanted = Object.entries(metricTable).map(([name, { labels }]) => [name, labels])
+  // This one needs a SQLite driver; test/sqlite/calls.test.ts checks it.
+  const { clustor_database_file_bytes: _ofDatabases, ...table } = metricTable
+  const wanted = Object.entries(table).map(([name, { labels }]) => [name, labels])
   t.deepEqual(Object.fromEntries(found), Object.fromEntries(wanted))
   t.regex(await call('none', 'get', '/metrics'), /^401 /)
 })
