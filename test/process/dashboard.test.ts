@@ -7,10 +7,13 @@ import { clustor } from '../cluster/command.js'
 import { StartedNodes } from '../cluster/started-nodes.js'
 import { queries } from '../deploy/dashboard.js'
 import { toolTest } from '../deploy/tool.js'
+import { hasDriver } from '../sqlite/fixtures/driver.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
 const names = ['n1', 'n2', 'n3'] as const
 const [readyNodes = '', withoutLeader = ''] = queries
+/** The only typed partitions of `clustor start` are databases, which need a SQLite driver. */
+const ofDatabases = /clustor_(call|timers|database)/
 
 toolTest('prometheus', 'every query of the dashboard has data from a live cluster', async (t) => {
   const admins = await freeAddresses(names.length)
@@ -25,8 +28,12 @@ toolTest('prometheus', 'every query of the dashboard has data from a live cluste
   await clustor(['snapshot', 'create', ...flags])
   await clustor(['partitions', 'freeze', 'default', ...flags])
   t.regex((await clustor(['put', 'refused', 'hello', ...flags])).stderr, /ERR_FROZEN/)
+  if (hasDriver) {
+    await clustor(['sql', 'create', 'shop', ...flags])
+    await clustor(['sql', 'shop', 'CREATE TABLE items (name)', '--write', ...flags])
+  }
 
-  for (const query of queries) {
+  for (const query of queries.filter((each) => hasDriver || !ofDatabases.test(each))) {
     const hasData = async (): Promise<boolean> => (await valuesOf(query)).some(Number.isFinite)
     await t.notThrowsAsync(until(hasData), query)
   }
