@@ -27,6 +27,8 @@ test('every metric has the value of what happened', async (t) => {
   await t.throwsAsync(client.append({ events: [event], expect: { [event.subject]: 0 } }))
   await client.call('POST', '/v1/tenants', { id: 2, name: 'shop' })
   await client.sql('SELECT 1')
+  // While the first statement waits for its database, the client may probe /livez on further connections.
+  const clientConnections = (await scrape(metrics))['vdb_connections_total'] ?? 0
   const status = await client.call<NodeStatus>('GET', '/v1/status')
   spawnSync('psql', [`${postgres}?sslmode=disable`, '-c', 'SELECT 1'])
   spawnSync('curl', ['-H', 'authorization: Bearer wrong', `${endpoint}/v1/tenants`])
@@ -49,7 +51,7 @@ test('every metric has the value of what happened', async (t) => {
     'vdb_requests_total{method="POST",status="error"}': 1,
     'vdb_request_duration_seconds_count{method="POST"}': 5,
     vdb_requests_in_flight: 1,
-    vdb_connections_total: 3,
+    vdb_connections_total: clientConnections + 2,
     vdb_connections_active: 1,
     'vdb_errors_total{type="version_conflict"}': 1,
     vdb_rate_limited_total: 0,
