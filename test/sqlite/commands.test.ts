@@ -47,6 +47,23 @@ test('a command is a transaction, and a query cannot write', async (t) => {
   t.deepEqual(await queries.items(), ['tea', 'jam'])
 })
 
+test('text without a statement is refused by both drivers', async (t) => {
+  const { queries } = open(t)
+
+  for (const sql of [
+    '',
+    ' ;\n; ',
+    '-- a\n/* b */',
+    '/* open',
+    '\ufeff',
+    '\0SELECT 1',
+    '-- \0\nSELECT 1',
+  ])
+    await t.throwsAsync(queries.select(sql), { message: /contains no statements/ }, sql)
+
+  t.deepEqual(await queries.select('/* a */ SELECT 1 AS one /* b */'), { one: 1 })
+})
+
 test('SQL that would escape its transaction or differ between replicas is refused', async (t) => {
   const { commands } = open(t)
 

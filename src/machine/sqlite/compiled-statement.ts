@@ -4,7 +4,7 @@ import { Fingerprint } from '../codec/fingerprint.js'
 import type { SqlColumn, SqliteConnection } from './database-types.js'
 import { Parameters } from './parameters.js'
 import type { TransactionControl } from './savepoints.js'
-import { wordsOf } from './sql-statements.js'
+import { isBlank, wordsOf } from './sql-statements.js'
 import type { Statement } from './sql-statements.js'
 
 export type DriverStatement = ReturnType<SqliteConnection['prepare']>
@@ -46,6 +46,8 @@ export class CompiledStatement {
     sql: string,
     { parsed, control }: Pick<CompiledStatement, 'parsed' | 'control'>,
   ) {
+    // better-sqlite3 throws this. `node:sqlite` returns a statement instead, and corrupts the heap if that is collected before `close`.
+    if (isBlank(sql)) throw new RangeError('The supplied SQL string contains no statements')
     this.sql = sql
     this.parsed = parsed
     this.control = control
