@@ -47,6 +47,9 @@ Status Checkpoint::Begin() {
       JournalWriter::Create(env, store_->path(), plan_.page_bytes, plan_.old_page_count);
   RETURN_IF_ERROR(journal.status());
   journal_.emplace(std::move(*journal));
+  numbers_.reserve(plan_.pages.size());
+  for (const auto& [number, image] : plan_.pages) numbers_.push_back(number);
+  std::ranges::sort(numbers_);
   step_ = Step::kSaveOldPages;
 
   const uint32_t epoch = sealer_.epoch();
@@ -81,8 +84,8 @@ Status Checkpoint::SaveOldPages() {
 }
 
 uint32_t Checkpoint::NextOldPage(uint32_t number) const {
-  const auto next = plan_.pages.lower_bound(number);
-  if (next != plan_.pages.end()) return next->first;
+  const auto next = std::ranges::lower_bound(numbers_, number);
+  if (next != numbers_.end()) return *next;
   const uint32_t cut = std::max(number, plan_.page_count);
   return IsLockPage(cut, plan_.page_bytes) ? cut + 1 : cut;
 }
@@ -110,25 +113,25 @@ Status Checkpoint::Retire(uint32_t number, Page stored) {
 Status Checkpoint::WriteNewPages() {
   const size_t page_bytes = plan_.page_bytes;
   std::vector<std::byte> run(kRunBytesMax);
-  auto next = plan_.pages.lower_bound(next_page_);
-  if (next != plan_.pages.end() && bytes_left_ <= 0) return Status::Ok();
-  while (next != plan_.pages.end() && bytes_left_ > 0) {
-    const uint32_t first = next->first;
+  auto next = std::ranges::lower_bound(numbers_, next_page_);
+  if (next != numbers_.end() && bytes_left_ <= 0) return Status::Ok();
+  while (next != numbers_.end() && bytes_left_ > 0) {
+    const uint32_t first = *next;
     uint32_t count = 0;
-    for (; next != plan_.pages.end() && next->first == first + count; ++next, ++count) {
+    for (; next != numbers_.end() && *next == first + count; ++next, ++count) {
       if (count * page_bytes == run.size() || bytes_left_ <= 0) break;
       const Page page = Page(run).subspan(count * page_bytes, page_bytes);
-      RETURN_IF_ERROR(next->second->Read(page));
-      RETURN_IF_ERROR(sealer_.Seal(next->first, page));
+      RETURN_IF_ERROR(Find(*next)->Read(page));
+      RETURN_IF_ERROR(sealer_.Seal(*next, page));
       bytes_left_ -= plan_.page_bytes;
       const MutexLock lock(&store_->mutex_);
-      store_->seals_.Replace(next->first, sealer_.SealOf(page));
+      store_->seals_.Replace(*next, sealer_.SealOf(page));
     }
     const ConstPage sealed = ConstPage(run).first(count * page_bytes);
     RETURN_IF_ERROR(plan_.file->get()->WriteAt(uint64_t{first} * page_bytes, sealed));
     next_page_ = first + count;
   }
-  const bool is_complete = next == plan_.pages.end();
+  const bool is_complete = next == numbers_.end();
   if (is_complete) RETURN_IF_ERROR(WriteFirstPage());
   if (!IsPlanted(PlantedBug::kSkipNewPagesSync)) RETURN_IF_ERROR(SyncOnce(plan_.file->get()));
   if (is_complete) step_ = Step::kCommit;

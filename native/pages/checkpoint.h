@@ -13,6 +13,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <vector>
 
 #include "base/status.h"
 #include "pages/journal.h"
@@ -64,6 +65,8 @@ class Checkpoint {
 
   PageStore* const store_;
   const Plan plan_;
+  // The numbers of the plan's pages, ascending. Begin sorts them, off the caller's thread.
+  std::vector<uint32_t> numbers_;
   PageSealer sealer_;
   std::optional<JournalWriter> journal_;
   Step step_ = Step::kBegin;

@@ -4,8 +4,8 @@
 
 #include <atomic>
 #include <cstdint>
-#include <map>
 #include <memory>
+#include <unordered_map>
 
 #include "base/status.h"
 #include "crypto/key_ring.h"
@@ -52,7 +52,7 @@ class PageImage {
   Status failure_;
 };
 
-// By page number.
-using PageImages = std::map<uint32_t, PageImage::Pointer>;
+// By page number. Every read of a page looks here, and a tree would miss the cache at each level.
+using PageImages = std::unordered_map<uint32_t, PageImage::Pointer>;
 
 }  // namespace clustor

@@ -7,6 +7,15 @@
 #include "pages/page_store.h"
 
 namespace clustor {
+namespace {
+
+// REQUIRES: all pages are below `old_count`.
+void Shrink(PageImages* pages, uint32_t old_count, uint32_t count) {
+  if (count >= old_count) return;
+  std::erase_if(*pages, [count](const auto& page) { return page.first >= count; });
+}
+
+}  // namespace
 
 PageStore::View::View(std::shared_ptr<PageStore> store) : store_(std::move(store)) {
   const MutexLock lock(&store_->mutex_);
@@ -75,7 +84,7 @@ Status PageStore::View::WriteAt(uint64_t offset, ConstPage page) {
     const MutexLock lock(&store_->mutex_);
     StatusOr<PageImage::Pointer> image = store_->NewImage(number, page);
     RETURN_IF_ERROR(image.status());
-    transaction_->pages.insert_or_assign(transaction_->pages.end(), number, std::move(*image));
+    transaction_->pages.insert_or_assign(number, std::move(*image));
   }
   extent = {static_cast<uint32_t>(page_bytes), std::max(extent.page_count, number + 1)};
   return Status::Ok();
@@ -84,8 +93,8 @@ Status PageStore::View::WriteAt(uint64_t offset, ConstPage page) {
 void PageStore::View::Truncate(uint64_t bytes) {
   auto& [extent, pages] = *transaction_;
   if (extent.page_bytes == 0) return;
-  extent.page_count = static_cast<uint32_t>(bytes / extent.page_bytes);
-  pages.erase(pages.lower_bound(extent.page_count), pages.end());
+  const auto page_count = static_cast<uint32_t>(bytes / extent.page_bytes);
+  Shrink(&pages, std::exchange(extent.page_count, page_count), page_count);
 }
 
 void PageStore::View::Commit() {
@@ -117,7 +126,7 @@ void PageStore::Commit(View* writer) {
   }
   if (const auto first = pages.find(0); first != pages.end()) first_page_ = first->second;
   for (auto& [number, image] : pages) changed_[number].swap(image);
-  changed_.erase(changed_.lower_bound(extent.page_count), changed_.end());
+  Shrink(&changed_, extent_.page_count, extent.page_count);
   writer->extent_ = extent_ = extent;
   writer->commit_count_ = ++commit_count_;
 }
