@@ -173,6 +173,9 @@ async function clone(place: string, flags: RestoreFlags, context: CommandContext
   output.line(
     `start it on this machine, or with addresses of your own: \`clustor start${config} --cluster ${newCluster} --node-id n1 --data-dir ${shellWord(to)}${keysFile} --listen 127.0.0.1:26021 --client-listen 127.0.0.1:26031\``,
   )
+  output.note(
+    'if your own program defines the commands or machines, start that instead, with the same cluster, node id and data directory',
+  )
 }
 
 /** The cluster goes on under its name, with what the backup holds. */
