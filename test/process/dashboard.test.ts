@@ -1,5 +1,6 @@
 import { writeFileSync } from 'node:fs'
 import path from 'node:path'
+import test from 'ava'
 import type { ExecutionContext } from 'ava'
 import { TestProcess, until } from '../../src/testing.js'
 import { freeAddresses } from '../../src/testing/loopback.js'
@@ -7,13 +8,16 @@ import { clustor } from '../cluster/command.js'
 import { StartedNodes } from '../cluster/started-nodes.js'
 import { queries } from '../deploy/dashboard.js'
 import { toolTest } from '../deploy/tool.js'
-import { hasDriver } from '../sqlite/fixtures/driver.js'
+import { hasDriver, neededDriver } from '../sqlite/fixtures/driver.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
 const names = ['n1', 'n2', 'n3'] as const
 const [readyNodes = '', withoutLeader = ''] = queries
 /** The only typed partitions of `clustor start` are databases, which need a SQLite driver. */
 const ofDatabases = /clustor_(call|timers|database)/
+
+if (!hasDriver)
+  test.skip(`the queries about databases have data too (needs ${neededDriver})`, () => undefined)
 
 toolTest('prometheus', 'every query of the dashboard has data from a live cluster', async (t) => {
   const admins = await freeAddresses(names.length)
