@@ -5,6 +5,7 @@ import os from 'node:os'
 import path from 'node:path'
 import { packageRoot } from '../steps.mjs'
 import { filesOf, processStep } from '../suite/files.mjs'
+import { lateOptimizer } from './late-optimizer.mjs'
 
 /** @typedef {import('./jobs.mjs').Job} Job */
 
@@ -39,27 +40,31 @@ const usesRegistry = /\/mcp\.test/
 export function stagesOf(seed) {
   return [
     // Each of these jobs uses all cores by itself.
-    { name: 'tests and checks', jobs: checks(), atOnce: 1 },
-    { name: 'simulations', jobs: simulations(seed), atOnce: cores },
+    { name: 'tests', jobs: tests(), atOnce: 1 },
+    { name: 'checks and simulations', jobs: [verify(), ...simulations(seed)], atOnce: cores },
     // These wait for much of their time. On busy cores, more at once would starve the nodes, whose elections run in real time.
     { name: 'processes', jobs: processes(), atOnce: 2 * cores },
-    // Packing builds the checkout again, under the feet of any other job.
+    // The README's examples have fixed ports, so they cannot run on Node.js 24 while stage 3 runs them.
     {
       name: 'package and Node.js 24',
-      jobs: [...withBetterSqlite(), ...tarball(), ...onNode24(), ...withLibraries()],
-      atOnce: 1,
+      jobs: [onNode24(), packaging(), withBetterSqlite(), ...withLibraries()],
+      atOnce: 2,
     },
   ]
 }
 
 /** @returns {Job[]} */
-function checks() {
+function tests() {
   return [
     { name: 'test', command: ['bash', 'scripts/ci/as-user.sh', 'npm', 'test'], needs: ['sqlite'] },
-    { ...nodeJob('verify', 'scripts/verify.mjs'), needs: ['binary'] },
     { ...nodeJob('test:native', 'scripts/test-native.mjs'), needs: ['native'] },
     nodeJob('conformance', 'dist/test/conformance/main.js', '--mode', 'exact'),
   ]
+}
+
+/** @returns {Job} Most of its time goes to ESLint, which uses one core. */
+function verify() {
+  return { ...nodeJob('verify', 'scripts/verify.mjs'), needs: ['binary'] }
 }
 
 /**
@@ -69,7 +74,7 @@ function checks() {
 function simulations(seed) {
   const world = 'dist/test/sim/world/main.js'
   const jobs = [
-    nodeJob('sim:bugs', 'dist/test/sim/bugs/main.js'),
+    preferringNode24(nodeJob('sim:bugs', 'dist/test/sim/bugs/main.js')),
     preferringNode24(nodeJob('sim:world', world, '--seeds', 8, '--first-seed', seed, '--jobs', 1)),
     nodeJob(
       'sim:world-crash-points',
@@ -135,25 +140,22 @@ function processes() {
     ...job,
     command: needsSyncs.test(job.name) ? job.command : [...withoutSyncs, ...job.command],
     needs: usesRelease.test(job.name) ? ['release'] : [],
-    environment: usesRegistry.test(job.name) ? {} : offline,
+    environment: { ...lateOptimizer, ...(!usesRegistry.test(job.name) && offline) },
   }))
 }
 
-/** @returns {Job[]} Clusters run only on Node.js 24, with node:sqlite; the example runs only here. */
+/** @returns {Job} Clusters run only on Node.js 24, with node:sqlite; the example runs only here. */
 function withBetterSqlite() {
   const files = filesOf('sqlite').filter((file) => !file.startsWith('test/sqlite/cluster'))
-  return [{ ...testJob('better-sqlite3', files), needs: ['sqlite'] }]
+  return { ...testJob('better-sqlite3', files), needs: ['sqlite'] }
 }
 
-/** @returns {Job[]} */
-function tarball() {
-  return filesOf('packaging').map((file) => ({
-    ...processStep(file),
-    needs: ['binary'],
-  }))
+/** @returns {Job} one job, because each of its files packs the checkout */
+function packaging() {
+  return { ...testJob('packaging', filesOf('packaging')), needs: ['binary'] }
 }
 
-/** @returns {Job[]} */
+/** @returns {Job} */
 function onNode24() {
   const job = testJob('node-24', [
     'test/process/readme.test.ts',
@@ -161,8 +163,8 @@ function onNode24() {
     ...filesOf('database'),
     ...filesOf('sqlite').filter((file) => file.startsWith('test/')),
   ])
-  if (existsSync(process.env.NODE_24 ?? '')) return [preferringNode24(job)]
-  return [{ ...job, lacks: 'the path of Node.js 24 in NODE_24' }]
+  if (existsSync(process.env.NODE_24 ?? '')) return preferringNode24(job)
+  return { ...job, lacks: 'the path of Node.js 24 in NODE_24' }
 }
 
 /** @returns {Job[]} These packages are too large for the root's `npm install`, so each folder installs its own. */

@@ -7,6 +7,7 @@ import { fileURLToPath } from 'node:url'
 import { diskTmpdir } from '../../src/os/disk-tmpdir.js'
 import { freePortRange, TestProcess, until } from '../../src/testing.js'
 import type { Ended } from '../../src/testing.js'
+import { withVariables } from '../support/node-options.js'
 import { runInProcess } from './in-process-command.js'
 import { patientVariables } from './patient-elections.js'
 
@@ -65,7 +66,7 @@ export function untilOutput(
 
 export function environmentOf({ environment }: Surroundings): NodeJS.ProcessEnv {
   const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith('CLUSTOR_'))
-  return { ...Object.fromEntries(inherited), ...environment }
+  return withVariables(Object.fromEntries(inherited), environment)
 }
 
 /** Waits for the end of a command and collects what it prints. */

@@ -75,7 +75,13 @@ function runIn(
   const run = spawnSync(program, programArguments, {
     cwd: directory,
     encoding: 'utf8',
-    env: { ...environment, PATH: searchPath, INIT_CWD: directory },
+    env: {
+      ...environment,
+      PATH: searchPath,
+      INIT_CWD: directory,
+      // With this base, ccache finds the checkout's object files when the installed package compiles.
+      CCACHE_BASEDIR: directory,
+    },
   })
   return { exitCode: run.status, output: `${run.stdout}${run.stderr}` }
 }

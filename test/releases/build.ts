@@ -4,6 +4,7 @@ import { pathToFileURL } from 'node:url'
 
 import { TestProcess } from '../../src/testing.js'
 import { packageRoot } from '../house/project.js'
+import { withVariables } from '../support/node-options.js'
 
 export type Environment = Readonly<Record<string, string>>
 
@@ -61,7 +62,10 @@ export class Build {
     })
     if (file === undefined) throw new Error(`${this.root} has no program ${program}`)
     const launcher = /\.m?js$/.test(file) ? process.execPath : 'sh'
-    return TestProcess.start([launcher, file, ...words], { cwd, env: { ...process.env, ...env } })
+    return TestProcess.start([launcher, file, ...words], {
+      cwd,
+      env: withVariables(process.env, env),
+    })
   }
 
   /** Runs a command line that must succeed. @returns its standard output. */
