@@ -41,6 +41,20 @@ test('an extended code decides before its primary one, by name and by number', (
   }
 })
 
+test('a disk error while the database is opened has its own code', (t) => {
+  for (const [name, code] of [
+    ['SQLITE_FULL', 'ERR_DISK_FULL'],
+    ['SQLITE_IOERR_WRITE', 'ERR_IO'],
+  ] as const) {
+    const failing = (path: string): SqliteConnection => {
+      if (path.endsWith('state.db')) throw Object.assign(new Error('failed'), { code: name })
+      return connect(path)
+    }
+
+    t.throws(() => open(t, defineShop(failing)), { code, message: /cannot open .*state\.db/ })
+  }
+})
+
 test('a full-text index that lacks a row rejects the command, and can be rebuilt', async (t) => {
   const { commands, queries } = open(t)
   await commands.order('tea')

@@ -6,6 +6,7 @@ import { dirname, join } from 'node:path'
 
 import type { PinnedState } from '../../apply/pinned-state.js'
 import { ClustorError, messageOf } from '../../base/errors.js'
+import type { ErrorCode } from '../../base/errors.js'
 import { loadAddon } from '../../native/addon.js'
 import { toClustorError } from '../../native/native-error.js'
 import { pageFormats } from '../../native/pages.js'
@@ -51,7 +52,7 @@ export class ReplicaFile implements FileCare {
   #damage: string | null = null
   #isClosed = false
 
-  /** @throws ERR_SNAPSHOT_CORRUPT, ERR_KEY_UNKNOWN_EPOCH, ERR_LOCKED; what the driver throws. */
+  /** @throws ERR_SNAPSHOT_CORRUPT, ERR_KEY_UNKNOWN_EPOCH, ERR_LOCKED, ERR_DISK_FULL, ERR_IO; what `connect` throws. */
   constructor(connect: Connect, place: FilePlace) {
     const isInMemory = place.directory === inMemoryDirectory
     this.path = isInMemory ? ':memory:' : join(place.directory, 'state.db')
@@ -362,6 +363,8 @@ export async function* chunksOf(pinned: PinnedState): AsyncGenerator<Uint8Array,
   }
 }
 
+const diskCodes: Readonly<Record<string, ErrorCode>> = { full: 'ERR_DISK_FULL', failure: 'ERR_IO' }
+
 /** Gives the errors of opening or loading a file their codes. */
 export function namingDamage<Value>(path: string, use: () => Value): Value {
   try {
@@ -371,6 +374,11 @@ export function namingDamage<Value>(path: string, use: () => Value): Value {
     if (outcomeOf(cause) === 'damaged' || code === 'ERR_SNAPSHOT_CORRUPT') {
       const message = `${path} is damaged (${messageOf(cause)}); the replica needs a copy from a peer or a backup`
       throw new ClustorError('ERR_SNAPSHOT_CORRUPT', message, { cause, fields: { path } })
+    }
+    const diskCode = diskCodes[outcomeOf(cause)]
+    if (diskCode !== undefined) {
+      const message = `cannot open ${path}: ${messageOf(cause)}`
+      throw new ClustorError(diskCode, message, { cause, fields: { path } })
     }
     const known = toClustorError(cause)
     throw known.code === 'ERR_INTERNAL' ? cause : known

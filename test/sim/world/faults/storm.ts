@@ -145,10 +145,10 @@ export async function overlapFaults(step: FaultContext, length = stormLength): P
   if (disk.sqliteFailureCount > sqliteFailureCount) await restartAfterIoError(step)
 }
 
-/** An I/O error stops a replica that applies a batch, and ends a node that is starting. The documented remedy is a restart. */
+/** An I/O error stops a replica that applies a batch. That or a full disk ends a node that is starting. The documented remedy is a restart. */
 async function restartAfterIoError({ operator, nodes, node, note }: FaultContext): Promise<void> {
   await sleep(exitMs)
-  const hasExited = nodes.exitMessageOf(node).includes('disk I/O error')
+  const hasExited = /disk I\/O error|disk is full/.test(nodes.exitMessageOf(node))
   if (!hasExited && !operator.program.hasStoppedForIo(node)) return
   note(`restart after an I/O error: ${node}`)
   await nodes.restart(node)

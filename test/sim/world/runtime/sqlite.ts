@@ -23,6 +23,7 @@ const databases = new WeakMap<Inode, OpenDatabase>()
 
 /** A write outside a transaction is mirrored with the next of these statements. */
 const changesFiles = /\b(COMMIT|VACUUM|wal_checkpoint)\b/i
+const opensDatabase = /CREATE TABLE IF NOT EXISTS _clustor_header/
 /** A real commit cannot be taken back, so it fails beforehand if the disk has less room than this. */
 const commitBytes = 16 * 1024
 const synchronousFull = 2
@@ -67,19 +68,21 @@ function connectPaged(world: World, file: string): SqliteConnection {
   }
   connection.exec('PRAGMA page_size = 1024')
   const { disk } = world.locate(file)
-  wrapCommits(connection, (run) => {
-    failRandomly(disk)
+  wrapCommits(connection, (run, sql) => {
+    failRandomly(disk, sql)
     return run()
   })
   return connection
 }
 
-function failRandomly(disk: Disk): void {
+function failRandomly(disk: Disk, sql: string): void {
   if (disk.sqliteFailureRate === 0 || Math.random() >= disk.sqliteFailureRate) return
-  // The replica repeats its batch after this one, and stops after the other.
-  if (Math.random() < 0.5) throw sqliteError('FULL', 'database or disk is full')
-  disk.sqliteFailureCount += 1
-  throw sqliteError('IOERR', 'disk I/O error')
+  const isFull = Math.random() < 0.5
+  // On a full disk a replica repeats its batch. It stops after an I/O error, and after any error while it opens its database.
+  if (!isFull || opensDatabase.test(sql)) disk.sqliteFailureCount += 1
+  throw isFull
+    ? sqliteError('FULL', 'database or disk is full')
+    : sqliteError('IOERR', 'disk I/O error')
 }
 
 function openDatabase(world: World, file: string): OpenDatabase {
@@ -94,8 +97,8 @@ function openDatabase(world: World, file: string): OpenDatabase {
 
 function mirrorCommits(connection: SqliteConnection, files: SqliteFiles): void {
   const prepare = connection.prepare.bind(connection)
-  wrapCommits(connection, (run) => {
-    failRandomly(files.disk)
+  wrapCommits(connection, (run, sql) => {
+    failRandomly(files.disk, sql)
     if (files.disk.failing !== 'nothing') throw sqliteError('IOERR', 'disk I/O error')
     if (!files.disk.hasRoomToGrow(0, commitBytes)) {
       throw sqliteError('FULL', 'database or disk is full')
@@ -123,17 +126,17 @@ function mirrorCommits(connection: SqliteConnection, files: SqliteFiles): void {
 
 function wrapCommits(
   connection: SqliteConnection,
-  commit: <Result>(run: () => Result) => Result,
+  commit: <Result>(run: () => Result, sql: string) => Result,
 ): void {
   const exec = connection.exec.bind(connection)
   const prepare = connection.prepare.bind(connection)
-  connection.exec = (sql) => (changesFiles.test(sql) ? commit(() => exec(sql)) : exec(sql))
+  connection.exec = (sql) => (changesFiles.test(sql) ? commit(() => exec(sql), sql) : exec(sql))
   connection.prepare = (sql) => {
     const statement = prepare(sql)
     if (!changesFiles.test(sql)) return statement
     const run = statement.run.bind(statement)
     const get = statement.get.bind(statement)
-    return Object.assign(statement, { run: () => commit(run), get: () => commit(get) })
+    return Object.assign(statement, { run: () => commit(run, sql), get: () => commit(get, sql) })
   }
 }
 
