@@ -1,19 +1,15 @@
-/** Three node processes, and their callers in this one. */
-import { fork } from 'node:child_process'
-import type { ChildProcess } from 'node:child_process'
+/** The callers of three nodes, in this process. */
 import { randomBytes } from 'node:crypto'
-import { once } from 'node:events'
-import path from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
 import { Client, ClustorError } from '../../src/client.js'
 import type { MachineHandle } from '../../src/client.js'
 import { libsql } from '../../src/sqlite.js'
-import { freePortRange } from '../../src/testing.js'
 import { runClosedLoop } from '../cluster/closed-loop.js'
-import { killChildren } from '../cluster/processes.js'
 import { banks, connect, drawPayment } from './bank.js'
 import type { BankName, Rows } from './bank.js'
 import { payThroughLibsql } from './libraries.js'
 import type { Reading } from './member.js'
+import { BankNodes } from './nodes.js'
 import { accountsPerBranch, isLibraryLoad, tellersPerBranch } from './system.js'
 import type { Load, Sample, SqlSystem, SystemSettings } from './system.js'
 
@@ -22,54 +18,29 @@ type Bank = MachineHandle<(typeof banks)[BankName]>
 /** `encrypted` is `database` on nodes with keys. */
 export type Definition = BankName | 'encrypted'
 
-const names = ['n1', 'n2', 'n3']
 const fillCount = 5_000
+/** Long enough for an idle database to write its checkpoint. */
+const idleMs = 4_000
 
 export async function startClustor(kind: Definition, settings: SystemSettings): Promise<SqlSystem> {
   const name = kind === 'encrypted' ? 'database' : kind
   const key = kind === 'encrypted' ? randomBytes(32).toString('hex') : ''
   const version = name === 'memory' ? 'in memory' : sqliteVersion()
-  const port = await freePortRange(2 * names.length)
-  const address = (offset: number): string => `127.0.0.1:${port + offset}`
-  const members = Object.fromEntries(
-    names.map((node, at) => [node, { listen: address(2 * at), clientListen: address(2 * at + 1) }]),
-  )
-  const children = names.map((nodeId) => {
-    const options = {
-      cluster: 'bench',
-      nodeId,
-      dataDir: path.join(settings.directory, nodeId),
-      members,
-    }
-    return fork(new URL('member.js', import.meta.url), [name, JSON.stringify(options), key])
-  })
-  const ended = Promise.race(children.map((child) => once(child, 'exit'))).then(() => {
-    throw new ClustorError(
-      'ERR_UNAVAILABLE',
-      'a node of the benchmark has exited; its output says why',
-    )
-  })
-  const answerOf = async (child: ChildProcess): Promise<Reading> =>
-    (await Promise.race([once(child, 'message'), ended]))[0] as Reading
-  const read = (): Promise<Reading[]> => {
-    for (const child of children) if (child.connected) child.send('read')
-    return Promise.all(children.map(answerOf))
-  }
+  const nodes = await BankNodes.prepare(name, key, settings.directory)
   let client: Client | undefined
   const stop = async (): Promise<void> => {
     await client?.close()
-    await killChildren(children)
+    await nodes.kill()
   }
   try {
-    await Promise.all(children.map(answerOf))
-    client = await Client.connect({
-      endpoints: Object.values(members).map(({ clientListen }) => clientListen),
-    })
+    await nodes.start()
+    client = await Client.connect({ endpoints: nodes.endpoints })
     const bank = await client.machine('default', banks[name])
     await fill(bank, settings)
     return {
       version,
-      measure: (load) => measure(bank, read, { ...settings, ...load }),
+      measure: (load) => measure(bank, nodes, { ...settings, ...load }),
+      measureRestart: (load) => measureRestart(bank, nodes, { ...settings, ...load }),
       [Symbol.asyncDispose]: stop,
     }
   } catch (error) {
@@ -102,7 +73,7 @@ async function fill({ commands }: Bank, { scale, signal }: SystemSettings): Prom
 
 async function measure(
   bank: Bank,
-  read: () => Promise<Reading[]>,
+  bankNodes: BankNodes,
   { load, clients, seconds, scale, signal }: Load & SystemSettings,
 ): Promise<Sample> {
   const pay = isLibraryLoad(load) ? payThroughLibsql(load, libsql(bank)) : bank.commands.pay
@@ -110,7 +81,7 @@ async function measure(
     const payment = drawPayment(scale, load !== 'update')
     return load === 'select' ? bank.queries.balance(payment.aid) : pay(payment)
   }
-  const before = await read()
+  const before = await bankNodes.read()
   const result = await runClosedLoop({
     clients,
     warmUpMs: 0,
@@ -119,7 +90,7 @@ async function measure(
     signal,
     onMeasured: () => undefined,
   })
-  const after = await read()
+  const after = await bankNodes.read()
   if (result.failed > 0)
     throw new ClustorError(
       'ERR_UNAVAILABLE',
@@ -139,4 +110,28 @@ async function measure(
     elections: most(after, 'term') - most(before, 'term'),
   }
   return { perSecond: result.operations / result.seconds, nodes }
+}
+
+/** The load begins after a checkpoint, so the nodes have to replay all of it. */
+async function measureRestart(
+  bank: Bank,
+  nodes: BankNodes,
+  { clients, seconds, scale, signal }: Omit<Load, 'load'> & SystemSettings,
+): Promise<number> {
+  const pay = (): Promise<unknown> =>
+    bank.commands.pay(drawPayment(scale), { signal, timeoutMs: 120_000 })
+  const restart = async (): Promise<number> => {
+    await pause(1000 * seconds, undefined, { signal })
+    const startMs = performance.now()
+    await nodes.kill()
+    await Promise.all([nodes.start(), pay()])
+    return (performance.now() - startMs) / 1000
+  }
+  await pause(idleMs, undefined, { signal })
+  const loop = { clients, warmUpMs: 0, measuredMs: 1000 * seconds, signal }
+  const [restartSeconds] = await Promise.all([
+    restart(),
+    runClosedLoop({ ...loop, request: pay, onMeasured: () => undefined }),
+  ])
+  return restartSeconds
 }

@@ -18,6 +18,7 @@ interface SqlFlags extends Omit<BenchFlags, 'payload'> {
   readonly scale: number
   readonly seconds: number
   readonly warmUp: number
+  readonly restart: boolean
 }
 
 /** `clustor bench sql`. */
@@ -54,6 +55,11 @@ export function addBenchSql(bench: Command, context: CommandContext): void {
       10,
     )
     .option('--warm-up <seconds>', 'load before the first measurement of a round', readPositive, 8)
+    .option(
+      '--restart',
+      'also kill all nodes under load, and measure the time until a write',
+      false,
+    )
   addRunFlags(command, 3).action(async (flags: SqlFlags) => {
     const {
       definition,
@@ -64,6 +70,7 @@ export function addBenchSql(bench: Command, context: CommandContext): void {
       rounds,
       seconds,
       warmUp: warmUpSeconds,
+      restart,
     } = flags
     const settings = {
       systems: [...definition, ...against],
@@ -73,6 +80,7 @@ export function addBenchSql(bench: Command, context: CommandContext): void {
       rounds,
       seconds,
       warmUpSeconds,
+      restart,
     }
     printReport(
       await benchSql(settings, runContextOf(flags, context)),

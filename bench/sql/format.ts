@@ -1,7 +1,7 @@
 import type { ReportTable } from '../cluster/format.js'
 import { formatMachine } from '../cluster/machine.js'
 import { median, spread } from '../cluster/statistics.js'
-import type { Measurement, SqlReport, SystemName } from './run.js'
+import type { Measurement, Restart, SqlReport, SystemName } from './run.js'
 import { accountsPerBranch } from './system.js'
 import type { LoadName, NodeFigures } from './system.js'
 
@@ -20,7 +20,7 @@ const head = [
 
 const whole = (value: number): string => Math.round(value).toLocaleString('en-US')
 
-export function formatSqlReport({ machine, settings, measurements }: SqlReport): {
+export function formatSqlReport({ machine, settings, measurements, restarts }: SqlReport): {
   notes: string[]
   tables: ReportTable[]
   conclusion: string[]
@@ -50,13 +50,22 @@ export function formatSqlReport({ machine, settings, measurements }: SqlReport):
       head,
       rows: systems.flatMap((system) => groupsOf(system, load).map(rowOf)),
     })),
-    conclusion: compared.flatMap((system) =>
-      loads.map(
-        (load) =>
-          `${system}, ${load}: ${(best(system, load) / best('postgres', load)).toFixed(2)} × the best rate of postgres`,
+    conclusion: [
+      ...compared.flatMap((system) =>
+        loads.map(
+          (load) =>
+            `${system}, ${load}: ${(best(system, load) / best('postgres', load)).toFixed(2)} × the best rate of postgres`,
+        ),
       ),
-    ),
+      ...systems.flatMap((system) => restartLines(system, restarts)),
+    ],
   }
+}
+
+function restartLines(system: SystemName, restarts: readonly Restart[]): string[] {
+  const times = restarts.filter((each) => each.system === system).map(({ seconds }) => seconds)
+  if (times.length === 0) return []
+  return [`${system}: first write ${median(times).toFixed(1)} s after a kill of all nodes`]
 }
 
 function rowOf(group: readonly Measurement[]): string[] {

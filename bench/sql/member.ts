@@ -28,7 +28,7 @@ const node = await Node.open({
   }),
   machines: { bank },
 })
-await node.replicate('default', bank)
+await node.replicate('default', bank, { timeoutMs: 120_000 })
 const delay = monitorEventLoopDelay({ resolution: resolutionMs })
 delay.enable()
 

@@ -9,7 +9,7 @@ import type { Definition } from './clustor.js'
 import { loadPackage } from './libraries.js'
 import { findPostgres, Postgres } from './postgres.js'
 import { isLibraryLoad } from './system.js'
-import type { LoadName, Sample } from './system.js'
+import type { LoadName, Sample, SqlSystem } from './system.js'
 
 export type SystemName = Definition | 'postgres'
 
@@ -21,6 +21,7 @@ export interface SqlSettings {
   readonly rounds: number
   readonly seconds: number
   readonly warmUpSeconds: number
+  readonly restart: boolean
 }
 
 export interface Measurement extends Sample {
@@ -30,30 +31,43 @@ export interface Measurement extends Sample {
   readonly clients: number
 }
 
+export interface Restart {
+  readonly system: SystemName
+  readonly seconds: number
+}
+
 export interface SqlReport {
   readonly machine: Machine
   readonly settings: SqlSettings
   /** Of all rounds. */
   readonly measurements: readonly Measurement[]
+  readonly restarts: readonly Restart[]
 }
+
+type Results = Pick<SqlReport, 'measurements' | 'restarts'>
 
 /** The systems take turns, each with new tables, and only one runs at a time. */
 export async function benchSql(settings: SqlSettings, context: RunContext): Promise<SqlReport> {
   assertSupported(settings)
   if (settings.systems.includes('postgres')) findPostgres()
-  const measurements: Measurement[] = []
+  const results: Results[] = []
   for (let round = 1; round <= settings.rounds; round++) {
     for (const system of settings.systems) {
       context.onProgress(`round ${round} of ${settings.rounds}: ${system}`)
       const directory = await makeWorkDirectory(context.directory)
       try {
-        measurements.push(...(await measureSystem(system, settings, { ...context, directory })))
+        results.push(await measureSystem(system, settings, { ...context, directory }))
       } finally {
         await rm(directory, { recursive: true, force: true })
       }
     }
   }
-  return { machine: describeMachine(context.directory), settings, measurements }
+  return {
+    machine: describeMachine(context.directory),
+    settings,
+    measurements: results.flatMap(({ measurements }) => measurements),
+    restarts: results.flatMap(({ restarts }) => restarts),
+  }
 }
 
 function assertSupported({ systems, loads }: SqlSettings): void {
@@ -72,11 +86,11 @@ async function measureSystem(
   system: SystemName,
   settings: SqlSettings,
   context: RunContext,
-): Promise<Measurement[]> {
+): Promise<Results> {
   const { loads, scale, seconds, warmUpSeconds } = settings
   const warmUp = { load: 'tpcb', clients: 16, seconds: warmUpSeconds } as const
   const options = { ...context, scale, clientsMax: Math.max(warmUp.clients, ...settings.clients) }
-  await using running = await (system === 'postgres'
+  await using running: SqlSystem = await (system === 'postgres'
     ? Postgres.start(options)
     : startClustor(system, options))
   await running.measure(warmUp)
@@ -87,5 +101,8 @@ async function measureSystem(
       measurements.push({ system, version: running.version, load, clients, ...sample })
     }
   }
-  return measurements
+  if (!settings.restart || running.measureRestart === undefined)
+    return { measurements, restarts: [] }
+  const load = { clients: Math.max(...settings.clients), seconds }
+  return { measurements, restarts: [{ system, seconds: await running.measureRestart(load) }] }
 }

@@ -52,4 +52,6 @@ export interface SystemSettings {
 export interface SqlSystem extends AsyncDisposable {
   readonly version: string
   measure(load: Load): Promise<Sample>
+  /** Only of clustor: the seconds from a kill of all nodes under tpcb until they run and have answered a write. */
+  measureRestart?(load: Omit<Load, 'load'>): Promise<number>
 }

@@ -14,7 +14,7 @@ function hasPostgres(): boolean {
 testNeeding(
   `PostgreSQL, and ${neededDriver}`,
   hasDriver && hasPostgres(),
-  'bench sql compares a database with PostgreSQL',
+  'bench sql compares a database with PostgreSQL, and restarts it',
   async (t) => {
     const size = [
       '--scale=1',
@@ -30,9 +30,11 @@ testNeeding(
       'sql',
       '--against=postgres',
       '--definition=database',
+      '--restart',
       ...size,
     ])
 
     t.regex(stdout, /^database, tpcb: \d+\.\d\d × the best rate of postgres$/m, stderr)
+    t.regex(stdout, /^database: first write \d+\.\d s after a kill of all nodes$/m)
   },
 )

@@ -1,0 +1,74 @@
+/** The three node processes of `clustor bench sql`. */
+import { fork } from 'node:child_process'
+import type { ChildProcess } from 'node:child_process'
+import { once } from 'node:events'
+import path from 'node:path'
+import { ClustorError } from '../../src/client.js'
+import { freePortRange } from '../../src/testing.js'
+import { killChildren } from '../cluster/processes.js'
+import type { BankName } from './bank.js'
+import type { Reading } from './member.js'
+
+const names = ['n1', 'n2', 'n3']
+
+export class BankNodes {
+  readonly endpoints: readonly string[]
+  /** The command-line arguments of each node. */
+  readonly #arguments: readonly string[][]
+  #children: ChildProcess[] = []
+  /** Rejects when one of the children exits. */
+  #ended = new Promise<never>(() => undefined)
+
+  /** @param key in hexadecimal; empty for nodes without keys. */
+  static async prepare(bank: BankName, key: string, directory: string): Promise<BankNodes> {
+    const port = await freePortRange(2 * names.length)
+    const address = (offset: number): string => `127.0.0.1:${port + offset}`
+    const members = Object.fromEntries(
+      names.map((node, at) => [
+        node,
+        { listen: address(2 * at), clientListen: address(2 * at + 1) },
+      ]),
+    )
+    const argumentsOf = (nodeId: string): string[] => {
+      const options = { cluster: 'bench', nodeId, dataDir: path.join(directory, nodeId), members }
+      return [bank, JSON.stringify(options), key]
+    }
+    const endpoints = Object.values(members).map(({ clientListen }) => clientListen)
+    return new BankNodes(endpoints, names.map(argumentsOf))
+  }
+
+  private constructor(endpoints: readonly string[], nodeArguments: readonly string[][]) {
+    this.endpoints = endpoints
+    this.#arguments = nodeArguments
+  }
+
+  /** Resolves when every node serves its partition. */
+  async start(): Promise<void> {
+    const children = this.#arguments.map((words) =>
+      fork(new URL('member.js', import.meta.url), words),
+    )
+    this.#children = children
+    this.#ended = Promise.race(children.map((child) => once(child, 'exit'))).then(() => {
+      throw new ClustorError(
+        'ERR_UNAVAILABLE',
+        'a node of the benchmark has exited; its output says why',
+      )
+    })
+    await this.#nextReadings()
+  }
+
+  read(): Promise<Reading[]> {
+    for (const child of this.#children) if (child.connected) child.send('read')
+    return this.#nextReadings()
+  }
+
+  kill(): Promise<void> {
+    return killChildren(this.#children)
+  }
+
+  #nextReadings(): Promise<Reading[]> {
+    const nextOf = async (child: ChildProcess): Promise<Reading> =>
+      (await Promise.race([once(child, 'message'), this.#ended]))[0] as Reading
+    return Promise.all(this.#children.map(nextOf))
+  }
+}
