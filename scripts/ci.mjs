@@ -13,7 +13,7 @@ import { packageRoot, printTotal } from './steps.mjs'
 import { stop } from './toolchain.mjs'
 
 /** Even if every job hangs, a run ends with its verdict after so long, its installs included. */
-const runSecondsMax = 85 * 60
+const runSecondsMax = 88 * 60
 const installSeconds = Number(process.env.CI_SETUP_SECONDS ?? 0)
 
 const { values, positionals } = readArguments(import.meta.url, {

@@ -73,20 +73,11 @@ function verify() {
  */
 function simulations(seed) {
   const world = 'dist/test/sim/world/main.js'
+  const crashPoints = ['--crash-points', '--every', 160, '--from', 7]
   const jobs = [
     preferringNode24(nodeJob('sim:bugs', 'dist/test/sim/bugs/main.js')),
     preferringNode24(nodeJob('sim:world', world, '--seeds', 8, '--first-seed', seed, '--jobs', 1)),
-    nodeJob(
-      'sim:world-crash-points',
-      world,
-      '--crash-points',
-      '--every',
-      160,
-      '--from',
-      7,
-      '--jobs',
-      1,
-    ),
+    preferringNode24(nodeJob('sim:world-crash-points', world, ...crashPoints, '--jobs', 1)),
     nodeJob('sim', 'dist/test/sim/main.js', '--seeds', 100, '--seed', seed),
     testJob('node-safety', filesOf('slow').filter(isOfNode)),
     testJob(
