@@ -8,18 +8,29 @@ export function mainThreadCpuUs(): number | null {
 
 /** Flushes that the device under a directory has completed, everybody's; null where the system does not tell. */
 export function deviceFlushes(directory: string): number | null {
-  const { dev } = statSync(directory)
-  // The encoding of makedev(3) in Linux, for device numbers that fit into 32 bits.
-  const major = (dev >> 8) & 0xfff
-  const minor = (dev & 0xff) | ((dev >> 12) & 0xfff00)
-  const device = `/sys/dev/block/${major}:${minor}`
+  const device = deviceOf(directory)
   // Flushes are counted for whole disks: of a partition, its disk stands one folder up.
   return flushesOf(`${device}/partition`) === null
     ? flushesOf(`${device}/stat`, flushField)
     : flushesOf(`${device}/../stat`, flushField)
 }
 
-/** Position in Documentation/block/stat.rst. */
+/** Bytes that all processes have written to the device under a directory; null where the system does not tell. */
+export function deviceWrittenBytes(directory: string): number | null {
+  const sectors = fieldsOf(`${deviceOf(directory)}/stat`)[writtenSectorsField]
+  return sectors === undefined ? null : 512 * sectors
+}
+
+function deviceOf(directory: string): string {
+  const { dev } = statSync(directory)
+  // The encoding of makedev(3) in Linux, for device numbers that fit into 32 bits.
+  const major = (dev >> 8) & 0xfff
+  const minor = (dev & 0xff) | ((dev >> 12) & 0xfff00)
+  return `/sys/dev/block/${major}:${minor}`
+}
+
+/** Positions in Documentation/block/stat.rst. */
+const writtenSectorsField = 6
 const flushField = 15
 
 function flushesOf(path: string, field = 0): number | null {

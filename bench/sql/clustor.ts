@@ -4,6 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { Client, ClustorError } from '../../src/client.js'
 import type { MachineHandle } from '../../src/client.js'
 import { libsql } from '../../src/sqlite.js'
+import { deviceWrittenBytes } from '../append/counters.js'
 import { runClosedLoop } from '../cluster/closed-loop.js'
 import { banks, connect, drawPayment } from './bank.js'
 import type { BankName, Rows } from './bank.js'
@@ -74,13 +75,16 @@ async function fill({ commands }: Bank, { scale, signal }: SystemSettings): Prom
 async function measure(
   bank: Bank,
   bankNodes: BankNodes,
-  { load, clients, seconds, scale, signal }: Load & SystemSettings,
+  { load, clients, seconds, scale, signal, directory }: Load & SystemSettings,
 ): Promise<Sample> {
   const pay = isLibraryLoad(load) ? payThroughLibsql(load, libsql(bank)) : bank.commands.pay
   const request = (): Promise<unknown> => {
     const payment = drawPayment(scale, load !== 'update')
     return load === 'select' ? bank.queries.balance(payment.aid) : pay(payment)
   }
+  // A process's own counter includes the whole page-cache folio of each small write.
+  const diskBytes = (): number => deviceWrittenBytes(directory) ?? 0
+  const bytesBefore = diskBytes()
   const before = await bankNodes.read()
   const result = await runClosedLoop({
     clients,
@@ -104,7 +108,7 @@ async function measure(
   const nodes = {
     p99Ms: result.p99Us / 1000,
     cpuUs: perTransaction('cpuUs'),
-    writtenBytes: perTransaction('writtenBytes'),
+    writtenBytes: (diskBytes() - bytesBefore) / result.operations,
     stallMs: most(after, 'stallMs'),
     residentBytes: most(after, 'residentBytes'),
     elections: most(after, 'term') - most(before, 'term'),
@@ -118,8 +122,7 @@ async function measureRestart(
   nodes: BankNodes,
   { clients, seconds, scale, signal }: Omit<Load, 'load'> & SystemSettings,
 ): Promise<number> {
-  const pay = (): Promise<unknown> =>
-    bank.commands.pay(drawPayment(scale), { signal, timeoutMs: 120_000 })
+  const pay = (): Promise<unknown> => bank.commands.pay(drawPayment(scale), { timeoutMs: 120_000 })
   const restart = async (): Promise<number> => {
     await pause(1000 * seconds, undefined, { signal })
     const startMs = performance.now()

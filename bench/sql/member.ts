@@ -1,5 +1,4 @@
 /** One node of `clustor bench sql`, with default options. It answers each message of its parent with a `Reading`. */
-import { existsSync, readFileSync } from 'node:fs'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { KeyRing, Node } from '../../src/index.js'
 import type { NodeOptions } from '../../src/index.js'
@@ -8,7 +7,6 @@ import type { BankName } from './bank.js'
 
 export interface Reading {
   readonly cpuUs: number
-  readonly writtenBytes: number
   /** Since the previous reading. */
   readonly stallMs: number
   readonly residentBytes: number
@@ -36,20 +34,11 @@ function report(): void {
   const { user, system } = process.cpuUsage()
   process.send?.({
     cpuUs: user + system,
-    writtenBytes: writtenBytes(),
     stallMs: delay.max / 1e6,
     residentBytes: process.memoryUsage.rss(),
     term: node.partition('default')?.status().term ?? 0,
   } satisfies Reading)
   delay.reset()
-}
-
-/** Pages of a temporary file that was closed before the kernel wrote them count as cancelled. */
-function writtenBytes(): number {
-  const text = existsSync('/proc/self/io') ? readFileSync('/proc/self/io', 'utf8') : ''
-  const field = (name: string): number =>
-    Number(new RegExp(`^${name}: (\\d+)`, 'm').exec(text)?.[1] ?? 0)
-  return field('write_bytes') - field('cancelled_write_bytes')
 }
 
 process.on('message', report)
