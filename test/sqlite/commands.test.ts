@@ -56,6 +56,7 @@ test('text without a statement is refused by both drivers', async (t) => {
     '-- a\n/* b */',
     '/* open',
     '\ufeff',
+    '--\n\v',
     '\0SELECT 1',
     '-- \0\nSELECT 1',
   ])

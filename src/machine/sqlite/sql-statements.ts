@@ -39,8 +39,9 @@ export function* statementsOf(sql: string, rules: Rules): Generator<Statement, v
   yield { text: sql.slice(start), tokens }
 }
 
-/** What SQLite skips before a statement. It stops reading at a NUL. */
-const skippedPattern = /[ \t\n\f\r;\ufeff]+|--[^\n\0]*|\/\*[^\0]*?(?:\*\/|(?=\0)|$)/gy
+/** What SQLite skips before a statement. It stops reading at a NUL, and a vertical tab can only continue white space. */
+const skippedPattern =
+  /[ \t\n\f\r][ \t\n\v\f\r]*|[;\ufeff]+|--[^\n\0]*|\/\*[^\0]*?(?:\*\/|(?=\0)|$)/gy
 
 /** Whether SQLite finds no statement in the text. */
 export const isBlank = (sql: string): boolean => /^(\0|$)/.test(sql.replace(skippedPattern, ''))
