@@ -83,7 +83,7 @@ async function measure(
     return load === 'select' ? bank.queries.balance(payment.aid) : pay(payment)
   }
   // A process's own counter includes the whole page-cache folio of each small write.
-  const diskBytes = (): number => deviceWrittenBytes(directory) ?? 0
+  const diskBytes = (): number => deviceWrittenBytes(directory) ?? NaN
   const bytesBefore = diskBytes()
   const before = await bankNodes.read()
   const result = await runClosedLoop({
@@ -116,7 +116,7 @@ async function measure(
   return { perSecond: result.operations / result.seconds, nodes }
 }
 
-/** The load begins after a checkpoint, so the nodes have to replay all of it. */
+/** The load begins after a checkpoint, so the nodes have to replay all of it, up to the ten seconds after which the next one begins. */
 async function measureRestart(
   bank: Bank,
   nodes: BankNodes,

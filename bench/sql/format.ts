@@ -85,6 +85,6 @@ function rowOf(group: readonly Measurement[]): string[] {
     String(clients),
     whole(rate.median),
     `${whole(rate.min)}–${whole(rate.max)}`,
-    ...ofNodes.map((cell) => (nodes === undefined ? '-' : cell)),
+    ...ofNodes.map((cell) => (nodes === undefined || cell === 'NaN' ? '-' : cell)),
   ]
 }

@@ -31,7 +31,7 @@ export interface NodeFigures {
   readonly p99Ms: number
   /** Of all nodes, for one transaction. */
   readonly cpuUs: number
-  /** What the disk has written for one transaction, for all nodes and any other process. Only Linux tells it. */
+  /** What the disk has written for one transaction, for all nodes and any other process. NaN where the system does not tell. */
   readonly writtenBytes: number
   /** The longest delay of any node's event loop. */
   readonly stallMs: number
