@@ -7,7 +7,11 @@ import { createRequire } from 'node:module'
 const commandTypes = { symbols: 0x2, library: 0xc, signature: 0x1d }
 const arm64 = 0x0100000c
 const systemLibrary = '/usr/lib/libSystem.B.dylib'
-const entryPoints = ['_napi_register_module_v1', '_node_api_module_get_api_version_v1']
+const entryPoints = [
+  '_napi_register_module_v1',
+  '_node_api_module_get_api_version_v1',
+  '_sqlite3_extension_init',
+]
 /** zig's linker exports its own two symbols, and the weak operators new and delete of libc++, which call malloc and free. */
 const linkerExports = /^(__mh_dylib_header|___dso_handle|__Zn[wa]m\w*|__Zd[la]Pv\w*)$/
 
