@@ -68,7 +68,7 @@ ifInstalled(
     const labels = (await alerts()).map((alert) => alert.labels)
     t.true(labels.every(({ bundle }) => bundle === 'notes'))
     t.deepEqual(labels.map((each) => each['exported_bundle']).sort(), ['pro', 'pro', 'starter'])
-    t.deepEqual(new Set(labels.map((each) => each['ceptra_partition'])), new Set(['p0', 'p1']))
+    t.deepEqual([...new Set(labels.map((each) => each['ceptra_partition']))].sort(), ['p0', 'p1'])
     await client.remove('notes')
     await eventually(async () => (await alerts()).length === 0)
   },

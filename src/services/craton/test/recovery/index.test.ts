@@ -12,6 +12,8 @@ const indexed = ({ services: { index, replica } }: LocalNode): Promise<unknown> 
 const fill = (client: CratonClient, length: number, type = 'Common') =>
   client.append({ events: Array.from({ length }, (_, at) => ({ subject: `s${at % 5}`, type })) })
 
+const ascending = (positions: Iterable<number>) => [...positions].sort((a, b) => a - b)
+
 /** Reads page by page. */
 async function positionsOf(
   client: CratonClient,
@@ -68,7 +70,8 @@ test('a read by tenant or type touches only its own records, also after the inde
       return records
     }
     await check()
-    t.deepEqual(touched, new Set([...rare, ...others]))
+    // The node's own health check reads record 0 at any time.
+    t.deepEqual(ascending(touched), ascending([...rare, ...others]))
   }
 })
 
