@@ -91,7 +91,12 @@ export class Program {
       return
     }
     this.#world.scheduler.after(0, process, () => {
+      // A storm may have begun, whose errors are meant for the engine's commits.
+      const { disk } = process.machine
+      const { sqliteFailureRate } = disk
+      disk.sqliteFailureRate = 0
       alterDatabase(machine, 'UPDATE latest SET noise = noise + 1')
+      disk.sqliteFailureRate = sqliteFailureRate
     })
   }
 
