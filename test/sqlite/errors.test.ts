@@ -55,6 +55,28 @@ test('a disk error while the database is opened has its own code', (t) => {
   }
 })
 
+test('a disk error in a query makes the replica unavailable, while a write in a query is rejected', async (t) => {
+  let failure: object | null = null
+  const failing = (path: string): SqliteConnection => {
+    const connection = connect(path)
+    const prepare = connection.prepare.bind(connection)
+    connection.prepare = (sql) => {
+      if (failure !== null) throw Object.assign(new Error('disk I/O error'), failure)
+      return prepare(sql)
+    }
+    return connection
+  }
+  const { commands, queries } = open(t, defineShop(failing))
+  await commands.order('tea')
+
+  for (failure of [{ code: 'SQLITE_IOERR_READ' }, { errcode: 266 }, { code: 'SQLITE_CANTOPEN' }])
+    await t.throwsAsync(queries.items(), { code: 'ERR_UNAVAILABLE', message: /disk I\/O error/ })
+
+  failure = null
+  t.deepEqual(await queries.items(), ['tea'])
+  await t.throwsAsync(queries.select('DELETE FROM orders RETURNING id'), { code: 'ERR_REJECTED' })
+})
+
 test('a full-text index that lacks a row rejects the command, and can be rebuilt', async (t) => {
   const { commands, queries } = open(t)
   await commands.order('tea')

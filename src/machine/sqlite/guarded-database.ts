@@ -18,7 +18,7 @@ import type { MigrationSession } from './migration-session.js'
 import { recordWrite } from './logged-writes.js'
 import { controlOf, Savepoints } from './savepoints.js'
 import type { TransactionControl } from './savepoints.js'
-import { asFault, outcomeOf } from './sql-errors.js'
+import { asFault, isFileError, outcomeOf } from './sql-errors.js'
 import { assertAllowed, assertStringsAllowed } from './sql-rules.js'
 import { statementsOf } from './sql-statements.js'
 import type { Statement } from './sql-statements.js'
@@ -382,7 +382,8 @@ export class GuardedDatabase implements StatementRunner {
 function classified(use: Use, error: unknown): unknown {
   const outcome = outcomeOf(error)
   // Among the failures of a query is its attempt to write.
-  if (outcome === 'rejection' || (outcome === 'failure' && use.scope === null)) return error
+  const isOfQuery = outcome === 'failure' && use.scope === null && !isFileError(error)
+  if (outcome === 'rejection' || isOfQuery) return error
   use.fault = asFault(error)
   return use.fault
 }

@@ -40,6 +40,16 @@ export function outcomeOf(error: unknown): Outcome {
   return lookUp(extended) ?? lookUp(primary) ?? 'failure'
 }
 
+/** Whether SQLite could not open, read or write a file. */
+export function isFileError(error: unknown): boolean {
+  const { code, errcode } = (error ?? {}) as { code?: unknown; errcode?: unknown }
+  if (typeof errcode === 'number') return fileErrorCodes.includes(errcode & 0xff)
+  return /^SQLITE_(IOERR|CANTOPEN)/.test(String(code))
+}
+
+/** SQLITE_IOERR and SQLITE_CANTOPEN. */
+const fileErrorCodes = [10, 14]
+
 /** The negated primary code of an error of SQLite; null for an error of JavaScript. */
 export function failedOutcome(error: unknown): number | null {
   const { code, errcode } = (error ?? {}) as { code?: unknown; errcode?: unknown }
