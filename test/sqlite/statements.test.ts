@@ -135,6 +135,7 @@ test("introspection shows the user's tables and none of the engine's", async (t)
     `SELECT m.name FROM main."sqlite_schema" AS m WHERE type = 'table' ORDER BY rowid`,
     "WITH t AS (SELECT * FROM sqlite_master) SELECT name FROM t WHERE type = 'table'",
     "SELECT name FROM pragma_table_list WHERE name NOT LIKE 'sqlite%' ORDER BY name",
+    "SELECT t.name FROM main.pragma_table_list( )t WHERE name NOT LIKE 'sqlite%' ORDER BY name",
   ])
     t.is(await stream.run(sql), 'a,child,late', sql)
   t.regex(await stream.run('PRAGMA main.table_info("a")'), /^0,id,INTEGER,.*,1,v,/)

@@ -105,7 +105,14 @@ function hidingEngineTables({ text, tokens }: Statement): string {
   let sql = text
   for (const [at, token] of [...tokens.entries()].reverse()) {
     const name = unquoteName(token.text).toLowerCase()
-    if (!catalogs.has(name) || tokens[at + 1]?.word === '(') continue
+    if (!catalogs.has(name)) continue
+    if (tokens[at + 1]?.word === '(') {
+      const end = token.offset + token.text.length
+      const [noArguments] = /^\s*\(\s*\)/.exec(sql.slice(end)) ?? []
+      // With an argument, the function lists only the table that it names.
+      if (noArguments === undefined) continue
+      sql = `${sql.slice(0, end)} ${sql.slice(end + noArguments.length)}`
+    }
     used.add(name)
     const schema = tokens[at - 1]?.word === '.' ? tokens[at - 2] : undefined
     if (schema !== undefined && unquoteName(schema.text).toLowerCase() === 'main')
