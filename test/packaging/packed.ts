@@ -79,8 +79,6 @@ function runIn(
       ...environment,
       PATH: searchPath,
       INIT_CWD: directory,
-      // With this base, ccache finds the checkout's object files when the installed package compiles.
-      CCACHE_BASEDIR: directory,
     },
   })
   return { exitCode: run.status, output: `${run.stdout}${run.stderr}` }
