@@ -104,6 +104,33 @@ for (const [what, damage] of Object.entries<(bytes: Buffer) => unknown>({
   })
 }
 
+test('iterators of one statement are independent, also after one has ended', async (t) => {
+  const numbers = defineMachine({
+    storage: sqlite(connect),
+    initial: (db) => db.exec('CREATE TABLE numbers (n); INSERT INTO numbers VALUES (1), (2), (3)'),
+    commands: { widen: (db) => db.exec('ALTER TABLE numbers ADD m DEFAULT 0') },
+    queries: {
+      interleave(db) {
+        const from = db.prepare<object>('SELECT * FROM numbers WHERE n >= ?')
+        const ended = from.iterate(3)
+        const rows = [...ended]
+        for (const row of from.iterate(2)) {
+          ended.next()
+          ended.return?.()
+          rows.push(row, ...from.iterate(3))
+        }
+        return rows.map((row) => Object.values(row).join('')).join()
+      },
+    },
+  })
+  const { commands, queries, machine } = loneReplica(numbers, temporaryDirectory(t))
+  t.teardown(() => machine.close())
+
+  t.is(await queries.interleave(), '3,2,3,3,3')
+  await commands.widen()
+  t.is(await queries.interleave(), '30,20,30,30,30')
+})
+
 test('a loop that copies rows into their own table sees only the earlier ones', async (t) => {
   const numbers = defineMachine({
     storage: sqlite(connect),

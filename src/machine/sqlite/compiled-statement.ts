@@ -36,6 +36,8 @@ export class CompiledStatement {
   readonly #connection: SqliteConnection
   readonly #plain: DriverStatement
   #variants: Map<string, DriverStatement> | undefined
+  /** For each mode, a statement whose iterator has ended. */
+  #spares: Map<string, DriverStatement> | undefined
   #parameters: Parameters | undefined
   #echo: DriverStatement | undefined
   #textHash: number | undefined
@@ -91,7 +93,7 @@ export class CompiledStatement {
 
   shared(mode: RowMode): DriverStatement {
     if (mode === defaultMode) return this.#plain
-    const key = mode.bigInts === undefined ? mode.shape : `${mode.shape} ${mode.bigInts}`
+    const key = keyOf(mode)
     const variant = this.#variants?.get(key) ?? this.unshared(mode)
     this.#variants = (this.#variants ?? new Map<string, DriverStatement>()).set(key, variant)
     return variant
@@ -106,6 +108,17 @@ export class CompiledStatement {
     return statement
   }
 
+  /** Like `unshared`, but it reuses a statement from `giveBack`. */
+  borrow(mode: RowMode): DriverStatement {
+    const spare = this.#spares?.get(keyOf(mode))
+    this.#spares?.delete(keyOf(mode))
+    return spare ?? this.unshared(mode)
+  }
+
+  giveBack(mode: RowMode, statement: DriverStatement): void {
+    this.#spares = (this.#spares ?? new Map<string, DriverStatement>()).set(keyOf(mode), statement)
+  }
+
   #prepare(): DriverStatement {
     const statement: DriverStatement & BareNames = this.#connection.prepare(this.sql)
     // Logged values are bound by bare names, which a connection of `node:sqlite` may have turned off.
@@ -113,6 +126,9 @@ export class CompiledStatement {
     return statement
   }
 }
+
+const keyOf = ({ shape, bigInts }: RowMode): string =>
+  bigInts === undefined ? shape : `${shape} ${bigInts}`
 
 /** Hashes SQL text, ignoring indentation and line ends. */
 export function hashOfText(sql: string): number {

@@ -253,9 +253,7 @@ export class GuardedDatabase implements StatementRunner {
     if (method === 'get') return plainRow(prepared.get(...given), mode)
     if (method === 'all') {
       // What every replica runs must not depend on the heap of one.
-      const scope = this.#use?.scope
-      const isLocal = scope === null || scope?.observer !== undefined
-      return isLocal
+      return this.#isLocal
         ? allRows(prepared, mode, given)
         : prepared.all(...given).map((row) => plainRow(row, mode))
     }
@@ -271,6 +269,12 @@ export class GuardedDatabase implements StatementRunner {
       changes: statement.countsRows ? Number(changes) : 0,
       lastInsertRowid: isNumber ? Number(id) : id,
     }
+  }
+
+  /** Whether only this replica runs the current call: a query, or a leader's trial. */
+  get #isLocal(): boolean {
+    const scope = this.#use?.scope
+    return scope === null || scope?.observer !== undefined
   }
 
   #control(control: TransactionControl, method: Method): RunResult {
@@ -326,7 +330,8 @@ export class GuardedDatabase implements StatementRunner {
     mode: RowMode,
     given: readonly unknown[],
   ): IterableIterator<unknown> {
-    const statement = compiled.unshared(mode)
+    // A reused statement may differ from a new one after a change of the schema, under the rules of old logs.
+    const statement = this.#isLocal ? compiled.borrow(mode) : compiled.unshared(mode)
     let durationMs = 0
     const source = { rows: statement.iterate(...given)[Symbol.iterator](), statement }
     const iterators = (this.#current().iterators ??= new Set()).add(source)
@@ -336,8 +341,11 @@ export class GuardedDatabase implements StatementRunner {
         const startMs = statementStartMs()
         const next = this.#guard(() => source.rows.next())
         durationMs = noteStatement(compiled.sql, startMs, durationMs)
-        if (next.done === true) iterators.delete(source)
-        return next.done === true ? finished : { done: false, value: plainRow(next.value, mode) }
+        if (next.done !== true) return { done: false, value: plainRow(next.value, mode) }
+        // The driver's iterator could still step or reset the statement, which the next one may have by then.
+        source.rows = noRows.values()
+        if (iterators.delete(source)) compiled.giveBack(mode, statement)
+        return finished
       },
       return: () => {
         source.rows.return?.()
@@ -392,6 +400,7 @@ function closeIterators({ iterators }: Use): void {
   if (iterators !== null) for (const { rows } of iterators) rows.return?.()
 }
 
+const noRows: readonly unknown[] = []
 const finished = Object.freeze({ done: true, value: undefined } as const)
 
 /** Named parameters come in an object, whose order does not count. */
