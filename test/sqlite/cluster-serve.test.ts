@@ -78,6 +78,7 @@ test('SQL needs an administrator, unless a definition or sql create grants more'
   t.is(await allowed(observer, 'shared'), 'no no no')
   t.regex((await sql('create', 'shared')).stdout, /exists; writes need the role admin/)
   t.is(await allowed(client, 'shared'), 'no no no')
+  t.regex((await sql('create', 'shared', '--replicas=1')).stderr, /number cannot be changed/)
   const audit = () => readFileSync(auditFileIn(path.join(directory, 'data')), 'utf8').split('\n')
   t.truthy(await until(() => audit().find((line) => /statements.*refused/.test(line))))
 })

@@ -168,7 +168,8 @@ const create: Action = async (flags, context) => {
   await using client = await connectToAny(flags, context)
   const existing = (await client.cluster.partitions()).find((row) => row.partition === partition)
   const isNew = existing?.machine !== hostedMachine
-  if (isNew)
+  // For an existing database, this only checks the number of replicas.
+  if (isNew || replicas !== undefined)
     await createDatabase(client, { partition, ...(replicas && { replicas }) }, [hostedMachine])
   await withAccess(flags, context, (send) => send({ step: 'grant', clientWrites, observerReads }))
   const [writer, reader] = [clientWrites ? 'client' : 'admin', observerReads && 'observer']
