@@ -87,12 +87,25 @@ test('a deferred key is checked at the commit, and a read-only transaction canno
 
   await stream.runAll('BEGIN', 'INSERT INTO late VALUES (1)', insert('parent'), 'COMMIT')
   await stream.runAll('BEGIN', 'INSERT INTO late VALUES (2)')
-  await t.throwsAsync(stream.run('COMMIT'), { code: 'SQLITE_CONSTRAINT' })
+  await t.throwsAsync(stream.run('COMMIT'), { code: 'SQLITE_CONSTRAINT', message: /rolled back/ })
   await stream.runAll('ROLLBACK', 'BEGIN TRANSACTION READONLY')
   await t.throwsAsync(stream.run('DELETE FROM late'), { code: 'SQLITE_READONLY' })
 
   t.is(await stream.run('SELECT a FROM late'), '1')
   await stream.run('COMMIT')
+})
+
+test('closing the streams lets other writers go on at once', async (t) => {
+  const { open, handle } = await sqlCluster(t)
+  const stream = open()
+  await stream.runAll('BEGIN', insert('abandoned'))
+  const startMs = performance.now()
+
+  await stream.server.closeStreams()
+  await handle.commands.add('next')
+
+  t.true(performance.now() - startMs < 1_000)
+  t.is(await open().run('SELECT v FROM a'), 'next')
 })
 
 test('a transaction that awaits an outside write ends at the idle limit, and a busy one at the total limit', async (t) => {

@@ -57,7 +57,8 @@ export async function serve(flags: ServeFlags, context: CommandContext): Promise
     (await access.statements({ step: 'query', data }, { signal: context.signal })).bytes,
     'SQL',
   )
-  server.on('request', listenerOf(new HranaServer(access), token))
+  const hrana = new HranaServer(access)
+  server.on('request', listenerOf(hrana, token))
   await once(server.listen(port, host.replace(/^\[|\]$/g, '')), 'listening').catch(
     (cause: unknown) => {
       throw invalid(
@@ -77,6 +78,7 @@ export async function serve(flags: ServeFlags, context: CommandContext): Promise
   const late = setTimeout(() => server.closeAllConnections(), drainMs)
   await once(server.close(), 'close')
   clearTimeout(late)
+  await hrana.closeStreams()
 }
 
 function listenerOf(

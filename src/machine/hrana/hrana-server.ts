@@ -51,6 +51,13 @@ export class HranaServer {
     }
   }
 
+  /** Rolls back the transactions of idle streams, which would hold up other writers until their idle limit. */
+  async closeStreams(): Promise<void> {
+    const idle = [...this.#idle.values()]
+    this.#idle.clear()
+    await Promise.all(idle.map(({ stream }) => stream.close()))
+  }
+
   async #serve(request: Json, path: string): Promise<string> {
     const stream = this.#take(request['baton'] ?? null)
     this.#busyCount += 1

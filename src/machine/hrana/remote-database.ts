@@ -102,7 +102,9 @@ export class RemoteTransaction {
         ? unknownOutcome(error)
         : failureOf(error)
     }
-    if (violation !== null) throw new SqlFailure(violation)
+    if (violation === null) return
+    const message = `${violation.message}. The transaction was rolled back, so run it again with that change`
+    throw new SqlFailure({ ...violation, message })
   }
 
   async rollback(): Promise<void> {
