@@ -55,6 +55,21 @@ for (const [what, row, write] of [
   })
 }
 
+for (const statement of ['ANALYZE', 'CREATE TABLE b (v)', 'DROP TABLE a', 'REINDEX']) {
+  test(`${statement} may follow a write to a virtual table within one command`, async (t) => {
+    const schema = `CREATE TABLE a (v); CREATE VIRTUAL TABLE boxes USING rtree(id, low, high);
+      CREATE VIRTUAL TABLE search USING fts5(v)`
+    const [leader, follower] = [open(t, schema), open(t, schema)]
+    const write = "INSERT INTO search VALUES ('tea'); INSERT INTO boxes VALUES (NULL, 1, 2)"
+
+    await leader.commands.exec(`${write}; ${statement}; ${write}`)
+    follower.machine.apply(leader.log.slice(-1))
+
+    t.deepEqual(await follower.queries.all('SELECT id FROM boxes'), [1, 2])
+    t.deepEqual(await follower.queries.all("SELECT v FROM search('tea')"), ['tea', 'tea'])
+  })
+}
+
 for (const [where, schema, value] of [
   ['a partial index', 'CREATE TABLE a (v); CREATE INDEX i ON a (v) WHERE v < unixepoch()', '1'],
   ['an index on text', 'CREATE TABLE a (v); CREATE INDEX i ON a (date(v))', "'NOW'"],

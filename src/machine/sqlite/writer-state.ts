@@ -52,9 +52,7 @@ export class WriterState {
     this.#hasSeenStatistics ||=
       this.#writer.prepare("SELECT 1 FROM sqlite_schema WHERE name GLOB 'sqlite_stat*'").get() !==
       undefined
-    // The savepoint makes each full-text index write what it holds back, before it is disconnected. That alters changes(), so it
-    // must not depend on what this connection has seen.
-    this.#writer.exec('SAVEPOINT reload; RELEASE reload')
+    this.#flushVirtualTables()
     if (this.#hasSeenStatistics) this.#writer.exec(reloadSchemaSql)
     this.#areStatisticsStale = false
   }
@@ -75,6 +73,7 @@ export class WriterState {
     this.#begin(rules)
     this.#hasSeenStatistics ||= first === 'ANALYZE'
     if (!rules.guardsClock) return
+    this.#flushVirtualTables()
     this.#functions.declareKeywords('varying')
     this.#clockGuard.remove()
     this.#clockGuard.isIndexing = first === 'CREATE' && ['INDEX', 'UNIQUE'].includes(second)
@@ -84,6 +83,12 @@ export class WriterState {
   releaseSchema(): void {
     this.#clockGuard.remove()
     this.invalidate()
+  }
+
+  /** A full-text index then writes what it holds back, which a reload would lose. An R*Tree closes its blob handle, beside which no
+   *  function can be redefined. This alters changes(), so it must not depend on what this connection has seen. */
+  #flushVirtualTables(): void {
+    this.#writer.exec('SAVEPOINT reload; RELEASE reload')
   }
 
   #begin(rules: Rules): void {
