@@ -1,3 +1,4 @@
+import { rmSync } from 'node:fs'
 import path from 'node:path'
 import type { ExecutionContext } from 'ava'
 
@@ -133,6 +134,13 @@ test('through random renames, merges, exports and imports, each migration runs o
       t.deepEqual(await live.column(contents), expected, place)
     }
   }
+})
+
+test('the export of a damaged database fails with an error that is not retried', async (t) => {
+  const { directory, exported } = open(t, { '1.sql': 'CREATE TABLE a (v)' })
+  rmSync(path.join(directory, 'state.db'))
+
+  await t.throwsAsync(exported(), { code: 'ERR_SNAPSHOT_CORRUPT', message: /state\.db/ })
 })
 
 test("a schema with the user's functions and with deferred keys is imported and exported", async (t) => {

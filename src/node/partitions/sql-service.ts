@@ -205,6 +205,8 @@ export class SqlService {
       if (machine.metadata.database.isImporting) throw importInProgressError()
       if (this.#export?.id === id) this.#export.end()
       if (this.#export !== null) throw new ClustorError('ERR_BUSY', 'another export is running')
+      const damaged = this.#damageError()
+      if (damaged !== null) throw damaged
       const ending = new AbortController()
       const pinned = machine[pinState]({ index, signal: ending.signal })
       if (pinned === null) throw this.#mismatch('does not keep its state in SQLite')
@@ -228,7 +230,20 @@ export class SqlService {
     }
     this.#export.idle.refresh()
     // The first byte of a snapshot is its format.
-    return encodeResult(await this.#export.pinned.read(offset + 1, exportChunkBytes))
+    const bytes = await this.#export.pinned
+      .read(offset + 1, exportChunkBytes)
+      .catch((error: unknown) => {
+        throw this.#damageError() ?? error
+      })
+    return encodeResult(bytes)
+  }
+
+  /** The store reports damage as ERR_SNAPSHOT_UNAVAILABLE, which a client would retry until its timeout. */
+  #damageError(): ClustorError | null {
+    const damage = typedMachineOf(this.#replica)?.state.inspect() ?? null
+    if (damage === null) return null
+    const message = `${damage}; export again when clustor why no longer reports that`
+    return new ClustorError('ERR_SNAPSHOT_CORRUPT', message)
   }
 }
 
