@@ -385,6 +385,7 @@ export interface MachineProblemFacts {
     | 'undecided'
     | 'outvoted'
     | 'replaced'
+    | 'other-sqlite'
   readonly error: string
   /** Whether the replica is too far behind to catch up from its leader's log. */
   readonly needsSnapshot?: boolean

@@ -79,6 +79,18 @@ export const machineReasons = {
         ? `${sameSqlite} Then delete the previous state with \`clustor repair ${shellWord(node)} --forget\`.`
         : null,
   }),
+  'sqlite-differs': row({
+    rank: 'warning',
+    canWait: true,
+    meaning:
+      'The only voter of a database has replayed writes that [another SQLite](../explanation/divergence.md#sqlite-versions) ran, as after a restore. No replica can show whether it has stored the same values.',
+    check: null,
+    errors: [],
+    find: problemsOf('other-sqlite'),
+    sentence: ({ partition, error }, node) =>
+      `${partition} on ${node} has replayed the writes of another SQLite (${error}). Values that SQL has computed may differ from the acknowledged ones`,
+    help: 'For the exact values, restore the backup again, and open it once with the SQLite that ran the writes. Otherwise `clustor why` stops reporting it after an hour, or after a restart.',
+  }),
   'state-locked': row({
     rank: 'fault',
     meaning: 'A replica applies no entries, because another program has locked its database.',

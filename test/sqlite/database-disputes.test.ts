@@ -1,4 +1,5 @@
 import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { rmSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
@@ -113,6 +114,20 @@ test('replicas with another SQLite take a few copies, and then wait for the upgr
   await deploy(define('2'), 'n1')
 
   t.is(await agreed(), told.join())
+})
+
+test('a single node says that it has replayed the writes of another SQLite', async (t) => {
+  const machine = define('1')
+  const { cluster } = await start(t, machine, ['n1'])
+  await (await cluster.node('n1').replicate(partition, machine)).commands.store()
+  await cluster.stop('n1')
+  rmSync(`${cluster.dataDir('n1')}/${partition}/machine`, { recursive: true })
+
+  const node = await cluster.open('n1', { machines: { machine: define('2') } })
+
+  t.truthy(await toldAs('sqlite-differs', /SQLite 1 .* answered, and SQLite 2 /, node))
+  await cluster.stop('n1')
+  await over('sqlite-differs', await cluster.open('n1', { machines: { machine: define('2') } }))
 })
 
 test('an undecided dispute stops commands and timers, also after a restart, and keeps the log', async (t) => {

@@ -34,6 +34,10 @@ export const machineCases = {
     { machineProblems: [{ partition: 'jobs', kind: 'replaced', error: 'it lost' }] },
     'jobs was replaced on n1, because it lost. Acknowledged results may differ from the kept state.',
   ],
+  'sqlite-differs': [
+    { machineProblems: [{ partition: 'jobs', kind: 'other-sqlite', error: 'A, then B' }] },
+    'jobs on n1 has replayed the writes of another SQLite (A, then B). Values that SQL has computed may differ from the acknowledged ones.',
+  ],
   'state-locked': [
     { machineProblems: [{ partition: 'jobs', kind: 'waiting', error: 'database is locked' }] },
     'jobs applies no entries on n1: database is locked.',

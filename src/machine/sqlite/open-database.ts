@@ -423,9 +423,12 @@ export class OpenDatabase {
 }
 
 function engineOf(connection: SqliteConnection): string {
-  const statement = connection.prepare('SELECT sqlite_version() AS version')
-  const { version } = statement.get() as { version: string }
-  return `SQLite ${version} of ${'setReadBigInts' in statement ? 'node:sqlite' : 'better-sqlite3'}`
+  const statement = connection.prepare(
+    "SELECT sqlite_version() AS version, iif(sqlite_compileoption_used('ENABLE_ICU'), ' with ICU', '') AS icu",
+  )
+  const { version, icu } = statement.get() as { version: string; icu: string }
+  const driver = 'setReadBigInts' in statement ? 'node:sqlite' : 'better-sqlite3'
+  return `SQLite ${version} of ${driver}${icu}`
 }
 
 const literalOf = (value: string | Uint8Array): string =>

@@ -21,6 +21,8 @@ export class ResultChecks {
   isAwaitingVerdict = false
   /** Why the last comparison that this replica has heard of had no verdict; null if it had or needed none. */
   undecidedCause: UndecidedCause | null = null
+  /** When this process last replayed a write that another SQLite ran, by `performance.now()`. */
+  foreignReplayMs = -Infinity
   readonly #code: MachineCode
   readonly #state: MachineState
   readonly #openedMs = Date.now()
@@ -196,6 +198,7 @@ export class ResultChecks {
   #noteEngine(ranOn: string, index: number): void {
     const { metadata, disk } = this.#state
     if (ranOn === disk.engine) return
+    this.foreignReplayMs = performance.now()
     const count = (metadata.dispute.foreign?.count ?? 0) + 1
     metadata.dispute = {
       ...metadata.dispute,

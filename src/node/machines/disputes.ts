@@ -52,6 +52,8 @@ const pauseMsMax = 30_000
 /** A replica takes so many copies in a row from a leader with another SQLite version, and then none for so long. */
 const mixedCopiesMax = 3
 const mixedPauseMs = 60 * 60_000
+/** A single voter gets no verdict, which would end the report of its replay with another SQLite. */
+const foreignReportMs = 60 * 60_000
 /** Of an undecided dispute's time, comparisons take at most the inverse of this. */
 const restFactor = 20
 
@@ -307,8 +309,18 @@ function problemOf({ replica, machine }: Watched): MachineProblemFacts | null {
   } = machine
   const { name: partition } = replica
   if (!checks.isDisputed) {
-    if (dispute.openCause === undefined || !replica.activity.leads) return null
-    return { partition, kind: 'undecided', error: undecidedCauses[dispute.openCause] }
+    if (!replica.activity.leads) return null
+    if (dispute.openCause !== undefined)
+      return { partition, kind: 'undecided', error: undecidedCauses[dispute.openCause] }
+    const isRecent = performance.now() - checks.foreignReplayMs < foreignReportMs
+    if (dispute.foreign === undefined || !isRecent || replica.status().voters.length > 1)
+      return null
+    const { ranOn, replayedOn } = dispute.foreign
+    return {
+      partition,
+      kind: 'other-sqlite',
+      error: `${ranOn} answered, and ${replayedOn} replayed`,
+    }
   }
   const cause = checks.isOutvoted ? null : checks.undecidedCause
   const open = cause === null ? '' : `; there is no verdict, because ${undecidedCauses[cause]}`
