@@ -74,6 +74,7 @@ function sql(...words: string[]): Promise<unknown> {
 }
 
 async function measure(operation: string, run: () => Promise<unknown>): Promise<object> {
+  console.error(`measuring: ${operation}`)
   const before = await readAll()
   const startMs = performance.now()
   await run()
@@ -91,6 +92,7 @@ async function measure(operation: string, run: () => Promise<unknown>): Promise<
 
 try {
   await Promise.all(children.map(nextMessage))
+  console.error(`filling ${values.megabytes} MB`)
   await ask(children[0], { kind: 'fill', rowCount: (Number(values.megabytes) * 1e6) / rowBytes })
   // A follower is restarted, so that a deployment itself changes no leader.
   const follower = children[(await readAll()).findIndex(({ leads }) => !leads)]
