@@ -20,8 +20,13 @@ import { hasDriver, neededDriver } from './fixtures/driver.js'
 const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
   testNeeding(neededDriver, hasDriver, title, body, virtualTest)
 
+let isDiskFullFor = (_file: string): boolean => false
+
 const notes = defineDatabase({
-  connect: connectSimulated,
+  connect(file) {
+    if (!isDiskFullFor(file)) return connectSimulated(file)
+    throw Object.assign(new Error('database or disk is full'), { code: 'SQLITE_FULL' })
+  },
   migrations: [{ name: 'schema', sql: 'CREATE TABLE notes (text)' }],
   commands: { add: (db, text: string) => db.prepare('INSERT INTO notes VALUES (?)').run(text) },
   queries: { all: (db) => db.prepare<string>('SELECT text FROM notes').pluck().all() },
@@ -102,6 +107,25 @@ test('a new file of a node with keys is encrypted, and follows a rotation', asyn
 
   await untilAll('encrypted', 2)
   t.deepEqual(await (await on('n3')).queries.all(), ['the secret'])
+})
+
+test('a replica that meets a full disk while it installs a copy goes on once there is room', async (t) => {
+  const { cluster, on, pathOf } = await start(t, { segmentBytes: 1 << 20, logKeepBytes: 0 })
+  await cluster.stop('n3')
+  const { commands } = await on('n1')
+  for (let count = 0; count < 10; count++) await commands.add('x'.repeat(300_000))
+  for (const name of ['n1', 'n2']) await cluster.node(name).partition('default')!.snapshot()
+  await pause(5_000)
+  const node = await cluster.open('n3')
+  await until(() => node.partition('default'))
+  isDiskFullFor = (file) => file === pathOf('n3')
+  await until(() => cluster.problems.some(({ code }) => code === 'ERR_DISK_FULL'))
+  await pause(10_000)
+
+  isDiskFullFor = () => false
+
+  const local = async () => (await on('n3')).queries.all(undefined, { consistency: 'local' })
+  t.is((await until(local)).length, 11)
 })
 
 test('the scrubber finds a flipped bit that nobody reads, and the replica repairs itself', async (t) => {

@@ -221,7 +221,9 @@ export class PartitionHost {
         const onStopped = (error: ClustorError): void => {
           const finding = findingOf(error)
           this.#ports.onProblem(stopped(name, error))
-          if (finding !== null && !signal.aborted) lifecycle.report(finding)
+          if (signal.aborted) return
+          if (finding !== null) lifecycle.report(finding)
+          else if (error.code === 'ERR_DISK_FULL') lifecycle.noteStoppedOnFullDisk()
         }
         return startPartition(this.#shared, { spec, options, log, votesFrom, signal, onStopped })
       },

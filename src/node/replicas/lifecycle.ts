@@ -81,6 +81,7 @@ export class ReplicaLifecycle<Running extends { readonly replica: Replica }> {
   #isAwaited = true
   #isReplacement = false
   #isFencing = false
+  #hasStoppedOnFullDisk = false
   /** For the next log that is created. */
   #incarnation: number | undefined
   #asksAgainAtMs = Infinity
@@ -172,11 +173,18 @@ export class ReplicaLifecycle<Running extends { readonly replica: Replica }> {
     const ended = (this.#closed = this.#end())
     this.#enter({ kind: 'opening' })
     this.#loss = null
+    this.#hasStoppedOnFullDisk = false
     this.#attempt = this.#begin((signal) => ended.then(() => task(signal)))
+  }
+
+  /** A full disk stops a running replica only while its machine loads a copy. `tend` opens it again, which repeats that. */
+  noteStoppedOnFullDisk(): void {
+    this.#hasStoppedOnFullDisk = true
   }
 
   /** To be called every few seconds. */
   tend(): void {
+    if (this.#hasStoppedOnFullDisk) this.restart(() => Promise.resolve())
     const state = this.#state
     if (state.kind === 'failed' && ['ERR_IO', 'ERR_DISK_FULL'].includes(state.error.code))
       this.restart(() => Promise.resolve())
