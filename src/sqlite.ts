@@ -1,11 +1,11 @@
 /** `clustor/sqlite`: replicated SQLite databases. */
-export { defineDatabase } from './machine/define-database.js'
-export type { DatabaseOptions } from './machine/define-database.js'
-export { libsql } from './machine/libsql.js'
-export type { LibsqlConfig } from './machine/libsql.js'
+export { defineDatabase } from './database/define-database.js'
+export type { DatabaseOptions } from './database/define-database.js'
+export { libsql } from './database/libsql.js'
+export type { LibsqlConfig } from './database/libsql.js'
 export type { SqlGrants } from './machine/metadata/machine-code.js'
-export type { SqlMigration } from './machine/migrations/migration.js'
-export { sqlite } from './machine/sqlite/store.js'
+export type { SqlMigration } from './database/migrations/migration.js'
+export { sqlite } from './sqlite/store.js'
 export type {
   ReadonlySqlDatabase,
   ReadonlySqlStatement,
@@ -13,5 +13,5 @@ export type {
   SqlDatabase,
   SqliteConnection,
   SqlStatement,
-} from './machine/sqlite/database-types.js'
+} from './sqlite/driver/database-types.js'
 export type { SqliteStorage } from './machine/storage/storage.js'

@@ -23,7 +23,7 @@ struct RecordedWrite {
   // Its number in the partition's table of statements.
   uint32_t statement;
   uint32_t row_count;
-  // See src/machine/sqlite/logged-writes.ts.
+  // See src/sqlite/guard/logged-writes.ts.
   uint32_t check;
   // Its part of RecordedCall::values.
   uint32_t first_value;

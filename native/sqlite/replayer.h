@@ -1,5 +1,5 @@
 // Replayer: repeats the writes of a database's entries on a driver's connection, without passing
-// their values through JavaScript. It must do what src/machine/sqlite/logged-writes.ts does. Where
+// their values through JavaScript. It must do what src/sqlite/guard/logged-writes.ts does. Where
 // the outcome is not the recorded one, the caller rolls back, and JavaScript finds out why.
 // The driver's thread only.
 #pragma once

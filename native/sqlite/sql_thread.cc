@@ -7,7 +7,7 @@
 namespace clustor {
 namespace {
 
-// What a value counts besides its bytes, as in src/machine/database/script.ts.
+// What a value counts besides its bytes, as in src/database/tasks/script.ts.
 constexpr uint64_t kCellBytes = 16;
 
 // SQLite passes a function nothing but its context, which only the table of functions can read.

@@ -14,8 +14,8 @@ import { followEvents, followQuery } from './feeds.js'
 import type { EventsOptions, LiveOptions, MachineEvent } from './feeds.js'
 import { isDatabase } from './metadata/machine-code.js'
 import type { Activation, MachineCode } from './metadata/machine-code.js'
-import { sqlPartition } from './statements/sql-partition.js'
-import type { SqlPartition } from './statements/sql-partition.js'
+import { sqlPartition } from './entries/sql-partition.js'
+import type { SqlPartition } from './entries/sql-partition.js'
 
 /** How to call a command. */
 export interface CommandOptions extends CallOptions {

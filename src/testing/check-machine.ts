@@ -24,11 +24,11 @@ import { offerOf, withNewestRules } from '../machine/metadata/machine-code.js'
 import type { MachineCode } from '../machine/metadata/machine-code.js'
 import { decodeReply, encodeResult } from '../machine/codec/replies.js'
 import { packTokens } from '../machine/codec/tokens.js'
-import { stepsOf } from '../machine/migrations/plan.js'
+import { stepsOf } from '../database/migrations/plan.js'
 import { TypedMachine } from '../machine/runtime/typed-machine.js'
 import { writeValue } from '../machine/codec/value-writer.js'
 import { watchAmbientInput, withoutAmbientInput } from './ambient-input.js'
-import { encodeTask } from '../machine/entries/recorded-entry.js'
+import { encodeTask } from '../database/statement-log/recorded-entry.js'
 
 /** A machine under test: the calls of a real partition, and these. */
 export interface CheckedMachine<

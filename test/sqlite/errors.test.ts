@@ -3,7 +3,7 @@ import type { ExecutionContext } from 'ava'
 
 import { asIndex } from '../../src/base/ids.js'
 import { decodeReply } from '../../src/machine/codec/replies.js'
-import { outcomeOf } from '../../src/machine/sqlite/sql-errors.js'
+import { outcomeOf } from '../../src/sqlite/driver/sql-errors.js'
 import type { TypedMachine } from '../../src/machine/runtime/typed-machine.js'
 import type { SqliteConnection } from '../../src/sqlite.js'
 import { loneReplica } from '../machine/fixtures/replica.js'

@@ -3,7 +3,7 @@ import path from 'node:path'
 import ava from 'ava'
 import type { ExecutionContext } from 'ava'
 
-import { checksumOf } from '../../src/machine/migrations/migration.js'
+import { checksumOf } from '../../src/database/migrations/migration.js'
 import { until } from '../../src/testing.js'
 import { shop as certifiedShop } from '../cluster/certified-shop.js'
 import { runInProcess } from '../cluster/in-process-command.js'

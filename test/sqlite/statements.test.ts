@@ -1,7 +1,7 @@
 import { test as virtualTest } from '../sim/world/virtual-test.js'
 import type { ExecutionContext } from 'ava'
 
-import { HranaServer } from '../../src/machine/hrana/hrana-server.js'
+import { HranaServer } from '../../src/database/hrana/hrana-server.js'
 import { libsql } from '../../src/sqlite.js'
 import { testNeeding } from '../support/needs.js'
 import { hasDriver, neededDriver } from './fixtures/driver.js'

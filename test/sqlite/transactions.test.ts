@@ -2,7 +2,7 @@ import { test as virtualTest } from '../sim/world/virtual-test.js'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
-import type { SqlPartition } from '../../src/machine/statements/sql-partition.js'
+import type { SqlPartition } from '../../src/machine/entries/sql-partition.js'
 import { until } from '../../src/testing.js'
 import { testNeeding } from '../support/needs.js'
 import { machineOn } from './fixtures/alter.js'

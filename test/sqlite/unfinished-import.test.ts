@@ -1,5 +1,5 @@
 import { Client } from '../../src/client.js'
-import { packData, sqlAccess } from '../../src/machine/database/sql-operation.js'
+import { packData, sqlAccess } from '../../src/database/tasks/sql-operation.js'
 import { TestCluster } from '../../src/testing.js'
 import { testNeeding } from '../support/needs.js'
 import { over, told } from '../support/told.js'

@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import { decodeCommand } from '../../key-value/codec.js'
 import { decodeExtendedCommand } from '../../key-value/extended-commands.js'
-import { describeEntry } from '../../machine/entries/describe-entry.js'
+import { describeEntry } from '../../database/describe-entry.js'
 import { connect } from '../connect.js'
 import type { CommandContext } from '../context.js'
 import type { ClientFlags } from '../flags.js'

@@ -1,10 +1,10 @@
 /** The histories of migrations that a SQLite file holds. */
 import { isBytes } from '../../base/values.js'
-import type { ImportHistories } from '../../machine/database/sql-operation.js'
-import { conventions, drizzleTable } from '../../machine/migrations/conventions.js'
-import type { HistoryRow } from '../../machine/migrations/conventions.js'
-import { exportedHistoryTable } from '../../machine/migrations/import-history.js'
-import type { SqliteConnection } from '../../machine/sqlite/database-types.js'
+import type { ImportHistories } from '../../database/tasks/sql-operation.js'
+import { conventions, drizzleTable } from '../../database/migrations/conventions.js'
+import type { HistoryRow } from '../../database/migrations/conventions.js'
+import { exportedHistoryTable } from '../../database/migrations/import-history.js'
+import type { SqliteConnection } from '../../sqlite/driver/database-types.js'
 import { columnOf, hasTable, prepareExact } from './sqlite-file.js'
 
 const engineTables = ['_clustor_header', '_clustor_records']

@@ -1,9 +1,9 @@
 /** Reads the schema of a file, and checks that a partition can have it. */
 import { messageOf } from '../../base/errors.js'
-import type { SqliteConnection } from '../../machine/sqlite/database-types.js'
-import { assertAllowed } from '../../machine/sqlite/sql-rules.js'
-import { statementsOf } from '../../machine/sqlite/sql-statements.js'
-import type { Statement } from '../../machine/sqlite/sql-statements.js'
+import type { SqliteConnection } from '../../sqlite/driver/database-types.js'
+import { assertAllowed } from '../../sqlite/guard/sql-rules.js'
+import { statementsOf } from '../../sqlite/driver/sql-statements.js'
+import type { Statement } from '../../sqlite/driver/sql-statements.js'
 import { newestRules } from '../../machine/storage/rules.js'
 import { reservedTables } from './file-history.js'
 import { hasTable, isReadable } from './sqlite-file.js'

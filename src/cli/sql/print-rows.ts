@@ -1,7 +1,7 @@
 /** The result of a statement as a table, CSV or JSON. Integers keep all their digits. */
 import { printable } from '../../base/control-characters.js'
 import { isBytes } from '../../base/values.js'
-import type { ScriptResult, SqlValue } from '../../machine/database/script.js'
+import type { ScriptResult, SqlValue } from '../../database/tasks/script.js'
 import type { Output } from '../output.js'
 import { formatTable } from '../tables.js'
 

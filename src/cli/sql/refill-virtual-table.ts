@@ -1,7 +1,7 @@
 /** Fills a virtual table through its own interface, for a partition whose rules do not let an import write shadow tables. */
 import { ClustorError } from '../../base/errors.js'
-import type { SqliteConnection } from '../../machine/sqlite/database-types.js'
-import { quoteName, unquoteName } from '../../machine/sqlite/sql-statements.js'
+import type { SqliteConnection } from '../../sqlite/driver/database-types.js'
+import { quoteName, unquoteName } from '../../sqlite/driver/sql-statements.js'
 import { hasExternalContent, hasOwnRows } from './file-schema.js'
 import type { SchemaObject } from './file-schema.js'
 import { hasTable, isReadable, prepareExact, rowCountOf } from './sqlite-file.js'

@@ -11,14 +11,14 @@ import type { AddressInfo } from 'node:net'
 import { ClustorError, messageOf } from '../../base/errors.js'
 import { machineAccessOf } from '../../client/client.js'
 import { decodeReply } from '../../machine/codec/replies.js'
-import { packData } from '../../machine/database/sql-operation.js'
+import { packData } from '../../database/tasks/sql-operation.js'
 import {
   HranaServer,
   requestBytesMax,
   requestTooLarge,
   responseOf,
-} from '../../machine/hrana/hrana-server.js'
-import type { HranaResponse } from '../../machine/hrana/hrana-server.js'
+} from '../../database/hrana/hrana-server.js'
+import type { HranaResponse } from '../../database/hrana/hrana-server.js'
 import { connect } from '../connect.js'
 import type { CommandContext } from '../context.js'
 import type { ClientFlags } from '../flags.js'

@@ -3,10 +3,10 @@ import { createRequire } from 'node:module'
 import path from 'node:path'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
-import { CompiledStatement } from '../../machine/sqlite/compiled-statement.js'
-import type { DriverStatement } from '../../machine/sqlite/compiled-statement.js'
-import type { SqliteConnection } from '../../machine/sqlite/database-types.js'
-import { quoteName } from '../../machine/sqlite/sql-statements.js'
+import { CompiledStatement } from '../../sqlite/driver/compiled-statement.js'
+import type { DriverStatement } from '../../sqlite/driver/compiled-statement.js'
+import type { SqliteConnection } from '../../sqlite/driver/database-types.js'
+import { quoteName } from '../../sqlite/driver/sql-statements.js'
 
 export type Driver = new (path: string, options?: object) => SqliteConnection
 

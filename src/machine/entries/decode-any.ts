@@ -3,8 +3,8 @@ import { isDatabase } from '../metadata/machine-code.js'
 import type { Activation } from '../metadata/machine-code.js'
 import { databaseFormat, decodeEntry } from './entries.js'
 import type { Entry } from './entries.js'
-import { decodeDatabaseEntry } from './recorded-entry.js'
-import type { RecordedCall, TaskEntry } from './recorded-entry.js'
+import { decodeDatabaseEntry } from '../../database/statement-log/recorded-entry.js'
+import type { RecordedCall, TaskEntry } from '../../database/statement-log/recorded-entry.js'
 
 export interface InvalidEntry {
   readonly kind: 'invalid'

@@ -1,6 +1,6 @@
 /** What a node can run of a machine, and what the replicas of a partition agree to run. */
 import { ClustorError } from '../../base/errors.js'
-import type { MigrationSet } from '../migrations/migration.js'
+import type { MigrationSet } from '../../database/migrations/migration.js'
 import { allowedRulesVersion } from '../storage/rules.js'
 import type { RulesGate, RulesVersion } from '../storage/rules.js'
 import type { FilePlace } from '../storage/file-host.js'

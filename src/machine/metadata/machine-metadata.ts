@@ -12,7 +12,7 @@ import { inactive, isDatabase } from './machine-code.js'
 import type { Activation, SqlGrants } from './machine-code.js'
 import { ResultChain } from './result-chain.js'
 import type { ResultCheck } from './result-chain.js'
-import { StatementTable } from './statement-table.js'
+import { StatementTable } from '../../database/statement-log/statement-table.js'
 import { Timers } from './timers.js'
 
 /** The part of the metadata that has a fixed size. A machine without a storage has only the first two fields. */

@@ -28,7 +28,7 @@ import { asIndex } from '../../base/ids.js'
 import type { LogIndex } from '../../base/ids.js'
 import type { RoleCheck } from '../../transport/wire/client-service.js'
 import { encodeResult } from '../codec/replies.js'
-import { Database } from '../database/database.js'
+import { Database } from '../../database/runtime/database.js'
 import { keepTimeLeft, sentTimeLeft } from '../entries/caller-time.js'
 import {
   appendCheck,

@@ -1,16 +1,16 @@
 import { ClustorError } from '../../base/errors.js'
 import { operateAtLeader } from '../../client/client.js'
 import type { NodeConfig } from '../../config/node-config.js'
-import { packData, sqlAccess } from '../../machine/database/sql-operation.js'
-import type { SqlAccess } from '../../machine/database/sql-operation.js'
-import { importInProgressError } from '../../machine/database/tasks.js'
+import { packData, sqlAccess } from '../../database/tasks/sql-operation.js'
+import type { SqlAccess } from '../../database/tasks/sql-operation.js'
+import { importInProgressError } from '../../database/tasks/tasks.js'
 import type {
   AppliedMigration,
   MigrationSet,
   MigrationTask,
-} from '../../machine/migrations/migration.js'
-import { planMigrations, stepsOf, taskOf } from '../../machine/migrations/plan.js'
-import type { MigrationPlan } from '../../machine/migrations/plan.js'
+} from '../../database/migrations/migration.js'
+import { planMigrations, stepsOf, taskOf } from '../../database/migrations/plan.js'
+import type { MigrationPlan } from '../../database/migrations/plan.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import type { Rules } from '../../machine/storage/rules.js'
 import { warnOnce } from '../../options/check.js'

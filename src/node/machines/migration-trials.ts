@@ -1,6 +1,6 @@
 import { ClustorError } from '../../base/errors.js'
-import type { Database } from '../../machine/database/database.js'
-import type { MigrationTask } from '../../machine/migrations/migration.js'
+import type { Database } from '../../database/runtime/database.js'
+import type { MigrationTask } from '../../database/migrations/migration.js'
 import type { Replica } from '../../replica/replica.js'
 
 interface Trial {

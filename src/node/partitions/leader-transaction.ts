@@ -1,19 +1,19 @@
 import { ClustorError } from '../../base/errors.js'
 import { encodeFailure, encodeResult } from '../../machine/codec/replies.js'
-import { encodeOutcomes } from '../../machine/database/client-statements.js'
-import type { Database } from '../../machine/database/database.js'
+import { encodeOutcomes } from '../../database/runtime/client-statements.js'
+import type { Database } from '../../database/runtime/database.js'
 import {
   InteractiveTransaction,
   transactionLost,
-} from '../../machine/database/interactive-transaction.js'
-import { encodeTask } from '../../machine/entries/recorded-entry.js'
+} from '../../database/statement-log/interactive-transaction.js'
+import { encodeTask } from '../../database/statement-log/recorded-entry.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import {
   transactionIdleMs,
   transactionMsMax,
   transactionWaitMs,
-} from '../../machine/statements/steps.js'
-import type { StepList } from '../../machine/statements/steps.js'
+} from '../../database/statements/steps.js'
+import type { StepList } from '../../database/statements/steps.js'
 import type { Replica } from '../../replica/replica.js'
 
 export interface TransactionParts {

@@ -1,0 +1,69 @@
+import { timeCall } from '../../apply/call-table.js'
+import { ClustorError } from '../../base/errors.js'
+import type { RoleCheck } from '../../transport/wire/client-service.js'
+import { encodeFailure } from '../../machine/codec/replies.js'
+import { packTokens } from '../../machine/codec/tokens.js'
+import { writeValue } from '../../machine/codec/value-writer.js'
+import type { SqlDatabase } from '../../sqlite/driver/database-types.js'
+import type { MachineParts } from '../../machine/state/machine-parts.js'
+import { runSteps } from '../statements/run-steps.js'
+import { resultBytesMax } from '../statements/steps.js'
+import type { StepList, StepOutcomes } from '../statements/steps.js'
+import { CallStopped, StorageFault } from '../../machine/storage/storage.js'
+import type { ExecutionHost } from '../statement-log/execution.js'
+
+/** Decides whether a database takes SQL from a caller, and answers its reads. */
+export class ClientStatements {
+  readonly #machine: MachineParts
+  readonly #host: Pick<ExecutionHost, 'isActive' | 'unavailableError'>
+
+  constructor(machine: MachineParts, host: Pick<ExecutionHost, 'isActive' | 'unavailableError'>) {
+    this.#machine = machine
+    this.#host = host
+  }
+
+  /** @throws ERR_FORBIDDEN; ERR_GATE_CLOSED */
+  assertAllowed(access: 'read' | 'write', checkRole: RoleCheck): void {
+    const { code, metadata } = this.#machine
+    const grants = [code.newest.grants, this.#host.isActive ? metadata.database.grants : undefined]
+    const mayRead = access === 'read' && grants.some((each) => each?.observerReads === true)
+    const mayWrite = grants.some((each) => each?.clientWrites === true)
+    checkRole(mayRead ? 'observer' : mayWrite ? 'client' : 'admin')
+    this.assertSupported()
+  }
+
+  /** @throws ERR_GATE_CLOSED */
+  assertSupported(): void {
+    if (this.#host.isActive && this.#machine.metadata.rules.runsClientSql) return
+    const message =
+      'the partition takes SQL from libraries once it runs defineDatabase and the cluster uses exact-replays: upgrade every node, then run clustor upgrade finalize'
+    throw new ClustorError('ERR_GATE_CLOSED', message)
+  }
+
+  /** Runs steps on the connection of queries, which sees the last commit. @throws ERR_UNAVAILABLE */
+  query(list: StepList, timeoutMs = this.#machine.defaultTimeoutMs()): Uint8Array {
+    const { unavailableError } = this.#host
+    if (unavailableError !== null) throw unavailableError
+    const run = (database: unknown): StepOutcomes => runSteps(database as SqlDatabase, list)
+    try {
+      const { disk } = this.#machine.state
+      return encodeOutcomes(
+        timeCall(this.#machine, 'query', 'SQL query', () => disk.read(run, timeoutMs)),
+      )
+    } catch (cause) {
+      if (cause instanceof CallStopped)
+        return encodeFailure(cause.code, cause.sentenceFor('the query'))
+      if (!(cause instanceof StorageFault)) throw cause
+      const message = `this replica cannot run the query: ${cause.message}`
+      throw new ClustorError('ERR_UNAVAILABLE', message, { cause })
+    }
+  }
+}
+
+/** A reply that may exceed a frame. @throws ERR_TOO_LARGE for rows that a write has returned; a read is stopped earlier. */
+export function encodeOutcomes(outcomes: StepOutcomes): Uint8Array {
+  const reply = packTokens(writeValue([null], outcomes, 'result'))
+  if (reply.length <= 2 * resultBytesMax) return reply
+  const message = `the result has ${reply.length} bytes, so the transaction was rolled back; return fewer rows from its writes`
+  throw new ClustorError('ERR_TOO_LARGE', message)
+}

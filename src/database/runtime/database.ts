@@ -1,0 +1,101 @@
+import type { Execution } from '../../apply/execution.js'
+import { ClustorError } from '../../base/errors.js'
+import { isDatabase } from '../../machine/metadata/machine-code.js'
+import type { MachineMetadata } from '../../machine/metadata/machine-metadata.js'
+import type { AppliedMigration, MigrationSet } from '../migrations/migration.js'
+import { planMigrations } from '../migrations/plan.js'
+import type { MigrationPlan } from '../migrations/plan.js'
+import type { MachineParts } from '../../machine/state/machine-parts.js'
+import { ClientStatements } from './client-statements.js'
+import { DatabaseExecution } from '../statement-log/execution.js'
+import type { ExecutionHost } from '../statement-log/execution.js'
+import type { InteractiveTransaction } from '../statement-log/interactive-transaction.js'
+import { LongWork } from '../tasks/long-work.js'
+import { SqlApplier } from '../statement-log/sql-applier.js'
+import { importInProgressError } from '../tasks/tasks.js'
+
+const recentMs = 1_000
+const emptyPlan: MigrationPlan = { steps: [], refusal: null, warnings: [] }
+
+/** The part of a typed machine that runs a definition of `defineDatabase` (docs/explanation/databases.md). */
+export class Database implements ExecutionHost {
+  readonly migrations: MigrationSet
+  readonly applier: SqlApplier
+  readonly statements: ClientStatements
+  readonly transactions = new Map<string, InteractiveTransaction>()
+  readonly longWork: LongWork
+  /** Called with the duration of each batch of commands. */
+  noteDuration: (durationMs: number) => void = () => undefined
+  savepointsLeft = 0
+  readonly #machine: MachineParts
+  /** The last plan, which is valid until a task runs or the metadata is replaced. */
+  #planned: { readonly metadata: MachineMetadata; readonly plan: MigrationPlan } | null = null
+  #faultMs = -Infinity
+
+  constructor(machine: MachineParts, migrations: MigrationSet) {
+    this.#machine = machine
+    this.migrations = migrations
+    this.statements = new ClientStatements(machine, this)
+    this.longWork = new LongWork(machine)
+    this.applier = new SqlApplier(machine, this.longWork, () => (this.#planned = null))
+  }
+
+  /** Whether the partition runs as a database. False before its first activation, and while `previous` runs. */
+  get isActive(): boolean {
+    return isDatabase(this.#machine.activation)
+  }
+
+  /** The partition's migrations, in the order in which they were applied. */
+  get history(): AppliedMigration[] {
+    return Array.from(this.#machine.metadata.migrations.records, ([name, checksum]) => ({
+      name,
+      checksum,
+    }))
+  }
+
+  /** How the partition gets this node's migrations. */
+  get plan(): MigrationPlan {
+    const { metadata } = this.#machine
+    if (this.#planned?.metadata === metadata) return this.#planned.plan
+    if (!this.isActive) return emptyPlan
+    const plan = planMigrations(this.migrations, this.history)
+    this.#planned = { metadata, plan }
+    if (this.isMigrated) this.#machine.migrationFailure = null
+    return plan
+  }
+
+  get isMigrated(): boolean {
+    const { steps, refusal } = this.plan
+    return steps.length === 0 && refusal === null
+  }
+
+  /** Why this node's commands and queries cannot run. */
+  get unavailableError(): ClustorError | null {
+    const { metadata, checks } = this.#machine
+    if (checks.isDisputed) return checks.refusal('ERR_UNAVAILABLE')
+    if (metadata.database.isImporting) return importInProgressError()
+    if (this.isMigrated) return null
+    const { steps, refusal } = this.plan
+    const message =
+      this.#machine.migrationFailure ??
+      refusal ??
+      `this node is waiting for its migration ${String(steps[0]?.name)}`
+    return new ClustorError('ERR_UNAVAILABLE', message)
+  }
+
+  /** Whether another replica might run the commands that this one cannot. */
+  get shouldHandOver(): boolean {
+    const hasFailed = !this.isMigrated && this.#machine.migrationFailure !== null
+    const isTrying = this.longWork.isTrying && this.longWork.durationMs > recentMs
+    return hasFailed || isTrying || performance.now() - this.#faultMs < recentMs
+  }
+
+  noteFault(): void {
+    this.#faultMs = performance.now()
+  }
+
+  execute(): Execution {
+    this.#machine.state.tryRefresh()
+    return new DatabaseExecution(this.#machine, this)
+  }
+}

@@ -1,0 +1,396 @@
+import type { Execution, Hold } from '../../apply/execution.js'
+import { timeCall } from '../../apply/call-table.js'
+import type { CommittedEntry } from '../../apply/state-machine.js'
+import { ClustorError } from '../../base/errors.js'
+import { encodeFailure, encodeRejection, encodeResult } from '../../machine/codec/replies.js'
+import { deadlineOf, withWholeSeed } from '../../machine/entries/caller-time.js'
+import { decodeAny } from '../../machine/entries/decode-any.js'
+import {
+  callBytes,
+  databaseFormat,
+  statementsFormat,
+  timeOf,
+} from '../../machine/entries/entries.js'
+import type { CommandEntry } from '../../machine/entries/entries.js'
+import { decodeStatements, encodeRecorded, encodeWithoutKeys } from './recorded-entry.js'
+import type { RecordedCall, RecordedEffects, ScriptRequest } from './recorded-entry.js'
+import { digestOfCall, keyReused, replyTo } from '../../machine/metadata/idempotency-keys.js'
+import type { KeyedReply } from '../../machine/metadata/idempotency-keys.js'
+import type { Handler } from '../../machine/metadata/machine-code.js'
+import type { TimerId } from '../../machine/metadata/timers.js'
+import type { SqlDatabase } from '../../sqlite/driver/database-types.js'
+import { EntryContext } from '../../machine/state/command-context.js'
+import { Effects } from '../../machine/state/effects.js'
+import type { MachineParts } from '../../machine/state/machine-parts.js'
+import {
+  awaitAdvice,
+  fenceRefusal,
+  noteRejection,
+  scriptName,
+  synchronous,
+} from '../../machine/state/run-handler.js'
+import { runSteps } from '../statements/run-steps.js'
+import type { StepList } from '../statements/steps.js'
+import { CallStopped, StorageFault } from '../../machine/storage/storage.js'
+import { transactionLost, transactionName, transactionTooLarge } from './interactive-transaction.js'
+import type { InteractiveTransaction } from './interactive-transaction.js'
+import { runScript } from '../tasks/script.js'
+import { StatementContext, WriteRecorder } from './write-recorder.js'
+
+/** What an execution needs from its database. */
+export interface ExecutionHost {
+  readonly isActive: boolean
+  /** Why no command may run now. */
+  readonly unavailableError: ClustorError | null
+  /** How many more commands run within a savepoint of their own. */
+  savepointsLeft: number
+  /** The interactive transactions that are open or wait for their turn, by id. */
+  readonly transactions: ReadonlyMap<string, InteractiveTransaction>
+  noteFault(): void
+  noteDuration(durationMs: number): void
+}
+
+interface Call {
+  readonly name: string
+  readonly input: unknown
+  readonly handler: Handler
+  /** What the entry records even if the command throws. */
+  readonly marks: Pick<RecordedEffects, 'key' | 'fired'> | null
+}
+
+/** A savepoint copies every page that changes under it. So a command normally has none, and ends its batch if it writes and then
+ *  throws. After such a failure, this number of commands get one. */
+const savepointsAfterFailure = 256
+
+/** A call whose caller has given up may still be applied, so it gets this much time. */
+const timeoutMsMin = 1_000
+
+type Outcome = Pick<RecordedCall, 'reply' | 'writes' | 'effects'>
+
+/** Runs one batch of calls on the leader, in a transaction that is rolled back. It does not change the metadata. */
+export class DatabaseExecution implements Execution {
+  isOver = false
+  readonly #machine: MachineParts
+  readonly #host: ExecutionHost
+  readonly #startMs = performance.now()
+  readonly #encodeStatement: (text: string) => string | number
+  /** The idempotency keys of this batch. */
+  readonly #keys = new Map<string, KeyedReply>()
+  /** The timers that this batch has fired, replaced or cancelled. */
+  readonly #endedTimers = new Set<string>()
+  #base: number
+  #nowMs: number
+  #loggedEngine: string | undefined
+  #isOpen = false
+  #bytesMax = 0
+  #timeoutMs = Infinity
+
+  constructor(machine: MachineParts, host: ExecutionHost) {
+    const { metadata } = machine
+    this.#machine = machine
+    this.#host = host
+    this.#encodeStatement = metadata.statements.encoder()
+    this.#base = metadata.database.lastIndex
+    this.#nowMs = metadata.nowMs
+    this.#loggedEngine = metadata.database.engine
+  }
+
+  run(queued: CommittedEntry, bytesMax: number): Uint8Array | Hold {
+    if (!this.#host.isActive) return this.#execute(queued, bytesMax)
+    const deadlineMs = deadlineOf(queued.payload)
+    this.#timeoutMs =
+      deadlineMs === null
+        ? this.#machine.defaultTimeoutMs()
+        : Math.max(timeoutMsMin, deadlineMs - Date.now())
+    // The proposal of a transaction is run twice, and needs the same seed both times.
+    if (queued.payload[0] === databaseFormat) return this.#execute(queued, bytesMax)
+    const { index, term } = queued
+    return this.#execute({ index, term, payload: withWholeSeed(queued.payload) }, bytesMax)
+  }
+
+  #execute(proposal: CommittedEntry, bytesMax: number): Uint8Array | Hold {
+    if (this.#machine.state.isStale) {
+      this.#host.noteFault()
+      throw new ClustorError('ERR_UNAVAILABLE', 'the leader cannot write to its database')
+    }
+    this.#bytesMax = bytesMax
+    this.#nowMs = Math.max(this.#nowMs, timeOf(proposal.payload))
+    if (proposal.payload[0] === statementsFormat && this.#host.isActive)
+      return this.#statements(proposal)
+    const entry = decodeAny(proposal.payload, this.#machine.activation)
+    const isCall = entry.kind === 'command' || entry.kind === 'timer'
+    if (isCall || entry.kind === 'task') this.#machine.checks.assertNoOpenDispute()
+    if (isCall && this.#host.isActive) {
+      this.#assertAvailable()
+      return entry.kind === 'command'
+        ? this.#command(entry, proposal)
+        : this.#timer(entry.timer, proposal)
+    }
+    if (entry.kind === 'task' && entry.task.op === 'script')
+      return this.#script(entry.task, proposal)
+    if (entry.kind === 'task' && entry.task.op === 'transaction')
+      return this.#transaction(entry.task.id, proposal)
+    if (entry.kind === 'task' && entry.task.op === 'find-outcome')
+      return this.#findOutcome(entry.task, proposal)
+    // Any other entry ends the batch, because its changes are known only when it has been applied.
+    if (!isCall) this.isOver = true
+    return proposal.payload
+  }
+
+  end(): void {
+    this.#close()
+    this.#host.noteDuration(performance.now() - this.#startMs)
+  }
+
+  #close(): void {
+    if (this.#isOpen) this.#machine.state.disk.rollback()
+    this.#isOpen = false
+  }
+
+  #assertAvailable(): void {
+    const { unavailableError } = this.#host
+    if (unavailableError !== null) throw unavailableError
+  }
+
+  #command(entry: CommandEntry, proposal: CommittedEntry): Uint8Array {
+    const { name, input, tokens } = entry
+    const key =
+      entry.key === null ? null : { key: entry.key, digest: digestOfCall(callBytes(tokens)) }
+    const handler = this.#machine.code.newest.commands.get(name)
+    const reply = (key && this.#knownReply(name, key)) ?? fenceRefusal(entry, proposal)
+    if (reply !== null || handler === undefined) {
+      return this.#answer(name, reply ?? notDeployedReply('command', name), proposal)
+    }
+    return this.#record({ name, input, handler, marks: key && { key } }, proposal)
+  }
+
+  #timer(timer: TimerId, proposal: CommittedEntry): Uint8Array {
+    const { metadata, code } = this.#machine
+    const call = this.#endedTimers.has(timer.key) ? null : metadata.timers.peek(timer, this.#nowMs)
+    const handler = call === null ? undefined : code.newest.commands.get(call.name)
+    if (call === null || handler === undefined)
+      return this.#answer('', encodeResult(null), proposal)
+    return this.#record({ ...call, handler, marks: { fired: timer.key } }, proposal)
+  }
+
+  #script(request: ScriptRequest, proposal: CommittedEntry): Uint8Array {
+    const name = scriptName
+    const key = { key: request.key, digest: digestOfCall(Buffer.from(request.sql)) }
+    const reply = this.#knownReply(name, key)
+    if (reply !== null) return this.#answer(name, reply, proposal)
+    const handler: Handler = (database) => runScript(database as SqlDatabase, request.sql)
+    return this.#record({ name, input: null, handler, marks: { key } }, proposal)
+  }
+
+  #statements(proposal: CommittedEntry): Uint8Array {
+    this.#machine.checks.assertNoOpenDispute()
+    this.#assertAvailable()
+    const handler: Handler = (database) =>
+      runSteps(database as SqlDatabase, decodeStatements(proposal.payload) as StepList)
+    return this.#record({ name: 'SQL batch', input: null, handler, marks: null }, proposal)
+  }
+
+  /** Its proposal runs twice: to get its turn, and to commit. The key lets a later leader find the outcome. */
+  #transaction(id: string, proposal: CommittedEntry): Uint8Array | Hold {
+    const transaction = this.#host.transactions.get(id)
+    this.#assertAvailable()
+    if (transaction?.phase === 'waiting')
+      return () => transaction.open(proposal.payload, this.#bytesMax)
+    if (transaction?.phase !== 'committing') throw transactionLost()
+    const writes = transaction.finish()
+    this.isOver = true
+    if ('code' in writes) return this.#answer(transactionName, encodeResult(writes), proposal)
+    const call = { name: transactionName, marks: { key: keyOfTransaction(id) } }
+    const effects = { ...call.marks, timers: [], events: [] }
+    const payload = this.#encode(call, { reply: encodeResult(null), writes, effects }, proposal)
+    if (!transaction.areKeysOff) return payload
+    const wrapped = encodeWithoutKeys(payload)
+    if (wrapped.length <= this.#bytesMax) return wrapped
+    throw transactionTooLarge()
+  }
+
+  #findOutcome({ id, base }: { id: string; base: number }, proposal: CommittedEntry): Uint8Array {
+    const { keys, activation } = this.#machine.metadata
+    const mayBeForgotten = keys.mayHaveForgotten(this.#base - base, activation.keysMax)
+    const { code, message } = transactionLost()
+    const reply =
+      this.#knownReply(transactionName, keyOfTransaction(id)) ??
+      (mayBeForgotten
+        ? encodeFailure(
+            'ERR_RESULT_GONE',
+            'the partition has forgotten the keys of that time; raise idempotencyKeysMax',
+          )
+        : encodeFailure(code, message))
+    return this.#answer(transactionName, reply, proposal)
+  }
+
+  #knownReply(
+    name: string,
+    { key, digest }: NonNullable<RecordedEffects['key']>,
+  ): Uint8Array | null {
+    const known = this.#keys.get(key) ?? this.#machine.metadata.keys.find(key)
+    return known === undefined ? null : (replyTo(digest, known) ?? keyReused(name))
+  }
+
+  #answer(name: string, reply: Uint8Array, proposal: CommittedEntry): Uint8Array {
+    return this.#encode({ name, marks: null }, { reply, writes: [], effects: null }, proposal)
+  }
+
+  #record(call: Call, proposal: CommittedEntry): Uint8Array {
+    const kind = call.marks?.fired === undefined ? 'command' : 'timer'
+    const outcome = timeCall(this.#machine, kind, call.name, () =>
+      this.#runThroughFaults(call, proposal),
+    )
+    const { key, fired, timers = [] } = outcome.effects ?? {}
+    if (key !== undefined) this.#keys.set(key.key, { digest: key.digest, reply: outcome.reply })
+    if (fired !== undefined) this.#endedTimers.add(fired)
+    for (const timer of timers) if (timer.key !== null) this.#endedTimers.add(`=${timer.key}`)
+    return this.#encode(call, outcome, proposal)
+  }
+
+  #encode(
+    call: Pick<Call, 'name' | 'marks'>,
+    outcome: Outcome,
+    proposal: CommittedEntry,
+  ): Uint8Array {
+    const { reply, writes } = outcome
+    const effects = writes.length > 0 ? this.#withEngine(outcome.effects) : outcome.effects
+    const base = this.#base
+    this.#base = proposal.index
+    for (const write of writes) write.statement = this.#encodeStatement(write.statement as string)
+    const payload = encodeRecorded(
+      { name: call.name, base, reply, writes, effects },
+      proposal.payload,
+    )
+    if (payload.length <= this.#bytesMax) return payload
+    return encodeRecorded({ name: '', base, ...this.#tooLarge(call) }, proposal.payload)
+  }
+
+  /** Names this node's SQLite in the first write after those of another one. */
+  #withEngine(effects: RecordedEffects | null): RecordedEffects | null {
+    const { metadata, state } = this.#machine
+    const { engine } = state.disk
+    if (this.#loggedEngine === engine || !metadata.rules.recordsDisputes) return effects
+    this.#loggedEngine = engine
+    return { timers: [], events: [], ...effects, engine }
+  }
+
+  /** Rejects an oversized call. Its writes may still be in the transaction, so this ends the batch. */
+  #tooLarge(call: Pick<Call, 'name' | 'marks'>): Outcome {
+    this.isOver = true
+    const message = `the writes and the result of ${call.name.slice(0, 100)} exceed proposalBytesMax (${this.#bytesMax} bytes), so nothing was changed; split the work into several calls`
+    return failed(call, encodeFailure('ERR_TOO_LARGE', message))
+  }
+
+  /** A fault may have rolled the transaction back, so only the first call of a batch is repeated. The store changes its settings
+   *  after some faults. */
+  #runThroughFaults(call: Call, proposal: CommittedEntry): Outcome {
+    for (let attemptsLeft = this.#isOpen ? 1 : 2; ;) {
+      try {
+        return this.#runWithinSizeLimit(call, proposal)
+      } catch (cause) {
+        if (!(cause instanceof StorageFault) || cause.kind === 'failure') throw cause
+        this.#close()
+        this.isOver = true
+        if (cause instanceof CallStopped) return stopped(call, cause)
+        if (cause.kind === 'ids-exhausted')
+          return failed(call, encodeRejection(new RangeError(cause.message)))
+        if (--attemptsLeft > 0) continue
+        this.#host.noteFault()
+        const code = cause.kind === 'full' ? 'ERR_DISK_FULL' : 'ERR_UNAVAILABLE'
+        throw new ClustorError(
+          code,
+          `the leader cannot run ${call.name}, because ${cause.message}`,
+          { cause },
+        )
+      }
+    }
+  }
+
+  /** A call that is refused for its size does not use up its idempotency key or its timer. A caller gets the refusal as a reply,
+   *  because a client would repeat a thrown one, and hold back the later commands that could make room. */
+  #runWithinSizeLimit(call: Call, proposal: CommittedEntry): Outcome {
+    const { disk } = this.#machine.state
+    if (!this.#isOpen) {
+      this.#machine.state.openTrial?.abort()
+      this.#isOpen = true
+      disk.begin()
+    }
+    if (disk.bytesMax === Infinity) return this.#run(call, proposal)
+    const bytesMax = Math.max(disk.bytesMax, disk.size().bytes)
+    const outcome = this.#run(call, proposal)
+    if (outcome.writes.length === 0 || disk.size().bytes <= bytesMax) return outcome
+    const message = `${call.name} would grow the database beyond its max_page_count (${disk.bytesMax} bytes), so nothing was changed; delete rows, or raise that limit in connect`
+    if (call.marks?.fired !== undefined)
+      throw new ClustorError('ERR_DISK_FULL', message, { fields: { name: call.name } })
+    // The call's writes are still in the transaction.
+    this.isOver = true
+    return failed({ marks: null }, encodeFailure('ERR_DISK_FULL', message))
+  }
+
+  #run(call: Call, proposal: CommittedEntry): Outcome {
+    const { state, code } = this.#machine
+    const effects = new Effects(state.metadata, null, {
+      nowMs: this.#nowMs,
+      commands: code.newest.commands,
+    })
+    const given = new EntryContext(proposal, this.#nowMs, effects)
+    const context = new StatementContext(proposal.payload, this.#nowMs)
+    const observer = new WriteRecorder(context, this.#bytesMax)
+    const command = (database: unknown): Uint8Array =>
+      encodeResult(synchronous(call.handler(database, call.input, given), awaitAdvice))
+    const hasNoUndo = this.#host.savepointsLeft === 0
+    if (!hasNoUndo) this.#host.savepointsLeft -= 1
+    try {
+      const reply = state.disk.write(command, {
+        context,
+        rules: state.metadata.rules,
+        observer,
+        hasNoUndo,
+        timeoutMs: this.#timeoutMs,
+      })
+      if (observer.isOverflowing) return this.#tooLarge(call)
+      const { timers, events } = effects
+      const hasEffects = call.marks !== null || timers.length + events.length > 0
+      return {
+        reply,
+        writes: observer.writes,
+        effects: hasEffects ? { ...call.marks, timers, events } : null,
+      }
+    } catch (error) {
+      if (error instanceof StorageFault) throw error
+      noteRejection(call.name, error)
+      if (observer.writes.length > 0) {
+        this.isOver ||= hasNoUndo
+        this.#host.savepointsLeft = savepointsAfterFailure
+      }
+      return observer.isOverflowing
+        ? this.#tooLarge(call)
+        : failed(call, encodeRejection(error, 'stack'))
+    }
+  }
+}
+
+const keyOfTransaction = (id: string): NonNullable<RecordedEffects['key']> => ({
+  key: id,
+  digest: digestOfCall(Buffer.from(transactionName)),
+})
+
+const failed = ({ marks }: Pick<Call, 'marks'>, reply: Uint8Array): Outcome => ({
+  reply,
+  writes: [],
+  effects: marks && { ...marks, timers: [], events: [] },
+})
+
+/** A timer ends. An idempotency key stays unused, so that the call can be repeated with more time. */
+function stopped({ name, marks }: Call, cause: CallStopped): Outcome {
+  noteRejection(name, cause)
+  const reply = encodeFailure(cause.code, cause.sentenceFor(name))
+  return failed({ marks: marks?.fired === undefined ? null : marks }, reply)
+}
+
+export const notDeployedReply = (what: 'command' | 'query', name: string): Uint8Array =>
+  encodeFailure(
+    'ERR_NOT_DEPLOYED',
+    `the node that got the call does not have the ${what} ${name.slice(0, 100)}; retry when it is deployed on every node`,
+  )

@@ -1,0 +1,186 @@
+/** A transaction that stays open on the leader while its client sends statements (docs/explanation/databases.md).
+ *
+ *  It is a trial that lasts for several turns of the event loop. Its proposal waits at the head of the leader's queue meanwhile, so
+ *  nothing is appended before it, and other writers wait behind it. At the commit, that proposal becomes the entry with its writes.
+ *  If any entry is applied first, the transaction is lost. */
+import { timeCall } from '../../apply/call-table.js'
+import { ClustorError, messageOf } from '../../base/errors.js'
+import { timeOf } from '../../machine/entries/entries.js'
+import type { SqlDatabase } from '../../sqlite/driver/database-types.js'
+import type { MachineParts } from '../../machine/state/machine-parts.js'
+import type { OpenTrial } from '../../machine/state/machine-state.js'
+import { runSteps, stepErrorOf } from '../statements/run-steps.js'
+import { transactionIdleMs, transactionMsMax } from '../statements/steps.js'
+import type { StepError, StepList, StepOutcomes } from '../statements/steps.js'
+import { StorageFault } from '../../machine/storage/storage.js'
+import type { LoggedWrite, WriteScope } from '../../machine/storage/storage.js'
+import { StatementContext, WriteRecorder } from './write-recorder.js'
+
+/** What a transaction has from the moment of its turn. */
+interface Trial {
+  readonly context: StatementContext
+  readonly recorder: WriteRecorder
+  /** The size that `max_page_count` allows the database to reach. */
+  readonly databaseBytesMax: number
+}
+
+export const transactionName = 'SQL transaction'
+
+export class InteractiveTransaction implements OpenTrial {
+  readonly areKeysOff: boolean
+  phase: 'waiting' | 'open' | 'committing' | 'ended' = 'waiting'
+  readonly #machine: MachineParts
+  readonly #onChange: () => void
+  #trial: Trial | null = null
+  /** Whether the writing connection holds its writes now. */
+  #isOnConnection = false
+  #releaseQueue: () => void = () => undefined
+
+  /** @param onChange is called when the transaction gets its turn, and when it is aborted. */
+  constructor(machine: MachineParts, options: { areKeysOff: boolean; onChange: () => void }) {
+    this.#machine = machine
+    this.areKeysOff = options.areKeysOff
+    this.#onChange = options.onChange
+  }
+
+  /** Gives it its turn. @param payload has its time and seed. @returns a promise that resolves when the queue may go on. */
+  open(payload: Uint8Array, bytesMax: number): Promise<void> {
+    const { state, metadata } = this.#machine
+    const { disk } = state
+    const context = new StatementContext(
+      Buffer.from(payload),
+      Math.max(metadata.nowMs, timeOf(payload)),
+    )
+    this.#trial = {
+      context,
+      recorder: new WriteRecorder(context, bytesMax),
+      databaseBytesMax: Math.max(disk.bytesMax, disk.bytesMax === Infinity ? 0 : disk.size().bytes),
+    }
+    state.openTrial?.abort()
+    this.phase = 'open'
+    state.openTrial = this
+    this.#onChange()
+    return new Promise((resolve) => (this.#releaseQueue = resolve))
+  }
+
+  /** @throws a ClustorError, after which the transaction has ended. */
+  run(list: StepList): StepOutcomes {
+    const run = (database: SqlDatabase): StepOutcomes => runSteps(database, list)
+    try {
+      return timeCall(this.#machine, 'command', transactionName, () => this.#continue(run, 'next'))
+    } catch (error) {
+      this.abort()
+      throw asEnding(error)
+    }
+  }
+
+  /** Lets the queue go on, which then calls `finish`. */
+  commit(): void {
+    this.phase = 'committing'
+    this.#releaseQueue()
+  }
+
+  /** Rolls the trial back. @returns the writes to log, or the violated constraint. @throws a ClustorError */
+  finish(): readonly LoggedWrite[] | StepError {
+    try {
+      this.#continue((database) => this.areKeysOff && assertNoOrphans(database), 'last')
+      return this.#trial?.recorder.writes ?? []
+    } catch (error) {
+      if (error instanceof StorageFault || error instanceof ClustorError) throw asEnding(error)
+      return stepErrorOf(error)
+    } finally {
+      this.#end()
+    }
+  }
+
+  /** The next statement first repeats the writes so far. */
+  suspend(): void {
+    if (this.#isOnConnection) this.#machine.state.disk.rollback()
+    this.#isOnConnection = false
+  }
+
+  abort(): void {
+    if (this.phase === 'ended') return
+    this.#end()
+    this.#onChange()
+  }
+
+  #end(): void {
+    const { state } = this.#machine
+    this.suspend()
+    if (state.openTrial === this) state.openTrial = null
+    this.phase = 'ended'
+    this.#releaseQueue()
+  }
+
+  #continue<Value>(use: (database: SqlDatabase) => Value, part: 'next' | 'last'): Value {
+    const trial = this.#trial
+    if (trial === null || this.phase === 'ended') throw transactionLost()
+    if (!this.#isOnConnection) this.#resume(trial)
+    const { disk } = this.#machine.state
+    const scope = {
+      ...this.#scopeOf(trial),
+      observer: trial.recorder,
+      part,
+      timeoutMs: transactionMsMax,
+    }
+    const value = disk.write((database) => use(database as SqlDatabase), scope)
+    if (trial.recorder.isOverflowing) throw transactionTooLarge()
+    if (trial.databaseBytesMax === Infinity || disk.size().bytes <= trial.databaseBytesMax)
+      return value
+    const message = `the transaction would grow the database beyond its max_page_count (${disk.bytesMax} bytes), so it was rolled back; delete rows, or raise that limit in connect`
+    throw new ClustorError('ERR_DISK_FULL', message)
+  }
+
+  #resume(trial: Trial): void {
+    const { disk } = this.#machine.state
+    const { context, recorder } = trial
+    const repeats = (write: LoggedWrite, position: number): boolean => {
+      context.select(position)
+      return disk.replay(write.statement as string, write)
+    }
+    this.#isOnConnection = true
+    if (this.areKeysOff) beginWithoutKeys(disk)
+    else disk.begin()
+    const scope = { ...this.#scopeOf(trial), part: 'first' } as const
+    if (!disk.write(() => recorder.writes.every(repeats), scope)) throw transactionLost()
+    context.select(null)
+  }
+
+  #scopeOf({ context }: Trial): WriteScope {
+    return { context, rules: this.#machine.metadata.rules, hasNoUndo: true }
+  }
+}
+
+/** Begins a transaction in which foreign keys have no effect. */
+export const beginWithoutKeys = (disk: MachineParts['state']['disk']): void =>
+  disk.beginMigration(() => undefined, 'UNCHECKED')
+
+export const transactionLost = (): ClustorError =>
+  new ClustorError(
+    'ERR_ABORTED',
+    `the transaction was rolled back, because the leader changed, it was idle for ${transactionIdleMs / 1000} s, or it lasted ${transactionMsMax / 1000} s; nothing was changed, so run it again`,
+  )
+
+export const transactionTooLarge = (): ClustorError =>
+  new ClustorError(
+    'ERR_TOO_LARGE',
+    'the writes of the transaction exceed proposalBytesMax, so it was rolled back; split the work into several transactions',
+  )
+
+function asEnding(cause: unknown): ClustorError {
+  if (cause instanceof ClustorError) return cause
+  const code =
+    cause instanceof StorageFault && cause.kind === 'full' ? 'ERR_DISK_FULL' : 'ERR_ABORTED'
+  const message = `the leader has rolled the transaction back, because ${messageOf(cause)}; run clustor why if that happens again`
+  return new ClustorError(code, message, { cause })
+}
+
+function assertNoOrphans(database: SqlDatabase): void {
+  const orphan = database
+    .prepare<{ table: string; parent: string }>('SELECT * FROM pragma_foreign_key_check')
+    .get()
+  if (orphan === undefined) return
+  const message = `FOREIGN KEY constraint failed: a row of ${orphan.table} refers to a missing row of ${orphan.parent}; with foreign keys off, repair such rows within the same transaction or batch`
+  throw Object.assign(new Error(message), { code: 'SQLITE_CONSTRAINT' })
+}

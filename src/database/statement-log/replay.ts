@@ -1,0 +1,42 @@
+/** Applies what a call did on the leader. No command runs here. */
+import type { CommittedEntry } from '../../apply/state-machine.js'
+import type { RecordedCall, RecordedEffects } from './recorded-entry.js'
+import type { MachineState } from '../../machine/state/machine-state.js'
+import { StatementContext } from './write-recorder.js'
+
+/** @returns false if a statement had another outcome than on the leader.
+ *  @throws StorageFault, also for a statement that this node's SQLite does not support. */
+export function replayCall(
+  state: MachineState,
+  { writes, effects, reply }: RecordedCall,
+  { payload }: CommittedEntry,
+): boolean {
+  const { metadata, disk } = state
+  const context = new StatementContext(payload, metadata.nowMs)
+  // First, because storing a new text changes last_insert_rowid().
+  const texts = writes.map(({ statement }) => metadata.statements.decode(statement))
+  let isSame = true
+  const replay = (): void => {
+    for (const [position, write] of writes.entries()) {
+      context.select(position)
+      if (!disk.replay(texts[position] ?? '', write)) isSame = false
+    }
+  }
+  if (writes.length > 0) disk.write(replay, { context, rules: metadata.rules, hasNoUndo: true })
+  if (effects !== null) applyEffects(state, effects, reply)
+  return isSame
+}
+
+export function applyEffects(
+  { metadata }: MachineState,
+  effects: RecordedEffects,
+  reply: Uint8Array,
+): void {
+  const { key, fired, engine, timers, events } = effects
+  if (engine !== undefined) metadata.database.engine = engine
+  if (fired !== undefined) metadata.timers.delete(fired)
+  for (const change of timers) metadata.timers.change(change)
+  for (const event of events) metadata.events.add(event)
+  if (key !== undefined)
+    metadata.keys.remember(key.key, { ...key, reply }, metadata.activation.keysMax)
+}

@@ -1,0 +1,128 @@
+import { noteCallError, timeCall } from '../../apply/call-table.js'
+import type { PackedEntries, PackedResults } from '../../apply/packed-batch.js'
+import type { CommittedEntry } from '../../apply/state-machine.js'
+import { ClustorError, messageOf } from '../../base/errors.js'
+import { encodeFailure, encodeResult } from '../../machine/codec/replies.js'
+import { decodeDatabaseEntry } from './recorded-entry.js'
+import type { CallWithoutKeys, RecordedCall, Task, TaskEntry } from './recorded-entry.js'
+import type { CallApplier, CallEntry } from '../../machine/state/call-applier.js'
+import type { MachineParts } from '../../machine/state/machine-parts.js'
+import { assertDeterministic } from '../../machine/state/run-handler.js'
+import { notDeployedReply } from './execution.js'
+import { beginWithoutKeys } from './interactive-transaction.js'
+import type { LongWork } from '../tasks/long-work.js'
+import { NativeReplay } from './native-replay.js'
+import { replayCall } from './replay.js'
+import { migrationFailure, runTask } from '../tasks/tasks.js'
+
+/** Applies the entries of a database. They hold SQL, so none of the user's commands runs here. */
+export class SqlApplier implements CallApplier {
+  readonly unknownCallReply = notDeployedReply
+  readonly nativeReplay: NativeReplay
+  readonly #machine: MachineParts
+  readonly #longWork: LongWork
+  readonly #onTask: () => void
+
+  /** @param onTask is called before each task, which may change the list of applied migrations. */
+  constructor(machine: MachineParts, longWork: LongWork, onTask: () => void) {
+    this.#machine = machine
+    this.#longWork = longWork
+    this.nativeReplay = new NativeReplay(machine)
+    this.#onTask = onTask
+  }
+
+  apply(entry: CallEntry, committed: CommittedEntry, rejection: Error | undefined): Uint8Array {
+    if (entry.kind === 'recorded') {
+      return this.#machine.checks.unlessDisputed(this.#applyCall(entry, committed, rejection))
+    }
+    // A command or timer is in the log only if it was appended before the partition became a database.
+    if (entry.kind !== 'task') return staleBaseReply()
+    this.#machine.state.openTrial?.abort()
+    return entry.task.op === 'without-keys'
+      ? this.#applyWithoutKeys(entry.task, committed, rejection)
+      : this.#applyTask(entry, committed, rejection)
+  }
+
+  #applyWithoutKeys(
+    { call }: CallWithoutKeys,
+    entry: CommittedEntry,
+    rejection: Error | undefined,
+  ): Uint8Array {
+    let reply: Uint8Array = staleBaseReply()
+    this.#machine.state.batch(() => {
+      reply = this.apply(decodeDatabaseEntry(call), entry, rejection)
+      return entry.index
+    }, beginWithoutKeys)
+    return reply
+  }
+
+  applyPacked(entries: PackedEntries, results: PackedResults): void {
+    this.nativeReplay.apply(entries, results)
+  }
+
+  #applyCall(call: RecordedCall, entry: CommittedEntry, rejection?: Error): Uint8Array {
+    const { state, checks } = this.#machine
+    const { database } = state.metadata
+    if (call.writes.length > 0) this.#machine.noteChange()
+    if (call.base !== database.lastIndex) return staleBaseReply()
+    database.lastIndex = entry.index
+    database.isUsed ||= call.writes.length > 0 || call.effects !== null
+    if (rejection !== undefined || !replayCall(state, call, entry)) {
+      checks.noteConflict(entry, [call.name])
+    }
+    if (call.writes.length > 0) checks.noteReplay(entry.index)
+    this.nativeReplay.learn(call)
+    return call.reply
+  }
+
+  #applyTask({ task }: TaskEntry, entry: CommittedEntry, rejection?: Error): Uint8Array {
+    const machine = this.#machine
+    const { op } = task
+    machine.noteChange()
+    this.#onTask()
+    const outcome = timeCall(machine, 'function', op, () => this.#runTask(task, entry, rejection))
+    if (outcome !== true) {
+      machine.state.batch(() => {
+        // The task may have succeeded on the leader, whose later calls this replica must not skip.
+        machine.metadata.database.lastIndex = entry.index
+        return entry.index
+      })
+    }
+    // A migration that failed without the imported tables gets another attempt.
+    if (outcome === true && ['begin-import', 'finish-import'].includes(op))
+      machine.migrationFailure = null
+    if (outcome !== false && ['migrate', 'finish-import'].includes(op))
+      machine.migrationIndex = entry.index
+    return typeof outcome === 'boolean' ? encodeResult(null) : outcome
+  }
+
+  /** @returns whether the task has changed anything, or the reply that says why it was rejected. @throws StorageFault */
+  #runTask(
+    task: TaskEntry['task'],
+    entry: CommittedEntry,
+    rejection?: Error,
+  ): boolean | Uint8Array {
+    if (!isForReplicas(task)) return staleBaseReply()
+    try {
+      if (rejection !== undefined) throw rejection
+      return runTask(this.#machine.state, task, entry, this.#longWork.takePrepared(entry.index))
+    } catch (error) {
+      assertDeterministic(error)
+      noteCallError(error)
+      if (error instanceof ClustorError) return encodeFailure(error.code, error.message)
+      if (task.op !== 'migrate') return encodeFailure('ERR_REJECTED', messageOf(error))
+      return encodeFailure('ERR_MIGRATION_FAILED', migrationFailure(task, error))
+    }
+  }
+}
+
+/** The other requests are in the log only if no leader has run them. */
+const isForReplicas = (task: TaskEntry['task']): task is Task =>
+  !['script', 'transaction', 'find-outcome'].includes(task.op)
+
+/** The reply to an entry that was not computed on the state to which it is applied. */
+const staleBaseReply = (): Uint8Array =>
+  encodeFailure(
+    'ERR_BUSY',
+    'the database changed before this call reached the log, so it was not applied; call it again',
+  )

@@ -1,0 +1,66 @@
+/** The operation `sql` of a partition's leader: docs/reference/client-protocol.md. */
+import { decodeReply } from '../../machine/codec/replies.js'
+import { packTokens, unpackTokens } from '../../machine/codec/tokens.js'
+import { readValue } from '../../machine/codec/value-reader.js'
+import { writeValue } from '../../machine/codec/value-writer.js'
+import type { FileHistory } from '../migrations/import-history.js'
+
+/** Every step is safe to repeat. `data` is the only field that may be large, and the only one that is not audited. */
+export type SqlRequest =
+  | { readonly step: 'read'; readonly sql: string; readonly timeoutMs?: number }
+  | {
+      readonly step: 'write'
+      readonly sql: string
+      readonly id: string
+      readonly timeoutMs?: number
+    }
+  | {
+      readonly step: 'migrate'
+      readonly name: string
+      readonly data: Uint8Array
+      readonly isTried?: boolean
+    }
+  | {
+      readonly step: 'begin-import'
+      readonly id: string
+      readonly baseline: string | null
+      readonly data: Uint8Array
+    }
+  | {
+      readonly step: 'import'
+      readonly id: string
+      readonly sequence: number
+      readonly data: Uint8Array
+    }
+  | { readonly step: 'export'; readonly id: string; readonly offset: number }
+  | {
+      readonly step: 'finish-import' | 'abort-import' | 'begin-export' | 'end-export'
+      readonly id: string
+    }
+  | { readonly step: 'vacuum'; readonly id?: string }
+  | { readonly step: 'history' }
+  | { readonly step: 'grant'; readonly observerReads: boolean; readonly clientWrites: boolean }
+
+/** Sends a step. @returns its result. */
+export type SqlAccess = <Result = unknown>(request: SqlRequest) => Promise<Result>
+
+/** The `data` of `begin-import`. A text is a hash from Drizzle's table, which is all that an older leader understands. */
+export type ImportHistories = readonly (FileHistory | string)[]
+
+/** The result of `begin-import`: the names of the leader's migrations. */
+export interface ImportPlan {
+  readonly applied: readonly string[]
+  readonly pending: readonly string[]
+  /** Whether the import may write the shadow tables of virtual tables. */
+  readonly copiesShadowTables?: boolean
+}
+
+export const sqlAccess =
+  (operate: (operation: SqlRequest & { operation: 'sql' }) => Promise<unknown>): SqlAccess =>
+  async (request) =>
+    decodeReply((await operate({ ...request, operation: 'sql' })) as Uint8Array, 'sql') as never
+
+export const packData = (value: unknown): Uint8Array => packTokens(writeValue([], value, 'data'))
+
+export const unpackData = (data: Uint8Array): unknown =>
+  readValue(unpackTokens(data), 0, data.length)

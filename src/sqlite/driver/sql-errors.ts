@@ -1,0 +1,99 @@
+/** What an error of SQLite means for a replica, for both drivers. */
+import { isError, messageOf } from '../../base/errors.js'
+import { CallStopped, databaseFailed, StorageFault } from '../../machine/storage/storage.js'
+import type { FaultKind } from '../../machine/storage/storage.js'
+
+/** `rejection` follows from the statement and the data, so every replica gets it. */
+type Outcome = 'rejection' | FaultKind
+
+/** An extended result code takes precedence over its primary one. A code that is not listed is a `failure`. */
+const resultCodes: readonly (readonly [name: string, number: number, outcome: Outcome])[] = [
+  ['ERROR', 1, 'rejection'],
+  ['TOOBIG', 18, 'rejection'],
+  ['CONSTRAINT', 19, 'rejection'],
+  ['MISMATCH', 20, 'rejection'],
+  ['RANGE', 25, 'rejection'],
+  // A statement of the same command is in the way, as with DROP TABLE in a loop over `iterate`.
+  ['LOCKED', 6, 'rejection'],
+  // A full-text index does not match its content table.
+  ['CORRUPT_VTAB', 267, 'rejection'],
+  ['INTERRUPT', 9, 'stopped'],
+  ['BUSY', 5, 'locked'],
+  ['PROTOCOL', 15, 'locked'],
+  // SQLite also uses this code when AUTOINCREMENT has no id left; `OpenDatabase` tells the two apart.
+  ['FULL', 13, 'full'],
+  ['IOERR_SHMSIZE', 4874, 'full'],
+  ['IOERR_GETTEMPPATH', 6410, 'no-temporary-directory'],
+  ['CORRUPT', 11, 'damaged'],
+  ['NOTADB', 26, 'damaged'],
+  ['IOERR_SHORT_READ', 522, 'damaged'],
+  ['IOERR_CORRUPTFS', 8458, 'damaged'],
+]
+
+/** better-sqlite3 gives the name of the extended code, and `node:sqlite` its number. An error of JavaScript is a rejection. */
+export function outcomeOf(error: unknown): Outcome {
+  if (error instanceof CallStopped) return error.kind
+  const { code, errcode } = (error ?? {}) as { code?: unknown; errcode?: unknown }
+  if (typeof errcode === 'number') return lookUp(errcode) ?? lookUp(errcode & 0xff) ?? 'failure'
+  const [, extended, primary] = /^SQLITE_(([A-Z]+)\w*)/.exec(String(code)) ?? []
+  if (extended === undefined) return 'rejection'
+  return lookUp(extended) ?? lookUp(primary) ?? 'failure'
+}
+
+/** Whether SQLite could not open, read or write a file. */
+export function isFileError(error: unknown): boolean {
+  const { code, errcode } = (error ?? {}) as { code?: unknown; errcode?: unknown }
+  if (typeof errcode === 'number') return fileErrorCodes.includes(errcode & 0xff)
+  return /^SQLITE_(IOERR|CANTOPEN)/.test(String(code))
+}
+
+/** SQLITE_IOERR and SQLITE_CANTOPEN. */
+const fileErrorCodes = [10, 14]
+
+/** The negated primary code of an error of SQLite; null for an error of JavaScript. */
+export function failedOutcome(error: unknown): number | null {
+  const { code, errcode } = (error ?? {}) as { code?: unknown; errcode?: unknown }
+  if (typeof errcode === 'number') return -(errcode & 0xff)
+  const [, primary] = /^SQLITE_([A-Z]+)/.exec(String(code)) ?? []
+  return primary === undefined ? null : -(resultCodes.find(([name]) => name === primary)?.[1] ?? 1)
+}
+
+/** The message of an error of SQLite other than a constraint violation, also if a library has wrapped it. Null for any other. */
+export function sqlDefectOf(error: unknown): string | null {
+  for (
+    let each = error, depth = 0;
+    isError(each) && depth < causesMax;
+    each = each.cause, depth++
+  ) {
+    const outcome = failedOutcome(each)
+    if (outcome !== null) return outcome === constraintOutcome ? null : each.message
+  }
+  return null
+}
+
+const causesMax = 8
+const constraintOutcome = -19
+
+/** The name of an error's primary result code, such as `SQLITE_CONSTRAINT`. An error of JavaScript counts as `SQLITE_ERROR`. */
+export function resultCodeOf(error: unknown): string {
+  const { code, errcode } = (error ?? {}) as { code?: unknown; errcode?: unknown }
+  if (typeof errcode !== 'number') return /^SQLITE_[A-Z]+/.exec(String(code))?.[0] ?? 'SQLITE_ERROR'
+  return `SQLITE_${resultCodes.find(([, number]) => number === (errcode & 0xff))?.[0] ?? 'ERROR'}`
+}
+
+const unsupportedPattern =
+  /^(no such (function|module|collation sequence|tokenizer)|unknown function|wrong number of arguments to function|unrecognized token|near ".*": syntax error)/
+
+/** Whether the connection lacks a function, an extension or a syntax. SQLite has no result code for that. */
+export const isUnsupported = (error: unknown): boolean => unsupportedPattern.test(messageOf(error))
+
+/** Wraps an error of this replica alone, or of the engine's own statements, so that it is not mistaken for a rejection. */
+export function asFault(cause: unknown): StorageFault {
+  if (cause instanceof StorageFault) return cause
+  const outcome = outcomeOf(cause)
+  const kind = outcome === 'rejection' ? 'failure' : outcome
+  return new StorageFault(kind, `${databaseFailed}: ${messageOf(cause)}`, cause)
+}
+
+const lookUp = (code: string | number | undefined): Outcome | undefined =>
+  resultCodes.find(([name, number]) => code === name || code === number)?.[2]

@@ -1,0 +1,448 @@
+import type { BackgroundConnection, BackgroundOptions } from '../../machine/storage/background.js'
+import type { RecordChange, TableName } from '../../machine/storage/records.js'
+import type { Rules } from '../../machine/storage/rules.js'
+import { StorageFault } from '../../machine/storage/storage.js'
+import type { LoggedWrite, SavedState, WriteScope } from '../../machine/storage/storage.js'
+import { freeBytesBeside } from './checkpoints.js'
+import type { SqliteConnection } from '../driver/database-types.js'
+import { deferredKeyError, DeferredKeys } from '../guard/deferred-keys.js'
+import { handleOf } from '../driver/extension.js'
+import type { KeyMode } from '../guard/foreign-keys.js'
+import { GuardedDatabase } from '../guard/guarded-database.js'
+import { MigrationSession } from '../guard/migration-session.js'
+import { replayWrite } from '../guard/logged-writes.js'
+import { StatementReplayer } from '../guard/replayer.js'
+import { asFault, outcomeOf } from '../driver/sql-errors.js'
+import { quoteText } from '../driver/sql-statements.js'
+import { ThreadConnection } from '../driver/thread-connection.js'
+import { dropVacuumIndexes, vacuumKeepingRowids } from './vacuum.js'
+import { withWatchdog } from '../driver/watchdog.js'
+import { reloadSchemaSql, WriterState } from '../guard/writer-state.js'
+
+/** A commit is not synced: the replica's log repeats what a power failure takes. A lock is never waited for, since that would block
+ *  the event loop. The page store ignores the pragmas of the write-ahead log. */
+const setUp = `
+  PRAGMA busy_timeout = 0;
+  PRAGMA journal_mode = WAL;
+  PRAGMA synchronous = NORMAL;
+  PRAGMA fullfsync = ON;
+  PRAGMA journal_size_limit = ${32 * 1024 * 1024};
+  PRAGMA wal_autocheckpoint = 4000;
+  PRAGMA foreign_keys = ON;
+  PRAGMA trusted_schema = ON;
+  BEGIN;
+  CREATE TABLE IF NOT EXISTS _clustor_header (id INTEGER PRIMARY KEY, value BLOB);
+  CREATE TABLE IF NOT EXISTS _clustor_records (
+    id INTEGER PRIMARY KEY, kind TEXT, key BLOB, value BLOB, UNIQUE (kind, key));
+  COMMIT;`
+
+const statements = {
+  begin: 'BEGIN IMMEDIATE',
+  commit: 'COMMIT',
+  savepoint: 'SAVEPOINT command',
+  release: 'RELEASE command',
+  undo: 'ROLLBACK TO command',
+  // last_insert_rowid() and changes() belong to the connection, and would otherwise depend on when the node was started.
+  reset: 'REPLACE INTO _clustor_header VALUES (0, NULL)',
+  setHeader: 'REPLACE INTO _clustor_header VALUES (1, ?)',
+  header: 'SELECT value FROM _clustor_header WHERE id = 1',
+  virtualTable: "SELECT 1 FROM sqlite_schema WHERE type = 'table' AND NOT coalesce(rootpage, 0)",
+  records: 'SELECT kind, key, value FROM _clustor_records ORDER BY id',
+  add: 'INSERT INTO _clustor_records (kind, key, value) VALUES (?, ?, ?)',
+  delete: 'DELETE FROM _clustor_records WHERE kind = ? AND key = ?',
+}
+
+/** The lowest default of any SQLite version. A limit below it is the user's. */
+const defaultPageCountMax = 1_073_741_823
+/** A connection notices a new schema when it runs a statement, not when it prepares one. */
+const readSchema = 'SELECT count(*) FROM sqlite_schema'
+const roomBytesMin = 1024 * 1024
+
+type Statements = Record<keyof typeof statements, ReturnType<SqliteConnection['prepare']>>
+
+interface RecordRow {
+  readonly kind: TableName
+  readonly key: Uint8Array
+  readonly value: Uint8Array
+}
+
+/** The connections to one database file, with the engine's tables in it. */
+export class OpenDatabase {
+  readonly engine: string
+  readonly bytesMax: number
+  readonly replayer: StatementReplayer | null = null
+  readonly #connections: SqliteConnection[] = []
+  readonly #file: string
+  readonly #writer: SqliteConnection
+  readonly #reader: SqliteConnection
+  readonly #writerState: WriterState
+  readonly #statements: Statements
+  readonly #commands: GuardedDatabase
+  readonly #deferredKeys: DeferredKeys
+  readonly #queries: GuardedDatabase
+  readonly #threads = new Set<BackgroundConnection>()
+  /** The connection whose transaction `save` and `commit` continue, if it is not the writer. */
+  #adopted: BackgroundConnection | null = null
+  #scope: WriteScope | null = null
+  #migration: MigrationSession | null = null
+  /** Whether statements write to no file until their transaction commits. */
+  #isWorkingInMemory = false
+  /** The SQL that resets the pragmas that were set for the current transaction alone. */
+  #restoringPragmas = ''
+  #hasReaderOldSchema = false
+  /** Whether the committed schema has a virtual table; null until that is needed. */
+  #hasVirtualTables: boolean | null = null
+
+  /** @throws what the driver throws; nothing stays open then. */
+  constructor(connect: (path: string) => SqliteConnection, file: string) {
+    this.#file = file
+    const open = (path: string): SqliteConnection => {
+      const connection = connect(path)
+      this.#connections.unshift(connection)
+      return connection
+    }
+    try {
+      const calendar = open(':memory:')
+      const writer = open(file)
+      this.#writer = writer
+      const state = new WriterState(writer, calendar, () => this.#currentScope())
+      this.engine = engineOf(writer)
+      this.bytesMax = this.#liftSizeLimit()
+      writer.exec(setUp)
+      dropVacuumIndexes(writer)
+      const reader = open(file)
+      reader.exec('PRAGMA busy_timeout = 0; PRAGMA query_only = ON')
+      // The first read opens the write-ahead log, which must be the writer's even if that is deleted later.
+      reader.exec(readSchema)
+      const prepared = Object.entries(statements).map(([name, sql]) => [name, writer.prepare(sql)])
+      this.#reader = reader
+      this.#writerState = state
+      this.#statements = Object.fromEntries(prepared) as Statements
+      this.#commands = new GuardedDatabase(writer, state)
+      this.#deferredKeys = new DeferredKeys(writer)
+      this.#queries = new GuardedDatabase(reader)
+      this.replayer = this.#newReplayer()
+    } catch (error) {
+      this.close()
+      throw error
+    }
+  }
+
+  load(): SavedState | null {
+    const row = this.#statements.header.get() as { value: Uint8Array } | undefined
+    if (row === undefined) return null
+    const rows = this.#statements.records.all() as RecordRow[]
+    const records = rows.map(({ kind, key, value }) => ({
+      table: kind,
+      key: Buffer.from(key).toString(),
+      record: Buffer.from(value).toString('latin1'),
+    }))
+    return { header: Buffer.from(row.value), records }
+  }
+
+  read<Value>(query: (database: unknown) => Value, timeoutMs?: number): Value {
+    const run = (): Value =>
+      withWatchdog(this.#reader, timeoutMs, () => this.#queries.withConnection(query, null))
+    if (this.#hasReaderOldSchema) {
+      own(() => this.#reader.exec(`${reloadSchemaSql}; ${readSchema}`))
+      this.#queries.forgetStatements()
+      this.#hasReaderOldSchema = false
+    }
+    try {
+      return run()
+    } catch (error) {
+      if (!lacksFiles(error)) throw error
+      this.#reader.exec('PRAGMA temp_store = MEMORY')
+      return run()
+    }
+  }
+
+  begin(): void {
+    own(() => {
+      if (this.#isWorkingInMemory) {
+        this.#setForTransaction('temp_store', 'MEMORY', this.#pragma('temp_store'))
+        this.#setForTransaction('cache_spill', 'OFF', 'ON')
+      }
+      this.#deferredKeys.prepare()
+      this.#statements.begin.run()
+    })
+  }
+
+  /** @param onWritten is called when a connection that may have committed is closed. */
+  openBackground(options: BackgroundOptions, onWritten: () => void): BackgroundConnection | null {
+    const model = options.access === 'read' ? this.#reader : this.#writer
+    if (model === this.#writer) own(() => this.#writerState.releaseSchema())
+    const connection = ThreadConnection.open(model, options)
+    if (connection === null) return null
+    this.#threads.add(connection)
+    connection.onClose = () => {
+      if (this.#threads.delete(connection) && options.access === 'write') onWritten()
+    }
+    return connection
+  }
+
+  adopt(connection: BackgroundConnection): void {
+    this.#adopted = connection
+  }
+
+  beginMigration(migrate: () => void, mode: KeyMode = 'ON'): void {
+    const migration = (this.#migration = new MigrationSession(this.#writer, mode))
+    const { keys } = migration
+    try {
+      own(() => this.#setForTransaction('foreign_keys', mode === 'ON' ? mode : 'OFF', 'ON'))
+      this.begin()
+      migrate()
+      migration.finish()
+      if (this.#violatesDeferredKeys(migration.rules)) throw deferredKeyError()
+    } catch (error) {
+      if (!keys.wantsOff) throw outcomeOf(error) === 'rejection' ? error : asFault(error)
+    } finally {
+      this.#migration = null
+      own(() => migration.end())
+    }
+    if (!keys.wantsOff) return
+    this.rollback()
+    this.beginMigration(migrate, 'OFF')
+  }
+
+  write<Value>(command: (database: unknown) => Value, scope: WriteScope): Value {
+    const { reset, savepoint, release, undo } = this.#statements
+    own(() => {
+      this.#migration?.begin(scope.rules)
+      if (scope.part === undefined || scope.part === 'first') reset.run()
+      if (scope.hasNoUndo !== true) savepoint.run()
+    })
+    this.#scope = scope
+    let value: Value
+    try {
+      value = withWatchdog(this.#writer, scope.timeoutMs, () =>
+        this.#commands.withConnection(command, scope, this.#migration),
+      )
+      if (scope.part === 'first' || scope.part === 'next') return value
+      if (this.#migration === null) this.#assertDeferredKeys(scope)
+    } catch (error) {
+      if (error instanceof StorageFault) throw this.#examine(error)
+      if (scope.hasNoUndo === true) throw error
+      own(() => {
+        undo.run()
+        release.run()
+      })
+      throw error
+    } finally {
+      this.#scope = null
+    }
+    own(() => {
+      if (scope.hasNoUndo === true && !this.#mayHaveVirtualTables()) return
+      // A savepoint makes a full-text index write what it holds back, which would otherwise alter changes() in the next command.
+      if (scope.hasNoUndo === true) savepoint.run()
+      release.run()
+    })
+    return value
+  }
+
+  replay(sql: string, write: LoggedWrite): boolean {
+    return replayWrite(this.#commands, this.#currentScope().rules, sql, write)
+  }
+
+  save({ table, key, record }: RecordChange): void {
+    if (record === null) this.#run('delete', table, Buffer.from(key))
+    else this.#run('add', table, Buffer.from(key), Buffer.from(record, 'latin1'))
+  }
+
+  commit(header: Uint8Array): void {
+    this.#run('setHeader', header)
+    this.#run('commit')
+    if (this.#adopted !== null) this.#noteForeignSchema()
+    if (this.#commands.hasChangedSchema) this.#hasVirtualTables = null
+    this.#hasReaderOldSchema ||= this.#commands.hasChangedSchema
+    this.#commands.hasChangedSchema = false
+    this.#isWorkingInMemory = false
+    this.#restorePragmas()
+  }
+
+  rollback(): void {
+    this.#adopted?.close()
+    this.#adopted = null
+    if (this.#commands.hasChangedSchema) this.#commands.forgetStatements()
+    this.#commands.hasChangedSchema = false
+    try {
+      this.#writer.exec('ROLLBACK')
+    } catch {
+      // There is no transaction: none has begun, or SQLite has rolled it back after a failure of the disk.
+    }
+    this.#restorePragmas()
+  }
+
+  /** A commit in the mode FULL syncs the write-ahead log, and with it all commits since the last checkpoint. */
+  sync(header: Uint8Array): void {
+    this.#writer.exec('PRAGMA synchronous = FULL')
+    try {
+      // SQLite skips a write that changes no byte, and then has nothing to sync.
+      this.#writer.exec('BEGIN IMMEDIATE; DELETE FROM _clustor_header')
+      this.commit(header)
+    } finally {
+      this.rollback()
+      this.#writer.exec('PRAGMA synchronous = NORMAL')
+    }
+  }
+
+  /** Moves all commits into the main file. @returns false if a reader is in the way. */
+  checkpoint(): boolean {
+    const row = this.#writer.prepare('PRAGMA wal_checkpoint(TRUNCATE)').get() as {
+      busy: number | bigint
+    }
+    // The user's connection may read integers as BigInts.
+    return Number(row.busy) === 0
+  }
+
+  vacuum(): void {
+    try {
+      vacuumKeepingRowids(this.#writer)
+    } catch (error) {
+      if (outcomeOf(error) !== 'rejection' && !lacksFiles(asFault(error))) throw error
+    }
+    this.checkpoint()
+  }
+
+  size(): { bytes: number; freeBytes: number } {
+    const pageBytes = this.#pragma('page_size')
+    return {
+      bytes: pageBytes * this.#pragma('page_count'),
+      freeBytes: pageBytes * this.#pragma('freelist_count'),
+    }
+  }
+
+  close(): void {
+    this.replayer?.forget()
+    for (const connection of this.#threads) connection.close()
+    for (const connection of this.#connections.splice(0)) connection.close()
+  }
+
+  #run(name: keyof Statements, ...values: (string | Uint8Array)[]): void {
+    if (this.#adopted === null) this.#statements[name].run(...values)
+    else this.#adopted.exec(statements[name].replaceAll('?', () => literalOf(values.shift() ?? '')))
+  }
+
+  /** The adopted connection has committed a migration, which the writer has not seen. */
+  #noteForeignSchema(): void {
+    this.#adopted?.close()
+    this.#adopted = null
+    this.#writer.exec(`${reloadSchemaSql}; ${readSchema}`)
+    this.#commands.forgetStatements()
+    this.#commands.hasChangedSchema = true
+    this.#deferredKeys.invalidate()
+  }
+
+  #newReplayer(): StatementReplayer | null {
+    const handle = handleOf(this.#writer)
+    if (handle === undefined) return null
+    const within = (scope: WriteScope, run: () => void): void => {
+      this.#scope = scope
+      try {
+        own(run)
+      } finally {
+        this.#scope = null
+      }
+    }
+    const replayer = new StatementReplayer(handle, {
+      writer: this.#writer,
+      commands: this.#commands,
+      within,
+      mayHaveVirtualTables: () => this.#mayHaveVirtualTables(),
+    })
+    this.#commands.onForget = () => replayer.forget()
+    return replayer
+  }
+
+  /** A statement may find no room on the data volume, none for a temporary file, or no row id. The next attempt works in memory,
+   *  which cures the second, and moves the first to the commit. */
+  #examine(fault: StorageFault): StorageFault {
+    if (!lacksFiles(fault)) return fault
+    if (this.#isWorkingInMemory && this.#pragma('max_page_count') >= defaultPageCountMax) {
+      const message =
+        'a table has no row id left: an AUTOINCREMENT table has held the id 9223372036854775807'
+      return new StorageFault('ids-exhausted', message, fault.cause)
+    }
+    // A transaction can be larger than memory, so it stays on a disk that is plainly full.
+    this.#isWorkingInMemory = fault.kind !== 'full' || freeBytesBeside(this.#file) >= roomBytesMin
+    return fault
+  }
+
+  /** Replicas differ in their page counts, so `max_page_count` must not stop a replay. @returns the user's limit in bytes. */
+  #liftSizeLimit(): number {
+    const pageCountMax = this.#pragma('max_page_count')
+    if (pageCountMax >= defaultPageCountMax) return Infinity
+    this.#writer.exec(`PRAGMA max_page_count = ${defaultPageCountMax}`)
+    return pageCountMax * this.#pragma('page_size')
+  }
+
+  #assertDeferredKeys({ rules, hasNoUndo, observer }: WriteScope): void {
+    if (!this.#violatesDeferredKeys(rules)) return
+    const error = deferredKeyError()
+    // A replayed write has passed this check on the leader, so this replica's rows differ. It could not commit them.
+    const isReplay = hasNoUndo === true && observer === undefined
+    throw isReplay ? new StorageFault('damaged', error.message, error) : error
+  }
+
+  #violatesDeferredKeys(rules: Rules): boolean {
+    return (
+      rules.checksDeferredKeys &&
+      own(() => this.#deferredKeys.areViolated(this.#commands.hasChangedSchema))
+    )
+  }
+
+  #mayHaveVirtualTables(): boolean {
+    if (this.#commands.hasChangedSchema) return true
+    return (this.#hasVirtualTables ??= this.#statements.virtualTable.get() !== undefined)
+  }
+
+  #setForTransaction(name: string, value: string, usual: string | number): void {
+    this.#restoringPragmas += `PRAGMA ${name} = ${usual};`
+    this.#setPragmas(`PRAGMA ${name} = ${value}`)
+  }
+
+  #restorePragmas(): void {
+    if (this.#restoringPragmas !== '') this.#setPragmas(this.#restoringPragmas)
+    this.#restoringPragmas = ''
+  }
+
+  #setPragmas(sql: string): void {
+    this.#writer.exec(sql)
+    // A change of `temp_store` discards the temporary schema.
+    this.#commands.forgetStatements()
+  }
+
+  #pragma(name: string): number {
+    return Number((this.#writer.prepare(`PRAGMA ${name}`).get() as Record<string, unknown>)[name])
+  }
+
+  #currentScope(): WriteScope {
+    if (this.#scope !== null) return this.#scope
+    throw new TypeError('the clock and the random source of SQL exist only within a command')
+  }
+}
+
+function engineOf(connection: SqliteConnection): string {
+  const statement = connection.prepare(
+    "SELECT sqlite_version() AS version, iif(sqlite_compileoption_used('ENABLE_ICU'), ' with ICU', '') AS icu",
+  )
+  const { version, icu } = statement.get() as { version: string; icu: string }
+  const driver = 'setReadBigInts' in statement ? 'node:sqlite' : 'better-sqlite3'
+  return `SQLite ${version} of ${driver}${icu}`
+}
+
+const literalOf = (value: string | Uint8Array): string =>
+  typeof value === 'string' ? quoteText(value) : `x'${Buffer.from(value).toString('hex')}'`
+
+const lacksFiles = (error: unknown): boolean =>
+  error instanceof StorageFault &&
+  (error.kind === 'full' || error.kind === 'no-temporary-directory')
+
+/** A failure of the engine's own statements must not pass for a rejection by the command. */
+function own<Value>(run: () => Value): Value {
+  try {
+    return run()
+  } catch (cause) {
+    throw asFault(cause)
+  }
+}

@@ -1,0 +1,43 @@
+/** SQLite renumbers the rows of a table without any index, and a full-text index may refer to them. So during a vacuum each table has
+ *  an empty index. */
+import type { BackgroundConnection } from '../../machine/storage/background.js'
+import type { SqliteConnection } from '../driver/database-types.js'
+import { quoteName } from '../driver/sql-statements.js'
+
+const tablesSql =
+  "SELECT name FROM pragma_table_list WHERE schema = 'main' AND type = 'table' AND name NOT GLOB 'sqlite_*'"
+const indexesSql =
+  "SELECT name FROM sqlite_schema WHERE type = 'index' AND name GLOB '_clustor_vacuum_*'"
+
+const createIndex = (table: string): string =>
+  `CREATE INDEX IF NOT EXISTS ${quoteName(`_clustor_vacuum_${table}`)} ON ${quoteName(table)} (0) WHERE 0`
+
+const namesOf = (connection: SqliteConnection, sql: string): string[] =>
+  (connection.prepare(sql).all() as { name: string }[]).map(({ name }) => name)
+
+export function vacuumKeepingRowids(connection: SqliteConnection): void {
+  try {
+    for (const table of namesOf(connection, tablesSql)) connection.exec(createIndex(table))
+    connection.exec('VACUUM')
+  } finally {
+    dropVacuumIndexes(connection)
+  }
+}
+
+/** If it throws, indexes may be left. */
+export async function vacuumInBackground(connection: BackgroundConnection): Promise<void> {
+  const select = async (sql: string): Promise<string[]> =>
+    (await connection.run(sql, Number.MAX_SAFE_INTEGER)).rows.map(([name]) => name as string)
+  // Even an empty index reads its whole table.
+  for (const table of await select(tablesSql)) await connection.run(createIndex(table))
+  await connection.run('VACUUM')
+  for (const index of await select(indexesSql))
+    await connection.run(`DROP INDEX ${quoteName(index)}`)
+  await connection.run('PRAGMA wal_checkpoint(TRUNCATE)')
+}
+
+/** Call it also when a database is opened, because a vacuum may have been cut short. */
+export function dropVacuumIndexes(connection: SqliteConnection): void {
+  for (const index of namesOf(connection, indexesSql))
+    connection.exec(`DROP INDEX ${quoteName(index)}`)
+}

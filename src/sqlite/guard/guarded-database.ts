@@ -1,0 +1,413 @@
+import { noteStatement, statementStartMs } from '../../apply/call-table.js'
+import { messageOf } from '../../base/errors.js'
+import { isBytes } from '../../base/values.js'
+import { newestRules } from '../../machine/storage/rules.js'
+import type { StorageFault, WriteScope } from '../../machine/storage/storage.js'
+import { allRows } from '../driver/bounded-rows.js'
+import {
+  CompiledStatement,
+  defaultMode,
+  hashOfText,
+  isSchemaChange,
+  isStatisticsChange,
+  plainRow,
+} from '../driver/compiled-statement.js'
+import type { DriverStatement, RowMode } from '../driver/compiled-statement.js'
+import type { SqlDatabase, SqliteConnection } from '../driver/database-types.js'
+import type { MigrationSession } from './migration-session.js'
+import { recordWrite } from './logged-writes.js'
+import { controlOf, Savepoints } from '../driver/savepoints.js'
+import type { TransactionControl } from '../driver/savepoints.js'
+import { asFault, isFileError, outcomeOf } from '../driver/sql-errors.js'
+import { assertAllowed, assertStringsAllowed } from './sql-rules.js'
+import { statementsOf } from '../driver/sql-statements.js'
+import type { Statement } from '../driver/sql-statements.js'
+import { userDatabase } from './user-database.js'
+import type { Method, StatementRunner } from './user-database.js'
+import type { WriterState } from './writer-state.js'
+
+/** One command or query. */
+interface Use {
+  /** Null in a query. */
+  readonly scope: WriteScope | null
+  /** Null outside a migration. */
+  readonly migration: MigrationSession | null
+  /** Node.js 22.13 frees a statement that only its iterator refers to. */
+  iterators: Set<{ rows: Iterator<unknown>; readonly statement: DriverStatement }> | null
+  savepoints: Savepoints | null
+  fault: StorageFault | null
+  changesSchema: boolean
+}
+
+interface RunResult {
+  readonly changes: number
+  readonly lastInsertRowid: number | bigint
+}
+
+type StatementKind = Pick<CompiledStatement, 'parsed' | 'changesSchema' | 'changesStatistics'>
+
+const statementsMax = 500
+
+/** Gives the user's code a connection that follows the rules of a state machine, and behaves alike with both drivers. */
+export class GuardedDatabase implements StatementRunner {
+  /** Set by a statement that may change the schema, and reset by the owner of the transaction. */
+  hasChangedSchema = false
+  /** Called when the cached statements are discarded, because the schema may have changed. */
+  onForget: (() => void) | undefined
+  readonly #connection: SqliteConnection
+  readonly #writer: WriterState | undefined
+  readonly #statements = new Map<string, CompiledStatement>()
+  readonly #database = userDatabase(this)
+  #use: Use | null = null
+  /** The previous part of a write in several parts. */
+  #paused: Use | null = null
+  /** The rules under which the cached statements were checked. */
+  #rules = newestRules
+
+  /** Runs statements that `call` has already checked. */
+  readonly #direct = { compile: this.compile.bind(this), call: this.#run.bind(this) }
+
+  /** @param writer is absent for the connection of queries. */
+  constructor(connection: SqliteConnection, writer?: WriterState) {
+    this.#writer = writer
+    this.#connection = connection
+  }
+
+  /** Runs a command or query with its `db`. @param scope null for a query.
+   *  @throws StorageFault, even if the callback has caught it; what the callback throws. */
+  withConnection<Value>(
+    callback: (database: SqlDatabase) => Value,
+    scope: WriteScope | null,
+    migration: MigrationSession | null = null,
+  ): Value {
+    const earlier = scope?.part === 'next' || scope?.part === 'last' ? this.#paused : null
+    const isPausing = scope?.part === 'first' || scope?.part === 'next'
+    const use: Use = {
+      scope,
+      migration,
+      iterators: null,
+      savepoints: earlier?.savepoints ?? null,
+      fault: null,
+      changesSchema: earlier?.changesSchema ?? false,
+    }
+    this.#paused = isPausing ? use : null
+    const rules = scope?.rules ?? newestRules
+    if (rules !== this.#rules) {
+      this.#statements.clear()
+      this.#writer?.reset(this.#rules)
+    }
+    this.#rules = rules
+    this.#use = use
+    try {
+      const value = callback(this.#database)
+      if (use.savepoints !== null && !isPausing) this.#closeSavepoints(use)
+      if (use.fault === null) return value
+    } catch (error) {
+      if (use.fault === null) throw error
+    } finally {
+      this.#use = null
+      closeIterators(use)
+      // A migration may use statements that a command may not.
+      if (migration !== null) this.forgetStatements()
+      // The change may be rolled back.
+      if (use.changesSchema && !isPausing) this.#noteSchemaChange(use)
+    }
+    throw use.fault
+  }
+
+  /** Call it when the schema may have changed. `all` of `node:sqlite` would return as many columns as the statement had before. */
+  forgetStatements(): void {
+    this.#writer?.invalidate()
+    this.#statements.clear()
+    this.onForget?.()
+  }
+
+  /** Runs work that writes rows through the connection itself, as `withConnection` would let a command do. */
+  withPreparedWriter(scope: WriteScope, work: () => void): void {
+    this.withConnection(() => {
+      this.#beforeRun(this.#current(), {
+        parsed: [],
+        changesSchema: false,
+        changesStatistics: false,
+      })
+      work()
+    }, scope)
+  }
+
+  /** A statement that has passed the checks. */
+  cached(sql: string): CompiledStatement | undefined {
+    return this.#statements.get(sql)
+  }
+
+  assertExtended(method: string): void {
+    if (this.#rules.hasFullDriverApi) return
+    throw new TypeError(`${method} is available in commands once the gate machine-rules is open`)
+  }
+
+  compile(sql: string): CompiledStatement {
+    const cached = this.#statements.get(sql)
+    if (cached !== undefined) return cached
+    const parsed = this.#parse(sql).filter(({ tokens }) => tokens.length > 0)
+    if (parsed.length > 1 && parsed.some((each) => this.#controlOf(each))) {
+      throw new RangeError('prepare takes one statement; use exec for several')
+    }
+    const statement = this.#guard(() => {
+      this.#writer?.refreshStatistics(this.#rules)
+      if (this.#rules.checksEachStatement) for (const each of parsed) this.#checkStrings(each)
+      const control = parsed[0] === undefined ? null : this.#controlOf(parsed[0])
+      return new CompiledStatement(this.#connection, sql, { parsed, control })
+    })
+    if (this.#statements.size >= statementsMax) this.#statements.clear()
+    this.#statements.set(sql, statement)
+    return statement
+  }
+
+  call(
+    statement: CompiledStatement,
+    method: Method,
+    mode: RowMode,
+    given: readonly unknown[],
+  ): unknown {
+    const use = this.#current()
+    const startMs = statementStartMs()
+    try {
+      if (use.migration !== null) for (const each of statement.parsed) use.migration.check(each)
+      if (statement.isWrite || method === 'run') this.#bufferIterators(use)
+      this.#beforeRun(use, statement)
+      const { observer, fingerprint } = use.scope ?? {}
+      if (observer !== undefined && statement.isWrite)
+        return recordWrite(this.#direct, observer, this.#rules, { statement, method, mode, given })
+      const value = this.#run(statement, method, mode, given)
+      const isHashed = this.#rules.hashesSqlText ? statement.isWrite : statement.isPlainWrite
+      if (fingerprint === undefined || !isHashed) return value
+      fingerprint.add(given.map(bindingsOf))
+      if (method === 'run') fingerprint.addWrite(null, (value as RunResult).changes)
+      if (this.#rules.hashesSqlText) fingerprint.addWrite(statement.textHash, null)
+      return value
+    } catch (error) {
+      throw classified(use, error)
+    } finally {
+      noteStatement(statement.sql, startMs)
+      // Recording a write may compile statements, and so refresh the writer's state too early.
+      if (statement.changesSchema || statement.changesStatistics) this.#writer?.invalidate()
+    }
+  }
+
+  /** One statement at a time, because their checks depend on the schema that the earlier ones leave. */
+  exec(sql: string): void {
+    const statements = this.#parse(sql)
+    this.#guard((use) => {
+      if (statements.some(isSchemaChange)) this.#noteSchemaChange(use)
+      if (!this.#rules.checksEachStatement) {
+        this.#connection.exec(sql)
+        return
+      }
+      this.#bufferIterators(use)
+      for (const statement of statements) this.#execOne(use, statement)
+      use.scope?.fingerprint?.addWrite(hashOfText(sql), null)
+    })
+  }
+
+  #execOne(use: Use, statement: Statement): void {
+    const isPrepared =
+      use.scope === null || use.scope.observer !== undefined || controlOf(statement) !== null
+    if (isPrepared && statement.tokens.length > 0) {
+      this.call(this.compile(statement.text), 'run', defaultMode, [])
+      return
+    }
+    this.#checkStrings(statement)
+    use.migration?.check(statement)
+    this.#beforeRun(use, {
+      parsed: [statement],
+      changesSchema: isSchemaChange(statement),
+      changesStatistics: isStatisticsChange(statement),
+    })
+    const startMs = statementStartMs()
+    this.#connection.exec(statement.text)
+    noteStatement(statement.text, startMs)
+  }
+
+  #beforeRun(use: Use, { parsed, changesSchema, changesStatistics }: StatementKind): void {
+    const rules = this.#rules
+    if (
+      parsed[0] !== undefined &&
+      (changesSchema || (changesStatistics && rules.reloadsStatistics))
+    ) {
+      this.#writer?.beforeSchemaChange(rules, parsed[0])
+      this.#noteSchemaChange(use)
+    } else if (this.#writer?.beforeStatement(rules) === true) {
+      use.changesSchema = true
+      this.hasChangedSchema = true
+    }
+  }
+
+  #run(
+    statement: CompiledStatement,
+    method: Method,
+    mode: RowMode,
+    given: readonly unknown[],
+  ): unknown {
+    if (statement.control !== null) return this.#control(statement.control, method)
+    if (method === 'iterate') return this.#rows(statement, mode, given)
+    const prepared = statement.shared(mode)
+    if (method === 'get') return plainRow(prepared.get(...given), mode)
+    if (method === 'all') {
+      // What every replica runs must not depend on the heap of one.
+      return this.#isLocal
+        ? allRows(prepared, mode, given)
+        : prepared.all(...given).map((row) => plainRow(row, mode))
+    }
+    const { changes, lastInsertRowid: id } = prepared.run(...given)
+    if (!this.#rules.hasFullDriverApi)
+      return { changes: Number(changes), lastInsertRowid: Number(id) }
+    // Programs for `defineMachine` rely on a number, also where their connection reads BigInts.
+    const isNumber =
+      this.#use?.scope?.observer === undefined &&
+      mode.bigInts !== true &&
+      Number.isSafeInteger(Number(id))
+    return {
+      changes: statement.countsRows ? Number(changes) : 0,
+      lastInsertRowid: isNumber ? Number(id) : id,
+    }
+  }
+
+  /** Whether only this replica runs the current call: a query, or a leader's trial. */
+  get #isLocal(): boolean {
+    const scope = this.#use?.scope
+    return scope === null || scope?.observer !== undefined
+  }
+
+  #control(control: TransactionControl, method: Method): RunResult {
+    const use = this.#current()
+    if (method !== 'run') throw new TypeError('this statement returns no rows; use run()')
+    const sql = (use.savepoints ??= new Savepoints()).translate(control)
+    if (use.scope !== null) this.#connection.exec(sql)
+    if (use.changesSchema) this.forgetStatements()
+    return { changes: 0, lastInsertRowid: 0 }
+  }
+
+  #closeSavepoints(use: Use): void {
+    const sql = use.savepoints?.closing ?? null
+    closeIterators(use)
+    if (sql !== null && use.scope !== null) this.#guard(() => this.#connection.exec(sql))
+  }
+
+  #controlOf(statement: Statement): TransactionControl | null {
+    return this.#rules.hasFullDriverApi ? controlOf(statement) : null
+  }
+
+  #noteSchemaChange(use: Use): void {
+    use.changesSchema = true
+    this.hasChangedSchema = true
+    if (this.#rules.checksEachStatement) this.forgetStatements()
+  }
+
+  #parse(sql: string): Statement[] {
+    const statements = [...statementsOf(sql, this.#rules)]
+    for (const each of statements) {
+      if (this.#controlOf(each) !== null) continue
+      if (this.#use?.migration) this.#use.migration.admit(each)
+      else assertAllowed(each, this.#rules)
+    }
+    return statements
+  }
+
+  #checkStrings(statement: Statement): void {
+    if (this.#use?.scope === null) return
+    assertStringsAllowed(statement, this.#rules, (sql) => {
+      try {
+        this.#connection.prepare(sql)
+        return false
+      } catch (error) {
+        if (outcomeOf(error) !== 'rejection') throw error
+        return messageOf(error).endsWith('syntax error')
+      }
+    })
+  }
+
+  #rows(
+    compiled: CompiledStatement,
+    mode: RowMode,
+    given: readonly unknown[],
+  ): IterableIterator<unknown> {
+    // A reused statement may differ from a new one after a change of the schema, under the rules of old logs.
+    const statement = this.#isLocal ? compiled.borrow(mode) : compiled.unshared(mode)
+    let durationMs = 0
+    const source = { rows: statement.iterate(...given)[Symbol.iterator](), statement }
+    const iterators = (this.#current().iterators ??= new Set()).add(source)
+    const rows: IterableIterator<unknown> = {
+      [Symbol.iterator]: () => rows,
+      next: () => {
+        const startMs = statementStartMs()
+        const next = this.#guard(() => source.rows.next())
+        durationMs = noteStatement(compiled.sql, startMs, durationMs)
+        if (next.done !== true) return { done: false, value: plainRow(next.value, mode) }
+        // The driver's iterator could still step or reset the statement, which the next one may have by then.
+        source.rows = noRows.values()
+        if (iterators.delete(source)) compiled.giveBack(mode, statement)
+        return finished
+      },
+      return: () => {
+        source.rows.return?.()
+        iterators.delete(source)
+        return finished
+      },
+    }
+    return rows
+  }
+
+  /** Reads the remaining rows of open iterators before a write. better-sqlite3 would refuse the write, and with `node:sqlite` it is
+   *  undefined whether they see it. */
+  #bufferIterators({ iterators }: Use): void {
+    if (!this.#rules.buffersIterators || iterators === null) return
+    for (const source of iterators)
+      source.rows = Array.from({ [Symbol.iterator]: () => source.rows }).values()
+    iterators.clear()
+  }
+
+  #current(): Use {
+    const use = this.#use
+    if (use === null)
+      throw new TypeError(
+        'the database was used outside a command or query, or in another one; do not keep db, a statement or drizzle(db) between calls',
+      )
+    // SQLite may have rolled the transaction back, and would commit the next statement by itself.
+    if (use.fault !== null) throw use.fault
+    return use
+  }
+
+  #guard<Value>(run: (use: Use) => Value): Value {
+    const use = this.#current()
+    try {
+      return run(use)
+    } catch (error) {
+      throw classified(use, error)
+    }
+  }
+}
+
+/** Notes an error that is a fault of this replica. */
+function classified(use: Use, error: unknown): unknown {
+  const outcome = outcomeOf(error)
+  // Among the failures of a query is its attempt to write.
+  const isOfQuery = outcome === 'failure' && use.scope === null && !isFileError(error)
+  if (outcome === 'rejection' || isOfQuery) return error
+  use.fault = asFault(error)
+  return use.fault
+}
+
+function closeIterators({ iterators }: Use): void {
+  if (iterators !== null) for (const { rows } of iterators) rows.return?.()
+}
+
+const noRows: readonly unknown[] = []
+const finished = Object.freeze({ done: true, value: undefined } as const)
+
+/** Named parameters come in an object, whose order does not count. */
+function bindingsOf(parameter: unknown): unknown {
+  const isNamed = typeof parameter === 'object' && parameter !== null && !isBytes(parameter)
+  if (!isNamed) return parameter
+  return Object.entries(parameter)
+    .filter(([, value]) => typeof value !== 'object' || isBytes(value))
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+}

@@ -1,0 +1,218 @@
+import type { PinnedState } from '../apply/pinned-state.js'
+import { ClustorError } from '../base/errors.js'
+import { invalidArgument } from '../base/values.js'
+import type { BackgroundConnection, BackgroundOptions } from '../machine/storage/background.js'
+import type { FilePlace } from '../machine/storage/file-host.js'
+import type { RecordChange } from '../machine/storage/records.js'
+import type { Rules } from '../machine/storage/rules.js'
+import { diskStorages, StorageFault } from '../machine/storage/storage.js'
+import type {
+  DiskStore,
+  LoggedWrite,
+  Replayer,
+  SavedState,
+  SqliteStorage,
+  WriteScope,
+} from '../machine/storage/storage.js'
+import type { SqliteConnection } from './driver/database-types.js'
+import type { Connect } from './driver/extension.js'
+import type { Chunks } from './file/file-writer.js'
+import type { OpenDatabase } from './file/open-database.js'
+import { chunksOf, namingDamage, ReplicaFile } from './file/replica-file.js'
+import { rowChunks } from './file/row-digest.js'
+import { asFault } from './driver/sql-errors.js'
+
+/** Keeps the state of a typed machine in a SQLite database, in the partition's directory. Commands are transactions, and queries
+ *  cannot write.
+ *  @param connect opens a connection to the given path, such as `(path) => new Database(path)`. It is called several times.
+ *  @throws ERR_INVALID_ARGUMENT */
+export function sqlite<Connection extends SqliteConnection>(
+  connect: (path: string) => Connection,
+): SqliteStorage<Connection> {
+  if (typeof connect !== 'function') {
+    throw invalidArgument('connect', connect, 'a function such as (path) => new Database(path)')
+  }
+  const storage = Object.freeze({ kind: 'sqlite' } as const)
+  diskStorages.set(storage, (place) => new SqliteStore(connect, place))
+  return storage
+}
+
+const noBytes = new Uint8Array(0)
+
+/** The database of one replica. */
+class SqliteStore implements DiskStore {
+  readonly file: ReplicaFile
+  readonly engine: string
+  readonly bytesMax: number
+  #lacksSpace = false
+
+  constructor(connect: Connect, place: FilePlace) {
+    this.file = new ReplicaFile(connect, place)
+    this.engine = this.#open.engine
+    this.bytesMax = this.#open.bytesMax
+  }
+
+  get #open(): OpenDatabase {
+    return this.file.open.database
+  }
+
+  get replayer(): Replayer | null {
+    return this.#open.replayer
+  }
+
+  load(): SavedState | null {
+    return namingDamage(this.file.path, () => this.#open.load())
+  }
+
+  read<Value>(query: (state: unknown) => Value, timeoutMs?: number): Value {
+    if (this.file.isClosed) throw new StorageFault('locked', 'its database is closed')
+    try {
+      return this.#open.read(query, timeoutMs)
+    } catch (error) {
+      throw this.#noted(error)
+    }
+  }
+
+  begin(): void {
+    if (this.#lacksSpace) this.#freeSpace()
+    this.#own((database) => database.begin())
+  }
+
+  openBackground(options: BackgroundOptions): BackgroundConnection | null {
+    const { open } = this.file
+    return open.database.openBackground(options, () => open.noteCommit())
+  }
+
+  adopt(connection: BackgroundConnection): void {
+    this.#open.adopt(connection)
+  }
+
+  vacuum(): void {
+    this.#own((database) => database.vacuum())
+    this.file.noteCommit()
+  }
+
+  size(): ReturnType<DiskStore['size']> {
+    return this.#own((database) => database.size())
+  }
+
+  beginMigration(migrate: () => void, foreignKeys?: 'ON' | 'UNCHECKED'): void {
+    try {
+      this.#open.beginMigration(migrate, foreignKeys)
+    } catch (error) {
+      throw this.#noted(error)
+    }
+  }
+
+  write<Value>(command: (state: unknown) => Value, scope: WriteScope): Value {
+    try {
+      return this.#open.write(command, scope)
+    } catch (error) {
+      throw this.#noted(error)
+    }
+  }
+
+  replay(sql: string, write: LoggedWrite): boolean {
+    return this.#open.replay(sql, write)
+  }
+
+  save(change: RecordChange): void {
+    this.#own((database) => database.save(change))
+  }
+
+  commit(header: Uint8Array): void {
+    this.#own((database) => database.commit(header))
+    this.file.noteCommit()
+  }
+
+  rollback(): void {
+    if (this.file.isOpen) this.#open.rollback()
+  }
+
+  /** The log is compacted afterwards, and a copy begins with it, so a damaged database must not get past it. */
+  sync(header: Uint8Array): void {
+    this.file.assertIntact()
+    this.#own((database) => database.sync(header))
+    this.file.noteCommit()
+  }
+
+  flush(): Promise<void> | null {
+    return this.file.open.flush()?.then(() => this.file.assertIntact()) ?? null
+  }
+
+  inspect(): string | null {
+    return this.file.inspect()
+  }
+
+  pin(signal: AbortSignal): PinnedState {
+    try {
+      return this.file.pin(signal)
+    } catch (error) {
+      throw error instanceof ClustorError ? error : this.#noted(asFault(error))
+    }
+  }
+
+  async *copy(signal: AbortSignal): AsyncGenerator<Uint8Array, void> {
+    const ending = new AbortController()
+    try {
+      const pinned = this.pin(AbortSignal.any([signal, ending.signal]))
+      yield noBytes
+      await pinned.verify()
+      yield* chunksOf(pinned)
+    } finally {
+      ending.abort()
+    }
+  }
+
+  async *digest(signal: AbortSignal, rules: Rules): AsyncGenerator<Uint8Array, void> {
+    this.file.assertIntact()
+    using read = this.file.beginRead(signal)
+    yield noBytes
+    read.signal.throwIfAborted()
+    try {
+      await this.file.open.verify(read.reader, read.signal)
+      yield* rowChunks(read.reader, read.signal, rules)
+    } catch (error) {
+      this.#noted(asFault(error))
+      throw error
+    }
+  }
+
+  replace(chunks: Chunks): Promise<void> {
+    return this.file.replace(chunks)
+  }
+
+  close(): Promise<void> | null {
+    return this.file.close()
+  }
+
+  abandon(): void {
+    this.file.abandon()
+  }
+
+  /** Runs statements of the engine. @throws StorageFault */
+  #own<Value>(use: (database: OpenDatabase) => Value): Value {
+    const database = this.#open
+    try {
+      return use(database)
+    } catch (error) {
+      throw this.#noted(asFault(error))
+    }
+  }
+
+  /** Copies and digests keep old pages on the disk, so they give way to commands. */
+  #freeSpace(): void {
+    this.#lacksSpace = false
+    this.file.endReads()
+    try {
+      this.#open.checkpoint()
+    } catch {
+      // The checkpoint may need more room than the transaction, which reports its own failure.
+    }
+  }
+
+  #noted(error: unknown): unknown {
+    if (error instanceof StorageFault && error.kind === 'full') this.#lacksSpace = true
+    return this.file.noted(error)
+  }
+}
