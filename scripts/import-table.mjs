@@ -134,7 +134,7 @@ export const rooms = {
     ],
     importsTypes: ['console'],
   },
-  service: {
+  toolkit: {
     pure: false,
     imports: ['base', 'options', 'config', 'os', 'security'],
     importsFiles: ['src/transport/plain-connections.ts'],
@@ -157,10 +157,10 @@ export const rooms = {
       'src/os/disk-tmpdir.ts',
       'src/security/certificate.ts',
       'src/security/identity.ts',
-      'src/service/local-cluster.ts',
-      'src/service/probe-ports.ts',
-      'src/service/run-program.ts',
-      'src/service/table.ts',
+      'src/toolkit/local-cluster.ts',
+      'src/toolkit/probe-ports.ts',
+      'src/toolkit/run-program.ts',
+      'src/toolkit/table.ts',
       'src/telemetry/explanations.ts',
       'src/telemetry/incidents.ts',
       'src/telemetry/last-state.ts',

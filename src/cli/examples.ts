@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { addExamples as addToHelp } from '../service/run-program.js'
+import { addExamples as addToHelp } from '../toolkit/run-program.js'
 
 /** What people type, by command; `--help` shows it. test/process/help.test.ts runs each line. */
 export const examples: Readonly<Record<string, readonly string[]>> = {

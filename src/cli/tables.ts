@@ -1,4 +1,4 @@
-import { padColumns } from '../service/table.js'
+import { padColumns } from '../toolkit/table.js'
 import type { Output } from './output.js'
 
 /** Columns separated by spaces: readable, and easy to cut with awk.

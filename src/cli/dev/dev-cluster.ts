@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { packageRoot } from '../package-root.js'
-import { LocalCluster } from '../../service/local-cluster.js'
+import { LocalCluster } from '../../toolkit/local-cluster.js'
 import { endProcess, processesWith } from './processes.js'
 
 /** How the processes of a local cluster are started. */

@@ -1,5 +1,5 @@
 import { ClustorError } from '../../base/errors.js'
-import { probePorts } from '../../service/probe-ports.js'
+import { probePorts } from '../../toolkit/probe-ports.js'
 import type { NodeAddresses } from './dev-cluster.js'
 
 const host = '127.0.0.1'

@@ -13,7 +13,7 @@ const urlOf = (file: string): string => JSON.stringify(new URL(file, import.meta
 const programWith = (body: string): string[] => [
   '--input-type=module',
   '-e',
-  `import { Command } from 'commander'; import { runProgram } from ${urlOf('../../src/service/run-program.js')}; import { formatTable } from ${urlOf('../../src/service/table.js')}; await runProgram(new Command().action(async () => { ${body} }), { words: [], describe: (error) => 'failed: ' + error.message })`,
+  `import { Command } from 'commander'; import { runProgram } from ${urlOf('../../src/toolkit/run-program.js')}; import { formatTable } from ${urlOf('../../src/toolkit/table.js')}; await runProgram(new Command().action(async () => { ${body} }), { words: [], describe: (error) => 'failed: ' + error.message })`,
 ]
 
 const printsControls = programWith(
