@@ -106,7 +106,7 @@ export const rooms = {
     ],
     importsTypes: ['control-plane'],
     // Two tables without behaviour: what a node says of itself, and the arguments of its calls.
-    importsFiles: ['src/replica/node-status.ts', 'src/control-plane/call-arguments.ts'],
+    importsFiles: ['src/replica/status/node-status.ts', 'src/control-plane/call-arguments.ts'],
     packages: ['msgpackr'],
   },
   node: {

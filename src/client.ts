@@ -37,7 +37,7 @@ export { memory, type MemoryStorage } from './machine/storage/storage.js'
 export type { CommandContext, ScheduleOptions } from './machine/state/command-context.js'
 export type { EventsOptions, LiveOptions, MachineEvent } from './machine/feeds.js'
 export type { CommandOptions, MachineHandle, MachineQueryOptions } from './machine/handle.js'
-export type { PlainNodeStatus, PlainPartitionStatus } from './replica/node-status.js'
+export type { PlainNodeStatus, PlainPartitionStatus } from './replica/status/node-status.js'
 export type { Proposed } from './client/proposal.js'
 export type {
   AdministrationOptions,

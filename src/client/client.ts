@@ -16,7 +16,7 @@ import type { AnyDefinition, MachineAccess, MachineHandle } from '../machine/han
 import { inactive } from '../machine/metadata/machine-code.js'
 import type { Activation } from '../machine/metadata/machine-code.js'
 import { rulesOf } from '../machine/storage/rules.js'
-import type { PlainNodeStatus, PlainPartitionStatus } from '../replica/node-status.js'
+import type { PlainNodeStatus, PlainPartitionStatus } from '../replica/status/node-status.js'
 import type { CallOptions, ProposalOptions, QueryOptions } from '../transport/wire/call-options.js'
 import {
   callKeys,

@@ -29,7 +29,7 @@ import { handOver } from './partitions/hand-over.js'
 import type { ReplicateOptions } from './machines/typed-partitions.js'
 import type { Retain } from './common/option-groups.js'
 import type { NodeRepairs } from './replicas/repairs.js'
-import type { NodeStatus } from '../replica/node-status.js'
+import type { NodeStatus } from '../replica/status/node-status.js'
 import { openParts } from './open.js'
 import type { NodeParts } from './open.js'
 

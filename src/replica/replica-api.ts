@@ -4,7 +4,7 @@ import type { PartitionHistory } from '../base/history.js'
 import type { LogIndex } from '../base/ids.js'
 import { keysOf } from '../options/check.js'
 import type { CallOptions } from '../transport/wire/call-options.js'
-import type { ReadOptions } from './read-gate.js'
+import type { ReadOptions } from './reads/read-gate.js'
 
 /** A call that rests on an index or version that was read earlier. */
 export interface HistoryOptions extends CallOptions {

@@ -4,8 +4,8 @@ import { tickCounts } from '../config/tick-counts.js'
 import type { Timing } from '../config/tick-counts.js'
 import type { CoreOptions } from '../raft/core-options.js'
 import { storablePayloadBytes } from '../wal/storable-payload.js'
-import type { BatchWindowLimits } from './batch-window.js'
-import type { ProposalLimits } from './proposals.js'
+import type { BatchWindowLimits } from './proposals/batch-window.js'
+import type { ProposalLimits } from './proposals/proposals.js'
 
 /** The options that a replica reads. All of them have a row in src/config/options.ts. */
 export type ReplicaSettings = Pick<

@@ -1,6 +1,6 @@
 /** The settings of a replica that can change while it runs. */
 import type { ReplicaLog } from '../wal/replica-log.js'
-import type { ReplicaLoop } from './loop.js'
+import type { ReplicaLoop } from './loop/loop.js'
 import type { Snapshots } from './snapshots/snapshots.js'
 
 export interface Tuning {

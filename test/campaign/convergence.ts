@@ -1,6 +1,6 @@
 /** Waits until the cluster is in the state that the operator has asked for. */
 import type { NodeRow, PartitionRow } from '../../src/client.js'
-import type { PartitionStatus } from '../../src/replica/partition-status.js'
+import type { PartitionStatus } from '../../src/replica/status/partition-status.js'
 import type { Nodes } from './nodes.js'
 import type { Replicas } from './step-rules.js'
 import { describeError, eventually, expect } from './violation.js'

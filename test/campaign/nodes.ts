@@ -2,7 +2,7 @@ import { rmSync } from 'node:fs'
 import path from 'node:path'
 
 import type { Client } from '../../src/client.js'
-import type { PartitionStatus } from '../../src/replica/partition-status.js'
+import type { PartitionStatus } from '../../src/replica/status/partition-status.js'
 import type { Ended } from '../../src/testing.js'
 import type { Command, Host } from './host.js'
 import type { Journal } from './journal.js'

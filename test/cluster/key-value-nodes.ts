@@ -1,7 +1,7 @@
 import path from 'node:path'
 
 import { Client } from '../../src/client.js'
-import type { PartitionStatus } from '../../src/replica/partition-status.js'
+import type { PartitionStatus } from '../../src/replica/status/partition-status.js'
 import { ProcessCluster, until } from '../../src/testing.js'
 import { clustor } from './command.js'
 import type { Ended } from './command.js'

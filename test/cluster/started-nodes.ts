@@ -1,7 +1,7 @@
 import type { ChildProcess } from 'node:child_process'
 import type { ExecutionContext } from 'ava'
 
-import type { PartitionStatus } from '../../src/replica/partition-status.js'
+import type { PartitionStatus } from '../../src/replica/status/partition-status.js'
 import { until } from '../../src/testing.js'
 import type { PreparedCluster } from '../../src/testing.js'
 import type { Client } from '../../src/client.js'

@@ -4,7 +4,7 @@ import type { NodeFacts, PartitionFacts } from '../../src/console/facts.js'
 import { clusterWork } from '../../src/node/observe/cluster-work.js'
 import { partitionMoves } from '../../src/node/observe/partition-moves.js'
 import { partitionWork } from '../../src/node/observe/partition-work.js'
-import type { PartitionStatus } from '../../src/replica/partition-status.js'
+import type { PartitionStatus } from '../../src/replica/status/partition-status.js'
 
 const member = (node: string, more: Partial<PartitionFacts['members'][number]> = {}) => ({
   node,

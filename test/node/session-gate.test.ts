@@ -2,7 +2,7 @@ import test from 'ava'
 
 import { asIndex } from '../../src/base/ids.js'
 import { SessionGate } from '../../src/node/partitions/session-gate.js'
-import type { SessionAccess } from '../../src/replica/session-access.js'
+import type { SessionAccess } from '../../src/replica/sessions/session-access.js'
 
 /** A gate of a replica whose sessions 1 and 2 belong to `till`, and what became of each proposal. */
 function gate() {

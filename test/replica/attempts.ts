@@ -1,7 +1,7 @@
 import type { SessionStamp } from '../../src/apply/command.js'
 import type { ClustorError } from '../../src/base/errors.js'
 import type { LogIndex } from '../../src/base/ids.js'
-import type { ReadOptions } from '../../src/replica/read-gate.js'
+import type { ReadOptions } from '../../src/replica/reads/read-gate.js'
 import type { CallOptions } from '../../src/transport/wire/call-options.js'
 import type { RecordingMachine } from '../cluster/recording-machine.js'
 import type { Attempt, SimulatedCluster } from '../cluster/simulated-cluster.js'

@@ -1,6 +1,6 @@
 import test from 'ava'
 
-import { BatchLinger } from '../../src/replica/batch-linger.js'
+import { BatchLinger } from '../../src/replica/proposals/batch-linger.js'
 
 const stepMs = 0.05
 const commitMs = 2

@@ -1,7 +1,7 @@
 import test from 'ava'
 
 import { SeededRandom } from '../../src/base/random.js'
-import { BatchWindow, batchesMin } from '../../src/replica/batch-window.js'
+import { BatchWindow, batchesMin } from '../../src/replica/proposals/batch-window.js'
 import { TimedCluster } from '../raft/support/timed-cluster.js'
 import { SimulatedCluster } from '../cluster/simulated-cluster.js'
 

@@ -3,8 +3,8 @@ import test from 'ava'
 import { asIndex, asReplica, asTerm } from '../../src/base/ids.js'
 import { entryKinds } from '../../src/raft/entry-range.js'
 import type { Ready } from '../../src/raft/ready.js'
-import { FrameSource } from '../../src/replica/frame-source.js'
-import { ReadyExecutor } from '../../src/replica/ready-executor.js'
+import { FrameSource } from '../../src/replica/loop/frame-source.js'
+import { ReadyExecutor } from '../../src/replica/loop/ready-executor.js'
 import { MemoryLog } from '../support/memory-log.js'
 
 const nothing = (): void => undefined

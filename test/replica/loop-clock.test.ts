@@ -1,6 +1,6 @@
 import test from 'ava'
 
-import { LoopClock } from '../../src/replica/loop-clock.js'
+import { LoopClock } from '../../src/replica/loop/loop-clock.js'
 
 const settings = { tickMs: 10, electionTimeoutMsMin: 150 }
 

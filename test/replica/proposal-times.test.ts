@@ -1,8 +1,12 @@
 import test from 'ava'
 import { asIndex, asReplica, asTerm } from '../../src/base/ids.js'
 import type { AppendEntriesResponse } from '../../src/raft/messages.js'
-import { ProposalTimes, noObserver, withDiskTime } from '../../src/replica/proposal-times.js'
-import type { TimedBatch } from '../../src/replica/proposal-times.js'
+import {
+  ProposalTimes,
+  noObserver,
+  withDiskTime,
+} from '../../src/replica/proposals/proposal-times.js'
+import type { TimedBatch } from '../../src/replica/proposals/proposal-times.js'
 
 class Bench {
   nowMs = 0

@@ -4,9 +4,9 @@ import { ClustorError } from '../../src/base/errors.js'
 import { asIndex, asTerm } from '../../src/base/ids.js'
 import { entryKinds } from '../../src/raft/entry-range.js'
 import type { EntryKind } from '../../src/raft/entry-range.js'
-import { noObserver } from '../../src/replica/proposal-times.js'
-import { ProposalQueue } from '../../src/replica/proposals.js'
-import type { ProposalCall, ProposalLimits } from '../../src/replica/proposals.js'
+import { noObserver } from '../../src/replica/proposals/proposal-times.js'
+import { ProposalQueue } from '../../src/replica/proposals/proposals.js'
+import type { ProposalCall, ProposalLimits } from '../../src/replica/proposals/proposals.js'
 
 /** A queue whose proposals tell in `events` what became of them. */
 class Bench {

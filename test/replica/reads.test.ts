@@ -3,7 +3,7 @@ import test from 'ava'
 import { ClustorError } from '../../src/base/errors.js'
 import { asIndex } from '../../src/base/ids.js'
 import type { LogIndex } from '../../src/base/ids.js'
-import { ReadQueue } from '../../src/replica/reads.js'
+import { ReadQueue } from '../../src/replica/reads/reads.js'
 
 /** A queue whose reads tell in `events` what became of them. */
 class Bench {

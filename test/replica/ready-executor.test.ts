@@ -6,7 +6,7 @@ import { asIndex, asReplica, asTerm } from '../../src/base/ids.js'
 import { entryKinds } from '../../src/raft/entry-range.js'
 import type { Message, MessageKind } from '../../src/raft/messages.js'
 import type { Ready } from '../../src/raft/ready.js'
-import { ReadyExecutor } from '../../src/replica/ready-executor.js'
+import { ReadyExecutor } from '../../src/replica/loop/ready-executor.js'
 import type { FrameBatch } from '../../src/wal/replica-log.js'
 import { MemoryLog } from '../support/memory-log.js'
 

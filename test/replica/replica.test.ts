@@ -1,7 +1,7 @@
 import test from 'ava'
 
 import type { LogIndex } from '../../src/base/ids.js'
-import type { Change } from '../../src/replica/subscription.js'
+import type { Change } from '../../src/replica/subscriptions/subscription.js'
 import { answered, readTexts, stamp } from './attempts.js'
 import { SimulatedCluster, attemptOf, settle } from '../cluster/simulated-cluster.js'
 

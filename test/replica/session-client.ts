@@ -1,7 +1,7 @@
 import type { LogIndex } from '../../src/base/ids.js'
 import type { Random } from '../../src/base/random.js'
 import { integerBetween } from '../../src/base/random.js'
-import type { Session } from '../../src/replica/session.js'
+import type { Session } from '../../src/replica/sessions/session.js'
 import { attemptOf } from '../cluster/simulated-cluster.js'
 import type { Attempt, SimulatedCluster } from '../cluster/simulated-cluster.js'
 

@@ -7,7 +7,7 @@ import type { ControlPartition, ControlState } from '../../control-plane/control
 import type { WantedMembers } from '../../control-plane/membership-plan.js'
 import { wantedMembers } from '../../control-plane/wanted-members.js'
 import { memberIds } from '../../raft/membership.js'
-import type { PartitionStatus } from '../../replica/partition-status.js'
+import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import type { Partition } from '../../replica/replica.js'
 import { storeCommitIndex } from '../members/membership-steward.js'
 import type { StewardSource } from '../members/membership-source.js'

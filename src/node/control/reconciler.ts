@@ -1,6 +1,6 @@
 import type { WantedMembers } from '../../control-plane/membership-plan.js'
 import { systemTimers } from '../../os/timers.js'
-import type { PartitionStatus } from '../../replica/partition-status.js'
+import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import { asClustorError } from '../../transport/wire/control-codec.js'
 import type { PeerCalls } from '../common/peer-calls.js'
 import { Admission } from '../members/admission.js'

@@ -13,7 +13,7 @@ import { readWhereabouts } from './cluster-search.js'
 import { tryCall } from './enter-cluster.js'
 import type { EntryPorts } from './enter-cluster.js'
 import type { StewardSource } from './membership-source.js'
-import type { PartitionStatus } from '../../replica/partition-status.js'
+import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import type { Partition } from '../../replica/replica.js'
 import type { PeerHandlers } from '../common/peer-calls.js'
 

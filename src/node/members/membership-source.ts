@@ -1,6 +1,6 @@
 import type { ReplicaId } from '../../base/ids.js'
 import type { WantedMembers } from '../../control-plane/membership-plan.js'
-import type { PartitionStatus } from '../../replica/partition-status.js'
+import type { PartitionStatus } from '../../replica/status/partition-status.js'
 
 /** What the steward of a node goes by. */
 export interface StewardSource {

@@ -7,7 +7,7 @@ import { asIndex } from '../../base/ids.js'
 import type { ReplicaId } from '../../base/ids.js'
 import type { Timer, Timers } from '../../base/timers.js'
 import type { MembershipChange } from '../../raft/membership.js'
-import type { PartitionStatus } from '../../replica/partition-status.js'
+import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import type { Partition, Replica } from '../../replica/replica.js'
 import type { StewardSource } from './membership-source.js'
 

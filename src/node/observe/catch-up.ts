@@ -1,7 +1,7 @@
 /** Whether the replicas with which a node has started have caught up, so that the next node may be stopped (docs/management.md, "Readiness"). */
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises'
 
-import type { PartitionStatus } from '../../replica/partition-status.js'
+import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import type { Partition } from '../../replica/replica.js'
 import type { CatchUpFacts } from '../../telemetry/facts.js'
 import type { Reconciler } from '../control/reconciler.js'

@@ -1,7 +1,7 @@
 import { ClustorError } from '../../base/errors.js'
 import type { ClusterFacts, NodeFacts, PastFacts, ReasonFacts } from '../../console/facts.js'
 import type { ControlState } from '../../control-plane/control-state.js'
-import type { PartitionStatus } from '../../replica/partition-status.js'
+import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import type { Reason } from '../../telemetry/explanations.js'
 import {
   endsBefore,

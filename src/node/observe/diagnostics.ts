@@ -6,8 +6,8 @@ import type { HealthReport } from '../../telemetry/health.js'
 import { withoutQuotedErrors } from '../../telemetry/node-record.js'
 import { packageVersion } from '../../telemetry/package-version.js'
 import type { MetricsRegistry } from '../../telemetry/registry.js'
-import type { NodeStatus } from '../../replica/node-status.js'
-import { plainNodeStatus } from '../../replica/node-status.js'
+import type { NodeStatus } from '../../replica/status/node-status.js'
+import { plainNodeStatus } from '../../replica/status/node-status.js'
 
 /** What a node knows of itself. */
 export interface DiagnosticPorts {

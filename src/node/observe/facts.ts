@@ -1,7 +1,7 @@
 import { databaseFailed } from '../../machine/storage/storage.js'
-import type { PartitionStatus } from '../../replica/partition-status.js'
+import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import type { Facts, LagFacts, LostQuorumFacts, PartitionFacts } from '../../telemetry/facts.js'
-import type { NodeStatus } from '../../replica/node-status.js'
+import type { NodeStatus } from '../../replica/status/node-status.js'
 import type { ReplicaLags } from './replica-lags.js'
 
 /** The other side has answered with one of these. */

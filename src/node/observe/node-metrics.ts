@@ -2,8 +2,8 @@ import type { TimeCount } from '../../native/log-stats.js'
 import { Histogram, latencyBoundsMs } from '../../telemetry/histogram.js'
 import type { Sample, Samples } from '../../telemetry/metrics.js'
 import { packageVersion } from '../../telemetry/package-version.js'
-import type { NodeStatus } from '../../replica/node-status.js'
-import type { PartitionStatus } from '../../replica/partition-status.js'
+import type { NodeStatus } from '../../replica/status/node-status.js'
+import type { PartitionStatus } from '../../replica/status/partition-status.js'
 
 /** What the metrics of a node are made of, besides its status. */
 export interface MetricParts {

@@ -1,6 +1,6 @@
 /** What a node tells the console about itself, within the size of one answer between nodes. */
 import type { MemberFacts, NodeFacts, PartitionFacts } from '../../console/facts.js'
-import type { PartitionStatus } from '../../replica/partition-status.js'
+import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import type { Reason } from '../../telemetry/explanations.js'
 import type { RecentWrites } from '../../telemetry/recent-writes.js'
 import type { Operation } from '../../telemetry/running-work.js'

@@ -1,7 +1,7 @@
 /** Partitions on their way to the nodes that are to hold them, as their leader tells them. Pure. */
 import type { ControlNode, ControlState } from '../../control-plane/control-state.js'
 import { membersOf } from '../../control-plane/wanted-members.js'
-import type { PartitionStatus } from '../../replica/partition-status.js'
+import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import type { Operation } from '../../telemetry/running-work.js'
 
 type Seen = Pick<PartitionStatus, 'partition' | 'role' | 'configuration'>

@@ -1,6 +1,6 @@
 /** What is under way in the partitions of this node. */
 import type { ReplicaId } from '../../base/ids.js'
-import type { PartitionStatus } from '../../replica/partition-status.js'
+import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import type { Operation } from '../../telemetry/running-work.js'
 
 /** A backup that lacks fewer entries is as good as complete: it is shipped in steps. */

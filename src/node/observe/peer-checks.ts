@@ -4,7 +4,7 @@
 import path from 'node:path'
 
 import type { ReplicaId } from '../../base/ids.js'
-import type { PartitionStatus } from '../../replica/partition-status.js'
+import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import type { Facts, IntactCopyFacts } from '../../telemetry/facts.js'
 import type { NodeChannel } from '../../transport/peer/datagrams.js'
 import type { Finding } from '../replicas/findings.js'

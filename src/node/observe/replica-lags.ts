@@ -1,4 +1,4 @@
-import type { PartitionStatus } from '../../replica/partition-status.js'
+import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import { LagClock } from '../../telemetry/lag-clock.js'
 
 interface Clocks {

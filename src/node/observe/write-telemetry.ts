@@ -1,7 +1,7 @@
 import type { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import { noReplica } from '../../base/ids.js'
-import type { ReplicaObserver, TimedBatch } from '../../replica/proposal-times.js'
+import type { ReplicaObserver, TimedBatch } from '../../replica/proposals/proposal-times.js'
 import { Histogram, latencyBoundsMs } from '../../telemetry/histogram.js'
 import type { Throttle } from '../../flow/throttle.js'
 import type { RefusedWriteFacts, SlowWriteFacts } from '../../telemetry/facts.js'

@@ -1,4 +1,4 @@
-import type { PartitionStatus } from '../../replica/partition-status.js'
+import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import type { Replica } from '../../replica/replica.js'
 
 const known = new WeakMap<Replica, PartitionStatus['anchor']>()

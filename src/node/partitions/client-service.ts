@@ -17,7 +17,7 @@ import type {
   Subscriber,
   SubscriptionEntry,
 } from '../../transport/wire/client-service.js'
-import { plainStatus } from '../../replica/node-status.js'
+import { plainStatus } from '../../replica/status/node-status.js'
 import { CursorCheck } from './cursor-check.js'
 import { answer, RemoteReads, RemoteWaiter } from './remote-calls.js'
 import { SessionGate } from './session-gate.js'

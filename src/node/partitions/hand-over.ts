@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
-import type { PeerProgress } from '../../replica/partition-status.js'
+import type { PeerProgress } from '../../replica/status/partition-status.js'
 import type { Partition } from '../../replica/replica.js'
 
 /** How long a node that has handed over still says who leads now. */

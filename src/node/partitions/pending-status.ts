@@ -2,7 +2,7 @@ import { noFence } from '../../apply/fence.js'
 import type { StateMachine } from '../../apply/state-machine.js'
 import type { ClustorError } from '../../base/errors.js'
 import { asIndex, asTerm, noReplica } from '../../base/ids.js'
-import type { PartitionStatus } from '../../replica/partition-status.js'
+import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import type { LogStatus, StageHistogram } from '../../wal/log-report.js'
 
 /** The status of a partition that has no log and no replica id yet: an empty follower. */

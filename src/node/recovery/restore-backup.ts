@@ -11,7 +11,7 @@ import type {
   RestoreTarget,
 } from '../../snapshot/backup/catalogue.js'
 import type { PartitionBackup } from '../../snapshot/backup/partition-backup.js'
-import { startsWithAbandoned } from '../../replica/abandoned-indexes.js'
+import { startsWithAbandoned } from '../../replica/subscriptions/abandoned-indexes.js'
 import { diskFiles } from '../../snapshot/files.js'
 import { IncomingSnapshot, removeTransfers } from '../../snapshot/incoming-snapshot.js'
 import { countProgress } from '../../snapshot/progress.js'

@@ -2,7 +2,7 @@ import path from 'node:path'
 
 import { asIndex, asTerm } from '../../base/ids.js'
 import { entryKinds } from '../../raft/entry-range.js'
-import { abandonedMark } from '../../replica/abandoned-indexes.js'
+import { abandonedMark } from '../../replica/subscriptions/abandoned-indexes.js'
 import { diskFiles } from '../../snapshot/files.js'
 import type { InspectOptions } from '../../wal/inspect.js'
 import { openReplicaLog } from '../../wal/native-replica-log.js'

@@ -1,5 +1,5 @@
 import { ClustorError } from '../../base/errors.js'
-import type { PartitionStatus } from '../../replica/partition-status.js'
+import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import { readRollbackFile, removeRollbackFile } from './rollback-file.js'
 
 const retryAfterMs = 100

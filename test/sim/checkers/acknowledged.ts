@@ -1,4 +1,4 @@
-import type { ProposeResult } from '../../../src/replica/proposals.js'
+import type { ProposeResult } from '../../../src/replica/proposals/proposals.js'
 import type { Cluster } from '../cluster.js'
 import type { CommittedLog } from './committed-log.js'
 

@@ -1,0 +1,82 @@
+import { createHash } from 'node:crypto'
+
+import { ClustorError } from '../../base/errors.js'
+import type { LogIndex } from '../../base/ids.js'
+import { asIndex } from '../../base/ids.js'
+import type { Core } from '../../raft/core.js'
+import type { FrameBatch, ReplicaLog } from '../../wal/replica-log.js'
+import type { ReadyExecutor } from './ready-executor.js'
+
+/** Where the frames of this replica's entries are: in memory, with the writes that a full disk refused, or on disk. */
+export class FrameSource {
+  readonly #log: ReplicaLog
+  readonly #executor: ReadyExecutor
+  #waiters: (() => void)[] = []
+  #stopped = false
+
+  constructor(log: ReplicaLog, executor: ReadyExecutor) {
+    this.#log = log
+    this.#executor = executor
+  }
+
+  /** Frames from memory, at least one entry and at most bytesMax bytes; null when only the disk has them. */
+  recent(firstIndex: LogIndex, lastIndex: LogIndex, bytesMax: number): FrameBatch | null {
+    return (
+      this.#log.cached(firstIndex, lastIndex, bytesMax) ??
+      this.#executor.refusedFrames(firstIndex, lastIndex, bytesMax)
+    )
+  }
+
+  /** Frames from disk, at least one entry; waits until the first of them is durable. What a truncation under way has replaced
+   *  is not given out any more, although the disk still shows it.
+   *  @throws ERR_INDEX_COMPACTED, ERR_LOG_CORRUPT; ERR_CLOSED when the replica stops first. */
+  async read(firstIndex: LogIndex, lastIndex: LogIndex, bytesMax: number): Promise<FrameBatch> {
+    await this.whenDurable(firstIndex)
+    const lastReadable = Math.min(lastIndex, this.#executor.readableIndex)
+    return await this.#log.read(firstIndex, asIndex(lastReadable), bytesMax)
+  }
+
+  /** What tells an entry from another one at its index; null when a snapshot has replaced it. @throws as `read`. */
+  async digest(index: LogIndex): Promise<string | null> {
+    try {
+      const batch = this.recent(index, index, 1) ?? (await this.read(index, index, 1))
+      const hash = createHash('sha256').update(`${batch.range.runs[0]?.term} `)
+      return hash.update(this.#log.payload(batch, 0)).digest('base64url')
+    } catch (error) {
+      if (error instanceof ClustorError && error.code === 'ERR_INDEX_COMPACTED') return null
+      throw error
+    }
+  }
+
+  /** Resolves when an entry is on stable storage. @throws ERR_CLOSED when the replica stops first. */
+  async whenDurable(index: LogIndex): Promise<void> {
+    while (index > this.#executor.readableIndex) await this.#nextDurable()
+  }
+
+  /** Lets go of the frames in memory that are durable, applied, and on every follower. */
+  release(core: Pick<Core, 'status'>): void {
+    this.#log.releaseCached(() => {
+      const { appliedIndex, progress } = core.status()
+      const copied = progress.map(({ matchIndex }) => matchIndex)
+      return asIndex(Math.min(this.#executor.readableIndex, appliedIndex, ...copied) + 1)
+    })
+  }
+
+  /** The durable index has moved. */
+  notifyDurable(): void {
+    const waiters = this.#waiters
+    this.#waiters = []
+    for (const wake of waiters) wake()
+  }
+
+  /** Nothing becomes durable any more. */
+  stop(): void {
+    this.#stopped = true
+    this.notifyDurable()
+  }
+
+  async #nextDurable(): Promise<void> {
+    if (!this.#stopped) await new Promise<void>((resolve) => this.#waiters.push(resolve))
+    if (this.#stopped) throw new ClustorError('ERR_CLOSED', 'the partition has stopped')
+  }
+}

@@ -1,0 +1,499 @@
+/** The loop of one partition: the one place where its inputs meet its core.
+ *
+ *  Inputs (messages, ticks, proposals, reads, completions of the disk and of the state machine) are noted when they
+ *  come and handled together at the end of the same callback of the event loop, in a microtask: all messages are stepped,
+ *  the proposals that wait become one batch, the reads one round, and then the core's Ready is executed: one write, one
+ *  append to each follower. Nothing calls backwards: whatever an effect causes is an input of the next round. */
+import type { ClustorError } from '../../base/errors.js'
+import type { LogIndex, ReplicaId, Term } from '../../base/ids.js'
+import { noReplica } from '../../base/ids.js'
+import { invariant } from '../../base/invariant.js'
+import type { Core } from '../../raft/core.js'
+import type { MembershipChangeResult } from '../../raft/membership-change.js'
+import type { MembershipChange } from '../../raft/membership.js'
+import type { AppliedState } from '../../raft/core-options.js'
+import type { CoreStatus } from '../../raft/core-status.js'
+import type { Ready, Role, SoftState } from '../../raft/ready.js'
+import type { SnapshotDescription } from '../../raft/snapshot-description.js'
+import type { PeerMessage } from '../../transport/wire/message-codec.js'
+import { ApplyPump } from './apply-pump.js'
+import type { MarkedPause, Pause } from './apply-pump.js'
+import { FrameSource } from './frame-source.js'
+import { FrameStage } from './frame-stage.js'
+import { createCore } from './loop-parts.js'
+import type { Input, LoopParts, LoopPorts } from './loop-parts.js'
+import { successorWithRoom } from './full-disk.js'
+import { LearnerPromotion } from '../proposals/learner-promotion.js'
+import { MessageSender } from './message-sender.js'
+import { ProposalAdmission } from '../proposals/proposal-admission.js'
+import { ProposalIntake } from '../proposals/proposal-intake.js'
+import { ProposalTimes } from '../proposals/proposal-times.js'
+import { ProposalQueue } from '../proposals/proposals.js'
+import { ReadQueue } from '../reads/reads.js'
+import { ReadyExecutor } from './ready-executor.js'
+import { diskRetryTicks, proposalLimits, stallTicks } from '../settings.js'
+import { stepSnapshot } from '../snapshots/step-snapshot.js'
+import { asClustorError, copyWith } from '../stop-errors.js'
+import { LoopClock } from './loop-clock.js'
+import { Leaderless } from '../ticks.js'
+import { Transfers } from './transfers.js'
+import type { TransferRequest } from './transfers.js'
+import { FailoverDetector } from './failover-detector.js'
+
+export class ReplicaLoop {
+  readonly proposals: ProposalQueue
+  readonly admission: ProposalAdmission
+  readonly leaderless: Leaderless
+  readonly clock: LoopClock
+  readonly reads: ReadQueue
+  readonly source: FrameSource
+  readonly #parts: LoopParts
+  readonly #core: Core
+  readonly #stage: FrameStage
+  readonly #executor: ReadyExecutor
+  readonly #sender: MessageSender
+  readonly #pump: ApplyPump
+  readonly #transfers: Transfers
+  readonly #promotion: LearnerPromotion
+  readonly #intake: ProposalIntake
+  readonly #times: ProposalTimes
+  #inputs: Input[] = []
+  #scheduled = false
+  #diskFullTicks = 0
+  #role: Role = 'follower'
+  #leader: ReplicaId = noReplica
+  readonly #failovers = new FailoverDetector()
+  #term: Term
+  #diskError: ClustorError | null = null
+  #stopError: ClustorError | null = null
+
+  constructor(parts: LoopParts) {
+    const { log, settings, applier, ticks } = parts
+    const ports = this.#ports()
+    this.#parts = parts
+    this.#core = createCore(parts)
+    this.#term = log.recovered.hardState.term
+    this.#stage = new FrameStage(log)
+    this.#executor = new ReadyExecutor(parts.id, log, ports)
+    this.source = new FrameSource(log, this.#executor)
+    this.#sender = new MessageSender(this.source, ports)
+    this.proposals = new ProposalQueue(proposalLimits(settings), parts.observer)
+    this.#times = new ProposalTimes(parts.observer, ticks)
+    this.admission = new ProposalAdmission({ ...parts, queue: this.proposals, times: this.#times })
+    this.leaderless = new Leaderless(ticks)
+    this.reads = new ReadQueue(settings.proposalQueueMax, ports)
+    this.#intake = new ProposalIntake({
+      ...parts,
+      core: this.#core,
+      queue: this.proposals,
+      stage: this.#stage,
+      times: this.#times,
+      wake: () => this.#schedule(),
+      notLeader: (leader) => parts.notLeader(leader, this.#term),
+    })
+    this.#pump = new ApplyPump(
+      {
+        applier,
+        log,
+        source: this.source,
+        sender: this.#sender,
+        proposals: this.proposals,
+        reads: this.reads,
+        batchBytesMax: settings.applyBytesMax,
+      },
+      ports,
+    )
+    this.#transfers = new Transfers(settings.tickMs)
+    this.#promotion = new LearnerPromotion(this.#core, this.proposals, settings.requestTimeoutMs)
+    log.listen({
+      // What was acknowledged may be gone: this replica must not vote or lead on the strength of it.
+      quarantined: (error) => this.stop(error),
+      stalled: () => parts.changed(),
+    })
+    this.clock = new LoopClock(ticks, settings)
+    this.#schedule()
+  }
+
+  /** Why the loop ended; null while it runs. */
+  get stopError(): ClustorError | null {
+    return this.#stopError
+  }
+
+  /** Why the disk takes nothing although the loop runs: it is full. */
+  get diskError(): ClustorError | null {
+    return this.#diskError ?? (this.applyError?.code === 'ERR_DISK_FULL' ? this.applyError : null)
+  }
+
+  /** Why the state machine waits with committed entries. */
+  get applyError(): ClustorError | null {
+    return this.#pump.retry.error
+  }
+
+  /** Why proposals are refused at once; a follower refuses them because it does not lead. */
+  get refusal(): ClustorError | null {
+    return this.#stopError ?? (this.#role === 'leader' ? this.diskError : null)
+  }
+
+  get role(): Role {
+    return this.#role
+  }
+
+  /** Resolves when the state machine has ended what it is doing. */
+  get idle(): Promise<void> {
+    return this.#pump.idle
+  }
+
+  get hasLeader(): boolean {
+    return this.#leader !== noReplica
+  }
+
+  get term(): Term {
+    return this.#term
+  }
+
+  get pendingWriteCount(): number {
+    return this.#executor.pendingWriteCount
+  }
+
+  coreStatus(): CoreStatus {
+    return this.#core.status()
+  }
+
+  /** Notes something for the next turn. */
+  input(input: Input): void {
+    if (this.#stopError !== null) return
+    this.#inputs.push(input)
+    this.#schedule()
+  }
+
+  tick(): void {
+    if (this.clock.isResting) this.#core.probeUnreachable()
+    else this.input({ kind: 'tick' })
+    if (this.clock.isResting && this.#core.hasReady()) this.#schedule()
+  }
+
+  /** The applier's way to put a committed membership change in force.
+   *  @throws ERR_FORMAT_NEWER, ERR_PROTOCOL when the bytes are no change: the replica stops. */
+  applyMembership(change: MembershipChange, index: LogIndex): MembershipChangeResult {
+    return this.#core.applyMembership(change, index)
+  }
+
+  /** What a snapshot of the state machine as it is stands for. */
+  describeApplied(): AppliedState {
+    return this.#core.describeApplied()
+  }
+
+  /** A snapshot is complete and durable here. */
+  noteSnapshot(snapshot: SnapshotDescription): void {
+    this.#core.noteSnapshot(snapshot)
+  }
+
+  /** The log lets go of the entries before an index. */
+  compactBefore(index: LogIndex): void {
+    this.#core.compactBefore(index)
+  }
+
+  suspendLease(isSuspended: boolean): void {
+    this.#core.suspendLease(isSuspended)
+  }
+
+  /** Lets the state machine stand still between two batches. */
+  pause(pause: Pause): void {
+    this.#pump.pause(pause)
+    this.#schedule()
+  }
+
+  pauseAtMark(pause: MarkedPause | null): void {
+    this.#pump.pauseAtMark(pause)
+  }
+
+  /** Something waits in `proposals` or `reads`. */
+  wake(): void {
+    this.#schedule()
+  }
+
+  /** Ends the loop: it sends, votes and acknowledges nothing from here on, and everything that waits fails. */
+  stop(error: ClustorError): void {
+    if (this.#stopError !== null) return
+    this.#stopError = error
+    this.clock.stop()
+    for (const input of this.#inputs) {
+      if (input.kind === 'transfer') input.request.reject(copyWith(error, 'not-applied'))
+    }
+    this.#inputs = []
+    this.#transfers.failAll(() => copyWith(error, 'unknown'))
+    this.#pump.stop(copyWith(error, 'not-applied'))
+    this.source.stop()
+    this.proposals.failAll((outcome) => copyWith(error, outcome))
+    this.reads.failAll(() => copyWith(error, 'not-applied'))
+    this.#parts.stopped(error)
+    this.#parts.changed()
+  }
+
+  #schedule(): void {
+    if (this.#scheduled || this.#stopError !== null) return
+    this.#scheduled = true
+    queueMicrotask(() => {
+      this.#scheduled = false
+      this.#turn()
+    })
+  }
+
+  #turn(): void {
+    try {
+      do {
+        this.#handleInputs()
+        if (this.#intake.mayPropose && !this.#stage.isEmpty) this.#drainReady()
+        this.#intake.propose(this.refusal)
+        this.#startReads()
+        this.#drainReady()
+        this.#pump.run()
+      } while (this.#hasWork())
+      if (!this.#transfers.isEmpty) this.#transfers.look(this.#core.status())
+      this.clock.follow({ isSilent: this.#core.isQuiesced && !this.#hasWaiters() })
+    } catch (error) {
+      this.stop(asClustorError(error))
+    }
+  }
+
+  /** Whether something has a deadline, or is to be tried again. */
+  #hasWaiters(): boolean {
+    const { proposals, reads } = this
+    const count = proposals.waitingCount + proposals.inFlightCount + reads.pendingCount
+    return count > 0 || !this.#transfers.isEmpty || this.#executor.isDiskFull
+  }
+
+  #hasWork(): boolean {
+    if (this.#stopError !== null) return false
+    return this.#inputs.length > 0 || this.#core.hasReady() || this.#intake.mayPropose
+  }
+
+  #handleInputs(): void {
+    const inputs = this.#inputs
+    this.#inputs = []
+    for (const input of inputs) {
+      if (this.#stopError !== null) return
+      this.#handle(input)
+    }
+  }
+
+  #handle(input: Input): void {
+    switch (input.kind) {
+      case 'message':
+        this.#step(input.incoming)
+        return
+      case 'self':
+        if (input.message.kind !== 'install-snapshot') this.#core.step(input.message)
+        else if (!stepSnapshot(this.#core, input.message)) this.#parts.transfers()?.passedOver()
+        return
+      case 'snapshot-failed':
+        this.#core.reportSnapshot(input.replica, 'failed')
+        return
+      case 'durable':
+        this.#core.acknowledge(input.acknowledgement)
+        return
+      case 'unreachable':
+        this.#core.reportUnreachable(input.replica)
+        return
+      case 'expect-stall':
+        this.#core.expectStall(...stallTicks(input.durationMs, this.#parts.settings))
+        return
+      case 'campaign':
+        this.#core.campaign()
+        return
+      case 'transfer':
+        this.#transfer(input.request)
+        return
+      case 'forget-leader':
+        this.#core.forgetLeader()
+        return
+      case 'tick':
+        this.#tick()
+    }
+  }
+
+  #step({ message, frames }: PeerMessage): void {
+    if (message.kind === 'install-snapshot' && this.#core.needsSnapshot(message.snapshot)) {
+      this.#parts.transfers()?.offered(message)
+      return
+    }
+    const entries = message.kind === 'append-entries' ? message.entries : null
+    if (entries !== null) {
+      invariant(frames !== null, 'P4', { firstIndex: entries.firstIndex })
+      // A full disk takes no entries: the leader hears nothing, as if the network had lost them, and sends them again.
+      if (this.#executor.isDiskFull) return
+      if (!this.#stage.accepts(entries.firstIndex)) this.#drainReady()
+      this.#stage.add({ range: entries, bytes: frames })
+    }
+    if (message.kind === 'read-index') this.#lookAtClock()
+    if (message.kind === 'append-entries-response') this.#times.heard(message)
+    this.#core.step(message)
+  }
+
+  #tick(): void {
+    const { nowMs, stalledMs, skippedCount, isForDeadlines } = this.clock.begin()
+    this.#core.skipTicks(skippedCount)
+    if (stalledMs === 0) this.#core.tick()
+    else if (stalledMs >= this.#parts.settings.loopStallMsMax) this.#core.surrenderLeadership()
+    else this.#core.rearmElectionTimer()
+    this.#sender.sendDeferred()
+    this.source.release(this.#core)
+    if (this.#executor.isDiskFull) this.#retryDisk()
+    if (!isForDeadlines) return
+    this.proposals.expire(nowMs)
+    this.reads.expire(nowMs)
+    this.#transfers.expire(nowMs)
+    this.#promotion.look(nowMs)
+  }
+
+  #transfer(request: TransferRequest): void {
+    const result = this.#core.transferLeadership(request.to)
+    const leader = result.kind === 'refused' ? result.leader : noReplica
+    this.#transfers.asked(request, result, {
+      term: this.#term,
+      notLeader: () => this.#parts.notLeader(leader, this.#term),
+    })
+  }
+
+  #retryDisk(): void {
+    this.#diskFullTicks += 1
+    if (this.#diskFullTicks % diskRetryTicks !== 0) return
+    // Those that a quorum of others made durable have been answered by then.
+    const error = this.#diskError
+    if (error !== null) this.proposals.failInFlight(() => copyWith(error, 'unknown'))
+    const successor = successorWithRoom(this.#core.status(), this.#executor.durableIndex)
+    if (successor !== noReplica) this.#core.transferLeadership(successor)
+    this.#executor.retry()
+  }
+
+  #startReads(): void {
+    if (this.#role !== 'leader') {
+      const error = (): ClustorError => this.#parts.notLeader(this.#leader, this.#term)
+      // The leader that they are told of may be gone.
+      if (this.reads.refuseAtFollower(error)) this.#core.wake()
+    }
+    const context = this.reads.startRound()
+    if (context === null) return
+    this.#lookAtClock()
+    const result = this.#core.readIndex(context)
+    if (result.kind === 'accepted') return
+    this.reads.dropped(context, () => this.#parts.notLeader(result.leader, this.#term))
+  }
+
+  /** Reads are asked before this look at the clock. So if a lease still runs by it, nobody else led when they were
+   *  asked, however late the ticks are and however long the process stood still before. */
+  #lookAtClock(): void {
+    this.#core.skipTicks(this.clock.takeSkipped())
+  }
+
+  #drainReady(): void {
+    while (this.#stopError === null && this.#core.hasReady()) this.#execute(this.#core.takeReady())
+    // A message that the core drops without a word, an append of an old term, leaves its frames behind.
+    this.#stage.clear()
+  }
+
+  #execute(ready: Ready): void {
+    if (ready.hardState !== undefined) this.#term = ready.hardState.term
+    if (ready.softState !== undefined) this.#changeRole(ready.softState)
+    this.#parts.writeTimes?.note(ready, this.#role)
+    const frames = this.#stage.take(ready.entries)
+    if (frames !== undefined || ready.truncateFrom !== undefined) {
+      this.#sender.offerLatest(frames ?? null)
+    }
+    this.#executor.execute(ready, frames)
+    if (ready.snapshot !== undefined) this.#install(ready.snapshot)
+    if (ready.committed !== undefined) this.#commit(ready.committed.lastIndex)
+    for (const state of ready.readStates) this.reads.confirmed(state)
+    for (const context of ready.droppedReads) {
+      this.reads.dropped(context, () => this.#parts.notLeader(noReplica, this.#term))
+    }
+  }
+
+  /** The machine takes the snapshot when the log begins behind it; until then it is given nothing. */
+  #install(snapshot: SnapshotDescription): void {
+    const run = async (): Promise<void> => {
+      try {
+        await this.source.whenDurable(snapshot.index)
+        this.#core.restoreFormer(await this.#parts.install(snapshot))
+      } catch (error) {
+        this.stop(asClustorError(error))
+      }
+    }
+    this.#pump.supersede({ run, reject: () => undefined })
+  }
+
+  #changeRole({ role, leader }: SoftState): void {
+    this.#leader = leader
+    this.leaderless.note(leader)
+    const wasLeader = this.#role === 'leader'
+    // A leader that was removed leaves no word of it to a later append: the others could not know that it is committed.
+    if (wasLeader && role !== 'leader') this.#sender.sendDeferred()
+    this.#role = role
+    if (wasLeader && role !== 'leader') {
+      this.#intake.leadershipLost()
+      this.admission.leadershipLost()
+    }
+    const isFailover = this.#failovers.note({ role, leader }, this.#parts.settings)
+    if (!wasLeader && role === 'leader') this.#parts.observer.elected({ isFailover })
+    this.#parts.changed()
+  }
+
+  #commit(index: LogIndex): void {
+    this.#intake.committed(index)
+    this.#pump.commit(index)
+  }
+
+  /** What the parts tell the loop. It is an input of the next round, or noted: nothing here runs a part from inside another. */
+  #ports(): LoopPorts {
+    const failed = (error: unknown): void => this.stop(asClustorError(error))
+    return {
+      nowMs: () => this.#parts.ticks.nowMs(),
+      send: (message) => {
+        if (this.#stopError === null) this.#sender.send(message)
+      },
+      transmit: (message) => {
+        if (message.message.kind === 'install-snapshot') {
+          this.#parts.transfers()?.offering(message.message.to)
+        }
+        this.#parts.send(message)
+      },
+      stepSelf: (message) => {
+        this.input({ kind: 'self', message })
+      },
+      acknowledge: (acknowledgement) => {
+        this.#times.durable(this.#executor.durableIndex)
+        this.input({ kind: 'durable', acknowledgement })
+        this.source.notifyDurable()
+      },
+      unreachable: (replica) => {
+        this.input({ kind: 'unreachable', replica })
+      },
+      leadingTerm: () => (this.#role === 'leader' && this.#stopError === null ? this.#term : null),
+      diskFull: (error) => {
+        this.#diskError = error
+        this.#diskFullTicks = 0
+        this.#schedule()
+      },
+      diskResumed: () => {
+        this.#diskError = null
+        this.#schedule()
+      },
+      applied: (appliedIndex) => {
+        this.#times.applied(appliedIndex)
+        this.admission.applied()
+        this.#core.acknowledgeApplied(appliedIndex)
+        this.#parts.changed()
+        this.#schedule()
+      },
+      again: () => {
+        setImmediate(() => {
+          this.#schedule()
+        })
+      },
+      failed,
+      track: (promise) => {
+        promise.catch(failed)
+      },
+    }
+  }
+}

@@ -1,0 +1,162 @@
+import type { StateMachine } from '../../apply/state-machine.js'
+import type { ClustorError } from '../../base/errors.js'
+import { assertHistory } from '../../base/history.js'
+import type { LogIndex } from '../../base/ids.js'
+import { checkedPosition } from '../../base/values.js'
+import type { CallOptions } from '../../transport/wire/call-options.js'
+import { readWithRetries } from './forwarded-read.js'
+import type { ReplicaLoop } from '../loop/loop.js'
+import { withIndex } from './read-gate.js'
+import type { LocalRead, ReadOptions } from './read-gate.js'
+import type { ReadRequest } from './reads.js'
+import type { HistoryOptions } from '../replica-api.js'
+import type { ReplicaOptions } from '../replica-options.js'
+import { asError } from '../stop-errors.js'
+
+type Query<Machine, Value> = (machine: Machine, appliedIndex: LogIndex) => Value
+
+type Options<Machine extends StateMachine> = Pick<
+  ReplicaOptions<Machine>,
+  'name' | 'machine' | 'settings' | 'ticks' | 'history' | 'readGate'
+>
+
+/** Linearizable reads that are made together. For each position, `resolve` or `reject` is called once. */
+export interface ReadBatch<Machine, Value> {
+  readonly count: number
+  query(machine: Machine, position: number): Value | Promise<Value>
+  resolve(read: LocalRead<Value>, position: number): void
+  reject(error: unknown, position: number): void
+}
+
+/** Queues what callers read from a replica for the replica's loop. */
+export class Reader<Machine extends StateMachine> {
+  readonly #options: Options<Machine>
+  readonly #loop: ReplicaLoop
+
+  constructor(options: Options<Machine>, loop: ReplicaLoop) {
+    this.#options = options
+    this.#loop = loop
+  }
+
+  /** See Replica.read. */
+  read<Value>(query: Query<Machine, Value>, options: ReadOptions): Promise<Awaited<Value>> {
+    if (options.forward === true) {
+      const { timeoutMs = this.#options.settings.requestTimeoutMs } = options
+      const once = { ...options, timeoutMs, forward: false }
+      return readWithRetries((each) => this.read(query, each), once)
+    }
+    const add = (request: ReadRequest): void => this.#loop.reads.add(request)
+    const { readGate } = this.#options
+    if (!readGate || options.readGate === 'quorum') return this.#read(query, options, add)
+    return readGate(this.#read(withIndex(query), options, add), options)
+  }
+
+  /** See Replica.readAt. */
+  readAt<Value>(
+    index: LogIndex,
+    query: Query<Machine, Value>,
+    options: HistoryOptions,
+  ): Promise<Awaited<Value>> {
+    return this.#read(query, options, (request) => {
+      assertHistory(this.#options, options.history)
+      this.#loop.reads.addAt(checkedPosition(index, 'index'), request)
+    })
+  }
+
+  /** See Replica.readBatch. */
+  readBatch<Value>(batch: ReadBatch<Machine, Value>): void {
+    const { machine, readGate } = this.#options
+    const deadlineMs = this.#deadline({})
+    const isPlain = !readGate && this.#loop.stopError === null
+    for (let position = 0; position < batch.count; position++) {
+      if (isPlain) this.#loop.reads.add(new BatchedRead(batch, position, machine, deadlineMs))
+      else this.#readAlone(batch, position)
+    }
+    this.#loop.wake()
+  }
+
+  #readAlone<Value>(batch: ReadBatch<Machine, Value>, position: number): void {
+    const query = withIndex((machine: Machine) => batch.query(machine, position))
+    this.read(query, {}).then(
+      (read) => batch.resolve(read, position),
+      (error: unknown) => batch.reject(error, position),
+    )
+  }
+
+  #read<Value>(
+    query: Query<Machine, Value>,
+    options: ReadOptions,
+    add: (request: ReadRequest) => void,
+  ): Promise<Awaited<Value>> {
+    return new Promise((resolve, reject) => {
+      const { stopError } = this.#loop
+      if (stopError !== null) {
+        reject(stopError)
+        return
+      }
+      add({
+        deadlineMs: this.#deadline(options),
+        signal: options.signal,
+        anywhere: options.anywhere ?? false,
+        serve: (appliedIndex) => {
+          try {
+            resolve(query(this.#options.machine, appliedIndex) as Awaited<Value>)
+          } catch (error) {
+            reject(asError(error))
+          }
+        },
+        reject,
+      })
+      this.#loop.wake()
+    })
+  }
+
+  #deadline({ timeoutMs }: CallOptions): number {
+    return this.#options.ticks.nowMs() + (timeoutMs ?? this.#options.settings.requestTimeoutMs)
+  }
+}
+
+/** One read of a batch. It needs no promise unless its query returns one. */
+class BatchedRead<Machine, Value> implements ReadRequest {
+  readonly deadlineMs: number
+  readonly signal = undefined
+  readonly anywhere = false
+  readonly #batch: ReadBatch<Machine, Value>
+  readonly #position: number
+  readonly #machine: Machine
+
+  constructor(
+    batch: ReadBatch<Machine, Value>,
+    position: number,
+    machine: Machine,
+    deadlineMs: number,
+  ) {
+    this.deadlineMs = deadlineMs
+    this.#batch = batch
+    this.#position = position
+    this.#machine = machine
+  }
+
+  serve(appliedIndex: LogIndex): void {
+    const batch = this.#batch
+    const position = this.#position
+    try {
+      const value = batch.query(this.#machine, position)
+      if (value instanceof Promise) this.#resolveLater(value, appliedIndex)
+      else batch.resolve({ value, appliedIndex }, position)
+    } catch (error) {
+      batch.reject(error, position)
+    }
+  }
+
+  reject(error: ClustorError): void {
+    this.#batch.reject(error, this.#position)
+  }
+
+  #resolveLater(pending: Promise<Value>, appliedIndex: LogIndex): void {
+    pending.then(
+      (value) => this.#batch.resolve({ value, appliedIndex }, this.#position),
+      (error: unknown) => this.#batch.reject(error, this.#position),
+    )
+  }
+}
