@@ -1,4 +1,4 @@
-/** The five commands that read users' files, each against its server. The forms of files are tested in test/service. */
+/** The five commands that read users' files, each against its server. The forms of files are tested in test/toolkit. */
 import { once } from 'node:events'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:http'

@@ -119,13 +119,13 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'answers leave before what they promise is durable',
-    file: 'replica/ready-executor.js',
+    file: 'replica/loop/ready-executor.js',
     text: 'this.#release(ready.messagesAfterPersist, this.#pending.at(-1));',
     replacement: 'this.#release(ready.messagesAfterPersist, undefined);',
   },
   {
     name: 'a write that a full disk refused counts as done',
-    file: 'replica/ready-executor.js',
+    file: 'replica/loop/ready-executor.js',
     text: 'this.#refuse(error);',
     replacement: 'this.#complete(pending);',
   },
@@ -143,13 +143,13 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a proposal is answered by whatever is applied at its index',
-    file: 'replica/proposals.js',
+    file: 'replica/proposals/proposals.js',
     text: 'if (proposal.term !== term) {',
     replacement: 'if (false) {',
   },
   {
     name: 'a proposal that timed out in the log is said not to be applied',
-    file: 'replica/proposals.js',
+    file: 'replica/proposals/proposals.js',
     text: "this.#reject(proposal, timedOut('unknown'));",
     replacement: "this.#reject(proposal, timedOut('not-applied'));",
   },
@@ -242,7 +242,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'changes found in the log at a restart are not applied',
-    file: 'replica/loop.js',
+    file: 'replica/loop/loop.js',
     text: 'this.#core.applyMembership(change, index)',
     replacement: `this.#core.applyMembership(
       index > this.#parts.log.recovered.hardState.commitIndex
@@ -266,12 +266,12 @@ export const plantedBugs: readonly PlantedBug[] = [
     replacement: 'countVote(state, to, true);',
     also: [
       {
-        file: 'replica/ready-executor.js',
+        file: 'replica/loop/ready-executor.js',
         text: 'this.#release(ready.messages, voteWrite);',
         replacement: 'this.#release(ready.messages, undefined);',
       },
       {
-        file: 'replica/ready-executor.js',
+        file: 'replica/loop/ready-executor.js',
         text: '!speaksForTerm || term <= durableTerm',
         replacement: 'true',
       },
@@ -279,7 +279,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a vote is written only with a new term',
-    file: 'replica/ready-executor.js',
+    file: 'replica/loop/ready-executor.js',
     text: 'next.term !== this.#written.term || next.vote !== this.#written.vote',
     replacement: 'next.term !== this.#written.term',
   },
@@ -313,7 +313,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a read does not wait for the state machine',
-    file: 'replica/reads.js',
+    file: 'replica/reads/reads.js',
     text: 'if (next.index > appliedIndex)\n                return;',
     replacement: '',
   },
