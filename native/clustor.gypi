@@ -21,7 +21,6 @@
       'native/rows/row_arena.cc',
       'native/rows/row_tree.cc',
       'native/sqlite/entry_point.cc',
-      'native/sqlite/recorded_call.cc',
       'native/wal/format/frame.cc',
       'native/wal/format/merkle.cc',
       'native/wal/format/segment_cipher.cc',

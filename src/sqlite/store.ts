@@ -9,7 +9,6 @@ import { diskStorages, StorageFault } from '../machine/storage/storage.js'
 import type {
   DiskStore,
   LoggedWrite,
-  Replayer,
   SavedState,
   SqliteStorage,
   WriteScope,
@@ -54,10 +53,6 @@ class SqliteStore implements DiskStore {
 
   get #open(): OpenDatabase {
     return this.file.open.database
-  }
-
-  get replayer(): Replayer | null {
-    return this.#open.replayer
   }
 
   load(): SavedState | null {

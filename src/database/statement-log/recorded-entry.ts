@@ -139,9 +139,6 @@ export function decodeDatabaseEntry(payload: Uint8Array): RecordedCall | TaskEnt
   return { kind: 'recorded', name, base, reply, writes, effects }
 }
 
-export const decodeEffects = (packed: Uint8Array): RecordedEffects =>
-  fromToken(packed) as RecordedEffects
-
 /** A value that is more than one token is packed into bytes. */
 function toToken(value: unknown): Token {
   const token = scalarToken(value)

@@ -27,7 +27,7 @@ export function replayCall(
   return isSame
 }
 
-export function applyEffects(
+function applyEffects(
   { metadata }: MachineState,
   effects: RecordedEffects,
   reply: Uint8Array,

@@ -1,5 +1,4 @@
 import { noteCallError, timeCall } from '../../apply/call-table.js'
-import type { PackedEntries, PackedResults } from '../../apply/packed-batch.js'
 import type { CommittedEntry } from '../../apply/state-machine.js'
 import { ClustorError, messageOf } from '../../base/errors.js'
 import { encodeFailure, encodeResult } from '../../machine/codec/replies.js'
@@ -11,14 +10,12 @@ import { assertDeterministic } from '../../machine/state/run-handler.js'
 import { notDeployedReply } from './execution.js'
 import { beginWithoutKeys } from './interactive-transaction.js'
 import type { LongWork } from '../tasks/long-work.js'
-import { NativeReplay } from './native-replay.js'
 import { replayCall } from './replay.js'
 import { migrationFailure, runTask } from '../tasks/tasks.js'
 
 /** Applies the entries of a database. They hold SQL, so none of the user's commands runs here. */
 export class SqlApplier implements CallApplier {
   readonly unknownCallReply = notDeployedReply
-  readonly nativeReplay: NativeReplay
   readonly #machine: MachineParts
   readonly #longWork: LongWork
   readonly #onTask: () => void
@@ -27,7 +24,6 @@ export class SqlApplier implements CallApplier {
   constructor(machine: MachineParts, longWork: LongWork, onTask: () => void) {
     this.#machine = machine
     this.#longWork = longWork
-    this.nativeReplay = new NativeReplay(machine)
     this.#onTask = onTask
   }
 
@@ -56,10 +52,6 @@ export class SqlApplier implements CallApplier {
     return reply
   }
 
-  applyPacked(entries: PackedEntries, results: PackedResults): void {
-    this.nativeReplay.apply(entries, results)
-  }
-
   #applyCall(call: RecordedCall, entry: CommittedEntry, rejection?: Error): Uint8Array {
     const { state, checks } = this.#machine
     const { database } = state.metadata
@@ -71,7 +63,6 @@ export class SqlApplier implements CallApplier {
       checks.noteConflict(entry, [call.name])
     }
     if (call.writes.length > 0) checks.noteReplay(entry.index)
-    this.nativeReplay.learn(call)
     return call.reply
   }
 

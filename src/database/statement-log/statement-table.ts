@@ -8,8 +8,6 @@ export const textLengthMax = 4096
  *  table starts anew. */
 export class StatementTable {
   readonly table: RecordTable
-  /** How often this object has started anew. */
-  resetCount = 0
   readonly #texts: string[]
   readonly #numbers: Map<string, number>
 
@@ -25,7 +23,6 @@ export class StatementTable {
     if (statement.length > textLengthMax) return statement
     if (this.#texts.length === countMax) {
       for (const key of this.table.records.keys()) this.table.delete(key)
-      this.resetCount += 1
       this.#texts.length = 0
       this.#numbers.clear()
     }

@@ -52,8 +52,7 @@ export class EntryRunner {
           this.#rejections.set(entries.at(results.count).index, new RangeError(error.message))
         results.truncate(start)
         // The store changes its settings after some faults, so the first one is not yet a reason to wait.
-        const isResolved = error.kind === 'ids-exhausted' || error.kind === 'needs-javascript'
-        if (!isResolved && ++faultCount > 1) throw deferred(error)
+        if (error.kind !== 'ids-exhausted' && ++faultCount > 1) throw deferred(error)
       }
     }
     if (this.#rejections.size > 0) this.#rejections.clear()
@@ -88,8 +87,6 @@ export class EntryRunner {
   ): void {
     const start = results.count
     while (results.count < entries.count) {
-      if (this.#rejections.size === 0) this.applier.applyPacked?.(entries, results)
-      if (results.count === entries.count) return
       const committed = results.count === start ? first.committed : entries.at(results.count)
       const entry = results.count === start ? first.entry : this.#decode(committed)
       if (entry.kind === 'activation' || entry.kind === 'task') return

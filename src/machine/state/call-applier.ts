@@ -1,4 +1,3 @@
-import type { PackedEntries, PackedResults } from '../../apply/packed-batch.js'
 import type { CommittedEntry } from '../../apply/state-machine.js'
 import type { AnyEntry } from '../entries/decode-any.js'
 
@@ -12,8 +11,6 @@ export interface CallApplier {
    *  @param rejection the error with which this entry has undone an earlier attempt at its batch.
    *  @returns the reply. @throws StorageFault */
   apply(entry: CallEntry, committed: CommittedEntry, rejection: Error | undefined): Uint8Array
-  /** Applies some of the next entries of a batch, perhaps none, without decoding them. @throws StorageFault */
-  applyPacked?(entries: PackedEntries, results: PackedResults): void
   /** The reply to a call of a command or query that does not exist here. */
   unknownCallReply(what: 'command' | 'query', name: string): Uint8Array
 }

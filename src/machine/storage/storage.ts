@@ -1,5 +1,4 @@
 /** Where a typed machine keeps its state, and what the engine needs from such a place. */
-import type { PackedEntries } from '../../apply/packed-batch.js'
 import type { PinnedState } from '../../apply/pinned-state.js'
 import type { Fingerprint } from '../codec/fingerprint.js'
 import type { BackgroundConnection, BackgroundOptions } from './background.js'
@@ -42,8 +41,6 @@ export interface WriteScope {
   readonly context: {
     readonly now: number
     readonly random: () => number
-    /** Changes with each statement, where those begin without JavaScript. */
-    readonly statement?: number
   }
   /** Receives the values that are written. */
   readonly fingerprint?: Fingerprint
@@ -78,22 +75,6 @@ export interface LoggedWrite {
   readonly values: readonly unknown[]
 }
 
-/** The entries of a batch, and the arrays of native/sqlite/replayer.h. */
-export interface ReplayRun {
-  readonly entries: PackedEntries
-  readonly cursor: Float64Array
-  readonly replayed: Uint32Array
-}
-
-/** Repeats logged writes in the addon. */
-export interface Replayer {
-  /** Offers it a statement that `DiskStore.replay` has just run. */
-  learn(number: number, sql: string): void
-  forget(): void
-  /** @returns false if a write had another outcome, after which the transaction must be rolled back. @throws StorageFault */
-  run(run: ReplayRun, scope: WriteScope): boolean
-}
-
 /** Why a store has rolled back its transaction. docs/reference/sqlite.md says what the replica does then. */
 export type FaultKind =
   | 'locked'
@@ -104,8 +85,6 @@ export type FaultKind =
   | 'ids-exhausted'
   /** See CallStopped. */
   | 'stopped'
-  /** The native replay has met something that JavaScript must look into. */
-  | 'needs-javascript'
   | 'failure'
 
 /** Begins the message of a fault that stops a replica. `why` then blames the node instead of the machine's code. */
@@ -160,8 +139,6 @@ export interface SavedState {
 /** A state in files of its own. `write` and `save` are called between `begin` and `commit`. */
 export interface DiskStore extends Store {
   readonly file: FileCare
-  /** Null if the driver cannot load the addon. */
-  readonly replayer: Replayer | null
   /** The driver and the SQLite version, which may affect what a statement stores. */
   readonly engine: string
   /** The size limit that the user's connection has set, or Infinity. The store itself does not enforce it. */

@@ -6,12 +6,10 @@ import type { LoggedWrite, SavedState, WriteScope } from '../../machine/storage/
 import { freeBytesBeside } from './checkpoints.js'
 import type { SqliteConnection } from '../driver/database-types.js'
 import { deferredKeyError, DeferredKeys } from '../guard/deferred-keys.js'
-import { handleOf } from '../driver/extension.js'
 import type { KeyMode } from '../guard/foreign-keys.js'
 import { GuardedDatabase } from '../guard/guarded-database.js'
 import { MigrationSession } from '../guard/migration-session.js'
 import { replayWrite } from '../guard/logged-writes.js'
-import { StatementReplayer } from '../guard/replayer.js'
 import { asFault, outcomeOf } from '../driver/sql-errors.js'
 import { quoteText } from '../driver/sql-statements.js'
 import { ThreadConnection } from '../driver/thread-connection.js'
@@ -70,7 +68,6 @@ interface RecordRow {
 export class OpenDatabase {
   readonly engine: string
   readonly bytesMax: number
-  readonly replayer: StatementReplayer | null = null
   readonly #connections: SqliteConnection[] = []
   readonly #file: string
   readonly #writer: SqliteConnection
@@ -121,7 +118,6 @@ export class OpenDatabase {
       this.#commands = new GuardedDatabase(writer, state)
       this.#deferredKeys = new DeferredKeys(writer)
       this.#queries = new GuardedDatabase(reader)
-      this.replayer = this.#newReplayer()
     } catch (error) {
       this.close()
       throw error
@@ -313,7 +309,6 @@ export class OpenDatabase {
   }
 
   close(): void {
-    this.replayer?.forget()
     for (const connection of this.#threads) connection.close()
     for (const connection of this.#connections.splice(0)) connection.close()
   }
@@ -331,27 +326,6 @@ export class OpenDatabase {
     this.#commands.forgetStatements()
     this.#commands.hasChangedSchema = true
     this.#deferredKeys.invalidate()
-  }
-
-  #newReplayer(): StatementReplayer | null {
-    const handle = handleOf(this.#writer)
-    if (handle === undefined) return null
-    const within = (scope: WriteScope, run: () => void): void => {
-      this.#scope = scope
-      try {
-        own(run)
-      } finally {
-        this.#scope = null
-      }
-    }
-    const replayer = new StatementReplayer(handle, {
-      writer: this.#writer,
-      commands: this.#commands,
-      within,
-      mayHaveVirtualTables: () => this.#mayHaveVirtualTables(),
-    })
-    this.#commands.onForget = () => replayer.forget()
-    return replayer
   }
 
   /** A statement may find no room on the data volume, none for a temporary file, or no row id. The next attempt works in memory,

@@ -52,8 +52,6 @@ const statementsMax = 500
 export class GuardedDatabase implements StatementRunner {
   /** Set by a statement that may change the schema, and reset by the owner of the transaction. */
   hasChangedSchema = false
-  /** Called when the cached statements are discarded, because the schema may have changed. */
-  onForget: (() => void) | undefined
   readonly #connection: SqliteConnection
   readonly #writer: WriterState | undefined
   readonly #statements = new Map<string, CompiledStatement>()
@@ -119,24 +117,6 @@ export class GuardedDatabase implements StatementRunner {
   forgetStatements(): void {
     this.#writer?.invalidate()
     this.#statements.clear()
-    this.onForget?.()
-  }
-
-  /** Runs work that writes rows through the connection itself, as `withConnection` would let a command do. */
-  withPreparedWriter(scope: WriteScope, work: () => void): void {
-    this.withConnection(() => {
-      this.#beforeRun(this.#current(), {
-        parsed: [],
-        changesSchema: false,
-        changesStatistics: false,
-      })
-      work()
-    }, scope)
-  }
-
-  /** A statement that has passed the checks. */
-  cached(sql: string): CompiledStatement | undefined {
-    return this.#statements.get(sql)
   }
 
   assertExtended(method: string): void {

@@ -40,8 +40,6 @@ export class AmbientFunctions {
   readonly #statements = new Map<string, ReturnType<SqliteConnection['prepare']>>()
   #keywords: keyof typeof declarations | null = null
   #stream: RandomStream | null = null
-  /** See WriteScope. */
-  #streamStatement: number | undefined
 
   constructor(ports: FunctionPorts) {
     const { writer } = ports
@@ -55,7 +53,7 @@ export class AmbientFunctions {
     writer.function(
       'random',
       declarations.varying,
-      () => this.#currentStream()?.integer() ?? this.#randomBytes(8).readBigInt64LE(),
+      () => this.#stream?.integer() ?? this.#randomBytes(8).readBigInt64LE(),
     )
     writer.function('randomblob', declarations.varying, (count: unknown) =>
       this.#randomBytes(blobBytesOf(count)),
@@ -103,19 +101,13 @@ export class AmbientFunctions {
     return new Date(this.#ports.scope().context.now).toISOString()
   }
 
-  #currentStream(): RandomStream | null {
-    return this.#streamStatement === this.#ports.scope().context.statement ? this.#stream : null
-  }
-
   #randomBytes(count: number): Buffer {
-    const stream = this.#currentStream()
-    if (stream !== null) return stream.bytes(count)
+    if (this.#stream !== null) return this.#stream.bytes(count)
     const { context, rules } = this.#ports.scope()
     const seed = `${context.random()} ${context.random()}`
     if (!rules.streamsRandomBytes)
       return createHash('shake256', { outputLength: count }).update(seed).digest()
     this.#stream = new RandomStream(seed)
-    this.#streamStatement = context.statement
     return this.#stream.bytes(count)
   }
 }

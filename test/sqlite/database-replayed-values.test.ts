@@ -1,4 +1,4 @@
-/** The addon replays usual calls by itself, with the result that JavaScript gets. */
+/** A replay of logged statements stores the values that the leader has stored. */
 import { Readable } from 'node:stream'
 
 import type { ExecutionContext } from 'ava'
@@ -74,9 +74,7 @@ async function digestOf(machine: TypedMachine): Promise<Buffer> {
   return Buffer.concat((await Readable.from(machine.stateDigest(at)).toArray()) as Buffer[])
 }
 
-const nativeCount = ({ database }: TypedMachine): number => database!.applier.nativeReplay.callCount
-
-test('named parameters, blobs, BigInts, keys, effects and returned rows replay natively', async (t) => {
+test('named parameters, blobs, BigInts, keys, effects and returned rows replay exactly', async (t) => {
   const random = new SeededRandom(1)
   const below = (count: number): number => random.nextUint32() % count
   const [leader, plain] = [open(t, define(connect)), open(t, define(connectWithoutAddon))]
@@ -95,15 +93,14 @@ test('named parameters, blobs, BigInts, keys, effects and returned rows replay n
   plain.machine.apply(leader.log.slice(plain.log.length, -replies.length))
   t.deepEqual(plain.machine.apply(calls), replies)
   t.true((await digestOf(plain.machine)).equals(await digestOf(leader.machine)))
-  t.deepEqual([leader.machine.checks.isDisputed, nativeCount(plain.machine)], [false, 0])
-  t.true(nativeCount(leader.machine) > 450, `${nativeCount(leader.machine)} of 500`)
+  t.false(leader.machine.checks.isDisputed)
 })
 
 for (const [what, twice] of Object.entries({
   'returns another value': (n: number) => (n === 5 ? 0 : 2 * n),
   throws: (n: number) => (n === 5 ? (JSON.parse('!') as number) : 2 * n),
 })) {
-  test(`a function that ${what} in a native replay begins a dispute`, async (t) => {
+  test(`a function that ${what} in a replay begins a dispute`, async (t) => {
     const [leader, follower] = [open(t, define(connect)), open(t, define(connect, twice))]
     for (let n = 1; n <= 6; n++) await leader.commands.double(n)
 
@@ -114,7 +111,7 @@ for (const [what, twice] of Object.entries({
 }
 
 test('a number that the table of statements gives again runs its new text', async (t) => {
-  const { commands, queries, machine } = open(t, define(connect))
+  const { commands, queries } = open(t, define(connect))
   let sum = 0
 
   for (let n = 1; n <= 1003; n++) {
@@ -124,5 +121,4 @@ test('a number that the table of statements gives again runs its new text', asyn
   }
 
   t.is(await queries.sum(), sum)
-  t.true(nativeCount(machine) >= 6)
 })
