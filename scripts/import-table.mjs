@@ -86,6 +86,14 @@ export const rooms = {
     imports: ['base', 'options', 'os', 'native', 'apply', 'transport'],
     packages: ['msgpackr', 'sorted-btree'],
   },
+  sqlite: {
+    pure: false,
+    imports: ['base', 'os', 'native', 'apply', 'machine'],
+  },
+  database: {
+    pure: false,
+    imports: ['base', 'options', 'apply', 'transport', 'machine', 'sqlite'],
+  },
   'control-plane': {
     pure: true,
     imports: ['base'],
@@ -128,6 +136,7 @@ export const rooms = {
       'client',
       'key-value',
       'machine',
+      'database',
       'control-plane',
       'telemetry',
       'admin',
@@ -142,7 +151,7 @@ export const rooms = {
   },
   testing: {
     pure: false,
-    imports: ['base', 'options', 'config', 'os', 'machine', 'client', 'node'],
+    imports: ['base', 'options', 'config', 'os', 'machine', 'database', 'client', 'node'],
     importsTypes: ['apply'],
   },
   cli: {
@@ -177,7 +186,7 @@ export const rooms = {
       'src/database/migrations/conventions.ts',
       'src/database/migrations/import-history.ts',
       'src/sqlite/driver/compiled-statement.ts',
-      'src/sqlite/driver/database-types.ts',
+      'src/sqlite/driver/connection.ts',
       'src/sqlite/guard/sql-rules.ts',
       'src/sqlite/driver/sql-statements.ts',
       'src/machine/storage/rules.ts',
@@ -199,8 +208,11 @@ export const folders = {
     ...['observe', 'serve', 'machines', 'thread', '.'],
   ]),
   'src/machine': layered([
-    ...['codec', 'storage', 'memory', 'sqlite', 'migrations', 'metadata', 'entries', 'state'],
-    ...['statements', 'database', 'runtime', 'hrana', '.'],
+    ...['codec', 'storage', 'memory', 'metadata', 'entries', 'state', 'runtime', '.'],
+  ]),
+  'src/sqlite': layered(['driver', 'guard', 'file', '.']),
+  'src/database': layered([
+    ...['migrations', 'statements', 'tasks', 'statement-log', 'runtime', 'hrana', '.'],
   ]),
   'src/transport': {
     wire: [],
@@ -276,6 +288,6 @@ export const nativeRooms = {
   sqlite: ['base', 'os', 'pages', 'vendor'],
   binding: ['base', 'os', 'crypto', 'wal', 'rows', 'pages', 'sqlite'],
   simulation: ['base', 'os', 'wal', 'binding'],
-  fuzz: ['base', 'os', 'crypto', 'wal', 'sqlite'],
+  fuzz: ['base', 'os', 'crypto', 'wal'],
   test: ['base', 'os', 'crypto', 'wal', 'rows', 'pages', 'sqlite'],
 }

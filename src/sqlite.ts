@@ -11,7 +11,7 @@ export type {
   ReadonlySqlStatement,
   SqlColumn,
   SqlDatabase,
-  SqliteConnection,
   SqlStatement,
-} from './sqlite/driver/database-types.js'
+} from './machine/storage/sql-database.js'
+export type { SqliteConnection } from './sqlite/driver/connection.js'
 export type { SqliteStorage } from './machine/storage/storage.js'

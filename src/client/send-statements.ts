@@ -1,4 +1,4 @@
-import type { ReplyPage, StatementsRequest } from '../database/statements/steps.js'
+import type { ReplyPage, StatementsRequest } from '../machine/entries/sql-partition.js'
 import { systemTimers } from '../os/timers.js'
 import type { CallOptions } from '../transport/wire/call-options.js'
 import { writeOperate } from '../transport/wire/client-codec.js'

@@ -13,11 +13,9 @@ import type {
 } from '../machine/definition.js'
 import { databaseVersion, isDatabase } from '../machine/metadata/machine-code.js'
 import type { MachineVersion, SqlGrants } from '../machine/metadata/machine-code.js'
-import type {
-  ReadonlySqlDatabase,
-  SqlDatabase,
-  SqliteConnection,
-} from '../sqlite/driver/database-types.js'
+import type { ReadonlySqlDatabase, SqlDatabase } from '../machine/storage/sql-database.js'
+import type { SqliteConnection } from '../sqlite/driver/connection.js'
+import { registerDatabase } from './runtime/database.js'
 import { sqlite } from '../sqlite/store.js'
 import { diskStorages } from '../machine/storage/storage.js'
 
@@ -86,11 +84,15 @@ export function defineDatabase(
     throw new ClustorError('ERR_INVALID_ARGUMENT', message)
   }
   const nothing = (): void => undefined
+  const openDisk = diskStorages.get(sqlite(connect)) ?? null
+  const readMigrations = migrationsOf(
+    migrations,
+    before === undefined ? (baseline ?? 'none') : baseline,
+  )
   const newest: MachineVersion = {
     version: databaseVersion,
     storage: 'sqlite',
-    openDisk: diskStorages.get(sqlite(connect)) ?? null,
-    migrations: migrationsOf(migrations, before === undefined ? (baseline ?? 'none') : baseline),
+    openDisk,
     grants: checkedGrants(grants),
     initial: nothing,
     migrate: nothing,
@@ -98,6 +100,7 @@ export function defineDatabase(
     queries: readHandlers('queries', queries, 'defineDatabase'),
     sources: new Map(),
   }
+  registerDatabase(newest, readMigrations)
   const code = {
     newest,
     versions: [...(before?.versions ?? []), newest],

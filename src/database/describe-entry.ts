@@ -7,7 +7,8 @@ import { newestRulesVersion } from '../machine/storage/rules.js'
 import { databaseFormat, decodeEntry, timeOf } from '../machine/entries/entries.js'
 import type { Entry } from '../machine/entries/entries.js'
 import { decodeDatabaseEntry } from './statement-log/recorded-entry.js'
-import type { RecordedCall, TaskEntry } from './statement-log/recorded-entry.js'
+import type { RecordedCall } from './statement-log/recorded-entry.js'
+import type { TaskEntry } from './tasks/task-entry.js'
 
 /** @returns null for the payload of another kind of machine. */
 export function describeEntry(payload: Uint8Array): Record<string, unknown> | null {

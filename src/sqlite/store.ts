@@ -1,24 +1,20 @@
 import type { PinnedState } from '../apply/pinned-state.js'
 import { ClustorError } from '../base/errors.js'
+import { invariant } from '../base/invariant.js'
 import { invalidArgument } from '../base/values.js'
 import type { BackgroundConnection, BackgroundOptions } from '../machine/storage/background.js'
 import type { FilePlace } from '../machine/storage/file-host.js'
 import type { RecordChange } from '../machine/storage/records.js'
 import type { Rules } from '../machine/storage/rules.js'
 import { diskStorages, StorageFault } from '../machine/storage/storage.js'
-import type {
-  DiskStore,
-  LoggedWrite,
-  SavedState,
-  SqliteStorage,
-  WriteScope,
-} from '../machine/storage/storage.js'
-import type { SqliteConnection } from './driver/database-types.js'
+import type { DiskStore, SavedState, SqliteStorage } from '../machine/storage/storage.js'
+import type { SqliteConnection } from './driver/connection.js'
 import type { Connect } from './driver/extension.js'
 import type { Chunks } from './file/file-writer.js'
 import type { OpenDatabase } from './file/open-database.js'
 import { chunksOf, namingDamage, ReplicaFile } from './file/replica-file.js'
 import { rowChunks } from './file/row-digest.js'
+import type { Runner, SqlWriteScope } from './guard/write-scope.js'
 import { asFault } from './driver/sql-errors.js'
 
 /** Keeps the state of a typed machine in a SQLite database, in the partition's directory. Commands are transactions, and queries
@@ -36,10 +32,16 @@ export function sqlite<Connection extends SqliteConnection>(
   return storage
 }
 
+/** The store of a state that is on disk. */
+export function sqliteStoreOf({ disk }: { readonly disk: DiskStore }): SqliteStore {
+  invariant(disk instanceof SqliteStore, 'P5')
+  return disk
+}
+
 const noBytes = new Uint8Array(0)
 
 /** The database of one replica. */
-class SqliteStore implements DiskStore {
+export class SqliteStore implements DiskStore {
   readonly file: ReplicaFile
   readonly engine: string
   readonly bytesMax: number
@@ -99,7 +101,7 @@ class SqliteStore implements DiskStore {
     }
   }
 
-  write<Value>(command: (state: unknown) => Value, scope: WriteScope): Value {
+  write<Value>(command: (state: unknown) => Value, scope: SqlWriteScope): Value {
     try {
       return this.#open.write(command, scope)
     } catch (error) {
@@ -107,8 +109,9 @@ class SqliteStore implements DiskStore {
     }
   }
 
-  replay(sql: string, write: LoggedWrite): boolean {
-    return this.#open.replay(sql, write)
+  /** Runs statements within the callback of `write`. */
+  get runner(): Runner {
+    return this.#open.runner
   }
 
   save(change: RecordChange): void {

@@ -5,6 +5,7 @@ import { Readable } from 'node:stream'
 import { setTimeout as pause } from 'node:timers/promises'
 import { inspect, isDeepStrictEqual } from 'node:util'
 
+import { databaseOf } from '../database/runtime/database.js'
 import type { CommittedEntry, SnapshotMoment } from '../apply/state-machine.js'
 import { ClustorError, messageOf } from '../base/errors.js'
 import { asIndex, asTerm } from '../base/ids.js'
@@ -28,7 +29,7 @@ import { stepsOf } from '../database/migrations/plan.js'
 import { TypedMachine } from '../machine/runtime/typed-machine.js'
 import { writeValue } from '../machine/codec/value-writer.js'
 import { watchAmbientInput, withoutAmbientInput } from './ambient-input.js'
-import { encodeTask } from '../database/statement-log/recorded-entry.js'
+import { encodeTask } from '../database/tasks/task-entry.js'
 
 /** A machine under test: the calls of a real partition, and these. */
 export interface CheckedMachine<
@@ -121,7 +122,7 @@ class Replicas {
       const from = first.activation
       const to = withNewestRules(offerOf(code).at(-1) ?? from)
       decodeReply(await this.#apply(encodeActivation({ from, to }), nowMs), what)
-      const { database } = this.#machines[0]
+      const database = databaseOf(this.#machines[0])
       for (const step of database === null ? [] : stepsOf(database.plan)) {
         decodeReply(await this.#apply(encodeTask(step), nowMs), what)
       }

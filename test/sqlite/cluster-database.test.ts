@@ -1,7 +1,7 @@
 import ava from 'ava'
 import type { ExecutionContext } from 'ava'
 
-import { encodeTask } from '../../src/database/statement-log/recorded-entry.js'
+import { encodeTask } from '../../src/database/tasks/task-entry.js'
 import { encodeCommand } from '../../src/machine/entries/entries.js'
 import type { AnyDefinition } from '../../src/machine/handle.js'
 import { defineDatabase } from '../../src/sqlite.js'

@@ -3,7 +3,7 @@ import path from 'node:path'
 import type { ExecutionContext } from 'ava'
 import { z } from 'zod'
 
-import { encodeTask } from '../../src/database/statement-log/recorded-entry.js'
+import { encodeTask } from '../../src/database/tasks/task-entry.js'
 import { checkedCode } from '../../src/machine/definition.js'
 import { describeEntry } from '../../src/database/describe-entry.js'
 import type { AnyDefinition } from '../../src/machine/handle.js'

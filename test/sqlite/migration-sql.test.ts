@@ -1,7 +1,7 @@
 import type { ExecutionContext } from 'ava'
 
 import { decodeReply } from '../../src/machine/codec/replies.js'
-import { encodeTask } from '../../src/database/statement-log/recorded-entry.js'
+import { encodeTask } from '../../src/database/tasks/task-entry.js'
 import { defineDatabase } from '../../src/sqlite.js'
 import type { ReadonlySqlDatabase } from '../../src/sqlite.js'
 import { checkMachine } from '../../src/testing.js'

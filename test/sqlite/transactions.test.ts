@@ -1,3 +1,4 @@
+import { databaseOf } from '../../src/database/runtime/database.js'
 import { test as virtualTest } from '../sim/world/virtual-test.js'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
@@ -193,7 +194,7 @@ test('a transaction that gets its turn during a conversion stays one transaction
   const [first, second] = [open(), open()]
   await first.runAll('BEGIN', insert('first'))
   const begun = second.runAll('BEGIN', insert('before'))
-  await until(() => machine.database!.transactions.size === 2)
+  await until(() => databaseOf(machine)!.transactions.size === 2)
   // The conversion of a large file outlasts a statement.
   const convert = file.convert.bind(file)
   file.convert = (...given) => begun.then(() => convert(...given))

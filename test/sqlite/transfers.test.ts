@@ -2,12 +2,13 @@ import { rmSync } from 'node:fs'
 import path from 'node:path'
 import type { ExecutionContext } from 'ava'
 
+import { databaseOf } from '../../src/database/runtime/database.js'
 import { integerBetween, SeededRandom } from '../../src/base/random.js'
 import { ImportSource } from '../../src/cli/sql/import-source.js'
 import { exportFile, importFile } from '../../src/cli/sql/transfer.js'
 import { decodeReply } from '../../src/machine/codec/replies.js'
 import { sqlAccess } from '../../src/database/tasks/sql-operation.js'
-import { encodeTask } from '../../src/database/statement-log/recorded-entry.js'
+import { encodeTask } from '../../src/database/tasks/task-entry.js'
 import { checksumOf } from '../../src/database/migrations/migration.js'
 import { stepsOf } from '../../src/database/migrations/plan.js'
 import { SqlService } from '../../src/node/partitions/sql-service.js'
@@ -74,7 +75,7 @@ function open(
     importFrom: async (file: string) => {
       using source = ImportSource.open(file)
       await importFile(send, source, transfer)
-      for (const step of stepsOf(machine.database!.plan))
+      for (const step of stepsOf(databaseOf(machine)!.plan))
         decodeReply(
           machine.privileged('task', () => apply(encodeTask(step))),
           step.name,

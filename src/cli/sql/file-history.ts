@@ -4,7 +4,7 @@ import type { ImportHistories } from '../../database/tasks/sql-operation.js'
 import { conventions, drizzleTable } from '../../database/migrations/conventions.js'
 import type { HistoryRow } from '../../database/migrations/conventions.js'
 import { exportedHistoryTable } from '../../database/migrations/import-history.js'
-import type { SqliteConnection } from '../../sqlite/driver/database-types.js'
+import type { SqliteConnection } from '../../sqlite/driver/connection.js'
 import { columnOf, hasTable, prepareExact } from './sqlite-file.js'
 
 const engineTables = ['_clustor_header', '_clustor_records']

@@ -1,6 +1,6 @@
 /** Reads the schema of a file, and checks that a partition can have it. */
 import { messageOf } from '../../base/errors.js'
-import type { SqliteConnection } from '../../sqlite/driver/database-types.js'
+import type { SqliteConnection } from '../../sqlite/driver/connection.js'
 import { assertAllowed } from '../../sqlite/guard/sql-rules.js'
 import { statementsOf } from '../../sqlite/driver/sql-statements.js'
 import type { Statement } from '../../sqlite/driver/sql-statements.js'

@@ -2,7 +2,7 @@ import { statSync } from 'node:fs'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
 import type { ImportHistories } from '../../database/tasks/sql-operation.js'
-import type { SqliteConnection } from '../../sqlite/driver/database-types.js'
+import type { SqliteConnection } from '../../sqlite/driver/connection.js'
 import { readHistories } from './file-history.js'
 import { hasExternalContent, hasOwnRows, readSchema } from './file-schema.js'
 import type { SchemaObject } from './file-schema.js'

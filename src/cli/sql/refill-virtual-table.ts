@@ -1,6 +1,6 @@
 /** Fills a virtual table through its own interface, for a partition whose rules do not let an import write shadow tables. */
 import { ClustorError } from '../../base/errors.js'
-import type { SqliteConnection } from '../../sqlite/driver/database-types.js'
+import type { SqliteConnection } from '../../sqlite/driver/connection.js'
 import { quoteName, unquoteName } from '../../sqlite/driver/sql-statements.js'
 import { hasExternalContent, hasOwnRows } from './file-schema.js'
 import type { SchemaObject } from './file-schema.js'

@@ -5,7 +5,7 @@ import path from 'node:path'
 import { ClustorError, messageOf } from '../../base/errors.js'
 import { CompiledStatement } from '../../sqlite/driver/compiled-statement.js'
 import type { DriverStatement } from '../../sqlite/driver/compiled-statement.js'
-import type { SqliteConnection } from '../../sqlite/driver/database-types.js'
+import type { SqliteConnection } from '../../sqlite/driver/connection.js'
 import { quoteName } from '../../sqlite/driver/sql-statements.js'
 
 export type Driver = new (path: string, options?: object) => SqliteConnection

@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer'
 
 import { isBytes } from '../../base/values.js'
-import type { SqliteConnection } from '../../sqlite/driver/database-types.js'
+import type { SqliteConnection } from '../../sqlite/driver/connection.js'
 import { quoteName } from '../../sqlite/driver/sql-statements.js'
 import type { SchemaObject } from './file-schema.js'
 import { columnOf, prepareExact } from './sqlite-file.js'

@@ -6,11 +6,12 @@ import type { ErrorCode } from '../../base/errors.js'
 import type { CallOptions } from '../../transport/wire/call-options.js'
 import { decodeReply } from '../../machine/codec/replies.js'
 import { packData } from '../tasks/sql-operation.js'
-import { encodeStatements } from '../statement-log/recorded-entry.js'
+import { encodeStatements } from '../statements/statements-entry.js'
 import { stepErrorOf } from '../statements/run-steps.js'
 import type { SqlPartition } from '../../machine/entries/sql-partition.js'
 import { transactionWaitMs } from '../statements/steps.js'
-import type { StatementsRequest, StepError, StepList, StepOutcomes } from '../statements/steps.js'
+import type { StatementsRequest } from '../../machine/entries/sql-partition.js'
+import type { StepError, StepList, StepOutcomes } from '../statements/steps.js'
 
 export class SqlFailure extends Error implements StepError {
   readonly code: string

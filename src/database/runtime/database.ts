@@ -1,8 +1,12 @@
 import type { Execution } from '../../apply/execution.js'
 import { ClustorError } from '../../base/errors.js'
 import { isDatabase } from '../../machine/metadata/machine-code.js'
+import type { MachineCode, MachineVersion } from '../../machine/metadata/machine-code.js'
+import { databaseParts } from '../../machine/runtime/database-part.js'
+import type { DatabasePart } from '../../machine/runtime/database-part.js'
+import type { RoleCheck } from '../../transport/wire/client-service.js'
 import type { MachineMetadata } from '../../machine/metadata/machine-metadata.js'
-import type { AppliedMigration, MigrationSet } from '../migrations/migration.js'
+import type { AppliedMigration, MigrationSet, MigrationTask } from '../migrations/migration.js'
 import { planMigrations } from '../migrations/plan.js'
 import type { MigrationPlan } from '../migrations/plan.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
@@ -17,15 +21,47 @@ import { importInProgressError } from '../tasks/tasks.js'
 const recentMs = 1_000
 const emptyPlan: MigrationPlan = { steps: [], refusal: null, warnings: [] }
 
+const migrationReaders = new WeakMap<MachineVersion, () => MigrationSet>()
+
+/** Makes every machine of this version a database. */
+export function registerDatabase(
+  version: MachineVersion,
+  readMigrations: () => MigrationSet,
+): void {
+  migrationReaders.set(version, readMigrations)
+  databaseParts.set(version, (machine) => new Database(machine, readMigrations()))
+}
+
+/** Reads the migrations of a definition; undefined for a state machine. */
+export const migrationsOfCode = ({ newest }: MachineCode): MigrationSet | undefined =>
+  migrationReaders.get(newest)?.()
+
+/** Null unless the machine has a definition of `defineDatabase`. */
+export const databaseOf = (
+  machine: { readonly database: DatabasePart | null } | undefined,
+): Database | null => (machine?.database instanceof Database ? machine.database : null)
+
+/** What a database needs from the node that runs it. */
+export interface NodePorts {
+  /** Called with the duration of each batch of commands. */
+  noteDuration(durationMs: number): void
+  /** Whether the replica has stopped, which ends its long work. */
+  isStopped(): boolean
+  /** Tries a migration for a node that has no replica. */
+  tryMigration(task: MigrationTask): Promise<void>
+  /** Vacuums every replica. */
+  vacuum(id: string): Promise<void>
+}
+
 /** The part of a typed machine that runs a definition of `defineDatabase` (docs/explanation/databases.md). */
-export class Database implements ExecutionHost {
+export class Database implements DatabasePart, ExecutionHost {
   readonly migrations: MigrationSet
   readonly applier: SqlApplier
   readonly statements: ClientStatements
   readonly transactions = new Map<string, InteractiveTransaction>()
   readonly longWork: LongWork
-  /** Called with the duration of each batch of commands. */
-  noteDuration: (durationMs: number) => void = () => undefined
+  /** Null until a node has opened the replica, and in a machine that runs without a node. */
+  node: NodePorts | null = null
   savepointsLeft = 0
   readonly #machine: MachineParts
   /** The last plan, which is valid until a task runs or the metadata is replaced. */
@@ -36,7 +72,7 @@ export class Database implements ExecutionHost {
     this.#machine = machine
     this.migrations = migrations
     this.statements = new ClientStatements(machine, this)
-    this.longWork = new LongWork(machine)
+    this.longWork = new LongWork(machine, () => this.node?.isStopped() ?? false)
     this.applier = new SqlApplier(machine, this.longWork, () => (this.#planned = null))
   }
 
@@ -88,6 +124,18 @@ export class Database implements ExecutionHost {
     const hasFailed = !this.isMigrated && this.#machine.migrationFailure !== null
     const isTrying = this.longWork.isTrying && this.longWork.durationMs > recentMs
     return hasFailed || isTrying || performance.now() - this.#faultMs < recentMs
+  }
+
+  get progress(): string | null {
+    return this.longWork.progress
+  }
+
+  assertMayWriteSql(checkRole: RoleCheck): void {
+    this.statements.assertAllowed('write', checkRole)
+  }
+
+  noteDuration(durationMs: number): void {
+    this.node?.noteDuration(durationMs)
   }
 
   noteFault(): void {

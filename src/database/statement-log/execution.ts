@@ -4,7 +4,6 @@ import type { CommittedEntry } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
 import { encodeFailure, encodeRejection, encodeResult } from '../../machine/codec/replies.js'
 import { deadlineOf, withWholeSeed } from '../../machine/entries/caller-time.js'
-import { decodeAny } from '../../machine/entries/decode-any.js'
 import {
   callBytes,
   databaseFormat,
@@ -12,13 +11,17 @@ import {
   timeOf,
 } from '../../machine/entries/entries.js'
 import type { CommandEntry } from '../../machine/entries/entries.js'
-import { decodeStatements, encodeRecorded, encodeWithoutKeys } from './recorded-entry.js'
-import type { RecordedCall, RecordedEffects, ScriptRequest } from './recorded-entry.js'
+import { decodeStatements } from '../statements/statements-entry.js'
+import { decodeAny, encodeRecorded, encodeWithoutKeys } from './recorded-entry.js'
+import type { RecordedCall, RecordedEffects } from './recorded-entry.js'
+import type { ScriptRequest } from '../tasks/task-entry.js'
+import { sqliteStoreOf } from '../../sqlite/store.js'
+import { statementTableOf } from './statement-table.js'
 import { digestOfCall, keyReused, replyTo } from '../../machine/metadata/idempotency-keys.js'
 import type { KeyedReply } from '../../machine/metadata/idempotency-keys.js'
 import type { Handler } from '../../machine/metadata/machine-code.js'
 import type { TimerId } from '../../machine/metadata/timers.js'
-import type { SqlDatabase } from '../../sqlite/driver/database-types.js'
+import type { SqlDatabase } from '../../machine/storage/sql-database.js'
 import { EntryContext } from '../../machine/state/command-context.js'
 import { Effects } from '../../machine/state/effects.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
@@ -89,7 +92,7 @@ export class DatabaseExecution implements Execution {
     const { metadata } = machine
     this.#machine = machine
     this.#host = host
-    this.#encodeStatement = metadata.statements.encoder()
+    this.#encodeStatement = statementTableOf(metadata).encoder()
     this.#base = metadata.database.lastIndex
     this.#nowMs = metadata.nowMs
     this.#loggedEngine = metadata.database.engine
@@ -342,7 +345,7 @@ export class DatabaseExecution implements Execution {
     const hasNoUndo = this.#host.savepointsLeft === 0
     if (!hasNoUndo) this.#host.savepointsLeft -= 1
     try {
-      const reply = state.disk.write(command, {
+      const reply = sqliteStoreOf(state).write(command, {
         context,
         rules: state.metadata.rules,
         observer,

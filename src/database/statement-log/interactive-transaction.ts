@@ -6,14 +6,17 @@
 import { timeCall } from '../../apply/call-table.js'
 import { ClustorError, messageOf } from '../../base/errors.js'
 import { timeOf } from '../../machine/entries/entries.js'
-import type { SqlDatabase } from '../../sqlite/driver/database-types.js'
+import type { SqlDatabase } from '../../machine/storage/sql-database.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
 import type { OpenTrial } from '../../machine/state/machine-state.js'
 import { runSteps, stepErrorOf } from '../statements/run-steps.js'
 import { transactionIdleMs, transactionMsMax } from '../statements/steps.js'
 import type { StepError, StepList, StepOutcomes } from '../statements/steps.js'
 import { StorageFault } from '../../machine/storage/storage.js'
-import type { LoggedWrite, WriteScope } from '../../machine/storage/storage.js'
+import type { WriteScope } from '../../machine/storage/storage.js'
+import { sqliteStoreOf } from '../../sqlite/store.js'
+import { replayWrite } from './logged-writes.js'
+import type { LoggedWrite } from './logged-writes.js'
 import { StatementContext, WriteRecorder } from './write-recorder.js'
 
 /** What a transaction has from the moment of its turn. */
@@ -117,7 +120,7 @@ export class InteractiveTransaction implements OpenTrial {
     const trial = this.#trial
     if (trial === null || this.phase === 'ended') throw transactionLost()
     if (!this.#isOnConnection) this.#resume(trial)
-    const { disk } = this.#machine.state
+    const disk = sqliteStoreOf(this.#machine.state)
     const scope = {
       ...this.#scopeOf(trial),
       observer: trial.recorder,
@@ -133,11 +136,16 @@ export class InteractiveTransaction implements OpenTrial {
   }
 
   #resume(trial: Trial): void {
-    const { disk } = this.#machine.state
+    const disk = sqliteStoreOf(this.#machine.state)
     const { context, recorder } = trial
     const repeats = (write: LoggedWrite, position: number): boolean => {
       context.select(position)
-      return disk.replay(write.statement as string, write)
+      return replayWrite(
+        disk.runner,
+        this.#machine.metadata.rules,
+        write.statement as string,
+        write,
+      )
     }
     this.#isOnConnection = true
     if (this.areKeysOff) beginWithoutKeys(disk)

@@ -4,11 +4,15 @@ import { packTokens, unpackTokens } from '../../machine/codec/tokens.js'
 import type { Token } from '../../machine/codec/tokens.js'
 import { readValue } from '../../machine/codec/value-reader.js'
 import { scalarToken, writeValue } from '../../machine/codec/value-writer.js'
-import type { SqlGrants } from '../../machine/metadata/machine-code.js'
 import type { TimerChange } from '../../machine/metadata/timers.js'
-import type { AppliedMigration, MigrationTask } from '../migrations/migration.js'
-import type { LoggedWrite } from '../../machine/storage/storage.js'
-import { databaseFormat, headerBytes, statementsFormat } from '../../machine/entries/entries.js'
+import { encodeTask } from '../tasks/task-entry.js'
+import type { Task, TaskEntry } from '../tasks/task-entry.js'
+import type { LoggedWrite } from './logged-writes.js'
+import { decodeOrInvalid } from '../../machine/entries/decode-any.js'
+import type { AnyEntry } from '../../machine/entries/decode-any.js'
+import { databaseFormat, decodeEntry, headerBytes } from '../../machine/entries/entries.js'
+import { isDatabase } from '../../machine/metadata/machine-code.js'
+import type { Activation } from '../../machine/metadata/machine-code.js'
 
 /** What one call did on the leader. */
 export interface RecordedCall {
@@ -32,53 +36,6 @@ export interface RecordedEffects {
   readonly events: readonly Buffer[]
 }
 
-/** A statement, and the parameters of each of its runs. */
-export interface ImportStep {
-  readonly sql: string
-  readonly rows: readonly (readonly unknown[])[]
-}
-
-/** Work that every replica does itself, in a transaction of its own. */
-export type Task =
-  | MigrationTask
-  | {
-      readonly op: 'begin-import'
-      readonly id: string
-      readonly applied: readonly AppliedMigration[]
-    }
-  | {
-      readonly op: 'import'
-      readonly id: string
-      readonly sequence: number
-      readonly steps: readonly ImportStep[]
-    }
-  | { readonly op: 'finish-import' | 'abort-import'; readonly id: string }
-  | { readonly op: 'vacuum' }
-  | { readonly op: 'grant'; readonly grants: SqlGrants }
-
-/** An administrator's statements. The leader runs them as a command. */
-export interface ScriptRequest {
-  readonly op: 'script'
-  readonly sql: string
-  readonly key: string
-}
-
-/** The leader replaces it with a recorded call: the writes of an interactive transaction, or only the reply to its commit. */
-export type TransactionRequest =
-  | { readonly op: 'transaction'; readonly id: string }
-  | { readonly op: 'find-outcome'; readonly id: string; readonly base: number }
-
-/** A recorded call that is replayed in a transaction of its own, with foreign keys off. */
-export interface CallWithoutKeys {
-  readonly op: 'without-keys'
-  readonly call: Uint8Array
-}
-
-export interface TaskEntry {
-  readonly kind: 'task'
-  readonly task: Task | CallWithoutKeys | ScriptRequest | TransactionRequest
-}
-
 /** @param proposal gives the time and the seed. */
 export function encodeRecorded(call: Omit<RecordedCall, 'kind'>, proposal: Uint8Array): Uint8Array {
   const { name, base, reply, writes, effects } = call
@@ -95,12 +52,6 @@ export function encodeRecorded(call: Omit<RecordedCall, 'kind'>, proposal: Uint8
   return payload
 }
 
-export function encodeTask(task: TaskEntry['task']): Uint8Array {
-  const payload = packTokens(writeValue([null], task, 'task'), headerBytes).fill(0, 0, headerBytes)
-  payload[0] = databaseFormat
-  return payload
-}
-
 /** @param call gives the time and the seed. */
 export function encodeWithoutKeys(call: Uint8Array): Uint8Array {
   const payload = encodeTask({ op: 'without-keys', call })
@@ -108,14 +59,14 @@ export function encodeWithoutKeys(call: Uint8Array): Uint8Array {
   return payload
 }
 
-export function encodeStatements(list: object): Uint8Array {
-  const payload = packTokens(writeValue([], list, 'steps'), headerBytes).fill(0, 0, headerBytes)
-  payload[0] = statementsFormat
-  return payload
+/** What a payload means under an activation. */
+export function decodeAny(
+  payload: Uint8Array,
+  active: Activation,
+): AnyEntry<RecordedCall | TaskEntry> {
+  const isRecorded = payload[0] === databaseFormat && isDatabase(active)
+  return decodeOrInvalid(payload, active, isRecorded ? decodeDatabaseEntry : decodeEntry)
 }
-
-export const decodeStatements = (payload: Uint8Array): unknown =>
-  readValue(unpackTokens(payload, headerBytes), 0, payload.length)
 
 export function decodeDatabaseEntry(payload: Uint8Array): RecordedCall | TaskEntry {
   const tokens = unpackTokens(payload, headerBytes)

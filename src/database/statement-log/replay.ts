@@ -2,6 +2,9 @@
 import type { CommittedEntry } from '../../apply/state-machine.js'
 import type { RecordedCall, RecordedEffects } from './recorded-entry.js'
 import type { MachineState } from '../../machine/state/machine-state.js'
+import { sqliteStoreOf } from '../../sqlite/store.js'
+import { replayWrite } from './logged-writes.js'
+import { statementTableOf } from './statement-table.js'
 import { StatementContext } from './write-recorder.js'
 
 /** @returns false if a statement had another outcome than on the leader.
@@ -11,15 +14,17 @@ export function replayCall(
   { writes, effects, reply }: RecordedCall,
   { payload }: CommittedEntry,
 ): boolean {
-  const { metadata, disk } = state
+  const { metadata } = state
+  const disk = sqliteStoreOf(state)
   const context = new StatementContext(payload, metadata.nowMs)
   // First, because storing a new text changes last_insert_rowid().
-  const texts = writes.map(({ statement }) => metadata.statements.decode(statement))
+  const table = statementTableOf(metadata)
+  const texts = writes.map(({ statement }) => table.decode(statement))
   let isSame = true
   const replay = (): void => {
     for (const [position, write] of writes.entries()) {
       context.select(position)
-      if (!disk.replay(texts[position] ?? '', write)) isSame = false
+      if (!replayWrite(disk.runner, metadata.rules, texts[position] ?? '', write)) isSame = false
     }
   }
   if (writes.length > 0) disk.write(replay, { context, rules: metadata.rules, hasNoUndo: true })

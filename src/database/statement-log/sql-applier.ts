@@ -2,8 +2,10 @@ import { noteCallError, timeCall } from '../../apply/call-table.js'
 import type { CommittedEntry } from '../../apply/state-machine.js'
 import { ClustorError, messageOf } from '../../base/errors.js'
 import { encodeFailure, encodeResult } from '../../machine/codec/replies.js'
-import { decodeDatabaseEntry } from './recorded-entry.js'
-import type { CallWithoutKeys, RecordedCall, Task, TaskEntry } from './recorded-entry.js'
+import type { AnyEntry } from '../../machine/entries/decode-any.js'
+import { decodeAny, decodeDatabaseEntry } from './recorded-entry.js'
+import type { CallWithoutKeys, Task, TaskEntry } from '../tasks/task-entry.js'
+import type { RecordedCall } from './recorded-entry.js'
 import type { CallApplier, CallEntry } from '../../machine/state/call-applier.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
 import { assertDeterministic } from '../../machine/state/run-handler.js'
@@ -14,7 +16,7 @@ import { replayCall } from './replay.js'
 import { migrationFailure, runTask } from '../tasks/tasks.js'
 
 /** Applies the entries of a database. They hold SQL, so none of the user's commands runs here. */
-export class SqlApplier implements CallApplier {
+export class SqlApplier implements CallApplier<RecordedCall | TaskEntry> {
   readonly unknownCallReply = notDeployedReply
   readonly #machine: MachineParts
   readonly #longWork: LongWork
@@ -27,7 +29,20 @@ export class SqlApplier implements CallApplier {
     this.#onTask = onTask
   }
 
-  apply(entry: CallEntry, committed: CommittedEntry, rejection: Error | undefined): Uint8Array {
+  decode(payload: Uint8Array): AnyEntry<RecordedCall | TaskEntry> {
+    return decodeAny(payload, this.#machine.activation)
+  }
+
+  runAhead(entry: RecordedCall | TaskEntry, index: number): void {
+    if (entry.kind === 'task' && entry.task.op === 'migrate')
+      this.#longWork.runAhead(entry.task, index)
+  }
+
+  apply(
+    entry: CallEntry<RecordedCall | TaskEntry>,
+    committed: CommittedEntry,
+    rejection: Error | undefined,
+  ): Uint8Array {
     if (entry.kind === 'recorded') {
       return this.#machine.checks.unlessDisputed(this.#applyCall(entry, committed, rejection))
     }

@@ -1,12 +1,23 @@
+import type { MachineMetadata } from '../../machine/metadata/machine-metadata.js'
 import type { RecordTable } from '../../machine/storage/records.js'
 
 /** Replicas must agree on these limits, so they are part of the format. */
 const countMax = 1000
 export const textLengthMax = 4096
 
+const tables = new WeakMap<RecordTable, StatementTable>()
+
+export function statementTableOf({ statements }: MachineMetadata): StatementTable {
+  const known = tables.get(statements)
+  if (known !== undefined) return known
+  const table = new StatementTable(statements)
+  tables.set(statements, table)
+  return table
+}
+
 /** Numbers the SQL texts of a partition in the order in which entries bring them, so that later entries need only the number. A full
  *  table starts anew. */
-export class StatementTable {
+class StatementTable {
   readonly table: RecordTable
   readonly #texts: string[]
   readonly #numbers: Map<string, number>

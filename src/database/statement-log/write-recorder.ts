@@ -3,7 +3,10 @@ import { createHash } from 'node:crypto'
 import { isBytes } from '../../base/values.js'
 import { seedOf } from '../../machine/entries/entries.js'
 import { textLengthMax } from './statement-table.js'
-import type { LoggedWrite, WriteObserver } from '../../machine/storage/storage.js'
+import type { Rules } from '../../machine/storage/rules.js'
+import type { Runner, WriteCall, WriteInterceptor } from '../../sqlite/guard/write-scope.js'
+import { recordWrite } from './logged-writes.js'
+import type { LoggedWrite } from './logged-writes.js'
 
 /** The time and the random values of SQL in one call. Reads are not replayed, so each write has a random source of its own. */
 export class StatementContext {
@@ -31,7 +34,7 @@ export class StatementContext {
 }
 
 /** Collects the statements with which one command writes. */
-export class WriteRecorder implements WriteObserver {
+export class WriteRecorder implements WriteInterceptor {
   readonly writes: LoggedWrite[] = []
   readonly #context: StatementContext
   #bytesLeft: number
@@ -44,6 +47,10 @@ export class WriteRecorder implements WriteObserver {
   /** Whether the writes cannot fit into an entry. Those that pass may still be too large. */
   get isOverflowing(): boolean {
     return this.#bytesLeft < 0
+  }
+
+  run(runner: Runner, rules: Rules, call: WriteCall): unknown {
+    return recordWrite(runner, this, rules, call)
   }
 
   before(values: readonly unknown[]): void {

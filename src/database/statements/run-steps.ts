@@ -2,7 +2,7 @@
 import { noteCallError } from '../../apply/call-table.js'
 import { messageOf } from '../../base/errors.js'
 import { isBytes } from '../../base/values.js'
-import type { SqlDatabase, SqlStatement } from '../../sqlite/driver/database-types.js'
+import type { SqlDatabase, SqlStatement } from '../../machine/storage/sql-database.js'
 import { childLostByDrop } from '../../sqlite/guard/foreign-keys.js'
 import { resultCodeOf } from '../../sqlite/driver/sql-errors.js'
 import { StorageFault } from '../../machine/storage/storage.js'

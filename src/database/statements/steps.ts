@@ -56,32 +56,6 @@ export interface StepOutcomes {
   readonly wasLeftOpen?: true
 }
 
-/** The operation `statements`. Every request is safe to repeat. `data` is a packed `StepList`. */
-export type StatementsRequest =
-  | { readonly step: 'query'; readonly data: Uint8Array }
-  | { readonly step: 'page'; readonly id: string; readonly offset: number }
-  | { readonly step: 'begin'; readonly id: string; readonly areKeysOff: boolean }
-  | {
-      readonly step: 'run'
-      readonly id: string
-      readonly sequence: number
-      readonly data: Uint8Array
-    }
-  | {
-      readonly step: 'commit'
-      readonly id: string
-      readonly sequence: number
-      readonly base: number
-    }
-  | { readonly step: 'rollback'; readonly id: string }
-
-/** A reply, or a part of one that exceeds a frame. */
-export interface ReplyPage {
-  readonly bytes: Uint8Array
-  /** Present if more follows: the step `page` fetches it. */
-  readonly id?: string
-}
-
 /** The limits of docs/reference/sql-access.md that the leader enforces. */
 export const resultBytesMax = 32 * 1024 * 1024
 export const transactionWaitMs = 10_000

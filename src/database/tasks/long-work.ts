@@ -28,15 +28,16 @@ const trialName = 'trial of a migration'
 const constraintOutcome = -19
 
 export class LongWork {
-  /** Whether the replica has stopped, which ends its work. */
-  isStopped: () => boolean = () => false
   readonly #machine: MachineParts
+  readonly #isStopped: () => boolean
   #work: Work | null = null
   /** The entry that has run ahead, with its open transaction; null if it needs the event loop. */
   #prepared: { readonly index: number; readonly connection: BackgroundConnection | null } | null =
     null
 
-  constructor(machine: MachineParts) {
+  /** @param isStopped whether the replica has stopped, which ends its work. */
+  constructor(machine: MachineParts, isStopped: () => boolean) {
+    this.#isStopped = isStopped
     this.#machine = machine
   }
 
@@ -171,7 +172,7 @@ export class LongWork {
     return this.#machine.state.disk.openBackground({
       access: 'write',
       assertWanted: () => {
-        if (this.isStopped()) throw new ClustorError('ERR_CLOSED', 'the partition was closed')
+        if (this.#isStopped()) throw new ClustorError('ERR_CLOSED', 'the partition was closed')
         assertWanted?.()
       },
     })

@@ -1,5 +1,5 @@
 /** A default build of SQLite, such as Prisma's, reads "text" as a string where no column has that name. Both drivers refuse it. */
-import type { SqlDatabase } from '../../sqlite/driver/database-types.js'
+import type { SqlDatabase } from '../../machine/storage/sql-database.js'
 import type { Statement, Token } from '../../sqlite/driver/sql-statements.js'
 import { assertDeterministic } from '../../machine/state/run-handler.js'
 

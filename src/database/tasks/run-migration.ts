@@ -1,7 +1,7 @@
 /** Runs the SQL of a migration one statement at a time, so that an error can say where it is. */
 import { messageOf } from '../../base/errors.js'
 import type { MigrationTask } from '../migrations/migration.js'
-import type { SqlDatabase } from '../../sqlite/driver/database-types.js'
+import type { SqlDatabase } from '../../machine/storage/sql-database.js'
 import { controlOf } from '../../sqlite/driver/savepoints.js'
 import {
   pragmaOf,

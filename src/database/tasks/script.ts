@@ -1,6 +1,6 @@
 /** Runs the SQL that an administrator has typed. */
 import { isBytes } from '../../base/values.js'
-import type { SqlDatabase } from '../../sqlite/driver/database-types.js'
+import type { SqlDatabase } from '../../machine/storage/sql-database.js'
 import { statementsOf } from '../../sqlite/driver/sql-statements.js'
 import { newestRules } from '../../machine/storage/rules.js'
 

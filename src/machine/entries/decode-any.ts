@@ -1,23 +1,25 @@
 import { messageOf } from '../../base/errors.js'
-import { isDatabase } from '../metadata/machine-code.js'
 import type { Activation } from '../metadata/machine-code.js'
-import { databaseFormat, decodeEntry } from './entries.js'
 import type { Entry } from './entries.js'
-import { decodeDatabaseEntry } from '../../database/statement-log/recorded-entry.js'
-import type { RecordedCall, TaskEntry } from '../../database/statement-log/recorded-entry.js'
 
 export interface InvalidEntry {
   readonly kind: 'invalid'
   readonly reason: string
 }
 
-export type AnyEntry = Entry | RecordedCall | TaskEntry | InvalidEntry
+/** An entry in the format of databases, whose other fields only its applier knows. A task has a transaction of its own. */
+export type DatabaseEntry = { readonly kind: 'recorded' } | { readonly kind: 'task' }
 
-/** What a payload means under an activation. */
-export function decodeAny(payload: Uint8Array, active: Activation): AnyEntry {
+export type AnyEntry<Own extends DatabaseEntry = DatabaseEntry> = Entry | Own | InvalidEntry
+
+/** A payload that cannot be decoded is rejected, and does not stop the replica. */
+export function decodeOrInvalid<Own extends DatabaseEntry>(
+  payload: Uint8Array,
+  active: Activation,
+  decode: (payload: Uint8Array, active: Activation) => Entry | Own,
+): AnyEntry<Own> {
   try {
-    const isRecorded = payload[0] === databaseFormat && isDatabase(active)
-    return isRecorded ? decodeDatabaseEntry(payload) : decodeEntry(payload, active)
+    return decode(payload, active)
   } catch (error) {
     return { kind: 'invalid', reason: messageOf(error) }
   }

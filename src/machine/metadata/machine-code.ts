@@ -1,6 +1,5 @@
 /** What a node can run of a machine, and what the replicas of a partition agree to run. */
 import { ClustorError } from '../../base/errors.js'
-import type { MigrationSet } from '../../database/migrations/migration.js'
 import { allowedRulesVersion } from '../storage/rules.js'
 import type { RulesGate, RulesVersion } from '../storage/rules.js'
 import type { FilePlace } from '../storage/file-host.js'
@@ -30,8 +29,6 @@ export interface MachineVersion {
   readonly queries: ReadonlyMap<string, Handler>
   /** Migrates the state from the preceding version in `MachineCode.versions`. */
   readonly migrate: Handler
-  /** Reads the migrations of a database. A state machine has no such function. */
-  readonly migrations?: () => MigrationSet
   readonly grants?: SqlGrants
 }
 

@@ -12,7 +12,6 @@ import { inactive, isDatabase } from './machine-code.js'
 import type { Activation, SqlGrants } from './machine-code.js'
 import { ResultChain } from './result-chain.js'
 import type { ResultCheck } from './result-chain.js'
-import { StatementTable } from '../../database/statement-log/statement-table.js'
 import { Timers } from './timers.js'
 
 /** The part of the metadata that has a fixed size. A machine without a storage has only the first two fields. */
@@ -69,7 +68,8 @@ export class MachineMetadata {
   readonly events: EventLog
   readonly results: ResultChain
   readonly database: DatabaseHeader
-  readonly statements: StatementTable
+  /** The SQL texts that the entries of a database refer to by number. */
+  readonly statements: RecordTable
   /** The checksum of each applied migration, by name. */
   readonly migrations: RecordTable
 
@@ -83,7 +83,7 @@ export class MachineMetadata {
     this.timers = new Timers(table('timers'), contents.lastTimerSerial ?? 0)
     this.events = new EventLog(table('events'), contents.lastEventIndex ?? 0)
     this.database = contents.database ?? newDatabaseHeader(false)
-    this.statements = new StatementTable(table('statements'))
+    this.statements = table('statements')
     this.migrations = table('migrations')
     this.results = new ResultChain(contents.results ?? { count: 0, hash: 0 })
   }
@@ -115,7 +115,7 @@ export class MachineMetadata {
       timers: this.timers.table.records,
       events: this.events.table.records,
       ...(isDatabase(this.activation) && {
-        statements: this.statements.table.records,
+        statements: this.statements.records,
         migrations: this.migrations.records,
       }),
     }

@@ -2,7 +2,9 @@ import { timeCall } from '../../apply/call-table.js'
 import type { CommittedEntry } from '../../apply/state-machine.js'
 import { invariant } from '../../base/invariant.js'
 import { encodeFailure, encodeResult } from '../codec/replies.js'
-import { callBytes } from '../entries/entries.js'
+import { decodeOrInvalid } from '../entries/decode-any.js'
+import type { AnyEntry } from '../entries/decode-any.js'
+import { callBytes, decodeEntry } from '../entries/entries.js'
 import type { CommandCall, CommandEntry } from '../entries/entries.js'
 import { keyReused } from '../metadata/idempotency-keys.js'
 import type { Activation, MachineVersion } from '../metadata/machine-code.js'
@@ -21,6 +23,10 @@ export class CommandApplier implements CallApplier {
     this.#machine = machine
     this.#commandNames = new Set(activation.commands)
     this.#running = running
+  }
+
+  decode(payload: Uint8Array): AnyEntry {
+    return decodeOrInvalid(payload, this.#machine.activation, decodeEntry)
   }
 
   apply(entry: CallEntry, committed: CommittedEntry, rejection: Error | undefined): Uint8Array {

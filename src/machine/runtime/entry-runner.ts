@@ -4,8 +4,6 @@ import { timeCall } from '../../apply/call-table.js'
 import type { CommittedEntry } from '../../apply/state-machine.js'
 import { messageOf } from '../../base/errors.js'
 import { encodeFailure, encodeResult } from '../codec/replies.js'
-import type { Database } from '../../database/runtime/database.js'
-import { decodeAny } from '../entries/decode-any.js'
 import type { AnyEntry } from '../entries/decode-any.js'
 import { timeOf } from '../entries/entries.js'
 import type { ActivationChange } from '../entries/entries.js'
@@ -18,9 +16,10 @@ import { assertDeterministic, rejectedFingerprint } from '../state/run-handler.j
 import { rulesOf } from '../storage/rules.js'
 import { StorageFault } from '../storage/storage.js'
 import { CommandApplier } from './command-applier.js'
+import type { DatabasePart } from './database-part.js'
 
 interface RunnerParts extends MachineParts {
-  readonly database: Database | null
+  readonly database: DatabasePart | null
   migrationTo(to: Activation, entry: CommittedEntry): Migration
 }
 
@@ -68,8 +67,7 @@ export class EntryRunner {
     }
     if (entry.kind === 'task') {
       this.#machine.state.refresh()
-      if (this.mayPause && entry.task.op === 'migrate')
-        this.#machine.database?.longWork.runAhead(entry.task, committed.index)
+      if (this.mayPause) this.applier.runAhead?.(entry, committed.index)
       results.add(this.#applyEntry(entry, committed))
       return
     }
@@ -95,7 +93,7 @@ export class EntryRunner {
   }
 
   #decode({ payload }: CommittedEntry): AnyEntry {
-    return decodeAny(payload, this.#machine.activation)
+    return this.applier.decode(payload)
   }
 
   #readStamp(committed: CommittedEntry): void {

@@ -28,7 +28,6 @@ import { asIndex } from '../../base/ids.js'
 import type { LogIndex } from '../../base/ids.js'
 import type { RoleCheck } from '../../transport/wire/client-service.js'
 import { encodeResult } from '../codec/replies.js'
-import { Database } from '../../database/runtime/database.js'
 import { keepTimeLeft, sentTimeLeft } from '../entries/caller-time.js'
 import {
   appendCheck,
@@ -51,6 +50,8 @@ import { ResultChecks } from '../state/result-checks.js'
 import { runQuery } from '../state/run-handler.js'
 import { StateLimit } from '../state/state-limit.js'
 import type { FileFormat } from '../storage/file-host.js'
+import { databaseParts } from './database-part.js'
+import type { DatabasePart } from './database-part.js'
 import { EntryRunner } from './entry-runner.js'
 import { Readers } from './readers.js'
 
@@ -67,7 +68,7 @@ export class TypedMachine implements StateMachine {
   readonly state: MachineState
   readonly checks: ResultChecks
   /** Set, like `executeProposals`, only for a definition of `defineDatabase`. */
-  readonly database: Database | null
+  readonly database: DatabasePart | null
   declare readonly [executeProposals]?: () => Execution
   /** Defined only for a machine on disk, because a replica can apply entries earlier if this method is absent. */
   declare readonly durableIndex?: () => LogIndex
@@ -100,9 +101,7 @@ export class TypedMachine implements StateMachine {
   constructor(code: MachineCode, context?: MachineContext) {
     this.code = code
     this.context = context
-    const migrations = code.newest.migrations?.()
-    const database = (this.database =
-      migrations === undefined ? null : new Database(this, migrations))
+    const database = (this.database = databaseParts.get(code.newest)?.(this) ?? null)
     if (database !== null) this[executeProposals] = () => database.execute()
     this.state = new MachineState(code, context)
     this.checks = new ResultChecks(code, this.state)
@@ -157,7 +156,7 @@ export class TypedMachine implements StateMachine {
 
   [describeMachine](): MachineDescription {
     const dispute = this.checks.isDisputed ? this.checks.refusal('ERR_UNAVAILABLE').message : null
-    const progress = this.database?.longWork.progress ?? null
+    const progress = this.database?.progress ?? null
     const remarks = [dispute, this.migrationFailure, progress].filter((remark) => remark !== null)
     const file = this.state.isOnDisk ? this.state.file : null
     return {
@@ -316,7 +315,7 @@ export class TypedMachine implements StateMachine {
   #assertMayWriteSql(): void {
     if (this.#checkRole === null || this.database === null)
       throw new ClustorError('ERR_COMMAND_INVALID', 'SQL is proposed only through libsql()')
-    this.database.statements.assertAllowed('write', this.#checkRole)
+    this.database.assertMayWriteSql(this.#checkRole)
   }
 
   #mayWriteSql(): boolean {

@@ -10,6 +10,7 @@ import { packTokens, unpackTokens } from '../codec/tokens.js'
 import { readValue } from '../codec/value-reader.js'
 import { writeValue } from '../codec/value-writer.js'
 import { MemoryStore } from '../memory/store.js'
+import { isDatabase } from '../metadata/machine-code.js'
 import type { MachineCode } from '../metadata/machine-code.js'
 import { emptyMetadata, MachineMetadata } from '../metadata/machine-metadata.js'
 import type { MetadataContents, MetadataHeader } from '../metadata/machine-metadata.js'
@@ -58,7 +59,7 @@ export class MachineState {
     const place = {
       directory: context?.directory ?? '',
       host: context && fileHosts.get(context),
-      kind: newest.migrations === undefined ? 'machine' : 'database',
+      kind: isDatabase(newest) ? 'database' : 'machine',
     } as const
     this.#disk = newest.openDisk?.(place) ?? null
     try {

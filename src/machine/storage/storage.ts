@@ -44,7 +44,6 @@ export interface WriteScope {
   }
   /** Receives the values that are written. */
   readonly fingerprint?: Fingerprint
-  readonly observer?: WriteObserver
   /** Saves the cost of a savepoint. If the function throws, its changes stay. */
   readonly hasNoUndo?: boolean
   /** With `hasNoUndo`, it joins several calls into one write, which keeps its savepoints and counters and is checked after the last. */
@@ -52,27 +51,6 @@ export interface WriteScope {
   /** Its SQL is interrupted after this long. Never set it for an entry of the log. */
   readonly timeoutMs?: number
   readonly rules: Rules
-}
-
-/** Receives each SQL statement that may write. */
-export interface WriteObserver {
-  /** Called before a statement runs with these values. @throws if it must not run. */
-  before(values: readonly unknown[]): void
-  /** @param write null if the statement has not begun. */
-  after(write: LoggedWrite | null): void
-}
-
-/** One writing statement in the log of a database. */
-export interface LoggedWrite {
-  /** Its text, or its number in the `StatementTable`. */
-  statement: string | number
-  /** Its row count, null if it has none, or its negated error code. */
-  readonly outcome: number | null
-  /** A hash of its last row id and of the rows that it returned; null if none was recorded. */
-  readonly check: number | null
-  /** Whether `values` has one SQL value for each parameter. Otherwise it has the arguments that the leader's driver got. */
-  readonly isPortable: boolean
-  readonly values: readonly unknown[]
 }
 
 /** Why a store has rolled back its transaction. docs/reference/sqlite.md says what the replica does then. */
@@ -157,8 +135,6 @@ export interface DiskStore extends Store {
   size(): { readonly bytes: number; readonly freeBytes: number }
   /** Why the files can no longer be trusted; null if no damage is known. It also looks for deleted files. */
   inspect(): string | null
-  /** Repeats a logged write, within the callback of `write`. @returns whether it had its recorded outcome. @throws StorageFault */
-  replay(sql: string, write: LoggedWrite): boolean
   save(change: RecordChange): void
   /** Atomic, but not durable. */
   commit(header: Uint8Array): void

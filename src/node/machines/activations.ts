@@ -1,3 +1,4 @@
+import { databaseOf } from '../../database/runtime/database.js'
 import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import { gateClosedText } from '../../control-plane/gates.js'
@@ -152,7 +153,7 @@ export class Activations {
     if (!isSameActivation(from, to) && (await this.#canMigrate(replica, machine, from, to))) {
       const entry = encodeActivation({ from, to })
       // A database refuses proposals until it is migrated, and its migration may need the newer rules.
-      if (replica.leadingTerm !== 0 && machine.database?.isMigrated === false)
+      if (replica.leadingTerm !== 0 && databaseOf(machine)?.isMigrated === false)
         await machine.privileged('task', () => replica.propose(entry))
       else await this.#ports.accessTo(replica.name).propose(entry, {})
       // Another node's proposal may have come first.

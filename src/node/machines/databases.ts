@@ -1,6 +1,7 @@
 import { ClustorError } from '../../base/errors.js'
 import { operateAtLeader } from '../../client/client.js'
 import type { NodeConfig } from '../../config/node-config.js'
+import { databaseOf } from '../../database/runtime/database.js'
 import { packData, sqlAccess } from '../../database/tasks/sql-operation.js'
 import type { SqlAccess } from '../../database/tasks/sql-operation.js'
 import { importInProgressError } from '../../database/tasks/tasks.js'
@@ -20,7 +21,6 @@ import { readInteger, readText } from '../../transport/wire/control-codec.js'
 import type { PeerHandlers } from '../common/peer-calls.js'
 import type { TaskGroup } from '../common/task-group.js'
 import type { PeerNetwork } from '../members/peer-network.js'
-import { maintenanceOf } from '../partitions/sql-service.js'
 import type { Forwarder } from '../serve/forwarder.js'
 import { MigrationTrials } from './migration-trials.js'
 import { Vacuums } from './vacuums.js'
@@ -65,20 +65,20 @@ export class Databases {
   add(replica: Replica, machine: TypedMachine): void {
     const { config, callReplica } = this.#ports
     const { sqlTimeoutMs, migrationTimeoutMs } = config.options
-    const { database } = machine
+    const database = databaseOf(machine)
     const hasOtherVoters = watchVoters(replica)
     // SQL that blocks a sole voter costs no leadership, so any duration can succeed there.
     machine.defaultTimeoutMs = () =>
       sqlTimeoutMs > 0 && hasOtherVoters() ? sqlTimeoutMs : Infinity
     if (database === null) return
-    database.noteDuration = (durationMs) => this.#announceStall(replica, durationMs)
-    database.longWork.isStopped = () => replica.isStopped
     const trials = new MigrationTrials(replica, database, migrationTimeoutMs || Infinity)
     const vacuums = new Vacuums({ replica, machine, database }, callReplica)
-    maintenanceOf.set(machine, {
+    database.node = {
+      noteDuration: (durationMs) => this.#announceStall(replica, durationMs),
+      isStopped: () => replica.isStopped,
       tryMigration: (task) => trials.forOtherNode(task),
       vacuum: (id) => vacuums.all(id),
-    })
+    }
     this.#watched.add({ replica, machine, trials, vacuums, migrating: null })
   }
 
@@ -103,7 +103,7 @@ export class Databases {
 
   #longWork(): MachineProblemFacts[] {
     return this.#watched.running().flatMap(({ replica, machine }) => {
-      const { progress = null, durationMs = 0 } = machine.database?.longWork ?? {}
+      const { progress = null, durationMs = 0 } = databaseOf(machine)?.longWork ?? {}
       if (progress === null || durationMs < reportedWorkMsMin) return []
       return { partition: replica.name, kind: 'busy', error: progress }
     })
@@ -133,7 +133,7 @@ export class Databases {
   #checkAll(): void {
     for (const watched of this.#watched.running()) {
       const { machine, migrating, triedRules } = watched
-      const isPending = machine.database?.isMigrated === false
+      const isPending = databaseOf(machine)?.isMigrated === false
       const hasFailed = machine.migrationFailure !== null && triedRules === machine.metadata.rules
       const mayTry = migrating === null && !hasFailed
       // Without a leader, or while the partition is frozen, there is only waiting.
@@ -150,7 +150,7 @@ export class Databases {
   async #applyPending(watched: Watched): Promise<void> {
     const { replica, machine } = watched
     for (;;) {
-      const database = await replica.read(() => machine.database, { forward: true })
+      const database = await replica.read(() => databaseOf(machine), { forward: true })
       if (database === null) return
       reportWarnings(database.plan)
       if (database.isMigrated) return

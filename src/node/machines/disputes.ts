@@ -1,3 +1,4 @@
+import { databaseOf } from '../../database/runtime/database.js'
 import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import type { NodeConfig } from '../../config/node-config.js'
@@ -336,8 +337,8 @@ function problemOf({ replica, machine }: Watched): MachineProblemFacts | null {
 const engineOf = ({ state }: TypedMachine): string | null =>
   state.isOnDisk ? state.disk.engine : null
 
-const shouldHandOver = ({ checks, database }: TypedMachine): boolean =>
-  checks.isDisputed || database?.shouldHandOver === true
+const shouldHandOver = (machine: TypedMachine): boolean =>
+  machine.checks.isDisputed || databaseOf(machine)?.shouldHandOver === true
 
 /** Makes a copy of a new entry. Only a leader that is not disputed can append one. */
 async function offerState(replica: Replica): Promise<ControlMap> {

@@ -1,6 +1,7 @@
 import { setMaxListeners } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
 
+import { databaseOf, migrationsOfCode } from '../../database/runtime/database.js'
 import { ClustorError } from '../../base/errors.js'
 import { machineAccessOf } from '../../client/client.js'
 import type { NodeConfig } from '../../config/node-config.js'
@@ -16,7 +17,8 @@ import { inactive, isDatabase } from '../../machine/metadata/machine-code.js'
 import type { Activation } from '../../machine/metadata/machine-code.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import { assertInitialStateUnderAnyRules } from '../../machine/state/new-state.js'
-import type { ReplyPage, StepList } from '../../database/statements/steps.js'
+import type { ReplyPage } from '../../machine/entries/sql-partition.js'
+import type { StepList } from '../../database/statements/steps.js'
 import { keysOf, warnUnknown } from '../../options/check.js'
 import type { Replica } from '../../replica/replica.js'
 import type { MachineProblemFacts, TimeAheadFacts } from '../../telemetry/facts.js'
@@ -154,7 +156,7 @@ export class TypedPartitions {
     const code = checkedCode(definition)
     const kinds = this.#kindsOf(definition, options.machine)
     assertInitialStateUnderAnyRules(code)
-    const migrations = code.newest.migrations?.()
+    const migrations = migrationsOfCode(code)
     let activation = inactive
     await untilDone(name, { ...options, closing: this.#closing.signal }, async () => {
       activation = await this.#open(name, kinds, options.replicas)
@@ -218,7 +220,8 @@ export class TypedPartitions {
       statements: (request, options) => {
         const atLeader = (): Promise<ReplyPage> => remote.statements(request, options)
         if (request.step !== 'query') return atLeader()
-        const here = ({ database }: TypedMachine): ReplyPage => {
+        const here = (machine: TypedMachine): ReplyPage => {
+          const database = databaseOf(machine)
           if (database === null)
             throw new ClustorError('ERR_UNAVAILABLE', 'this replica has no database')
           database.statements.assertSupported()

@@ -6,7 +6,7 @@ import {
   InteractiveTransaction,
   transactionLost,
 } from '../../database/statement-log/interactive-transaction.js'
-import { encodeTask } from '../../database/statement-log/recorded-entry.js'
+import { encodeTask } from '../../database/tasks/task-entry.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import {
   transactionIdleMs,

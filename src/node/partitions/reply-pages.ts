@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto'
 
 import { encodeFailure } from '../../machine/codec/replies.js'
-import type { ReplyPage } from '../../database/statements/steps.js'
+import type { ReplyPage } from '../../machine/entries/sql-partition.js'
 
 const pageBytes = 2 * 1024 * 1024
 const keptBytesMax = 128 * 1024 * 1024

@@ -6,10 +6,11 @@ import type { PinnedState } from '../../apply/pinned-state.js'
 import { ClustorError } from '../../base/errors.js'
 import { invalidArgument, isBytes } from '../../base/values.js'
 import { readInBackground } from '../../database/tasks/background-read.js'
-import type { Database } from '../../database/runtime/database.js'
+import { databaseOf } from '../../database/runtime/database.js'
+import type { Database, NodePorts } from '../../database/runtime/database.js'
 import { writeTimeLeft } from '../../machine/entries/caller-time.js'
-import { encodeTask } from '../../database/statement-log/recorded-entry.js'
-import type { ImportStep, TaskEntry } from '../../database/statement-log/recorded-entry.js'
+import { encodeTask } from '../../database/tasks/task-entry.js'
+import type { ImportStep, TaskEntry } from '../../database/tasks/task-entry.js'
 import { runScript } from '../../database/tasks/script.js'
 import { unpackData } from '../../database/tasks/sql-operation.js'
 import type { ImportHistories, ImportPlan, SqlRequest } from '../../database/tasks/sql-operation.js'
@@ -35,15 +36,6 @@ interface Export {
   readonly end: () => void
   readonly idle: NodeJS.Timeout
 }
-
-/** The work on a database that needs more than its replica. */
-interface Maintenance {
-  tryMigration(task: MigrationTask): Promise<void>
-  vacuum(id: string): Promise<void>
-}
-
-/** The node sets it for each database that it opens. */
-export const maintenanceOf = new WeakMap<TypedMachine, Maintenance>()
 
 const exportChunkBytes = 2 * 1024 * 1024
 const exportIdleMs = 30_000
@@ -115,7 +107,8 @@ export class SqlService {
     throw new ClustorError('ERR_BUSY', `the database of ${this.#replica.name} is not active yet`)
   }
 
-  #databaseOf({ database }: TypedMachine): Database {
+  #databaseOf(machine: TypedMachine): Database {
+    const database = databaseOf(machine)
     if (database?.isActive === true) return database
     throw this.#mismatch(
       'runs defineMachine, so only its commands can change it; convert it with defineDatabase',
@@ -157,7 +150,7 @@ export class SqlService {
   async #migrate(machine: TypedMachine, request: ControlMap): Promise<Uint8Array> {
     const task = migrationOf(request, machine.metadata.rules)
     try {
-      if (request['isTried'] !== true) await this.#maintenanceOf(machine).tryMigration(task)
+      if (request['isTried'] !== true) await this.#nodeOf(machine).tryMigration(task)
     } catch (error) {
       if (!(error instanceof ClustorError) || error.code !== 'ERR_MIGRATION_FAILED') throw error
       return encodeFailure(error.code, error.message)
@@ -165,16 +158,15 @@ export class SqlService {
     return this.#propose(machine, task)
   }
 
-  #maintenanceOf(machine: TypedMachine): Maintenance {
-    this.#databaseOf(machine)
-    const maintenance = maintenanceOf.get(machine)
-    if (maintenance !== undefined) return maintenance
+  #nodeOf(machine: TypedMachine): NodePorts {
+    const { node } = this.#databaseOf(machine)
+    if (node !== null) return node
     throw new ClustorError('ERR_BUSY', `the database of ${this.#replica.name} is not open yet`)
   }
 
   /** Its result is the size of the database afterwards. */
   async #vacuum(machine: TypedMachine, id: string): Promise<Uint8Array> {
-    if (machine.metadata.rules.vacuumsInTurn) await this.#maintenanceOf(machine).vacuum(id)
+    if (machine.metadata.rules.vacuumsInTurn) await this.#nodeOf(machine).vacuum(id)
     else decodeReply(await this.#propose(machine, { op: 'vacuum' }), 'vacuum')
     const size = machine.state.disk.size()
     if (hasShrunk(size)) return encodeResult(size.bytes)

@@ -1,10 +1,12 @@
+import { databaseOf } from '../../database/runtime/database.js'
 import { ClustorError } from '../../base/errors.js'
 import { invalidArgument, isBytes } from '../../base/values.js'
 import { encodeResult } from '../../machine/codec/replies.js'
 import { transactionLost } from '../../database/statement-log/interactive-transaction.js'
 import { unpackData } from '../../database/tasks/sql-operation.js'
-import { encodeTask } from '../../database/statement-log/recorded-entry.js'
-import type { ReplyPage, StatementsRequest, StepList } from '../../database/statements/steps.js'
+import { encodeTask } from '../../database/tasks/task-entry.js'
+import type { ReplyPage, StatementsRequest } from '../../machine/entries/sql-partition.js'
+import type { StepList } from '../../database/statements/steps.js'
 import type { Replica } from '../../replica/replica.js'
 import type { RoleCheck } from '../../transport/wire/client-service.js'
 import { readInteger, readText } from '../../transport/wire/control-codec.js'
@@ -108,7 +110,7 @@ export class StatementService {
   #parts(): TransactionParts {
     const replica = this.#replica
     const machine = typedMachineOf(replica)
-    const database = machine?.database ?? null
+    const database = databaseOf(machine)
     if (machine !== undefined && database !== null) return { replica, machine, database }
     const message = `partition ${replica.name} is not a database; create one with defineDatabase or clustor sql create`
     throw new ClustorError('ERR_MACHINE_MISMATCH', message, { fields: { partition: replica.name } })

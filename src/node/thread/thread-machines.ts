@@ -5,7 +5,7 @@ import type { AnyDefinition, MachineAccess, MachineQueryOptions } from '../../ma
 import { createReplicated } from '../../machine/leader-job.js'
 import type { LeadershipAccess, Replicated } from '../../machine/leader-job.js'
 import type { MachineCode } from '../../machine/metadata/machine-code.js'
-import type { StatementsRequest } from '../../database/statements/steps.js'
+import type { StatementsRequest } from '../../machine/entries/sql-partition.js'
 import type { CallOptions } from '../../transport/wire/call-options.js'
 import type { Machines } from '../control/keeper.js'
 import { accessOfHandle } from '../machines/typed-partitions.js'

@@ -1,7 +1,8 @@
 /** One SQL text on one connection, with what differs between the drivers. */
 import { isBytes } from '../../base/values.js'
 import { Fingerprint } from '../../machine/codec/fingerprint.js'
-import type { SqlColumn, SqliteConnection } from './database-types.js'
+import type { SqlColumn } from '../../machine/storage/sql-database.js'
+import type { SqliteConnection } from './connection.js'
 import { Parameters } from './parameters.js'
 import type { TransactionControl } from './savepoints.js'
 import { isBlank, wordsOf } from './sql-statements.js'

@@ -3,7 +3,7 @@ import { messageOf } from '../../base/errors.js'
 import { loadAddon } from '../../native/addon.js'
 import type { NativePageStore } from '../../native/pages.js'
 import type { NativeConnection, NativeLibrary } from '../../native/sqlite.js'
-import type { SqliteConnection } from './database-types.js'
+import type { SqliteConnection } from './connection.js'
 
 export type Connect = (path: string) => SqliteConnection
 

@@ -1,5 +1,5 @@
 /** What an error of SQLite means for a replica, for both drivers. */
-import { isError, messageOf } from '../../base/errors.js'
+import { messageOf } from '../../base/errors.js'
 import { CallStopped, databaseFailed, StorageFault } from '../../machine/storage/storage.js'
 import type { FaultKind } from '../../machine/storage/storage.js'
 
@@ -57,22 +57,6 @@ export function failedOutcome(error: unknown): number | null {
   const [, primary] = /^SQLITE_([A-Z]+)/.exec(String(code)) ?? []
   return primary === undefined ? null : -(resultCodes.find(([name]) => name === primary)?.[1] ?? 1)
 }
-
-/** The message of an error of SQLite other than a constraint violation, also if a library has wrapped it. Null for any other. */
-export function sqlDefectOf(error: unknown): string | null {
-  for (
-    let each = error, depth = 0;
-    isError(each) && depth < causesMax;
-    each = each.cause, depth++
-  ) {
-    const outcome = failedOutcome(each)
-    if (outcome !== null) return outcome === constraintOutcome ? null : each.message
-  }
-  return null
-}
-
-const causesMax = 8
-const constraintOutcome = -19
 
 /** The name of an error's primary result code, such as `SQLITE_CONSTRAINT`. An error of JavaScript counts as `SQLITE_ERROR`. */
 export function resultCodeOf(error: unknown): string {

@@ -1,4 +1,4 @@
-import type { SqliteConnection } from './database-types.js'
+import type { SqliteConnection } from './connection.js'
 import { quoteName } from './sql-statements.js'
 
 /** How to read a table's own rows, in the order of their keys. */

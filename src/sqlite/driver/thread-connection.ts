@@ -9,7 +9,7 @@ import type {
   BackgroundOptions,
   BackgroundRows,
 } from '../../machine/storage/background.js'
-import type { SqliteConnection } from './database-types.js'
+import type { SqliteConnection } from './connection.js'
 import { handleOf } from './extension.js'
 
 /** The settings of a connection that can change what a statement does. */

@@ -1,6 +1,6 @@
 import { loadAddon } from '../../native/addon.js'
 import { CallStopped, outOfTime, StorageFault } from '../../machine/storage/storage.js'
-import type { SqliteConnection } from './database-types.js'
+import type { SqliteConnection } from './connection.js'
 import { handleOf } from './extension.js'
 
 /** About 49 days. */

@@ -3,7 +3,7 @@ import { statSync } from 'node:fs'
 
 import type { PinnedState } from '../../apply/pinned-state.js'
 import type { FileFormat } from '../../machine/storage/file-host.js'
-import type { SqliteConnection } from '../driver/database-types.js'
+import type { SqliteConnection } from '../driver/connection.js'
 import type { OpenDatabase } from './open-database.js'
 
 export interface DatabaseFile {

@@ -2,14 +2,14 @@ import type { BackgroundConnection, BackgroundOptions } from '../../machine/stor
 import type { RecordChange, TableName } from '../../machine/storage/records.js'
 import type { Rules } from '../../machine/storage/rules.js'
 import { StorageFault } from '../../machine/storage/storage.js'
-import type { LoggedWrite, SavedState, WriteScope } from '../../machine/storage/storage.js'
+import type { SavedState } from '../../machine/storage/storage.js'
 import { freeBytesBeside } from './checkpoints.js'
-import type { SqliteConnection } from '../driver/database-types.js'
+import type { SqliteConnection } from '../driver/connection.js'
 import { deferredKeyError, DeferredKeys } from '../guard/deferred-keys.js'
 import type { KeyMode } from '../guard/foreign-keys.js'
 import { GuardedDatabase } from '../guard/guarded-database.js'
 import { MigrationSession } from '../guard/migration-session.js'
-import { replayWrite } from '../guard/logged-writes.js'
+import type { Runner, SqlWriteScope } from '../guard/write-scope.js'
 import { asFault, outcomeOf } from '../driver/sql-errors.js'
 import { quoteText } from '../driver/sql-statements.js'
 import { ThreadConnection } from '../driver/thread-connection.js'
@@ -80,7 +80,7 @@ export class OpenDatabase {
   readonly #threads = new Set<BackgroundConnection>()
   /** The connection whose transaction `save` and `commit` continue, if it is not the writer. */
   #adopted: BackgroundConnection | null = null
-  #scope: WriteScope | null = null
+  #scope: SqlWriteScope | null = null
   #migration: MigrationSession | null = null
   /** Whether statements write to no file until their transaction commits. */
   #isWorkingInMemory = false
@@ -201,7 +201,7 @@ export class OpenDatabase {
     this.beginMigration(migrate, 'OFF')
   }
 
-  write<Value>(command: (database: unknown) => Value, scope: WriteScope): Value {
+  write<Value>(command: (database: unknown) => Value, scope: SqlWriteScope): Value {
     const { reset, savepoint, release, undo } = this.#statements
     own(() => {
       this.#migration?.begin(scope.rules)
@@ -236,8 +236,9 @@ export class OpenDatabase {
     return value
   }
 
-  replay(sql: string, write: LoggedWrite): boolean {
-    return replayWrite(this.#commands, this.#currentScope().rules, sql, write)
+  /** Runs statements within the callback of `write`. */
+  get runner(): Runner {
+    return this.#commands
   }
 
   save({ table, key, record }: RecordChange): void {
@@ -350,7 +351,7 @@ export class OpenDatabase {
     return pageCountMax * this.#pragma('page_size')
   }
 
-  #assertDeferredKeys({ rules, hasNoUndo, observer }: WriteScope): void {
+  #assertDeferredKeys({ rules, hasNoUndo, observer }: SqlWriteScope): void {
     if (!this.#violatesDeferredKeys(rules)) return
     const error = deferredKeyError()
     // A replayed write has passed this check on the leader, so this replica's rows differ. It could not commit them.
@@ -390,7 +391,7 @@ export class OpenDatabase {
     return Number((this.#writer.prepare(`PRAGMA ${name}`).get() as Record<string, unknown>)[name])
   }
 
-  #currentScope(): WriteScope {
+  #currentScope(): SqlWriteScope {
     if (this.#scope !== null) return this.#scope
     throw new TypeError('the clock and the random source of SQL exist only within a command')
   }

@@ -8,7 +8,7 @@ import type { FileHost } from '../../machine/storage/file-host.js'
 import { Checkpoints } from './checkpoints.js'
 import { inodeOf, replacedDamage } from './database-file.js'
 import type { DatabaseFile, ReadTransaction } from './database-file.js'
-import type { SqliteConnection } from '../driver/database-types.js'
+import type { SqliteConnection } from '../driver/connection.js'
 import type { Driver } from '../driver/extension.js'
 import { OpenDatabase } from './open-database.js'
 

@@ -1,7 +1,7 @@
 /** SQLite renumbers the rows of a table without any index, and a full-text index may refer to them. So during a vacuum each table has
  *  an empty index. */
 import type { BackgroundConnection } from '../../machine/storage/background.js'
-import type { SqliteConnection } from '../driver/database-types.js'
+import type { SqliteConnection } from '../driver/connection.js'
 import { quoteName } from '../driver/sql-statements.js'
 
 const tablesSql =

@@ -3,7 +3,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 
 import { StorageFault } from '../../machine/storage/storage.js'
-import type { SqliteConnection } from '../driver/database-types.js'
+import type { SqliteConnection } from '../driver/connection.js'
 import { quoteName } from '../driver/sql-statements.js'
 import { namesIn, scanOf } from '../driver/table-scan.js'
 

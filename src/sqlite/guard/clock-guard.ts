@@ -5,7 +5,7 @@
  *  be affected has temporary triggers. If the clock was read while a row was written, they insert that row into an empty copy of
  *  the table, on a connection with the built-in functions, and SQLite decides there. */
 import { messageOf } from '../../base/errors.js'
-import type { SqliteConnection } from '../driver/database-types.js'
+import type { SqliteConnection } from '../driver/connection.js'
 import { quoteName } from '../driver/sql-statements.js'
 
 interface GuardedTable {

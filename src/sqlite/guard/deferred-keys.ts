@@ -3,7 +3,7 @@
  *
  *  So a probe observes the count. When a parent row is inserted, SQLite must look for orphans that it adopts, and it skips that search
  *  exactly when the count is zero. The probe's only child row computes its key with a function, which sees the search. */
-import type { SqliteConnection } from '../driver/database-types.js'
+import type { SqliteConnection } from '../driver/connection.js'
 
 type Statement = ReturnType<SqliteConnection['prepare']>
 

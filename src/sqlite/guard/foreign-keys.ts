@@ -1,6 +1,6 @@
 /** Keeps a migration from losing the rows that refer to a table which it rebuilds (sqlite.org/lang_altertable.html, section 7). */
 import type { Rules } from '../../machine/storage/rules.js'
-import type { SqliteConnection } from '../driver/database-types.js'
+import type { SqliteConnection } from '../driver/connection.js'
 import { quoteName, quoteText, unquoteName, wordsOf } from '../driver/sql-statements.js'
 import type { Statement } from '../driver/sql-statements.js'
 

@@ -2,7 +2,7 @@ import { noteStatement, statementStartMs } from '../../apply/call-table.js'
 import { messageOf } from '../../base/errors.js'
 import { isBytes } from '../../base/values.js'
 import { newestRules } from '../../machine/storage/rules.js'
-import type { StorageFault, WriteScope } from '../../machine/storage/storage.js'
+import type { StorageFault } from '../../machine/storage/storage.js'
 import { allRows } from '../driver/bounded-rows.js'
 import {
   CompiledStatement,
@@ -13,9 +13,9 @@ import {
   plainRow,
 } from '../driver/compiled-statement.js'
 import type { DriverStatement, RowMode } from '../driver/compiled-statement.js'
-import type { SqlDatabase, SqliteConnection } from '../driver/database-types.js'
+import type { SqlDatabase } from '../../machine/storage/sql-database.js'
+import type { SqliteConnection } from '../driver/connection.js'
 import type { MigrationSession } from './migration-session.js'
-import { recordWrite } from './logged-writes.js'
 import { controlOf, Savepoints } from '../driver/savepoints.js'
 import type { TransactionControl } from '../driver/savepoints.js'
 import { asFault, isFileError, outcomeOf } from '../driver/sql-errors.js'
@@ -24,12 +24,13 @@ import { statementsOf } from '../driver/sql-statements.js'
 import type { Statement } from '../driver/sql-statements.js'
 import { userDatabase } from './user-database.js'
 import type { Method, StatementRunner } from './user-database.js'
+import type { SqlWriteScope } from './write-scope.js'
 import type { WriterState } from './writer-state.js'
 
 /** One command or query. */
 interface Use {
   /** Null in a query. */
-  readonly scope: WriteScope | null
+  readonly scope: SqlWriteScope | null
   /** Null outside a migration. */
   readonly migration: MigrationSession | null
   /** Node.js 22.13 frees a statement that only its iterator refers to. */
@@ -75,7 +76,7 @@ export class GuardedDatabase implements StatementRunner {
    *  @throws StorageFault, even if the callback has caught it; what the callback throws. */
   withConnection<Value>(
     callback: (database: SqlDatabase) => Value,
-    scope: WriteScope | null,
+    scope: SqlWriteScope | null,
     migration: MigrationSession | null = null,
   ): Value {
     const earlier = scope?.part === 'next' || scope?.part === 'last' ? this.#paused : null
@@ -156,7 +157,7 @@ export class GuardedDatabase implements StatementRunner {
       this.#beforeRun(use, statement)
       const { observer, fingerprint } = use.scope ?? {}
       if (observer !== undefined && statement.isWrite)
-        return recordWrite(this.#direct, observer, this.#rules, { statement, method, mode, given })
+        return observer.run(this.#direct, this.#rules, { statement, method, mode, given })
       const value = this.#run(statement, method, mode, given)
       const isHashed = this.#rules.hashesSqlText ? statement.isWrite : statement.isPlainWrite
       if (fingerprint === undefined || !isHashed) return value

@@ -2,7 +2,7 @@
  *  taken back at its end, because a replica that restarts would not have it. */
 import { oldestRules } from '../../machine/storage/rules.js'
 import type { Rules } from '../../machine/storage/rules.js'
-import type { SqliteConnection } from '../driver/database-types.js'
+import type { SqliteConnection } from '../driver/connection.js'
 import { isKeyPragma, MigrationKeys, runKeyCheck } from './foreign-keys.js'
 import type { KeyMode } from './foreign-keys.js'
 import { outcomeOf } from '../driver/sql-errors.js'

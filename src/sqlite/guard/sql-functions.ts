@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto'
 
 import { isBytes } from '../../base/values.js'
 import type { WriteScope } from '../../machine/storage/storage.js'
-import type { SqliteConnection } from '../driver/database-types.js'
+import type { SqliteConnection } from '../driver/connection.js'
 import { RandomStream } from './random-stream.js'
 
 /** By function, the positions of its time values. The modifiers follow them. */

@@ -2,7 +2,7 @@
 import { isThenable } from '../../apply/machine-output.js'
 import { defaultMode } from '../driver/compiled-statement.js'
 import type { CompiledStatement, RowMode } from '../driver/compiled-statement.js'
-import type { SqlColumn, SqlDatabase, SqlStatement } from '../driver/database-types.js'
+import type { SqlColumn, SqlDatabase, SqlStatement } from '../../machine/storage/sql-database.js'
 
 export type Method = 'run' | 'get' | 'all' | 'iterate'
 

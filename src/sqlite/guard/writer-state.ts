@@ -3,7 +3,7 @@
 import type { Rules } from '../../machine/storage/rules.js'
 import type { WriteScope } from '../../machine/storage/storage.js'
 import { ClockGuard } from './clock-guard.js'
-import type { SqliteConnection } from '../driver/database-types.js'
+import type { SqliteConnection } from '../driver/connection.js'
 import { AmbientFunctions } from './sql-functions.js'
 import type { Statement } from '../driver/sql-statements.js'
 

@@ -1,7 +1,7 @@
 /** Connections of the real SQLite driver to databases on simulated disks. */
 import fs from 'node:fs'
 
-import type { SqliteConnection } from '../../../../src/sqlite/driver/database-types.js'
+import type { SqliteConnection } from '../../../../src/sqlite/driver/connection.js'
 import { connect as connectReal } from '../../../sqlite/fixtures/driver.js'
 import type { Disk } from './disk.js'
 import type { Inode } from './inodes.js'

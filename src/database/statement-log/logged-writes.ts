@@ -3,23 +3,33 @@ import { messageOf } from '../../base/errors.js'
 import { mixValue } from '../../machine/codec/fingerprint.js'
 import type { Rules } from '../../machine/storage/rules.js'
 import { databaseFailed, StorageFault } from '../../machine/storage/storage.js'
-import type { LoggedWrite, WriteObserver } from '../../machine/storage/storage.js'
-import { defaultMode } from '../driver/compiled-statement.js'
-import type { CompiledStatement, RowMode } from '../driver/compiled-statement.js'
-import { copyArguments, Parameters } from '../driver/parameters.js'
-import type { BoundStatement } from '../driver/parameters.js'
-import { failedOutcome, isUnsupported } from '../driver/sql-errors.js'
-import { statementsOf } from '../driver/sql-statements.js'
-import type { Method, StatementRunner } from './user-database.js'
+import { defaultMode } from '../../sqlite/driver/compiled-statement.js'
+import type { RowMode } from '../../sqlite/driver/compiled-statement.js'
+import { copyArguments, Parameters } from '../../sqlite/driver/parameters.js'
+import type { BoundStatement } from '../../sqlite/driver/parameters.js'
+import { failedOutcome, isUnsupported } from '../../sqlite/driver/sql-errors.js'
+import { statementsOf } from '../../sqlite/driver/sql-statements.js'
+import type { Runner, WriteCall } from '../../sqlite/guard/write-scope.js'
 
-type Runner = Pick<StatementRunner, 'compile' | 'call'>
+/** Receives each SQL statement that may write. */
+interface WriteObserver {
+  /** Called before a statement runs with these values. @throws if it must not run. */
+  before(values: readonly unknown[]): void
+  /** @param write null if the statement has not begun. */
+  after(write: LoggedWrite | null): void
+}
 
-/** A command's call of a statement. */
-interface WriteCall {
-  readonly statement: CompiledStatement
-  readonly method: Method
-  readonly mode: RowMode
-  readonly given: readonly unknown[]
+/** One writing statement in the log of a database. */
+export interface LoggedWrite {
+  /** Its text, or its number in the `StatementTable`. */
+  statement: string | number
+  /** Its row count, null if it has none, or its negated error code. */
+  readonly outcome: number | null
+  /** A hash of its last row id and of the rows that it returned; null if none was recorded. */
+  readonly check: number | null
+  /** Whether `values` has one SQL value for each parameter. Otherwise it has the arguments that the leader's driver got. */
+  readonly isPortable: boolean
+  readonly values: readonly unknown[]
 }
 
 interface Counters {

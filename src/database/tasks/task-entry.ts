@@ -1,0 +1,59 @@
+/** The tasks of a database, and the requests that its leader runs: docs/reference/machine-format.md, "Databases". */
+import { packTokens } from '../../machine/codec/tokens.js'
+import { writeValue } from '../../machine/codec/value-writer.js'
+import { databaseFormat, headerBytes } from '../../machine/entries/entries.js'
+import type { SqlGrants } from '../../machine/metadata/machine-code.js'
+import type { AppliedMigration, MigrationTask } from '../migrations/migration.js'
+
+/** A statement, and the parameters of each of its runs. */
+export interface ImportStep {
+  readonly sql: string
+  readonly rows: readonly (readonly unknown[])[]
+}
+
+/** Work that every replica does itself, in a transaction of its own. */
+export type Task =
+  | MigrationTask
+  | {
+      readonly op: 'begin-import'
+      readonly id: string
+      readonly applied: readonly AppliedMigration[]
+    }
+  | {
+      readonly op: 'import'
+      readonly id: string
+      readonly sequence: number
+      readonly steps: readonly ImportStep[]
+    }
+  | { readonly op: 'finish-import' | 'abort-import'; readonly id: string }
+  | { readonly op: 'vacuum' }
+  | { readonly op: 'grant'; readonly grants: SqlGrants }
+
+/** An administrator's statements. The leader runs them as a command. */
+export interface ScriptRequest {
+  readonly op: 'script'
+  readonly sql: string
+  readonly key: string
+}
+
+/** The leader replaces it with a recorded call: the writes of an interactive transaction, or only the reply to its commit. */
+export type TransactionRequest =
+  | { readonly op: 'transaction'; readonly id: string }
+  | { readonly op: 'find-outcome'; readonly id: string; readonly base: number }
+
+/** A recorded call that is replayed in a transaction of its own, with foreign keys off. */
+export interface CallWithoutKeys {
+  readonly op: 'without-keys'
+  readonly call: Uint8Array
+}
+
+export interface TaskEntry {
+  readonly kind: 'task'
+  readonly task: Task | CallWithoutKeys | ScriptRequest | TransactionRequest
+}
+
+export function encodeTask(task: TaskEntry['task']): Uint8Array {
+  const payload = packTokens(writeValue([null], task, 'task'), headerBytes).fill(0, 0, headerBytes)
+  payload[0] = databaseFormat
+  return payload
+}

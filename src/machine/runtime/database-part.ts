@@ -1,0 +1,24 @@
+import type { Execution } from '../../apply/execution.js'
+import type { ClustorError } from '../../base/errors.js'
+import type { RoleCheck } from '../../transport/wire/client-service.js'
+import type { MachineVersion } from '../metadata/machine-code.js'
+import type { CallApplier } from '../state/call-applier.js'
+import type { MachineParts } from '../state/machine-parts.js'
+
+/** What a typed machine needs from the code that runs a definition of `defineDatabase`. */
+export interface DatabasePart {
+  /** Whether the partition runs as a database. False before its first activation, and while `previous` runs. */
+  readonly isActive: boolean
+  /** Why this node's commands and queries cannot run. */
+  readonly unavailableError: ClustorError | null
+  /** Its current migration or vacuum, in words that complete "the node …"; null without one. */
+  readonly progress: string | null
+  readonly applier: CallApplier
+  /** Begins a batch of calls on the leader. */
+  execute(): Execution
+  /** @throws ERR_FORBIDDEN or ERR_GATE_CLOSED unless the caller may propose SQL. */
+  assertMayWriteSql(checkRole: RoleCheck): void
+}
+
+/** How each version from `defineDatabase` creates its part. Programs without a database do not load that code. */
+export const databaseParts = new WeakMap<MachineVersion, (machine: MachineParts) => DatabasePart>()

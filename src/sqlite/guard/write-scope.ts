@@ -1,0 +1,26 @@
+import type { Rules } from '../../machine/storage/rules.js'
+import type { WriteScope } from '../../machine/storage/storage.js'
+import type { CompiledStatement, RowMode } from '../driver/compiled-statement.js'
+import type { Method, StatementRunner } from './user-database.js'
+
+/** What one transaction on SQLite runs with. */
+export interface SqlWriteScope extends WriteScope {
+  /** Set where the leader of a database runs a call. */
+  readonly observer?: WriteInterceptor
+}
+
+/** Runs each statement that may write, so that it can record it. */
+export interface WriteInterceptor {
+  /** @returns what the command gets. */
+  run(runner: Runner, rules: Rules, call: WriteCall): unknown
+}
+
+export type Runner = Pick<StatementRunner, 'compile' | 'call'>
+
+/** A command's call of a statement. */
+export interface WriteCall {
+  readonly statement: CompiledStatement
+  readonly method: Method
+  readonly mode: RowMode
+  readonly given: readonly unknown[]
+}
