@@ -244,20 +244,10 @@ export const publicEntries = [
   'src/testing.ts',
 ]
 
-/** Measuring code: the public API from outside, raw system calls through the addon, the command's flags and local cluster, and
- *  the core alone. */
+/** Measuring code: the public API from outside, raw system calls through the addon, the command's flags and local cluster. */
 export const bench = {
   imports: ['base', 'config', 'native', 'public', 'cli', 'bench'],
-  importsFiles: [
-    'src/key-value/codec.ts',
-    'src/machine/codec/fingerprint.ts',
-    'src/machine/memory/store.ts',
-    'src/machine/storage/rules.ts',
-    'src/node/observe/mounts.ts',
-    'src/os/disk-tmpdir.ts',
-    'src/raft/core.ts',
-    'src/raft/messages.ts',
-  ],
+  importsFiles: ['src/key-value/codec.ts', 'src/node/observe/mounts.ts', 'src/os/disk-tmpdir.ts'],
 }
 
 /**
