@@ -92,7 +92,7 @@ export const rooms = {
   },
   database: {
     pure: false,
-    imports: ['base', 'options', 'apply', 'transport', 'machine', 'sqlite'],
+    imports: ['base', 'options', 'os', 'apply', 'transport', 'machine', 'sqlite'],
   },
   'control-plane': {
     pure: true,

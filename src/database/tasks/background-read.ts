@@ -1,6 +1,7 @@
 /** Runs the reading SQL of an administrator on a thread. */
 import { callTableOf } from '../../apply/call-table.js'
 import { encodeFailure, encodeRejection, encodeResult } from '../../machine/codec/replies.js'
+import { Semaphore } from '../../os/semaphore.js'
 import { assertAllowed } from '../../sqlite/guard/sql-rules.js'
 import { statementsOf } from '../../sqlite/driver/sql-statements.js'
 import type { Statement } from '../../sqlite/driver/sql-statements.js'
@@ -12,9 +13,7 @@ import { resultBytesMax, resultTooLarge } from './script.js'
 import type { ScriptResult } from './script.js'
 
 /** Further reads of a node's databases wait for a thread. */
-const threadsMax = 4
-const waiting: (() => void)[] = []
-let threadCount = 0
+const threads = new Semaphore(4)
 
 /** @returns the reply; null if the SQL has failed there, or may need the user's functions, so that the event loop must run it. */
 export async function readInBackground(
@@ -25,17 +24,11 @@ export async function readInBackground(
   const statements = [...statementsOf(sql, newestRules)].filter(({ tokens }) => tokens.length > 0)
   if (!statements.every(isPlainRead)) return null
   const deadlineMs = performance.now() + timeoutMs
-  if (threadCount < threadsMax) threadCount += 1
-  else await new Promise<void>((resolve) => waiting.push(resolve))
   try {
-    return await read(machine, statements, deadlineMs)
+    return await threads.run(() => read(machine, statements, deadlineMs))
   } catch (error) {
     if (!(error instanceof CallStopped)) return null
     return encodeFailure(error.code, error.sentenceFor(scriptName))
-  } finally {
-    const next = waiting.shift()
-    if (next === undefined) threadCount -= 1
-    else next()
   }
 }
 

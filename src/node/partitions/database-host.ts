@@ -2,6 +2,7 @@
 import type { FileFormat, FileHost } from '../../machine/storage/file-host.js'
 import { loadAddon } from '../../native/addon.js'
 import type { NativePageHost } from '../../native/pages.js'
+import { Semaphore } from '../../os/semaphore.js'
 import { withKeys } from '../../wal/key-ring.js'
 import type { KeyRing } from '../../wal/key-ring.js'
 import { wantedVoterCount } from '../replicas/fence-peers.js'
@@ -20,8 +21,7 @@ export class DatabaseHost {
   keyEpoch = 0
   readonly #ports: PartitionHostPorts
   readonly #pages: NativePageHost = loadAddon().pages.newHost(memoryBytes)
-  readonly #waiting: (() => void)[] = []
-  #runningCount = 0
+  readonly #turns = new Semaphore(turnsMax)
   #keys: { readonly ring: KeyRing; readonly loaded: Promise<void> } | null = null
 
   constructor(ports: PartitionHostPorts) {
@@ -53,7 +53,7 @@ export class DatabaseHost {
     return {
       pages: this.#pages,
       closeMs: Math.max(closeMsMin, closeShare * this.#ports.config.options.shutdownTimeoutMs),
-      inTurn: (work) => this.#inTurn(work),
+      inTurn: (work) => this.#turns.run(work),
       wantedFormat: (current, kind) => this.#wantedFormat(partition, current, kind),
     }
   }
@@ -72,17 +72,5 @@ export class DatabaseHost {
     // After a kill, edited code would repeat the commands that the file lacks, with no peer to correct it.
     if (kind === 'machine' && wantedVoterCount(this.#ports, partition) === 1) return 'wal'
     return option === 'auto' && current === null && this.keyEpoch > 0 ? 'encrypted' : 'checksummed'
-  }
-
-  async #inTurn<Value>(work: () => Promise<Value>): Promise<Value> {
-    if (this.#runningCount < turnsMax) this.#runningCount += 1
-    else await new Promise<void>((resolve) => this.#waiting.push(resolve))
-    try {
-      return await work()
-    } finally {
-      const next = this.#waiting.shift()
-      if (next === undefined) this.#runningCount -= 1
-      else next()
-    }
   }
 }
