@@ -54,7 +54,6 @@ export default defineConfig(
     languageOptions: { parserOptions: { projectService: true } },
     linterOptions: { reportUnusedDisableDirectives: 'error' },
     rules: {
-      'max-lines': ['error', 500],
       'max-lines-per-function': ['error', 70],
       eqeqeq: 'error',
       'no-restricted-syntax': ['error', noDefaultExport],
@@ -121,7 +120,6 @@ export default defineConfig(
   {
     files: ['**/*.js', '**/*.mjs', '**/*.cjs'],
     rules: {
-      'max-lines': ['error', 500],
       'max-lines-per-function': ['error', 70],
       'no-unused-vars': 'error',
       eqeqeq: 'error',

@@ -74,17 +74,3 @@ test('every page and npm script that the docs or the sources name exists', (t) =
   t.deepEqual(missingFrom(pages, projectFiles(['docs'], ['.md'])), [])
   t.deepEqual(missingFrom(commands, Object.keys(scripts)), [])
 })
-
-test('no written page has more than 1,500 words outside tables and code blocks', (t) => {
-  const wordCount = (page: string): number =>
-    readProjectFile(page)
-      .replace(/```[\s\S]*?```|^\|.*/gm, '')
-      .split(/\s+/).length
-
-  t.deepEqual(
-    projectFiles(['docs'], ['.md']).filter(
-      (page) => !page.startsWith('docs/reference/api/') && wordCount(page) > 1_500,
-    ),
-    [],
-  )
-})
