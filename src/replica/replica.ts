@@ -1,5 +1,4 @@
 import { Applier } from '../apply/applier.js'
-import { encodeSessionCommand } from '../apply/command.js'
 import type { SessionOwner } from '../apply/command.js'
 import type { Fence, FenceChange } from '../apply/fence.js'
 import { durableIndexOf } from '../apply/machine-output.js'
@@ -9,30 +8,25 @@ import { ClustorError } from '../base/errors.js'
 import type { PartitionHistory } from '../base/history.js'
 import type { LogIndex, ReplicaId } from '../base/ids.js'
 import { asIndex } from '../base/ids.js'
-import { checkedPosition } from '../base/values.js'
 import type { Payload } from '../base/values.js'
-import { entryKinds } from '../raft/entry-range.js'
-import type { MembershipChangeResult } from '../raft/membership-change.js'
-import { decodeMembershipChange } from '../raft/membership-codec.js'
 import type { MembershipChange, MembershipConfiguration } from '../raft/membership.js'
 import { warnUnknown } from '../options/check.js'
 import { callKeys } from '../transport/wire/call-options.js'
 import type { CallOptions } from '../transport/wire/call-options.js'
 import type { KeyRing } from '../wal/key-ring.js'
 import { ReplicaLoop } from './loop/loop.js'
-import { assertMembers, membershipPayload } from './proposals/membership-entry.js'
+import { MembershipChanges } from './proposals/membership-changes.js'
 import { noObserver } from './proposals/proposal-times.js'
-import { tooLarge } from './proposals/proposal-errors.js'
 import type { ProposalWaiter, ProposeResult } from './proposals/proposals.js'
 import { Proposer } from './proposals/proposer.js'
 import type { LocalRead, ReadOptions } from './reads/read-gate.js'
 import { Reader } from './reads/reader.js'
 import type { ReadBatch } from './reads/reader.js'
-import { buildStatus } from './status/partition-status.js'
+import { statusOf } from './status/replica-status.js'
 import type { PartitionStatus } from './status/partition-status.js'
 import { Session } from './sessions/session.js'
-import { sessionAccess } from './sessions/session-access.js'
 import type { SessionAccess } from './sessions/session-access.js'
+import { SessionCommands } from './sessions/session-commands.js'
 import { asError } from './stop-errors.js'
 import { notLeader } from './not-leader.js'
 import type {
@@ -72,6 +66,8 @@ export class Replica<Machine extends StateMachine = StateMachine> {
   readonly subscriptions: Subscriptions
   readonly digests: StateDigests
   readonly #proposer: Proposer
+  readonly #sessions: SessionCommands<Machine>
+  readonly #membership: MembershipChanges<Machine>
   readonly #reader: Reader<Machine>
   readonly #options: ReplicaOptions<Machine>
   readonly #applier: Applier
@@ -90,7 +86,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     this.#applier = new Applier(machine, {
       ...(restored === null ? { appliedIndex: asIndex(0) } : applierState(restored)),
       durableIndex: durableIndexOf(machine),
-      applyMembership: (payload, index) => this.#applyMembership(payload, index),
+      applyMembership: (payload, index) => this.#membership.apply(payload, index),
     })
     this.#loop = new ReplicaLoop({
       observer: noObserver,
@@ -105,6 +101,17 @@ export class Replica<Machine extends StateMachine = StateMachine> {
       notLeader: (leader, term) => notLeader(options.addressOf(leader), term),
     })
     this.#proposer = new Proposer(options, this.#loop, this.#applier)
+    this.#sessions = new SessionCommands({
+      options,
+      loop: this.#loop,
+      applier: this.#applier,
+      proposer: this.#proposer,
+    })
+    this.#membership = new MembershipChanges({
+      options,
+      loop: this.#loop,
+      proposer: this.#proposer,
+    })
     this.#reader = new Reader(options, this.#loop)
     const snapshots = (): Snapshots => this.snapshots
     this.digests = new StateDigests({
@@ -168,40 +175,24 @@ export class Replica<Machine extends StateMachine = StateMachine> {
    *  @throws as `propose`. */
   async openSession(options: SessionOptions = {}): Promise<Session> {
     warnUnknown('openSession', options, optionKeys.openSession)
-    const { sessionsMax, sessionResultsMax } = this.#options.settings
-    const limits = { sessionsMax, answersMax: sessionResultsMax }
-    const asked = options.owner ?? null
-    const owner = this.#options.sessionOwner?.(asked) ?? asked
-    const id = this.#proposer.sessionIds.choose()
-    const bytes = encodeSessionCommand({ kind: 'open-session', limits, owner, id })
-    const { index } = await this.#proposer.add(entryKinds.session, bytes, options)
-    return new Session(this.#proposer.sessionIds.external(id ?? index), this.history())
+    return new Session(await this.#sessions.open(options), this.history())
   }
 
   /** Whether somebody may propose in a session. This process itself may in all. */
   sessionAccess(session: LogIndex, owner: SessionOwner): SessionAccess {
-    return sessionAccess(
-      this.#loop,
-      this.#applier,
-      this.#proposer.sessionIds.internal(session),
-      owner,
-    )
+    return this.#sessions.access(session, owner)
   }
 
   /** Forgets a session and its answers. @throws as `propose`. */
   async closeSession(session: LogIndex, options: CallOptions = {}): Promise<void> {
     warnUnknown('closeSession', options, callKeys)
-    const id = this.#proposer.sessionIds.internal(checkedPosition(session, 'session'))
-    const bytes = encodeSessionCommand({ kind: 'close-session', session: id })
-    await this.#proposer.add(entryKinds.session, bytes, options)
+    await this.#sessions.close(session, options)
   }
 
   /** Lets the partition refuse all writes with ERR_FROZEN, or take them again. @throws ERR_FENCE_EPOCH; as `propose`. */
   async changeFence(change: FenceChange, options: CallOptions = {}): Promise<Fence> {
     warnUnknown('changeFence', options, callKeys)
-    checkedPosition(change.epoch, 'epoch')
-    const bytes = encodeSessionCommand(change)
-    return (await this.#proposer.add(entryKinds.session, bytes, options)).result as Fence
+    return this.#sessions.changeFence(change, options)
   }
 
   /** Changes which of the cluster's members belong to this partition, and as what, as one entry of the log (docs/explanation/membership.md).
@@ -214,13 +205,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     options: CallOptions = {},
   ): Promise<MembershipConfiguration> {
     warnUnknown('changeMembership', options, callKeys)
-    const bytes = membershipPayload(change)
-    assertMembers(change, (id) => this.#options.addressOf(id) !== null)
-    const { payloadBytesMax } = this.#options.settings
-    if (bytes.length > payloadBytesMax) throw tooLarge(bytes.length, payloadBytesMax)
-    const { result } = await this.#proposer.add(entryKinds.membership, bytes, options)
-    // What a membership entry is answered with: the configuration after it.
-    return result as MembershipConfiguration
+    return this.#membership.change(change, options)
   }
 
   /** Hands leadership to another voter (Raft dissertation §3.10), for example before this node is stopped, and resolves when
@@ -375,30 +360,11 @@ export class Replica<Machine extends StateMachine = StateMachine> {
 
   /** Reports the current state of this replica, without contacting other nodes. */
   status(): PartitionStatus {
-    const { log, settings, addressOf } = this.#options
-    const { proposals, admission, reads, stopError, diskError } = this.#loop
-    return buildStatus({
-      partition: this.name,
-      history: this.#options.history?.(),
-      machine: this.#options.machine,
-      core: this.#loop.coreStatus(),
-      log: log.status(),
-      snapshots: this.#snapshots?.status() ?? null,
-      tickMs: settings.tickMs,
-      pending: {
-        waitingProposals: proposals.waitingCount,
-        inFlightProposals: proposals.inFlightCount,
-        reads: reads.pendingCount,
-        writes: this.#loop.pendingWriteCount,
-      },
-      flow: admission.credits,
-      leaderlessMs: this.#loop.leaderless.forMs,
-      sessions: this.#applier.sessions.count,
-      fence: this.#applier.fence,
-      stalls: this.#loop.clock.stallCount,
-      stopError,
-      diskError,
-      nameOf: (replica) => addressOf(replica)?.node ?? null,
+    return statusOf({
+      options: this.#options,
+      loop: this.#loop,
+      applier: this.#applier,
+      snapshots: this.#snapshots,
     })
   }
 
@@ -477,15 +443,6 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     const { description, state } = await this.snapshots.install()
     this.#options.membershipRestored?.(description.configuration, description.index)
     return state.former
-  }
-
-  #applyMembership(payload: Uint8Array, index: LogIndex): MembershipChangeResult {
-    const change = decodeMembershipChange(payload)
-    const result = this.#loop.applyMembership(change, index)
-    if (result.kind === 'changed') {
-      this.#options.membershipApplied?.(result.configuration, index, change)
-    }
-    return result
   }
 
   #deadline({ timeoutMs }: CallOptions): number {

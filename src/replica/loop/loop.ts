@@ -22,16 +22,17 @@ import { FrameSource } from './frame-source.js'
 import { FrameStage } from './frame-stage.js'
 import { createCore } from './loop-parts.js'
 import type { Input, LoopParts, LoopPorts } from './loop-parts.js'
-import { successorWithRoom } from './full-disk.js'
+import { FullDisk } from './full-disk.js'
 import { LearnerPromotion } from '../proposals/learner-promotion.js'
 import { MessageSender } from './message-sender.js'
 import { ProposalAdmission } from '../proposals/proposal-admission.js'
 import { ProposalIntake } from '../proposals/proposal-intake.js'
 import { ProposalTimes } from '../proposals/proposal-times.js'
 import { ProposalQueue } from '../proposals/proposals.js'
+import { ReadRounds } from './read-rounds.js'
 import { ReadQueue } from '../reads/reads.js'
 import { ReadyExecutor } from './ready-executor.js'
-import { diskRetryTicks, proposalLimits, stallTicks } from '../settings.js'
+import { proposalLimits, stallTicks } from '../settings.js'
 import { stepSnapshot } from '../snapshots/step-snapshot.js'
 import { asClustorError, copyWith } from '../stop-errors.js'
 import { LoopClock } from './loop-clock.js'
@@ -57,14 +58,14 @@ export class ReplicaLoop {
   readonly #promotion: LearnerPromotion
   readonly #intake: ProposalIntake
   readonly #times: ProposalTimes
+  readonly #fullDisk: FullDisk
+  readonly #readRounds: ReadRounds
   #inputs: Input[] = []
   #scheduled = false
-  #diskFullTicks = 0
   #role: Role = 'follower'
   #leader: ReplicaId = noReplica
   readonly #failovers = new FailoverDetector()
   #term: Term
-  #diskError: ClustorError | null = null
   #stopError: ClustorError | null = null
 
   constructor(parts: LoopParts) {
@@ -111,6 +112,17 @@ export class ReplicaLoop {
       stalled: () => parts.changed(),
     })
     this.clock = new LoopClock(ticks, settings)
+    this.#fullDisk = new FullDisk({
+      core: this.#core,
+      executor: this.#executor,
+      proposals: this.proposals,
+    })
+    this.#readRounds = new ReadRounds({
+      core: this.#core,
+      reads: this.reads,
+      clock: this.clock,
+      notLeader: (leader) => parts.notLeader(leader, this.#term),
+    })
     this.#schedule()
   }
 
@@ -121,7 +133,9 @@ export class ReplicaLoop {
 
   /** Why the disk takes nothing although the loop runs: it is full. */
   get diskError(): ClustorError | null {
-    return this.#diskError ?? (this.applyError?.code === 'ERR_DISK_FULL' ? this.applyError : null)
+    return (
+      this.#fullDisk.error ?? (this.applyError?.code === 'ERR_DISK_FULL' ? this.applyError : null)
+    )
   }
 
   /** Why the state machine waits with committed entries. */
@@ -245,7 +259,7 @@ export class ReplicaLoop {
         this.#handleInputs()
         if (this.#intake.mayPropose && !this.#stage.isEmpty) this.#drainReady()
         this.#intake.propose(this.refusal)
-        this.#startReads()
+        this.#readRounds.start(this.#role, this.#leader)
         this.#drainReady()
         this.#pump.run()
       } while (this.#hasWork())
@@ -325,7 +339,7 @@ export class ReplicaLoop {
       if (!this.#stage.accepts(entries.firstIndex)) this.#drainReady()
       this.#stage.add({ range: entries, bytes: frames })
     }
-    if (message.kind === 'read-index') this.#lookAtClock()
+    if (message.kind === 'read-index') this.#readRounds.lookAtClock()
     if (message.kind === 'append-entries-response') this.#times.heard(message)
     this.#core.step(message)
   }
@@ -338,7 +352,7 @@ export class ReplicaLoop {
     else this.#core.rearmElectionTimer()
     this.#sender.sendDeferred()
     this.source.release(this.#core)
-    if (this.#executor.isDiskFull) this.#retryDisk()
+    this.#fullDisk.tick()
     if (!isForDeadlines) return
     this.proposals.expire(nowMs)
     this.reads.expire(nowMs)
@@ -353,37 +367,6 @@ export class ReplicaLoop {
       term: this.#term,
       notLeader: () => this.#parts.notLeader(leader, this.#term),
     })
-  }
-
-  #retryDisk(): void {
-    this.#diskFullTicks += 1
-    if (this.#diskFullTicks % diskRetryTicks !== 0) return
-    // Those that a quorum of others made durable have been answered by then.
-    const error = this.#diskError
-    if (error !== null) this.proposals.failInFlight(() => copyWith(error, 'unknown'))
-    const successor = successorWithRoom(this.#core.status(), this.#executor.durableIndex)
-    if (successor !== noReplica) this.#core.transferLeadership(successor)
-    this.#executor.retry()
-  }
-
-  #startReads(): void {
-    if (this.#role !== 'leader') {
-      const error = (): ClustorError => this.#parts.notLeader(this.#leader, this.#term)
-      // The leader that they are told of may be gone.
-      if (this.reads.refuseAtFollower(error)) this.#core.wake()
-    }
-    const context = this.reads.startRound()
-    if (context === null) return
-    this.#lookAtClock()
-    const result = this.#core.readIndex(context)
-    if (result.kind === 'accepted') return
-    this.reads.dropped(context, () => this.#parts.notLeader(result.leader, this.#term))
-  }
-
-  /** Reads are asked before this look at the clock. So if a lease still runs by it, nobody else led when they were
-   *  asked, however late the ticks are and however long the process stood still before. */
-  #lookAtClock(): void {
-    this.#core.skipTicks(this.clock.takeSkipped())
   }
 
   #drainReady(): void {
@@ -403,10 +386,7 @@ export class ReplicaLoop {
     this.#executor.execute(ready, frames)
     if (ready.snapshot !== undefined) this.#install(ready.snapshot)
     if (ready.committed !== undefined) this.#commit(ready.committed.lastIndex)
-    for (const state of ready.readStates) this.reads.confirmed(state)
-    for (const context of ready.droppedReads) {
-      this.reads.dropped(context, () => this.#parts.notLeader(noReplica, this.#term))
-    }
+    this.#readRounds.finish(ready)
   }
 
   /** The machine takes the snapshot when the log begins behind it; until then it is given nothing. */
@@ -470,12 +450,11 @@ export class ReplicaLoop {
       },
       leadingTerm: () => (this.#role === 'leader' && this.#stopError === null ? this.#term : null),
       diskFull: (error) => {
-        this.#diskError = error
-        this.#diskFullTicks = 0
+        this.#fullDisk.refused(error)
         this.#schedule()
       },
       diskResumed: () => {
-        this.#diskError = null
+        this.#fullDisk.resumed()
         this.#schedule()
       },
       applied: (appliedIndex) => {

@@ -1,13 +1,8 @@
 import type { Applier } from '../../apply/applier.js'
-import { flushState, pinState } from '../../apply/pinned-state.js'
-import type { Pinning } from '../../apply/pinned-state.js'
-import type { SnapshotMoment, StateMachine } from '../../apply/state-machine.js'
+import type { StateMachine } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
 import { asIndex } from '../../base/ids.js'
-import type { LogIndex } from '../../base/ids.js'
 import { invariant } from '../../base/invariant.js'
-import type { AppliedState } from '../../raft/core-options.js'
-import type { SnapshotDescription } from '../../raft/snapshot-description.js'
 import { withDiskCode } from '../../snapshot/disk-error.js'
 import { countProgress } from '../../snapshot/progress.js'
 import type { Progress } from '../../snapshot/progress.js'
@@ -20,7 +15,8 @@ import type { RestoredSnapshot } from '../replica-start.js'
 import type { ReplicaSettings } from '../settings.js'
 import { asClustorError } from '../stop-errors.js'
 import type { BackupShipper, BackupStatus } from './backup-shipper.js'
-import { assertCapturable, captureMachine } from './capture-machine.js'
+import { StateCapture } from './state-capture.js'
+import type { CapturePorts } from './state-capture.js'
 import { summaryOf, verifySnapshots } from './inspect-snapshots.js'
 import type { SnapshotSummary, SnapshotVerdict } from './inspect-snapshots.js'
 import { LogShare } from './log-budget.js'
@@ -29,33 +25,15 @@ import type { CutPorts, DiskState } from './log-cutter.js'
 import { mebibytes } from './log-retention.js'
 import { replaceState } from './replacement-state.js'
 import type { ReplacementRequest } from './replacement-state.js'
-import { encodeReplicaState } from './replica-state.js'
-import type { ReplicaState } from './replica-state.js'
 import { restoreReceived } from './restore-received.js'
 import { SnapshotScrub } from './snapshot-scrub.js'
 import type { Compaction, SnapshotStatus } from './snapshot-status.js'
 import { SnapshotTransfers } from './snapshot-transfers.js'
 import type { TransferPorts } from './snapshot-transfers.js'
 import { StateCopies } from './state-copies.js'
-import type { StreamedCopy } from './state-copies.js'
-import { unlessAborted } from './unless-aborted.js'
 
 /** What taking and cutting need of the replica. */
-export interface SnapshotPorts extends TransferPorts, CutPorts {
-  /** Runs between two batches; the next one waits until the promise has settled. */
-  betweenBatches<Value>(
-    take: (machine: StateMachine, appliedIndex: LogIndex) => Promise<Value>,
-  ): Promise<Value>
-  /** What the core knows at the applied index. */
-  describeApplied(): AppliedState
-  /** Resolves when an entry is on stable storage here. */
-  whenDurable(index: LogIndex): Promise<void>
-  /** The snapshot is durable: followers may be sent it. */
-  noteSnapshot(snapshot: SnapshotDescription): void
-  /** Whether the log waits for space. */
-  isLogFull(): boolean
-  /** Whether a snapshot may leave the state in the machine's own files. */
-  maySync?(): boolean
+export interface SnapshotPorts extends TransferPorts, CutPorts, CapturePorts {
   readonly disk: ReplicaDisk | undefined
   /** A snapshot failed because of the state machine's code. */
   machineFailed?(error: ClustorError): void
@@ -87,12 +65,11 @@ export class Snapshots {
   readonly #share: LogShare
   readonly #cutter: LogCutter
   readonly #scrub: SnapshotScrub
+  readonly #capture: StateCapture
   #pausedFor: string | null = null
   #abort = new AbortController()
   readonly #startMs: number
   #taking: Promise<void> | null = null
-  /** While the machine gives the first piece. */
-  #capturing: Promise<unknown> | null = null
   /** While something else streams the machine's state. */
   #reading: Promise<unknown> | null = null
   #replacementCount = 0
@@ -127,7 +104,7 @@ export class Snapshots {
     this.#shipper = parts.shipper
     this.copies = new StateCopies(parts.store, {
       stream: (ended) =>
-        this.exclusively((signal) => this.#stream(AbortSignal.any([signal, ended]))),
+        this.exclusively((signal) => this.#capture.stream(AbortSignal.any([signal, ended]))),
       store: () => this.copy(),
       renew: () => this.create(),
     })
@@ -136,6 +113,14 @@ export class Snapshots {
     const share = (this.#share = new LogShare(ports.disk?.logBudget))
     this.#cutter = new LogCutter({ ...parts, transfers: this.transfers, diskState, share }, ports)
     this.#scrub = new SnapshotScrub(parts.store)
+    this.#capture = new StateCapture(
+      {
+        ...parts,
+        isCopyWanted: () => this.#isCopyWanted,
+        progressOf: (step) => this.#count(step, null),
+      },
+      ports,
+    )
   }
 
   /** Looks several times a second whether it is time for a snapshot. */
@@ -277,7 +262,7 @@ export class Snapshots {
   async install(): Promise<RestoredSnapshot> {
     // One that is being taken is of no use any more, and would read a state that is being replaced.
     this.#abort.abort(new ClustorError('ERR_ABORTED', 'a newer snapshot was installed'))
-    await this.#capturing?.catch(() => undefined)
+    await this.#capture.capturing?.catch(() => undefined)
     await this.#reading
     await this.#taking?.catch(() => undefined)
     this.#abort = new AbortController()
@@ -308,24 +293,6 @@ export class Snapshots {
       this.#recutting,
       this.#shipper?.close(),
     ])
-  }
-
-  async #stream(signal: AbortSignal): Promise<StreamedCopy | null> {
-    const captured = this.#ports.betweenBatches((machine, index) => {
-      signal.throwIfAborted()
-      const moment = this.#describe(machine, { index, signal })
-      const pinned = (machine as Pinning)[pinState]?.({ index, signal }) ?? null
-      return Promise.resolve({ ...moment, pinned })
-    })
-    const { applied, replicaState, pinned } = await unlessAborted(captured, signal)
-    if (pinned === null) return null
-    await pinned.verify()
-    const snapshot = await this.#store.stream({
-      ...applied.snapshot,
-      replicaState: Buffer.concat([...replicaState]),
-      readMachineState: (offset, byteCount) => pinned.read(offset, byteCount),
-    })
-    return { snapshot, pinned }
   }
 
   async #copy(): Promise<StoredSnapshot> {
@@ -421,57 +388,7 @@ export class Snapshots {
     const { signal } = this.#abort
     if (this.#reading !== null) await this.#reading
     signal.throwIfAborted()
-    const abort = new AbortController()
-    const ended = AbortSignal.any([signal, abort.signal])
-    try {
-      const captured = this.#ports.betweenBatches((machine, index) => {
-        ended.throwIfAborted()
-        const capturing = this.#capture(machine, { index, signal: ended })
-        this.#capturing = capturing
-        return capturing
-      })
-      // An installation lets no batch end before it, and waits for this.
-      const moment = await unlessAborted(captured, signal)
-      const { snapshot } = moment.applied
-      // An entry may be applied before it is durable here, but a snapshot that counts must not be ahead of its log.
-      await this.#ports.whenDurable(snapshot.index)
-      const flushed = moment.machineState === null && (this.#machine as Pinning)[flushState]?.()
-      if (flushed instanceof Promise) await unlessAborted(flushed, signal)
-      const onVerified = this.#count('reading the snapshot back', null)
-      await this.#store.take({ ...snapshot, ...moment }, { signal, onVerified })
-      this.#ports.noteSnapshot(snapshot)
-    } finally {
-      abort.abort()
-    }
-  }
-
-  /** Everything that must be of one moment. */
-  async #capture(machine: StateMachine, at: SnapshotMoment) {
-    const moment = this.#describe(machine, at)
-    const { isDamaged, newest } = this.#store
-    // Only another copy can succeed a copy of the same entry.
-    const replacesCopy = isDamaged && newest?.hasMachineState === true && newest.index === at.index
-    const machineState = await captureMachine(machine, at, {
-      maySync: !this.#isCopyWanted && !replacesCopy && this.#ports.maySync?.() === true,
-      onPiece: this.#count('writing the snapshot', null),
-    })
-    return { ...moment, machineState }
-  }
-
-  /** The replica's own part of a snapshot. */
-  #describe(machine: StateMachine, at: SnapshotMoment) {
-    assertCapturable(machine, at)
-    if (this.#ports.isLogFull() && at.index > this.#log.status().durableIndex) throw aheadOfLog()
-    const applied = this.#ports.describeApplied()
-    const { sessions, skipped, fence } = this.#applier
-    const state = {
-      configuration: applied.snapshot.configuration,
-      former: applied.former,
-      skipped: skipped.list(),
-      fence,
-      sessions: sessions.records(),
-    }
-    return { applied, replicaState: encoded(state) }
+    await this.#capture.take(signal)
   }
 
   #whatKeepsLog(): string {
@@ -487,14 +404,3 @@ export class Snapshots {
     return `entries after the snapshot of ${newest.index}, and ${this.#cutter.toString()}`
   }
 }
-
-/** A long session table takes a while to encode: the state machine goes on before. */
-function* encoded(state: ReplicaState): Generator<Uint8Array, void, undefined> {
-  yield* encodeReplicaState(state)
-}
-
-const aheadOfLog = (): ClustorError =>
-  new ClustorError(
-    'ERR_DISK_FULL',
-    'the state machine has applied entries that the full disk did not take, and a snapshot must not be ahead of its log: make space, or restart this node',
-  )

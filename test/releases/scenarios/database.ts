@@ -14,7 +14,7 @@ export const databaseScenario: Scenario = {
   // The timers are pending during the recording, and due in every test.
   recordedAtMs: Date.UTC(2020, 0, 1),
   endsWithKill: true,
-  isIn: (build) => build.has('src/machine/database'),
+  isIn: (build) => build.has('src/machine/database') || build.has('src/database'),
 
   async create({ build, directory, host }) {
     const clock = `--import=${import.meta.resolve('../shifted-clock.js')}`

@@ -357,7 +357,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a snapshot lacks the sessions',
-    file: 'replica/snapshots/snapshots.js',
+    file: 'replica/snapshots/state-capture.js',
     text: 'sessions: sessions.records()',
     replacement: 'sessions: []',
   },
@@ -369,7 +369,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a snapshot is ahead of its own log',
-    file: 'replica/snapshots/snapshots.js',
+    file: 'replica/snapshots/state-capture.js',
     text: 'await this.#ports.whenDurable(snapshot.index);',
     replacement: '',
   },
