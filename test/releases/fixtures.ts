@@ -10,10 +10,11 @@ export const releases = JSON.parse(readProjectFile('test/releases/releases.json'
 export const fixturePath = (release: string, name: string): string =>
   path.join(packageRoot, 'test/releases/fixtures', release, name)
 
-/** The releases for which a fixture was recorded: an early release lacks the later products. */
+/** The releases for which a fixture was recorded: an early release lacks the later products, and a later one has only the
+ *  scenarios whose format has changed. */
 export function releasesWith(name: string): string[] {
   const found = releases.filter((release) => existsSync(fixturePath(release, name)))
-  if (!found.includes(releases.at(-1) ?? '')) throw new Error(`the newest release has no ${name}`)
+  if (found.length === 0) throw new Error(`no release has ${name}`)
   return found
 }
 

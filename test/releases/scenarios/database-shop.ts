@@ -1,6 +1,7 @@
 /** The database of the release fixtures, and its three nodes. Recorded data holds the checksums of its migrations, so they must
  *  not be edited. */
 import { randomUUID } from 'node:crypto'
+import { existsSync } from 'node:fs'
 import path from 'node:path'
 
 import type * as Engine from '../../../src/index.js'
@@ -10,6 +11,17 @@ import type { Site, Source } from '../scenario.js'
 import type { Shop } from './shops.js'
 
 export type Place = Pick<Site, 'build' | 'directory' | 'host'>
+
+/** Releases with the page store are recorded with keys, and with a library's transactions. */
+export const hasKeys = ({ directory }: Place): boolean =>
+  existsSync(path.join(directory, 'keys.json'))
+
+/** The format of each node's file in those releases. */
+export const formats: Readonly<Record<string, 'encrypted' | 'checksummed' | 'wal'>> = {
+  n1: 'encrypted',
+  n2: 'checksummed',
+  n3: 'wal',
+}
 
 const columns = `id INTEGER PRIMARY KEY AUTOINCREMENT, item TEXT UNIQUE, state TEXT DEFAULT 'open',
   at TEXT DEFAULT CURRENT_TIMESTAMP, token TEXT, lot INTEGER, share REAL`
@@ -70,10 +82,11 @@ export async function defineDatabaseShop(
 
 /** Opens the nodes in this process: three on the recorded data, and one on a restored backup. */
 export async function openShopNodes(
-  { build, directory, host }: Place,
+  place: Place,
   source: Source,
   shop: Shop,
 ): Promise<Engine.Node[]> {
+  const { build, directory, host } = place
   const { Node } = await build.import<typeof Engine>('dist/src/index.js')
   const members = Object.fromEntries(
     (source === 'data' ? [1, 2, 3] : [1]).map((number) => [
@@ -94,6 +107,10 @@ export async function openShopNodes(
       // The nodes share one event loop.
       loopStallMsMax: 3_600_000,
       requestTimeoutMs: 60_000,
+      ...(hasKeys(place) && {
+        keysFile: path.join(directory, 'keys.json'),
+        databaseFormat: formats[nodeId]!,
+      }),
       ...(source === 'data' && { backupTo: path.join(directory, 'backup') }),
     })
   return Promise.all(Object.keys(members).map(open))

@@ -7,7 +7,8 @@ import type { Node } from '../../../src/index.js'
 import { until } from '../../../src/testing.js'
 import { connect } from '../../sqlite/fixtures/driver.js'
 import { Build } from '../build.js'
-import { defineDatabaseShop, openShopNodes } from './database-shop.js'
+import { connectLibrary, writeNotes } from './database-library.js'
+import { defineDatabaseShop, formats, hasKeys, openShopNodes } from './database-shop.js'
 import { placeOrders } from './storages.js'
 
 const [checkout = '', directory = '', host = ''] = process.argv.slice(2)
@@ -16,12 +17,14 @@ const partition = 'orders'
 const clustor = (words: string): Promise<string> =>
   until(() => place.build.run(`clustor ${words} --data-dir=data/n1`, { cwd: directory }))
 
+if (place.build.has('native/pages'))
+  await place.build.run('clustor keys create keys.json', { cwd: directory })
 await writeFirstVersion()
 const damaged = connect(databaseOf('n3'))
 damaged.exec("UPDATE orders SET token = 'damaged'")
 damaged.close()
 await writeSecondVersion()
-assert.ok(statSync(`${databaseOf('n1')}-wal`).size > 0)
+assert.ok(statSync(`${databaseOf('n3')}-wal`).size > 0)
 process.kill(process.pid, 'SIGKILL')
 
 async function writeFirstVersion(): Promise<void> {
@@ -29,6 +32,7 @@ async function writeFirstVersion(): Promise<void> {
   const nodes = await openShopNodes(place, 'data', shop)
   const handles = await Promise.all(nodes.map((node) => node.replicate(partition, shop)))
   await placeOrders(handles[0]!, 'early')
+  if (hasKeys(place)) await writeNotes(await connectLibrary(place, handles[0]!), 'early')
   for (const { queries } of handles) await queries.orders()
   await clustor(`snapshot create --partition=${partition}`)
   await clustor('backup create')
@@ -37,7 +41,8 @@ async function writeFirstVersion(): Promise<void> {
 
 async function writeSecondVersion(): Promise<void> {
   const shop = await defineDatabaseShop(place)
-  const [first, , third] = (await openShopNodes(place, 'data', shop)) as [Node, Node, Node]
+  const nodes = await openShopNodes(place, 'data', shop)
+  const [first, , third] = nodes as [Node, Node, Node]
   const orders = await first.replicate(partition, shop)
   const { queries } = await third.replicate(partition, shop)
   const isDamaged = async (): Promise<boolean> =>
@@ -47,7 +52,18 @@ async function writeSecondVersion(): Promise<void> {
   await first.cluster.compareReplicas({ partition })
   await until(async () => !(await isDamaged()))
   await placeOrders(orders, 'late')
+  const library = hasKeys(place) ? await connectLibrary(place, orders) : null
+  if (library !== null) await writeNotes(library, 'late')
   await clustor('backup create')
+  if (library === null) return
+  assert.deepEqual(
+    nodes.map((node) => node.partition(partition)?.status().databaseFile?.format),
+    Object.values(formats),
+  )
+  // The kill comes before the checkpoint of these writes, and within a transaction.
+  await writeNotes(library, 'last')
+  await library('BEGIN')
+  await library('DELETE FROM notes')
 }
 
 function databaseOf(node: string): string {

@@ -3,12 +3,14 @@ import { fileURLToPath } from 'node:url'
 
 import { TestProcess } from '../../../src/testing.js'
 import type { Scenario, Site, Source } from '../scenario.js'
-import { defineDatabaseShop, openShopNodes } from './database-shop.js'
+import { connectLibrary, readNotes, writeNotes } from './database-library.js'
+import { defineDatabaseShop, hasKeys, openShopNodes } from './database-shop.js'
 import { orderAfterExpiry, readOrders } from './storages.js'
 import type { Orders } from './storages.js'
 
-/** Three nodes of `defineDatabase` that were killed, so each has a WAL: migrations, timers, events and idempotency keys, a verdict
- *  that has replaced one state, and a backup whose log holds a migration and that verdict. */
+/** Three nodes of `defineDatabase` that were killed: migrations, timers, events and idempotency keys, a verdict
+ *  that has replaced one state, and a backup whose log holds a migration and that verdict. From a5b59fdd on, the files are
+ *  encrypted, checksummed and plain, and a library has run transactions. */
 export const databaseScenario: Scenario = {
   name: 'database',
   // The timers are pending during the recording, and due in every test.
@@ -31,15 +33,26 @@ export const databaseScenario: Scenario = {
   },
 
   async restore(site) {
-    await site.run('clustor backup restore backup --cluster=bank --to=restored/n1')
+    const keys = hasKeys(site) ? ' --keys=keys.json' : ''
+    await site.run(`clustor backup restore backup --cluster=bank --to=restored/n1${keys}`)
   },
 
   start: () => Promise.resolve(),
 
   read: (site, source) =>
-    withReplicas(site, source, (replicas) => Promise.all(replicas.map(readOrders))),
+    withReplicas(site, source, (replicas) => Promise.all(replicas.map((each) => read(site, each)))),
 
-  write: (site, source) => withReplicas(site, source, ([first]) => orderAfterExpiry(first!)),
+  write: (site, source) =>
+    withReplicas(site, source, async ([first]) => {
+      await orderAfterExpiry(first!)
+      if (hasKeys(site)) await writeNotes(await connectLibrary(site, first!), 'new')
+    }),
+}
+
+async function read(site: Site, replica: Orders): Promise<object> {
+  const orders = await readOrders(replica)
+  if (!hasKeys(site)) return orders
+  return { ...orders, notes: await readNotes(await connectLibrary(site, replica)) }
 }
 
 async function withReplicas<Result>(
