@@ -25,6 +25,8 @@ export interface DatabaseOptions<Connection, C, Q> {
   readonly connect?: (path: string) => Connection
   /** A folder of `.sql` files, also as a migration tool writes it, or a list. Each migration runs once. Default: none. */
   readonly migrations?: string | URL | readonly SqlMigration[]
+  /** Doubtful files of `migrations` that run as they are, without a warning or a refusal. Default: none. */
+  readonly confirmedMigrations?: readonly string[]
   /** Synchronous handlers by name. Each is a transaction, and throws to reject. Default: none. */
   readonly commands?: C
   /** Synchronous handlers by name that only read. Default: none. */
@@ -42,6 +44,7 @@ export interface DatabaseOptions<Connection, C, Q> {
 const optionNames = keysOf<DatabaseOptions<unknown, unknown, unknown>>({
   connect: 0,
   migrations: 0,
+  confirmedMigrations: 0,
   commands: 0,
   queries: 0,
   grants: 0,
@@ -88,6 +91,7 @@ export function defineDatabase(
   const readMigrations = migrationsOf(
     migrations,
     before === undefined ? (baseline ?? 'none') : baseline,
+    options.confirmedMigrations,
   )
   const newest: MachineVersion = {
     version: databaseVersion,

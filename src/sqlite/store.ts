@@ -93,7 +93,7 @@ export class SqliteStore implements DiskStore {
     return this.#own((database) => database.size())
   }
 
-  beginMigration(migrate: () => void, foreignKeys?: 'ON' | 'UNCHECKED'): void {
+  beginMigration(migrate: () => void, foreignKeys?: 'ON' | 'IGNORED' | 'UNCHECKED'): void {
     try {
       this.#open.beginMigration(migrate, foreignKeys)
     } catch (error) {

@@ -3,24 +3,34 @@ import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
 import type { HistoryRow } from '../../src/database/migrations/conventions.js'
-import { importedHistory } from '../../src/database/migrations/import-history.js'
+import { planImport } from '../../src/database/migrations/import-history.js'
 import { migrationsOf } from '../../src/database/migrations/migration-list.js'
 import { checksumOf } from '../../src/database/migrations/migration.js'
-import type { SqlMigration } from '../../src/database/migrations/migration.js'
+import type { DatabaseOrigin, SqlMigration } from '../../src/database/migrations/migration.js'
 import { planMigrations } from '../../src/database/migrations/plan.js'
 import { folderWith } from './fixtures/migration-folder.js'
 import type { Files } from './fixtures/migration-folder.js'
 
-const read = (t: ExecutionContext, given: Files | SqlMigration[]) =>
-  migrationsOf(Array.isArray(given) ? given : folderWith(t, given), 'none')()
+const used = { kind: 'used' } as const
+const kinds = ['new', 'used', 'imported'] as const
+
+const read = (t: ExecutionContext, given: Files | SqlMigration[], confirmed: string[] = []) =>
+  migrationsOf(Array.isArray(given) ? given : folderWith(t, given), 'none', confirmed)()
 
 const historyOf = (applied: Files) =>
   Object.entries(applied).map(([name, text]) => ({ name, checksum: checksumOf(text) }))
 
 /** @param applied the text of each applied migration, by name. */
-function plan(t: ExecutionContext, given: Files | SqlMigration[], applied: Files = {}) {
-  const { steps, refusal, warnings } = planMigrations(read(t, given), historyOf(applied))
-  const runs = steps.map(({ sql }) => sql.replace(/^--.*|\s/gm, '')).join(' ')
+function plan(
+  t: ExecutionContext,
+  given: Files | SqlMigration[],
+  applied: Files = {},
+  origin: DatabaseOrigin = used,
+) {
+  const { steps, refusal, warnings } = planMigrations(read(t, given), historyOf(applied), origin)
+  const runs = steps
+    .map(({ sql }) => sql.replace('PRAGMA foreign_keys=OFF;', '').replace(/^--.*|\s/gm, ''))
+    .join(' ')
   return { runs, refusal: refusal ?? '', warning: warnings.join('\n') }
 }
 
@@ -50,14 +60,17 @@ test('a new migration may take the former name of a renamed one', (t) => {
   const set = read(t, { '0.sql': 'A', '1.sql': 'B' })
   const before = historyOf({ 1: 'A' })
 
-  const after = [...before, ...planMigrations(set, before).steps]
+  const after = [...before, ...planMigrations(set, before, used).steps]
 
   t.deepEqual(
     after.map(({ name }) => name),
     ['1', '1~1'],
   )
-  t.deepEqual(planMigrations(set, after), { steps: [], refusal: null, warnings: [] })
-  t.regex(planMigrations(read(t, { '0.sql': 'A', '1.sql': 'C' }), after).refusal ?? '', /edited/)
+  t.deepEqual(planMigrations(set, after, used), { steps: [], refusal: null, warnings: [] })
+  t.regex(
+    planMigrations(read(t, { '0.sql': 'A', '1.sql': 'C' }), after, used).refusal ?? '',
+    /edited/,
+  )
 })
 
 test('an edit is refused before anything runs, also with a new number', (t) => {
@@ -152,36 +165,123 @@ test("a tool's folder runs in the tool's order", (t) => {
   t.deepEqual(plan(t, { '1.up.sql': 'A', '1.down.sql': 'U', 'README.md': '' }), running('A'))
 })
 
-test('a file whose role is unclear is neither run nor skipped in silence', (t) => {
-  const refused: [Files, RegExp][] = [
-    [{ ...journal('1_a'), 'seed.sql': 'S' }, /seed.sql is not listed/],
-    [journal('1_a', '2_b'), /2_b.sql .*missing/],
-    [{ '2_b.ts': '' }, /2_b.ts is numbered/],
-    [{ '2_b/change.sql': 'B' }, /2_b\/change.sql is numbered/],
-    [{ '1_a.rollback.sql': 'U' }, /may undo 1_a.sql/],
-    [{ '2.sql': 'B;\n-- Rollback:\nUNDO;' }, /2.sql has statements after/],
-    [{ '2.sql': 'DELETE FROM t\n-- down\nWHERE a' }, /2.sql has statements after/],
-    [{ '2.sql': '-- +goose ENVSUB ON\nB' }, /environment variables/],
-    [{ 'V2__b.sql': 'B', 'afterMigrate.sql': 'C' }, /afterMigrate.sql .*Flyway/],
-    [{ 'migration_lock.toml': '', 'seed.sql': 'S' }, /seed.sql .*Prisma/],
+const dbmate = { '1_a.sql': '-- migrate:up\nA' }
+const wipe = 'DELETE FROM t'
+
+test('a doubtful file creates a database with a warning, and is refused only where it could harm data', (t) => {
+  const doubts: [Files, string, RegExp, DatabaseOrigin['kind']][] = [
+    [
+      { ...journal('1_a'), 'views.sql': 'DROP VIEW IF EXISTS v' },
+      'views.sql',
+      /is not listed/,
+      'imported',
+    ],
+    [{ ...journal('1_a'), 'seed.sql': wipe }, 'seed.sql', /is not listed/, 'used'],
+    [{ ...journal('1_a', '2_b', '3_c'), '3_c.sql': 'C' }, '2_b.sql', /missing/, 'used'],
+    [{ 'meta/_journal.json': '<<<<<<<' }, 'meta/_journal.json', /merge conflict/, 'used'],
+    [{ '2_b.ts': '' }, '2_b.ts', /is numbered/, 'imported'],
+    [{ '2_b/change.sql': 'B' }, '2_b/change.sql', /is numbered/, 'imported'],
+    [{ '1_a.rollback.sql': 'DROP TABLE t' }, '1_a.rollback.sql', /may undo 1_a.sql/, 'used'],
+    [{ '2.sql': 'B;\n-- Rollback:\nALTER TABLE t DROP c;' }, '2.sql', /statements after/, 'used'],
+    [
+      { '2.sql': `${wipe};\n-- Undo\nCREATE TABLE undo_log (a)` },
+      '2.sql',
+      /statements after/,
+      'imported',
+    ],
+    [{ '2.sql': `${wipe}\n-- down\nWHERE a` }, '2.sql', /statements after/, 'imported'],
+    [{ '2.sql': '-- +goose ENVSUB ON\nB' }, '2.sql', /environment variables/, 'used'],
+    [{ 'V2__b.sql': 'B', 'afterMigrate.sql': wipe }, 'afterMigrate.sql', /Flyway/, 'used'],
+    [
+      { 'V2__b.sql': "-- ${no}\nB '--${admin}'" },
+      'V2__b.sql',
+      /placeholder \$\{admin\}/,
+      'imported',
+    ],
+    [
+      { 'migration_lock.toml': '', '2/migration.sql': 'B', 'seed.sql': wipe },
+      'seed.sql',
+      /Prisma/,
+      'used',
+    ],
+    [{ ...dbmate, 'seed.sql': wipe }, 'seed.sql', /dbmate/, 'imported'],
+    [{ '2_b.sql': '-- +goose Up\nB', 'seed.sql': wipe }, 'seed.sql', /goose/, 'imported'],
+    [{ '2_b.up.sql': 'B', 'seed.sql': wipe }, 'seed.sql', /sqlx/, 'imported'],
+    [{ '2_b/up.sql': 'B', 'seed.sql': wipe }, 'seed.sql', /Diesel/, 'imported'],
   ]
 
-  for (const [files, message] of refused)
-    t.regex(plan(t, { '1_a.sql': 'A', ...files }).refusal, message)
+  for (const [others, file, message, refusedFrom] of doubts) {
+    const files = { '1_a.sql': 'A', ...others }
+    for (const kind of kinds) {
+      const { refusal, warning } = plan(t, files, {}, { kind })
+      const isRefused = kinds.indexOf(kind) >= kinds.indexOf(refusedFrom)
+      t.is(refusal !== '', isRefused, `${file} in a database that is ${kind}`)
+      t.regex(refusal || warning, new RegExp(`${file} .*${message.source}.*confirmedMigrations`))
+    }
+    t.is(planMigrations(read(t, files, [file]), [], { kind: 'imported' }).refusal, null)
+  }
   t.regex(
     plan(t, { '1.sql.txt': '', 'old/2.sql': '' }).warning,
     /do not run: 1.sql.txt, old\/2.sql/,
   )
-  t.throws(() => read(t, { 'meta/_journal.json': '<<<<<<<' }), {
-    message: /_journal.json.*merge conflict/,
-  })
+  t.deepEqual(
+    plan(t, { '1.sql': "A '${a}'", 'seed.sql': 'S' }, {}, { kind: 'imported' }),
+    running("A'${a}' S"),
+  )
+})
+
+test('foreign keys follow the tool, and a pragma counts only where it would for the tool', (t) => {
+  const on = 'PRAGMA foreign_keys = ON;'
+  const cases: [Files, boolean, string?][] = [
+    [{ '1_a.sql': wipe }, false],
+    [{ '1_a.up.sql': wipe }, false],
+    [{ '1_a.sql': wipe }, true, 'dbmate'],
+    [{ '1_a.up.sql': wipe }, true, 'dbmate'],
+    [{ '000001_a.up.sql': wipe }, true],
+    [{ '000001_a.up.sql': wipe }, false, 'sqlx'],
+    [{ '1_a.sql': `-- migrate:up\n${on} ${wipe}` }, true],
+    [{ '1_a.sql': `-- migrate:up transaction:false\n${on} ${wipe}` }, false],
+    [{ '1_a.sql': `-- migrate:up transaction:false\n${wipe}; ${on}` }, true],
+    [{ '1_a.sql': `-- +goose Up\n${on} ${wipe}` }, true],
+    [{ '1_a.sql': `-- +goose NO TRANSACTION\n-- +goose Up\n${on} ${wipe}` }, false],
+    [{ 'V1__a.sql': wipe }, true],
+    [{ 'V1__a.sql': `${on} ${wipe}` }, false],
+    [{ '1_a/up.sql': `${on} ${wipe}` }, true],
+    [{ '1_a/up.sql': `${on} ${wipe}`, '1_a/metadata.toml': 'run_in_transaction = false' }, false],
+  ]
+
+  for (const [files, areOff, tool] of cases) {
+    const [step] = planMigrations(read(t, files), [], { kind: 'imported', tool }).steps
+    t.is(step!.ignoresKeys ?? false, areOff, JSON.stringify([files, tool]))
+  }
+})
+
+test('an import skips the files that its tool has ignored, unless they are confirmed', (t) => {
+  const files = {
+    '1_a.sql': 'M1\n',
+    '2.js': '',
+    '2_b.sql': 'M2\n',
+    '3-old.sql': 'X',
+    '4_c.sql': 'C',
+    'seed.sql': 'S',
+  }
+  const rows = [1, 2].map(toolRows._sqlx_migrations)
+  const pendingOf = (confirmed: string[], baseline?: string): string[] => {
+    const set = read(t, files, confirmed)
+    const { applied, record } = planImport(set, [{ table: '_sqlx_migrations', rows }], baseline)
+    return planMigrations(set, applied, { kind: 'imported', ...record }).steps.map(({ sql }) => sql)
+  }
+
+  t.deepEqual(pendingOf([]), ['C'])
+  t.deepEqual(pendingOf([], '2_b'), ['C'])
+  t.deepEqual(pendingOf(['seed.sql']), ['C', 'S'])
 })
 
 function importer(t: ExecutionContext) {
   const set = read(t, { '01_m.sql': 'M1\n', '02_m.sql': 'M2\n', '03_m.sql': 'M3\n' })
   return (tables: Record<string, HistoryRow[]>, baseline?: string): string[] => {
     const histories = Object.entries(tables).map(([table, rows]) => ({ table, rows }))
-    return importedHistory(set, histories, baseline).map(({ name }) => name)
+    return planImport(set, histories, baseline).applied.map(({ name }) => name)
   }
 }
 

@@ -194,7 +194,15 @@ const importInto: Action = async (flags, context, file) => {
   else {
     output.line(`rows imported into ${partition}: ${source.rowCount}`)
     output.line(`migrations that count as applied: ${plan.applied.join(', ') || 'none'}`)
-    output.line(`migrations that run next: ${plan.pending.join(', ') || 'none'}`)
+    if (plan.skipped !== undefined)
+      output.line(
+        `files that its own tool ignores, and that do not run: ${plan.skipped.join(', ')}`,
+      )
+    output.line(
+      plan.refusal === undefined
+        ? `migrations that run next: ${plan.pending.join(', ') || 'none'}`
+        : `the database answers no calls yet, because ${plan.refusal}`,
+    )
   }
 }
 

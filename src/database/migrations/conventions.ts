@@ -1,4 +1,4 @@
-/** How migration tools lay out their folders and record their histories: docs/reference/migrations.md. */
+/** How migration tools lay out their folders, run them and record their histories: docs/reference/migrations.md. */
 import { createHash } from 'node:crypto'
 
 import { normalizeText } from './migration.js'
@@ -17,12 +17,20 @@ export interface HistoryTable {
 
 export interface Convention {
   readonly tool: string
-  /** A path that marks a folder as the tool's. The next four fields apply only to such a folder. */
+  /** A path that marks a folder as the tool's. */
   readonly marker?: RegExp
+  /** A path that suggests the tool, if no marker, section or history table shows one. */
+  readonly names?: RegExp
   /** The path of the file that lists the migrations in their order. */
   readonly journal?: string
-  /** The paths that the tool runs as migrations. */
+  /** The paths that the tool runs as migrations. Default: all. */
   readonly runs?: RegExp
+  /** Whether the tool leaves SQLite's foreign keys off. */
+  readonly keysOff?: boolean
+  /** What makes the tool run a migration without a transaction, in which `PRAGMA foreign_keys` has no effect. */
+  readonly outsideTransaction?: RegExp
+  /** Whether the tool replaces `${name}`. */
+  readonly hasPlaceholders?: boolean
   /** The paths that undo a migration. */
   readonly undoes?: RegExp
   /** Whether the tool's SQLite reads a double-quoted word that names nothing as a string. */
@@ -33,6 +41,7 @@ export interface Convention {
 }
 
 export const drizzleTable = '__drizzle_migrations'
+export const numberedName = /^[Vm]?\d/
 const folderPerMigration = /\/migration\.sql$/
 
 export const conventions: readonly Convention[] = [
@@ -57,10 +66,14 @@ export const conventions: readonly Convention[] = [
   },
   {
     tool: 'wrangler',
+    runs: /^[^/]+\.sql$/,
     history: { table: 'd1_migrations', records: ({ name }, { file }) => name === file },
   },
   {
     tool: 'dbmate',
+    runs: /^\d[^/]*\.sql$/,
+    keysOff: true,
+    outsideTransaction: /migrate:up.*\btransaction:false/i,
     sections: { up: /^migrate:up\b/i, down: /^migrate:down\b/i },
     history: {
       table: 'schema_migrations',
@@ -69,7 +82,16 @@ export const conventions: readonly Convention[] = [
     },
   },
   {
+    tool: 'golang-migrate',
+    names: /^0\d{5}_[^/]*\.up\.sql$/,
+    runs: /^\d+_[^/]*\.up\.sql$/,
+    keysOff: true,
+  },
+  {
     tool: 'goose',
+    runs: /^\d+_[^/]*\.(sql|go)$/,
+    keysOff: true,
+    outsideTransaction: /\+goose\s+NO TRANSACTION/i,
     sections: { up: /^\+goose\s+up\b/i, down: /^\+goose\s+down\b/i },
     history: {
       table: 'goose_db_version',
@@ -84,7 +106,10 @@ export const conventions: readonly Convention[] = [
   {
     tool: 'Flyway',
     marker: /^V\d[\d._]*__.*\.sql$/,
-    runs: /^(V\d|R__)/,
+    runs: /^(V\d[\d._]*(__[^/]*)?|R__[^/]*)\.(sql|java|kt)$/i,
+    keysOff: true,
+    outsideTransaction: /\bPRAGMA\s+foreign_keys\b/i,
+    hasPlaceholders: true,
     undoes: /^U\d[\d._]*(__|\.sql$)/,
     history: {
       table: 'flyway_schema_history',
@@ -93,6 +118,8 @@ export const conventions: readonly Convention[] = [
   },
   {
     tool: 'sqlx',
+    names: /^\d+_[^/]*\.up\.sql$/,
+    runs: /^\d+_[^/]*\.sql$/,
     history: {
       table: '_sqlx_migrations',
       records: ({ success, checksum }, each) =>
@@ -101,14 +128,34 @@ export const conventions: readonly Convention[] = [
   },
   {
     tool: 'Diesel',
+    names: /^\d[^/]*\/up\.sql$/,
+    runs: /\/up\.sql$/,
+    keysOff: true,
+    outsideTransaction: /^\s*run_in_transaction\s*=\s*false/m,
     history: {
       table: '__diesel_schema_migrations',
       records: ({ version }, { name }) => version === name.replace(/_.*|-/g, ''),
     },
   },
-  { tool: 'sql-migrate', sections: { up: /^\+migrate\s+up\b/i, down: /^\+migrate\s+down\b/i } },
-  { tool: 'Play', sections: { up: /^!Ups\b/i, down: /^!Downs\b/i } },
-  { tool: 'MyBatis', sections: { up: /^\/\/\s*@DO\b/i, down: /^\/\/\s*@UNDO\b/i } },
+  {
+    tool: 'sql-migrate',
+    keysOff: true,
+    outsideTransaction: /\+migrate\s+up\s+notransaction/i,
+    sections: { up: /^\+migrate\s+up\b/i, down: /^\+migrate\s+down\b/i },
+  },
+  {
+    tool: 'Play',
+    runs: /^\d+\.sql$/,
+    keysOff: true,
+    hasPlaceholders: true,
+    sections: { up: /^!Ups\b/i, down: /^!Downs\b/i },
+  },
+  {
+    tool: 'MyBatis',
+    keysOff: true,
+    hasPlaceholders: true,
+    sections: { up: /^\/\/\s*@DO\b/i, down: /^\/\/\s*@UNDO\b/i },
+  },
 ]
 
 /** The tool may have read the file with other line ends. */

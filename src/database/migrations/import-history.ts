@@ -1,10 +1,12 @@
-/** Decides which migrations an imported file already includes. */
+/** Decides which migrations an imported file already includes, and which never run in it. */
 import { ClustorError } from '../../base/errors.js'
+import type { ImportRecord } from '../../machine/metadata/machine-metadata.js'
 import { conventions } from './conventions.js'
 import type { HistoryRow, HistoryTable } from './conventions.js'
 import { baselineChoices, throughBaseline } from './migration-list.js'
 import type { AppliedMigration, Migration, MigrationSet } from './migration.js'
 import { compareWithHistory, planMigrations } from './plan.js'
+import { markedTool, ToolRules } from './tool-rules.js'
 
 /** A history table of the file, with its rows in their order. */
 export interface FileHistory {
@@ -14,6 +16,7 @@ export interface FileHistory {
 
 /** What a tool's history says about the migrations. */
 interface ToolReport {
+  readonly tool: string
   readonly table: string
   readonly applied: readonly Migration[]
   /** Whether a row is of a failed migration, or of one that the folder lacks. */
@@ -23,13 +26,18 @@ interface ToolReport {
 /** The table in which an export carries its history. */
 export const exportedHistoryTable = '_clustor_migrations'
 
-/** @param baseline null or undefined if the user has given none.
- *  @returns the history with which the partition begins. @throws ERR_INVALID_ARGUMENT, asking for a baseline. */
-export function importedHistory(
+/** How an imported partition begins. */
+export interface ImportStart {
+  readonly applied: readonly AppliedMigration[]
+  readonly record: ImportRecord
+}
+
+/** @param baseline null or undefined if the user has given none. @throws ERR_INVALID_ARGUMENT, asking for a baseline. */
+export function planImport(
   set: MigrationSet,
   histories: readonly FileHistory[],
   baseline: unknown,
-): AppliedMigration[] {
+): ImportStart {
   const { migrations } = set
   const rowsOf = (table: string): readonly HistoryRow[] =>
     histories.find((each) => each.table === table)?.rows ?? []
@@ -37,22 +45,45 @@ export function importedHistory(
     name: String(name),
     checksum: String(checksum),
   }))
+  const tables = conventions.flatMap(({ tool, history }) =>
+    history === undefined || rowsOf(history.table).length === 0
+      ? []
+      : { tool, ...readTool(history, rowsOf(history.table), migrations) },
+  )
+  const reports = tables.filter(({ applied }) => applied.length > 0)
+  const tool = markedTool(set)?.tool ?? (reports[0] ?? tables[0])?.tool
+  const rules = new ToolRules(set, tool)
+  const ignored = migrations.filter(
+    (each) => rules.ignores(each) && !reports.some(({ applied }) => applied.includes(each)),
+  )
+  const startWith = (applied: readonly AppliedMigration[]): ImportStart => {
+    const { pending } = compareWithHistory(migrations, applied)
+    const skipped = ignored
+      .filter((each) => pending.includes(each) && !each.isConfirmed)
+      .map(({ name }) => name)
+    return {
+      applied,
+      record: { ...(tool !== undefined && { tool }), ...(skipped.length > 0 && { skipped }) },
+    }
+  }
   if (baseline !== null && baseline !== undefined) {
     // A baseline that is too early must not repeat what the export is known to include.
     const { applied } = compareWithHistory(migrations, exported)
     const count = throughBaseline(migrations, baseline).length
-    return historyOf(migrations.filter((each, position) => position < count || applied.has(each)))
-  }
-  if (migrations.length === 0) return exported
-  const reports = conventions
-    .flatMap(({ history }) =>
-      history === undefined ? [] : readTool(history, rowsOf(history.table), migrations),
+    return startWith(
+      historyOf(migrations.filter((each, position) => position < count || applied.has(each))),
     )
-    .filter(({ applied }) => applied.length > 0)
+  }
+  if (migrations.length === 0) return startWith(exported)
+  const start = startWith(exported.length > 0 ? exported : historyOf(reports[0]?.applied ?? []))
   const mismatch =
-    exported.length > 0 ? exportMismatch(set, exported, reports) : toolMismatch(migrations, reports)
-  if (mismatch === null)
-    return exported.length > 0 ? exported : historyOf(reports[0]?.applied ?? [])
+    exported.length > 0
+      ? exportMismatch(set, exported, reports, start.record.skipped ?? [])
+      : toolMismatch(
+          migrations.filter((each) => !ignored.includes(each)),
+          reports,
+        )
+  if (mismatch === null) return start
   throw new ClustorError(
     'ERR_INVALID_ARGUMENT',
     `cannot tell which migrations the file includes: ${mismatch}. Pass --baseline with the last one that it includes: ${baselineChoices(migrations)}`,
@@ -63,7 +94,7 @@ function readTool(
   history: HistoryTable,
   all: readonly HistoryRow[],
   migrations: readonly Migration[],
-): ToolReport {
+): Omit<ToolReport, 'tool'> {
   const rows = history.current?.(all) ?? all
   const applied = new Set<Migration>()
   for (const row of rows) {
@@ -82,8 +113,10 @@ function exportMismatch(
   set: MigrationSet,
   exported: readonly AppliedMigration[],
   reports: readonly ToolReport[],
+  skipped: readonly string[],
 ): string | null {
-  const { refusal, steps } = planMigrations(set, exported)
+  // A doubtful file is no reason for a baseline, so this plans as for a new database.
+  const { refusal, steps } = planMigrations(set, exported, { kind: 'new', skipped })
   if (refusal !== null) return `according to its history, ${refusal}`
   const {
     pending,

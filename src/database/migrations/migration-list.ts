@@ -13,9 +13,15 @@ const sqlBytesMax = 1024 * 1024
 
 /** A folder is read when the result is first called, so that a client can use the definition without it.
  *  @throws ERR_INVALID_ARGUMENT, as does the result. */
-export function migrationsOf(given: unknown, baseline: unknown): () => MigrationSet {
+export function migrationsOf(
+  given: unknown,
+  baseline: unknown,
+  confirmed: unknown = [],
+): () => MigrationSet {
+  if (!Array.isArray(confirmed) || !confirmed.every((each) => typeof each === 'string'))
+    throw invalidArgument('confirmedMigrations', confirmed, 'a list of file names')
   if (Array.isArray(given)) {
-    const set = { migrations: parseAll(given.map(sourceOfItem), baseline), warnings: [] }
+    const set = { migrations: parseAll(given.map(sourceOfItem), baseline, confirmed), warnings: [] }
     return () => set
   }
   if (typeof given !== 'string' && !(given instanceof URL)) {
@@ -23,8 +29,8 @@ export function migrationsOf(given: unknown, baseline: unknown): () => Migration
   }
   const folder = given instanceof URL ? fileURLToPath(given) : path.resolve(given)
   const read = (): MigrationSet => {
-    const { sources, warnings } = readFolder(folder)
-    return { migrations: parseAll(sources, baseline), warnings }
+    const { sources, ...found } = readFolder(folder)
+    return { ...found, migrations: parseAll(sources, baseline, confirmed) }
   }
   let set: MigrationSet | undefined
   return () => (set ??= read())
@@ -35,13 +41,14 @@ export function throughBaseline<Each extends MigrationSource>(
   all: readonly Each[],
   baseline: unknown,
 ): Each[] {
-  const position = all.findIndex(({ name, file }) =>
-    [name, `${name}.sql`, file].some((each) => each === baseline),
-  )
+  const position = all.findIndex((each) => isCalled(each, baseline))
   if (position >= 0 || baseline === 'none') return all.slice(0, position + 1)
   const expected = `the last migration that the existing tables include: ${baselineChoices(all)}`
   throw invalidArgument('baseline', baseline, expected)
 }
+
+const isCalled = ({ name, file }: MigrationSource, given: unknown): boolean =>
+  [name, `${name}.sql`, file].some((each) => each === given)
 
 export const baselineChoices = (all: readonly MigrationSource[]): string =>
   ['none', ...all.slice(-20).map(({ name }) => name)].join(', ')
@@ -54,7 +61,11 @@ function sourceOfItem(item: unknown, position: number): MigrationSource {
   return { name, file: name, text: sql, isListed: true }
 }
 
-function parseAll(sources: readonly MigrationSource[], baseline: unknown): Migration[] {
+function parseAll(
+  sources: readonly MigrationSource[],
+  baseline: unknown,
+  confirmed: readonly string[],
+): Migration[] {
   const baselineCount = throughBaseline(sources, baseline).length
   const names = new Set<string>()
   return sources.map((source, position) => {
@@ -65,11 +76,13 @@ function parseAll(sources: readonly MigrationSource[], baseline: unknown): Migra
     if (Buffer.byteLength(whole) > sqlBytesMax)
       throw invalid(name, 'exceeds 1 MiB; split it, or use clustor sql import')
     if (source.text !== null) names.add(name)
-    const { sql, problem } = upSectionsOf(whole)
+    const { sql, doubt, sectionsOf } = upSectionsOf(whole)
     return {
       ...source,
       sql,
-      problem: source.problem ?? problem,
+      sectionsOf,
+      doubt: source.doubt ?? doubt,
+      isConfirmed: confirmed.some((each) => isCalled(source, each)),
       checksum: checksumOf(sql.trimEnd()),
       wholeChecksum: checksumOf(whole.trimEnd()),
       isBaseline: position < baselineCount,

@@ -1,6 +1,9 @@
 /** The types that describe a database's migrations, and the parts of their names. */
 import { createHash } from 'node:crypto'
 
+import type { ImportRecord } from '../../machine/metadata/machine-metadata.js'
+import type { Convention } from './conventions.js'
+
 /** One step of a database's schema. */
 export interface SqlMigration {
   /** Unique among the migrations. Of a file, it is the name without `.sql`. */
@@ -24,6 +27,8 @@ export interface MigrationTask extends SqlMigration, AppliedMigration {
   readonly file?: string | undefined
   /** Whether a double-quoted word that names nothing is a string. */
   readonly allowsQuotedStrings?: boolean | undefined
+  /** Whether foreign keys are off, and are not checked at the end either. */
+  readonly ignoresKeys?: boolean | undefined
   /** The length of the history for which the task was planned. With another length, the task does nothing. */
   readonly appliedCount?: number | undefined
 }
@@ -39,10 +44,17 @@ export interface MigrationSource {
   readonly isListed: boolean
   /** Whether a double-quoted word that names nothing is a string. */
   readonly allowsQuotedStrings?: boolean | undefined
-  /** Why the migration must not run, with the remedy. It continues a sentence that begins with the file. */
-  readonly problem?: string | undefined
-  /** Reported when the migration runs, in the same form. */
-  readonly warning?: string | undefined
+  /** The text of the file in which a tool keeps this migration's settings. */
+  readonly settings?: string | undefined
+  readonly doubt?: Doubt | undefined
+}
+
+/** Why a migration may not do what its author meant. A new database runs it with a warning, as every release has. */
+export interface Doubt {
+  /** Continues a sentence that begins with the file, and ends with the remedy. */
+  readonly text: string
+  /** `used` is any database with data, also an imported one. Default: it is never refused. */
+  readonly refusedIn?: 'used' | 'imported'
 }
 
 export interface Migration extends MigrationSource {
@@ -52,6 +64,10 @@ export interface Migration extends MigrationSource {
   /** Covers the down sections too, as the histories of earlier releases do. */
   readonly wholeChecksum: string
   readonly isBaseline: boolean
+  /** Whether the option `confirmedMigrations` names it. */
+  readonly isConfirmed: boolean
+  /** The tool whose heading begins its up section. */
+  readonly sectionsOf: Convention | undefined
 }
 
 /** The migrations of a definition, in the order in which a new database runs them. */
@@ -59,6 +75,16 @@ export interface MigrationSet {
   readonly migrations: readonly Migration[]
   /** About files that are ignored, although they may be meant as migrations. */
   readonly warnings: readonly string[]
+  /** The tool whose marker the folder has. */
+  readonly marked?: Convention | undefined
+  /** The path of the journal that has listed the migrations. */
+  readonly journal?: string | undefined
+}
+
+/** Where the rows of a database come from. */
+export interface DatabaseOrigin extends ImportRecord {
+  /** A `new` database has only what migrations have written. */
+  readonly kind: 'new' | 'used' | 'imported'
 }
 
 /** SHA-256 in hex. */

@@ -2,7 +2,15 @@
  *  checksum on every start, so nodes with the old and the new name can run side by side. */
 import { ClustorError } from '../../base/errors.js'
 import { compareNames, numberingOf } from './migration.js'
-import type { AppliedMigration, Migration, MigrationSet, MigrationTask } from './migration.js'
+import type {
+  AppliedMigration,
+  DatabaseOrigin,
+  Doubt,
+  Migration,
+  MigrationSet,
+  MigrationTask,
+} from './migration.js'
+import { ToolRules } from './tool-rules.js'
 
 export interface MigrationPlan {
   /** Empty if there is a refusal. */
@@ -36,12 +44,21 @@ const reusedNameSuffix = /~\d+$/
 export function planMigrations(
   set: MigrationSet,
   history: readonly AppliedMigration[],
+  origin: DatabaseOrigin,
 ): MigrationPlan {
-  const comparison = compareWithHistory(set.migrations, history)
+  const rules = new ToolRules(set, origin.tool)
+  const whole = compareWithHistory(set.migrations, history)
+  const skipped = whole.pending.filter(
+    ({ name, isConfirmed }) => !isConfirmed && origin.skipped?.includes(name) === true,
+  )
+  const comparison = { ...whole, pending: whole.pending.filter((each) => !skipped.includes(each)) }
   const runnable = comparison.pending.filter(({ text }) => text !== null)
   const findings = [
     ...runnable.map((each) => checkEdit(each, comparison)),
-    ...comparison.pending.map((each) => checkRole(each, comparison)),
+    ...skipped.map(noteSkipped),
+    ...comparison.pending.flatMap((each) =>
+      rules.doubtsAbout(each).map((doubt) => checkDoubt(each, doubt, { comparison, origin })),
+    ),
     ...runnable.map((each) => checkOrder(each, comparison)),
     runnable.length > 0 ? checkMissing(comparison) : null,
     checkMoved(comparison, history),
@@ -54,7 +71,7 @@ export function planMigrations(
     const name = usedNames.has(migration.name)
       ? `${migration.name}~${appliedCount}`
       : migration.name
-    return { ...taskOf(migration), name, appliedCount }
+    return { ...taskOf(migration, rules), name, appliedCount }
   })
   return { steps, refusal, warnings: [...set.warnings, ...findings.map(({ text }) => text)] }
 }
@@ -65,15 +82,35 @@ export function stepsOf({ steps, refusal }: MigrationPlan): readonly MigrationTa
   throw new ClustorError('ERR_MIGRATION_FAILED', refusal)
 }
 
-export function taskOf({
-  name,
-  file,
-  sql,
-  checksum,
-  isBaseline,
-  allowsQuotedStrings,
-}: Migration): MigrationTask {
-  return { op: 'migrate', name, file, sql, checksum, isBaseline, allowsQuotedStrings }
+/** The steps for a leader that does not report its history, and skips the names that it has applied. */
+export function planWithoutHistory(set: MigrationSet): MigrationPlan {
+  const rules = new ToolRules(set, undefined)
+  const steps: MigrationTask[] = []
+  const warnings: string[] = []
+  for (const migration of set.migrations) {
+    const doubts = rules.doubtsAbout(migration)
+    warnings.push(...doubts.map(({ text }) => `the migration ${migration.file} ${text}`))
+    if (migration.text !== null && !doubts.some(({ refusedIn }) => refusedIn === 'used'))
+      steps.push(taskOf(migration, rules))
+  }
+  return { steps, refusal: null, warnings }
+}
+
+/** Replicas that do not know `ignoresKeys` follow the pragma. It is on the first line, so that errors keep their line numbers. */
+function taskOf(migration: Migration, rules: ToolRules): MigrationTask {
+  const { name, file, sql, checksum, isBaseline, allowsQuotedStrings } = migration
+  const task = {
+    op: 'migrate',
+    name,
+    file,
+    sql,
+    checksum,
+    isBaseline,
+    allowsQuotedStrings,
+  } as const
+  return rules.hasKeysOff(migration)
+    ? { ...task, sql: `PRAGMA foreign_keys=OFF;${sql}`, ignoresKeys: true }
+    : task
 }
 
 /** Each row matches one migration at most, so a second migration with the same text is a new one. */
@@ -131,16 +168,30 @@ function checkEdit(migration: Migration, { unmatched, missing }: Comparison): Fi
   )
 }
 
+const noteSkipped = ({ file }: Migration): Finding =>
+  warn(
+    `the migration ${file} does not run in an imported database whose own tool ignores it; move it out of the folder, or name it in the option confirmedMigrations if it should run`,
+  )
+
 /** A migration without SQL cannot be in the history. It is refused only where the schema would advance without it. */
-function checkRole(migration: Migration, comparison: Comparison): Finding | null {
-  const { file, text, problem, warning } = migration
-  if (problem === undefined)
-    return warning === undefined ? null : warn(`the migration ${file} ${warning}`)
-  const isAdvancing =
-    comparison.applied.size === 0 || comparison.pending.some((each) => each.text !== null)
+function checkDoubt(
+  migration: Migration,
+  { text, refusedIn }: Doubt,
+  { comparison, origin }: { readonly comparison: Comparison; readonly origin: DatabaseOrigin },
+): Finding {
+  const sentence = `the migration ${migration.file} ${text}`
+  if (refusedIn === undefined) return warn(sentence)
+  const hasSql = migration.text !== null
+  const isGuarded = origin.kind === 'imported' || origin.kind === refusedIn
+  const isAdvancing = comparison.pending.some((each) => each.text !== null)
   const isRefusal =
-    text !== null || (isAdvancing && appliedAfter(migration, comparison).length === 0)
-  return { text: `the migration ${file} ${problem}`, isRefusal }
+    isGuarded && (hasSql || (isAdvancing && appliedAfter(migration, comparison).length === 0))
+  const action = hasSql ? 'run it as it is' : 'go on without it'
+  return isRefusal
+    ? refuse(`${sentence}. To ${action}, name it in the option confirmedMigrations`)
+    : warn(
+        `${sentence}. ${hasSql ? 'It runs as it is' : 'The other migrations run without it'}; the option confirmedMigrations ends this warning`,
+      )
 }
 
 /** Names without a common numbering express no order, so such a migration only gets a warning. */

@@ -3,10 +3,11 @@ import { readdirSync, readFileSync, statSync } from 'node:fs'
 import path from 'node:path'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
-import { conventions } from './conventions.js'
+import { conventions, numberedName } from './conventions.js'
 import type { Convention } from './conventions.js'
 import { compareNames, normalizeText } from './migration.js'
-import type { MigrationSource } from './migration.js'
+import type { Doubt, MigrationSet, MigrationSource } from './migration.js'
+import { mayLoseData } from './tool-rules.js'
 
 interface Folder {
   readonly root: string
@@ -19,10 +20,11 @@ interface Folder {
 
 const sqlFile = /\.sql$/i
 const scriptFile = /(?<!\.d|\.test|\.spec|_test)\.([cm]?[jt]s|go|py|rb|rs|java|kt|php|sh)$/i
-const numbered = /^[Vm]?\d/
 
 /** @throws ERR_INVALID_ARGUMENT for a file that cannot be read. */
-export function readFolder(root: string): { sources: MigrationSource[]; warnings: string[] } {
+export function readFolder(
+  root: string,
+): Omit<MigrationSet, 'migrations'> & { sources: MigrationSource[] } {
   const entries = namesIn(root)
     .sort(compareNames)
     .map((entry) => ({ entry, files: filesOf(root, entry) }))
@@ -30,8 +32,8 @@ export function readFolder(root: string): { sources: MigrationSource[]; warnings
   const convention = conventions.find(({ marker }) =>
     files.some((file) => marker?.test(file) === true),
   )
-  const journal =
-    convention?.journal === undefined ? null : readJournal(path.join(root, convention.journal))
+  const listed = convention?.journal === undefined ? null : readJournal(root, convention.journal)
+  const journal = Array.isArray(listed) ? listed : null
   const folder = { root, files, convention, journal }
   const sources: MigrationSource[] = []
   const ignored: string[] = []
@@ -41,10 +43,13 @@ export function readFolder(root: string): { sources: MigrationSource[]; warnings
     if (source !== null) sources.push(source)
     ignored.push(...candidates.filter((file) => file !== source?.file && /\.sql\b/i.test(file)))
   }
+  if (listed !== null && !Array.isArray(listed)) sources.push(listed)
   const warning = `${root} has files that do not run: ${ignored.slice(0, 10).join(', ')}${ignored.length > 10 ? ' and more' : ''}. A migration is NAME.sql, NAME/migration.sql or NAME/up.sql; move other SQL elsewhere`
   return {
     sources: journal === null ? sources : inJournalOrder(sources, journal),
     warnings: ignored.length > 0 ? [warning] : [],
+    marked: convention,
+    journal: journal === null ? undefined : convention?.journal,
   }
 }
 
@@ -57,6 +62,7 @@ function sourceOf(entry: string, files: readonly string[], folder: Folder): Migr
   if (file !== undefined) {
     const isListed = folder.journal?.includes(name) === true
     const text = readText(path.join(folder.root, file))
+    const settingsFile = `${entry}/metadata.toml`
     const { allowsQuotedStrings } = folder.convention ?? {}
     return {
       name,
@@ -64,35 +70,26 @@ function sourceOf(entry: string, files: readonly string[], folder: Folder): Migr
       text,
       isListed,
       allowsQuotedStrings,
-      ...(!isListed && doubtsAbout(file, folder)),
+      settings: folder.files.includes(settingsFile)
+        ? readText(path.join(folder.root, settingsFile))
+        : undefined,
+      doubt: isListed ? undefined : possibleUndo(file, text, folder),
     }
   }
   const other = files.find((each) => scriptFile.test(each) || sqlFile.test(each))
-  if (other === undefined || !numbered.test(entry)) return null
-  const problem =
+  if (other === undefined || !numberedName.test(entry)) return null
+  const text =
     'is numbered like a migration, but only NAME.sql, NAME/migration.sql and NAME/up.sql can run; rewrite it as one of these, or move it out of the folder'
-  return { name, file: other, text: null, isListed: false, problem }
+  return { name, file: other, text: null, isListed: false, doubt: { text, refusedIn: 'imported' } }
 }
 
-function doubtsAbout(
-  file: string,
-  { convention, files }: Folder,
-): Pick<MigrationSource, 'problem' | 'warning'> {
+function possibleUndo(file: string, sql: string, { files }: Folder): Doubt | undefined {
   const original = file.replace(/[-_.](down|undo|rollback|revert)(?=\.sql$)/i, '')
-  if (original !== file && files.includes(original))
-    return {
-      problem: `may undo ${original}; end its name with .down.sql if it does, and otherwise give it a number of its own`,
-    }
-  if (convention === undefined || convention.runs?.test(file) === true) return {}
-  const reason =
-    convention.journal === undefined
-      ? `is not named like a migration of ${convention.tool}`
-      : `is not listed in ${convention.journal}`
-  return /^\d/.test(file)
-    ? { warning: `${reason}, but runs because it is numbered; delete it if it is abandoned` }
-    : {
-        problem: `${reason}; number it like the others if it should run, or move it out of the folder`,
-      }
+  if (original === file || !files.includes(original)) return undefined
+  return {
+    text: `may undo ${original}; end its name with .down.sql if it does, and otherwise give it a number of its own`,
+    refusedIn: mayLoseData(sql) ? 'used' : 'imported',
+  }
 }
 
 /** A name such as `scale_down.sql` is an ordinary migration, unless it has a counterpart. */
@@ -110,10 +107,13 @@ function inJournalOrder(
   found: readonly MigrationSource[],
   journal: readonly string[],
 ): MigrationSource[] {
-  const problem = 'is listed in the journal, but is missing; restore the file'
+  const doubt: Doubt = {
+    text: 'is listed in the journal, but is missing; restore the file',
+    refusedIn: 'used',
+  }
   const missing = journal
     .filter((name) => !found.some((each) => each.name === name))
-    .map((name) => ({ name, file: `${name}.sql`, text: null, isListed: true, problem }))
+    .map((name) => ({ name, file: `${name}.sql`, text: null, isListed: true, doubt }))
   const all = [...found, ...missing].sort((a, b) => compareNames(a.file, b.file))
   const listed = all
     .filter((each) => each.isListed)
@@ -121,25 +121,32 @@ function inJournalOrder(
   return all.map((each) => (each.isListed ? (listed.shift() ?? each) : each))
 }
 
-function readJournal(file: string): string[] {
-  const text = normalizeText(readText(file))
-  return reading(file, 'restore it, or resolve its merge conflict', () => {
+/** @returns the listed names; for a journal that cannot be read, a migration without SQL that says so. */
+function readJournal(root: string, file: string): string[] | MigrationSource {
+  try {
+    const text = normalizeText(readFileSync(path.join(root, file), 'utf8'))
     const { entries } = (JSON.parse(text) ?? {}) as { entries?: ({ tag?: unknown } | null)[] }
-    if (!Array.isArray(entries)) throw new Error('the journal has no list of entries')
+    if (!Array.isArray(entries)) throw new Error('it has no list of entries')
     return entries.map((entry, position) => {
       if (typeof entry?.tag === 'string') return entry.tag.normalize()
-      throw new Error(`entry ${position} of the journal has no tag`)
+      throw new Error(`its entry ${position} has no tag`)
     })
-  })
+  } catch (error) {
+    const text = `cannot be read (${messageOf(error)}), so the order of the files is unknown; restore it, or resolve its merge conflict`
+    return { name: file, file, text: null, isListed: true, doubt: { text, refusedIn: 'used' } }
+  }
 }
 
 function filesOf(root: string, entry: string): string[] {
   const place = path.join(root, entry)
   const isFolder = statSync(place, { throwIfNoEntry: false })?.isDirectory() === true
-  // A mounted volume has this folder, which only root can read.
-  return isFolder && entry !== 'lost+found'
-    ? namesIn(place).map((name) => `${entry}/${name}`)
-    : [entry]
+  try {
+    return isFolder ? namesIn(place).map((name) => `${entry}/${name}`) : [entry]
+  } catch (error) {
+    // A mounted volume has the folder lost+found, which only root can read.
+    if (numberedName.test(entry)) throw error
+    return []
+  }
 }
 
 const namesIn = (folder: string): string[] =>

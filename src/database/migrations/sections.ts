@@ -1,5 +1,8 @@
 /** Separates the statements that apply a migration from those that undo it. */
 import { conventions } from './conventions.js'
+import type { Convention } from './conventions.js'
+import type { Doubt, Migration } from './migration.js'
+import { mayLoseData } from './tool-rules.js'
 
 type Direction = 'up' | 'down'
 
@@ -11,24 +14,24 @@ const plainHeading = /^(?:migrat(?:e|ion)[\s:]+)?(up|down)(?:\s+migrations?)?$/i
 const doubtfulHeading =
   /^(?:(?:rollback|undo|revert|downgrade)(?:\s+(?:migration|script|sql))?$|down\s+migration\b|down\s*[:(])/i
 
-/** @returns the text with its down sections blanked, so that line numbers stay; and a problem if its sections are unclear. */
-export function upSectionsOf(text: string): { sql: string; problem: string | undefined } {
+/** @returns the text with its down sections blanked, so that line numbers stay; and a doubt if its sections are unclear. */
+export function upSectionsOf(text: string): Pick<Migration, 'sql' | 'doubt' | 'sectionsOf'> {
   let sql = ''
   let section = { direction: 'up' as Direction, start: 0 }
   let hasUpHeading = false
   let lastCode: string | undefined
   /** A heading that makes the migration unclear if a statement follows it. */
-  let doubt: string | undefined
-  let problem: string | undefined
+  let unclearHeading: string | undefined
+  let doubt: Doubt | undefined
+  let sectionsOf: Convention | undefined
   const endSection = (end: number): void => {
     const part = text.slice(section.start, end)
     sql += section.direction === 'up' ? part : part.replace(/[^\n]+/g, '')
   }
   for (const { 0: piece, groups = {}, index } of text.matchAll(piecePattern)) {
     const { line, block, code } = groups
-    if (code !== undefined && doubt !== undefined) {
-      problem ??= `has statements after the comment "${doubt}", which may undo it; begin a down section with "-- migrate:down", or reword the comment`
-    }
+    if (code !== undefined && unclearHeading !== undefined)
+      doubt ??= possibleUndo(unclearHeading, text.slice(index))
     lastCode = code ?? lastCode
     const heading = (line ?? block)
       ?.replace(/^[\s=#*-]+/, '')
@@ -36,8 +39,8 @@ export function upSectionsOf(text: string): { sql: string; problem: string | und
       .replace(/[\s=#*:-]+$/, '')
     if (heading === undefined) continue
     if (/^\+goose\s+ENVSUB\s+ON/i.test(heading) && section.direction === 'up')
-      problem ??=
-        'substitutes environment variables, which differ between nodes; write their values into the file'
+      doubt ??= substitution
+    sectionsOf ??= conventions.find(({ sections }) => sections?.up.test(heading) === true)
     const plain = plainHeading.exec(heading)?.[1]?.toLowerCase() as Direction | undefined
     const isAfterStatement = lastCode === ';'
     const isPlainHeading: boolean =
@@ -48,17 +51,27 @@ export function upSectionsOf(text: string): { sql: string; problem: string | und
       endSection(index)
       section = { direction, start: index }
       hasUpHeading ||= direction === 'up'
-      doubt = undefined
+      unclearHeading = undefined
     } else if (
       section.direction === 'up' &&
       (plain === 'down' || (isAfterStatement && doubtfulHeading.test(heading)))
     ) {
-      doubt = piece.trim()
+      unclearHeading = piece.trim()
     }
   }
   endSection(text.length)
-  return { sql, problem }
+  return { sql, doubt, sectionsOf }
 }
+
+const substitution: Doubt = {
+  text: 'asks for environment variables, which are not substituted because they differ between nodes; write their values into the file',
+  refusedIn: 'used',
+}
+
+const possibleUndo = (heading: string, rest: string): Doubt => ({
+  text: `has statements after the comment "${heading}", which may undo it; begin a down section with "-- migrate:down", or reword the comment`,
+  refusedIn: mayLoseData(rest) ? 'used' : 'imported',
+})
 
 const toolDirectionOf = (heading: string): Direction | undefined =>
   (['up', 'down'] as const).find((direction) =>

@@ -6,7 +6,12 @@ import { databaseParts } from '../../machine/runtime/database-part.js'
 import type { DatabasePart } from '../../machine/runtime/database-part.js'
 import type { RoleCheck } from '../../transport/wire/client-service.js'
 import type { MachineMetadata } from '../../machine/metadata/machine-metadata.js'
-import type { AppliedMigration, MigrationSet, MigrationTask } from '../migrations/migration.js'
+import type {
+  AppliedMigration,
+  DatabaseOrigin,
+  MigrationSet,
+  MigrationTask,
+} from '../migrations/migration.js'
 import { planMigrations } from '../migrations/plan.js'
 import type { MigrationPlan } from '../migrations/plan.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
@@ -47,6 +52,8 @@ export interface NodePorts {
   noteDuration(durationMs: number): void
   /** Whether the replica has stopped, which ends its long work. */
   isStopped(): boolean
+  /** Whether the gate `data-origins` is open. */
+  recordsOrigins(): boolean
   /** Tries a migration for a node that has no replica. */
   tryMigration(task: MigrationTask): Promise<void>
   /** Vacuums every replica. */
@@ -64,8 +71,12 @@ export class Database implements DatabasePart, ExecutionHost {
   node: NodePorts | null = null
   savepointsLeft = 0
   readonly #machine: MachineParts
-  /** The last plan, which is valid until a task runs or the metadata is replaced. */
-  #planned: { readonly metadata: MachineMetadata; readonly plan: MigrationPlan } | null = null
+  /** The last plan, which is valid until a task runs, the first call writes, or the metadata is replaced. */
+  #planned: {
+    readonly metadata: MachineMetadata
+    readonly isUsed: boolean
+    readonly plan: MigrationPlan
+  } | null = null
   #faultMs = -Infinity
 
   constructor(machine: MachineParts, migrations: MigrationSet) {
@@ -89,13 +100,21 @@ export class Database implements DatabasePart, ExecutionHost {
     }))
   }
 
+  get origin(): DatabaseOrigin {
+    const { isUsed, importId, imported } = this.#machine.metadata.database
+    if (!isUsed) return { kind: 'new' }
+    return importId === null ? { kind: 'used' } : { kind: 'imported', ...imported }
+  }
+
   /** How the partition gets this node's migrations. */
   get plan(): MigrationPlan {
     const { metadata } = this.#machine
-    if (this.#planned?.metadata === metadata) return this.#planned.plan
+    const { isUsed } = metadata.database
+    if (this.#planned?.metadata === metadata && this.#planned.isUsed === isUsed)
+      return this.#planned.plan
     if (!this.isActive) return emptyPlan
-    const plan = planMigrations(this.migrations, this.history)
-    this.#planned = { metadata, plan }
+    const plan = planMigrations(this.migrations, this.history, this.origin)
+    this.#planned = { metadata, isUsed, plan }
     if (this.isMigrated) this.#machine.migrationFailure = null
     return plan
   }

@@ -37,7 +37,7 @@ export async function migrateInBackground(
   connection: BackgroundConnection,
   steps: readonly MigrationStep[],
   context: { readonly rules: Rules; readonly onStep: (number: number) => void },
-  mode: KeyMode = 'ON',
+  mode: KeyMode,
 ): Promise<boolean> {
   const hasRows = async (sql: string): Promise<boolean> =>
     (await connection.run(sql, checkBytesMax)).rows.length > 0
@@ -51,7 +51,7 @@ export async function migrateInBackground(
       (await hasRows(findDeferredKey)))
   if (defersKeys && !steps.some(({ statement }) => isKeyPragma(statement))) return false
   const keys = new MigrationKeys(mode)
-  connection.exec(`PRAGMA foreign_keys = ${mode}; BEGIN IMMEDIATE`)
+  connection.exec(`PRAGMA foreign_keys = ${mode === 'ON' ? mode : 'OFF'}; BEGIN IMMEDIATE`)
   try {
     for (const [position, step] of steps.entries()) {
       context.onStep(position + 1)
@@ -72,7 +72,7 @@ export async function migrateInBackground(
   )
   await runCheck(connection, keys.finish({ wereDeferred }))
   connection.exec('PRAGMA defer_foreign_keys = OFF')
-  return mode === 'OFF' || !defersKeys
+  return mode !== 'ON' || !defersKeys
 }
 
 async function runCheck(connection: BackgroundConnection, check: KeyCheck): Promise<void> {

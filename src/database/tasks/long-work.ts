@@ -10,6 +10,7 @@ import type { MachineParts } from '../../machine/state/machine-parts.js'
 import type { BackgroundConnection } from '../../machine/storage/background.js'
 import { CallStopped, StorageFault } from '../../machine/storage/storage.js'
 import { backgroundSteps, migrateInBackground } from './background-migration.js'
+import { keyModeOf } from './run-migration.js'
 import type { MigrationStep } from './run-migration.js'
 import { migrationFailure, runsSql, tryMigration } from './tasks.js'
 
@@ -150,7 +151,12 @@ export class LongWork {
         name,
         `${verb} the migration ${task.file ?? task.name}`,
         () =>
-          migrateInBackground(connection, steps, { rules: this.#machine.metadata.rules, onStep }),
+          migrateInBackground(
+            connection,
+            steps,
+            { rules: this.#machine.metadata.rules, onStep },
+            keyModeOf(task),
+          ),
       )
       if (hasRun) return connection
     } catch (error) {

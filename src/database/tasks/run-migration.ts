@@ -24,6 +24,9 @@ export interface MigrationStep {
   readonly before: string
 }
 
+export const keyModeOf = ({ ignoresKeys }: MigrationTask): 'ON' | 'IGNORED' =>
+  ignoresKeys === true ? 'IGNORED' : 'ON'
+
 /** @throws an Error with the line and the statement; StorageFault */
 export function runMigration(
   database: SqlDatabase,

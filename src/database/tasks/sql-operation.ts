@@ -4,6 +4,7 @@ import { packTokens, unpackTokens } from '../../machine/codec/tokens.js'
 import { readValue } from '../../machine/codec/value-reader.js'
 import { writeValue } from '../../machine/codec/value-writer.js'
 import type { FileHistory } from '../migrations/import-history.js'
+import type { AppliedMigration, DatabaseOrigin } from '../migrations/migration.js'
 
 /** Every step is safe to repeat. `data` is the only field that may be large, and the only one that is not audited. */
 export type SqlRequest =
@@ -38,7 +39,7 @@ export type SqlRequest =
       readonly id: string
     }
   | { readonly step: 'vacuum'; readonly id?: string }
-  | { readonly step: 'history' }
+  | { readonly step: 'history'; readonly withOrigin?: boolean }
   | { readonly step: 'grant'; readonly observerReads: boolean; readonly clientWrites: boolean }
 
 /** Sends a step. @returns its result. */
@@ -47,10 +48,20 @@ export type SqlAccess = <Result = unknown>(request: SqlRequest) => Promise<Resul
 /** The `data` of `begin-import`. A text is a hash from Drizzle's table, which is all that an older leader understands. */
 export type ImportHistories = readonly (FileHistory | string)[]
 
+/** The result of `history` with `withOrigin`. An older leader returns only the list. */
+export interface HistoryWithOrigin {
+  readonly history: readonly AppliedMigration[]
+  readonly origin: DatabaseOrigin
+}
+
 /** The result of `begin-import`: the names of the leader's migrations. */
 export interface ImportPlan {
   readonly applied: readonly string[]
   readonly pending: readonly string[]
+  /** Those that the file's own tool ignores. They do not run. */
+  readonly skipped?: readonly string[]
+  /** Why the pending ones will not run as they are. */
+  readonly refusal?: string
   /** Whether the import may write the shadow tables of virtual tables. */
   readonly copiesShadowTables?: boolean
 }

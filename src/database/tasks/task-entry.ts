@@ -3,6 +3,7 @@ import { packTokens } from '../../machine/codec/tokens.js'
 import { writeValue } from '../../machine/codec/value-writer.js'
 import { databaseFormat, headerBytes } from '../../machine/entries/entries.js'
 import type { SqlGrants } from '../../machine/metadata/machine-code.js'
+import type { ImportRecord } from '../../machine/metadata/machine-metadata.js'
 import type { AppliedMigration, MigrationTask } from '../migrations/migration.js'
 
 /** A statement, and the parameters of each of its runs. */
@@ -18,6 +19,7 @@ export type Task =
       readonly op: 'begin-import'
       readonly id: string
       readonly applied: readonly AppliedMigration[]
+      readonly imported?: ImportRecord
     }
   | {
       readonly op: 'import'

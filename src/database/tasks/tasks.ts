@@ -12,7 +12,7 @@ import { quoteName } from '../../sqlite/driver/sql-statements.js'
 import { EntryContext } from '../../machine/state/command-context.js'
 import type { MachineState } from '../../machine/state/machine-state.js'
 import type { BackgroundConnection } from '../../machine/storage/background.js'
-import { runMigration } from './run-migration.js'
+import { keyModeOf, runMigration } from './run-migration.js'
 
 /** What a task does; null for nothing. */
 type Plan = {
@@ -47,7 +47,7 @@ export function runTask(
   // The rows of an import come table by table; the importer has checked their foreign keys.
   state.batch(note, (disk) =>
     prepared === null
-      ? disk.beginMigration(write, task.op === 'migrate' ? 'ON' : 'UNCHECKED')
+      ? disk.beginMigration(write, task.op === 'migrate' ? keyModeOf(task) : 'UNCHECKED')
       : disk.adopt(prepared),
   )
   return true
@@ -63,7 +63,10 @@ export function tryMigration(state: MachineState, task: MigrationTask, timeoutMs
   stampEntry(entry.payload, nowMs)
   const scope = { context: new EntryContext(entry, nowMs, null), rules: metadata.rules, timeoutMs }
   try {
-    disk.beginMigration(() => disk.write((database) => sql(database as SqlDatabase), scope))
+    disk.beginMigration(
+      () => disk.write((database) => sql(database as SqlDatabase), scope),
+      keyModeOf(task),
+    )
   } finally {
     disk.rollback()
   }
@@ -94,7 +97,14 @@ function planOf(metadata: MachineMetadata, task: Task): Plan {
         'ERR_INVALID_ARGUMENT',
         'the partition already has data; import into a new partition',
       )
-    const header = { importId: task.id, importSequence: 0, isImporting: true }
+    // An earlier import that was aborted may have left its record.
+    const imported = task.imported ?? (metadata.database.imported && {})
+    const header = {
+      importId: task.id,
+      importSequence: 0,
+      isImporting: true,
+      ...(imported && { imported }),
+    }
     return { sql: dropEverything, header, resetsMigrations: true, applied: task.applied }
   }
   if (task.id !== importId)

@@ -38,10 +38,20 @@ export interface DatabaseHeader {
   /** The id of the last import that has begun, and the number of its last applied part. */
   importId: string | null
   importSequence: number
+  /** Of the last import that has begun, if it has found anything to record. */
+  imported?: ImportRecord
   /** The `DiskStore.engine` of the leader that ran the last write. */
   engine?: string
   /** What `clustor sql create` has granted. */
   grants?: SqlGrants
+}
+
+/** What an import has learned about the migrations of its file. */
+export interface ImportRecord {
+  /** The migration tool whose history table the file has. */
+  readonly tool?: string | undefined
+  /** The names of the migrations that the file's tool ignores, and that therefore do not run in this database. */
+  readonly skipped?: readonly string[] | undefined
 }
 
 export const newDatabaseHeader = (isConverted: boolean): DatabaseHeader => ({

@@ -125,7 +125,7 @@ export interface DiskStore extends Store {
   load(): SavedState | null
   begin(): void
   /** Begins a transaction, in which `migrate` may rebuild tables. It may be rolled back and called again. @throws as `write`. */
-  beginMigration(migrate: () => void, foreignKeys?: 'ON' | 'UNCHECKED'): void
+  beginMigration(migrate: () => void, foreignKeys?: 'ON' | 'IGNORED' | 'UNCHECKED'): void
   /** Null where SQL cannot run on a thread. */
   openBackground(options: BackgroundOptions): BackgroundConnection | null
   /** In place of `begin`: `save`, `commit` and `rollback` continue the open transaction of that connection, and close it. */

@@ -3,14 +3,15 @@ import { operateAtLeader } from '../../client/client.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import { databaseOf } from '../../database/runtime/database.js'
 import { packData, sqlAccess } from '../../database/tasks/sql-operation.js'
-import type { SqlAccess } from '../../database/tasks/sql-operation.js'
+import type { HistoryWithOrigin, SqlAccess } from '../../database/tasks/sql-operation.js'
+import type { ScriptResult } from '../../database/tasks/script.js'
 import { importInProgressError } from '../../database/tasks/tasks.js'
 import type {
   AppliedMigration,
   MigrationSet,
   MigrationTask,
 } from '../../database/migrations/migration.js'
-import { planMigrations, stepsOf, taskOf } from '../../database/migrations/plan.js'
+import { planMigrations, planWithoutHistory, stepsOf } from '../../database/migrations/plan.js'
 import type { MigrationPlan } from '../../database/migrations/plan.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import type { Rules } from '../../machine/storage/rules.js'
@@ -20,6 +21,7 @@ import type { MachineProblemFacts } from '../../telemetry/facts.js'
 import { readInteger, readText } from '../../transport/wire/control-codec.js'
 import type { PeerHandlers } from '../common/peer-calls.js'
 import type { TaskGroup } from '../common/task-group.js'
+import type { Authority } from '../control/authority.js'
 import type { PeerNetwork } from '../members/peer-network.js'
 import type { Forwarder } from '../serve/forwarder.js'
 import { MigrationTrials } from './migration-trials.js'
@@ -30,6 +32,7 @@ import { WatchedReplicas } from './watched-replicas.js'
 export interface DatabasePorts extends Pick<PeerNetwork, 'callReplica'> {
   readonly config: NodeConfig
   readonly tasks: TaskGroup
+  readonly authority: Pick<Authority, 'mayUse'>
   readonly forwarder: Forwarder
   readonly onProblem: (error: ClustorError) => void
 }
@@ -45,6 +48,7 @@ interface Watched {
 }
 
 const warningCode = 'CLUSTOR_MIGRATION'
+const findOrphan = 'SELECT "table", parent FROM pragma_foreign_key_check LIMIT 1'
 const checkMs = 200
 const reportedWorkMsMin = 1_000
 const votersMemoryMs = 1_000
@@ -76,6 +80,7 @@ export class Databases {
     database.node = {
       noteDuration: (durationMs) => this.#announceStall(replica, durationMs),
       isStopped: () => replica.isStopped,
+      recordsOrigins: () => this.#recordsOrigins,
       tryMigration: (task) => trials.forOtherNode(task),
       vacuum: (id) => vacuums.all(id),
     }
@@ -149,19 +154,20 @@ export class Databases {
 
   async #applyPending(watched: Watched): Promise<void> {
     const { replica, machine } = watched
-    for (;;) {
+    for (let mayHaveOrphans = false; ;) {
       const database = await replica.read(() => databaseOf(machine), { forward: true })
       if (database === null) return
       reportWarnings(database.plan)
-      if (database.isMigrated) return
+      if (database.isMigrated) return mayHaveOrphans ? this.#reportOrphans(replica.name) : undefined
       if (machine.checks.isDisputed) throw machine.checks.refusal('ERR_UNAVAILABLE')
       if (machine.metadata.database.isImporting) throw importInProgressError()
       watched.triedRules = machine.metadata.rules
       try {
-        const [step] = stepsOf(database.plan)
+        const [step] = this.#stepsOf(database.plan)
         if (step === undefined) continue
         await watched.trials.forOwnCode(step)
         await this.#send(replica.name, step, { isTried: true })
+        mayHaveOrphans ||= step.ignoresKeys === true
       } catch (error) {
         if (watched.triedRules !== machine.metadata.rules) continue
         if (
@@ -178,26 +184,53 @@ export class Databases {
 
   /** Migrates a partition of which this node has no replica. */
   async #migrateRemote(partition: string, set: MigrationSet): Promise<void> {
-    for (;;) {
-      const history = await this.#historyOf(partition)
-      if (history === null) break
-      const plan = planMigrations(set, history)
+    for (let mayHaveOrphans = false; ;) {
+      const found = await this.#historyOf(partition)
+      if (found === null) break
+      const plan = planMigrations(set, found.history, found.origin)
       reportWarnings(plan)
-      const [step] = stepsOf(plan)
-      if (step === undefined) return
+      const [step] = this.#stepsOf(plan)
+      if (step === undefined) return mayHaveOrphans ? this.#reportOrphans(partition) : undefined
       await this.#send(partition, step)
+      mayHaveOrphans ||= step.ignoresKeys === true
     }
-    // An older leader skips the migrations whose names it has applied.
-    for (const migration of set.migrations) {
-      if (migration.problem === undefined) await this.#send(partition, taskOf(migration))
-      else warnOnce(`the migration ${migration.file} ${migration.problem}`, warningCode)
-    }
+    const plan = planWithoutHistory(set)
+    reportWarnings(plan)
+    for (const step of this.#stepsOf(plan)) await this.#send(partition, step)
+  }
+
+  get #recordsOrigins(): boolean {
+    return this.#ports.authority.mayUse('data-origins')
+  }
+
+  /** While the gate is closed, every migration without foreign keys has them checked at its end. @throws as `stepsOf`. */
+  #stepsOf(plan: MigrationPlan): readonly MigrationTask[] {
+    const steps = stepsOf(plan)
+    return this.#recordsOrigins ? steps : steps.map((step) => ({ ...step, ignoresKeys: false }))
+  }
+
+  /** A migration may leave rows for the next one to complete, so this looks after the last. A failure costs only the warning. */
+  async #reportOrphans(partition: string): Promise<void> {
+    const found = await this.#accessTo(partition)<ScriptResult>({
+      step: 'read',
+      sql: findOrphan,
+    }).catch(() => null)
+    const [child, parent] = found?.rows[0] ?? []
+    if (child === undefined) return
+    warnOnce(
+      `after its migrations, ${partition} has a row of ${String(child)} that refers to a missing row of ${String(parent)}. They ran with foreign keys off, as their tool runs them; delete or update such rows in a new migration`,
+      warningCode,
+    )
   }
 
   /** Null if the leader's version does not report its history. */
-  async #historyOf(partition: string): Promise<AppliedMigration[] | null> {
+  async #historyOf(partition: string): Promise<HistoryWithOrigin | null> {
     try {
-      return await this.#accessTo(partition)<AppliedMigration[]>({ step: 'history' })
+      const found = await this.#accessTo(partition)<HistoryWithOrigin | AppliedMigration[]>({
+        step: 'history',
+        withOrigin: true,
+      })
+      return Array.isArray(found) ? { history: found, origin: { kind: 'used' } } : found
     } catch (error) {
       if (error instanceof ClustorError && error.code === 'ERR_INVALID_ARGUMENT') return null
       throw error

@@ -5,6 +5,7 @@ import { pinState } from '../../apply/pinned-state.js'
 import type { PinnedState } from '../../apply/pinned-state.js'
 import { ClustorError } from '../../base/errors.js'
 import { invalidArgument, isBytes } from '../../base/values.js'
+import { gateClosedText } from '../../control-plane/gates.js'
 import { readInBackground } from '../../database/tasks/background-read.js'
 import { databaseOf } from '../../database/runtime/database.js'
 import type { Database, NodePorts } from '../../database/runtime/database.js'
@@ -17,10 +18,10 @@ import type { ImportHistories, ImportPlan, SqlRequest } from '../../database/tas
 import { hasShrunk, importInProgressError } from '../../database/tasks/tasks.js'
 import type { Handler, SqlGrants } from '../../machine/metadata/machine-code.js'
 import { drizzleTable } from '../../database/migrations/conventions.js'
-import { importedHistory } from '../../database/migrations/import-history.js'
+import { planImport } from '../../database/migrations/import-history.js'
 import type { FileHistory } from '../../database/migrations/import-history.js'
 import type { MigrationTask } from '../../database/migrations/migration.js'
-import { compareWithHistory } from '../../database/migrations/plan.js'
+import { compareWithHistory, planMigrations } from '../../database/migrations/plan.js'
 import { decodeReply, encodeFailure, encodeResult } from '../../machine/codec/replies.js'
 import { runQuery, scriptName } from '../../machine/state/run-handler.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
@@ -72,9 +73,11 @@ export class SqlService {
           { op: 'script', sql: sqlOf(request), key: id() },
           timeoutOf(request),
         )
-      case 'history':
+      case 'history': {
         if (machine.metadata.database.isImporting) throw importInProgressError()
-        return encodeResult(this.#databaseOf(machine).history)
+        const { history, origin } = this.#databaseOf(machine)
+        return encodeResult(request['withOrigin'] === true ? { history, origin } : history)
+      }
       case 'migrate':
         return this.#migrate(machine, request)
       case 'begin-import':
@@ -175,14 +178,31 @@ export class SqlService {
   }
 
   async #beginImport(machine: TypedMachine, request: ControlMap): Promise<Uint8Array> {
-    const set = this.#databaseOf(machine).migrations
-    const applied = importedHistory(set, historiesOf(request), request['baseline'])
+    const { migrations: set, node } = this.#databaseOf(machine)
+    const { applied, record } = planImport(set, historiesOf(request), request['baseline'])
+    const { skipped = [] } = record
+    const isRecorded = Object.keys(record).length > 0 && (node?.recordsOrigins() ?? true)
+    if (skipped.length > 0 && !isRecorded) {
+      const message = `the import must record that ${skipped.join(', ')} does not run, but ${gateClosedText('data-origins')}`
+      throw new ClustorError('ERR_GATE_CLOSED', message)
+    }
     const id = readText(request, 'id')
-    decodeReply(await this.#propose(machine, { op: 'begin-import', id, applied }), 'import')
+    const task = {
+      op: 'begin-import',
+      id,
+      applied,
+      ...(isRecorded && { imported: record }),
+    } as const
+    decodeReply(await this.#propose(machine, task), 'import')
     const { pending } = compareWithHistory(set.migrations, applied)
+    const { refusal } = planMigrations(set, applied, { kind: 'imported', ...record })
     return encodeResult({
       applied: applied.map(({ name }) => name),
-      pending: pending.map(({ name }) => name),
+      pending: pending.flatMap(({ name, text }) =>
+        text === null || skipped.includes(name) ? [] : name,
+      ),
+      ...(skipped.length > 0 && { skipped }),
+      ...(refusal !== null && { refusal }),
       ...(machine.metadata.rules.importsShadowTables && { copiesShadowTables: true }),
     } satisfies ImportPlan)
   }
@@ -235,11 +255,10 @@ export class SqlService {
   }
 }
 
-/** An entry has only the fields that the partition's rules know. */
+/** An entry has only the fields that the partition's rules know. The sender has checked the gate of `ignoresKeys`. */
 function migrationOf(request: ControlMap, rules: Rules): MigrationTask {
-  const { sql, checksum, isBaseline, file, allowsQuotedStrings, appliedCount } = dataOf(
-    request,
-  ) as MigrationTask
+  const { sql, checksum, isBaseline, file, allowsQuotedStrings, appliedCount, ignoresKeys } =
+    dataOf(request) as MigrationTask
   return {
     op: 'migrate',
     name: readText(request, 'name'),
@@ -248,6 +267,7 @@ function migrationOf(request: ControlMap, rules: Rules): MigrationTask {
     isBaseline,
     ...(rules.extendsMigrationSql && { file, allowsQuotedStrings }),
     ...(rules.skipsStaleMigrations && { appliedCount }),
+    ...(ignoresKeys === true && { ignoresKeys }),
   }
 }
 

@@ -4,8 +4,8 @@ import type { SqliteConnection } from '../driver/connection.js'
 import { quoteName, quoteText, unquoteName, wordsOf } from '../driver/sql-statements.js'
 import type { Statement } from '../driver/sql-statements.js'
 
-/** With `OFF`, all keys are checked at the end. `UNCHECKED` is for an import, whose file was checked. */
-export type KeyMode = 'ON' | 'OFF' | 'UNCHECKED'
+/** With `OFF`, all keys are checked at the end. `IGNORED` omits that check, as a migration's own tool does. `UNCHECKED` is for an import, whose file was checked. */
+export type KeyMode = 'ON' | 'OFF' | 'IGNORED' | 'UNCHECKED'
 
 interface Reader {
   prepare(sql: string): Pick<ReturnType<SqliteConnection['prepare']>, 'all'>
@@ -59,7 +59,7 @@ export class MigrationKeys {
   /** SQLite forgets the violations that `defer_foreign_keys` has deferred when that pragma is turned off.
    *  @throws TypeError if the migration has left a row without its parent. */
   *finish({ wereDeferred }: { readonly wereDeferred: boolean }): KeyCheck {
-    if (this.#mode !== 'OFF' && !wereDeferred) return
+    if (this.#mode === 'IGNORED' || (this.#mode !== 'OFF' && !wereDeferred)) return
     const [orphan] = yield 'SELECT * FROM pragma_foreign_key_check LIMIT 1'
     if (orphan === undefined) return
     const { table, parent } = orphan as { table: string; parent: string }
