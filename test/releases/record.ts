@@ -18,6 +18,7 @@ import { databaseScenario } from './scenarios/database.js'
 import { logScenario } from './scenarios/log.js'
 import { machinesScenario } from './scenarios/machines.js'
 import { memoryScenario, sqliteScenario } from './scenarios/storages.js'
+import { stopDatabase, stoppedDatabaseName } from './scenarios/stopped-database.js'
 
 const [release = '', checkout, ...parts] = process.argv.slice(2)
 if (checkout === undefined || !releases.includes(release)) {
@@ -35,6 +36,13 @@ if (isWanted('lists')) {
   await writeList('flags.txt', await listFlags(build))
 }
 if (isWanted('programs')) await recordPrograms()
+// Only a release with that fault can record it, and only with better-sqlite3.
+if (parts.includes(stoppedDatabaseName)) {
+  await withSite(async (site) => {
+    await stopDatabase(site)
+    await save(site, stoppedDatabaseName, {})
+  })
+}
 const engineScenarios = [
   logScenario,
   clusterScenario,

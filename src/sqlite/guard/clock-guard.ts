@@ -65,6 +65,17 @@ export class ClockGuard {
     if (this.#unchecked.size > 0) this.#unchecked.clear()
   }
 
+  /** The planner may read the clock for a statement that follows the creation of an index. */
+  whilePlanning<Value>(compile: () => Value): Value {
+    const { isIndexing } = this
+    this.isIndexing = false
+    try {
+      return compile()
+    } finally {
+      this.isIndexing = isIndexing
+    }
+  }
+
   /** Call it when a date function reads the clock. @throws TypeError while an index is being created. */
   noteRead(): void {
     if (this.isIndexing) throw new TypeError(clockInSchemaMessage)

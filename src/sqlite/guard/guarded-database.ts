@@ -36,6 +36,8 @@ interface Use {
   /** Node.js 22.13 frees a statement that only its iterator refers to. */
   iterators: Set<{ rows: Iterator<unknown>; readonly statement: DriverStatement }> | null
   savepoints: Savepoints | null
+  /** The cached statements whose plans may depend on the time of this call. */
+  datedPlans: string[] | null
   fault: StorageFault | null
   changesSchema: boolean
 }
@@ -86,6 +88,7 @@ export class GuardedDatabase implements StatementRunner {
       migration,
       iterators: null,
       savepoints: earlier?.savepoints ?? null,
+      datedPlans: null,
       fault: null,
       changesSchema: earlier?.changesSchema ?? false,
     }
@@ -106,6 +109,7 @@ export class GuardedDatabase implements StatementRunner {
     } finally {
       this.#use = null
       closeIterators(use)
+      if (use.datedPlans !== null) for (const sql of use.datedPlans) this.#statements.delete(sql)
       // A migration may use statements that a command may not.
       if (migration !== null) this.forgetStatements()
       // The change may be rolled back.
@@ -132,11 +136,18 @@ export class GuardedDatabase implements StatementRunner {
     if (parsed.length > 1 && parsed.some((each) => this.#controlOf(each))) {
       throw new RangeError('prepare takes one statement; use exec for several')
     }
-    const statement = this.#guard(() => {
-      this.#writer?.refreshStatistics(this.#rules)
+    const prepare = (): CompiledStatement => {
       if (this.#rules.checksEachStatement) for (const each of parsed) this.#checkStrings(each)
       const control = parsed[0] === undefined ? null : this.#controlOf(parsed[0])
       return new CompiledStatement(this.#connection, sql, { parsed, control })
+    }
+    const statement = this.#guard((use) => {
+      this.#writer?.refreshStatistics(this.#rules)
+      // The commands of a state machine have a fingerprint, and must replay as they always have.
+      if (this.#writer === undefined || use.scope?.fingerprint !== undefined) return prepare()
+      const [compiled, isLasting] = this.#writer.plan(this.#rules, prepare)
+      if (!isLasting) (use.datedPlans ??= []).push(sql)
+      return compiled
     })
     if (this.#statements.size >= statementsMax) this.#statements.clear()
     this.#statements.set(sql, statement)

@@ -36,6 +36,8 @@ const declarations = {
 }
 
 export class AmbientFunctions {
+  /** How often SQL has read the clock. */
+  clockReadCount = 0
   readonly #ports: FunctionPorts
   readonly #statements = new Map<string, ReturnType<SqliteConnection['prepare']>>()
   #keywords: keyof typeof declarations | null = null
@@ -98,6 +100,7 @@ export class AmbientFunctions {
   }
 
   #now(): string {
+    this.clockReadCount += 1
     return new Date(this.#ports.scope().context.now).toISOString()
   }
 

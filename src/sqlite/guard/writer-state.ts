@@ -57,6 +57,16 @@ export class WriterState {
     this.#areStatisticsStale = false
   }
 
+  /** Compiles a statement. With STAT4, SQLite calls date functions to choose a plan, which is then right for that time only.
+   *  @returns the statement, and whether a later call would get the same plan. */
+  plan<Compiled>(rules: Rules, compile: () => Compiled): [Compiled, isLasting: boolean] {
+    const countBefore = this.#functions.clockReadCount
+    const compiled = this.#clockGuard.whilePlanning(compile)
+    // `beforeStatement` then redefines CURRENT_TIMESTAMP, so SQLite plans again in the first run.
+    const isPlannedAgain = this.#isGuardStale && rules.guardsClock
+    return [compiled, !isPlannedAgain && this.#functions.clockReadCount === countBefore]
+  }
+
   /** Prepares for a statement that leaves the schema as it is. @returns whether that has changed the temporary schema. */
   beforeStatement(rules: Rules): boolean {
     this.#begin(rules)
