@@ -54,7 +54,8 @@ export const diskRetryTicks = 10
 /** How old a leadership is, at least, when it is handed over on request. */
 const leadershipMsMin = 750
 
-const stallMsMax = 10_000
+/** The next run may take up to twice as long, but at most this much longer. */
+const stallMarginMsMax = 10_000
 const stallMemoryMs = 60_000
 
 /** How much longer a follower waits after its leader has announced a stall, and for how long it does so. */
@@ -62,8 +63,8 @@ export const stallTicks = (
   durationMs: number,
   { tickMs }: Pick<ReplicaSettings, 'tickMs'>,
 ): [ticks: number, forTicks: number] => [
-  Math.ceil((2 * Math.min(durationMs, stallMsMax)) / tickMs),
-  Math.ceil(stallMemoryMs / tickMs),
+  Math.ceil((durationMs + Math.min(durationMs, stallMarginMsMax)) / tickMs),
+  Math.ceil((durationMs + stallMemoryMs) / tickMs),
 ]
 
 /** Largest proposal, bytes: with its envelope it must fit into an entry. */

@@ -21,6 +21,7 @@ import type { ExecutionHost } from '../statement-log/execution.js'
 import type { InteractiveTransaction } from '../statement-log/interactive-transaction.js'
 import { LongWork } from '../tasks/long-work.js'
 import { SqlApplier } from '../statement-log/sql-applier.js'
+import { StoppedTimers } from '../statement-log/stopped-timers.js'
 import { importInProgressError } from '../tasks/tasks.js'
 
 const recentMs = 1_000
@@ -48,8 +49,8 @@ export const databaseOf = (
 
 /** What a database needs from the node that runs it. */
 export interface NodePorts {
-  /** Called with the duration of each batch of commands. */
-  noteDuration(durationMs: number): void
+  /** Called with the duration of each batch of commands, and whether a timer was among them. */
+  noteDuration(durationMs: number, hasTimer: boolean): void
   /** Whether the replica has stopped, which ends its long work. */
   isStopped(): boolean
   /** Whether the gate `data-origins` is open. */
@@ -66,6 +67,7 @@ export class Database implements DatabasePart, ExecutionHost {
   readonly applier: SqlApplier
   readonly statements: ClientStatements
   readonly transactions = new Map<string, InteractiveTransaction>()
+  readonly stoppedTimers = new StoppedTimers()
   readonly longWork: LongWork
   /** Null until a node has opened the replica, and in a machine that runs without a node. */
   node: NodePorts | null = null
@@ -153,8 +155,8 @@ export class Database implements DatabasePart, ExecutionHost {
     this.statements.assertAllowed('write', checkRole)
   }
 
-  noteDuration(durationMs: number): void {
-    this.node?.noteDuration(durationMs)
+  noteDuration(durationMs: number, hasTimer: boolean): void {
+    this.node?.noteDuration(durationMs, hasTimer)
   }
 
   noteFault(): void {

@@ -17,6 +17,7 @@ import type { RecordedCall, RecordedEffects } from './recorded-entry.js'
 import type { ScriptRequest } from '../tasks/task-entry.js'
 import { sqliteStoreOf } from '../../sqlite/store.js'
 import { statementTableOf } from './statement-table.js'
+import type { StoppedTimers } from './stopped-timers.js'
 import { digestOfCall, keyReused, replyTo } from '../../machine/metadata/idempotency-keys.js'
 import type { KeyedReply } from '../../machine/metadata/idempotency-keys.js'
 import type { Handler } from '../../machine/metadata/machine-code.js'
@@ -49,8 +50,9 @@ export interface ExecutionHost {
   savepointsLeft: number
   /** The interactive transactions that are open or wait for their turn, by id. */
   readonly transactions: ReadonlyMap<string, InteractiveTransaction>
+  readonly stoppedTimers: StoppedTimers
   noteFault(): void
-  noteDuration(durationMs: number): void
+  noteDuration(durationMs: number, hasTimer: boolean): void
 }
 
 interface Call {
@@ -59,6 +61,7 @@ interface Call {
   readonly handler: Handler
   /** What the entry records even if the command throws. */
   readonly marks: Pick<RecordedEffects, 'key' | 'fired'> | null
+  readonly timer?: TimerId
 }
 
 /** A savepoint copies every page that changes under it. So a command normally has none, and ends its batch if it writes and then
@@ -87,6 +90,8 @@ export class DatabaseExecution implements Execution {
   #isOpen = false
   #bytesMax = 0
   #timeoutMs = Infinity
+  /** How the last timer of this batch has ended. */
+  #timerEnd: 'finished' | 'stopped' | null = null
 
   constructor(machine: MachineParts, host: ExecutionHost) {
     const { metadata } = machine
@@ -142,7 +147,9 @@ export class DatabaseExecution implements Execution {
 
   end(): void {
     this.#close()
-    this.#host.noteDuration(performance.now() - this.#startMs)
+    // A stopped timer does not run here again, and voters should not wait for a leader that repeats it.
+    if (this.#timerEnd === 'stopped') return
+    this.#host.noteDuration(performance.now() - this.#startMs, this.#timerEnd === 'finished')
   }
 
   #close(): void {
@@ -173,7 +180,8 @@ export class DatabaseExecution implements Execution {
     const handler = call === null ? undefined : code.newest.commands.get(call.name)
     if (call === null || handler === undefined)
       return this.#answer('', encodeResult(null), proposal)
-    return this.#record({ ...call, handler, marks: { fired: timer.key } }, proposal)
+    this.#timerEnd = 'finished'
+    return this.#record({ ...call, handler, timer, marks: { fired: timer.key } }, proposal)
   }
 
   #script(request: ScriptRequest, proposal: CommittedEntry): Uint8Array {
@@ -288,6 +296,8 @@ export class DatabaseExecution implements Execution {
   /** A fault may have rolled the transaction back, so only the first call of a batch is repeated. The store changes its settings
    *  after some faults. */
   #runThroughFaults(call: Call, proposal: CommittedEntry): Outcome {
+    const earlierStop = call.timer && this.#host.stoppedTimers.causeOf(call.timer)
+    if (earlierStop !== undefined) return stopped(call, earlierStop)
     for (let attemptsLeft = this.#isOpen ? 1 : 2; ;) {
       try {
         return this.#runWithinSizeLimit(call, proposal)
@@ -295,6 +305,10 @@ export class DatabaseExecution implements Execution {
         if (!(cause instanceof StorageFault) || cause.kind === 'failure') throw cause
         this.#close()
         this.isOver = true
+        if (cause instanceof CallStopped && call.timer !== undefined) {
+          this.#host.stoppedTimers.add(call.timer, cause, this.#machine.metadata.timers)
+          this.#timerEnd = 'stopped'
+        }
         if (cause instanceof CallStopped) return stopped(call, cause)
         if (cause.kind === 'ids-exhausted')
           return failed(call, encodeRejection(new RangeError(cause.message)))

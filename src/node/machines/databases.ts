@@ -53,6 +53,8 @@ const checkMs = 200
 const reportedWorkMsMin = 1_000
 const votersMemoryMs = 1_000
 const callTimeoutMs = 1_000
+/** The caller of a longer command gives up in the end. A timer is repeated until it is in the log, so it has no such limit. */
+const commandStallMsMax = 10_000
 
 /** Has the migrations of this node applied to the databases that it holds, and lets their leaders finish slow commands. */
 export class Databases {
@@ -78,7 +80,7 @@ export class Databases {
     const trials = new MigrationTrials(replica, database, migrationTimeoutMs || Infinity)
     const vacuums = new Vacuums({ replica, machine, database }, callReplica)
     database.node = {
-      noteDuration: (durationMs) => this.#announceStall(replica, durationMs),
+      noteDuration: (durationMs, hasTimer) => this.#announceStall(replica, durationMs, hasTimer),
       isStopped: () => replica.isStopped,
       recordsOrigins: () => this.#recordsOrigins,
       tryMigration: (task) => trials.forOtherNode(task),
@@ -257,14 +259,14 @@ export class Databases {
   }
 
   /** A command that outlasts an election timeout loses its leader before it reaches the log, and would do so on every retry. */
-  #announceStall(replica: Replica, durationMs: number): void {
+  #announceStall(replica: Replica, durationMs: number, hasTimer: boolean): void {
     const { config, callReplica } = this.#ports
     const { electionTimeoutMsMin, electionPatienceMs } = config.options
     if (durationMs < (electionTimeoutMsMin + electionPatienceMs) * 0.75) return
     const request = {
       call: 'expect-stall',
       partition: replica.name,
-      durationMs: Math.ceil(durationMs),
+      durationMs: Math.ceil(hasTimer ? durationMs : Math.min(durationMs, commandStallMsMax)),
     }
     for (const id of replica.status().voters)
       callReplica(id, request, callTimeoutMs).catch(() => undefined)

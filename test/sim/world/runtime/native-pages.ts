@@ -14,6 +14,10 @@ const stepBytes = 4 * 1024
 const threadCalls = ['continueCheckpoint', 'scan', 'readView', 'write']
 
 let isPaged = false
+let interruptAtMs = Infinity
+
+/** How long the watchdog would let the current SQL go on. */
+export const sqlTimeLeftMs = ({ scheduler }: World): number => interruptAtMs - scheduler.nowMs
 
 /** Whether the connection that is being opened uses the page store. */
 export const isConnectingPaged = (): boolean => isPaged
@@ -44,7 +48,11 @@ export function installNativePages(simulated: NativeAddon, addonFile: string): v
     }
   })
   // SQL on a thread, and the watchdog, would follow real time.
-  for (const name of ['open', 'arm', 'disarm']) replace(sql, name, () => null)
+  replace(sql, 'open', () => null)
+  replace(sql, 'arm', ({ scheduler }, _connection: object, timeoutMs: number) => {
+    interruptAtMs = scheduler.nowMs + timeoutMs
+  })
+  replace(sql, 'disarm', () => (interruptAtMs = Infinity))
 }
 
 /** The work is done now, and its result comes later. */

@@ -39,6 +39,15 @@ export class SimulatedProcess {
     if (this.isAlive) this.#deferred ??= []
   }
 
+  /** Keeps the event loop busy. The code that follows sees the later time, and so do the events that it schedules. */
+  block(durationMs: number): void {
+    const { scheduler, main } = this.machine.world
+    this.pause()
+    // The next event sets the clock back to its own time.
+    scheduler.nowMs += durationMs
+    scheduler.after(0, main, () => this.resume())
+  }
+
   /** SIGCONT. */
   resume(): void {
     const deferred = this.#deferred ?? []

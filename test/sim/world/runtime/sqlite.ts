@@ -5,7 +5,7 @@ import type { SqliteConnection } from '../../../../src/sqlite/driver/connection.
 import { connect as connectReal } from '../../../sqlite/fixtures/driver.js'
 import type { Disk } from './disk.js'
 import type { Inode } from './inodes.js'
-import { isConnectingPaged } from './native-pages.js'
+import { isConnectingPaged, sqlTimeLeftMs } from './native-pages.js'
 import type { SimulatedProcess } from './process.js'
 import { SqliteFiles } from './sqlite-files.js'
 import { open } from './syscalls.js'
@@ -54,6 +54,15 @@ export function connectSimulated(file: string): SqliteConnection {
   }
   mirrorCommits(connection, database.files)
   return connection
+}
+
+/** As a function of SQL, it blocks its process for that much virtual time, or until the watchdog interrupts it. */
+export function runSqlFor(durationMs: unknown): null {
+  const world = currentWorld()!
+  const leftMs = sqlTimeLeftMs(world)
+  world.current.block(Math.min(Number(durationMs), leftMs))
+  if (Number(durationMs) > leftMs) throw sqliteError('INTERRUPT', 'interrupted')
+  return null
 }
 
 /** The page store does its own writing on the simulated disk. */
