@@ -5,6 +5,7 @@
 //
 //   node scripts/build-native.cjs                 compile if the binary is missing or older than its sources
 //   node scripts/build-native.cjs --force         compile from scratch
+//   node scripts/build-native.cjs --check-tools   only fail if a program for compiling is missing
 //   node scripts/build-native.cjs --list-sources  print the C++ sources, one a line (native/clustor.gypi reads this)
 //   node scripts/build-native.cjs --has-gcc       print whether the compiler is gcc (so does this)
 //
@@ -27,6 +28,7 @@ const gypText = "{ 'includes': ['native/clustor.gypi'] }\n"
 main()
 
 async function main() {
+  if (process.argv.includes('--check-tools')) return requireTools()
   copySqliteHeaders()
   if (process.argv.includes('--list-sources')) {
     process.stdout.write(addonSources().join('\n') + '\n')
@@ -38,12 +40,49 @@ async function main() {
   }
   const force = process.argv.includes('--force')
   if (!force && (isUpToDate() || isInstalledWithPrebuild())) return
+  requireTools()
   const lock = takeLock()
   try {
     if (force || !isUpToDate()) await build(force)
   } finally {
     fs.rmSync(lock, { force: true })
   }
+}
+
+/** Exits with one line that names what to install. On Windows, node-gyp finds the tools and says what is missing. */
+function requireTools() {
+  if (process.platform === 'win32') return
+  const { CXX, MAKE, PYTHON, npm_config_python: npmPython } = process.env
+  const tools = [
+    { name: 'a C++ compiler', debian: 'g++', commands: [CXX ?? (process.platform === 'darwin' ? 'c++' : 'g++')] },
+    { name: 'make', debian: 'make', commands: [MAKE ?? 'make'] },
+    { name: 'Python 3', debian: 'python3', commands: [npmPython, PYTHON, 'python3', 'python'] },
+  ]
+  const missing = tools.filter(({ commands }) => !commands.some((command) => versionOf(command) !== null))
+  if (missing.length === 0) return
+  const names = new Intl.ListFormat('en').format(missing.map(({ name }) => name))
+  const remedy = installCommand(missing.map(({ debian }) => debian).join(' '))
+  console.error(`clustor: compiling the addon needs ${names}; install with: ${remedy}`)
+  process.exit(1)
+}
+
+/** @param {string} packages as Debian names them */
+function installCommand(packages) {
+  if (process.platform === 'darwin') return 'xcode-select --install'
+  if (fs.existsSync('/etc/alpine-release')) return `apk add ${packages}`
+  if (fs.existsSync('/etc/redhat-release')) return `sudo dnf install ${packages.replace('g++', 'gcc-c++')}`
+  return `sudo apt-get install ${packages}`
+}
+
+/**
+ * @param {string | undefined} command may have a launcher in front, as in `ccache g++`
+ * @returns {string | null} what it prints for `--version`; null if it cannot be run
+ */
+function versionOf(command) {
+  if (!command?.trim()) return null
+  const [program, ...before] = command.trim().split(/\s+/)
+  const { status, stdout } = spawnSync(program, [...before, '--version'], { encoding: 'utf8' })
+  return status === 0 ? stdout : null
 }
 
 /** The addon is a SQLite extension. A checkout takes the headers from better-sqlite3, and the tarball carries them. */
@@ -121,11 +160,9 @@ function filesBelow(folder) {
     })
 }
 
-/** Whether the compiler that make is going to call is gcc; $CXX may have a launcher in front, as in `ccache g++`. */
+/** Whether the compiler that make is going to call is gcc. */
 function hasGcc() {
-  const [program, ...before] = (process.env.CXX ?? 'g++').trim().split(/\s+/)
-  const version = spawnSync(program, [...before, '--version'], { encoding: 'utf8' })
-  return version.status === 0 && version.stdout.includes('Free Software Foundation')
+  return versionOf(process.env.CXX ?? 'g++')?.includes('Free Software Foundation') === true
 }
 
 function isUpToDate() {
@@ -160,7 +197,7 @@ async function build(force) {
   if (!fs.existsSync(gypPath)) fs.writeFileSync(gypPath, gypText)
   if (force) fs.rmSync(outputFolder, { recursive: true, force: true })
   const isIncremental = fs.existsSync(outputFolder)
-  console.log('clustor: compiling the addon; the first time takes a minute or two')
+  console.log('clustor: compiling the addon; the first time takes a few minutes')
   if (await compile()) return
   // A header that was renamed breaks an incremental make for good; only a build from scratch tells whether the code is wrong.
   if (isIncremental) fs.rmSync(outputFolder, { recursive: true, force: true })

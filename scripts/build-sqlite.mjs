@@ -1,4 +1,5 @@
 // npm run build:sqlite: compiles better-sqlite3, which `npm install` leaves out because that takes minutes.
+// `npm start` and `npm test` run it where Node.js has no SQLite of its own.
 // With --quick it is not optimized, which is enough for the tests and takes under a minute.
 
 import { spawnSync } from 'node:child_process'
@@ -19,6 +20,9 @@ const run = spawnSync(
     ...words,
     ...(hasHeaders ? [`--nodedir=${prefix}`] : []),
   ],
-  { cwd: path.join(modules, 'better-sqlite3'), env: { ...process.env, ...flags }, stdio: 'inherit' },
+  { cwd: path.join(modules, 'better-sqlite3'), env: { ...process.env, ...flags }, encoding: 'utf8' },
 )
+if (run.status !== 0) {
+  console.error(`${run.stdout}${run.stderr}\nclustor: compiling better-sqlite3 has failed; see above`)
+}
 process.exitCode = run.status ?? 1

@@ -14,6 +14,7 @@ for (const project of projects) {
   const folder = path.join(packageRoot, project)
   removeStale(path.join(folder, 'dist'), folder)
 }
+if (!existsSync(path.join(packageRoot, 'dist'))) console.log('clustor: compiling TypeScript')
 const compiler = path.join(packageRoot, 'node_modules', 'typescript-7', 'bin', 'tsc')
 const run = spawnSync(process.execPath, [compiler, '-b', ...projects], {
   cwd: packageRoot,

@@ -1,13 +1,13 @@
-// npm test: builds, then runs the unit tests in worker threads and one real start and kill of each program. It prints failures,
-// skipped tests, the slowest files and the totals.
+// npm test: installs and builds what is missing, then runs the engine's unit tests in worker threads and one real start and kill.
+// It prints failures, skipped tests, the slowest files and the totals.
 //   npm test -- test/wal src/services/craton/test/core    every test file whose path begins so, also those that CI alone runs
 //   npm test -- --no-build                                 without compiling first
 
-import { existsSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
 import { readArguments } from './arguments.mjs'
-import { packageRoot, printTotal, report, runStep } from './steps.mjs'
+import { packageRoot, printTotal, report, runCommand, runStep } from './steps.mjs'
 import { runInWorkers } from './suite/entries.mjs'
 import { filesOf, processStep, startsProcesses, testFiles } from './suite/files.mjs'
 import { stop } from './toolchain.mjs'
@@ -19,7 +19,6 @@ const workersAtOnce = Math.min(os.availableParallelism() + 1, 8)
 const { values, positionals } = readArguments(import.meta.url, {
   'no-build': { type: 'boolean', default: false },
 })
-if (!existsSync(path.join(packageRoot, 'node_modules'))) stop('run npm install first')
 const files = chosenFiles(positionals)
 // Node.js 22 and later then compile the engine once for all the processes that tests start.
 process.env.NODE_COMPILE_CACHE ??= path.join(packageRoot, 'build', 'compile-cache')
@@ -47,8 +46,10 @@ function chosenFiles(prefixes) {
 async function build() {
   const step = (name, script) =>
     runStep({ name, command: ['node', script], single: true, quiet: true })
+  // The first time takes minutes, so it says what it does.
+  const { exitCode } = await runCommand({ command: ['node', 'scripts/bootstrap.mjs'] })
+  if (exitCode !== 0) return [{ passed: 0, failed: 1, skipped: 0 }]
   return [
-    await step('compile the addon', 'scripts/build-native.cjs'),
     await step('link the addon of the world simulator', 'scripts/build-world.mjs'),
     await step('compile TypeScript', 'scripts/compile.mjs'),
   ]

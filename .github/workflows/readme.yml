@@ -1,4 +1,4 @@
-# The README's three commands, on each push. It has been linted but never run.
+# The README's two commands, on each push. It has been linted but never run.
 name: readme
 
 on: [push, pull_request]
@@ -24,6 +24,5 @@ jobs:
       - uses: actions/checkout@v6
       - uses: actions/setup-node@v6
         with: { node-version: '${{ matrix.node }}' }
-      - run: npm install
       - run: npm start -- --once
       - run: npm test
