@@ -1,22 +1,25 @@
-// npm run ci: what .ci/run runs after its installs. It stops after the first stage that fails. See docs/contributing.md.
+// npm run ci: what .ci/run runs after its installs. It stops only if the static checks fail. See docs/contributing.md.
+//   npm run ci -- --all             also the jobs that it usually skips
 //   npm run ci -- 2 4               the stages with these numbers
-//   npm run ci -- sim:rot tamper    the jobs with these names; the beginning of a path selects test files
+//   npm run ci -- sim:rot tamper    the jobs with these names, also skipped ones; the beginning of a path selects test files
 //   npm run ci -- --list            prints the jobs, and runs nothing
 //   npm run ci -- --seed N          begins the simulations at another seed than 1
-//   npm run ci -- --jobs N          runs N jobs at the same time in stages 2 and 3
+//   npm run ci -- --jobs N          runs N jobs at the same time in stages 3 and 4
 
 import path from 'node:path'
 import { readArguments } from './arguments.mjs'
 import { inMinutes, JobRunner } from './ci/jobs.mjs'
+import { changedProducts } from './ci/changed-products.mjs'
 import { stagesOf } from './ci/plan.mjs'
 import { packageRoot, printTotal } from './steps.mjs'
 import { stop } from './toolchain.mjs'
 
-/** Even if every job hangs, a run ends with its verdict after so long, its installs included. */
+/** Even if every job hangs, a run without `--all` ends with its verdict after so long, its installs included. */
 const runSecondsMax = 88 * 60
 const installSeconds = Number(process.env.CI_SETUP_SECONDS ?? 0)
 
 const { values, positionals } = readArguments(import.meta.url, {
+  all: { type: 'boolean', default: false },
   list: { type: 'boolean' },
   seed: { type: 'string' },
   jobs: { type: 'string' },
@@ -29,14 +32,14 @@ if (values.list) list()
 else await run()
 
 async function run() {
-  const runner = new JobRunner(runSecondsMax - installSeconds)
+  const runner = new JobRunner(values.all ? Infinity : runSecondsMax - installSeconds)
   const times = installSeconds > 0 ? [{ title: 'installs', seconds: installSeconds }] : []
   for (const stage of stages) {
     console.log(`\n> ${stage.title}`)
     const startSeconds = process.uptime()
     const hasPassed = await runner.runStage(stage)
     times.push({ title: stage.title, seconds: process.uptime() - startSeconds })
-    if (hasPassed) continue
+    if (hasPassed || stage.number !== '1') continue
     console.log(`\nThe run stops here, because ${stage.title} has failed.`)
     break
   }
@@ -50,13 +53,16 @@ async function run() {
   console.log()
   times.push({ title: 'total', seconds: installSeconds + process.uptime() })
   for (const { title, seconds } of times) console.log(`${inMinutes(seconds).padStart(9)}  ${title}`)
+  // Whoever sees only the end of the output still gets every failure.
+  for (const { failure } of runner.results) if (failure !== undefined) console.log(`\n${failure}`)
   printTotal(runner.results)
 }
 
 function list() {
   for (const { title, jobs } of stages) {
     console.log(title)
-    for (const { name } of jobs) console.log(`  ${name}`)
+    for (const { name, skip } of jobs)
+      console.log(`  ${name}${skip === undefined ? '' : ` (skipped: ${skip})`}`)
   }
 }
 
@@ -65,7 +71,9 @@ function list() {
  * @returns {(import('./ci/jobs.mjs').Stage & { title: string })[]}
  */
 function chosenStages(words) {
-  const all = stagesOf(seed).map((stage, position) => ({ ...stage, number: String(position + 1) }))
+  const namesJobs = words.some((word) => !/^\d$/.test(word))
+  const scope = { seed, runsAll: values.all || namesJobs, changedProducts: changedProducts() }
+  const all = stagesOf(scope).map((stage, position) => ({ ...stage, number: String(position + 1) }))
   const selects = (word, { number }, { name }) =>
     word === number || word === name || (word.includes('/') && name.startsWith(word))
   for (const word of words) {
@@ -80,7 +88,7 @@ function chosenStages(words) {
       ...stage,
       title: `stage ${stage.number} (${stage.name})`,
       jobs: stage.jobs.filter((job) => isChosen(stage, job)),
-      ...(atOnce !== undefined && ['2', '3'].includes(stage.number) && { atOnce }),
+      ...(atOnce !== undefined && ['3', '4'].includes(stage.number) && { atOnce }),
     }))
     .filter(({ jobs }) => jobs.length > 0)
 }

@@ -41,7 +41,7 @@ const closingLines = [
  * @property {number} [silenceSecondsMax] the command is killed when it has printed nothing for so long
  */
 
-/** @typedef {{ passed: number, failed: number, skipped: number }} Counts */
+/** @typedef {{ passed: number, failed: number, skipped: number, failure?: string }} Counts `failure` is what a quiet step has printed about it */
 /** @typedef {{ exitCode: number, text: string, cpuSeconds?: number }} Ended how a command ended, and all that it printed */
 
 /**
@@ -141,14 +141,15 @@ function splitCpuTime({ exitCode, text }) {
  * @returns {Counts}
  */
 export function report(step, { exitCode, text, cpuSeconds }, seconds) {
-  if (step.quiet) {
-    const cpu = cpuSeconds === undefined ? '' : `, ${cpuSeconds.toFixed(1)} CPU s`
-    console.log(`${exitCode === 0 ? 'ok  ' : 'FAIL'} ${step.name} (${seconds.toFixed(1)} s${cpu})`)
-    const notes = [...skipsIn(text), ...(text.match(/^note: .*/gm) ?? [])]
-    const details = exitCode === 0 ? notes.join('\n') : withoutPassedTests(text).trimEnd()
-    if (details !== '') console.log(details.replace(/^/gm, '     '))
-  }
-  return { ...countsOfStep(step, exitCode, text), skipped: skipsIn(text).length }
+  const counts = { ...countsOfStep(step, exitCode, text), skipped: skipsIn(text).length }
+  if (!step.quiet) return counts
+  const cpu = cpuSeconds === undefined ? '' : `, ${cpuSeconds.toFixed(1)} CPU s`
+  const verdict = `${exitCode === 0 ? 'ok  ' : 'FAIL'} ${step.name} (${seconds.toFixed(1)} s${cpu})`
+  const notes = [...skipsIn(text), ...(text.match(/^note: .*/gm) ?? [])]
+  const details = exitCode === 0 ? notes.join('\n') : withoutPassedTests(text).trimEnd()
+  const printed = details === '' ? verdict : `${verdict}\n${details.replace(/^/gm, '     ')}`
+  console.log(printed)
+  return exitCode === 0 ? counts : { ...counts, failure: printed }
 }
 
 /**

@@ -1,9 +1,10 @@
-// npm run verify: reads everything, changes nothing, and reports everything that is wrong.
+// npm run verify: the static checks. It changes no source, and reports everything that is wrong.
 // npm run fix: applies what ESLint can mend by itself, formats, and writes the generated parts of the docs.
 
 import { readdirSync } from 'node:fs'
 import path from 'node:path'
 import { packageRoot, runSteps } from './steps.mjs'
+import { filesOf } from './suite/files.mjs'
 
 const cppFiles = filesBelow('native').filter((file) => /^(?!native.vendor).*\.(cc|h)$/.test(file))
 
@@ -24,8 +25,14 @@ const fixes = [
 ]
 
 const checks = [
-  // The longest first: the others run beside it.
-  { name: 'eslint', command: ['eslint', '--max-warnings', '0', '.'], environment: largeHeap },
+  // The workspaces' types come from the compiled package, so ESLint waits for it. All other checks run beside ESLint.
+  { name: 'compile', command: ['node', 'scripts/compile.mjs'] },
+  {
+    name: 'eslint',
+    command: ['eslint', '--max-warnings', '0', '.'],
+    environment: largeHeap,
+    after: 'compile',
+  },
   { name: 'prettier', command: ['prettier', '--check', '--log-level', 'warn', '.'] },
   { name: 'clang-format', command: ['clang-format', '--dry-run', '--Werror', ...cppFiles] },
   {
@@ -47,17 +54,17 @@ const checks = [
     command: ['node', 'node_modules/typescript-7/bin/tsc', '-p', 'src/console'],
   },
   { name: 'dead code and dependencies', command: ['knip'] },
-  { name: 'package', command: ['node', 'scripts/check-package.mjs'] },
-  { name: 'compile', command: ['node', 'scripts/compile.mjs'] },
   {
     name: 'API reference',
     command: ['node', 'scripts/api-reference.mjs', '--check'],
     after: 'compile',
   },
+  { name: 'addon', command: ['node', 'scripts/build-native.cjs'] },
   {
-    name: 'house rules',
-    command: ['ava', 'dist/test/house/**/*.test.js'],
-    after: 'compile',
+    name: 'house rules and docs',
+    command: ['node', 'scripts/test.mjs', '--no-build', ...filesOf('house')],
+    after: 'addon',
+    single: false,
   },
 ]
 
@@ -66,7 +73,7 @@ const steps = fixing ? fixes : checks
 await runSteps(
   steps
     .filter((step) => step.name !== 'clang-format' || cppFiles.length > 0)
-    .map((step) => ({ ...step, quiet: true, single: true })),
+    .map((step) => ({ quiet: true, single: true, ...step })),
   fixing ? 1 : 2,
 )
 

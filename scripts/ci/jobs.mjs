@@ -5,7 +5,7 @@ import { runCommand, runPool, runStep } from '../steps.mjs'
 /**
  * @typedef {object} JobParts
  * @property {(keyof typeof builds)[]} [needs] what must be built before it, besides the addons and the TypeScript
- * @property {string} [lacks] what this machine would need for the job, which is then skipped
+ * @property {string} [skip] why the job does not run
  * @typedef {import('../steps.mjs').Step & JobParts} Job
  */
 
@@ -13,6 +13,7 @@ import { runCommand, runPool, runStep } from '../steps.mjs'
  * @typedef {object} Stage
  * @property {string} name
  * @property {Job[]} jobs in the order in which they start
+ * @property {boolean} [buildsItself] its jobs build what they need, so that they can begin at once
  * @property {number} atOnce how many of them run at the same time
  */
 
@@ -66,30 +67,35 @@ export class JobRunner {
    * @param {Stage} stage
    * @returns {Promise<boolean>} whether nothing failed
    */
-  async runStage({ jobs, atOnce }) {
+  async runStage({ jobs, atOnce, buildsItself = false }) {
     const first = this.results.length
-    const hasPassed = () => this.results.slice(first).every(({ failed }) => failed === 0)
-    for (const name of new Set([
-      'addon',
-      'world',
-      'typescript',
-      ...jobs.flatMap((job) => job.needs ?? []),
-    ])) {
+    const needs = jobs.flatMap((job) => (job.skip === undefined ? (job.needs ?? []) : []))
+    if (!buildsItself && !(await this.#build(['addon', 'world', 'typescript', ...needs])))
+      return false
+    await runPool(jobs, atOnce, (job) => this.#run(job))
+    return this.results.slice(first).every(({ failed }) => failed === 0)
+  }
+
+  /**
+   * @param {(keyof typeof builds)[]} names
+   * @returns {Promise<boolean>} whether all of them are built
+   */
+  async #build(names) {
+    for (const name of names) {
       if (this.#built.has(name)) continue
       await this.#run({ ...builds[name], single: true })
-      if (!hasPassed()) return false
+      if (this.results.at(-1).failed > 0) return false
       this.#built.add(name)
       if (name === 'release') this.#environment.RELEASE_CHECKOUT = await releaseFolder()
     }
-    await runPool(jobs, atOnce, (job) => this.#run(job))
-    return hasPassed()
+    return true
   }
 
   /** @param {Job} job */
   async #run(job) {
     const leftSeconds = this.#runSecondsMax - process.uptime()
-    if (job.lacks !== undefined) {
-      console.log(`- [skip] ${job.name} (needs ${job.lacks})`)
+    if (job.skip !== undefined) {
+      console.log(`- [skip] ${job.name} (${job.skip})`)
       this.results.push({ passed: 0, failed: 0, skipped: 1 })
     } else if (leftSeconds <= 0) {
       console.log(`FAIL ${job.name} (the run has reached its time limit)`)

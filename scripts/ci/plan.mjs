@@ -1,13 +1,21 @@
-// The four stages of CI. Every job runs on every commit; scripts/suite/files.mjs says which test files belong where.
+// The stages of CI, and which of their jobs a run skips. scripts/suite/files.mjs says which test files belong where.
 
 import { existsSync, readFileSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
 import { packageRoot } from '../steps.mjs'
 import { filesOf, processStep } from '../suite/files.mjs'
+import { lastRelease } from './changed-products.mjs'
 import { lateOptimizer } from './late-optimizer.mjs'
 
 /** @typedef {import('./jobs.mjs').Job} Job */
+
+/**
+ * @typedef {object} Scope
+ * @property {number} seed the first seed of every random campaign
+ * @property {boolean} runsAll
+ * @property {string[]} changedProducts
+ */
 
 const cores = os.availableParallelism()
 const deliveryTest = 'src/services/caxton/test/simulation/delivery.test.ts'
@@ -19,7 +27,7 @@ const isOfNode = (file) => /^test\/(node|operations)\//.test(file)
 const needsRoot = (file) =>
   /mountingTest|'mount'|gete?uid/.test(readFileSync(path.join(packageRoot, file), 'utf8'))
 
-/** These take minutes. They start first, so that none of them runs alone at the end of stage 3. */
+/** These take minutes. They start first, so that none of them runs alone at the end of their stage. */
 const longProcessFiles =
   /\/(safety-lifecycle|browser-.*|upgrade|drills-.*|partition|backup|procedures|recovery|failover|libraries|campaign|caxton|ceptra|craton)\.test/
 
@@ -33,24 +41,40 @@ const needsSyncs = /kill|history|full-|disks|storage|stall|bench|sync-mode|tour|
 /** Process tests that download a package from npm. */
 const usesRegistry = /\/mcp\.test/
 
+/** Of a product that has not changed, these still run: its upgrade, and one failover. */
+const essentialProductTests =
+  /\/(caxton\/test\/process\/(upgrade|partition)|ceptra\/test\/process\/failover|craton\/test\/process\/cluster)\.test/
+
 /**
- * @param {number} seed the first seed of every random campaign
+ * @param {Scope} scope
  * @returns {import('./jobs.mjs').Stage[]}
  */
-export function stagesOf(seed) {
+export function stagesOf(scope) {
   return [
+    { name: 'static checks', jobs: [verify()], atOnce: 1, buildsItself: true },
     // Each of these jobs uses all cores by itself.
     { name: 'tests', jobs: tests(), atOnce: 1 },
-    { name: 'checks and simulations', jobs: [verify(), ...simulations(seed)], atOnce: cores },
+    { name: 'simulations', jobs: simulations(scope), atOnce: cores },
     // These wait for much of their time. On busy cores, more at once would starve the nodes, whose elections run in real time.
-    { name: 'processes', jobs: processes(), atOnce: 2 * cores },
-    // The README's examples have fixed ports, so they cannot run on Node.js 24 while stage 3 runs them.
-    {
-      name: 'package and Node.js 24',
-      jobs: [onNode24(), packaging(), withBetterSqlite(), ...withLibraries()],
-      atOnce: 2,
-    },
+    { name: 'processes', jobs: processes(scope), atOnce: 2 * cores },
+    // The README's examples have fixed ports, so they cannot run on Node.js 24 while the stage before runs them.
+    { name: 'package and SQLite drivers', jobs: packageAndDrivers(scope), atOnce: 2 },
   ]
+}
+
+/**
+ * @param {Scope} scope
+ * @param {string} reason
+ * @param {Job} job
+ * @returns {Job} one that only `--all` runs
+ */
+function optional({ runsAll }, reason, job) {
+  return runsAll ? job : { ...job, skip: `${reason}; --all runs it` }
+}
+
+/** @returns {Job} */
+function verify() {
+  return { name: 'verify', command: ['npm', 'run', '--silent', 'verify'] }
 }
 
 /** @returns {Job[]} */
@@ -62,20 +86,23 @@ function tests() {
   ]
 }
 
-/** @returns {Job} Most of its time goes to ESLint, which uses one core. */
-function verify() {
-  return { ...nodeJob('verify', 'scripts/verify.mjs'), needs: ['binary'] }
-}
-
 /**
- * @param {number} seed
+ * @param {Scope} scope
  * @returns {Job[]} the longest first
  */
-function simulations(seed) {
+function simulations(scope) {
+  const { seed } = scope
+  const databaseSeeds = ['--database', '--seeds', 16, '--first-seed', seed + 8]
   const world = 'dist/test/sim/world/main.js'
   const crashPoints = ['--crash-points', '--every', 160, '--from', 7]
   const jobs = [
-    preferringNode24(nodeJob('sim:bugs', 'dist/test/sim/bugs/main.js')),
+    optional(
+      scope,
+      'it tests the simulators',
+      preferringNode24(nodeJob('sim:bugs', 'dist/test/sim/bugs/main.js')),
+    ),
+    testJob('product-tests', filesOf('products')),
+    preferringNode24(nodeJob('sim:databases', world, ...databaseSeeds, '--jobs', 1)),
     preferringNode24(nodeJob('sim:world', world, '--seeds', 8, '--first-seed', seed, '--jobs', 1)),
     preferringNode24(nodeJob('sim:world-crash-points', world, ...crashPoints, '--jobs', 1)),
     nodeJob('sim', 'dist/test/sim/main.js', '--seeds', 100, '--seed', seed),
@@ -98,7 +125,7 @@ function simulations(seed) {
     },
     { name: 'tamper', command: ['build/native/test/tamper'] },
   ]
-  return jobs.map((job) => ({ ...job, needs: ['native'] }))
+  return jobs.map((job) => ({ ...job, needs: ['native', 'sqlite'] }))
 }
 
 /**
@@ -116,13 +143,20 @@ function seededTests(seed) {
   return { ...testJob('seeded-tests', filesOf('seeded')), environment }
 }
 
-/** @returns {Job[]} */
-function processes() {
+/**
+ * @param {Scope} scope
+ * @returns {Job[]}
+ */
+function processes(scope) {
   const files = filesOf('process')
+  const jobOf = (file) => processJob(scope, file)
   const jobs = [
     nodeJob('campaign', 'dist/test/campaign/main.js', '--seeds', 1, '--first-seed', 5_739_715),
-    ...files.filter((file) => longProcessFiles.test(file)).map(processStep),
-    ...files.filter((file) => !longProcessFiles.test(file)).map(processStep),
+    ...files.filter((file) => longProcessFiles.test(file)).map(jobOf),
+    ...files.filter((file) => !longProcessFiles.test(file)).map(jobOf),
+    ...filesOf('tools').map((file) =>
+      optional(scope, 'it tests a benchmark or a layout', preferringNode24(testJob(file, [file]))),
+    ),
   ]
   // Node.js parses these certificates at every start, which takes a fifth of the time of a short command.
   const offline = { NODE_EXTRA_CA_CERTS: undefined }
@@ -130,42 +164,79 @@ function processes() {
   return jobs.map((job) => ({
     ...job,
     command: needsSyncs.test(job.name) ? job.command : [...withoutSyncs, ...job.command],
-    needs: usesRelease.test(job.name) ? ['release'] : [],
-    environment: { ...lateOptimizer, ...(!usesRegistry.test(job.name) && offline) },
+    needs: usesRelease.test(job.name) ? ['release', 'sqlite'] : ['sqlite'],
+    environment: {
+      ...job.environment,
+      ...lateOptimizer,
+      ...(!usesRegistry.test(job.name) && offline),
+    },
   }))
 }
 
-/** @returns {Job} Clusters run only on Node.js 24, with node:sqlite; the example runs only here. */
-function withBetterSqlite() {
-  const files = filesOf('sqlite').filter((file) => !file.startsWith('test/sqlite/cluster'))
-  return { ...testJob('better-sqlite3', files), needs: ['sqlite'] }
+/**
+ * @param {Scope} scope
+ * @param {string} file
+ * @returns {Job}
+ */
+function processJob(scope, file) {
+  const job = processStep(file)
+  const [, product] = /^src\/services\/(\w+)\//.exec(file) ?? []
+  if (product === undefined || essentialProductTests.test(file)) return job
+  if (scope.changedProducts.includes(product)) return job
+  return optional(scope, `${product} has not changed since ${lastRelease()}`, job)
 }
 
-/** @returns {Job} one job, because each of its files packs the checkout */
-function packaging() {
-  return { ...testJob('packaging', filesOf('packaging')), needs: ['binary'] }
-}
-
-/** @returns {Job} */
-function onNode24() {
-  const job = testJob('node-24', [
-    'test/process/readme.test.ts',
-    ...logTests(),
+/**
+ * @param {Scope} scope
+ * @returns {Job[]}
+ */
+function packageAndDrivers(scope) {
+  const sqliteFiles = filesOf('sqlite')
+  const withNodeSqlite = [
     ...filesOf('database'),
-    ...filesOf('sqlite').filter((file) => file.startsWith('test/')),
-  ])
+    ...sqliteFiles.filter((file) => file.startsWith('test/')),
+  ]
+  // Clusters run only with node:sqlite, and the example only with better-sqlite3.
+  const withBetterSqlite = sqliteFiles.filter((file) => !file.startsWith('test/sqlite/cluster'))
+  const repeated = testJob('node-24', ['test/process/readme.test.ts', ...logTests()])
+  return [
+    onNode24(testJob('node-sqlite', withNodeSqlite)),
+    packaging(scope),
+    { ...testJob('better-sqlite3', withBetterSqlite), needs: ['sqlite'] },
+    ...withLibraries(),
+    optional(scope, 'it repeats the tests of the log and the README', onNode24(repeated)),
+  ]
+}
+
+/**
+ * @param {Scope} scope
+ * @returns {Job} one job, because each of its parts packs the checkout
+ */
+function packaging({ runsAll }) {
+  const script = 'node scripts/check-package.mjs && exec node scripts/test.mjs --no-build "$@"'
+  return {
+    name: 'packaging',
+    command: ['sh', '-c', script, 'sh', ...filesOf('packaging')],
+    environment: { CLUSTOR_TEST_COMPILATION: runsAll ? 'true' : 'false' },
+    needs: ['binary'],
+  }
+}
+
+/**
+ * @param {Job} job
+ * @returns {Job}
+ */
+function onNode24(job) {
   if (existsSync(process.env.NODE_24 ?? '')) return preferringNode24(job)
-  return { ...job, lacks: 'the path of Node.js 24 in NODE_24' }
+  return { ...job, skip: 'needs the path of Node.js 24 in NODE_24' }
 }
 
 /** @returns {Job[]} These packages are too large for the root's `npm install`, so each folder installs its own. */
 function withLibraries() {
   const install = 'npm ci --prefer-offline --no-progress --loglevel=error'
-  return ['test/libraries', 'examples/accounts'].map((folder) => {
-    const job = { name: folder, command: ['bash', '-c', `cd ${folder} && ${install} && npm test`] }
-    if (existsSync(process.env.NODE_24 ?? '')) return preferringNode24(job)
-    return { ...job, lacks: 'the path of Node.js 24 in NODE_24' }
-  })
+  return ['test/libraries', 'examples/accounts'].map((folder) =>
+    onNode24({ name: folder, command: ['bash', '-c', `cd ${folder} && ${install} && npm test`] }),
+  )
 }
 
 /**

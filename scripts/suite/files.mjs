@@ -6,8 +6,8 @@ import { packageRoot, workspaces } from '../steps.mjs'
 
 /** The first set with a matching pattern takes a file. */
 const patternsBySet = {
-  /** `npm run verify`: rules about the repository itself. */
-  house: [/^test\/house\//],
+  /** `npm run verify`: rules about the repository itself, and agreement between docs and code. */
+  house: [/^test\/(house|docs)\//],
   /** `npm run test:release`, as the parts of the same names. */
   runtimes: [/^test\/runtimes\//],
   containers: [/^test\/process\/containers\./],
@@ -17,32 +17,37 @@ const patternsBySet = {
     /\/ceptra\/test\/process\/five-minutes\./,
     /\/craton\/test\/process\/guide\./,
   ],
-  /** `npm test`: one real start and kill of each program. */
+  /** `npm test`: one real start and kill. */
   smoke: [/^test\/process\/start-and-kill\./],
-  /** `npm test`, where they are skipped without a SQLite driver. CI's stage 4 repeats them with the other driver. */
+  /** `npm test`. CI repeats them with the other SQLite driver. */
   database: [/^test\/sqlite\/(database|drizzle)/],
-  /** CI, stage 4. These need a SQLite driver, and run once with each. */
+  /** `npm run ci -- --all`: the tests of benchmarks, and of the console's layout. */
+  tools: [
+    /^test\/bench\//,
+    /^test\/process\/(cli-bench.*|browser-checks)\./,
+    /^test\/sqlite\/cluster-bench\./,
+    /^test\/wal\/bench-append\./,
+  ],
+  /** CI: once with each SQLite driver. */
   sqlite: [/^test\/sqlite\//, /^examples\/jobs\//],
-  /** CI, stage 4. */
+  /** CI: the packed tarball. */
   packaging: [/^test\/packaging\//],
-  /** CI, stage 3: all other process tests. */
+  /** CI: all other process tests. */
   process: [/\/process\//],
-  /** CI, stage 2: randomized tests, for which CI chooses the seeds. */
+  /** CI: randomized tests, for which CI chooses the seeds. */
   seeded: [/^test\/raft\/network\./, /\/caxton\/test\/(swim|simulation\/delivery)\./],
-  /** CI, stage 2: tests in worker threads that need external programs or much processor time. */
+  /** CI: tests in worker threads that need external programs or much processor time. */
   slow: [
     /^test\/deploy\//,
     /^test\/node\/safety-/,
     /^test\/operations\//,
     /^test\/raft\/(forwarded-reads|high-round-trip|lease|quiescence)\./,
     /^test\/replica\/(batch-window|chaos|replacement)\./,
-    /^test\/releases\/(cluster|programs)\./,
     /^test\/sim\/(run-seed|world\/run-world)\./,
-    /^test\/wal\/bench-append\./,
-    /\/caxton\/test\/(adoption|cancellation|invocations|keys|protocols|readme-saga|results|sagas)\./,
-    /\/ceptra\/test\/(event-time|isolation|quick|senders)\./,
-    /\/craton\/test\/(recovery|sql)\//,
+    /^test\/(releases|scripts)\//,
   ],
+  /** CI: the products' tests in worker threads. */
+  products: [/^src\/services\//],
   /** `npm test`: all other tests in worker threads. */
   unit: [/./],
 }

@@ -170,16 +170,29 @@ test('where there is no prebuilt binary the package of the platform serves', (t)
   t.is(withPackage.output.trim(), 'hello')
 })
 
-test('where there is no prebuilt binary the installed package compiles its own', (t) => {
-  const { consumer } = t.context
-  rmSync(path.join(consumer.directory, 'node_modules/clustor/prebuilds'), {
-    recursive: true,
-    force: true,
-  })
+// It compiles the whole addon, so CI leaves it to `--all`.
+const compiles = process.env['CLUSTOR_TEST_COMPILATION'] !== 'false'
+const [compiling, reason] = compiles ? [test, ''] : [test.skip, ' (--all runs it)']
 
-  const build = consumer.runWithCompiler('npm', 'explore', 'clustor', '--', 'npm run build:native')
-  const load = consumer.run('node', '--input-type=module', '--eval', writeAndRead)
+compiling(
+  `where there is no prebuilt binary the installed package compiles its own${reason}`,
+  (t) => {
+    const { consumer } = t.context
+    rmSync(path.join(consumer.directory, 'node_modules/clustor/prebuilds'), {
+      recursive: true,
+      force: true,
+    })
 
-  t.is(build.exitCode, 0, build.output)
-  t.is(load.output.trim(), 'hello')
-})
+    const build = consumer.runWithCompiler(
+      'npm',
+      'explore',
+      'clustor',
+      '--',
+      'npm run build:native',
+    )
+    const load = consumer.run('node', '--input-type=module', '--eval', writeAndRead)
+
+    t.is(build.exitCode, 0, build.output)
+    t.is(load.output.trim(), 'hello')
+  },
+)

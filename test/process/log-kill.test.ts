@@ -34,17 +34,10 @@ interface Victim {
 /** `aead` encrypts the log. */
 type VictimOptions = LogOptions & { readonly aead?: true }
 
+/** A kill keeps the page cache, so it cannot tell the orders of syncs apart. The crash images check those. */
 const settings: readonly VictimOptions[] = [
   { durability: 'strict' },
-  { durability: 'group' },
-  { durability: 'group', ledger: 'overlapped' },
-  { durability: 'group', ledger: 'inline' },
-  { durability: 'strict', ledger: 'inline', ledgerConfirmMs: 1 },
-  { durability: 'strict', aead: true },
-  { durability: 'group', aead: true },
-  { durability: 'group', ledger: 'overlapped', aead: true },
   { durability: 'group', ledger: 'inline', aead: true },
-  { durability: 'group', encoding: 'json', ledgerCodec: 'json', merkleLeaves: true },
 ]
 
 for (const options of settings) {

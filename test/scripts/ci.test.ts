@@ -3,10 +3,17 @@ import { importScript } from '../house/project.js'
 
 interface Job {
   readonly command: readonly string[]
+  readonly skip?: string
+}
+
+interface Scope {
+  readonly seed: number
+  readonly runsAll: boolean
+  readonly changedProducts: readonly string[]
 }
 
 interface Plan {
-  readonly stagesOf: (seed: number) => { readonly jobs: readonly Job[] }[]
+  readonly stagesOf: (scope: Scope) => { readonly jobs: readonly Job[] }[]
 }
 
 interface ReleasePlan {
@@ -29,36 +36,74 @@ interface Steps {
 }
 
 const { stagesOf } = (await importScript('ci/plan.mjs')) as Plan
+const { changesCode } = (await importScript('ci/changed-products.mjs')) as {
+  changesCode: (diff: string) => boolean
+}
 const { releaseParts } = (await importScript('ci/release-plan.mjs')) as ReleasePlan
 const { testFiles, filesOf, compiled } = (await importScript('suite/files.mjs')) as Files
 const { runCommand, runStep } = (await importScript('steps.mjs')) as Steps
 
+const usual: Scope = { seed: 1, runsAll: false, changedProducts: [] }
+
 function filesIn(groups: readonly { readonly jobs: readonly Job[] }[]): string[] {
-  const words = new Set(groups.flatMap(({ jobs }) => jobs).flatMap(({ command }) => command))
+  const words = new Set(
+    groups
+      .flatMap(({ jobs }) => jobs)
+      .flatMap(({ command, skip }) => (skip?.includes('--all') === true ? [] : command)),
+  )
   return testFiles().filter((file) => words.has(file) || words.has(compiled(file)))
 }
 
 test('every test file is run by npm test, verify, CI or the release tests', (t) => {
   const run = new Set([
     ...['unit', 'database', 'smoke', 'house'].flatMap(filesOf),
-    ...filesIn(stagesOf(1)),
+    ...filesIn(stagesOf({ ...usual, runsAll: true })),
     ...filesIn(Object.values(releaseParts)),
   ])
 
   t.deepEqual([...run].sort(), testFiles())
 })
 
-test('CI runs the same files whatever the commit, among them every safety test, drill and upgrade', (t) => {
+test('every run of CI has every safety test, drill and upgrade', (t) => {
   const safety = testFiles().filter((file) => /\/(safety-.*|drills-.*|upgrade)\.test/.test(file))
-  const run = filesIn(stagesOf(1))
+  const run = filesIn(stagesOf(usual))
 
-  t.deepEqual(filesIn(stagesOf(4711)), run)
   t.true(safety.length >= 4)
   t.deepEqual(
     safety.filter((file) => !run.includes(file) && !filesOf('unit').includes(file)),
     [],
   )
 })
+
+test('a changed product gets all its process tests, and an unchanged one its failover', (t) => {
+  const run = filesIn(stagesOf({ ...usual, changedProducts: ['craton'] }))
+  const of = (product: string, files: string[]): string[] =>
+    files.filter((file) => file.startsWith(`src/services/${product}/test/process/`))
+
+  t.deepEqual(of('craton', run), of('craton', filesOf('process')))
+  t.deepEqual(of('ceptra', run), ['src/services/ceptra/test/process/failover.test.ts'])
+})
+
+const edit = (before: string, after: string): string =>
+  `diff --git a/x b/x\n--- a/x\n+++ b/x\n@@ -1 +1 @@\n-${before}\n+${after}\n`
+
+for (const [name, diff, expected] of [
+  ['a new version', edit('  "version": "0.4.0",', '  "version": "0.5.0",'), false],
+  [
+    'a moved file',
+    'diff --git a/x b/y\nsimilarity index 100%\nrename from x\nrename to y\n',
+    false,
+  ],
+  ['the import of a moved file', edit("} from '../a/x.js'", "} from '../b/c/x.js'"), false],
+  ['the import of another file', edit("} from '../a/x.js'", "} from '../a/y.js'"), true],
+  ['a newer dependency', edit('  "fastify": "5.1.0",', '  "fastify": "5.2.0",'), true],
+  ['an edited line', edit('return 1', 'return 2'), true],
+  ['a binary file', 'diff --git a/x b/x\nBinary files a/x and b/x differ\n', true],
+] as const) {
+  test(`${name} ${expected ? 'changes' : 'does not change'} a product`, (t) => {
+    t.is(changesCode(diff), expected)
+  })
+}
 
 test('the CPU time of a job includes a child that was killed', async (t) => {
   const burn = 'while (process.cpuUsage().user < 300_000); process.kill(process.pid, "SIGKILL")'
