@@ -6,6 +6,7 @@
 #include "binding/handles.h"
 #include "binding/page_functions.h"
 #include "sqlite/library.h"
+#include "sqlite/vfs_files.h"
 
 namespace clustor {
 namespace {
@@ -40,12 +41,17 @@ Napi::Value ReserveRoomForSeals(Call info) {
   return info.Env().Undefined();
 }
 
+Napi::Value GetFullDiskCount(Call info) {
+  return Napi::Number::New(info.Env(), static_cast<double>(FullDiskCount()));
+}
+
 }  // namespace
 
 Napi::Object SqliteFunctions(Napi::Env env) {
   const std::pair<const char*, Napi::Value (*)(Call)> functions[] = {
       {"takeLibrary", TakeLibrary},
       {"connect", Connect},
+      {"fullDiskCount", GetFullDiskCount},
       {"reserveRoomForSeals", ReserveRoomForSeals},
   };
   const Napi::Object object = Napi::Object::New(env);

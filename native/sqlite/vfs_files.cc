@@ -77,9 +77,14 @@ int Close(sqlite3_file* file) {
   return SQLITE_OK;
 }
 
+thread_local uint64_t full_disk_count = 0;
+
 int ResultOf(const Status& status, int other_failure) {
   if (status.ok()) return SQLITE_OK;
-  if (status.IsShortage()) return SQLITE_FULL;
+  if (status.IsShortage()) {
+    ++full_disk_count;
+    return SQLITE_FULL;
+  }
   return status.code() == StatusCode::kSnapshotCorrupt ? SQLITE_IOERR_CORRUPTFS : other_failure;
 }
 
@@ -282,5 +287,7 @@ bool IsHiddenName(const char* name) {
 }
 
 bool IsAnyEncryptedFileOpen() { return encrypted_file_count.load(std::memory_order_relaxed) > 0; }
+
+uint64_t FullDiskCount() { return full_disk_count; }
 
 }  // namespace clustor

@@ -24,5 +24,8 @@ bool IsPagedFile(const sqlite3_file* file);
 bool IsHiddenName(const char* name);
 // SQLite does not say which database a temporary file is for.
 bool IsAnyEncryptedFileOpen();
+// How many writes of the calling thread have found no room. SQLite gives the same result code when
+// a table has no row id left.
+uint64_t FullDiskCount();
 
 }  // namespace clustor

@@ -20,6 +20,8 @@ export interface NativeSqlite {
     store: NativePageStore | null,
     open: () => unknown,
   ): NativeConnection | null
+  /** See native/sqlite/vfs_files.h. */
+  fullDiskCount(): number
   /** For the connection's next `VACUUM INTO`. */
   reserveRoomForSeals(connection: NativeConnection): void
 }

@@ -124,7 +124,8 @@ export class SqliteStore implements DiskStore {
   }
 
   rollback(): void {
-    if (this.file.isOpen) this.#open.rollback()
+    if (!this.file.isOpen || this.#open.rollback()) return
+    this.file.open.database = this.#own((database) => database.reopen())
   }
 
   /** The log is compacted afterwards, and a copy begins with it, so a damaged database must not get past it. */

@@ -1,5 +1,5 @@
 /** The page store under a real driver. native/test/page_*_test.cc has its crashes. */
-import { cpSync, readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs'
+import { cpSync, readdirSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { Readable } from 'node:stream'
 
@@ -11,7 +11,9 @@ import type { TypedMachine } from '../../src/machine/runtime/typed-machine.js'
 import type { FileFormat } from '../../src/machine/storage/file-host.js'
 import { defineDatabase } from '../../src/sqlite.js'
 import type { SqliteConnection } from '../../src/sqlite.js'
+import { SmallDisk } from '../cluster/small-disk.js'
 import { loneReplica } from '../machine/fixtures/replica.js'
+import { mountingTest } from '../support/mounting.js'
 import { testNeeding } from '../support/needs.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { connect, connectWithoutAddon, hasDriver, neededDriver } from './fixtures/driver.js'
@@ -230,6 +232,53 @@ testNeeding(
     t.true(temporaryCount >= 3)
   },
 )
+
+for (const format of ['wal', 'checksummed'] as const) {
+  test(`a ${format} database goes on after an interrupt that an R*Tree keeps in force`, async (t) => {
+    const { commands, queries, machine } = open(t, format)
+    await commands.exec(`CREATE VIRTUAL TABLE places USING rtree(id, x0, x1);
+      WITH RECURSIVE s(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s LIMIT 300) INSERT INTO places SELECT i, i, i FROM s`)
+    machine.defaultTimeoutMs = () => 200
+
+    const endless = commands.exec(`CREATE TABLE report (a); INSERT INTO places VALUES (NULL, 1, 2);
+      WITH RECURSIVE s(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s) SELECT count(*) FROM s`)
+    await t.throwsAsync(endless, { code: 'ERR_TIMEOUT' })
+
+    machine.defaultTimeoutMs = () => Infinity
+    await commands.exec('CREATE TABLE report (b); INSERT INTO places VALUES (NULL, 3, 4)')
+    t.deepEqual(await queries.select('SELECT count(*) AS n FROM places'), { n: 301 })
+    t.is(machine.state.inspect(), null)
+  })
+}
+
+if (hasDriver) {
+  mountingTest(
+    'a write that a nearly full disk cannot take is not rejected for its row ids',
+    async (t) => {
+      const disk = SmallDisk.mount(temporaryDirectory(t))!
+      const { commands, queries, machine } = open(t, 'checksummed', { directory: disk.directory })
+      try {
+        await commands.exec(fill(30_000))
+        await sync(machine)
+        const reserve = path.join(disk.directory, 'reserve')
+        writeFileSync(reserve, Buffer.alloc(3_000_000))
+        disk.fill()
+        rmSync(reserve)
+
+        await t.throwsAsync(commands.exec('UPDATE notes SET text = lower(text) || 1'), {
+          code: 'ERR_DISK_FULL',
+        })
+
+        disk.free()
+        await commands.exec("UPDATE notes SET text = '1'")
+        t.deepEqual(await queries.select('SELECT sum(text) AS n FROM notes'), { n: 30_000 })
+      } finally {
+        await machine.close()
+        disk.unmount()
+      }
+    },
+  )
+}
 
 test('an encrypted file needs an old key only until it is re-encrypted', async (t) => {
   const first = open(t, 'encrypted')

@@ -139,3 +139,25 @@ test('the scrubber finds a flipped bit that nobody reads, and the replica repair
   const { queries } = await on('n2')
   t.deepEqual(await queries.all(undefined, { consistency: 'local' }), ['the secret'])
 })
+
+test('a replica whose disk has lost a write gives no outdated row after its restart', async (t) => {
+  const { cluster, on, pathOf } = await start(t, {})
+  const restartWith = async (change: (bytes: Buffer) => void): Promise<void> => {
+    await (await on('n1')).queries.all()
+    await cluster.stop('n1')
+    const bytes = readFileSync(pathOf('n1'))
+    change(bytes)
+    writeFileSync(pathOf('n1'), bytes)
+    await cluster.open('n1')
+  }
+  let [oldPage, offset] = [Buffer.alloc(0), 0]
+  await restartWith((bytes) => {
+    offset = bytes.indexOf('the secret') & ~4095
+    oldPage = Buffer.from(bytes.subarray(offset, offset + 4096))
+  })
+  await (await on('n1')).commands.add('the newer row')
+
+  await restartWith((bytes) => oldPage.copy(bytes, offset))
+
+  t.deepEqual(await (await on('n1')).queries.all(), ['the secret', 'the newer row'])
+})

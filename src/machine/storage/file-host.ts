@@ -42,6 +42,9 @@ export interface FileCare {
   writesThrough: boolean
   /** Looks for damage in the whole file. @throws if it finds any. */
   verify(signal: AbortSignal): Promise<void>
+  /** Checks the seals of a file that has just been opened: only their sum shows a write that the disk has lost. Damage is left to
+   *  `DiskStore.inspect`. @throws if the file cannot be read. */
+  verifySeals(signal: AbortSignal): Promise<void>
   /** Replaces the file with one of another format. No entry may be applied meanwhile. A failure leaves the old file. */
   convert(format: FileFormat, signal: AbortSignal): Promise<void>
   /** Checks the next pages on the disk. */

@@ -5,6 +5,7 @@ import { callTableOf } from '../../apply/call-table.js'
 import type { MachineFactory, StateMachine } from '../../apply/state-machine.js'
 import type { ClustorError } from '../../base/errors.js'
 import type { LogIndex } from '../../base/ids.js'
+import { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import { fileHosts } from '../../machine/storage/file-host.js'
 import type { Replica } from '../../replica/replica.js'
 import type { ReplicaLog } from '../../wal/replica-log.js'
@@ -74,6 +75,8 @@ export async function startPartition(
     calls.partition = name
     calls.onSlowCall = (call) =>
       ports.recentEvents.add({ kind: 'slow-call', partition: name, ...call })
+    // An outdated page would give wrong answers, and spread through the writes that are computed from it.
+    if (machine instanceof TypedMachine) await machine.state.file?.verifySeals(signal)
     const restored = await restoreNewest(machine, storage)
     const barrier = await WriteBarrier.open(path.join(ports.config.dataDir, name), () =>
       wantedVoterCount(ports, name),

@@ -8,7 +8,7 @@ import type { OpenDatabase } from './open-database.js'
 
 export interface DatabaseFile {
   readonly format: FileFormat
-  readonly database: OpenDatabase
+  database: OpenDatabase
   /** A further connection. It must be closed before the file. */
   connect(): SqliteConnection
   noteCommit(): void

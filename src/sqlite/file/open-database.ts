@@ -3,6 +3,7 @@ import type { RecordChange, TableName } from '../../machine/storage/records.js'
 import type { Rules } from '../../machine/storage/rules.js'
 import { StorageFault } from '../../machine/storage/storage.js'
 import type { SavedState } from '../../machine/storage/storage.js'
+import { loadAddon } from '../../native/addon.js'
 import { freeBytesBeside } from './checkpoints.js'
 import type { SqliteConnection } from '../driver/connection.js'
 import { deferredKeyError, DeferredKeys } from '../guard/deferred-keys.js'
@@ -69,6 +70,7 @@ export class OpenDatabase {
   readonly engine: string
   readonly bytesMax: number
   readonly #connections: SqliteConnection[] = []
+  readonly #connect: (path: string) => SqliteConnection
   readonly #file: string
   readonly #writer: SqliteConnection
   readonly #reader: SqliteConnection
@@ -84,6 +86,8 @@ export class OpenDatabase {
   #migration: MigrationSession | null = null
   /** Whether statements write to no file until their transaction commits. */
   #isWorkingInMemory = false
+  /** The page store's count of failed writes when such a transaction began. */
+  #fullDiskCount = 0
   /** The SQL that resets the pragmas that were set for the current transaction alone. */
   #restoringPragmas = ''
   #hasReaderOldSchema = false
@@ -92,6 +96,7 @@ export class OpenDatabase {
 
   /** @throws what the driver throws; nothing stays open then. */
   constructor(connect: (path: string) => SqliteConnection, file: string) {
+    this.#connect = connect
     this.#file = file
     const open = (path: string): SqliteConnection => {
       const connection = connect(path)
@@ -156,6 +161,7 @@ export class OpenDatabase {
   begin(): void {
     own(() => {
       if (this.#isWorkingInMemory) {
+        this.#fullDiskCount = loadAddon().sqlite.fullDiskCount()
         this.#setForTransaction('temp_store', 'MEMORY', this.#pragma('temp_store'))
         this.#setForTransaction('cache_spill', 'OFF', 'ON')
       }
@@ -257,17 +263,21 @@ export class OpenDatabase {
     this.#restorePragmas()
   }
 
-  rollback(): void {
+  /** @returns false if the transaction stays open. Only closing the writing connection ends it then. */
+  rollback(): boolean {
     this.#adopted?.close()
     this.#adopted = null
     if (this.#commands.hasChangedSchema) this.#commands.forgetStatements()
     this.#commands.hasChangedSchema = false
     try {
       this.#writer.exec('ROLLBACK')
-    } catch {
+    } catch (error) {
+      // An interrupt stays in force while a statement is open, as the blob handle of an R*Tree is until its transaction ends.
+      if (outcomeOf(error) === 'stopped') return false
       // There is no transaction: none has begun, or SQLite has rolled it back after a failure of the disk.
     }
     this.#restorePragmas()
+    return true
   }
 
   /** A commit in the mode FULL syncs the write-ahead log, and with it all commits since the last checkpoint. */
@@ -309,6 +319,18 @@ export class OpenDatabase {
     }
   }
 
+  /** Replaces all connections, which rolls back. The reader stays open meanwhile, so that SQLite keeps its write-ahead log.
+   *  @throws what the driver throws. */
+  reopen(): OpenDatabase {
+    this.#connections.splice(this.#connections.indexOf(this.#writer), 1)
+    this.#writer.close()
+    try {
+      return new OpenDatabase(this.#connect, this.#file)
+    } finally {
+      this.close()
+    }
+  }
+
   close(): void {
     for (const connection of this.#threads) connection.close()
     for (const connection of this.#connections.splice(0)) connection.close()
@@ -330,10 +352,12 @@ export class OpenDatabase {
   }
 
   /** A statement may find no room on the data volume, none for a temporary file, or no row id. The next attempt works in memory,
-   *  which cures the second, and moves the first to the commit. */
+   *  which cures the second, and moves the first to the commit or to the page store, which counts it. */
   #examine(fault: StorageFault): StorageFault {
     if (!lacksFiles(fault)) return fault
-    if (this.#isWorkingInMemory && this.#pragma('max_page_count') >= defaultPageCountMax) {
+    const hadRoom =
+      this.#isWorkingInMemory && this.#fullDiskCount === loadAddon().sqlite.fullDiskCount()
+    if (hadRoom && this.#pragma('max_page_count') >= defaultPageCountMax) {
       const message =
         'a table has no row id left: an AUTOINCREMENT table has held the id 9223372036854775807'
       return new StorageFault('ids-exhausted', message, fault.cause)

@@ -26,7 +26,7 @@ const reencryptedBytesMax = 64 * 1024 * 1024
 /** A file of the page store (native/pages/page_store.h). */
 export class PagedFile implements DatabaseFile {
   readonly format: SealedFormat
-  readonly database: OpenDatabase
+  database: OpenDatabase
   readonly checkpoints: Checkpoints
   readonly #ports: PagedFilePorts
   readonly #native = loadAddon().pages

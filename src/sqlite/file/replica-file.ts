@@ -175,6 +175,14 @@ export class ReplicaFile implements FileCare {
     await this.#checked(this.open.verify(read.reader, read.signal))
   }
 
+  async verifySeals(signal: AbortSignal): Promise<void> {
+    try {
+      await this.#paged?.verify(null, signal)
+    } catch (error) {
+      if (this.inspect() === null) throw error
+    }
+  }
+
   async scrub(byteCount: number): Promise<void> {
     await this.#paged?.scrub(byteCount)
   }

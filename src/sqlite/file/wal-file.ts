@@ -15,7 +15,7 @@ const pinnedWalBytesMin = 64 * 1024 * 1024
 /** A plain file with SQLite's own write-ahead log. */
 export class WalFile implements DatabaseFile {
   readonly format = 'wal'
-  readonly database: OpenDatabase
+  database: OpenDatabase
   readonly verify = verifyDatabase
   readonly #connect: Connect
   readonly #path: string
