@@ -196,7 +196,8 @@ test('a result may exceed a frame, and whatever exceeds a limit is refused', asy
   t.is(await post(' '.repeat(17 * 2 ** 20)), 413)
   for (const body of ['{', '{"requests":[{"type":"execute"}]}', '{"baton":"old","requests":[]}'])
     t.is(await post(body), 400)
-  for (let count = 0; count < 4_096; count++) await post('{"requests":[]}')
+  const storing = '{"requests":[{"type":"store_sql","sql_id":1,"sql":"SELECT 1"}]}'
+  for (let count = 0; count < 4_096; count++) await post(storing)
   t.is(await post('{"requests":[]}'), 503)
   t.throws(() => libsql({} as never), { code: 'ERR_INVALID_ARGUMENT' })
 })

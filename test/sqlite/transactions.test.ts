@@ -118,7 +118,7 @@ test('a transaction that awaits an outside write ends at the idle limit, and a b
   await t.throwsAsync(stream.run(insert('later')), busy)
   await t.throwsAsync(stream.run('COMMIT'), busy)
   await stream.runAll('ROLLBACK', 'BEGIN', insert('long'))
-  const waiting = t.throwsAsync(open().run('BEGIN'), { ...busy, message: /is locked/ })
+  const waiting = t.throwsAsync(open().run('BEGIN IMMEDIATE'), { ...busy, message: /is locked/ })
   for (let count = 0; count < 7; count++) await pause(4_000).then(() => stream.run('SELECT 1'))
   await pause(4_000)
   await t.throwsAsync(stream.run('COMMIT'), busy)

@@ -16,15 +16,30 @@ import type {
 import { SqlFailure } from './remote-database.js'
 import type { RemoteDatabase, RemoteTransaction } from './remote-database.js'
 
-type Transaction =
-  | {
-      readonly kind: 'open'
-      readonly mode: 'write' | 'read'
-      readonly remote: RemoteTransaction
-      hasWritten: boolean
-    }
-  /** Every statement fails until `ROLLBACK`. Otherwise the next one would commit by itself. */
-  | { readonly kind: 'failed'; readonly mode: 'write'; readonly error: StepError }
+interface OpenTransaction {
+  readonly kind: 'open'
+  readonly mode: 'write' | 'read'
+  readonly remote: RemoteTransaction
+  hasWritten: boolean
+}
+
+/** A transaction that has been rolled back, or never began. No statement that was meant for it may commit by itself, so each one
+ *  fails. `ROLLBACK` and a new `BEGIN` always end that. */
+interface FailedTransaction {
+  readonly kind: 'failed'
+  readonly error: StepError
+  /** What else ends it:
+   *  - `rollback`: nothing, because the client believes that its transaction is open;
+   *  - `reply`: the reply that tells the client that its `BEGIN` has failed;
+   *  - `statement`: any statement but `COMMIT`, which the client has already sent. Some libraries do not roll back after that. */
+  readonly until: 'rollback' | 'reply' | 'statement'
+}
+
+/** What a connection needs to go on in another process. */
+export interface ConnectionState {
+  readonly areKeysOff: boolean
+  readonly hasTransaction: boolean
+}
 
 const leftOpen: StepError = {
   code: 'SQLITE_ABORT',
@@ -34,15 +49,48 @@ const leftOpen: StepError = {
 
 export class Connection {
   readonly #database: RemoteDatabase
-  #transaction: Transaction | null = null
+  #transaction: OpenTransaction | FailedTransaction | null = null
   #areKeysOff = false
 
   constructor(database: RemoteDatabase) {
     this.#database = database
   }
 
+  /** Continues a connection that has been lost. @param error is what the statements of its transaction get. */
+  static resume(database: RemoteDatabase, state: ConnectionState, error: StepError): Connection {
+    const connection = new Connection(database)
+    connection.#areKeysOff = state.areKeysOff
+    if (state.hasTransaction) connection.#transaction = { kind: 'failed', error, until: 'rollback' }
+    return connection
+  }
+
   get mode(): TransactionMode {
-    return this.#transaction?.mode ?? 'autocommit'
+    const transaction = this.#transaction
+    if (transaction?.kind === 'open') return transaction.mode
+    return transaction === null || transaction.until === 'statement' ? 'autocommit' : 'write'
+  }
+
+  get state(): ConnectionState {
+    return { areKeysOff: this.#areKeysOff, hasTransaction: this.mode !== 'autocommit' }
+  }
+
+  /** Whether its `state` says everything about it. */
+  get isIdle(): boolean {
+    return this.#transaction === null
+  }
+
+  /** Call it when the client gets the outcomes so far. */
+  noteReply(): void {
+    if (this.#transaction?.kind === 'failed' && this.#transaction.until === 'reply')
+      this.#transaction = null
+  }
+
+  /** The columns of a statement, in any state: some clients ask for them before each statement, also before `ROLLBACK`. */
+  async describe(sql: string): Promise<StepOutcome> {
+    if (['begin', 'commit', 'rollback', 'savepoint'].includes(classify(sql).kind)) return {}
+    const connection = this.#transaction?.kind === 'open' ? this : new Connection(this.#database)
+    const [outcome = null] = await connection.run([{ sql, wants: 'columns' }])
+    return outcome
   }
 
   async run(steps: readonly Step[]): Promise<StepOutcome[]> {
@@ -54,6 +102,7 @@ export class Connection {
         outcomes.push(null)
         continue
       }
+      this.#leaveFailure(kinds[start])
       const end = this.#transaction === null ? endOfBatch(kinds, start) : endOfRun(kinds, start)
       const part = steps.slice(start, end).map((each) => stepAfter(each, outcomes))
       try {
@@ -69,7 +118,10 @@ export class Connection {
         // libSQL's client awaits only the first error of a batch. Another one would be an unhandled rejection, and end its process.
         for (const { condition = true } of steps.slice(outcomes.length, end))
           outcomes.push(holds(condition, outcomes, this.mode) ? failure : null)
-        if (this.#transaction !== null) await this.#fail(failure)
+        // A violated deferred key leaves SQLite's transaction open, so a client may send more for it.
+        const isOver = kinds[start] === 'commit' && failure.code !== 'SQLITE_CONSTRAINT'
+        if (this.#transaction?.kind === 'open')
+          await this.#fail(failure, isOver ? 'statement' : 'rollback')
       }
     }
     return outcomes
@@ -82,18 +134,37 @@ export class Connection {
     if (transaction?.kind === 'open') await transaction.remote.rollback()
   }
 
+  #leaveFailure(next: ClientSql['kind'] | undefined): void {
+    if (this.#transaction?.kind !== 'failed' || next === 'commit' || next === 'rollback') return
+    if (next === 'begin' || this.#transaction.until === 'statement') this.#transaction = null
+  }
+
   async #control(sql: ClientSql): Promise<StepOutcome> {
     const transaction = this.#transaction
+    if (sql.kind === 'begin') return this.#begin(sql)
     if (sql.kind === 'set-keys') this.#areKeysOff = sql.areOff
-    else if (sql.kind === 'begin') {
-      const remote = await this.#database.begin({ areKeysOff: this.#areKeysOff })
-      this.#transaction = { kind: 'open', mode: sql.mode, remote, hasWritten: false }
-    } else if (sql.kind === 'commit' && transaction?.kind === 'failed') return transaction.error
-    else if (sql.kind === 'commit' && transaction?.kind === 'open' && transaction.hasWritten) {
+    else if (sql.kind === 'commit' && transaction?.kind === 'failed') {
+      this.#transaction = { ...transaction, until: 'statement' }
+      return transaction.error
+    } else if (sql.kind === 'commit' && transaction?.kind === 'open' && transaction.hasWritten) {
       await transaction.remote.commit()
       this.#transaction = null
     } else await this.close()
     return {}
+  }
+
+  /** As in SQLite, the failure of a deferred `BEGIN` goes to the first statement of its transaction. */
+  async #begin({ mode, isDeferred }: ClientSql & { kind: 'begin' }): Promise<StepOutcome> {
+    try {
+      const remote = await this.#database.begin({ areKeysOff: this.#areKeysOff })
+      this.#transaction = { kind: 'open', mode, remote, hasWritten: false }
+      return {}
+    } catch (cause) {
+      if (!(cause instanceof SqlFailure)) throw cause
+      const error = { code: cause.code, message: cause.message }
+      await this.#fail(error, isDeferred ? 'rollback' : 'reply')
+      return isDeferred ? {} : error
+    }
   }
 
   async #send(
@@ -110,7 +181,7 @@ export class Connection {
     const { outcomes, wasLeftOpen } = await (hasWrites
       ? this.#write(list)
       : this.#database.query(list))
-    if (wasLeftOpen) await this.#fail(leftOpen)
+    if (wasLeftOpen) await this.#fail(leftOpen, 'rollback')
     return outcomes
   }
 
@@ -133,9 +204,9 @@ export class Connection {
     }
   }
 
-  async #fail(error: StepError): Promise<void> {
+  async #fail(error: StepError, until: FailedTransaction['until']): Promise<void> {
     await this.close()
-    this.#transaction = { kind: 'failed', mode: 'write', error }
+    this.#transaction = { kind: 'failed', error, until }
   }
 }
 

@@ -1,7 +1,8 @@
 /** Hrana over HTTP for one partition, without a listener: docs/reference/sql-access.md. */
-import { randomUUID } from 'node:crypto'
-
 import type { SqlPartition } from '../../machine/entries/sql-partition.js'
+import type { StepError } from '../statements/steps.js'
+import { newBaton, stateOfBaton } from './baton.js'
+import { Connection } from './connection.js'
 import {
   cursorEntriesOf,
   ProtocolError,
@@ -25,9 +26,14 @@ const streamsMax = 4_096
 /** The leader ends an idle transaction much earlier, so an expired stream holds nothing there. */
 const streamIdleMs = 60_000
 
+const expired: StepError = {
+  code: 'STREAM_EXPIRED',
+  message: `the stream was idle for ${streamIdleMs / 1000} s, or its server has restarted, so its transaction was rolled back; send ROLLBACK, and run it again`,
+}
+
 export class HranaServer {
   readonly #database: RemoteDatabase
-  /** The streams between two requests, by baton, with the one that has waited longest first. */
+  /** The streams that have a transaction or stored SQL between two requests, by baton, with the one that has waited longest first. */
   readonly #idle = new Map<string, { readonly stream: Stream; readonly sinceMs: number }>()
   #busyCount = 0
 
@@ -78,29 +84,34 @@ export class HranaServer {
     }
   }
 
-  /** A baton is valid for one request. */
   #take(given: unknown): Stream {
     const oldestMs = performance.now() - streamIdleMs
     for (const [baton, { sinceMs }] of this.#idle) {
       if (sinceMs > oldestMs) break
       this.#idle.delete(baton)
     }
-    if (given === null) {
-      if (this.#idle.size + this.#busyCount < streamsMax) return new Stream(this.#database)
-      const message = `${streamsMax} streams are open; close connections and transactions when they are done`
-      throw new ProtocolError(message, { status: 503, code: 'SQLITE_BUSY' })
-    }
+    if (given === null) return this.#open(new Connection(this.#database))
     const baton = readText(given, 'baton')
     const found = this.#idle.get(baton)
     this.#idle.delete(baton)
     if (found !== undefined) return found.stream
-    const message = `the stream was idle for ${streamIdleMs / 1000} s, or its server has restarted; an open transaction was rolled back, so run it again`
-    throw new ProtocolError(message, { code: 'STREAM_EXPIRED' })
+    const state = stateOfBaton(baton)
+    if (state !== null) return this.#open(Connection.resume(this.#database, state, expired))
+    const message = 'the baton is not from this version of the server; open a new connection'
+    throw new ProtocolError(message, { code: expired.code })
+  }
+
+  #open(connection: Connection): Stream {
+    if (this.#idle.size + this.#busyCount < streamsMax) return new Stream(connection)
+    const message = `${streamsMax} streams are open; close connections and transactions when they are done`
+    throw new ProtocolError(message, { status: 503, code: 'SQLITE_BUSY' })
   }
 
   #keep(stream: Stream): Json {
-    const baton = stream.isClosed ? null : randomUUID()
-    if (baton !== null) this.#idle.set(baton, { stream, sinceMs: performance.now() })
+    if (stream.isClosed) return { baton: null, base_url: null }
+    stream.connection.noteReply()
+    const baton = newBaton(stream.connection.state)
+    if (stream.needsKeeping) this.#idle.set(baton, { stream, sinceMs: performance.now() })
     return { baton, base_url: null }
   }
 }

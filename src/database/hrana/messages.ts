@@ -125,9 +125,14 @@ function valueOf(value: SqlValue): Json {
   if (value === null) return { type: 'null' }
   if (typeof value === 'string') return { type: 'text', value }
   if (typeof value === 'bigint') return { type: 'integer', value: value.toString() }
-  if (typeof value !== 'number')
-    return { type: 'blob', base64: Buffer.from(value).toString('base64') }
+  if (typeof value !== 'number') return { type: 'blob', base64: unpaddedBase64(value) }
   return Number.isFinite(value)
     ? { type: 'float', value }
     : { type: 'float', infinite: Math.sign(value) }
 }
+
+/** libSQL's server sends no padding, and its Go client reads a padded blob as NULL. */
+const unpaddedBase64 = (bytes: Uint8Array): string =>
+  Buffer.from(bytes)
+    .toString('base64')
+    .slice(0, Math.ceil((4 * bytes.length) / 3))

@@ -1,7 +1,7 @@
 import { classify, splitScript } from '../statements/client-sql.js'
 import { isStepError } from '../statements/steps.js'
 import type { Step, StepError, StepOutcome, StepResult } from '../statements/steps.js'
-import { Connection } from './connection.js'
+import type { Connection } from './connection.js'
 import {
   batchResultOf,
   columnsOf,
@@ -14,7 +14,6 @@ import {
   resultOf,
 } from './messages.js'
 import type { Json } from './messages.js'
-import type { RemoteDatabase } from './remote-database.js'
 
 const storedCountMax = 1_000
 const storedLengthMax = 1024 * 1024
@@ -22,12 +21,17 @@ const storedLengthMax = 1024 * 1024
 /** A stream of Hrana: one connection, and the SQL texts that its client has stored. */
 export class Stream {
   isClosed = false
-  readonly #connection: Connection
+  readonly connection: Connection
   readonly #texts = new Map<number, string>()
   #storedLength = 0
 
-  constructor(database: RemoteDatabase) {
-    this.#connection = new Connection(database)
+  constructor(connection: Connection) {
+    this.connection = connection
+  }
+
+  /** Whether it has more than its baton can say. */
+  get needsKeeping(): boolean {
+    return !this.connection.isIdle || this.#texts.size > 0
   }
 
   /** @returns a `StreamResult`. @throws ProtocolError */
@@ -44,29 +48,29 @@ export class Stream {
       const { stmt, condition } = readObject(each, 'a step')
       return this.#stepOf(stmt, condition)
     })
-    return this.#connection.run(steps)
+    return this.connection.run(steps)
   }
 
   close(): Promise<void> {
     this.isClosed = true
-    return this.#connection.close()
+    return this.connection.close()
   }
 
   async #dispatch(request: Json): Promise<Json | { readonly error: StepError }> {
     switch (request['type']) {
       case 'execute':
-        return this.#runOne(this.#stepOf(request['stmt']), resultOf)
+        return answerOf((await this.connection.run([this.#stepOf(request['stmt'])]))[0], resultOf)
       case 'batch':
         return { result: batchResultOf(await this.runBatch(request['batch'])) }
       case 'sequence': {
-        const error = (await this.#connection.run(scriptSteps(this.#sqlOf(request)))).find(
+        const error = (await this.connection.run(scriptSteps(this.#sqlOf(request)))).find(
           isStepError,
         )
         return error === undefined ? {} : { error }
       }
       case 'describe': {
         const sql = this.#sqlOf(request)
-        return this.#runOne({ sql, wants: 'columns' }, (result) => descriptionOf(sql, result))
+        return answerOf(await this.connection.describe(sql), (result) => descriptionOf(sql, result))
       }
       case 'store_sql':
         this.#store(readInteger(request['sql_id'], 'sql_id'), readText(request['sql'], 'sql'))
@@ -75,18 +79,13 @@ export class Stream {
         this.#forget(readInteger(request['sql_id'], 'sql_id'))
         return {}
       case 'get_autocommit':
-        return { is_autocommit: this.#connection.mode === 'autocommit' }
+        return { is_autocommit: this.connection.mode === 'autocommit' }
       case 'close':
         await this.close()
         return {}
       default:
         throw new ProtocolError('the request has a type that Hrana 3 does not have')
     }
-  }
-
-  async #runOne(step: Step, describe: (result: StepResult) => Json): Promise<Json> {
-    const [outcome] = await this.#connection.run([step])
-    return isStepError(outcome) ? { error: outcome } : { result: describe(outcome ?? {}) }
   }
 
   #stepOf(given: unknown, condition?: unknown): Step {
@@ -98,7 +97,9 @@ export class Stream {
     if (sql !== null) return readText(sql, 'sql')
     const stored = this.#texts.get(readInteger(id, 'sql_id'))
     if (stored !== undefined) return stored
-    throw new ProtocolError(`the stream has no SQL text with the id ${String(id)}; store it first`)
+    throw new ProtocolError(
+      `the stream has no SQL text with the id ${String(id)}; store it first, and again after its stream has expired`,
+    )
   }
 
   #store(id: number, sql: string): void {
@@ -115,6 +116,11 @@ export class Stream {
     this.#texts.delete(id)
   }
 }
+
+const answerOf = (
+  outcome: StepOutcome | undefined,
+  describe: (result: StepResult) => Json,
+): Json => (isStepError(outcome) ? { error: outcome } : { result: describe(outcome ?? {}) })
 
 /** A script stops at its first error. Prisma's scripts defer foreign keys just before they turn them off, which makes the first
  *  pragma needless. */

@@ -33,7 +33,7 @@ import {
   scriptName,
   synchronous,
 } from '../../machine/state/run-handler.js'
-import { runSteps } from '../statements/run-steps.js'
+import { PartialWrite, runSteps } from '../statements/run-steps.js'
 import type { StepList } from '../statements/steps.js'
 import { CallStopped, StorageFault } from '../../machine/storage/storage.js'
 import { transactionLost, transactionName, transactionTooLarge } from './interactive-transaction.js'
@@ -196,17 +196,34 @@ export class DatabaseExecution implements Execution {
   #statements(proposal: CommittedEntry): Uint8Array {
     this.#machine.checks.assertNoOpenDispute()
     this.#assertAvailable()
-    const handler: Handler = (database) =>
-      runSteps(database as SqlDatabase, decodeStatements(proposal.payload) as StepList)
-    return this.#record({ name: 'SQL batch', input: null, handler, marks: null }, proposal)
+    const record = (undo: 'savepoints' | 'throw'): Uint8Array => {
+      const handler: Handler = (database) =>
+        runSteps(database as SqlDatabase, decodeStatements(proposal.payload) as StepList, undo)
+      return this.#record({ name: 'SQL batch', input: null, handler, marks: null }, proposal)
+    }
+    const isFirst = !this.#isOpen
+    try {
+      return record('throw')
+    } catch (error) {
+      if (!(error instanceof PartialWrite)) throw error
+    }
+    this.#close()
+    if (isFirst) return record('savepoints')
+    // The earlier calls are rolled back too. The batch ends with them, and this one stays in the queue.
+    this.isOver = true
+    throw new ClustorError('ERR_BUSY', 'the statements must run in the next batch')
   }
 
   /** Its proposal runs twice: to get its turn, and to commit. The key lets a later leader find the outcome. */
   #transaction(id: string, proposal: CommittedEntry): Uint8Array | Hold {
     const transaction = this.#host.transactions.get(id)
     this.#assertAvailable()
-    if (transaction?.phase === 'waiting')
+    if (transaction?.phase === 'waiting') {
+      // A delayed copy of `begin` must not open a transaction whose outcome the log already has.
+      const outcome = this.#knownReply(transactionName, keyOfTransaction(id))
+      if (outcome !== null) return this.#answer(transactionName, outcome, proposal)
       return () => transaction.open(proposal.payload, this.#bytesMax)
+    }
     if (transaction?.phase !== 'committing') throw transactionLost()
     const writes = transaction.finish()
     this.isOver = true
@@ -375,7 +392,7 @@ export class DatabaseExecution implements Execution {
         effects: hasEffects ? { ...call.marks, timers, events } : null,
       }
     } catch (error) {
-      if (error instanceof StorageFault) throw error
+      if (error instanceof StorageFault || error instanceof PartialWrite) throw error
       noteRejection(call.name, error)
       if (observer.writes.length > 0) {
         this.isOver ||= hasNoUndo

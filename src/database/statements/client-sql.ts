@@ -18,7 +18,12 @@ export type ClientSql =
       readonly statement: Statement
       readonly parameters: Parameters
     }
-  | { readonly kind: 'begin'; readonly mode: 'write' | 'read' }
+  | {
+      readonly kind: 'begin'
+      readonly mode: 'write' | 'read'
+      /** In SQLite such a `BEGIN` takes no lock, and so never fails. */
+      readonly isDeferred: boolean
+    }
   | { readonly kind: 'savepoint'; readonly sql: string }
   | { readonly kind: 'set-keys'; readonly areOff: boolean }
   | { readonly kind: 'commit' | 'rollback' | 'get-keys' | 'defer-keys' | 'nothing' }
@@ -64,12 +69,15 @@ export const splitScript = (sql: string): Statement[] =>
 function classifyOne(statement: Statement): ClientSql {
   const control = controlOf(statement)
   if (control !== null && control.name !== null) return { kind: 'savepoint', sql: statement.text }
-  if (control?.action === 'open') return { kind: 'begin', mode: 'write' }
+  if (control?.action === 'open') {
+    const isDeferred = !/ (IMMEDIATE|EXCLUSIVE)\b/.test(wordsOf(statement))
+    return { kind: 'begin', mode: 'write', isDeferred }
+  }
   if (control !== null) return { kind: control.action === 'release' ? 'commit' : 'rollback' }
   const first = statement.tokens[0]?.word
   // This form is libSQL's own.
   if (first === 'BEGIN' && /^BEGIN( TRANSACTION)? READONLY$/.test(wordsOf(statement)))
-    return { kind: 'begin', mode: 'read' }
+    return { kind: 'begin', mode: 'read', isDeferred: true }
   if (first === 'PRAGMA') return classifyPragma(statement)
   if (mayWrite(statement))
     return { kind: 'write', statement, parameters: new Parameters(statement.text) }

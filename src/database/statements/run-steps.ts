@@ -4,7 +4,7 @@ import { messageOf } from '../../base/errors.js'
 import { isBytes } from '../../base/values.js'
 import type { SqlDatabase, SqlStatement } from '../../machine/storage/sql-database.js'
 import { childLostByDrop } from '../../sqlite/guard/foreign-keys.js'
-import { resultCodeOf } from '../../sqlite/driver/sql-errors.js'
+import { followsConflictClause, resultCodeOf } from '../../sqlite/driver/sql-errors.js'
 import { StorageFault } from '../../machine/storage/storage.js'
 import { classify } from './client-sql.js'
 import type { ClientSql } from './client-sql.js'
@@ -26,15 +26,26 @@ type Runnable = ClientSql & { readonly kind: 'read' | 'write' }
 const valueBytes = 16
 const countersSql = 'SELECT changes(), last_insert_rowid()'
 
-/** @throws StorageFault */
-export function runSteps(database: SqlDatabase, list: StepList): StepOutcomes {
-  const runner = new StepRunner(database, list)
+/** A write outside `BEGIN` has failed, and SQLite may have kept its first rows. Roll back, and run the steps with savepoints. */
+export class PartialWrite extends Error {}
+
+/** SQLite undoes some failed statements only by rolling back their implicit transaction, and here they share one with other calls.
+ *  Such failures are rare, and savepoints are slow and enter the log. So a caller that can repeat the steps first tries without. */
+type WriteUndo = 'savepoints' | 'throw'
+
+/** @throws StorageFault; PartialWrite */
+export function runSteps(
+  database: SqlDatabase,
+  list: StepList,
+  undo: WriteUndo = 'savepoints',
+): StepOutcomes {
+  const runner = new StepRunner(database, list, undo)
   const outcomes: StepOutcome[] = []
   for (const step of list.steps) {
     try {
       outcomes.push(holds(step.condition ?? true, outcomes, runner.mode) ? runner.run(step) : null)
     } catch (error) {
-      if (error instanceof StorageFault) throw error
+      if (error instanceof StorageFault || error instanceof PartialWrite) throw error
       noteCallError(error)
       outcomes.push(stepErrorOf(error))
     }
@@ -56,9 +67,11 @@ class StepRunner {
   mode: TransactionMode
   readonly #database: SqlDatabase
   readonly #areKeysOff: boolean
+  readonly #undo: WriteUndo
   #bytesLeft = resultBytesMax
 
-  constructor(database: SqlDatabase, { mode, areKeysOff = false }: StepList) {
+  constructor(database: SqlDatabase, { mode, areKeysOff = false }: StepList, undo: WriteUndo) {
+    this.#undo = undo
     this.#database = database
     this.mode = mode
     this.#areKeysOff = areKeysOff
@@ -105,9 +118,31 @@ class StepRunner {
     if (sql.kind === 'read')
       return { columns, rows: this.#collect(statement.raw().iterate(...given), wants) }
     this.#assertMayWrite(sql)
-    if (columns.length > 0) return { columns, ...this.#writeReturning(statement, given, wants) }
-    const { changes, lastInsertRowid } = statement.run(...given)
-    return { changes, lastRowId: BigInt(lastInsertRowid) }
+    const write = (): StepResult => {
+      if (columns.length > 0) return { columns, ...this.#writeReturning(statement, given, wants) }
+      const { changes, lastInsertRowid } = statement.run(...given)
+      return { changes, lastRowId: BigInt(lastInsertRowid) }
+    }
+    return this.mode === 'autocommit' ? this.#writeAlone(write) : write()
+  }
+
+  /** Runs a write that is its own transaction. */
+  #writeAlone(write: () => StepResult): StepResult {
+    const control = (sql: string): void => {
+      if (this.#undo === 'savepoints') this.#database.prepare(sql).run()
+    }
+    control('BEGIN')
+    try {
+      const result = write()
+      control('COMMIT')
+      return result
+    } catch (error) {
+      if (error instanceof StorageFault) throw error
+      const isResolved = followsConflictClause(error)
+      if (!isResolved && this.#undo === 'throw') throw new PartialWrite(messageOf(error))
+      control(isResolved ? 'COMMIT' : 'ROLLBACK')
+      throw error
+    }
   }
 
   #assertMayWrite({ statement }: Runnable): void {

@@ -35,6 +35,7 @@ export class LeaderTransaction {
   readonly #withdrawal = new AbortController()
   #timer: NodeJS.Timeout | undefined
   #deadlineMs = Infinity
+  #hasBegunCommit = false
   #last: { readonly sequence: number; readonly reply: Uint8Array } | null = null
 
   constructor(
@@ -83,12 +84,16 @@ export class LeaderTransaction {
     }
   }
 
-  commit(sequence: number): Promise<Uint8Array | null> {
+  /** @returns null if only the log knows the outcome: this may be a delayed copy of a transaction that has committed. */
+  async commit(sequence: number): Promise<Uint8Array | null> {
     if (this.#isOpenAfter(sequence)) {
       clearTimeout(this.#timer)
       this.#transaction.commit()
-    } else this.rollback()
-    return this.ended
+      this.#hasBegunCommit = true
+    }
+    if (this.#hasBegunCommit) return this.ended
+    this.rollback()
+    return null
   }
 
   /** Does nothing once the commit has begun. */

@@ -65,6 +65,17 @@ export function resultCodeOf(error: unknown): string {
   return `SQLITE_${resultCodes.find(([, number]) => number === (errcode & 0xff))?.[0] ?? 'ERROR'}`
 }
 
+/** Whether SQLite has already undone the failed statement, or kept its first rows because of `OR FAIL`. That holds for every
+ *  violated constraint but the column types of a STRICT table. */
+export function followsConflictClause(error: unknown): boolean {
+  const { code, errcode } = (error ?? {}) as { code?: unknown; errcode?: unknown }
+  const isOfType = errcode === dataTypeCode || code === 'SQLITE_CONSTRAINT_DATATYPE'
+  return !isOfType && resultCodeOf(error) === 'SQLITE_CONSTRAINT'
+}
+
+/** SQLITE_CONSTRAINT_DATATYPE. */
+const dataTypeCode = 3091
+
 const unsupportedPattern =
   /^(no such (function|module|collation sequence|tokenizer)|unknown function|wrong number of arguments to function|unrecognized token|near ".*": syntax error)/
 

@@ -1,0 +1,166 @@
+/** A stream heals, and an error means that nothing was changed. */
+import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { setTimeout as pause } from 'node:timers/promises'
+import type { ExecutionContext } from 'ava'
+
+import { HranaServer } from '../../src/database/hrana/hrana-server.js'
+import type { SqlPartition, StatementsRequest } from '../../src/machine/entries/sql-partition.js'
+import { testNeeding } from '../support/needs.js'
+import { hasDriver, neededDriver } from './fixtures/driver.js'
+import { partitionOf, TestStream } from './fixtures/hrana.js'
+import { sqlCluster } from './fixtures/sql-cluster.js'
+
+const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
+  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
+
+const insert = (value: string): string => `INSERT INTO a (v) VALUES ('${value}')`
+const values = 'SELECT v FROM a ORDER BY id'
+const busy = { code: 'SQLITE_BUSY' }
+const execute = (sql: string) => ({ type: 'execute', stmt: { sql } })
+
+/** As the package `libsql` sends a statement. */
+async function describeAndRun(stream: TestStream, sql: string): Promise<string> {
+  await stream.send({ type: 'describe', sql })
+  return stream.run(sql)
+}
+
+/** Keeps the turn until the work has ended. */
+async function whileLocked<Value>(holder: TestStream, work: () => Promise<Value>): Promise<Value> {
+  await holder.run('BEGIN')
+  const working = work()
+  const ended = working.then(
+    () => true,
+    () => true,
+  )
+  while (!(await Promise.race([ended, pause(1_000, false)]))) await holder.run('SELECT 1')
+  await holder.run('ROLLBACK')
+  return working
+}
+
+test('a client that describes each statement can roll back a lost transaction', async (t) => {
+  const stream = (await sqlCluster(t)).open()
+  await describeAndRun(stream, 'BEGIN')
+  await describeAndRun(stream, insert('lost'))
+  await pause(6_000)
+
+  await t.throwsAsync(describeAndRun(stream, insert('late')), busy)
+  await t.throwsAsync(describeAndRun(stream, insert('later')), busy)
+  await describeAndRun(stream, 'ROLLBACK')
+
+  await describeAndRun(stream, insert('next'))
+  t.is(await stream.run(values), 'next')
+})
+
+test('a client that does not roll back after a failed COMMIT goes on', async (t) => {
+  const stream = (await sqlCluster(t)).open()
+  await stream.runAll('BEGIN', insert('lost'))
+  await pause(6_000)
+
+  await t.throwsAsync(stream.run('COMMIT'), busy)
+  await t.throwsAsync(stream.run('COMMIT'), busy)
+
+  await stream.run(insert('next'))
+  t.is(await stream.run(values), 'next')
+})
+
+for (const cause of ['an idle minute', 'a restart of its server']) {
+  test(`a stream outlasts ${cause}, except for its transaction`, async (t) => {
+    const { open, handle } = await sqlCluster(t)
+    const [plain, inTransaction] = [open(), open()]
+    await plain.run('PRAGMA foreign_keys = OFF')
+    await inTransaction.runAll('BEGIN', insert('lost'))
+
+    if (cause === 'an idle minute') await pause(61_000)
+    else
+      for (const each of [plain, inTransaction]) each.server = new HranaServer(partitionOf(handle))
+
+    t.is(await plain.run('PRAGMA foreign_keys'), '0')
+    await t.throwsAsync(inTransaction.run(insert('late')), { code: 'STREAM_EXPIRED' })
+    await t.throwsAsync(inTransaction.run(insert('later')), { code: 'STREAM_EXPIRED' })
+    await inTransaction.runAll('ROLLBACK', insert('next'))
+    t.is(await plain.run(values), 'next')
+  })
+}
+
+test('no statement commits by itself after a BEGIN that has not got its turn', async (t) => {
+  const { open } = await sqlCluster(t)
+  const [deferred, immediate] = [open(), open()]
+  const codesOf = async (stream: TestStream, ...statements: string[]) =>
+    (await stream.pipeline(statements.map(execute))).map(({ error }) => error?.code)
+
+  const codes = await whileLocked(open(), () =>
+    Promise.all([
+      codesOf(deferred, 'BEGIN', insert('one')),
+      codesOf(immediate, 'BEGIN IMMEDIATE', insert('two')),
+    ]),
+  )
+
+  t.deepEqual(codes, [
+    [undefined, 'SQLITE_BUSY'],
+    ['SQLITE_BUSY', 'SQLITE_BUSY'],
+  ])
+  await t.throwsAsync(deferred.run(insert('three')), busy)
+  await deferred.runAll('ROLLBACK', insert('four'))
+  await immediate.run(insert('five'))
+  t.is(await open().run(values), 'four,five')
+})
+
+test('a delayed copy of BEGIN does not make a committed transaction seem lost', async (t) => {
+  const { handle, open } = await sqlCluster(t)
+  const partition = partitionOf(handle)
+  const sent: StatementsRequest[] = []
+  const statements: SqlPartition['statements'] = async (request, options) => {
+    sent.push(request)
+    // The reply to the first commit is lost, and all requests arrive once more.
+    if (request.step !== 'commit') return partition.statements(request, options)
+    await partition.statements(request, options)
+    for (const each of sent.slice(0, -1)) await partition.statements(each, options)
+    return partition.statements(request, options)
+  }
+
+  await new TestStream(handle, { ...partition, statements }).runAll(
+    'BEGIN',
+    'INSERT INTO child VALUES (NULL)',
+    'COMMIT',
+  )
+
+  t.is(await open().run('SELECT count(*) FROM child'), '1')
+})
+
+for (const keys of ['ON', 'OFF']) {
+  test(`a failed statement changes no row unless it says OR FAIL, with foreign keys ${keys}`, async (t) => {
+    const { open, handle, assertEqualReplicas } = await sqlCluster(t)
+    const stream = open()
+    await stream.script(
+      'CREATE TABLE p (cents INTEGER UNIQUE) STRICT; INSERT INTO p VALUES (100), (301)',
+    )
+    await stream.run(`PRAGMA foreign_keys = ${keys}`)
+    const failing = [
+      'UPDATE p SET cents = cents * 1.5',
+      "INSERT INTO p VALUES (1), ('two')",
+      "INSERT INTO p (rowid, cents) VALUES (7, 2), ('eight', 3) RETURNING cents",
+      'INSERT INTO p VALUES (4), (100)',
+      'INSERT OR FAIL INTO p VALUES (5), (100)',
+    ]
+
+    for (const [position, sql] of failing.entries()) {
+      // Other calls share its batch.
+      const others = ['before', 'after'].map(
+        (name) => () => handle.commands.add(`${name} ${position}`),
+      )
+      await Promise.all([others[0]!(), t.throwsAsync(stream.run(sql)), pause(0).then(others[1])])
+    }
+
+    t.is(await stream.run('SELECT cents FROM p ORDER BY rowid'), '100,301,5')
+    t.is(await handle.queries.count(), 10)
+    await assertEqualReplicas()
+  })
+}
+
+test('a blob is sent without base64 padding', async (t) => {
+  const stream = (await sqlCluster(t)).open()
+
+  const result = await stream.send(execute("SELECT x'ff', x'ffff', x'ffffff'"))
+
+  t.like(result, { rows: [[{ base64: '/w' }, { base64: '//8' }, { base64: '////' }]] })
+})
