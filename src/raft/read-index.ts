@@ -1,9 +1,12 @@
 import { noReplica } from '../base/ids.js'
+import type { ReplicaId } from '../base/ids.js'
 import { broadcastHeartbeat } from './heartbeat.js'
 import { hasLease, leaseClock } from './lease.js'
 import type { ReadIndexRequest, ReadIndexResponse } from './messages.js'
 import type { Read, ServedRead } from './read-rounds.js'
 import type { ReadIndexResult } from './decisions.js'
+import { jointVoteResult } from './quorum.js'
+import { commitTo } from './state.js'
 import type { CoreState } from './state.js'
 
 /** Takes a read that must see everything committed before it was asked (dissertation §6.4).
@@ -19,17 +22,23 @@ export function askReadIndex(state: CoreState, context: number): ReadIndexResult
   return { kind: 'accepted' }
 }
 
-/** The leader takes the reads of a follower like its own. */
+/** The leader takes the reads of a follower like its own, except that the request stands for that follower's answer to a round:
+ *  it was sent in this term, after its reads began. If the two replicas are a quorum, no round is needed. */
 export function handleReadIndex(state: CoreState, { from, context }: ReadIndexRequest): void {
-  takeRead(state, { context, from })
+  const hasConfirmed = (id: ReplicaId): boolean => id === from || id === state.id
+  const isConfirmed = jointVoteResult(state.tracker.configuration, hasConfirmed) === 'vote-won'
+  if (isConfirmed && knowsCommitted(state)) state.reads.serve({ context, from }, state.commitIndex)
+  else takeRead(state, { context, from })
 }
 
 /** A follower learns at which index its reads may be served. It does not matter who leads meanwhile: the answer is about
  *  the time at which the leader took the request. */
 export function handleReadIndexResponse(
   state: CoreState,
-  { context, index }: ReadIndexResponse,
+  { context, index, term }: ReadIndexResponse,
 ): void {
+  // The index is a committed entry of the leader's term. Without this, the read would wait for the next heartbeat to say so.
+  if (state.log.holds(index, term)) commitTo(state, index)
   const contexts = state.forwardedReads.answer(context)
   for (const each of contexts) state.reads.serve({ context: each, from: state.id }, index)
 }

@@ -33,6 +33,32 @@ test('reads of one turn share one request, and requests of one turn share one ro
   for (const id of [1, 2, 3]) t.is(three.replica(id).readStates.length, 2)
 })
 
+test('a follower that is a quorum with its leader reads in one round trip, and learns the commit from it', (t) => {
+  const three = cluster(3).elect(1)
+  three.block(({ from, kind }) => kind === 'heartbeat' || (from === 2 && kind !== 'read-index'))
+  three.replica(1).propose(40)
+  three.settle()
+  three.block(({ kind }) => kind !== 'read-index' && kind !== 'read-index-response')
+
+  three.replica(2).core.readIndex(7)
+  three.settle()
+
+  t.deepEqual(served(three.replica(2)), { 7: 2 })
+  t.is(three.replica(2).core.status().commitIndex, asIndex(2))
+})
+
+test('L05: a deposed leader and a learner are no quorum for a read', (t) => {
+  const four = cluster(4, { voters: [1, 2, 3] }).elect(1)
+  four.replica(1).proposeChange('l4')
+  four.settle().tick(5)
+  four.block(({ from, to }) => [1, 4].includes(from) !== [1, 4].includes(to))
+
+  four.replica(4).core.readIndex(1)
+  four.settle()
+
+  t.deepEqual(four.replica(4).readStates, [])
+})
+
 test('a learner may ask too', (t) => {
   const four = cluster(4, { voters: [1, 2, 3] }).elect(1)
   four.replica(1).proposeChange('l4')
