@@ -212,7 +212,17 @@ export const folders = {
   ]),
   'src/sqlite': layered(['driver', 'guard', 'file', '.']),
   'src/database': layered([
-    ...['migrations', 'statements', 'tasks', 'statement-log', 'runtime', 'hrana', '.'],
+    ...[
+      'migrations',
+      'statements',
+      'tasks',
+      'statement-log',
+      'runtime',
+      'sessions',
+      'hrana',
+      'client',
+      '.',
+    ],
   ]),
   'src/transport': {
     wire: [],

@@ -2,7 +2,7 @@
  *  with that, a stream goes on after its server has forgotten it, or has restarted. */
 import { randomUUID } from 'node:crypto'
 
-import type { ConnectionState } from './connection.js'
+import type { ConnectionState } from '../sessions/connection.js'
 
 export const newBaton = ({ hasTransaction, areKeysOff }: ConnectionState): string =>
   `${hasTransaction ? 't' : ''}${areKeysOff ? 'k' : ''}.${randomUUID()}`

@@ -2,7 +2,7 @@
 import type { SqlPartition } from '../../machine/entries/sql-partition.js'
 import type { StepError } from '../statements/steps.js'
 import { newBaton, stateOfBaton } from './baton.js'
-import { Connection } from './connection.js'
+import { Connection } from '../sessions/connection.js'
 import {
   cursorEntriesOf,
   ProtocolError,
@@ -12,7 +12,7 @@ import {
   stringify,
 } from './messages.js'
 import type { Json } from './messages.js'
-import { RemoteDatabase } from './remote-database.js'
+import { RemoteDatabase } from '../sessions/remote-database.js'
 import { Stream } from './stream.js'
 
 export interface HranaResponse {

@@ -1,7 +1,7 @@
 import { classify, splitScript } from '../statements/client-sql.js'
 import { isStepError } from '../statements/steps.js'
 import type { Step, StepError, StepOutcome, StepResult } from '../statements/steps.js'
-import type { Connection } from './connection.js'
+import type { Connection } from '../sessions/connection.js'
 import {
   batchResultOf,
   columnsOf,

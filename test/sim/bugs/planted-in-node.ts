@@ -24,7 +24,7 @@ export const nodeBugs: readonly NodeBug[] = [
     name: 'a transaction gives up its turn between a read and its first write',
     step: 'storm',
     needsDatabase: true,
-    file: 'database/hrana/connection.js',
+    file: 'database/sessions/connection.js',
     text: 'transaction.hasWritten ||= hasWrites;',
     replacement: `if (hasWrites && !transaction.hasWritten) {
       await transaction.remote.rollback();

@@ -1,8 +1,8 @@
 /** An addition as an interactive transaction. It reads the latest text before it replaces it, so a lost update shows in its receipt. */
 import { setTimeout as pause } from 'node:timers/promises'
 
-import { Connection } from '../../../../src/database/hrana/connection.js'
-import { RemoteDatabase } from '../../../../src/database/hrana/remote-database.js'
+import { Connection } from '../../../../src/database/sessions/connection.js'
+import { RemoteDatabase } from '../../../../src/database/sessions/remote-database.js'
 import type { SqlPartition } from '../../../../src/machine/entries/sql-partition.js'
 import { isStepError } from '../../../../src/database/statements/steps.js'
 import type { SqlValue, StepError } from '../../../../src/database/statements/steps.js'
