@@ -65,6 +65,8 @@ export default defineConfig(
       '@typescript-eslint/promise-function-async': 'off',
       // The project declares no enums, and this rule takes an eighth of the time of all rules.
       '@typescript-eslint/no-unsafe-enum-assignment': 'off',
+      // Classes keep their state in `#private` fields, which the compiler already tells apart. It takes a seventh of the time.
+      '@typescript-eslint/no-unsafe-class-instance-assignment': 'off',
       '@typescript-eslint/switch-exhaustiveness-check': [
         'error',
         { considerDefaultExhaustiveForUnions: true },

@@ -25,14 +25,11 @@ const fixes = [
 ]
 
 const checks = [
-  // The workspaces' types come from the compiled package, so ESLint waits for it. All other checks run beside ESLint.
+  // The workspaces' types come from the compiled package, so ESLint waits for it.
   { name: 'compile', command: ['node', 'scripts/compile.mjs'] },
-  {
-    name: 'eslint',
-    command: ['eslint', '--max-warnings', '0', '.'],
-    environment: largeHeap,
-    after: 'compile',
-  },
+  // ESLint uses one core and most of the time, so it runs in two parts, beside each other and the other checks.
+  eslintStep('the engine', '.', '--ignore-pattern', 'src/services/'),
+  eslintStep('the products', 'src/services'),
   { name: 'prettier', command: ['prettier', '--check', '--log-level', 'warn', '.'] },
   { name: 'clang-format', command: ['clang-format', '--dry-run', '--Werror', ...cppFiles] },
   {
@@ -76,6 +73,16 @@ await runSteps(
     .map((step) => ({ quiet: true, single: true, ...step })),
   fixing ? 1 : 2,
 )
+
+/**
+ * @param {string} subject
+ * @param {string[]} words which files it reads
+ * @returns {import('./steps.mjs').Step}
+ */
+function eslintStep(subject, ...words) {
+  const command = ['eslint', '--max-warnings', '0', ...words]
+  return { name: `eslint: ${subject}`, command, environment: largeHeap, after: 'compile' }
+}
 
 function filesBelow(folder) {
   return readdirSync(path.join(packageRoot, folder), { recursive: true }).map((name) =>
