@@ -3,6 +3,20 @@ export { defineDatabase } from './database/define-database.js'
 export type { DatabaseOptions } from './database/define-database.js'
 export { libsql } from './database/libsql.js'
 export type { LibsqlConfig } from './database/libsql.js'
+export { sqlClient } from './database/client/sql-client.js'
+export type { SqlClientOptions } from './database/client/sql-client.js'
+export type {
+  SqlClient,
+  SqlClientParameter,
+  SqlClientParameters,
+  SqlClientRow,
+  SqlClientStatement,
+  SqlClientValue,
+  SqlResultSet,
+  SqlTransaction,
+  SqlTransactionMode,
+} from './database/client/client-types.js'
+export type { SqlReadOptions } from './database/sessions/handle-arguments.js'
 export type { SqlGrants } from './machine/metadata/machine-code.js'
 export type { SqlMigration } from './database/migrations/migration.js'
 export { sqlite } from './sqlite/store.js'

@@ -1,8 +1,7 @@
 // One process of the service: `node main.js NAME [DIRECTORY]`, with NAME one of the members below.
 import { createServer } from 'node:http'
-import { createClient } from '@libsql/client/http'
 import { Node } from 'clustor'
-import { defineDatabase, libsql } from 'clustor/sqlite'
+import { defineDatabase, sqlClient } from 'clustor/sqlite'
 import { drizzle } from 'drizzle-orm/libsql/http'
 import { createApp } from './app.js'
 
@@ -26,7 +25,7 @@ const node = await Node.open({
   machines: { accounts },
 })
 const handle = await node.replicate('default', accounts)
-const db = drizzle({ client: createClient(libsql(handle)) })
+const db = drizzle({ client: sqlClient(handle) })
 
 const port = Number(FIRST_HTTP_PORT) + Object.keys(members).indexOf(nodeId)
 const baseURL = `http://127.0.0.1:${port}`

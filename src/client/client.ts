@@ -157,6 +157,7 @@ export class Client {
       if (timing.isTimed) client.#access(target).session.writeTimeLeft = writeTimeLeft
       return {
         ...client.#proposing(target),
+        partition,
         query: (request, options) =>
           client.#query(target, request, options, kindOfTypedQuery(request, timing)),
         statements: async (request, options) =>

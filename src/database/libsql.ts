@@ -1,8 +1,8 @@
-import { invalidArgument } from '../base/values.js'
+import { keysOf, warnUnknown } from '../options/check.js'
 import type { AnyDefinition, MachineHandle } from '../machine/handle.js'
+import { partitionOfHandle, staleMsOf } from './sessions/handle-arguments.js'
+import type { SqlReadOptions } from './sessions/handle-arguments.js'
 import { HranaServer } from './hrana/hrana-server.js'
-import { sqlPartition } from '../machine/entries/sql-partition.js'
-import type { SqlPartition } from '../machine/entries/sql-partition.js'
 
 /** The options of libSQL's `createClient`, and of the libraries that pass them on. */
 export interface LibsqlConfig {
@@ -19,14 +19,12 @@ const headers = { 'content-type': 'application/json' }
 /** Lets libSQL's client, and the libraries that use it, run SQL on a database: docs/guide/sql-libraries.md.
  *  @param handle of a `defineDatabase` partition, from `node.replicate` or `client.machine`.
  *  @throws ERR_INVALID_ARGUMENT for anything else. */
-export function libsql(handle: MachineHandle<AnyDefinition>): LibsqlConfig {
-  const partition = (handle as { [sqlPartition]?: SqlPartition } | null)?.[sqlPartition]
-  if (partition === undefined) {
-    const expected =
-      'what node.replicate or client.machine resolves to for a result of defineDatabase'
-    throw invalidArgument('handle', handle, expected)
-  }
-  const server = new HranaServer(partition)
+export function libsql(
+  handle: MachineHandle<AnyDefinition>,
+  options: SqlReadOptions = {},
+): LibsqlConfig {
+  warnUnknown('libsql', options, keysOf<SqlReadOptions>({ staleMs: 0 }))
+  const server = new HranaServer(partitionOfHandle(handle), staleMsOf(options))
   return {
     url: 'http://clustor.invalid',
     concurrency: 1_024,

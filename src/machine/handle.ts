@@ -14,6 +14,7 @@ import { followEvents, followQuery } from './feeds.js'
 import type { EventsOptions, LiveOptions, MachineEvent } from './feeds.js'
 import { isDatabase } from './metadata/machine-code.js'
 import type { Activation, MachineCode } from './metadata/machine-code.js'
+import { noteOwnWrite } from './entries/own-writes.js'
 import { sqlPartition } from './entries/sql-partition.js'
 import type { SqlPartition } from './entries/sql-partition.js'
 
@@ -88,8 +89,9 @@ export interface MachineAccess {
     options: CallOptions,
   ) => Promise<{ readonly result: Uint8Array }>
   readonly query: (request: Uint8Array, options: MachineQueryOptions) => Promise<Uint8Array>
-  /** Absent where there is no leader to keep a transaction open. */
+  /** These are absent where there is no leader to keep a transaction open. */
   readonly statements?: SqlPartition['statements']
+  readonly partition?: string
 }
 
 const activeLookMs = 20
@@ -108,9 +110,12 @@ export function createHandle<Definition extends AnyDefinition>(
   { newest }: MachineCode,
   access: MachineAccess,
 ): MachineHandle<Definition> {
+  const database = isDatabase(newest) ? access.partition : undefined
   const command = (name: string) => {
-    const decode: DecodeResult<unknown> = (bytes, start, end) =>
-      decodeReply(bytes, name, start, end)
+    const decode: DecodeResult<unknown> = (bytes, start, end) => {
+      if (database !== undefined) noteOwnWrite(database)
+      return decodeReply(bytes, name, start, end)
+    }
     // Not an async function: that would be a second promise for each call.
     return (input: unknown, options: CommandOptions = noOptions): Promise<unknown> => {
       try {

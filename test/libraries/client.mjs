@@ -2,12 +2,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createClient } from '@libsql/client/http'
 
-import { Client } from '../../dist/lib/client.js'
-import { defineDatabase, libsql } from '../../dist/lib/sqlite.js'
-import { createDatabase, endpoints, served } from './cluster.mjs'
+import { libsql, sqlClient } from '../../dist/lib/sqlite.js'
+import { clientKinds, createDatabase, served } from './cluster.mjs'
 
-test('@libsql/client', async (t) => {
-  const { client, valueOf } = await served('client')
+for (const kind of clientKinds) test(kind, (t) => testClient(t, kind))
+
+async function testClient(t, kind) {
+  const { client, valueOf } = await served('client', kind)
   const add = (name) => ({ sql: 'INSERT INTO item (name) VALUES (?)', args: [name] })
   const itemCount = () => valueOf('SELECT count(*) FROM item')
 
@@ -50,13 +51,10 @@ test('@libsql/client', async (t) => {
     assert.equal(rows.length, 50_000)
     assert.equal(Number(rows.at(-1).padded), 50_000)
   })
-})
+}
 
-test('libsql() serves a transaction within the process', async (t) => {
-  await createDatabase('embedded')
-  const cluster = await Client.connect({ endpoints })
-  t.after(() => cluster.close())
-  const client = createClient(libsql(await cluster.machine('embedded', defineDatabase({}))))
+test('libsql() serves a transaction within the process', async () => {
+  const client = createClient(libsql(await createDatabase('embedded')))
 
   const transaction = await client.transaction('write')
   await transaction.batch(['CREATE TABLE item (name)', "INSERT INTO item VALUES ('kept')"])
@@ -64,3 +62,68 @@ test('libsql() serves a transaction within the process', async (t) => {
 
   assert.equal((await client.execute('SELECT name FROM item')).rows[0].name, 'kept')
 })
+
+/** Calls whose results and errors both clients must agree on, in order. */
+const comparedCalls = [
+  (client) =>
+    client.executeMultiple('CREATE TABLE t (id INTEGER PRIMARY KEY, v TEXT UNIQUE, b BLOB)'),
+  (client) =>
+    client.execute('INSERT INTO t (v, b) VALUES (:v, @b)', { v: 'ü', b: Uint8Array.of(1, 2) }),
+  (client) =>
+    client.execute('SELECT *, 1 AS id, 2 AS length, 3 AS __proto__, 4 AS toString FROM t'),
+  (client) =>
+    client.execute('SELECT typeof(?), ?, ?, ?, ?', [
+      1,
+      true,
+      new Date(5),
+      new ArrayBuffer(2),
+      new URL('a:b'),
+    ]),
+  (client) => client.execute('SELECT 9007199254740993'),
+  (client) => client.execute('SELECT ?', [NaN]),
+  (client) => client.execute('SELECT ?', [undefined]),
+  (client) => client.execute('SELECT ?', [2n ** 63n]),
+  (client) => client.execute('SELECT missing'),
+  (client) =>
+    client.batch([['INSERT INTO t (v) VALUES (?) RETURNING id', ['a']], 'SELECT count(*) FROM t']),
+  (client) =>
+    client.batch(["INSERT INTO t (v) VALUES ('b')", "INSERT INTO t (v) VALUES ('a')"], 'write'),
+  (client) => client.batch(['DELETE FROM t'], 'read'),
+  (client) => client.batch([]),
+  (client) => client.migrate(['ALTER TABLE t ADD c']),
+  (client) => client.executeMultiple("BEGIN; DELETE FROM t WHERE v = 'a'"),
+  (client) => client.execute('COMMIT'),
+  (client) => client.sync(),
+  (client) => client.execute('SELECT * FROM t'),
+]
+
+/** Also what is not enumerable. */
+const describeResult = (result) =>
+  result && {
+    ...result,
+    rows: result.rows.map((row) => [
+      Object.getPrototypeOf(row),
+      Object.getOwnPropertyDescriptors(row),
+    ]),
+    json: JSON.stringify(result),
+  }
+
+const outcomeOf = async (call, client) => {
+  try {
+    return [await call(client)].flat().map(describeResult)
+  } catch ({ name, code, statementIndex, message }) {
+    // The model repeats the code in the message of a batch's error.
+    const text = code?.startsWith('SQLITE') && message.replaceAll(`${code}: `, '')
+    return { name, code, statementIndex, text }
+  }
+}
+
+for (const intMode of ['number', 'bigint', 'string']) {
+  test(`sqlClient has the results and errors of @libsql/client, with intMode ${intMode}`, async () => {
+    const model = createClient({ ...libsql(await createDatabase(`model-${intMode}`)), intMode })
+    const client = sqlClient(await createDatabase(`direct-${intMode}`), { intMode })
+
+    for (const call of comparedCalls)
+      assert.deepEqual(await outcomeOf(call, client), await outcomeOf(call, model), String(call))
+  })
+}

@@ -8,6 +8,8 @@ import { after } from 'node:test'
 import { promisify } from 'node:util'
 import { createClient } from '@libsql/client'
 
+import { Client } from '../../dist/lib/client.js'
+import { defineDatabase, sqlClient } from '../../dist/lib/sqlite.js'
 import { freePortRange } from '../../dist/lib/testing.js'
 import { keepingLeader } from '../../dist/test/cluster/command.js'
 
@@ -19,6 +21,7 @@ const token = crypto.randomUUID()
 export const scratch = mkdtempSync(path.join(import.meta.dirname, '.scratch-'))
 
 after(async () => {
+  await cluster.close()
   for (const child of children.toReversed()) {
     if (child.exitCode === null && child.kill('SIGINT')) await once(child, 'exit')
   }
@@ -49,20 +52,30 @@ export async function run(file, words, environment = {}) {
 
 const dev = ['dev', '--json', `--port=${await freePortRange(30)}`]
 const { nodes } = JSON.parse(await start(main, dev, keepingLeader))
-export const endpoints = nodes.map(({ client }) => client)
+const endpoints = nodes.map(({ client }) => client)
 const where = ['--endpoints', endpoints.join()]
 
-export const createDatabase = (name) => run(main, ['sql', 'create', name, ...where])
+const cluster = await Client.connect({ endpoints })
 
-/** A new database behind a port of its own. */
-export async function served(name) {
-  await createDatabase(name)
+/** The handle of a new database. */
+export async function createDatabase(name) {
+  await run(main, ['sql', 'create', name, ...where])
+  return cluster.machine(name, defineDatabase({}))
+}
+
+/** The clients that a library can be given. */
+export const clientKinds = ['@libsql/client', 'sqlClient']
+
+/** A new database behind a port of its own, and a client of the given kind. */
+export async function served(prefix, kind = clientKinds[0]) {
+  const name = `${prefix}-${clientKinds.indexOf(kind)}`
+  const handle = await createDatabase(name)
   const words = ['sql', 'serve', name, '--listen=127.0.0.1:0', '--json', ...where]
   const { url } = JSON.parse(
     await start(main, words, { environment: { CLUSTOR_SQL_TOKEN: token } }),
   )
   const config = { url, authToken: token }
-  const client = createClient(config)
+  const client = kind === 'sqlClient' ? sqlClient(handle) : createClient(config)
   const valueOf = async (...statement) => (await client.execute(...statement)).rows[0][0]
   return { config, client, valueOf }
 }

@@ -7,7 +7,7 @@ import { drizzle } from 'drizzle-orm/libsql'
 import { migrate } from 'drizzle-orm/libsql/migrator'
 
 import { freePortRange } from '../../dist/lib/testing.js'
-import { run, scratch, served, start } from './cluster.mjs'
+import { clientKinds, run, scratch, served, start } from './cluster.mjs'
 
 const kitProgram = path.join(import.meta.dirname, 'node_modules/drizzle-kit/bin.cjs')
 const schemaFile = path.join(scratch, 'schema.js')
@@ -45,9 +45,11 @@ function configure(dbCredentials, folder) {
 
 const kit = (verb) => run(kitProgram, [verb, `--config=${configFile}`])
 
-test('Drizzle', async (t) => {
-  const { config, client, valueOf } = await served('drizzle')
-  const migrationsFolder = configure(config, 'migrations')
+for (const kind of clientKinds) test(`Drizzle with ${kind}`, (t) => testDrizzle(t, kind))
+
+async function testDrizzle(t, kind) {
+  const { config, client, valueOf } = await served('drizzle', kind)
+  const migrationsFolder = configure(config, `migrations-${clientKinds.indexOf(kind)}`)
   writeSchema('name: text()')
   const schema = await import(schemaFile)
   const db = drizzle({ client, schema })
@@ -92,6 +94,8 @@ test('Drizzle', async (t) => {
     )
     assert.equal(await valueOf('SELECT count(*) FROM books'), 1)
   })
+  // drizzle-kit connects by itself.
+  if (kind === 'sqlClient') return
   await t.test('drizzle-kit push', async () => {
     configure(config, 'pulled')
     writeSchema("name: text().notNull().default(''), born: integer()")
@@ -102,7 +106,7 @@ test('Drizzle', async (t) => {
   await t.test("drizzle-kit studio's server", async () =>
     assert.match(await askStudio('SELECT name FROM authors'), /Ada/),
   )
-})
+}
 
 async function askStudio(sql) {
   const port = await freePortRange(1)

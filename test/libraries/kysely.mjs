@@ -5,7 +5,7 @@ import { betterAuth } from 'better-auth'
 import { getMigrations } from 'better-auth/db/migration'
 import { Kysely, Migrator } from 'kysely'
 
-import { served } from './cluster.mjs'
+import { clientKinds, served } from './cluster.mjs'
 
 const migrations = {
   '1-create': {
@@ -22,8 +22,10 @@ const migrations = {
   },
 }
 
-test('Kysely', async (t) => {
-  const { client, valueOf } = await served('kysely')
+for (const kind of clientKinds) test(`Kysely with ${kind}`, (t) => testKysely(t, kind))
+
+async function testKysely(t, kind) {
+  const { client, valueOf } = await served('kysely', kind)
   const db = new Kysely({ dialect: new LibsqlDialect({ client }) })
 
   await t.test('the migrator goes up, down and up', async () => {
@@ -50,10 +52,12 @@ test('Kysely', async (t) => {
     await assert.rejects(undone, /undone/)
     assert.equal(await valueOf('SELECT count(*) FROM plant'), 1)
   })
-})
+}
 
-test('better-auth', async (t) => {
-  const { client, valueOf } = await served('auth')
+for (const kind of clientKinds) test(`better-auth with ${kind}`, (t) => testAuth(t, kind))
+
+async function testAuth(t, kind) {
+  const { client, valueOf } = await served('auth', kind)
   const options = {
     database: { dialect: new LibsqlDialect({ client }), type: 'sqlite', transaction: true },
     emailAndPassword: { enabled: true },
@@ -81,4 +85,4 @@ test('better-auth', async (t) => {
     await api.signOut({ headers })
     assert.equal(await api.getSession({ headers }), null)
   })
-})
+}

@@ -28,7 +28,7 @@ test('libsql runs a transaction', async () => {
 })
 
 test('Knex', async (t) => {
-  const { config, valueOf } = await served('knex')
+  const { config, client, valueOf } = await served('knex')
   class Dialect extends require('knex/lib/dialects/better-sqlite3') {
     _driver() {
       return driverFor(config)
@@ -56,6 +56,17 @@ test('Knex', async (t) => {
     )
     await assert.rejects(async () => rebuild, /would delete or change rows of tag/)
     assert.equal(await valueOf('SELECT count(*) FROM tag'), 1)
+  })
+  await t.test('a connection goes on after its transaction was idle for too long', async () => {
+    const idle = db.transaction(async (tx) => {
+      await tx('note').insert({ text: 'lost' })
+      // Another write gets its turn only when the leader has ended this transaction.
+      await client.execute("INSERT INTO note (text) VALUES ('outside')")
+      await tx('note').insert({ text: 'late' })
+    })
+    await assert.rejects(idle, /rolled back/)
+    await db.transaction((tx) => tx('note').insert({ text: 'next' }))
+    assert.deepEqual(await db('note').pluck('text'), ['kept', 'outside', 'next'])
   })
   await t.test('connect-session-knex', async () => {
     const store = new ConnectSessionKnexStore({ knex: db, cleanupInterval: 0 })

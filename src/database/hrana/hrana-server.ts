@@ -37,8 +37,8 @@ export class HranaServer {
   readonly #idle = new Map<string, { readonly stream: Stream; readonly sinceMs: number }>()
   #busyCount = 0
 
-  constructor(partition: SqlPartition) {
-    this.#database = new RemoteDatabase(partition)
+  constructor(partition: SqlPartition, staleMs = 0) {
+    this.#database = new RemoteDatabase(partition, staleMs)
   }
 
   async answer(method: string, path: string, body: string): Promise<HranaResponse> {

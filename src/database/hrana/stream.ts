@@ -1,4 +1,5 @@
-import { classify, splitScript } from '../statements/client-sql.js'
+import { scriptSteps } from '../sessions/script-steps.js'
+import { classify } from '../statements/client-sql.js'
 import { isStepError } from '../statements/steps.js'
 import type { Step, StepError, StepOutcome, StepResult } from '../statements/steps.js'
 import type { Connection } from '../sessions/connection.js'
@@ -121,20 +122,6 @@ const answerOf = (
   outcome: StepOutcome | undefined,
   describe: (result: StepResult) => Json,
 ): Json => (isStepError(outcome) ? { error: outcome } : { result: describe(outcome ?? {}) })
-
-/** A script stops at its first error. Prisma's scripts defer foreign keys just before they turn them off, which makes the first
- *  pragma needless. */
-function scriptSteps(script: string): Step[] {
-  const texts = splitScript(script).map(({ text }) => text)
-  const isNeedless = (sql: string, at: number): boolean => {
-    if (classify(sql).kind !== 'defer-keys') return false
-    const next = classify(texts[at + 1] ?? '')
-    return next.kind === 'set-keys' && next.areOff
-  }
-  return texts
-    .filter((sql, at) => !isNeedless(sql, at))
-    .map((sql, at) => ({ sql, wants: 'counts', condition: at === 0 || ['ok', at - 1] }))
-}
 
 function descriptionOf(text: string, result: StepResult): Json {
   const sql = classify(text)

@@ -41,18 +41,27 @@ export class ClientStatements {
   }
 
   /** Runs steps on the connection of queries, which sees the last commit. @throws ERR_UNAVAILABLE */
-  query(list: StepList, timeoutMs = this.#machine.defaultTimeoutMs()): Uint8Array {
+  query(list: StepList, timeoutMs?: number): Uint8Array {
+    const outcomes = this.queryUnencoded(list, timeoutMs)
+    return outcomes instanceof ClustorError
+      ? encodeFailure(outcomes.code, outcomes.message)
+      : encodeOutcomes(outcomes)
+  }
+
+  /** @returns an error if the query was stopped. @throws as `query`. */
+  queryUnencoded(
+    list: StepList,
+    timeoutMs = this.#machine.defaultTimeoutMs(),
+  ): StepOutcomes | ClustorError {
     const { unavailableError } = this.#host
     if (unavailableError !== null) throw unavailableError
     const run = (database: unknown): StepOutcomes => runSteps(database as SqlDatabase, list)
     try {
       const { disk } = this.#machine.state
-      return encodeOutcomes(
-        timeCall(this.#machine, 'query', 'SQL query', () => disk.read(run, timeoutMs)),
-      )
+      return timeCall(this.#machine, 'query', 'SQL query', () => disk.read(run, timeoutMs))
     } catch (cause) {
       if (cause instanceof CallStopped)
-        return encodeFailure(cause.code, cause.sentenceFor('the query'))
+        return new ClustorError(cause.code, cause.sentenceFor('the query'))
       if (!(cause instanceof StorageFault)) throw cause
       const message = `this replica cannot run the query: ${cause.message}`
       throw new ClustorError('ERR_UNAVAILABLE', message, { cause })

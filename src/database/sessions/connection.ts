@@ -50,16 +50,16 @@ const leftOpen: StepError = {
 export class Connection {
   readonly #database: RemoteDatabase
   #transaction: OpenTransaction | FailedTransaction | null = null
-  #areKeysOff = false
+  #areKeysOff: boolean
 
-  constructor(database: RemoteDatabase) {
+  constructor(database: RemoteDatabase, { areKeysOff } = { areKeysOff: false }) {
     this.#database = database
+    this.#areKeysOff = areKeysOff
   }
 
   /** Continues a connection that has been lost. @param error is what the statements of its transaction get. */
   static resume(database: RemoteDatabase, state: ConnectionState, error: StepError): Connection {
-    const connection = new Connection(database)
-    connection.#areKeysOff = state.areKeysOff
+    const connection = new Connection(database, state)
     if (state.hasTransaction) connection.#transaction = { kind: 'failed', error, until: 'rollback' }
     return connection
   }

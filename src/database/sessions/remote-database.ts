@@ -3,14 +3,17 @@ import { randomUUID } from 'node:crypto'
 
 import { ClustorError } from '../../base/errors.js'
 import type { ErrorCode } from '../../base/errors.js'
-import type { CallOptions } from '../../transport/wire/call-options.js'
 import { decodeReply } from '../../machine/codec/replies.js'
 import { packData } from '../tasks/sql-operation.js'
 import { encodeStatements } from '../statements/statements-entry.js'
 import { stepErrorOf } from '../statements/run-steps.js'
-import type { SqlPartition } from '../../machine/entries/sql-partition.js'
+import { msSinceOwnWrite, noteOwnWrite } from '../../machine/entries/own-writes.js'
+import type {
+  SqlCallOptions,
+  SqlPartition,
+  StatementsRequest,
+} from '../../machine/entries/sql-partition.js'
 import { transactionWaitMs } from '../statements/steps.js'
-import type { StatementsRequest } from '../../machine/entries/sql-partition.js'
 import type { StepError, StepList, StepOutcomes } from '../statements/steps.js'
 
 export class SqlFailure extends Error implements StepError {
@@ -29,6 +32,8 @@ const beginTimeoutMs = transactionWaitMs + 10_000
 /** A rollback that is lost only leaves the transaction to its idle limit. */
 const rollbackTimeoutMs = 1_000
 
+const noOptions = {}
+
 const sqliteCodes: Partial<Record<ErrorCode, string>> = {
   ERR_ABORTED: 'SQLITE_BUSY',
   ERR_NOT_FOUND: 'SQLITE_BUSY',
@@ -40,20 +45,34 @@ const sqliteCodes: Partial<Record<ErrorCode, string>> = {
 
 export class RemoteDatabase {
   readonly #partition: SqlPartition
+  readonly #staleMs: number
 
-  constructor(partition: SqlPartition) {
+  /** @param staleMs how old the state of a query may be; with 0 it is linearizable. */
+  constructor(partition: SqlPartition, staleMs = 0) {
     this.#partition = partition
+    this.#staleMs = staleMs
   }
 
-  /** A linearizable read. */
   async query(list: StepList): Promise<StepOutcomes> {
-    return (await ask(this.#partition, { step: 'query', data: packSteps(list) })) as StepOutcomes
+    const partition = this.#partition
+    const options =
+      this.#staleMs === 0
+        ? noOptions
+        : { ageMsMax: Math.min(this.#staleMs, msSinceOwnWrite(partition.partition)) }
+    try {
+      const outcomes = await partition.queryHere?.(list, options)
+      if (outcomes) return outcomes as StepOutcomes
+    } catch (error) {
+      throw error instanceof ClustorError ? failureOf(error) : error
+    }
+    return (await ask(partition, { step: 'query', data: packSteps(list) }, options)) as StepOutcomes
   }
 
   /** One log entry, which is applied exactly once. */
   async write(list: StepList): Promise<StepOutcomes> {
     try {
       const { result } = await this.#partition.propose(encodeStatements(list), {})
+      noteOwnWrite(this.#partition.partition)
       return decodeReply(result, 'SQL') as StepOutcomes
     } catch (error) {
       if (!(error instanceof ClustorError)) throw error
@@ -96,6 +115,7 @@ export class RemoteTransaction {
     let reply: Uint8Array | undefined
     try {
       reply = (await this.#partition.statements({ step: 'commit', ...request }, {})).bytes
+      noteOwnWrite(this.#partition.partition)
       violation = decodeReply(reply, 'COMMIT') as StepError | null
     } catch (error) {
       if (!(error instanceof ClustorError)) throw error
@@ -118,7 +138,7 @@ export class RemoteTransaction {
 async function ask(
   partition: SqlPartition,
   request: StatementsRequest,
-  options: CallOptions = {},
+  options: SqlCallOptions = {},
 ): Promise<unknown> {
   try {
     let { bytes, id } = await partition.statements(request, options)

@@ -26,13 +26,21 @@ export interface ReplyPage {
   readonly id?: string
 }
 
+export interface SqlCallOptions extends CallOptions {
+  /** A node may answer a query from its own replica, if that had every acknowledged write this long ago. */
+  readonly ageMsMax?: number
+}
+
 /** The way on which SQL reaches one partition. */
 export interface SqlPartition {
+  readonly partition: string
   readonly propose: (
     payload: Uint8Array,
     options: CallOptions,
   ) => Promise<{ readonly result: Uint8Array }>
-  readonly statements: (request: StatementsRequest, options: CallOptions) => Promise<ReplyPage>
+  readonly statements: (request: StatementsRequest, options: SqlCallOptions) => Promise<ReplyPage>
+  /** The step `query` without its encoding, for a caller on the node's thread. @returns null if this node's replica cannot answer. */
+  readonly queryHere?: (list: object, options: SqlCallOptions) => Promise<object | null>
 }
 
 /** The key under which the handle of a database has its `SqlPartition`. */

@@ -1,13 +1,13 @@
 import { setMaxListeners } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
 
-import { databaseOf, migrationsOfCode } from '../../database/runtime/database.js'
+import { localAccess } from './local-access.js'
+import { migrationsOfCode } from '../../database/runtime/database.js'
 import { ClustorError } from '../../base/errors.js'
 import { machineAccessOf } from '../../client/client.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import { readPartitionName } from '../../config/settings.js'
 import type { ClusterAdministration } from '../../control-plane/administration.js'
-import { unpackData } from '../../database/tasks/sql-operation.js'
 import { checkedCode } from '../../machine/definition.js'
 import { activationOf } from '../../machine/handle.js'
 import type { AnyDefinition, MachineAccess, MachineQueryOptions } from '../../machine/handle.js'
@@ -17,8 +17,6 @@ import { inactive, isDatabase } from '../../machine/metadata/machine-code.js'
 import type { Activation } from '../../machine/metadata/machine-code.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import { assertInitialStateUnderAnyRules } from '../../machine/state/new-state.js'
-import type { ReplyPage } from '../../machine/entries/sql-partition.js'
-import type { StepList } from '../../database/statements/steps.js'
 import { keysOf, warnUnknown } from '../../options/check.js'
 import type { Replica } from '../../replica/replica.js'
 import type { MachineProblemFacts, TimeAheadFacts } from '../../telemetry/facts.js'
@@ -209,54 +207,9 @@ export class TypedPartitions {
   }
 
   #machineAccess(name: string, active: Activation): Required<MachineAccess> {
-    const remote = machineAccessOf(this.#ports.forwarder.client, name, active)
-    return {
-      ...remote,
-      query: (request, options) =>
-        this.#read(name, options, {
-          here: (machine) => machine.query(request, options.timeoutMs),
-          atLeader: () => remote.query(request, options),
-        }),
-      statements: (request, options) => {
-        const atLeader = (): Promise<ReplyPage> => remote.statements(request, options)
-        if (request.step !== 'query') return atLeader()
-        const here = (machine: TypedMachine): ReplyPage => {
-          const database = databaseOf(machine)
-          if (database === null)
-            throw new ClustorError('ERR_UNAVAILABLE', 'this replica has no database')
-          database.statements.assertSupported()
-          return {
-            bytes: database.statements.query(
-              unpackData(request.data) as StepList,
-              options.timeoutMs,
-            ),
-          }
-        }
-        return this.#read(name, options, { here, atLeader })
-      },
-    }
-  }
-
-  /** Reads from this node's replica if it can answer. */
-  async #read<Value>(
-    name: string,
-    { consistency, timeoutMs, signal }: MachineQueryOptions,
-    ways: { here(machine: TypedMachine): Value | Promise<Value>; atLeader(): Promise<Value> },
-  ): Promise<Value> {
-    const replica = this.#replica(name)
-    const machine = typedMachineOf(replica)
-    if (replica === undefined || machine === undefined || replica.isStopped) return ways.atLeader()
-    if (consistency !== 'local' && (replica.applyError !== null || machine.isConverting))
-      return ways.atLeader()
-    try {
-      if (consistency === 'local') return await ways.here(machine)
-      return await replica.read(() => ways.here(machine), { timeoutMs, signal, forward: true })
-    } catch (error) {
-      // The partition is being moved away or repaired here, or its database has failed.
-      if (error instanceof ClustorError && ['ERR_CLOSED', 'ERR_UNAVAILABLE'].includes(error.code))
-        return ways.atLeader()
-      throw error
-    }
+    return localAccess(machineAccessOf(this.#ports.forwarder.client, name, active), () =>
+      this.#replica(name),
+    )
   }
 
   #leadershipAccess(partition: string): LeadershipAccess {

@@ -1,0 +1,72 @@
+import type { Connection } from '../sessions/connection.js'
+import { scriptSteps } from '../sessions/script-steps.js'
+import type { Step, StepOutcome } from '../statements/steps.js'
+import { chained, stepOf } from './client-steps.js'
+import type { SqlClientStatement, SqlResultSet, SqlTransaction } from './client-types.js'
+import { assertSucceeded, resultSetOf, SqlClientError } from './result-set.js'
+import type { IntMode } from './result-set.js'
+
+export class ClientTransaction implements SqlTransaction {
+  readonly #connection: Connection
+  readonly #intMode: IntMode
+  readonly #onEnd: () => void
+  /** A connection runs one request at a time. */
+  #last: Promise<unknown> = Promise.resolve()
+  #isEnding = false
+
+  /** @param connection has begun the transaction. */
+  constructor(connection: Connection, intMode: IntMode, onEnd: () => void) {
+    this.#connection = connection
+    this.#intMode = intMode
+    this.#onEnd = onEnd
+  }
+
+  get closed(): boolean {
+    return this.#isEnding || this.#connection.mode === 'autocommit'
+  }
+
+  async execute(statement: SqlClientStatement): Promise<SqlResultSet> {
+    const [outcome] = await this.#run([stepOf(statement)])
+    return resultSetOf(outcome, this.#intMode)
+  }
+
+  async batch(statements: readonly SqlClientStatement[]): Promise<SqlResultSet[]> {
+    const outcomes = await this.#run(chained(statements.map((each) => stepOf(each))))
+    return outcomes.map((outcome, at) => resultSetOf(outcome, this.#intMode, at))
+  }
+
+  async executeMultiple(script: string): Promise<void> {
+    assertSucceeded(await this.#run(scriptSteps(script)))
+  }
+
+  async commit(): Promise<void> {
+    const [outcomes] = await Promise.all([this.#run([{ sql: 'COMMIT' }]), this.rollback()])
+    assertSucceeded(outcomes)
+  }
+
+  async rollback(): Promise<void> {
+    this.#isEnding = true
+    this.#onEnd()
+    await this.#inOrder(() => this.#connection.close())
+  }
+
+  close(): void {
+    this.rollback().catch(() => undefined)
+  }
+
+  #run(steps: readonly Step[]): Promise<StepOutcome[]> {
+    const wasEnding = this.#isEnding
+    return this.#inOrder(() => {
+      // An earlier call may have sent COMMIT or ROLLBACK as SQL, after which these steps would commit by themselves.
+      if (!wasEnding && this.#connection.mode !== 'autocommit') return this.#connection.run(steps)
+      const message = 'the transaction has ended; begin another'
+      throw new SqlClientError({ code: 'TRANSACTION_CLOSED', message })
+    })
+  }
+
+  #inOrder<Value>(work: () => Promise<Value>): Promise<Value> {
+    const result = this.#last.then(work)
+    this.#last = result.catch(() => undefined)
+    return result
+  }
+}

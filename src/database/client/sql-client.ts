@@ -1,0 +1,139 @@
+import { invalidArgument } from '../../base/values.js'
+import type { AnyDefinition, MachineHandle } from '../../machine/handle.js'
+import { keysOf, refuseUnknown } from '../../options/check.js'
+import { Connection } from '../sessions/connection.js'
+import { partitionOfHandle, staleMsOf } from '../sessions/handle-arguments.js'
+import type { SqlReadOptions } from '../sessions/handle-arguments.js'
+import { RemoteDatabase } from '../sessions/remote-database.js'
+import { scriptSteps } from '../sessions/script-steps.js'
+import type { Step, StepOutcome } from '../statements/steps.js'
+import { asTransaction, beginStep, stepOf } from './client-steps.js'
+import { ClientTransaction } from './client-transaction.js'
+import type {
+  SqlClient,
+  SqlClientParameters,
+  SqlClientStatement,
+  SqlResultSet,
+  SqlTransaction,
+  SqlTransactionMode,
+} from './client-types.js'
+import { assertSucceeded, resultSetOf, SqlClientError } from './result-set.js'
+import type { IntMode } from './result-set.js'
+
+/** The options of `sqlClient`. */
+export interface SqlClientOptions extends SqlReadOptions {
+  /** The type in which rows have their integers. With `number`, one beyond 2^53 is a RangeError. Default: `number`. */
+  readonly intMode?: 'number' | 'bigint' | 'string' | undefined
+}
+
+const optionNames = keysOf<SqlClientOptions>({ staleMs: 0, intMode: 0 })
+
+/** A client for Drizzle, Kysely and other libraries that take libSQL's: docs/guide/sql-libraries.md. It needs neither HTTP nor JSON.
+ *  @param handle of a `defineDatabase` partition, from `node.replicate` or `client.machine`.
+ *  @throws ERR_INVALID_ARGUMENT for anything else, and for an option. */
+export function sqlClient(
+  handle: MachineHandle<AnyDefinition>,
+  options: SqlClientOptions = {},
+): SqlClient {
+  refuseUnknown('sqlClient', options, optionNames)
+  const { intMode = 'number' } = options
+  if (!['number', 'bigint', 'string'].includes(intMode))
+    throw invalidArgument('intMode', intMode, "'number', 'bigint' or 'string'")
+  return new DirectClient(
+    new RemoteDatabase(partitionOfHandle(handle), staleMsOf(options)),
+    intMode,
+  )
+}
+
+/** Each call gets a connection of its own, so that calls do not wait for each other. */
+class DirectClient implements SqlClient {
+  readonly protocol = 'http'
+  closed = false
+  readonly #database: RemoteDatabase
+  readonly #intMode: IntMode
+  readonly #transactions = new Set<SqlTransaction>()
+  /** As on a file, `PRAGMA foreign_keys` lasts beyond its call. */
+  #areKeysOff = false
+
+  constructor(database: RemoteDatabase, intMode: IntMode) {
+    this.#database = database
+    this.#intMode = intMode
+  }
+
+  async execute(statement: SqlClientStatement, args?: SqlClientParameters): Promise<SqlResultSet> {
+    const [outcome] = await this.#run([stepOf(statement, args)])
+    return resultSetOf(outcome, this.#intMode)
+  }
+
+  async batch(
+    statements: Parameters<SqlClient['batch']>[0],
+    mode: SqlTransactionMode = 'deferred',
+  ): Promise<SqlResultSet[]> {
+    const steps = statements.map((each) => stepOf(each))
+    return this.#resultsOf(await this.#run(asTransaction(steps, mode)))
+  }
+
+  async migrate(statements: readonly SqlClientStatement[]): Promise<SqlResultSet[]> {
+    const steps = statements.map((each) => stepOf(each))
+    return this.#resultsOf(await this.#run(asTransaction(steps, 'deferred'), { areKeysOff: true }))
+  }
+
+  async executeMultiple(script: string): Promise<void> {
+    assertSucceeded(await this.#run(scriptSteps(script)))
+  }
+
+  async transaction(mode: SqlTransactionMode = 'write'): Promise<SqlTransaction> {
+    const connection = this.#connect({ areKeysOff: this.#areKeysOff })
+    assertSucceeded(await connection.run([beginStep(mode)]))
+    const transaction: SqlTransaction = new ClientTransaction(connection, this.#intMode, () =>
+      this.#transactions.delete(transaction),
+    )
+    this.#transactions.add(transaction)
+    if (this.closed) transaction.close()
+    return transaction
+  }
+
+  sync(): Promise<never> {
+    const message = 'this client has no local copy to synchronize'
+    return Promise.reject(new SqlClientError({ code: 'SYNC_NOT_SUPPORTED', message }))
+  }
+
+  close(): void {
+    this.closed = true
+    for (const transaction of this.#transactions) transaction.close()
+  }
+
+  reconnect(): void {
+    this.close()
+    this.closed = false
+    this.#areKeysOff = false
+  }
+
+  async #run(
+    steps: readonly Step[],
+    before = { areKeysOff: this.#areKeysOff },
+  ): Promise<StepOutcome[]> {
+    const connection = this.#connect(before)
+    try {
+      return await connection.run(steps)
+    } finally {
+      const { areKeysOff } = connection.state
+      if (areKeysOff !== before.areKeysOff) this.#areKeysOff = areKeysOff
+      if (!connection.isIdle) await connection.close()
+    }
+  }
+
+  #connect(pragmas: { readonly areKeysOff: boolean }): Connection {
+    if (!this.closed) return new Connection(this.#database, pragmas)
+    const message = 'the client was closed; call reconnect(), or create another'
+    throw new SqlClientError({ code: 'CLIENT_CLOSED', message })
+  }
+
+  /** @param outcomes of the steps of `asTransaction`. */
+  #resultsOf(outcomes: readonly StepOutcome[]): SqlResultSet[] {
+    assertSucceeded(outcomes.slice(0, 1))
+    const results = outcomes.slice(1, -2).map((each, at) => resultSetOf(each, this.#intMode, at))
+    assertSucceeded(outcomes.slice(-2, -1))
+    return results
+  }
+}

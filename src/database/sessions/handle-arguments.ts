@@ -1,0 +1,26 @@
+/** The arguments that `libsql` and `sqlClient` have in common. */
+import { invalidArgument } from '../../base/values.js'
+import { sqlPartition } from '../../machine/entries/sql-partition.js'
+import type { SqlPartition } from '../../machine/entries/sql-partition.js'
+
+/** How fresh the reads of a library are. */
+export interface SqlReadOptions {
+  /** Lets a node answer reads outside a transaction without asking the leader. They may then miss what other processes have written
+   *  within this many milliseconds, but never a write of this one. Default: 0, which makes every read linearizable. */
+  readonly staleMs?: number | undefined
+}
+
+/** @throws ERR_INVALID_ARGUMENT */
+export function partitionOfHandle(handle: unknown): SqlPartition {
+  const partition = (handle as { [sqlPartition]?: SqlPartition } | null)?.[sqlPartition]
+  if (partition !== undefined) return partition
+  const expected =
+    'what node.replicate or client.machine resolves to for a result of defineDatabase'
+  throw invalidArgument('handle', handle, expected)
+}
+
+/** @throws ERR_INVALID_ARGUMENT */
+export function staleMsOf({ staleMs = 0 }: SqlReadOptions): number {
+  if (Number.isFinite(staleMs) && staleMs >= 0) return staleMs
+  throw invalidArgument('staleMs', staleMs, 'a finite number of milliseconds from 0')
+}

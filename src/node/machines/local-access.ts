@@ -1,0 +1,98 @@
+/** Answers the reads of a handle from this node's replica where that can, and otherwise from the leader. */
+import { setImmediate as nextTurn } from 'node:timers/promises'
+
+import { ClustorError } from '../../base/errors.js'
+import type { ClientStatements } from '../../database/runtime/client-statements.js'
+import { databaseOf } from '../../database/runtime/database.js'
+import type { StepList } from '../../database/statements/steps.js'
+import { unpackData } from '../../database/tasks/sql-operation.js'
+import type {
+  ReplyPage,
+  SqlCallOptions,
+  SqlPartition,
+} from '../../machine/entries/sql-partition.js'
+import type { MachineAccess, MachineQueryOptions } from '../../machine/handle.js'
+import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
+import type { Replica } from '../../replica/replica.js'
+import { typedMachineOf } from '../partitions/typed-replica.js'
+
+interface Ways<Value> {
+  here(machine: TypedMachine): Value | Promise<Value>
+  elsewhere(): Value | Promise<Value>
+}
+
+/** When the newest linearizable read began that a replica has served. It has every write that was acknowledged by then. */
+const confirmedMs = new WeakMap<Replica, number>()
+
+/** @param replicaOf returns this node's replica of the partition, which may come and go. */
+export function localAccess(
+  remote: Required<MachineAccess>,
+  replicaOf: () => Replica | undefined,
+): Required<MachineAccess> & SqlPartition {
+  return {
+    ...remote,
+    query: (request, options) =>
+      read(replicaOf(), options, {
+        here: (machine) => machine.query(request, options.timeoutMs),
+        elsewhere: () => remote.query(request, options),
+      }),
+    statements: (request, options) => {
+      if (request.step !== 'query') return remote.statements(request, options)
+      return read<ReplyPage>(replicaOf(), options, {
+        here: (machine) => ({
+          bytes: statementsOf(machine).query(
+            unpackData(request.data) as StepList,
+            options.timeoutMs,
+          ),
+        }),
+        elsewhere: () => remote.statements(request, options),
+      })
+    },
+    queryHere: (list, options) =>
+      read<object | null>(replicaOf(), options, {
+        here: (machine) => {
+          const outcomes = statementsOf(machine).queryUnencoded(list as StepList, options.timeoutMs)
+          if (outcomes instanceof ClustorError) throw outcomes
+          return outcomes
+        },
+        elsewhere: () => null,
+      }),
+  }
+}
+
+async function read<Value>(
+  replica: Replica | undefined,
+  { consistency, timeoutMs, signal, ageMsMax = 0 }: MachineQueryOptions & SqlCallOptions,
+  ways: Ways<Value>,
+): Promise<Value> {
+  const machine = typedMachineOf(replica)
+  if (replica === undefined || machine === undefined || replica.isStopped) return ways.elsewhere()
+  if (consistency !== 'local' && (replica.applyError !== null || machine.isConverting))
+    return ways.elsewhere()
+  try {
+    if (consistency === 'local') return await ways.here(machine)
+    const startMs = performance.now()
+    if (startMs - (confirmedMs.get(replica) ?? -Infinity) < ageMsMax) {
+      // A loop of reads that never waits would keep the node from its heartbeats.
+      await nextTurn()
+      return await ways.here(machine)
+    }
+    const serve = (): Value | Promise<Value> => {
+      confirmedMs.set(replica, Math.max(startMs, confirmedMs.get(replica) ?? startMs))
+      return ways.here(machine)
+    }
+    return await replica.read(serve, { timeoutMs, signal, forward: true })
+  } catch (error) {
+    // The partition is being moved away or repaired here, or its database has failed.
+    if (error instanceof ClustorError && ['ERR_CLOSED', 'ERR_UNAVAILABLE'].includes(error.code))
+      return ways.elsewhere()
+    throw error
+  }
+}
+
+function statementsOf(machine: TypedMachine): ClientStatements {
+  const database = databaseOf(machine)
+  if (database === null) throw new ClustorError('ERR_UNAVAILABLE', 'this replica has no database')
+  database.statements.assertSupported()
+  return database.statements
+}
