@@ -17,6 +17,8 @@ using Call = const Napi::CallbackInfo&;
 using Bytes = std::vector<std::byte>;
 
 constexpr uint64_t kReadBytesMax = 64 * 1024 * 1024;
+// No reader can begin while a checkpoint waits for those that are reading.
+constexpr uint32_t kReaderWaitMs = 250;
 
 // A driver that is torn down with its worker thread may never close its connections. The file and
 // its lock are released all the same.
@@ -103,8 +105,9 @@ Napi::Value BeginCheckpoint(Call info, const std::shared_ptr<PageStore>& store) 
   return Napi::Boolean::New(info.Env(), store->BeginCheckpoint());
 }
 
-StatusOr<uint32_t> Continue(PageStore* store, uint64_t bytes_max) {
-  const StatusOr<PageStore::Progress> progress = store->ContinueCheckpoint(bytes_max);
+StatusOr<uint32_t> Continue(PageStore* store, uint64_t bytes_max, uint32_t reader_wait_ms) {
+  const StatusOr<PageStore::Progress> progress =
+      store->AdvanceCheckpoint(bytes_max, reader_wait_ms);
   RETURN_IF_ERROR(progress.status());
   return static_cast<uint32_t>(*progress);
 }
@@ -112,19 +115,15 @@ StatusOr<uint32_t> Continue(PageStore* store, uint64_t bytes_max) {
 Napi::Value ContinueCheckpoint(Call info, const std::shared_ptr<PageStore>& store) {
   const auto bytes = ToPosition(info[1]);
   if (!bytes || *bytes == 0) return ThrowUsage(info, "continueCheckpoint takes a byte count");
-  return RunForNumber(info, "clustor:checkpoint", [=] { return Continue(store.get(), *bytes); });
+  return RunForNumber(info, "clustor:checkpoint",
+                      [=] { return Continue(store.get(), *bytes, kReaderWaitMs); });
 }
 
 Napi::Value ContinueCheckpointSync(Call info, const std::shared_ptr<PageStore>& store) {
   const auto bytes = ToPosition(info[1]);
   if (!bytes || *bytes == 0) return ThrowUsage(info, "continueCheckpointSync takes a byte count");
-  const StatusOr<uint32_t> progress = Continue(store.get(), *bytes);
+  const StatusOr<uint32_t> progress = Continue(store.get(), *bytes, 0);
   return progress.ok() ? Napi::Number::New(info.Env(), *progress) : Throw(info, progress.status());
-}
-
-Napi::Value AdmitReaders(Call info, const std::shared_ptr<PageStore>& store) {
-  store->AdmitReaders();
-  return info.Env().Undefined();
 }
 
 Napi::Value Scan(Call info, const std::shared_ptr<PageStore>& store) {
@@ -225,7 +224,6 @@ Napi::Object PageFunctions(Napi::Env env) {
       {"beginCheckpoint", OfStore<BeginCheckpoint>},
       {"continueCheckpoint", OfStore<ContinueCheckpoint>},
       {"continueCheckpointSync", OfStore<ContinueCheckpointSync>},
-      {"admitReaders", OfStore<AdmitReaders>},
       {"scan", OfStore<Scan>},
       {"close", OfStore<Close>},
       {"openView", OfStore<OpenView>},

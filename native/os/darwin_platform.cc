@@ -42,6 +42,9 @@ Status AllocateFile(int fd, uint64_t bytes, const std::string& path) {
   store.fst_flags = F_ALLOCATECONTIG | F_ALLOCATEALL;
   store.fst_posmode = F_PEOFPOSMODE;
   store.fst_length = static_cast<off_t>(bytes);
+  // The length counts from the end of the file.
+  const off_t end = lseek(fd, 0, SEEK_END);
+  if (end > 0 && end < store.fst_length) store.fst_length -= end;
   bool reserved = Preallocate(fd, &store);
   if (!reserved) {
     // Not in one piece, then.

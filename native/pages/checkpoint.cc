@@ -79,8 +79,20 @@ Status Checkpoint::SaveOldPages() {
     next_page_ = number + 1;
   }
   RETURN_IF_ERROR(journal_->Sync());
-  if (NextOldPage(next_page_) >= plan_.old_page_count) step_ = Step::kActivate;
+  if (NextOldPage(next_page_) < plan_.old_page_count) return Status::Ok();
+  RETURN_IF_ERROR(ReserveSpace());
+  step_ = Step::kActivate;
   return Status::Ok();
+}
+
+Status Checkpoint::ReserveSpace() {
+  // Readers ignore what follows the last page, but an empty file must stay empty.
+  if (plan_.old_page_count == 0 || plan_.page_count <= plan_.old_page_count) return Status::Ok();
+  File* const file = plan_.file->get();
+  const StatusOr<uint64_t> bytes = file->Bytes();
+  RETURN_IF_ERROR(bytes.status());
+  const uint64_t wanted = uint64_t{plan_.page_count} * plan_.page_bytes;
+  return *bytes < wanted ? file->Allocate(wanted) : Status::Ok();
 }
 
 uint32_t Checkpoint::NextOldPage(uint32_t number) const {

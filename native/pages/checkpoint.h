@@ -1,7 +1,7 @@
 // Checkpoint: moves the frozen pages of a store into its file, as one transaction of SQLite.
 //
 //   1. Create the journal, and sync the directory.
-//   2. Save the old pages there, and sync it.
+//   2. Save the old pages there, and sync it. Reserve the space by which the file grows.
 //   3. Exclude other programs' readers. Write the journal's header, and sync it.
 //   4. Write the new pages, and sync the file.
 //   5. Clear the journal's header, and sync it. This commits.
@@ -56,6 +56,8 @@ class Checkpoint {
   // These two count their bytes against `bytes_left_`.
   Status SaveOldPages();
   Status WriteNewPages();
+  // A full disk in step 4 would keep readers out until there is room again.
+  Status ReserveSpace();
   // The first page from `number` on that is overwritten or cut off; old_page_count for none.
   uint32_t NextOldPage(uint32_t number) const;
   // Learns the page's seal, and gives its content to the views that still need it.

@@ -4,6 +4,7 @@
 #include <cstring>
 #include <utility>
 
+#include "os/thread.h"
 #include "pages/checkpoint.h"
 
 namespace clustor {
@@ -198,9 +199,21 @@ StatusOr<PageStore::Progress> PageStore::ContinueCheckpoint(uint64_t bytes_max) 
   return progress;
 }
 
-void PageStore::AdmitReaders() {
-  const MutexLock lock(&mutex_);
-  if (checkpoint_ != nullptr && !checkpoint_->is_writing_file()) file_->AdmitReaders();
+StatusOr<PageStore::Progress> PageStore::AdvanceCheckpoint(uint64_t bytes_max,
+                                                           uint32_t reader_wait_ms) {
+  constexpr uint32_t kReaderPollMs = 2;
+  for (uint32_t waited_ms = 0;;) {
+    const StatusOr<Progress> progress = ContinueCheckpoint(bytes_max);
+    if (progress.ok() && *progress == Progress::kReaderInTheWay && waited_ms < reader_wait_ms) {
+      SleepMs(kReaderPollMs);
+      waited_ms += kReaderPollMs;
+      continue;
+    }
+    const MutexLock lock(&mutex_);
+    if (checkpoint_ == nullptr || file_ == nullptr) return progress;
+    if (!checkpoint_->is_writing_file()) file_->AdmitReaders();
+    if (!checkpoint_->is_writing_file() || !progress.ok()) return progress;
+  }
 }
 
 StatusOr<uint32_t> PageStore::Scan(uint32_t first, uint64_t bytes_max, ScanMode mode) {

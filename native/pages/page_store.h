@@ -126,9 +126,11 @@ class PageStore : public std::enable_shared_from_this<PageStore> {
   // Moves about so many bytes, and waits for the disk. One call at a time. After a shortage it can
   // be repeated; any other failure is final for the store.
   StatusOr<Progress> ContinueCheckpoint(uint64_t bytes_max) EXCLUDES(mutex_);
-  // After kReaderInTheWay, other programs cannot begin to read until this is called.
-  // REQUIRES: ContinueCheckpoint is not running.
-  void AdmitReaders() EXCLUDES(mutex_);
+  // Repeats ContinueCheckpoint for as long as that keeps other programs' readers out, and waits up
+  // to `reader_wait_ms` for those that are reading. A reader on the caller's own thread would
+  // otherwise wait for a lock that only the caller's next call can release.
+  StatusOr<Progress> AdvanceCheckpoint(uint64_t bytes_max, uint32_t reader_wait_ms)
+      EXCLUDES(mutex_);
 
   // Checks about so many bytes of the file. Returns the page to go on with; 0 at the end.
   StatusOr<uint32_t> Scan(uint32_t first, uint64_t bytes_max, ScanMode mode) EXCLUDES(mutex_);

@@ -153,6 +153,7 @@ export class Client {
     }
     machineAccessOf = (client, partition, active = inactive) => {
       const target = machineTarget(partition, typedKind)
+      if ('hasNoFailover' in active) client.#access(target).route.hasNoFailover = true
       const timing = { isTimed: rulesOf(active).sendsCallerTime }
       if (timing.isTimed) client.#access(target).session.writeTimeLeft = writeTimeLeft
       return {

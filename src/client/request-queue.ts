@@ -107,6 +107,10 @@ export class RequestQueue implements RouteUser, DeadlineHolder {
     }
   }
 
+  hasAlternativeTo(connection: NodeConnection | null): boolean {
+    return connection === null || this.#route.hasAlternativeTo(connection)
+  }
+
   /** A request is over. */
   finished(request: Request): void {
     this.#requests.remove(request)
@@ -281,7 +285,7 @@ class Request implements PendingRequest {
   waitsUntilMs(silentAtMs: number): number {
     if (this.#repeatable.waitsForSilentNode === true) return Infinity
     if (this.#repeatable.userCode === undefined) return silentAtMs
-    if (this.#lostNodes !== null) return Infinity
+    if (this.#lostNodes !== null || !this.#queue.hasAlternativeTo(this.#connection)) return Infinity
     return silentAtMs + waitingShare * (this.deadlineMs - silentAtMs)
   }
 

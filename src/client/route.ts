@@ -20,6 +20,8 @@ export interface RouteUser {
 /** The way to the node that should be asked: the leader of a partition, or any node. Looks for another one when a request
  *  shows that this was the wrong one: the one that the refusal names, else the next endpoint. */
 export class Route implements ConnectionUser {
+  /** Whether the partition had too few voters to replace a busy leader, when a handle for it was made. */
+  hasNoFailover = false
   readonly #pool: NodePool
   readonly #endpoints: () => readonly string[]
   readonly #context: ClientContext
@@ -57,6 +59,11 @@ export class Route implements ConnectionUser {
   /** Why a request has no answer, given its own last error. */
   explain(own: ClustorError | null): ClustorError | null {
     return this.#lastError?.code === 'ERR_APPLY_FAULT' ? this.#lastError : (own ?? this.#lastError)
+  }
+
+  /** Whether another node than this one might answer. */
+  hasAlternativeTo({ address }: NodeConnection): boolean {
+    return !this.hasNoFailover && this.#endpoints().some((each) => each !== address)
   }
 
   addUser(user: RouteUser): void {

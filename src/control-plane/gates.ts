@@ -42,7 +42,7 @@ export const gateTable = {
   'page-store':
     'The file of a SQLite partition has a checksum in every page, or is encrypted. Programs that read `state.db` lag by ten seconds or more, unless the option `databaseFormat` is `wal`.',
   'data-origins':
-    "A migration follows its tool's foreign keys without a final check, and an import records which files that tool ignores. A backup names its state machine, and records a second cluster that writes to it.",
+    "A migration follows its tool's foreign keys without a final check, and an import records which files that tool ignores. A database file has an id. A backup names its state machine, and records a second cluster that writes to it.",
 } as const satisfies Readonly<Record<string, string>>
 
 export type Gate = keyof typeof gateTable

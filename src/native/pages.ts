@@ -38,9 +38,9 @@ export interface NativePages {
   open(host: NativePageHost, path: string, mode: SealedFormat | 'probe'): NativePageStore
   status(store: NativePageStore): NativePageStatus
   beginCheckpoint(store: NativePageStore): boolean
+  /** Other programs can read again when its work ends, without any help from the event loop. */
   continueCheckpoint(store: NativePageStore, bytesMax: number): Promise<number>
   continueCheckpointSync(store: NativePageStore, bytesMax: number): number
-  admitReaders(store: NativePageStore): void
   /** @returns the page to go on with; 0 at the end. */
   scan(store: NativePageStore, firstPage: number, bytesMax: number, mode: number): Promise<number>
   close(store: NativePageStore): void

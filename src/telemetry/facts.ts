@@ -387,6 +387,10 @@ export interface MachineProblemFacts {
     | 'replaced'
     | 'other-sqlite'
   readonly error: string
+  /** Whether the file is not encrypted although `databaseFormat` is `encrypted`. */
+  readonly isDemanded?: boolean
+  /** What is missing for an encrypted file. */
+  readonly lacks?: 'driver' | 'key' | 'gate' | 'option'
   /** Whether the replica is too far behind to catch up from its leader's log. */
   readonly needsSnapshot?: boolean
   /** Whether the state has replayed writes that another driver or SQLite version ran. */

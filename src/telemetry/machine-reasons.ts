@@ -12,6 +12,18 @@ const problemsOf =
 const sameSqlite =
   'Run the same SQLite driver and version on all nodes, for example by finishing the upgrade of Node.js.'
 
+/** Rows that can be read although the operator has asked for encryption come before everything else. */
+const fileRank = ({ isDemanded = false }: MachineProblemFacts): 'data' | 'warning' =>
+  isDemanded ? 'data' : 'warning'
+
+const encryptionRemedies = {
+  driver:
+    'Let `connect` return a connection of `node:sqlite` or better-sqlite3, or of a subclass, that opens the path it is given; then restart the node with `databaseFormat = "encrypted"`.',
+  key: 'Restart the node with a `keysFile` that has a data key; `clustor keys create` writes one.',
+  gate: 'Upgrade every node, run `clustor upgrade finalize`, and set `databaseFormat = "encrypted"` where it is not set.',
+  option: 'Restart the node with `databaseFormat = "encrypted"`.',
+}
+
 /** The rows of the table in reasons.ts that are about typed state machines. */
 export const machineReasons = {
   'state-damaged': row({
@@ -113,28 +125,30 @@ export const machineReasons = {
     help: 'End the transaction of the other program. For long reads, use a file from `clustor sql export PARTITION FILE`.',
   }),
   'conversion-failed': row({
-    rank: 'warning',
+    rank: fileRank,
     canWait: true,
     meaning:
       "A replica's database file could not be given its [format](database-files.md) or the active key. The old file is whole, and stays in use.",
     check: 'disks',
     errors: [],
     find: problemsOf('unconverted'),
-    sentence: ({ partition, error }, node) =>
-      `The database file of ${partition} on ${node} could not be rewritten: ${error}`,
+    sentence: ({ partition, error, isDemanded }, node) =>
+      `The database file of ${partition} on ${node} could not be ${isDemanded === true ? 'encrypted' : 'rewritten'}: ${error}`,
     help: 'Remove the cause; the node tries again every 30 seconds. `clustor status --partition PARTITION` shows the format of each replica.',
   }),
   'database-unencrypted': row({
-    rank: 'warning',
+    rank: fileRank,
     canWait: true,
     meaning:
-      "A replica's database file is [not encrypted](database-files.md#encryption), although the node has keys or was told to encrypt it.",
+      "A replica's database file is [not encrypted](database-files.md#encryption), although the node has keys or was told to encrypt it. In the second case it is listed first.",
     check: null,
     errors: [],
     find: problemsOf('unencrypted'),
     sentence: ({ partition, error }, node) =>
       `The database file of ${partition} on ${node} is not encrypted: ${error}`,
     help: 'Run `clustor upgrade finalize`, and restart each node with `keysFile` and `databaseFormat = "encrypted"`. To keep the file readable, set `databaseFormat` to `checksummed` or `wal`.',
+    helpOf: ({ lacks = 'option' }) =>
+      `${encryptionRemedies[lacks]} To keep the file readable, set \`databaseFormat\` to \`checksummed\` or \`wal\`.`,
   }),
   'import-unfinished': row({
     rank: 'fault',

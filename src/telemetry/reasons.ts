@@ -1,4 +1,5 @@
 import { shellWord } from '../base/shell-word.js'
+import { foreignFile } from '../machine/storage/storage.js'
 import { throttleReasons } from '../flow/throttle.js'
 import { callReasons } from './call-reasons.js'
 import { certificateReasons } from './certificate-reasons.js'
@@ -30,6 +31,8 @@ const fixApply =
 const keepLog =
   'and restart the node with its data. Delete nothing: this may be the last copy, and a corrupt one is replaced automatically if the others can supply it.'
 
+const foreignFileHelp = `Stop the node, move that file away, put the replica's own file back if you have it, and start the node. Without its file, the replica is rebuilt from the other replicas or from its log; if \`clustor why\` then reports that neither is possible, restore a backup. To serve the rows of the foreign file, run \`clustor sql import NEW_PARTITION FILE\`.`
+
 /** Every reason of the engine: its condition, its text and its remedy. Status, readiness, `clustor why`, the help of
  *  refusals and docs/reference/reasons.md all read this table. */
 export const reasonTable = {
@@ -45,6 +48,8 @@ export const reasonTable = {
       when(startWaitsFor !== null && opening.length === 0, node, { startWaitsFor }),
     sentence: ({ startWaitsFor }, node) => `${node} has not started: ${startWaitsFor}`,
     help: 'A new cluster needs all its founders running at once; check with `clustor status`. A node that waits for an invitation needs `clustor nodes add` with its peer address.',
+    helpOf: ({ startWaitsFor }) =>
+      startWaitsFor?.includes(foreignFile) === true ? foreignFileHelp : null,
   }),
   stopping: row({
     rank: 'outage',
@@ -77,10 +82,12 @@ export const reasonTable = {
     sentence: ({ partition, damage, obstacle }, node) =>
       `${node} is repairing its replica of ${partition} (${damage})${obstacle === null ? '' : `, but is blocked: ${obstacle}`}`,
     help: "The repair is automatic; follow it with `clustor repair --wait`. If the replica was corrupt, check that machine's disk.",
-    helpOf: ({ obstacle, partition }, { site }) =>
+    helpOf: ({ obstacle, partition, damage }, { site }) =>
       obstacle === null
         ? null
-        : `Delete nothing. If a rollback was interrupted, repeat it. If you moved or replaced the directory, put it back and restart the node. If the partition has other replicas, start their nodes; if too few are intact, \`clustor why\` names the copy to continue from. Otherwise stop the node and continue from an old or salvaged copy with \`${forceCommand(site, partition)}\`, or restore a backup: \`--as replace\`, or \`--as clone\` for \`_control\`.`,
+        : damage.includes(foreignFile)
+          ? foreignFileHelp
+          : `Delete nothing. If a rollback was interrupted, repeat it. If you moved or replaced the directory, put it back and restart the node. If the partition has other replicas, start their nodes; if too few are intact, \`clustor why\` names the copy to continue from. Otherwise stop the node and continue from an old or salvaged copy with \`${forceCommand(site, partition)}\`, or restore a backup: \`--as replace\`, or \`--as clone\` for \`_control\`.`,
   }),
   'catching-up': row({
     rank: 'note',

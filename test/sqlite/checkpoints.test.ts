@@ -66,8 +66,8 @@ testNeeding(
     }
     mkdirSync(volume)
 
-    // A checkpoint has five steps here.
-    for (let step = 1; step <= 6; step++) {
+    // A checkpoint has three steps here.
+    for (let step = 1; step <= 4; step++) {
       const format = step % 2 === 0 ? 'encrypted' : 'checksummed'
       const durable = cut(format, step)
       using _mounted = mount(volume, ...options, afterCut)

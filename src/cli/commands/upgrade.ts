@@ -81,7 +81,7 @@ async function finalize(cluster: ClusterAdministration, { timeout }: ClientFlags
       ? 'nothing to finalize: all feature gates that the nodes support are open'
       : `the cluster uses ${gates.join(', ')}; versions without these gates can no longer join`
   const note =
-    '\nSQLite files are now converted, one replica at a time. Other programs that read state.db will lag by ten seconds or more; the option databaseFormat = "wal" avoids that'
+    '\nSQLite files are now converted, one replica at a time. Other programs that read state.db must open it again, and will lag by ten seconds or more; the option databaseFormat = "wal" avoids that'
   return { line: gates.includes('page-store') ? line + note : line, json: { gates } }
 }
 

@@ -27,7 +27,7 @@ export const nodeRows = {
     60_000,
     0,
     86_400_000,
-    'With several voters, interrupts the SQL of a timer, a live query or another call whose caller has given no timeout; 0 disables this.',
+    'With several voters, interrupts the SQL of a timer, a live query or another call whose caller has given no timeout. A sole voter gives a command with an idempotency key this long, even if its caller has stopped waiting. 0 disables this.',
   ),
   migrationTimeoutMs: milliseconds(
     'node',

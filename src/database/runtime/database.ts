@@ -53,6 +53,8 @@ export interface NodePorts {
   noteDuration(durationMs: number, hasTimer: boolean): void
   /** Whether the replica has stopped, which ends its long work. */
   isStopped(): boolean
+  /** The least time that a command with an idempotency key gets, whatever its caller's timeout. */
+  keyedTimeoutMs(): number
   /** Whether the gate `data-origins` is open. */
   recordsOrigins(): boolean
   /** Tries a migration for a node that has no replica. */
@@ -145,6 +147,10 @@ export class Database implements DatabasePart, ExecutionHost {
     const hasFailed = !this.isMigrated && this.#machine.migrationFailure !== null
     const isTrying = this.longWork.isTrying && this.longWork.durationMs > recentMs
     return hasFailed || isTrying || performance.now() - this.#faultMs < recentMs
+  }
+
+  get keyedTimeoutMs(): number {
+    return this.node?.keyedTimeoutMs() ?? 0
   }
 
   get progress(): string | null {

@@ -51,6 +51,8 @@ export interface ExecutionHost {
   /** The interactive transactions that are open or wait for their turn, by id. */
   readonly transactions: ReadonlyMap<string, InteractiveTransaction>
   readonly stoppedTimers: StoppedTimers
+  /** The least time that a command with an idempotency key gets. */
+  readonly keyedTimeoutMs: number
   noteFault(): void
   noteDuration(durationMs: number, hasTimer: boolean): void
 }
@@ -171,6 +173,7 @@ export class DatabaseExecution implements Execution {
     if (reply !== null || handler === undefined) {
       return this.#answer(name, reply ?? notDeployedReply('command', name), proposal)
     }
+    if (key !== null) this.#timeoutMs = Math.max(this.#timeoutMs, this.#host.keyedTimeoutMs)
     return this.#record({ name, input, handler, marks: key && { key } }, proposal)
   }
 

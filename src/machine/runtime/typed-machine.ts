@@ -81,6 +81,8 @@ export class TypedMachine implements StateMachine {
   /** The last migration that has run or was rejected since the machine was opened; 0 for none. */
   migrationIndex = 0
   defaultTimeoutMs = (): number => Infinity
+  /** Whether the other voters could elect a leader while this one is busy. */
+  canFailOver = (): boolean => true
   readonly #readers = new Readers((request) => this.#answer(decodeQuery(request)))
   readonly #runner = new EntryRunner(this)
   readonly #limit: StateLimit
@@ -233,7 +235,11 @@ export class TypedMachine implements StateMachine {
   query(request: Uint8Array, timeoutMs?: number): Uint8Array | Promise<Uint8Array> {
     const { name, input } = decodeQuery(request)
     if (name === null && input === null) {
-      return encodeResult({ ...this.activation, migrationCount: this.#migrationCount })
+      return encodeResult({
+        ...this.activation,
+        migrationCount: this.#migrationCount,
+        ...(!this.canFailOver() && { hasNoFailover: true }),
+      })
     }
     if (name === null) return this.#answerEngine(input as EngineQuery | null)
     return this.#answer({ name, input }, timeoutMs)

@@ -11,6 +11,8 @@ export interface FileHost {
   readonly closeMs: number
   /** Runs a piece of work on the disk. Only a few run at a time for all databases of the node. */
   inTurn<Value>(work: () => Promise<Value>): Promise<Value>
+  /** Whether files get an id, by which a copy of another one is recognized. */
+  marksFiles(): boolean
   /** The format that a file should have. @param current null for a file that is written anew. */
   wantedFormat(current: FileFormat | null, kind: 'database' | 'machine'): FileFormat
 }

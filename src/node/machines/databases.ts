@@ -76,12 +76,15 @@ export class Databases {
     // SQL that blocks a sole voter costs no leadership, so any duration can succeed there.
     machine.defaultTimeoutMs = () =>
       sqlTimeoutMs > 0 && hasOtherVoters() ? sqlTimeoutMs : Infinity
+    machine.canFailOver = () => replica.status().voters.length > 2
     if (database === null) return
     const trials = new MigrationTrials(replica, database, migrationTimeoutMs || Infinity)
     const vacuums = new Vacuums({ replica, machine, database }, callReplica)
     database.node = {
       noteDuration: (durationMs, hasTimer) => this.#announceStall(replica, durationMs, hasTimer),
       isStopped: () => replica.isStopped,
+      // A sole voter keeps its leadership meanwhile, and the caller's next attempt gets the result.
+      keyedTimeoutMs: () => (hasOtherVoters() ? 0 : sqlTimeoutMs || Infinity),
       recordsOrigins: () => this.#recordsOrigins,
       tryMigration: (task) => trials.forOtherNode(task),
       vacuum: (id) => vacuums.all(id),

@@ -9,6 +9,7 @@ import type { MachineProblemFacts } from '../../telemetry/facts.js'
 import { readText } from '../../transport/wire/control-codec.js'
 import type { PeerHandlers } from '../common/peer-calls.js'
 import type { TaskGroup } from '../common/task-group.js'
+import type { Authority } from '../control/authority.js'
 import type { PeerNetwork } from '../members/peer-network.js'
 import { handOver } from './hand-over.js'
 import { WatchedReplicas } from './watched-replicas.js'
@@ -17,6 +18,7 @@ import { WatchedReplicas } from './watched-replicas.js'
 export interface FileWatchPorts extends Pick<PeerNetwork, 'callReplica'> {
   readonly config: NodeConfig
   readonly tasks: TaskGroup
+  readonly authority: Pick<Authority, 'mayUse'>
   readonly host: { readonly databaseKeyEpoch: number }
 }
 
@@ -31,6 +33,8 @@ interface Watched {
   retryAtMs: number
   scrubAtMs: number
 }
+
+type FileProblem = Omit<MachineProblemFacts, 'partition'>
 
 const checkMs = 500
 /** Of thousands of databases, some at a time. */
@@ -74,23 +78,31 @@ export class FileWatch {
   }
 
   problems(): MachineProblemFacts[] {
-    return this.#watched.running().flatMap((watched) => {
-      const problem = watched.machine.state.isOnDisk ? this.#problemOf(watched) : null
-      return problem === null ? [] : { partition: watched.replica.name, ...problem }
-    })
+    return this.#watched
+      .running()
+      .filter(({ machine }) => machine.state.isOnDisk)
+      .flatMap((watched) =>
+        [blockedProblem(watched), this.#formatProblem(watched)].flatMap((problem) =>
+          problem === null ? [] : { partition: watched.replica.name, ...problem },
+        ),
+      )
   }
 
-  #problemOf({ file, failure }: Watched): Omit<MachineProblemFacts, 'partition'> | null {
-    if (file.blockedMs >= blockedMsMin)
-      return { kind: 'read-outside', error: `for ${Math.round(file.blockedMs / 1000)} s` }
-    if (failure !== null) return { kind: 'unconverted', error: failure }
-    const { config, host } = this.#ports
+  #formatProblem({ file, failure }: Watched): FileProblem | null {
+    const { config, host, authority } = this.#ports
     const option = config.options.databaseFormat
-    const isExpected = option === 'encrypted' || (option === 'auto' && host.databaseKeyEpoch > 0)
+    const isDemanded = option === 'encrypted' && file.format !== 'encrypted'
+    if (failure !== null) return { kind: 'unconverted', error: failure, isDemanded }
+    const isExpected = isDemanded || (option === 'auto' && host.databaseKeyEpoch > 0)
     if (!isExpected || file.wantedFormat === 'encrypted') return null
-    const cause =
-      host.databaseKeyEpoch === 0 ? 'the node has no data key' : 'the node has keys for its log'
-    return { kind: 'unencrypted', error: file.driverProblem ?? cause }
+    const problem = { kind: 'unencrypted', isDemanded } as const
+    if (file.driverProblem !== null)
+      return { ...problem, lacks: 'driver', error: file.driverProblem }
+    if (host.databaseKeyEpoch === 0)
+      return { ...problem, lacks: 'key', error: 'the node has no data key' }
+    return authority.mayUse('page-store')
+      ? { ...problem, lacks: 'option', error: 'the node has keys for its log' }
+      : { ...problem, lacks: 'gate', error: 'the upgrade of the cluster is not finalized' }
   }
 
   #checkAll(): void {
@@ -181,6 +193,11 @@ export class FileWatch {
     await watched.file.scrub(byteCount)
   }
 }
+
+const blockedProblem = ({ file: { blockedMs } }: Watched): FileProblem | null =>
+  blockedMs < blockedMsMin
+    ? null
+    : { kind: 'read-outside', error: `for ${Math.round(blockedMs / 1000)} s` }
 
 /** After a kill, edited code would repeat the commands that a sole voter's file lacks, with no peer to correct it. */
 function noteVoters({

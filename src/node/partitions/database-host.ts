@@ -54,6 +54,7 @@ export class DatabaseHost {
       pages: this.#pages,
       closeMs: Math.max(closeMsMin, closeShare * this.#ports.config.options.shutdownTimeoutMs),
       inTurn: (work) => this.#turns.run(work),
+      marksFiles: () => this.#ports.members.hasControl && this.#ports.mayUse('data-origins'),
       wantedFormat: (current, kind) => this.#wantedFormat(partition, current, kind),
     }
   }

@@ -7,6 +7,7 @@ import path from 'node:path'
 import type { LogIndex } from '../../base/ids.js'
 import { deletedMs } from '../../control-plane/apply-partition.js'
 import type { ControlPartition } from '../../control-plane/control-state.js'
+import { keepWithoutReaders } from '../../machine/storage/outside-readers.js'
 import { diskFiles } from '../../snapshot/files.js'
 import type { Files } from '../../snapshot/files.js'
 import { withVolumes } from '../common/volumes.js'
@@ -27,6 +28,10 @@ export type Creation = Pick<ControlPartition, 'name' | 'created'>
 const trashMs = deletedMs + 60 * 60 * 1000
 
 const newAsideName = (): string => `damaged-${Date.now()}`
+
+/** A program that has the partition's database open must not go on reading the copy that was set aside. */
+const endReaders = (aside: string): Promise<void> =>
+  keepWithoutReaders(path.join(aside, 'machine', 'state.db'))
 
 /** The directories `damaged-<ms>/`. */
 export async function listAside(dataDir: string): Promise<string[]> {
@@ -49,6 +54,7 @@ export async function setAside(dataDir: string): Promise<string> {
   for (const name of [...logs, 'restored.json', nodeFileNames.copy, nodeFileNames.original]) {
     if (names.includes(name)) await diskFiles.move(path.join(dataDir, name), path.join(aside, name))
   }
+  for (const name of logs) await endReaders(path.join(aside, name))
   return aside
 }
 
@@ -58,6 +64,7 @@ export async function swapIn(dataDir: string, partition: string, staged: string)
   await diskFiles.makeDirectory(aside)
   if (existsSync(directory)) await diskFiles.move(directory, path.join(aside, partition))
   await diskFiles.move(staged, directory)
+  await endReaders(path.join(aside, partition))
   return aside
 }
 
@@ -95,6 +102,7 @@ export async function readReplacedLog(
     if (name !== replacedFileName)
       await files.move(path.join(directory, name), path.join(aside, name))
   }
+  await endReaders(aside)
   const moved = { ...found, moving: null }
   await writeReplacedFile(files, directory, moved)
   return moved
@@ -225,4 +233,5 @@ export async function setStateAside(
   await adopt()
   const machine = path.join(dataDir, partition, 'machine')
   if (existsSync(machine)) await diskFiles.move(machine, path.join(aside, 'machine'))
+  await endReaders(aside)
 }

@@ -70,7 +70,7 @@ export class Driver {
 /** A connection that the user's code never sees loads it, so `connect` need not allow extensions. */
 function loadInto(sample: SqliteConnection): NativeLibrary {
   const { sqlite } = loadAddon()
-  const loader = new (sample.constructor as DriverClass)(':memory:', { allowExtension: true })
+  const loader = new (driverClassOf(sample))(':memory:', { allowExtension: true })
   try {
     loader.loadExtension(sqlite.extensionFile())
   } finally {
@@ -79,6 +79,15 @@ function loadInto(sample: SqliteConnection): NativeLibrary {
   const library = sqlite.takeLibrary()
   if (library === null) throw new Error('loadExtension had no effect')
   return library
+}
+
+/** A subclass may take other arguments, drop the options or open another file, so this is the first class that can load extensions. */
+function driverClassOf({ constructor }: SqliteConnection): DriverClass {
+  let found = constructor
+  let prototype = constructor.prototype as object | null
+  for (; prototype !== null; prototype = Object.getPrototypeOf(prototype) as object | null)
+    if (Object.hasOwn(prototype, 'loadExtension')) found = prototype.constructor
+  return found as DriverClass
 }
 
 function positionOf(connection: SqliteConnection): number | null {

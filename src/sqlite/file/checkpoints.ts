@@ -30,9 +30,8 @@ const freeSpaceShare = 1 / 8
 const lookMs = 250
 const stepBytes = 1024 * 1024
 const restMsMax = 50
-/** Other programs cannot begin to read while a checkpoint waits for their readers. */
-const readerWaitMs = 500
-const readerPollMs = 10
+/** In each attempt the addon waits a quarter of a second for the readers of other programs. */
+const readerAttemptsMax = 2
 const retryMs = 2_000
 
 export class Checkpoints {
@@ -142,7 +141,7 @@ export class Checkpoints {
   async #runSteps(): Promise<void> {
     const { store, host } = this.#ports
     this.#begin()
-    for (let waitedMs = 0; this.#isUnfinished;) {
+    for (let attemptCount = 0; this.#isUnfinished;) {
       let startMs = 0
       const result = await host.inTurn(() => {
         startMs = performance.now()
@@ -152,7 +151,7 @@ export class Checkpoints {
       const progress = checkpointProgress[result]
       this.#isUnfinished = progress !== 'done'
       if (progress === 'reader-in-the-way') {
-        await this.#waitForReader((waitedMs += readerPollMs))
+        await this.#waitForReader(++attemptCount)
         continue
       }
       this.#blockedSinceMs = null
@@ -162,11 +161,10 @@ export class Checkpoints {
     }
   }
 
-  async #waitForReader(waitedMs: number): Promise<void> {
-    const { store, path } = this.#ports
+  async #waitForReader(attemptCount: number): Promise<void> {
+    const { path } = this.#ports
     this.#blockedSinceMs ??= performance.now()
-    if (waitedMs <= readerWaitMs) return pause(readerPollMs)
-    this.#native.admitReaders(store)
+    if (attemptCount < readerAttemptsMax) return pause(restMsMax)
     const message = `${path} cannot be brought up to date while another program reads it; end that program's transaction`
     throw new ClustorError('ERR_BUSY', message, { fields: { path } })
   }

@@ -6,6 +6,8 @@ import type { SavedState } from '../../machine/storage/storage.js'
 import { loadAddon } from '../../native/addon.js'
 import { freeBytesBeside } from './checkpoints.js'
 import type { SqliteConnection } from '../driver/connection.js'
+import { sizeOf } from './database-file.js'
+import { assertEngineTables } from './file-identity.js'
 import { deferredKeyError, DeferredKeys } from '../guard/deferred-keys.js'
 import type { KeyMode } from '../guard/foreign-keys.js'
 import { GuardedDatabase } from '../guard/guarded-database.js'
@@ -105,7 +107,9 @@ export class OpenDatabase {
     }
     try {
       const calendar = open(':memory:')
+      const isNew = sizeOf(file) === 0
       const writer = open(file)
+      if (!isNew) assertEngineTables(writer, file)
       this.#writer = writer
       const state = new WriterState(writer, calendar, () => this.#currentScope())
       this.engine = engineOf(writer)
@@ -127,6 +131,15 @@ export class OpenDatabase {
       this.close()
       throw error
     }
+  }
+
+  readId(): string | undefined {
+    const row = this.#writer.prepare('SELECT value FROM _clustor_header WHERE id = 2').get()
+    return (row as { value: string } | undefined)?.value
+  }
+
+  writeId(id: string): void {
+    this.#writer.prepare('REPLACE INTO _clustor_header VALUES (2, ?)').run(id)
   }
 
   load(): SavedState | null {
@@ -285,7 +298,7 @@ export class OpenDatabase {
     this.#writer.exec('PRAGMA synchronous = FULL')
     try {
       // SQLite skips a write that changes no byte, and then has nothing to sync.
-      this.#writer.exec('BEGIN IMMEDIATE; DELETE FROM _clustor_header')
+      this.#writer.exec('BEGIN IMMEDIATE; DELETE FROM _clustor_header WHERE id < 2')
       this.commit(header)
     } finally {
       this.rollback()

@@ -12,6 +12,7 @@ import { toClustorError } from '../../native/native-error.js'
 import { pageFormats } from '../../native/pages.js'
 import { renameWhenFree, syncDirectory } from '../../os/replace-file.js'
 import type { FileCare, FileFormat, FilePlace } from '../../machine/storage/file-host.js'
+import { cuttingOffReaders } from '../../machine/storage/outside-readers.js'
 import { inMemoryDirectory, StorageFault } from '../../machine/storage/storage.js'
 import { freeBytesBeside } from './checkpoints.js'
 import type { DatabaseFile, ReadTransaction } from './database-file.js'
@@ -27,6 +28,7 @@ import {
   writeSealed,
   writeSealedWithRoom,
 } from './file-writer.js'
+import { assertOwnId, idPathOf } from './file-identity.js'
 import type { Chunks, Sealing } from './file-writer.js'
 import { PagedFile, pageStoreProblem } from './paged-file.js'
 import type { PagedFilePorts } from './paged-file.js'
@@ -203,10 +205,14 @@ export class ReplicaFile implements FileCare {
       return writeSealedWithRoom(incoming, all, this.#driver, sealing)
     })
     await this.#disconnect(0)
-    // A journal beside the new file would be played into it. Without any file, it is discarded.
-    await rm(this.path, removal)
-    await syncDirectory(dirname(this.path))
-    await this.#install(incoming)
+    await cuttingOffReaders(this.path, async () => {
+      // A journal beside the new file would be played into it. Without any file, it is discarded.
+      await rm(this.path, removal)
+      await rm(idPathOf(this.path), removal)
+      await syncDirectory(dirname(this.path))
+      await this.#install(incoming)
+    })
+    this.#reopen()
   }
 
   async convert(format: FileFormat, signal: AbortSignal): Promise<void> {
@@ -225,10 +231,13 @@ export class ReplicaFile implements FileCare {
       pinned.signal.throwIfAborted()
     }).finally(() => ending.abort())
     await this.#disconnect(0)
-    await this.#install(incoming).catch((error: unknown) => {
-      if (this.#file === null) this.#reopen()
+    try {
+      await cuttingOffReaders(this.path, () => this.#install(incoming))
+      this.#reopen()
+    } catch (error) {
+      this.#reopen()
       throw error
-    })
+    }
   }
 
   close(): Promise<void> | null {
@@ -266,9 +275,20 @@ export class ReplicaFile implements FileCare {
 
   #reopen(): void {
     this.#assertNotClosed()
-    this.#file = namingDamage(this.path, () => this.#openFile())
+    this.#file = namingDamage(this.path, () => this.#identified(this.#openFile()))
     this.format = this.#file.format
     this.#damage = null
+  }
+
+  #identified(file: DatabaseFile): DatabaseFile {
+    const { host } = this.#place
+    try {
+      if (host !== undefined) assertOwnId(file.database, this.path, { mayWrite: host.marksFiles() })
+      return file
+    } catch (error) {
+      file.abandon()
+      throw error
+    }
   }
 
   #openFile(): DatabaseFile {
@@ -315,7 +335,6 @@ export class ReplicaFile implements FileCare {
     this.#assertNotClosed()
     await renameWhenFree(incoming, this.path)
     await syncDirectory(dirname(this.path))
-    this.#reopen()
   }
 
   #assertRoomToConvert(): void {
@@ -378,6 +397,7 @@ export function namingDamage<Value>(path: string, use: () => Value): Value {
   try {
     return use()
   } catch (cause) {
+    if (cause instanceof ClustorError && cause.fields['isForeign'] === true) throw cause
     const { code } = cause as { code?: unknown }
     if (outcomeOf(cause) === 'damaged' || code === 'ERR_SNAPSHOT_CORRUPT') {
       const message = `${path} is damaged (${messageOf(cause)}); the replica needs a copy from a peer or a backup`
