@@ -16,7 +16,7 @@ import type { FrameWriter } from '../transport/wire/frame-writer.js'
 import { describeType, frameTypes } from '../transport/wire/frame-types.js'
 import { encodeGreeting, protocolVersions, readWelcome } from '../transport/wire/handshake.js'
 import { assertBodyBytesMin, readPosition } from '../transport/wire/integers.js'
-import { dialSocket, parsePlace } from '../transport/sockets.js'
+import { dialSocket, parsePlace, withResolvedAddress } from '../transport/sockets.js'
 import type { Timer } from '../base/timers.js'
 import type { ClientContext } from './context.js'
 import { PendingRequests } from './pending-requests.js'
@@ -80,7 +80,7 @@ export class NodeConnection {
     const raw = dialSocket(parsePlace(address), context.secure?.(), () => this.#sayHello())
     this.#socket = new FramedSocket(raw, context.timers, {
       onBody: (body) => this.#onWelcome(body),
-      onClose: (error) => this.#onClose(error),
+      onClose: (error) => this.#onClose(withResolvedAddress(error, address)),
     })
     this.#socket.onDrain(() => this.#tellReady())
     this.#deadline = context.timers.after(context.connectTimeoutMs, () =>

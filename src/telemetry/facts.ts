@@ -311,6 +311,8 @@ export interface PartitionFacts {
   readonly placementWaitsFor: string | null
   /** Why the last round of the backup failed. */
   readonly backupError: string | null
+  /** Since when another copy of the cluster has written to the partition's backup. */
+  readonly backupSharedUntilMs?: number | undefined
 }
 
 /** What a replica lacks. */

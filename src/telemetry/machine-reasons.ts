@@ -148,7 +148,7 @@ export const machineReasons = {
       `The database file of ${partition} on ${node} is not encrypted: ${error}`,
     help: 'Run `clustor upgrade finalize`, and restart each node with `keysFile` and `databaseFormat = "encrypted"`. To keep the file readable, set `databaseFormat` to `checksummed` or `wal`.',
     helpOf: ({ lacks = 'option' }) =>
-      `${encryptionRemedies[lacks]} To keep the file readable, set \`databaseFormat\` to \`checksummed\` or \`wal\`.`,
+      `${encryptionRemedies[lacks]} \`clustor status\` then shows the format. To keep the file readable, set \`databaseFormat\` to \`checksummed\` or \`wal\`.`,
   }),
   'import-unfinished': row({
     rank: 'fault',

@@ -48,10 +48,11 @@ export const nodeReasons = {
     sentence: ({ node: other, address, error }, node) =>
       `${node} cannot reach ${other} at ${address}: ${error}`,
     help: 'Start that node, or check the network and firewall. If it does not start, `clustor why` on its machine shows its last error.',
-    helpOf: ({ node: other, isRejected = false }, { site }) =>
-      isRejected
+    helpOf: ({ node: other, error, isRejected = false }, { site }) =>
+      recordAdvice(other, error) +
+      (isRejected
         ? `${other} is running, but the connection is rejected. Run \`clustor why\` on the machines of both nodes.`
-        : startAgain(other, site),
+        : startAgain(other, site)),
   }),
   'client-address-unreachable': row<ClientAddressFacts>({
     // A firewall may keep the nodes from each other's client ports on purpose.
@@ -65,7 +66,7 @@ export const nodeReasons = {
     sentence: ({ node: other, address, error }, node) =>
       `${other} runs, but its client address ${address} is unreachable from ${node}: ${error}`,
     help: 'Check the firewall and the `clientListen` of that node, which `clustor nodes list` shows, and drain the node meanwhile.',
-    helpOf: ({ node }) => clientAddressHelp(node),
+    helpOf: ({ node, error }) => recordAdvice(node, error) + clientAddressHelp(node),
   }),
   'replica-silent': row({
     meaning: 'A replica does not respond to its leader.',
@@ -81,6 +82,14 @@ export const nodeReasons = {
 
 export const clientAddressHelp = (node: string): string =>
   `Check the firewall and the \`clientListen\` of ${node}. Meanwhile, \`clustor nodes drain ${shellWord(node)}\` moves its leaderships to nodes that clients can reach. Afterwards, run \`clustor nodes resume ${shellWord(node)}\`.`
+
+/** Empty unless the error says what a host name has resolved to. */
+const recordAdvice = (node: string, error: string): string => {
+  const [, host, addresses] = /\((\S+) resolved to ([^)]+)\)$/.exec(error) ?? []
+  return host === undefined
+    ? ''
+    : `If ${node} is not at ${addresses}, correct the DNS record of ${host}. `
+}
 
 const startWith = ({ commands }: SiteFacts): string =>
   commands === null ? '' : ` with \`${commands.start}\``

@@ -245,6 +245,20 @@ export const reasonTable = {
       return override === undefined ? null : `To resume them: \`${clearCommand(override)}\`.`
     },
   }),
+  'backup-shared': row({
+    rank: 'degraded',
+    canWait: true,
+    meaning:
+      "Another copy of the cluster, such as one that was started from a copy of its disks, [backs up to the same place](backups.md#two-writers). A restore may give that copy's data.",
+    check: null,
+    errors: [],
+    find: inPartitions(({ backupSharedUntilMs: ms }) =>
+      ms === undefined ? null : new Date(ms).toISOString(),
+    ),
+    sentence: ({ partition, value }) =>
+      `The backup of ${partition} has had two writers since ${value}: another copy of this cluster backs up to the same place`,
+    help: 'Stop the other copy, or remove its `backupTo`. Then give this cluster a new `backupTo`, and run `clustor backup create --partition PARTITION`. Restore the old backup only with `--at` and that time.',
+  }),
   'backup-failed': row({
     meaning:
       'The last backup upload of a partition failed, or the leader is repairing a gap in the backup.',
@@ -253,6 +267,12 @@ export const reasonTable = {
     find: inPartitions(({ backupError }) => backupError),
     sentence: ({ partition, value }, node) => `${node} cannot back up ${partition}: ${value}`,
     help: 'Fix the cause, then retry with `clustor backup create --partition PARTITION`. The leader repairs a gap by itself; find out what deleted the objects.',
+    helpOf: ({ partition }, { partitions }) =>
+      partitions.some(
+        (each) => each.partition === partition && each.backupSharedUntilMs !== undefined,
+      )
+        ? 'Stop the other copy of this cluster, give this one a new `backupTo`, and run `clustor backup create`.'
+        : null,
   }),
   'task-failing': row({
     canWait: true,

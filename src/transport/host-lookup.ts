@@ -38,6 +38,11 @@ export class HostLookup {
     return this.#pending.has(host) && !this.#previous.has(host)
   }
 
+  /** What the last lookup of a host has given; empty for an IP address. */
+  lastAddressesOf(host: string): string[] {
+    return (this.#previous.get(host) ?? []).map(({ address }) => address)
+  }
+
   /** The current addresses, or the previous ones while the name servers are slow or fail. */
   addressesOf(host: string, options: LookupOptions): Promise<LookupAddress[]> {
     const pending = this.#pending.get(host)

@@ -81,6 +81,19 @@ export function dialSocket(
   return socket
 }
 
+/** Adds to the error of an attempt to connect what the host name has resolved to, because a stale record looks like a firewall. */
+export function withResolvedAddress(error: ClustorError, address: string): ClustorError {
+  const host = isAddress(address) ? parseAddress(address).host : ''
+  const resolved = hostLookup.lastAddressesOf(host)
+  if (resolved.length === 0 || error.code === 'ERR_CLOSED') return error
+  const { code, message, outcome, cause, fields } = error
+  return new ClustorError(code, `${message} (${host} resolved to ${resolved.join(' and ')})`, {
+    outcome,
+    cause,
+    fields,
+  })
+}
+
 /** How to listen. */
 export interface ListenOptions {
   readonly limit: ConnectionLimit

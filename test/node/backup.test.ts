@@ -8,6 +8,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
 
 import type { ExecutionContext } from 'ava'
 
@@ -15,6 +16,7 @@ import { test } from '../sim/world/virtual-test.js'
 import { KeyValueMachine } from '../../src/key-value/machine.js'
 import { Node } from '../../src/node/node.js'
 import type { NodeOptions } from '../../src/node/node-options.js'
+import { findRollback } from '../../src/node/recovery/find-backup.js'
 import { replaceFromBackup } from '../../src/node/recovery/replace-from-backup.js'
 import { restoreBackup } from '../../src/node/recovery/restore-backup.js'
 import type { Partition } from '../../src/replica/replica.js'
@@ -22,6 +24,7 @@ import { listBackup, verifyBackup } from '../../src/snapshot/backup/inspect-back
 import { openSealed } from '../../src/snapshot/backup/sealed-bytes.js'
 import { KeyRing } from '../../src/wal/key-ring.js'
 import { until } from '../../src/testing.js'
+import { told } from '../support/told.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { putCommand } from '../cluster/loopback-cluster.js'
 
@@ -178,6 +181,41 @@ test('a backup takes nothing from a cluster that was put back to an earlier day,
 
   t.like(await verifyBackup(restore.from), [{ lastIndex, damage: null }])
 })
+
+for (const [when, ownCount] of [
+  ['is ahead of', 1],
+  ['was overtaken by', 30],
+] as const) {
+  test(`a clone that ${when} the original in their backup is named, with a time that restores what both share`, async (t) => {
+    const { member, restore } = shop(t)
+    const first = await start(t, member)
+    await put(first.partition, 0, 3)
+    await first.partition.snapshots.backUp()
+    await first.node.close()
+    const dataDir = `${member.dataDir}.copy`
+    cpSync(member.dataDir, dataDir, { recursive: true })
+    const original = await start(t, { ...member, backupLagMs: 10_000 })
+    await original.partition.snapshots.backUp()
+    await pause(1_000)
+    const clone = await start(t, { ...member, dataDir })
+    await put(clone.partition, 100, 110)
+    await clone.partition.snapshots.backUp()
+    await clone.node.close()
+
+    await put(original.partition, 200, 200 + ownCount)
+    const { sentence } = await told('backup-shared', original.node)
+
+    const time = /since (\S+):/.exec(sentence)![1]!
+    t.regex((await verifyBackup(restore.from))[0]!.conflict!, new RegExp(time))
+    t.regex((await restoreBackup(restore)).warnings.join(), new RegExp(`two writers.*--at ${time}`))
+    await t.throwsAsync(findRollback(restore), { message: /two writers.*Nothing was changed/ })
+    const to = `${restore.to}.shared`
+    const shared = await restoreBackup({ ...restore, to, atMs: Date.parse(time) })
+    t.notRegex(shared.warnings.join(), /two writers/)
+    const again = await start(t, { dataDir: to, cluster: 'again' })
+    t.is(await again.partition.read((machine) => machine.keyCount), 3)
+  })
+}
 
 test('a log keeps what is not in the backup yet, and says so', async (t) => {
   const { member } = shop(t)

@@ -176,7 +176,46 @@ test('a backup without _control says that roles are lost, and a damaged one is n
   t.regex(warnings.join(), /roles and certificate revocations are lost/)
   const restored = readRestoredCluster(cluster.to)
   t.is(restored?.gates, null)
-  t.deepEqual(restored?.partitions.at(-1), { name: 'orders', machine: null, replicas: null })
+  t.deepEqual(restored?.partitions.at(-1), { name: 'orders', machine: 'key-value', replicas: null })
+})
+
+test('a partition gets its own state machine without _control, and an older backup says how to choose it', async (t) => {
+  const cluster = await shop(t)
+  await cluster.create('orders', 1, 'other')
+  await (await cluster.node.whenOpen('orders')).snapshot()
+  await cluster.backUp('orders')
+  await cluster.node.close()
+  rmSync(join(cluster.from, 'shop/_control'), { recursive: true, force: true })
+  const restore = async (options: Partial<RestoreClusterOptions> = {}) => {
+    rmSync(cluster.to, { recursive: true, force: true })
+    const { warnings } = await cluster.restore({ partition: 'orders', ...options })
+    return {
+      warnings: warnings.join(),
+      machine: readRestoredCluster(cluster.to)?.partitions[0]?.machine,
+    }
+  }
+  t.like(await restore(), { machine: 'other' })
+  const lines = join(cluster.from, 'shop/orders/lines')
+  for (const line of readdirSync(lines)) rmSync(join(lines, line, 'machine'), { recursive: true })
+
+  t.like(await restore({ machines: { orders: 'other' } }), { machine: 'other' })
+  await t.throwsAsync(restore({ machines: { order: 'other' } }), { message: /not among/ })
+  t.regex((await restore()).warnings, /--machine orders=NAME/)
+
+  const first = () =>
+    Object.assign(new KeyValueMachine(), { restore: () => Promise.reject(new Error('not mine')) })
+  const starting = Node.open({
+    ...nodeOptions,
+    cluster: 'again',
+    dataDir: cluster.to,
+    machines: { first, ...machines },
+  })
+  const node = await starting.catch(() => null)
+  t.teardown(() => node?.close())
+  await t.throwsAsync(
+    starting.then((opened) => opened.ready()),
+    { message: /partition orders .*not mine.*--machine orders=NAME/ },
+  )
 })
 
 test('an interrupted clone cannot be started, and can be repeated', async (t) => {

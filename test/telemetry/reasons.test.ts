@@ -279,6 +279,10 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
     orders({ snapshotError: 'no space' }),
     'No snapshot of orders could be taken on n1, so its log keeps growing: no space.',
   ],
+  'backup-shared': [
+    orders({ backupSharedUntilMs: 0 }),
+    'The backup of orders has had two writers since 1970-01-01T00:00:00.000Z: another copy of this cluster backs up to the same place.',
+  ],
   'backup-failed': [orders({ backupError: 'no bucket' }), 'n1 cannot back up orders: no bucket.'],
   'task-failing': [
     { failingTasks: [{ task: 'empty the trash', count: 4, error: 'EACCES' }] },

@@ -2,7 +2,11 @@ import type { LookupAddress } from 'node:dns'
 import { setImmediate as turn, setTimeout as delay } from 'node:timers/promises'
 import test from 'ava'
 
+import { Client } from '../../src/client.js'
+import { systemTimers } from '../../src/os/timers.js'
+import { freePorts } from '../../src/testing.js'
 import { HostLookup } from '../../src/transport/host-lookup.js'
+import { callPeer } from '../../src/transport/peer/peer-call.js'
 
 const at = (address: string) => [{ address, family: 4 }]
 const failure = (code: string) => Object.assign(new Error(code), { code })
@@ -71,4 +75,18 @@ test('a failing name server keeps the previous address, and a deleted name does 
   t.true(hosts.isWaitingFor('n1.test'))
   calls[3]?.resolve(at('10.0.0.3'))
   t.deepEqual(await next, at('10.0.0.3'))
+})
+
+test('a connection error shows what a host name has resolved to', async (t) => {
+  const [port] = await freePorts(1)
+  const endpoint = `localhost:${port}`
+  const resolved = { message: /\(localhost resolved to .*(127\.0\.0\.1|::1)/ }
+
+  await t.throwsAsync(Client.connect({ endpoints: [endpoint] }), resolved)
+  await t.throwsAsync(
+    callPeer(endpoint, {}, { cluster: 'c', timers: systemTimers, timeoutMs: 10_000 }),
+    resolved,
+  )
+  const direct = await t.throwsAsync(Client.connect({ endpoints: [`127.0.0.1:${port}`] }))
+  t.notRegex(direct.message, /resolved/)
 })

@@ -45,7 +45,8 @@ export function addBackup(program: Command, context: CommandContext): void {
         verifyBackup(place, { keys, includeControl: !flags.json, ...watched(flags, context) }),
       )
       if (found.length === 0) throw noBackup(place)
-      if (found.some(({ damage }) => damage !== null)) context.exitCode = exitCodes.failed
+      if (found.some(({ damage, conflict }) => (damage ?? conflict) !== undefined))
+        context.exitCode = exitCodes.failed
       show(found, flags, context)
     },
   )
@@ -73,6 +74,11 @@ function addRestoreFlags(command: Command, context: CommandContext): void {
     .option('--cluster <name>', 'name of the new cluster; by default the old one with -restored')
   addTargetFlags(command)
     .option('--skip-missing', 'for a clone: leave out the partitions that cannot be restored')
+    .option(
+      '--machine <partition=name>',
+      'for a clone: the state machine of a partition whose backup does not name it; repeatable',
+      addMachine,
+    )
     .option('--without-control', 'for a clone: ignore _control, and lose roles and revocations')
     .option('--yes', 'with --as replace: skip the confirmation')
     .action((place: string, flags: RestoreFlags) => restoring[flags.as](place, flags, context))
@@ -100,6 +106,7 @@ interface RestoreFlags extends LogFlags {
   readonly yes?: true
   readonly skipMissing?: true
   readonly withoutControl?: true
+  readonly machine?: Readonly<Record<string, string>>
   readonly partition?: string
   readonly fromCluster?: string
   readonly cluster?: string
@@ -132,7 +139,7 @@ function show(found: readonly BackupContents[], flags: LogFlags, { output }: Com
     each.partition,
     ...[each.snapshots, each.firstIndex, each.lastIndex].map(String),
     each.lastMs === null ? '-' : new Date(each.lastMs).toISOString(),
-    each.damage ?? '',
+    each.damage ?? each.conflict ?? '',
   ])
   const numbers = ['snapshots', 'first entry', 'last entry']
   const head = ['cluster', 'partition', ...numbers, 'stored', 'damage']
@@ -157,7 +164,16 @@ async function clone(place: string, flags: RestoreFlags, context: CommandContext
   const { output } = context
   const { restoreCluster } = await import('../../snapshot.js')
   const partition = index === undefined ? flags.partition : first
-  const source = { from: place, cluster, partition, index, atMs, skipMissing, withoutControl }
+  const source = {
+    from: place,
+    cluster,
+    partition,
+    index,
+    atMs,
+    skipMissing,
+    withoutControl,
+    machines: flags.machine,
+  }
   const { partitions, warnings } = await withKeyFile(flags, ({ keys }) =>
     restoreCluster({ ...source, to, newCluster, retainLogMs, keys, ...watched(flags, context) }),
   )
@@ -320,6 +336,15 @@ async function choose(
   const names = all.map(({ cluster, partition }) => `${cluster}/${partition}`).join(', ')
   const message = `${place} has ${names}; choose with --partition and --from-cluster`
   throw new ClustorError('ERR_INVALID_ARGUMENT', message)
+}
+
+function addMachine(
+  text: string,
+  earlier: Readonly<Record<string, string>> = {},
+): Record<string, string> {
+  const [, partition, name] = /^([^=]+)=(.+)$/.exec(text) ?? []
+  if (partition !== undefined && name !== undefined) return { ...earlier, [partition]: name }
+  throw new InvalidArgumentError('It must be a partition and a machine, such as shop=sql.')
 }
 
 function readTime(text: string): number {

@@ -52,6 +52,8 @@ export class ClusterMembers {
   /** By name, the addresses that a node has left: one that loses its disk no longer says so. */
   readonly #left = new Map<string, readonly string[]>()
   #restored: RestoredCluster | null = null
+  /** The restored partitions whose backup did not name a state machine. */
+  #withoutMachine: readonly string[] = []
   #start: StartKind = 'restart'
   #changed: () => void = () => undefined
 
@@ -67,6 +69,9 @@ export class ClusterMembers {
     assertGatesKnown(record.belonging?.gates ?? [], knownGates)
     const members = new ClusterMembers(config, record, knownGates)
     if (members.version === 0) members.#restored = readRestoredCluster(dataDir)
+    members.#withoutMachine = (members.#restored?.partitions ?? []).flatMap(({ name, machine }) =>
+      machine === null ? name : [],
+    )
     const start = (members.#start = decideStart(members.#startEvidence()))
     if (start === 'refuse') throw restoredWithOthers(dataDir)
     if (members.#restored !== null) members.#record = { ...record, rules: members.#restored.rules }
@@ -233,6 +238,11 @@ export class ClusterMembers {
   /** What a restore left for the founding of the cluster; null for any other directory. */
   get restored(): RestoredCluster | null {
     return this.#restored
+  }
+
+  /** Whether this start has given a restored partition the node's first state machine, for lack of its name. */
+  hasGuessedMachine(partition: string): boolean {
+    return this.hasControl && this.#withoutMachine.includes(partition)
   }
 
   /** What `node.json` holds, or is about to. */

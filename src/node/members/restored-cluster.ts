@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 
-import { ClustorError } from '../../base/errors.js'
+import { ClustorError, messageOf } from '../../base/errors.js'
 import { readRules } from '../../control-plane/control-command.js'
 import type { ClusterRules } from '../../control-plane/control-state.js'
 import { assertGatesKnown, gateTable } from '../../control-plane/gates.js'
@@ -84,6 +84,12 @@ export function restoredGates(
 export function restoredWithOthers(dataDir: string): ClustorError {
   const message = `${dataDir} was restored as a new cluster: start this node without other members and without join, then add the others`
   return new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { path: dataDir } })
+}
+
+/** @param cause why the machine could not read the partition's snapshot. */
+export function wrongMachine(partition: string, cause: unknown): ClustorError {
+  const message = `partition ${partition} was restored from a backup that does not name its state machine, and this node's first one cannot read it (${messageOf(cause)}); restore again into an empty directory, with --machine ${partition}=NAME`
+  return new ClustorError('ERR_MACHINE_MISMATCH', message, { cause, fields: { partition } })
 }
 
 function readEntry(value: unknown): RestoredPartitionEntry {

@@ -85,6 +85,7 @@ function partitionFacts(
     frozen: role === 'leader' && status.fence.isFrozen ? status.fence.epoch : null,
     snapshotsPaused: snapshots?.pausedFor ?? null,
     backupError: snapshots?.backup?.lastError ?? null,
+    backupSharedUntilMs: snapshots?.backup?.sharedUntilMs,
     snapshotError: snapshots?.lastError ?? null,
     transferError: snapshots?.incoming?.isDiskError === true ? snapshots.incoming.lastError : null,
   }

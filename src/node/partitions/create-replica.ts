@@ -147,6 +147,11 @@ function backupOf(
     usesControlBackups,
     marksLateUploads,
     recordsEntryTimes: () => mayUse('exact-recovery'),
+    recordsOrigins: () => mayUse('data-origins'),
+    machine: () =>
+      members.belonging?.partitions.find(
+        (each) => each.name === partition && each.created === created,
+      )?.machine,
   })
 }
 

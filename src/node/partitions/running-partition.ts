@@ -3,7 +3,7 @@ import path from 'node:path'
 
 import { callTableOf } from '../../apply/call-table.js'
 import type { MachineFactory, StateMachine } from '../../apply/state-machine.js'
-import type { ClustorError } from '../../base/errors.js'
+import { ClustorError } from '../../base/errors.js'
 import type { LogIndex } from '../../base/ids.js'
 import { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import { fileHosts } from '../../machine/storage/file-host.js'
@@ -18,6 +18,7 @@ import type { OpenLog, ReplicaSpec } from '../replicas/evidence.js'
 import { wantedVoterCount } from '../replicas/fence-peers.js'
 import { restoreNewest } from '../replicas/restore-state.js'
 import { WriteBarrier } from '../replicas/write-barrier.js'
+import { wrongMachine } from '../members/restored-cluster.js'
 import { ReplicaService } from './client-service.js'
 import { closeMachine, trackClose } from './close-machine.js'
 import { createReplica } from './create-replica.js'
@@ -77,7 +78,11 @@ export async function startPartition(
       ports.recentEvents.add({ kind: 'slow-call', partition: name, ...call })
     // An outdated page would give wrong answers, and spread through the writes that are computed from it.
     if (machine instanceof TypedMachine) await machine.state.file?.verifySeals(signal)
-    const restored = await restoreNewest(machine, storage)
+    const restored = await restoreNewest(machine, storage).catch((error: unknown) => {
+      const isPassing =
+        error instanceof ClustorError && (error.retryable || error.code === 'ERR_DISK_FULL')
+      throw !isPassing && ports.members.hasGuessedMachine(name) ? wrongMachine(name, error) : error
+    })
     const barrier = await WriteBarrier.open(path.join(ports.config.dataDir, name), () =>
       wantedVoterCount(ports, name),
     )

@@ -23,6 +23,8 @@ export interface ClusterTarget extends RestoreTarget {
   readonly partition?: string | undefined
   /** Leave out, with a warning, the partitions that existed but cannot be restored. */
   readonly skipMissing?: boolean | undefined
+  /** By partition, the name of its state machine in the node's `machines`. It is needed only if the backup does not say. */
+  readonly machines?: Readonly<Record<string, string>> | undefined
 }
 
 export interface PlannedPartition extends RestoredPartitionEntry {
@@ -43,6 +45,11 @@ export function planCluster(backup: ClusterBackup, target: ClusterTarget): Clust
   const names =
     target.partition === undefined ? [...histories.keys(), ...known] : [target.partition]
   const outcomes = [...new Set(names)].sort().map((name) => planPartition(name, backup, target))
+  const unknown = Object.keys(target.machines ?? {}).find((name) => !names.includes(name))
+  if (unknown !== undefined) {
+    const message = `a state machine was chosen for ${unknown}, which is not among the partitions to restore: ${[...new Set(names)].join(', ')}`
+    throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { partition: unknown } })
+  }
   const partitions = outcomes.flatMap(({ partition }) => partition ?? [])
   const failures = outcomes.flatMap(({ failure }) => failure ?? [])
   const warnings = outcomes.flatMap(({ warning }) => warning ?? [])
@@ -89,11 +96,19 @@ function planPartition(name: string, backup: ClusterBackup, target: ClusterTarge
   const described = [...(state?.partitions ?? []), ...(state?.deleted ?? [])].find(
     (each) => each.name === name && each.created === created,
   )
-  const { machine = null, replicas = null } = described ?? {}
+  const chosen = new Map(Object.entries(target.machines ?? {})).get(name)
+  const machine =
+    chosen ?? described?.machine ?? histories.find((each) => each.machine !== null)?.machine ?? null
+  const replicas = described?.replicas ?? null
   const isListed = state === null || described !== undefined || created > 0
   const partition = { name, created, machine, replicas, isListed }
-  if (state === null || described !== undefined || !isListed) return { partition }
-  const warning = `${name} is not described in the backup of _control: it gets the node's first state machine`
+  if (!isListed || described !== undefined) return { partition }
+  if (machine === null) {
+    const warning = `the backup does not name the state machine of ${name}, so it gets the node's first one; to choose another, restore with --machine ${name}=NAME`
+    return { partition, warning }
+  }
+  if (state === null) return { partition }
+  const warning = `${name} is not described in the backup of _control, so it gets a replica on every node`
   return { partition, warning }
 }
 

@@ -10,6 +10,7 @@ import {
   planRetainedLog,
 } from '../../snapshot/backup/catalogue.js'
 import type { LogPiece, RestorePlan, RestoreTarget } from '../../snapshot/backup/catalogue.js'
+import { describeFork, findFork } from '../../snapshot/backup/forks.js'
 import { describeGap, gapsOf } from '../../snapshot/backup/gaps.js'
 import { lastUploadMs } from '../../snapshot/backup/histories.js'
 import type { History } from '../../snapshot/backup/histories.js'
@@ -46,6 +47,8 @@ export interface FoundBackup {
   readonly endMs: number | null
   /** Set if entries that are left out may be from well before the chosen time. It is also among the warnings. */
   readonly doubt: string | null
+  /** Set if restored entries may be those of another copy of the cluster. It is also among the warnings. */
+  readonly forked: string | null
   readonly warnings: readonly string[]
 }
 
@@ -66,9 +69,13 @@ export async function findBackup(query: BackupQuery): Promise<FoundBackup> {
     history?.pieces.find(
       ({ firstIndex, lastIndex }) => firstIndex <= plan.index && plan.index <= lastIndex,
     )?.storedMs ?? null
+  const forked = history === undefined ? null : await forkWarning(history, plan)
   const doubt =
     history === undefined ? null : doubtOf(history, { index: plan.index, storedMs }, query)
-  const warnings = history === undefined ? [] : warningsOf(history, siblings, plan, query)
+  const warnings = [
+    ...(history === undefined ? [] : warningsOf(history, siblings, plan, query)),
+    ...(forked === null ? [] : [forked]),
+  ]
   return {
     plan,
     retained: retainLogMs > 0 ? planRetainedLog(history?.pieces ?? [], plan, retainLogMs) : [],
@@ -85,13 +92,21 @@ export async function findBackup(query: BackupQuery): Promise<FoundBackup> {
         ? lastUploadMs(history)
         : null,
     doubt,
+    forked,
     warnings: doubt === null ? warnings : [...warnings, doubt],
   }
 }
 
-/** As `findBackup`, for a restore that abandons what it leaves out. @throws ERR_BACKUP_INCOMPLETE also if the time is in doubt. */
+/** As `findBackup`, for a restore that abandons what it leaves out. @throws ERR_BACKUP_INCOMPLETE also if the time is in doubt,
+ *  or the entries may be another cluster's. */
 export async function findRollback(query: BackupQuery): Promise<FoundBackup> {
   const found = await findBackup(query)
+  if (found.forked !== null && query.index === undefined) {
+    const message = `${found.forked}. Nothing was changed; to use that entry anyway, give --index ${found.plan.index}`
+    throw new ClustorError('ERR_BACKUP_INCOMPLETE', message, {
+      fields: { partition: query.partition },
+    })
+  }
   if (found.doubt === null) return found
   throw refusedRollback(found, found.doubt)
 }
@@ -168,6 +183,15 @@ async function creationAt(
       backup.line.created > state.version && (wholeMs ?? Infinity) < (atMs ?? Infinity),
   )
   return isOutdated ? null : known.created
+}
+
+async function forkWarning(
+  { backup, asStored }: History,
+  { index }: RestorePlan,
+): Promise<string | null> {
+  const fork = await findFork(backup, asStored)
+  if (fork === null || index < fork.firstIndex) return null
+  return `the backup of ${backup.owner.partition} ${describeFork(fork)}, so the data up to entry ${index} may be that copy's. --at ${new Date(fork.sharedMs).toISOString()} restores what both share`
 }
 
 function warningsOf(

@@ -48,6 +48,7 @@ const restoreKeys = keysOf<RestoreClusterOptions>({
   newCluster: 0,
   skipMissing: 0,
   withoutControl: 0,
+  machines: 0,
 })
 
 /** Makes the data directory of a node that founds a new cluster with the partitions that existed at `atMs`, by default at the end of
@@ -142,7 +143,12 @@ async function restorePartitions(
   plan: ClusterPlan,
   options: RestoreClusterOptions,
 ): Promise<ClusterRestore['partitions']> {
-  const { skipMissing: _skipMissing, withoutControl: _withoutControl, ...source } = options
+  const {
+    skipMissing: _skipMissing,
+    withoutControl: _withoutControl,
+    machines: _machines,
+    ...source
+  } = options
   const restored: ClusterRestore['partitions'][number][] = []
   for (const { name: partition, created } of plan.partitions) {
     restored.push({ partition, ...(await restoreBackup({ ...source, partition, created })) })

@@ -5,15 +5,19 @@ import type { LogIndex } from '../../base/ids.js'
 import { asIndex } from '../../base/ids.js'
 import { entryKinds } from '../../raft/entry-range.js'
 import { lastIndexOf, planRestore } from '../../snapshot/backup/catalogue.js'
-import type { LogPiece } from '../../snapshot/backup/catalogue.js'
+import {
+  describeFork,
+  earliestFork,
+  findContradiction,
+  findFork,
+} from '../../snapshot/backup/forks.js'
 import { describeGap, isBridged, unrecordedGaps } from '../../snapshot/backup/gaps.js'
 import type { IndexRange } from '../../snapshot/backup/gaps.js'
 import { foreignBackup } from '../../snapshot/backup/partition-backup.js'
-import type { LineListing } from '../../snapshot/backup/partition-backup.js'
+import type { Fork, LineListing } from '../../snapshot/backup/partition-backup.js'
 import { refillTime, UploadClock } from '../../snapshot/backup/upload-times.js'
 import { countProgress } from '../../snapshot/progress.js'
 import type { Progress } from '../../snapshot/progress.js'
-import { sliceBatch } from '../../wal/frames.js'
 import type { FrameBatch } from '../../wal/replica-log.js'
 import { asClustorError } from '../stop-errors.js'
 import { AppliedTimes } from './applied-times.js'
@@ -40,6 +44,8 @@ export interface BackupStatus {
   readonly progress: Progress | null
   /** The message of the last backup failure; null after a success or a loss of leadership. */
   readonly lastError: string | null
+  /** Present if another copy of the cluster backs up to the same place: a restore to this time has none of its entries. */
+  readonly sharedUntilMs?: number
 }
 
 type Upload = 'log' | 'base'
@@ -68,6 +74,8 @@ export class BackupShipper {
   #shipping: Promise<void> | null = null
   #progress: Progress | null = null
   #nextMs = 0
+  #fork: Fork | null = null
+  readonly #comparedPieces = new Set<string>()
   readonly #errors: Record<Upload, ClustorError | null> = { log: null, base: null }
 
   constructor(parts: BackupParts, lagMs: number) {
@@ -96,7 +104,12 @@ export class BackupShipper {
 
   status(): BackupStatus {
     const lastError = this.#lastError?.message ?? null
-    return { index: this.#shippedIndex, progress: this.#base.progress ?? this.#progress, lastError }
+    return {
+      index: this.#shippedIndex,
+      progress: this.#base.progress ?? this.#progress,
+      lastError,
+      ...(this.#fork && { sharedUntilMs: this.#fork.sharedMs }),
+    }
   }
 
   tick(nowMs: number): void {
@@ -107,6 +120,7 @@ export class BackupShipper {
       // Another leader ships meanwhile: what is there is looked up again.
       this.#shippedIndex = null
       this.#wholeAt = null
+      this.#fork = null
       this.#errors.log = null
       this.#errors.base = null
     }
@@ -234,11 +248,8 @@ export class BackupShipper {
     const listing = await this.#base.list(() => this.#parts.backup.catalogue())
     const { pieces, brokenSnapshots, wholeMs, keys } = listing
     const last = asIndex(lastIndexOf(pieces))
-    const piece = pieces.find(({ lastIndex }) => lastIndex === last)
-    if (piece !== undefined && last !== this.#shippedIndex && (await this.#contradictsLog(piece))) {
-      const why = `has an entry ${last} that the log of this leader does not have`
-      throw foreignBackup(this.#parts.backup.owner, why)
-    }
+    await this.#checkForks(listing)
+    if (listing.machine === null) await this.#parts.backup.recordMachine()
     this.#wholeAt = wholeMs === null ? (this.#wholeAt ?? this.#parts.lastIndex()) : null
     this.#clock.noteStored(pieces)
     const gaps = unrecordedGaps(listing).filter((gap) => this.#needsRepair(gap, listing))
@@ -292,18 +303,20 @@ export class BackupShipper {
     throw incomplete('the backup does not hold all of the current history yet; try again')
   }
 
-  /** A leader has every committed entry (Raft §5.4), unless all disks of its cluster were put back to an earlier day. */
-  async #contradictsLog(piece: LogPiece): Promise<boolean> {
-    const index = asIndex(piece.lastIndex)
-    if (index > this.#parts.lastIndex()) return true
-    if (index < this.#parts.firstIndex()) return false
-    const own = await this.#parts.read(index, index, pieceBytesMax)
-    const stored = await this.#parts.backup.log(piece).catch((error: unknown) => {
-      if (asClustorError(error).retryable) throw error
-      // A piece that has rotted, or whose key is retired, proves nothing and must not stop the backup.
-      return null
-    })
-    return stored !== null && Buffer.compare(sliceBatch(stored, index, 1).bytes, own.bytes) !== 0
+  /** Records that another copy of the cluster writes here. @throws ERR_BACKUP_FOREIGN if the backup ends with that copy's entries. */
+  async #checkForks(listing: LineListing): Promise<void> {
+    const { backup } = this.#parts
+    const last = lastIndexOf(listing.pieces)
+    const own =
+      last === this.#shippedIndex ? null : await findContradiction(backup, listing, this.#parts)
+    const fork = earliestFork([own, await findFork(backup, listing, this.#comparedPieces)])
+    this.#fork = fork
+    if (fork === null) return
+    if (!listing.forks.some(({ firstIndex }) => firstIndex <= fork.firstIndex))
+      await backup.recordFork(fork)
+    if (own === null) return
+    const why = `${describeFork(fork)}. It ends with an entry ${last} that the log of this leader does not have`
+    throw foreignBackup(backup.owner, why)
   }
 
   async #shipLog(shipped: LogIndex): Promise<void> {

@@ -3,12 +3,13 @@ import type { KeyRing } from '../../wal/key-ring.js'
 import { keysOf, warnUnknown } from '../../options/check.js'
 import { openArchive } from './archive.js'
 import { chooseLine, earliestOf, highestIndexOf, lastIndexOf, planRestore } from './catalogue.js'
+import { describeFork, earliestFork, findFork } from './forks.js'
 import { describeGap, gapsOf, unrecordedGaps } from './gaps.js'
 import type { IndexRange } from './gaps.js'
 import { partitionsOf, readHistories } from './histories.js'
 import type { History } from './histories.js'
 import { controlName } from './partition-backup.js'
-import type { BackupPlace } from './partition-backup.js'
+import type { BackupPlace, Fork } from './partition-backup.js'
 import { countProgress } from '../progress.js'
 import type { LongWork } from '../progress.js'
 import type { SnapshotOwner } from '../stored-snapshot.js'
@@ -34,6 +35,8 @@ export interface BackupContents {
   readonly gaps: readonly IndexRange[]
   /** Why it cannot be restored; null as far as was looked. */
   readonly damage: string | null
+  /** Present if another copy of the cluster backs up to the same place. It says since when. */
+  readonly conflict?: string
 }
 
 interface ListOptions extends Pick<LongWork, 'signal'> {
@@ -78,7 +81,9 @@ export async function verifyBackup(
   for (const owner of await partitionsOf(archive, signal)) {
     verdicts.push(await verifyPartition({ archive, owner, keys: () => keys, signal }, options))
   }
-  return verdicts.filter((each) => each.damage !== null || isShown(each, options))
+  return verdicts.filter(
+    (each) => (each.damage ?? each.conflict) !== undefined || isShown(each, options),
+  )
 }
 
 async function verifyPartition(
@@ -89,6 +94,9 @@ async function verifyPartition(
   for (let attempt = 1; ; attempt++) {
     const contents = contentsOf(place.owner, histories)
     const damage = missingIn(histories) ?? contents.damage ?? (await readAll(histories, options))
+    const current = histories[chooseLine(histories, {})]
+    if (damage === null && current !== undefined)
+      return { ...contents, ...conflictOf(await findFork(current.backup, current.asStored)) }
     if (damage === null || attempt === attemptsMax) return { ...contents, damage }
     const before = histories.flatMap(({ keys }) => keys)
     histories = await readHistories(place)
@@ -97,11 +105,18 @@ async function verifyPartition(
   }
 }
 
+const conflictOf = (fork: Fork | null): Pick<BackupContents, 'conflict'> =>
+  fork === null ? {} : { conflict: `the backup ${describeFork(fork)}` }
+
 const isShown = ({ partition }: BackupContents, options: ListOptions): boolean =>
   partition !== controlName || options.includeControl === true
 
 function contentsOf(owner: SnapshotOwner, histories: readonly History[]): BackupContents {
-  const chain = histories[chooseLine(histories, {})]?.asStored ?? { snapshots: [], pieces: [] }
+  const chain = histories[chooseLine(histories, {})]?.asStored ?? {
+    snapshots: [],
+    pieces: [],
+    forks: [],
+  }
   const earliest = earliestOf(chain)
   const base = {
     ...owner,
@@ -110,6 +125,7 @@ function contentsOf(owner: SnapshotOwner, histories: readonly History[]): Backup
     lastIndex: highestIndexOf(chain),
     lastMs: chain.pieces.at(-1)?.storedMs ?? null,
     gaps: gapsOf(chain),
+    ...conflictOf(earliestFork(chain.forks)),
   }
   try {
     planRestore(chain, {})

@@ -4,11 +4,14 @@
  *  <cluster>/<partition>/log/<first>-<last>-<milliseconds since 1970>
  *  <cluster>/<partition>/gaps/<first>-<last>        entries that the leader could not upload; a snapshot covers them
  *  <cluster>/<partition>/late/<first>-<last>-<backupLagMs>   entries that may be much older than their objects
+ *  <cluster>/<partition>/forks/<first>-<milliseconds since 1970>   from where two copies of the cluster have different entries
+ *  <cluster>/<partition>/machine/<name>             the partition's state machine
  *  <cluster>/<partition>/lines/<created>-<epoch>/   the same of another line, and whole-<milliseconds since 1970>
  *  <cluster>/<partition>/writers                    who belonged to the cluster when it last wrote here
  *
  *  The listing is the catalogue. A snapshot counts if all chunks of its manifest are listed. */
 import { basename } from 'node:path'
+import { escape, unescape } from 'node:querystring'
 import { promisify } from 'node:util'
 import { gunzip, gzip } from 'node:zlib'
 
@@ -45,6 +48,17 @@ export interface LineListing extends Catalogue {
   /** Gaps in the log that a leader has recorded. */
   readonly recordedGaps: readonly IndexRange[]
   readonly lateRanges: readonly LateRange[]
+  /** The forks that leaders have recorded. */
+  readonly forks: readonly Fork[]
+  /** The name of the partition's state machine; null if the line does not say. */
+  readonly machine: string | null
+}
+
+/** Where two copies of a cluster, which both back up here, begin to have different logs. */
+export interface Fork {
+  readonly firstIndex: number
+  /** A restore to this time has only entries that both share. */
+  readonly sharedMs: number
 }
 
 /** Entries whose uploader did not know when they were written. */
@@ -71,6 +85,9 @@ const readsMax = 16
 /** Chunks that are uploaded at the same time. */
 const uploadsMax = 4
 
+/** Leaves room for the suffix of an object that is being written to a directory. */
+const fileNameLengthMax = 200
+
 const firstLine: BackupLine = { created: 0, epoch: 1 }
 
 /** Whose backup is where. */
@@ -95,6 +112,10 @@ interface BackupOptions extends BackupPlace {
   readonly marksLateUploads?: () => boolean
   /** Whether the gate `exact-recovery` is open. */
   readonly recordsEntryTimes?: () => boolean
+  /** Whether the gate `data-origins` is open. */
+  readonly recordsOrigins?: () => boolean
+  /** The name of the state machine; undefined for a partition that `_control` does not describe. */
+  readonly machine?: () => string | undefined
 }
 
 export class PartitionBackup {
@@ -178,6 +199,8 @@ export class PartitionBackup {
       brokenSnapshots,
       recordedGaps: keys.flatMap(asGap),
       lateRanges: keys.flatMap(asLateRange),
+      forks: keys.flatMap(asFork),
+      machine: keys.flatMap((key) => asMachine(key.slice(prefix.length)))[0] ?? null,
       pieces: keys.flatMap(asPiece),
       wholeMs: isFirst ? 0 : marks.length === 0 ? null : Math.min(...marks),
     }
@@ -232,6 +255,22 @@ export class PartitionBackup {
     if (this.#options.marksLateUploads?.() !== true) return
     const name = `${padded(firstIndex)}-${padded(lastIndex)}-${lagMs}`
     await this.#put(`${this.#prefix}late/${name}`, Buffer.from(`${name}\n`))
+  }
+
+  /** Lets a restore warn of entries that may be another cluster's. */
+  async recordFork({ firstIndex, sharedMs }: Fork): Promise<void> {
+    if (this.#options.recordsOrigins?.() !== true) return
+    const name = `${padded(firstIndex)}-${sharedMs}`
+    await this.#put(`${this.#prefix}forks/${name}`, Buffer.from(`${name}\n`))
+  }
+
+  /** Lets a restore choose the state machine without the backup of `_control`. */
+  async recordMachine(): Promise<void> {
+    const name = this.#options.machine?.()
+    if (name === undefined || this.#options.recordsOrigins?.() !== true) return
+    const escaped = escape(name).replaceAll('.', '%2E').replaceAll('*', '%2A')
+    if (escaped === '' || escaped.length > fileNameLengthMax) return
+    await this.#put(`${this.#prefix}machine/${escaped}`, Buffer.from(`${name}\n`))
   }
 
   /** From now on this line is what is restored, and no older one. */
@@ -398,6 +437,18 @@ function asLateRange(key: string): LateRange[] {
   if (first === undefined) return []
   return [{ firstIndex: Number(first), lastIndex: Number(last), lagMs: Number(ms) }]
 }
+
+function asFork(key: string): Fork[] {
+  const [, first, ms] = /\/forks\/(\d+)-(\d+)$/.exec(key) ?? []
+  return first === undefined ? [] : [{ firstIndex: Number(first), sharedMs: Number(ms) }]
+}
+
+/** @param key without the prefix of its line. */
+const asMachine = (key: string): string[] =>
+  /^machine\/(.+)$/
+    .exec(key)
+    ?.slice(1)
+    .map((name) => unescape(name)) ?? []
 
 const compress = promisify<Uint8Array, { level: number }, Buffer>(gzip)
 const expand = promisify<Uint8Array, Buffer>(gunzip)

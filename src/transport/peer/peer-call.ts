@@ -15,7 +15,7 @@ import {
   readHello,
   readWelcome,
 } from '../wire/handshake.js'
-import { dialSocket, parseAddress } from '../sockets.js'
+import { dialSocket, parseAddress, withResolvedAddress } from '../sockets.js'
 
 /** Answers the calls of other nodes. What it throws reaches the caller with its code and fields. */
 export type CallHandler = (request: ControlMap) => Promise<ControlMap>
@@ -55,7 +55,10 @@ export function callPeer(
       onClose: (error) => {
         deadline.cancel()
         signal?.removeEventListener('abort', abort)
-        reject(error)
+        // Any other error is the answer of the node.
+        const isOfConnection =
+          error.effect === 'stranger' || ['ERR_CONNECTION_LOST', 'ERR_TIMEOUT'].includes(error.code)
+        reject(isOfConnection ? withResolvedAddress(error, address) : error)
       },
     })
     const abort = (): void => {

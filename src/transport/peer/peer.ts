@@ -14,7 +14,7 @@ import type { DecodeFrames } from '../wire/message-codec.js'
 import { PeerConnection } from './peer-connection.js'
 import type { AttachedPartition } from './peer-connection.js'
 import { endWhenRevoked } from '../admit.js'
-import { dialSocket, parseAddress } from '../sockets.js'
+import { dialSocket, parseAddress, withResolvedAddress } from '../sockets.js'
 import type { Timer, Timers } from '../../base/timers.js'
 import type { PeerMessage } from '../wire/message-codec.js'
 import type { PeerStatus } from './transport.js'
@@ -176,7 +176,7 @@ export class Peer {
       onClose: (error) => {
         deadline.cancel()
         this.#dialing = null
-        this.#dialAgain(error)
+        this.#dialAgain(withResolvedAddress(error, this.#config.address))
       },
     })
     const deadline = timers.after(options.connectTimeoutMs, () =>
