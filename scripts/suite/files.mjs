@@ -20,7 +20,7 @@ const patternsBySet = {
   /** `npm test`: one real start and kill. */
   smoke: [/^test\/process\/start-and-kill\./],
   /** `npm test`. CI repeats them with the other SQLite driver. */
-  database: [/^test\/sqlite\/(database|drizzle)/],
+  database: [/^test\/sqlite\/(database(?!-model|-disputes)|drizzle)/],
   /** `npm run ci -- --all`: the tests of benchmarks, and of the console's layout. */
   tools: [
     /^test\/bench\//,
@@ -39,7 +39,9 @@ const patternsBySet = {
   /** CI: tests in worker threads that need external programs or much processor time. */
   slow: [
     /^test\/deploy\//,
-    /^test\/node\/safety-/,
+    /^test\/machine\/cluster\./,
+    /^test\/node\/(safety-.*|disputes|overrides|readiness|restore-cluster|why)\./,
+    /^test\/snapshot\/backup-(chain|prune)\./,
     /^test\/operations\//,
     /^test\/raft\/(forwarded-reads|high-round-trip|lease|quiescence)\./,
     /^test\/replica\/(batch-window|chaos|replacement)\./,
