@@ -57,6 +57,7 @@ function linesOf(hunk, sign) {
     .map((line) => line.slice(1))
     .join('\n')
     .replaceAll(/(?<="(version|clustor|@clustor\/\w+)": ")[^"]*/g, '')
+    .replaceAll(/(?<=const version = ')[^']*/g, '')
     .replaceAll(/(?<=from ')\.[^']*\//g, '')
 }
 

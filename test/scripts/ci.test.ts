@@ -96,6 +96,11 @@ for (const [name, diff, expected] of [
   ],
   ['the import of a moved file', edit("} from '../a/x.js'", "} from '../b/c/x.js'"), false],
   ['the import of another file', edit("} from '../a/x.js'", "} from '../a/y.js'"), true],
+  [
+    'a version constant',
+    edit("export const version = '0.4.0'", "export const version = '0.5.0'"),
+    false,
+  ],
   ['a newer dependency', edit('  "fastify": "5.1.0",', '  "fastify": "5.2.0",'), true],
   ['an edited line', edit('return 1', 'return 2'), true],
   ['a binary file', 'diff --git a/x b/x\nBinary files a/x and b/x differ\n', true],
