@@ -35,6 +35,14 @@ const damages: Record<string, (now: Buffer, earlier?: Buffer) => Buffer | null |
   'an earlier version': (now, earlier) => (earlier?.equals(now) === false ? earlier : undefined),
 }
 
+/** A damage does not apply to every file. It must apply to at least this many kinds. */
+const damagedCountsMin: Record<string, { cluster: number; single: number }> = {
+  'a flipped bit': { cluster: 18, single: 15 },
+  'a flipped format': { cluster: 8, single: 5 },
+  removal: { cluster: 18, single: 15 },
+  'an earlier version': { cluster: 9, single: 4 },
+}
+
 function flipped(bytes: Buffer, offset: number, mask = 1): Buffer {
   const copy = Buffer.from(bytes)
   copy[offset]! ^= mask
@@ -54,7 +62,8 @@ function filesIn(directory: string, below = ''): Files {
   )
 }
 
-const kindOf = (name: string): string => name.replace(/\d+/g, 'N')
+/** An installed snapshot changes the log's directory from `wal` to `wal-N`. */
+const kindOf = (name: string): string => name.replace(/wal-\d+/, 'wal').replace(/\d+/g, 'N')
 
 /** The newest file of a kind, such as the last segment. */
 const newestOf = (files: Files, kind: string): string | undefined =>
@@ -82,6 +91,7 @@ async function addKey(cluster: OperatedCluster, name: string): Promise<number> {
 }
 
 for (const [damageName, damage] of Object.entries(damages)) {
+  const countsMin = damagedCountsMin[damageName]!
   for (const role of ['leader', 'follower']) {
     test(`${damageName} in any one file of a ${role} is repaired without an operator`, async (t) => {
       const cluster = await OperatedCluster.found(t, ['n1', 'n2', 'n3'], options)
@@ -91,6 +101,7 @@ for (const [damageName, damage] of Object.entries(damages)) {
       const earlier = filesIn(directory)
       await advance(cluster)
       let count = keyCount
+      const damaged: string[] = []
 
       for (const kind of new Set([...filesIn(directory).keys()].map(kindOf))) {
         const to = role === 'leader' ? 'n1' : 'n2'
@@ -101,6 +112,7 @@ for (const [damageName, damage] of Object.entries(damages)) {
         const name = newestOf(files, kind) ?? ''
         const bytes = files.has(name) ? damage(files.get(name)!, earlier.get(name)) : undefined
         if (bytes !== undefined) put(join(directory, name), bytes)
+        if (bytes !== undefined) damaged.push(kind)
         t.is(await addKey(cluster, kind), (count += 1), name)
 
         await t.notThrowsAsync(cluster.run('n1'), name)
@@ -115,6 +127,7 @@ for (const [damageName, damage] of Object.entries(damages)) {
           name,
         )
       }
+      t.true(damaged.length >= countsMin.cluster, `only these were damaged: ${damaged.join()}`)
     })
   }
 
@@ -125,6 +138,7 @@ for (const [damageName, damage] of Object.entries(damages)) {
     const earlier = filesIn(directory)
     await advance(cluster)
     let count = keyCount
+    const damaged: string[] = []
 
     for (const kind of new Set([...filesIn(directory).keys()].map(kindOf))) {
       count = await addKey(cluster, kind)
@@ -136,6 +150,7 @@ for (const [damageName, damage] of Object.entries(damages)) {
       const isDetectable = damage !== damages['an earlier version'] || !name.endsWith('.log')
       const bytes = intact && isDetectable ? damage(intact, earlier.get(name)) : undefined
       if (bytes !== undefined) put(join(directory, name), bytes)
+      if (bytes !== undefined) damaged.push(kind)
 
       const found = await cluster
         .run('n1')
@@ -157,5 +172,6 @@ for (const [damageName, damage] of Object.entries(damages)) {
       }
       t.is(await cluster.count('default'), count, name)
     }
+    t.true(damaged.length >= countsMin.single, `only these were damaged: ${damaged.join()}`)
   })
 }

@@ -240,8 +240,8 @@ test('bench append gives rows of every system, and nothing of it stays', async (
   t.true(report.ratios.every(({ ratio }) => ratio > 0))
   const { idle, loaded, stalled } = report.eventLoop ?? t.fail()
   t.true(idle.p50Ms >= 1 && loaded.bytesPerSecond > 0)
-  // A loop that waited for a sync would be late by two seconds.
-  t.true(stalled.maxMs < 1900)
+  // The measured loop itself ends the stall, so one that waited for a sync would report nothing.
+  t.true(stalled.p50Ms >= 1 && stalled.maxMs >= stalled.p50Ms)
   t.deepEqual(readdirSync(directory), [])
 })
 
