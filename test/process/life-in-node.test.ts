@@ -43,7 +43,7 @@ test('W28: of fifty workers that are terminated while they open, append, read an
 test('W28: an exception that nobody catches, after an append, ends the process with its message', async (t) => {
   const directory = temporaryDirectory(t)
 
-  const end = await runFixture(fixture('throw-in-continuation'), [directory])
+  const end = await runFixture(fixture('throw-in-continuation'), [directory], { expectedCode: 1 })
 
   t.like(end, { code: 1, signal: null })
   t.regex(end.stderr, /a mistake of the user/)
@@ -55,7 +55,7 @@ for (const moment of ['open', 'opened', 'append', 'read', 'beforeExit', 'close',
   test(`W28: process.exit at "${moment}" ends the process with its code, and keeps what was acknowledged`, async (t) => {
     const directory = temporaryDirectory(t)
 
-    const end = await runFixture(fixture('exit-anywhere'), [directory, moment])
+    const end = await runFixture(fixture('exit-anywhere'), [directory, moment], { expectedCode: 7 })
 
     t.like(end, { code: 7, signal: null }, end.stderr)
     t.is(toldBy(end), moment.startsWith('open') ? 0 : 1)

@@ -16,6 +16,8 @@ export interface FixtureOptions {
   readonly nodeFlags?: readonly string[]
   /** A fixture that is not done by then is killed, and its end says SIGKILL. */
   readonly timeoutMs?: number
+  /** The exit code that is no failure. Default: 0. */
+  readonly expectedCode?: number
   /** Variables besides those of this process. */
   readonly environment?: Readonly<Record<string, string>>
 }
@@ -39,7 +41,7 @@ export function startFixture(
   )
 }
 
-/** Runs a fixture to its end. */
+/** Runs a fixture to its end. If it fails, its standard error is printed. */
 export async function runFixture(
   program: URL,
   programArguments: readonly string[],
@@ -50,5 +52,8 @@ export async function runFixture(
   child.stdout?.on('data', (chunk: Buffer) => (output.stdout += chunk.toString()))
   child.stderr?.on('data', (chunk: Buffer) => (output.stderr += chunk.toString()))
   const [code, signal] = (await once(child, 'close')) as [number | null, NodeJS.Signals | null]
+  if (code !== (options.expectedCode ?? 0)) {
+    console.error(`${fileURLToPath(program)} ended with ${signal ?? code}\n${output.stderr}`)
+  }
   return { code, signal, ...output }
 }

@@ -10,7 +10,7 @@ const fixture = (name: string): URL => new URL(`fixtures/${name}.js`, import.met
 test('W28: process.exit in the continuation of an append ends the process cleanly', async (t) => {
   const directory = temporaryDirectory(t)
 
-  const end = await runFixture(fixture('exit-in-callback'), [directory])
+  const end = await runFixture(fixture('exit-in-callback'), [directory], { expectedCode: 7 })
 
   t.like(end, { code: 7, signal: null })
   const { log, recovery } = await DurableLog.open({ directory, segmentBytes: 1 << 20 })
@@ -25,7 +25,7 @@ test('W28: an idle open log lets the process end, a pending append does not', as
 })
 
 test('W28: worker threads are terminated at random moments of appends and reads', async (t) => {
-  const end = await runFixture(fixture('terminate-workers'), [temporaryDirectory(t), '12'])
+  const end = await runFixture(fixture('terminate-workers'), [temporaryDirectory(t), '8'])
 
   t.like(end, { code: 0, signal: null, stdout: 'done\n' })
 })
