@@ -1,6 +1,9 @@
 import test from 'ava'
 
+import { SeededRandom } from '../../src/base/random.js'
 import { BatchLinger } from '../../src/replica/proposals/batch-linger.js'
+import { SimulatedLeader } from './simulated-leader.js'
+import type { Figures, Scene } from './simulated-leader.js'
 
 const stepMs = 0.05
 const commitMs = 2
@@ -68,8 +71,7 @@ test('proposals that arrive regardless of answers are delayed in less than one b
   t.true(heldShare > 0 && heldShare < 0.005, `${heldShare}`)
 })
 
-test('a few callers never wait, nor do any over a long way', (t) => {
-  t.is(simulate({ callers: 6 }).heldShare, 0)
+test('no caller waits over a long way', (t) => {
   t.is(simulate({ callers: 200 }, { isNear: false }).heldShare, 0)
 })
 
@@ -87,4 +89,50 @@ test('a wait ends by the clock when its timer never fires', (t) => {
   const { heldMsMax, heldShare } = simulate({ bursts: [20, 1] }, { hasTimers: false })
 
   t.true(heldShare > 0 && heldShare < 0.005 && heldMsMax < 3.2)
+})
+
+/** The figures of a scene, and their ratios to those of a leader that never lingers. */
+function effectOf(scene: Scene): Figures & { readonly ratio: (figure: keyof Figures) => number } {
+  const run = (lingers: boolean): Figures => {
+    const random = new SeededRandom(1)
+    return new SimulatedLeader(scene, () => random.nextUint32() / 2 ** 32, { lingers }).run()
+  }
+  const [figures, without] = [run(true), run(false)]
+  return { ...figures, ratio: (figure) => figures[figure] / without[figure] }
+}
+
+const near = { diskMs: 1.2, networkMs: 1 }
+
+test('two or more callers share a batch, also on a slow disk', (t) => {
+  for (const diskMs of [1.2, 6]) {
+    for (const callers of [2, 3, 4, 8]) {
+      const { meanCount, ratio } = effectOf({ ...near, diskMs, callers, pauseMs: 0.05, seconds: 3 })
+
+      t.true(meanCount > 0.9 * callers, `${callers} callers, ${diskMs} ms: ${meanCount}`)
+      t.true(ratio('perSecond') > Math.min(2, 0.45 * callers), `${ratio('perSecond')}`)
+    }
+  }
+})
+
+test('a lone caller never waits', (t) => {
+  t.is(effectOf({ ...near, callers: 1, seconds: 3 }).ratio('p99Ms'), 1)
+})
+
+test('lingering raises the latency of random arrivals by less than a tenth', (t) => {
+  for (const perSecond of [50, 150, 500, 2_000]) {
+    const { ratio } = effectOf({ ...near, perSecond, seconds: 30 })
+
+    t.true(ratio('p50Ms') < 1.1, `${perSecond} a second: ${ratio('p50Ms')}`)
+    if (perSecond >= 500) t.true(ratio('p99Ms') < 1.1, `${perSecond} a second: ${ratio('p99Ms')}`)
+  }
+})
+
+test('callers that do other work between their proposals are not slowed down', (t) => {
+  for (const callers of [2, 4, 16]) {
+    for (const pauseMs of [0.1, 0.3, 1]) {
+      const { ratio } = effectOf({ diskMs: 0.1, networkMs: 0.2, callers, pauseMs, seconds: 2 })
+
+      t.true(ratio('perSecond') > 0.9, `${callers} callers, ${pauseMs} ms: ${ratio('perSecond')}`)
+    }
+  }
 })

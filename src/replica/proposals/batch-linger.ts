@@ -8,11 +8,13 @@ const returnMsMax = 10
 const expectedShare = 0.9
 /** What remains of an earlier peak after a commit. Callers whose answers are on their way are not seen at every commit. */
 const expectedDecay = 0.98
-/** With fewer proposals under way, none waits. */
-const expectedCountMin = 8
+/** Two callers, of which one is not seen at every commit. */
+const expectedCountMin = 1.5
+/** A wait that gains one proposal may last this share of a commit. The limit grows with the square root of the gain. */
+const commitShareMax = 1 / 3
 /** Lingering stops when the confidence is zero. */
 const confidenceMax = 8
-const confidenceChanges = { closedLoop: 1, openLoop: -2, waitedInVain: -4 }
+const confidenceChanges = { closedLoop: 1, openLoop: -2, waitedTooLong: -4 }
 const trialConfidence = 4
 /** Between two trials; it doubles with each that fails. */
 const pauseMsMin = 100
@@ -23,6 +25,8 @@ interface Probe {
   readonly startedMs: number
   /** Proposals per millisecond since the batch before it. */
   readonly rate: number
+  /** Whether what arrives meanwhile counts for or against lingering. */
+  readonly isRated: boolean
 }
 
 /** Makes a batch wait for the callers that the last one has answered.
@@ -30,7 +34,8 @@ interface Probe {
  *  A batch costs the replicas as much processor time as hundreds of entries. Callers that each wait for their answer (a closed loop)
  *  propose again within a moment, so one batch can take nearly all of them. Where proposals arrive regardless of answers (an open
  *  loop), waiting only adds latency. The two differ in what arrives while a batch is under way: almost nothing, or as much as ever.
- *  So lingering is tried from time to time, and kept up while little arrives meanwhile and the waits gain proposals. */
+ *  So lingering is tried from time to time, and kept up while little arrives meanwhile and the waits gain enough proposals for their
+ *  length. Callers that do other work between two proposals come back too late for that. */
 export class BatchLinger {
   readonly #ticks: Pick<TickDriver, 'nowMs' | 'after'>
   readonly #wake: () => void
@@ -42,6 +47,9 @@ export class BatchLinger {
   #startedMs = 0
   #probe: Probe | null = null
   #committedMs = -Infinity
+  /** How long the last batch took that was alone. */
+  #commitMs = Infinity
+  #heldSinceMs = 0
   #waitEndMs = 0
   /** How many proposals there were when they began to wait for nothing but this; 0 if they have not. */
   #heldCount = 0
@@ -61,6 +69,7 @@ export class BatchLinger {
     if (this.#heldCount === 0) {
       if (nowMs - this.#committedMs > returnMsMax) return false
       this.#heldCount = waitingCount
+      this.#heldSinceMs = nowMs
       this.#waitEndMs = nowMs + lingerMs
     }
     // By the clock, so that the next tick ends the wait if a test has replaced the timers.
@@ -72,32 +81,39 @@ export class BatchLinger {
 
   /** A batch has started. @param isAlone no other is uncommitted. */
   started(count: number, isAlone: boolean, nowMs: number): void {
-    if (count <= this.#heldCount) {
-      this.#rate('waitedInVain', nowMs)
+    const isTooLong = this.#heldCount > 0 && !this.#hasPaidOff(count - this.#heldCount, nowMs)
+    if (isTooLong) {
+      this.#rate('waitedTooLong', nowMs)
       this.#expectedCount = 0
-    } else if (isAlone && this.#confidence > 0) {
-      this.#probe = { startedMs: nowMs, rate: count / (nowMs - this.#startedMs) }
+    }
+    if (isAlone) {
+      const isRated = !isTooLong && this.#confidence > 0
+      this.#probe = { startedMs: nowMs, rate: count / (nowMs - this.#startedMs), isRated }
     }
     this.#startedMs = nowMs
     this.#endWait()
   }
 
   /** The oldest batch is committed.
-   *  @param laterCount proposals that came after it, waiting or uncommitted. @param isNear whether commits are quick. */
+   *  @param laterCount proposals that came after it, waiting or uncommitted. @param isNear whether little of a commit's time is
+   *  spent in the network; otherwise a batch that waits for the one before it loses a round trip. */
   committed(count: number, laterCount: number, isNear: boolean, nowMs: number): void {
     const probe = this.#probe
     this.#probe = null
+    if (probe !== null) this.#commitMs = nowMs - probe.startedMs
     this.#expectedCount = Math.max(count + laterCount, expectedDecay * this.#expectedCount)
     this.#endWait()
-    if (!isNear || this.#expectedCount < expectedCountMin || this.#ticks.after === undefined) {
+    if (this.#expectedCount < expectedCountMin || this.#ticks.after === undefined) {
       this.#confidence = 0
       return
     }
     this.#committedMs = nowMs
-    if (probe !== null) {
-      const isQuiet = laterCount <= (probe.rate * (nowMs - probe.startedMs)) / 2
-      this.#rate(isQuiet ? 'closedLoop' : 'openLoop', nowMs)
-    } else if (this.#confidence === 0 && nowMs >= this.#trialMs) {
+    if (probe?.isRated === true) {
+      const isQuiet = laterCount <= (probe.rate * this.#commitMs) / 2
+      if (!isQuiet) this.#rate('openLoop', nowMs)
+      // Rare proposals are quiet too, but they come one by one.
+      else if (count > 1) this.#rate('closedLoop', nowMs)
+    } else if (isNear && this.#confidence === 0 && nowMs >= this.#trialMs) {
       this.#confidence = trialConfidence
     }
   }
@@ -107,6 +123,11 @@ export class BatchLinger {
     this.#confidence = 0
     this.#probe = null
     this.#endWait()
+  }
+
+  #hasPaidOff(gainedCount: number, nowMs: number): boolean {
+    const waitedMs = nowMs - this.#heldSinceMs
+    return gainedCount > 0 && waitedMs <= Math.sqrt(gainedCount) * commitShareMax * this.#commitMs
   }
 
   #rate(batch: keyof typeof confidenceChanges, nowMs: number): void {

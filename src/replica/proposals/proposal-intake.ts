@@ -92,7 +92,7 @@ export class ProposalIntake {
     const nowMs = this.#parts.ticks.nowMs()
     this.#linger.started(count, this.#uncommittedCount === 0, nowMs)
     this.#uncommittedCount += count
-    this.#window.started(nowMs, frames.bytes.byteLength)
+    this.#window.started(nowMs, frames.bytes.length)
   }
 
   /** Everything up to `index` is committed. */
@@ -104,7 +104,7 @@ export class ProposalIntake {
       const nowMs = this.#parts.ticks.nowMs()
       this.#window.committed(nowMs)
       const laterCount = this.#uncommittedCount + this.#parts.queue.waitingCount
-      this.#linger.committed(batch.count, laterCount, this.#window.isNear, nowMs)
+      this.#linger.committed(batch.count, laterCount, this.#isNear, nowMs)
       batch = this.#batches.peek()
     }
   }
@@ -123,6 +123,12 @@ export class ProposalIntake {
   #lostUntilMs(): number {
     const { ticks, settings } = this.#parts
     return ticks.nowMs() + 2 * settings.electionTimeoutMsMax
+  }
+
+  /** Batches that wait for a slow disk would otherwise queue there, so only the rest of a commit's time counts as distance. */
+  get #isNear(): boolean {
+    const { latest } = this.#parts.times
+    return this.#window.isNear || (latest !== null && latest.quorumMs <= latest.diskMs)
   }
 
   get #isExecutionNext(): boolean {
