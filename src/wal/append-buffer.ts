@@ -38,12 +38,12 @@ export class AppendBuffer {
   /** Makes room at once for entries that will be pushed, frames included. */
   reserve(byteCount: number): void {
     const bytesMin = this.#byteCount + byteCount
-    if (bytesMin > this.#bytes.byteLength) this.#grow(bytesMin)
+    if (bytesMin > this.#bytes.length) this.#grow(bytesMin)
   }
 
   /** Adds an entry to the last write. */
   push(payload: Uint8Array): void {
-    const byteLength = payload.byteLength + frameOverheadBytes
+    const byteLength = payload.length + frameOverheadBytes
     const start = this.#byteCount
     this.reserve(byteLength)
     if (this.#entryCount === this.#byteLengths.length) {
@@ -75,13 +75,13 @@ export class AppendBuffer {
     this.#byteCount = 0
     this.#entryCount = 0
     this.#writeCount = 0
-    if (this.#bytes.byteLength > keptBytesMax) {
+    if (this.#bytes.length > keptBytesMax) {
       this.#bytes = Buffer.allocUnsafeSlow(initialBytes)
     }
   }
 
   #grow(bytesMin: number): void {
-    const grown = Buffer.allocUnsafeSlow(Math.max(bytesMin, this.#bytes.byteLength * 2))
+    const grown = Buffer.allocUnsafeSlow(Math.max(bytesMin, this.#bytes.length * 2))
     grown.set(this.#bytes.subarray(0, this.#byteCount))
     this.#bytes = grown
   }

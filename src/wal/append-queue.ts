@@ -3,28 +3,9 @@ import type { NativeLog } from '../native/addon.js'
 import { toClustorError } from '../native/native-error.js'
 import { AppendBuffer } from './append-buffer.js'
 import { frameOverheadBytes } from './frames.js'
-import { closedError, type LogDriver, type PendingWrite } from './log-driver.js'
+import { closedError, type LogDriver } from './log-driver.js'
 import { writeBytesMax, type LogSettings } from './log-settings.js'
-
-/** Where an appended entry stands. */
-export interface Appended {
-  /** The position that the log assigned to the entry; pass it to `read` as `from`. */
-  readonly index: number
-}
-
-/** Where the entries of a batch stand, both ends included. */
-export interface AppendedRange {
-  /** The index assigned to the first payload; the others follow without gaps. */
-  readonly firstIndex: number
-  /** The index assigned to the last payload. */
-  readonly lastIndex: number
-}
-
-/** Hears once that the entries are durable, or why they are not: the functions of a promise. */
-export interface Waiter<Place> {
-  readonly resolve: (place: Place) => void
-  readonly reject: (error: ClustorError) => void
-}
+import { StagedWrite, type Appended, type AppendedRange } from './staged-write.js'
 
 /** The native calls of an append: those after which a thread commits, or those of a caller who commits himself. */
 type NativeAppends = Pick<NativeLog, 'append' | 'appendPayloads'>
@@ -78,10 +59,44 @@ export class AppendQueue {
   }
 
   /** Copies a payload and queues it. The caller may re-use its memory at once. */
-  add(payload: Uint8Array, waiter: Waiter<Appended>): void {
-    const refusal = this.#take(payload, waiter, this.#driver.native)
-    if (refusal === null) this.#scheduleFlush()
-    else waiter.reject(refusal)
+  add(payload: Uint8Array): Promise<Appended> {
+    const bytes = payload.length + frameOverheadBytes
+    const refusal = this.#refusal(payload.length, bytes)
+    if (refusal !== null) return Promise.reject(refusal)
+    const { native } = this.#driver
+    if (this.#goesDirectly(bytes, 1, native)) {
+      const write = this.#ownWrite(bytes, 1)
+      const appended = write.promiseEntry()
+      this.#submitDirectly(write, [payload], native)
+      return appended
+    }
+    const appended = this.#writeFor(bytes, 1).promiseEntry()
+    this.#buffer.push(payload)
+    this.#scheduleFlush()
+    return appended
+  }
+
+  /** The same for payloads that are one unit; at least one. */
+  addBatch(payloads: readonly Uint8Array[]): Promise<AppendedRange> {
+    let bytes = 0
+    let largestBytes = 0
+    for (const { length } of payloads) {
+      bytes += length + frameOverheadBytes
+      largestBytes = Math.max(largestBytes, length)
+    }
+    const refusal = this.#refusal(largestBytes, bytes)
+    if (refusal !== null) return Promise.reject(refusal)
+    const { native } = this.#driver
+    if (this.#goesDirectly(bytes, payloads.length, native)) {
+      const write = this.#ownWrite(bytes, payloads.length)
+      const appended = write.promiseRange(payloads.length)
+      this.#submitDirectly(write, payloads, native)
+      return appended
+    }
+    const appended = this.#writeFor(bytes, payloads.length).promiseRange(payloads.length)
+    for (const payload of payloads) this.#buffer.push(payload)
+    this.#scheduleFlush()
+    return appended
   }
 
   /** Appends on the calling thread; what was queued before goes along.
@@ -89,61 +104,18 @@ export class AppendQueue {
   addNow(payload: Uint8Array): Appended {
     // The news of an earlier failure may be under way: afterwards appends go on.
     if (!this.#driver.closed && !this.#driver.ready) this.#driver.commitAll()
-    const outcome = new Outcome()
-    const appends = quietly(this.#driver.native)
-    const refusal = this.#take(payload, outcome, appends)
+    const bytes = payload.length + frameOverheadBytes
+    const refusal = this.#refusal(payload.length, bytes)
     if (refusal !== null) throw refusal
+    const appends = quietly(this.#driver.native)
+    const isDirect = this.#goesDirectly(bytes, 1, appends)
+    const write = isDirect ? this.#ownWrite(bytes, 1) : this.#writeFor(bytes, 1)
+    write.isClosed = true
+    if (isDirect) this.#submitDirectly(write, [payload], appends)
+    else this.#buffer.push(payload)
     this.#submit(appends)
     this.#driver.commitAll()
-    return outcome.get()
-  }
-
-  /** @returns why the payload is not taken; null: it was submitted, or is part of the next write. */
-  #take(
-    payload: Uint8Array,
-    waiter: Waiter<Appended>,
-    appends: NativeAppends,
-  ): ClustorError | null {
-    const bytes = payload.byteLength + frameOverheadBytes
-    const refusal = this.#refusal(payload.byteLength, bytes)
-    if (refusal !== null) return refusal
-    if (this.#goesDirectly(bytes, 1, appends)) {
-      const write = new StagedWrite(this)
-      write.add(waiter, bytes)
-      this.#submitDirectly(write, [payload], appends)
-    } else {
-      const write = this.#writeFor(bytes, 1)
-      this.#buffer.push(payload)
-      write.add(waiter, bytes)
-    }
-    return null
-  }
-
-  /** The same for payloads that are one unit; at least one. */
-  addBatch(payloads: readonly Uint8Array[], waiter: Waiter<AppendedRange>): void {
-    let bytes = 0
-    let largestBytes = 0
-    for (const { byteLength } of payloads) {
-      bytes += byteLength + frameOverheadBytes
-      largestBytes = Math.max(largestBytes, byteLength)
-    }
-    const refusal = this.#refusal(largestBytes, bytes)
-    if (refusal !== null) {
-      waiter.reject(refusal)
-      return
-    }
-    const { native } = this.#driver
-    if (this.#goesDirectly(bytes, payloads.length, native)) {
-      const write = new StagedWrite(this)
-      write.addBatch(waiter, payloads.length, bytes)
-      this.#submitDirectly(write, payloads, native)
-      return
-    }
-    const write = this.#writeFor(bytes, payloads.length)
-    this.#buffer.reserve(bytes)
-    for (const payload of payloads) this.#buffer.push(payload)
-    write.addBatch(waiter, payloads.length, bytes)
-    this.#scheduleFlush()
+    return write.lastEntry()
   }
 
   /** Submits what is queued, unless the log still clears up after a failure. */
@@ -189,7 +161,6 @@ export class AppendQueue {
     payloads: readonly Uint8Array[],
     appends: NativeAppends,
   ): void {
-    this.#queuedBytes += write.bytes
     try {
       this.#submitted(write, appends.appendPayloads(payloads, this.#nextIndex, this.#term))
     } catch (error) {
@@ -210,8 +181,7 @@ export class AppendQueue {
     for (const write of staged) write.settle(error)
   }
 
-  /** Called by a write when it is settled. */
-  release(bytes: number): void {
+  readonly #release = (bytes: number): void => {
     this.#queuedBytes -= bytes
   }
 
@@ -233,20 +203,31 @@ export class AppendQueue {
     )
   }
 
-  /** The write that an append of this size becomes part of. */
+  /** Counts an append into the write that it becomes part of. The buffer has room for it afterwards. */
   #writeFor(bytes: number, entries: number): StagedWrite {
-    this.#queuedBytes += bytes
-    const open = this.#staged[this.#staged.length - 1]
+    this.#buffer.reserve(bytes)
+    const open = this.#staged.at(-1)
     const { durability, groupBytesMax, groupEntriesMax } = this.#settings
     const joins =
-      open !== undefined &&
+      open?.isClosed === false &&
       durability !== 'strict' &&
       open.bytes + bytes <= groupBytesMax &&
       open.entries + entries <= groupEntriesMax
-    if (joins) return open
+    if (joins) return this.#count(open, bytes, entries)
     this.#buffer.beginWrite()
-    const write = new StagedWrite(this)
+    const write = this.#ownWrite(bytes, entries)
     this.#staged.push(write)
+    return write
+  }
+
+  #ownWrite(bytes: number, entries: number): StagedWrite {
+    return this.#count(new StagedWrite(this.#release), bytes, entries)
+  }
+
+  #count(write: StagedWrite, bytes: number, entries: number): StagedWrite {
+    write.bytes += bytes
+    write.entries += entries
+    this.#queuedBytes += bytes
     return write
   }
 
@@ -272,84 +253,6 @@ const quietly = (native: NativeLog): NativeAppends => ({
   append: (...args) => native.appendQuietly(...args),
   appendPayloads: (...args) => native.appendPayloadsQuietly(...args),
 })
-
-/** The appends of one write, between their calls and its durability. */
-class StagedWrite implements PendingWrite {
-  readonly #queue: AppendQueue
-  readonly #waiters: (Waiter<Appended> | BatchWaiter)[] = []
-  sequence = 0
-  firstIndex = 0
-  bytes = 0
-  entries = 0
-
-  constructor(queue: AppendQueue) {
-    this.#queue = queue
-  }
-
-  add(waiter: Waiter<Appended>, bytes: number): void {
-    this.#waiters.push(waiter)
-    this.bytes += bytes
-    this.entries += 1
-  }
-
-  addBatch(waiter: Waiter<AppendedRange>, entries: number, bytes: number): void {
-    this.#waiters.push(new BatchWaiter(waiter, entries))
-    this.bytes += bytes
-    this.entries += entries
-  }
-
-  settle(error: ClustorError | null): void {
-    this.#queue.release(this.bytes)
-    if (error !== null) for (const { reject } of this.#waiters) reject(error)
-    else this.#resolve()
-  }
-
-  #resolve(): void {
-    let index = this.firstIndex
-    for (const waiter of this.#waiters) {
-      if (waiter instanceof BatchWaiter) index = waiter.resolveFrom(index)
-      else waiter.resolve({ index: index++ })
-    }
-  }
-}
-
-/** What became of an append that its caller waits for without a promise. */
-class Outcome implements Waiter<Appended> {
-  #place: Appended | null = null
-  #error: ClustorError | null = null
-  readonly resolve = (place: Appended): void => {
-    this.#place = place
-  }
-  readonly reject = (error: ClustorError): void => {
-    this.#error = error
-  }
-
-  get(): Appended {
-    if (this.#place !== null) return this.#place
-    throw this.#error ?? closedError()
-  }
-}
-
-class BatchWaiter {
-  readonly #waiter: Waiter<AppendedRange>
-  readonly #entries: number
-
-  constructor(waiter: Waiter<AppendedRange>, entries: number) {
-    this.#waiter = waiter
-    this.#entries = entries
-  }
-
-  get reject(): (error: ClustorError) => void {
-    return this.#waiter.reject
-  }
-
-  /** @returns the index behind the batch. */
-  resolveFrom(firstIndex: number): number {
-    const behind = firstIndex + this.#entries
-    this.#waiter.resolve({ firstIndex, lastIndex: behind - 1 })
-    return behind
-  }
-}
 
 const tooLarge = (what: string, bytes: number, limit: string, bytesMax: number): ClustorError =>
   new ClustorError('ERR_TOO_LARGE', `${what} of ${bytes} bytes; ${limit} allows ${bytesMax}`, {

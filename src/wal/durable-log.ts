@@ -1,6 +1,6 @@
 import { ClustorError } from '../base/errors.js'
 import { keysOf, warnUnknown } from '../options/check.js'
-import { AppendQueue, type Appended, type AppendedRange } from './append-queue.js'
+import { AppendQueue } from './append-queue.js'
 import { KeyRing } from './key-ring.js'
 import { closedError, LogDriver, type PendingWrite } from './log-driver.js'
 import { readEntries, type LogEntry } from './log-reader.js'
@@ -10,6 +10,7 @@ import { readStatus } from './log-status.js'
 import { toEntryProof, type EntryProof } from './proof.js'
 import { toReport } from './recovered.js'
 import type { ScrubReport } from './scrubber.js'
+import type { Appended, AppendedRange } from './staged-write.js'
 
 export type { Appended, AppendedRange }
 
@@ -24,6 +25,8 @@ export interface ReadOptions {
 const readKeys = keysOf<ReadOptions>({ from: 0, to: 0 })
 /** Where no Raft runs there is one term. */
 const onlyTerm = 1
+/** Looking up the global would cost each append as much as its copy. */
+const Bytes = Uint8Array
 
 /** A durable log of one directory. What `append` resolved survives crashes: its block was synced in a segment, then
  *  recorded and synced in the durability ledger (docs/reference/wal-ledger.md).
@@ -62,9 +65,11 @@ export class DurableLog {
    *  ERR_DISK_FULL, nothing was appended and later appends may succeed; ERR_LOG_POISONED after a failed sync, the entry
    *  may or may not be found when the log is opened again (`outcome` says which errors leave that open); ERR_CLOSED. */
   append(payload: Uint8Array): Promise<Appended> {
-    return new Promise((resolve, reject) => {
-      this.#appends.add(checkedPayload(payload), { resolve, reject })
-    })
+    try {
+      return this.#appends.add(checkedPayload(payload))
+    } catch (error) {
+      return rejected(error)
+    }
   }
 
   /** Appends one entry and blocks the thread, and with it its event loop, until the entry is durable: for scripts, workers
@@ -78,10 +83,12 @@ export class DurableLog {
   /** Appends entries as one unit: they become durable together, or none of them does. Otherwise as `append`.
    *  @param payloads at least one; their frames (33 bytes more each) must fit into one segment. */
   appendBatch(payloads: readonly Uint8Array[]): Promise<AppendedRange> {
-    return new Promise((resolve, reject) => {
+    try {
       if (payloads.length === 0) throw invalid('a batch needs at least one payload')
-      this.#appends.addBatch(payloads.map(checkedPayload), { resolve, reject })
-    })
+      return this.#appends.addBatch(payloads.map(checkedPayload))
+    } catch (error) {
+      return rejected(error)
+    }
   }
 
   /** Walks through durable entries in order, verified, at most about 1 MiB in memory.
@@ -227,9 +234,26 @@ class PendingTruncation implements PendingWrite {
   }
 }
 
+const rejected = (error: unknown): Promise<never> => Promise.reject(error as Error)
+
 function checkedPayload(payload: Uint8Array): Uint8Array {
-  if (payload instanceof Uint8Array) return payload
-  throw invalid('a payload must be a Uint8Array')
+  if (!(payload instanceof Bytes)) throw invalid('a payload must be a Uint8Array')
+  if (payload.length === 0 && hasLostMemory(payload)) {
+    throw invalid(
+      'the ArrayBuffer of a payload was transferred or shrunk; append the payload before that',
+    )
+  }
+  return payload
+}
+
+/** Such a view looks empty, but cannot be copied. */
+function hasLostMemory(view: Uint8Array): boolean {
+  try {
+    view.at(0)
+    return false
+  } catch {
+    return true
+  }
 }
 
 function checkIndex(name: string, index: number): void {

@@ -17,9 +17,7 @@ test('what the addon refuses to take rejects the appends that were collected, an
   const settings = readLogSettings({ directory: 'none' }, 'a test')
   const queue = new AppendQueue(driver as unknown as LogDriver, settings, 1)
 
-  const appended = new Promise((resolve, reject) => {
-    queue.add(new Uint8Array(4096), { resolve, reject })
-  })
+  const appended = queue.add(new Uint8Array(4096))
 
   await t.throwsAsync(appended, { code: 'ERR_OUT_OF_MEMORY' })
   t.is(queue.queuedBytes, 0)
@@ -58,10 +56,7 @@ function notedQueue(): {
   }
   const settings = readLogSettings({ directory: 'none', durability: 'group' }, 'a test')
   const queue = new AppendQueue(driver as unknown as LogDriver, settings, 1)
-  const append = (bytes: number): Promise<unknown> =>
-    new Promise((resolve, reject) => {
-      queue.add(new Uint8Array(bytes), { resolve, reject })
-    })
+  const append = (bytes: number): Promise<unknown> => queue.add(new Uint8Array(bytes))
   return { queue, driver, calls, append }
 }
 
@@ -87,12 +82,7 @@ test('a large payload is submitted at the call, behind what was collected', asyn
 test('a large batch is submitted at the call when its payloads are not small', async (t) => {
   const { queue, calls } = notedQueue()
   const batch = (count: number, bytes: number): Promise<unknown> =>
-    new Promise((resolve, reject) => {
-      queue.addBatch(
-        Array.from({ length: count }, () => new Uint8Array(bytes)),
-        { resolve, reject },
-      )
-    })
+    queue.addBatch(Array.from({ length: count }, () => new Uint8Array(bytes)))
 
   const appended = [batch(5, 20_000), batch(1000, 100)]
 
@@ -105,9 +95,7 @@ test('a large batch is submitted at the call when its payloads are not small', a
 
 test('a large payload that the addon refuses is rejected alone', async (t) => {
   const { queue, calls, append } = notedQueue()
-  const refused = new Promise((resolve, reject) => {
-    queue.add(new Uint8Array(100_000).fill(255), { resolve, reject })
-  })
+  const refused = queue.add(new Uint8Array(100_000).fill(255))
 
   const next = append(100_000)
 

@@ -130,6 +130,47 @@ test('views into larger buffers and into shared memory are appended as they are'
   t.deepEqual(await contents(log), ['1:middle', '2:AAAA'])
 })
 
+test('single appends, batches and large payloads of one turn resolve in call order, each with its own indexes', async (t) => {
+  const { log } = await openLog(t, { durability: 'group' })
+  const resolved: unknown[] = []
+  const note = (appended: Promise<unknown>) => appended.then((place) => resolved.push(place))
+
+  const before = [
+    note(log.append(bytes('a'))),
+    note(log.appendBatch([bytes('b'), bytes('c')])),
+    note(log.append(bytes('d'))),
+    note(log.append(Buffer.alloc(100_000))),
+    note(log.append(bytes('f'))),
+  ]
+  const blocking = log.appendSync(bytes('g'))
+  await Promise.all([...before, note(log.appendBatch([bytes('h')])), note(log.append(bytes('i')))])
+
+  t.deepEqual(blocking, { index: 7 })
+  t.deepEqual(resolved, [
+    { index: 1 },
+    { firstIndex: 2, lastIndex: 3 },
+    { index: 4 },
+    { index: 5 },
+    { index: 6 },
+    { firstIndex: 8, lastIndex: 8 },
+    { index: 9 },
+  ])
+})
+
+test('a payload whose memory was transferred is refused, and its neighbours are not', async (t) => {
+  const { log } = await openLog(t, { ...small, durability: 'group' })
+  const gone = new Uint8Array(100)
+  structuredClone(gone, { transfer: [gone.buffer] })
+
+  const first = log.append(bytes('a'))
+  const refused = [log.append(gone), log.appendBatch([bytes('x'), gone])]
+  const second = log.append(bytes('b'))
+
+  await Promise.all(refused.map((each) => t.throwsAsync(each, { code: 'ERR_INVALID_ARGUMENT' })))
+  t.deepEqual(await Promise.all([first, second]), [{ index: 1 }, { index: 2 }])
+  t.deepEqual(await contents(log), ['1:a', '2:b'])
+})
+
 test('W20: an empty payload is an entry', async (t) => {
   const { log } = await openLog(t)
 
