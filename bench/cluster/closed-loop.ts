@@ -6,6 +6,8 @@ export interface ClosedLoop {
   readonly clients: number
   readonly warmUpMs: number
   readonly measuredMs: number
+  /** Ends the measured time early. */
+  readonly operationsMax?: number
   /** Sends one request for a client and resolves with its answer. */
   readonly request: (client: number, round: number) => Promise<unknown>
   readonly signal: AbortSignal
@@ -52,7 +54,7 @@ export async function runClosedLoop(loop: ClosedLoop): Promise<LoopResult> {
         if (answered) operations += 1
         else failed += 1
         latency.record(Math.max(1, Math.round((now - sentAt) * 1e3)))
-        if (now - begunAt >= loop.measuredMs) {
+        if (now - begunAt >= loop.measuredMs || operations + failed === loop.operationsMax) {
           endedAt = now
           loop.onMeasured('end')
         }

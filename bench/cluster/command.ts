@@ -16,7 +16,7 @@ import { formatReport } from './format.js'
 import { benchCluster } from './run.js'
 import { baselineNames } from './start-system.js'
 import type { LoadName } from './systems.js'
-import { isEmbedded, loadNames } from './systems.js'
+import { isEmbedded, isForEtcd, loadNames } from './systems.js'
 
 interface ClusterFlags extends BenchFlags, EncryptionFlags {
   readonly load: readonly LoadName[]
@@ -40,16 +40,11 @@ export function addBenchCluster(bench: Command, context: CommandContext): void {
       '--clients <counts>',
       'concurrent clients, comma-separated',
       readPositives,
-      [1, 64, 256, 1000],
+      [1, 4, 16, 64, 256, 1000],
     )
     .option('--rate <counts>', 'open loop: requests per second, comma-separated', readPositives)
-    .option(
-      '--seconds <count>',
-      'measured seconds of a load, after one of warm-up',
-      readPositive,
-      2,
-    )
-    .option('--warm-up <seconds>', 'load before the first measurement of a round', readPositive, 15)
+    .option('--seconds <count>', 'measured seconds of a slice', readPositive, 1)
+    .option('--warm-up <seconds>', 'load before the first slice', readPositive, 15)
     .option('--connections <count>', 'connections of the loading process', readPositive, 4)
     .addOption(
       new Option('--durability <mode>', 'how the nodes sync')
@@ -58,7 +53,7 @@ export function addBenchCluster(bench: Command, context: CommandContext): void {
     )
     .option('--tls', 'use mutual TLS with throwaway certificates')
     .addOption(listOption('--against <systems>', 'also measure in each round', baselineNames))
-  addEncryptionFlags(addBenchFlags(command, 3)).action(async (flags: ClusterFlags) => {
+  addEncryptionFlags(addBenchFlags(command, 5)).action(async (flags: ClusterFlags) => {
     await checkFlags(flags)
     const { rate: rates = [], durability, ledger } = flags
     const isOpenLoopOnly = rates.length > 0 && command.getOptionValueSource('clients') === 'default'
@@ -89,9 +84,14 @@ async function checkFlags({ against = [], load, ...flags }: ClusterFlags): Promi
   if (against.includes('plain') && (flags.tls ?? flags.aead ?? flags.keys) === undefined) {
     throw invalid('--against plain needs --tls, --aead or --keys; otherwise both systems are equal')
   }
+  if (against.includes('inline') && flags.ledger === 'inline') {
+    throw invalid('--against inline needs another --ledger; otherwise both systems are equal')
+  }
   if (!against.includes('etcd')) return
-  if (!load.includes('put') && !load.includes('get')) {
-    throw invalid('--against etcd needs --load put or get; etcd is measured with no other load')
+  if (!load.some(isForEtcd)) {
+    throw invalid(
+      '--against etcd needs --load put, first or get; etcd is measured with no other load',
+    )
   }
   const missing = await whatIsMissing()
   if (missing !== null) throw invalid(`--against etcd is not possible: ${missing}`)

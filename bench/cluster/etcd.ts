@@ -10,6 +10,7 @@ import { measureLoad } from './measure-load.js'
 import { cpuSecondsOf, killChildren, residentBytesOf } from './processes.js'
 import { percentile } from './statistics.js'
 import type { LoadedSystem, LoadShape, LoadSample } from './systems.js'
+import { firstPutsCount, leadMs } from './systems.js'
 
 const run = promisify(execFile)
 
@@ -117,8 +118,10 @@ export class EtcdSystem implements LoadedSystem {
     const succeeded = Math.min(Number(answered), calls)
     const latencies = (await readFile(log, 'utf8')).trimEnd().split('\n').map(durationUs)
     latencies.sort((left, right) => left - right)
+    const [, perSecond] = /([\d.]+) req\/s/.exec(stdout) ?? []
+    const seconds = shape.load === 'first' ? Number(answered) / Number(perSecond) : shape.seconds
     return {
-      operationsPerSecond: succeeded / shape.seconds,
+      operationsPerSecond: succeeded / seconds,
       failed: Number(failed) + Number(answered) - succeeded,
       p50Us: percentile(latencies, 0.5),
       p99Us: percentile(latencies, 0.99),
@@ -192,7 +195,7 @@ async function waitForLeader(endpoints: string, signal: AbortSignal): Promise<st
 }
 
 function h2loadArguments(
-  { clients, seconds }: LoadShape,
+  { load, clients, seconds }: LoadShape,
   request: string,
   log: string,
   url: string,
@@ -200,7 +203,10 @@ function h2loadArguments(
   const connections = connectionsFor(clients)
   return [
     ...['-t', '1', '-c', String(connections), '-m', String(clients / connections)],
-    ...['-D', String(seconds), '--warm-up-time', '1', '-d', request, '--log-file', log],
+    ...(load === 'first'
+      ? ['-n', String(firstPutsCount)]
+      : ['-D', `${seconds * 1_000}ms`, '--warm-up-time', `${leadMs}ms`]),
+    ...['-d', request, '--log-file', log],
     ...['-H', 'content-type: application/grpc', '-H', 'te: trailers'],
     url,
   ]

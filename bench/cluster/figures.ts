@@ -40,6 +40,8 @@ export interface ClusterFigures extends LoadPoint {
 
 /** clustor compared with another system: medians of the ratios within each round. */
 export interface ClusterRatio extends LoadPoint {
+  /** `clustor`, or `inline` where that is compared with etcd too. */
+  readonly system: string
   readonly against: string
   /** Above 1: clustor does more. */
   readonly operationsPerSecond: number
@@ -65,7 +67,12 @@ export function summarize(samples: readonly Sample[]): {
     figures: firsts.map((first) => figuresOf(first, rounds(first.system, first.point))),
     ratios: firsts.flatMap(({ system, point }) => {
       const own = rounds('clustor', point)
-      if (system !== 'clustor') return ratioOf({ system, point }, own, rounds(system, point))
+      if (system !== 'clustor') {
+        const inline = system.startsWith('etcd') ? rounds('inline', point) : []
+        return [own, inline]
+          .filter((ours) => ours.length > 0)
+          .map((ours) => ratioOf({ system, point }, ours, rounds(system, point)))
+      }
       const raw = firsts.find((other) => isRawTwin(point, other.point))
       if (raw === undefined) return []
       return ratioOf({ system: 'propose', point }, own, rounds('clustor', raw.point))
@@ -110,6 +117,7 @@ function ratioOf(
       }),
     )
   return {
+    system: own[0]?.system ?? 'clustor',
     against: system,
     ...point,
     operationsPerSecond: ratio('operationsPerSecond'),

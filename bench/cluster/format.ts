@@ -18,7 +18,7 @@ export function formatReport(report: ClusterReport): { notes: string[]; tables: 
   const { payloadBytes, rounds, seconds, nodeFlags, tls } = report.settings
   const notes = [
     formatMachine(report.machine),
-    `three processes on loopback${tls ? ' with mutual TLS' : ''}, values of ${payloadBytes} B, ${rounds} rounds of ${seconds} s, ` +
+    `three processes on loopback${tls ? ' with mutual TLS' : ''}, values of ${payloadBytes} B, ${rounds} rounds of alternating slices of ${seconds} s, ` +
       `node flags: ${nodeFlags.join(' ') || 'none'}`,
     ...(report.figures.some(({ otherCores }) => otherCores.median > otherCoresMax)
       ? [
@@ -68,10 +68,10 @@ function figuresTable(figures: readonly ClusterFigures[]): ReportTable {
 function ratiosTable(ratios: readonly ClusterRatio[]): ReportTable {
   return {
     title:
-      'clustor ÷ the other, median over pairs of rounds (ops/s: more is better; the rest: less is better)',
-    head: ['against', 'load', 'clients', 'ops/s', 'p50', 'p99', 'p99.9', 'server CPU/op', 'RSS'],
+      'median of the ratios within each round (ops/s: more is better; the rest: less is better)',
+    head: ['ratio', 'load', 'clients', 'ops/s', 'p50', 'p99', 'p99.9', 'server CPU/op', 'RSS'],
     rows: ratios.map((row) => [
-      row.against,
+      `${row.system} ÷ ${row.against}`,
       ...loadCells(row),
       ...[row.operationsPerSecond, row.p50, row.p99, row.p999, row.serverCpu, row.serverBytes].map(
         (ratio) => `${ratio.toFixed(2)} ×`,

@@ -3,12 +3,11 @@ import { runClosedLoop } from './closed-loop.js'
 import { runFixedRate } from './fixed-rate.js'
 import { cpuSecondsOf, residentBytesOf } from './processes.js'
 import type { LoadSample, LoadShape } from './systems.js'
-
-const warmUpMs = 1_000
+import { firstPutsCount, leadMs } from './systems.js'
 
 /** Generates a load in this process, and measures the server processes `pids` meanwhile. */
 export async function measureLoad(
-  { clients, rate = null, seconds }: LoadShape,
+  { load, clients, rate = null, seconds }: LoadShape,
   request: ClosedLoop['request'],
   pids: readonly number[],
   signal: AbortSignal,
@@ -16,8 +15,9 @@ export async function measureLoad(
   let cpuSeconds = 0
   const loop: ClosedLoop = {
     clients,
-    warmUpMs,
-    measuredMs: seconds * 1000,
+    ...(load === 'first'
+      ? { warmUpMs: 0, measuredMs: Infinity, operationsMax: firstPutsCount }
+      : { warmUpMs: leadMs, measuredMs: seconds * 1000 }),
     request,
     signal,
     onMeasured: (edge) => {

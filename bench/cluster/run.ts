@@ -9,8 +9,8 @@ import type { Machine } from './machine.js'
 import { describeMachine } from './machine.js'
 import type { NodeSettings, SystemName } from './start-system.js'
 import { flagsOf, startSystem } from './start-system.js'
-import type { LoadName } from './systems.js'
-import { isEmbedded } from './systems.js'
+import type { LoadedSystem, LoadName } from './systems.js'
+import { isEmbedded, isForEtcd } from './systems.js'
 
 /** What to measure. */
 export interface ClusterBench extends RunContext {
@@ -20,10 +20,9 @@ export interface ClusterBench extends RunContext {
   readonly rates: readonly number[]
   readonly payloadBytes: number
   readonly rounds: number
-  /** Measured time of each load, after a second of warm-up. */
+  /** Measured time of each slice. */
   readonly seconds: number
-  /** Every system is loaded for this long first. In its first ten seconds under load a node spends up to a third of its processor
-   *  time on compiling its code. */
+  /** clustor runs each load for this long first, so that V8 has compiled its code. */
   readonly warmUpSeconds: number
   readonly connections: number
   readonly node: NodeSettings
@@ -48,29 +47,22 @@ export interface ClusterReport {
   readonly ratios: readonly ClusterRatio[]
 }
 
-/** One start of a system, and the loads that it serves. */
-interface Stage {
-  readonly name: SystemName
-  readonly embedded: boolean
-  readonly points: readonly LoadPoint[]
-}
-
 /** Clients of the warm-up, and callers that an open loop spreads its requests over. */
 const defaultClients = 64
 
-/** Measures three node processes, and the systems to compare with, in interleaved rounds: only ratios within a round
- *  hold on a machine whose speed drifts. Each system has the machine to itself while it is measured. */
+/** Measures three node processes and the systems to compare with. All keep running and are loaded in turn, in short slices: only
+ *  ratios of neighbouring slices hold on a machine whose speed drifts. */
 export async function benchCluster(bench: ClusterBench): Promise<ClusterReport> {
   const directory = await makeWorkDirectory(bench.directory)
   try {
-    const samples: Sample[] = []
-    const stages = stagesOf(bench)
-    for (let round = 0; round < bench.rounds; round += 1) {
-      // Every other round runs in the opposite order, so that no system always has the warm machine.
-      for (const stage of round % 2 === 0 ? stages : stages.toReversed()) {
-        samples.push(...(await measure(stage, round, directory, bench)))
-      }
-    }
+    const loads = [...new Set(bench.loads)]
+    const steady = loads.filter((load) => load !== 'first')
+    const remote = steady.filter((load) => !isEmbedded(load))
+    const samples = [
+      ...(loads.includes('first') ? await measureFirstPuts(directory, bench) : []),
+      ...(await measureInSlices(remote, directory, bench)),
+      ...(await measureInSlices(steady.filter(isEmbedded), directory, bench)),
+    ]
     const { payloadBytes, rounds, seconds, warmUpSeconds, connections, node } = bench
     const load = { payloadBytes, rounds, seconds, warmUpSeconds, connections }
     return {
@@ -84,55 +76,102 @@ export async function benchCluster(bench: ClusterBench): Promise<ClusterReport> 
   }
 }
 
-function stagesOf({ loads, clients, rates, against }: ClusterBench): Stage[] {
-  const points = loads.flatMap((load): LoadPoint[] => [
-    ...[...new Set(clients)].map((count) => ({ load, clients: count, rate: null })),
-    ...[...new Set(rates)].map((rate) => ({ load, clients: null, rate })),
-  ])
-  const names: SystemName[] = ['clustor', ...against]
-  const remote = points.filter(({ load }) => !isEmbedded(load))
-  const local = points.filter(({ load }) => isEmbedded(load))
-  return [
-    // The generator for etcd repeats one prepared request, so it cannot make new keys.
-    ...names.map((name) => ({
-      name,
-      embedded: false,
-      points: remote.filter(({ load }) => name !== 'etcd' || load !== 'insert'),
-    })),
-    ...names
-      .filter((name) => name !== 'etcd')
-      .map((name) => ({ name, embedded: true, points: local })),
-  ].filter((stage) => stage.points.length > 0)
+const systemsFor = (load: LoadName, { against }: ClusterBench): SystemName[] =>
+  [...new Set<SystemName>(['clustor', ...against])].filter(
+    (name) => name !== 'etcd' || isForEtcd(load),
+  )
+
+/** Every other round runs in the opposite order, so that no system always follows the same one. */
+const inTurn = <Item>(items: readonly Item[], round: number): readonly Item[] =>
+  round % 2 === 0 ? items : items.toReversed()
+
+/** Each system is started anew for each round, and runs alone: its compiler would otherwise work in the slice of the next. */
+async function measureFirstPuts(parent: string, bench: ClusterBench): Promise<Sample[]> {
+  const point: LoadPoint = { load: 'first', clients: 1, rate: null }
+  const samples: Sample[] = []
+  for (let round = 0; round < bench.rounds; round += 1) {
+    for (const name of inTurn(systemsFor('first', bench), round)) {
+      const system = await start(name, 'first', parent, bench)
+      try {
+        samples.push(await measureSlice(system, point, round, bench))
+      } finally {
+        await system.stop()
+      }
+    }
+  }
+  return samples
 }
 
-async function measure(
-  { name, embedded, points }: Stage,
-  round: number,
+/** @param loads either all embedded or none. */
+async function measureInSlices(
+  loads: readonly LoadName[],
   parent: string,
   bench: ClusterBench,
 ): Promise<Sample[]> {
-  const { node, connections, seconds, payloadBytes, signal } = bench
-  const directory = join(parent, `${name}-${round}`)
-  const system = await startSystem({ name, embedded, directory, node, connections }, signal)
-  const place = `round ${round + 1} of ${bench.rounds}: ${system.name}`
+  const running = new Map<SystemName, LoadedSystem>()
   const samples: Sample[] = []
   try {
-    for (const point of points) {
-      const { load, clients, rate } = point
-      if (samples.at(-1)?.point.load !== load) {
-        bench.onProgress(`${place}, ${load}, warming up`)
-        const warmUp = { load, clients: defaultClients, seconds: bench.warmUpSeconds, payloadBytes }
-        await system.load(warmUp, signal)
+    for (const load of loads) {
+      const systems: LoadedSystem[] = []
+      for (const name of systemsFor(load, bench)) {
+        const system = running.get(name) ?? (await start(name, load, parent, bench))
+        running.set(name, system)
+        systems.push(system)
+        await warmUp(system, load, name === 'etcd' ? 1 : bench.warmUpSeconds, bench)
       }
-      bench.onProgress(`${place}, ${load}, ${rate === null ? `${clients} clients` : `${rate}/s`}`)
-      const shape = { load, clients: clients ?? defaultClients, rate, seconds, payloadBytes }
-      const others = new OthersMeter(system.pids)
-      const sample = await system.load(shape, signal)
-      const source = { system: system.name, loader: system.loaderOf(shape) }
-      samples.push({ ...sample, ...source, point, round, otherCores: others.cores() })
+      for (const point of pointsOf(load, bench)) {
+        for (let round = 0; round < bench.rounds; round += 1) {
+          for (const system of inTurn(systems, round)) {
+            samples.push(await measureSlice(system, point, round, bench))
+          }
+        }
+      }
     }
   } finally {
-    await system.stop()
+    await Promise.all([...running.values()].map((system) => system.stop()))
   }
   return samples
+}
+
+const pointsOf = (load: LoadName, { clients, rates }: ClusterBench): LoadPoint[] => [
+  ...[...new Set(clients)].map((count) => ({ load, clients: count, rate: null })),
+  ...[...new Set(rates)].map((rate) => ({ load, clients: null, rate })),
+]
+
+function start(
+  name: SystemName,
+  load: LoadName,
+  parent: string,
+  { node, connections, signal }: ClusterBench,
+): Promise<LoadedSystem> {
+  const directory = join(parent, name)
+  return startSystem({ name, embedded: isEmbedded(load), directory, node, connections }, signal)
+}
+
+/** Code that runs once for each entry is compiled soonest under many clients, and code that runs once for each batch under one. */
+async function warmUp(
+  system: LoadedSystem,
+  load: LoadName,
+  seconds: number,
+  { payloadBytes, signal, onProgress }: ClusterBench,
+): Promise<void> {
+  onProgress(`${system.name}, ${load}, warming up`)
+  await system.load({ load, clients: defaultClients, seconds: seconds / 4, payloadBytes }, signal)
+  await system.load({ load, clients: 1, seconds: (3 * seconds) / 4, payloadBytes }, signal)
+}
+
+async function measureSlice(
+  system: LoadedSystem,
+  point: LoadPoint,
+  round: number,
+  { rounds, seconds, payloadBytes, signal, onProgress }: ClusterBench,
+): Promise<Sample> {
+  const { load, clients, rate } = point
+  const pace = rate === null ? `${clients} ${clients === 1 ? 'client' : 'clients'}` : `${rate}/s`
+  onProgress(`${load}, ${pace}, round ${round + 1} of ${rounds}: ${system.name}`)
+  const shape = { load, clients: clients ?? defaultClients, rate, seconds, payloadBytes }
+  const others = new OthersMeter(system.pids)
+  const sample = await system.load(shape, signal)
+  const source = { system: system.name, loader: system.loaderOf(shape) }
+  return { ...sample, ...source, point, round, otherCores: others.cores() }
 }

@@ -9,8 +9,9 @@ import { EmbeddedSystem } from './embedded.js'
 import { EtcdSystem } from './etcd.js'
 import type { LoadedSystem } from './systems.js'
 
-/** What `--against` compares with. `plain` is clustor without TLS and without encryption at rest. */
-export const baselineNames = ['etcd', 'plain'] as const
+/** What `--against` compares with. `plain` is clustor without TLS and without encryption at rest, and `inline` is clustor with that
+ *  ledger mode, which syncs once for each write, as etcd does. */
+export const baselineNames = ['etcd', 'plain', 'inline'] as const
 
 /** The measured system, or one of `baselineNames`. */
 export type SystemName = 'clustor' | (typeof baselineNames)[number]
@@ -23,7 +24,7 @@ export interface NodeSettings extends Pick<Options, 'durability' | 'ledger'> {
   readonly tls: boolean
 }
 
-/** One system to start for one round. */
+/** One system to start. */
 export interface SystemPlan {
   readonly name: SystemName
   /** Whether the load runs inside the leader's process. */
@@ -33,6 +34,12 @@ export interface SystemPlan {
   readonly connections: number
 }
 
+const variants = {
+  clustor: {},
+  plain: { keysFile: null, tls: false },
+  inline: { ledger: 'inline' },
+} as const satisfies Record<string, Partial<NodeSettings>>
+
 /** All nodes and the load generator share one certificate with this name, as in a service mesh. */
 const sharedName = 'spiffe://mesh/node/any'
 
@@ -40,7 +47,7 @@ const sharedName = 'spiffe://mesh/node/any'
 export async function startSystem(plan: SystemPlan, signal: AbortSignal): Promise<LoadedSystem> {
   const { name, directory, connections } = plan
   if (name === 'etcd') return EtcdSystem.start(directory, await freePorts(6), signal)
-  const node = name === 'plain' ? { ...plan.node, keysFile: null, tls: false } : plan.node
+  const node = { ...plan.node, ...variants[name] }
   const identity = node.tls ? await issueIdentity(directory) : null
   const tls = identity === null ? null : { ...filesIn(identity), nodes: [sharedName] }
   const common = { name, directory, addresses: await nodeAddresses() }

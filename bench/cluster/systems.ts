@@ -1,11 +1,20 @@
-/** The operations that `--load` selects. `put` overwrites keys, and `insert` puts new ones. `propose` and `command` run inside the leader's process; the others go through a client. */
-export const loadNames = ['put', 'insert', 'get', 'propose', 'command'] as const
+/** The operations that `--load` selects. `put` overwrites keys, `insert` puts new ones, and `first` is the first puts of new processes. `propose` and `command` run inside the leader's process; the others go through a client. */
+export const loadNames = ['put', 'insert', 'first', 'get', 'propose', 'command'] as const
 
 /** One of `loadNames`. */
 export type LoadName = (typeof loadNames)[number]
 
 /** Whether a load runs inside the leader's process. */
 export const isEmbedded = (load: LoadName): boolean => load === 'propose' || load === 'command'
+
+/** The generator for etcd repeats one prepared request, so it cannot make new keys. */
+export const isForEtcd = (load: LoadName): boolean => !isEmbedded(load) && load !== 'insert'
+
+/** The load `first` ends after so many puts of one client. */
+export const firstPutsCount = 1_000
+
+/** Every other load runs for this long before it is measured, so that its clients are in step and the slice before it has ebbed. */
+export const leadMs = 250
 
 /** What is asked of a system in one measurement. */
 export interface LoadShape {

@@ -18,6 +18,7 @@ export function loopName({ method, inFlight }: FsyncFigures): string {
     'two-parallel': 'two files, in parallel',
     concurrent: `${inFlight} ${inFlight === 1 ? 'sync' : 'syncs'} in flight`,
     'log-append': 'clustor log append',
+    'log-append-inline': 'clustor log append, inline',
   }
   return names[method]
 }
@@ -86,10 +87,11 @@ function histogramTable({ histogram, samples }: FsyncFigures): ReportTable {
 }
 
 function verdictLines(verdict: Verdict): string[] {
-  const { commitLatency, electionTimeout, settings, warnings } = verdict
+  const { commitLatency, secondSync, electionTimeout, settings, warnings } = verdict
   const { timeoutMs, requiredMs, safe } = electionTimeout
   return [
     `Commit latency: ${formatLatency(commitLatency.p50Us)} (p99 ${formatLatency(commitLatency.p99Us)}), plus a network round trip and processing time.`,
+    `Second sync: ${secondSync.summary}`,
     `Election timeout: ${timeoutMs} ms is ${safe ? 'safe' : 'too short'}; this disk needs at least ${requiredMs} ms.`,
     `Settings to change:${settings.length === 0 ? ' none.' : ''}`,
     ...settings.map(

@@ -49,6 +49,7 @@ function verdictSection(report: FsyncReport): string {
       `this disk needs at least ${requiredMs} ms`,
     ),
     '</dl>',
+    `<p><b>Second sync:</b> ${escapeHtml(report.verdict.secondSync.summary)}</p>`,
     settingsList(report.verdict),
     ...warnings.map((warning) => `<p class="warning"><b>Warning:</b> ${escapeHtml(warning)}</p>`),
     '</section>',

@@ -4,6 +4,7 @@ import { optionTable } from '../../src/config/options.js'
 import { ClustorError, DurableLog } from '../../src/log.js'
 import { loadAddon, type RawBenchMethod } from '../../src/native/addon.js'
 import { toClustorError } from '../../src/native/native-error.js'
+import type { Options } from '../../src/config/options.js'
 import { PrefixTruncator, primeLog } from '../append/steady-logs.js'
 
 /** The loops, in the order in which figures are shown. */
@@ -14,6 +15,7 @@ export const fsyncMethods = [
   'two-parallel',
   'concurrent',
   'log-append',
+  'log-append-inline',
 ] as const
 
 /** One of `fsyncMethods`. */
@@ -31,43 +33,61 @@ const concurrentSyncs = Math.max(
 export const inFlightOf = (method: FsyncMethod): number =>
   method === 'concurrent' ? concurrentSyncs : 1
 
-/** The files and the log on which the loops run. */
+/** The files and the logs on which the loops run. */
 export class DiskLoops implements AsyncDisposable {
   /** Whether a node would refuse this file system with ERR_UNSAFE_FILE_SYSTEM. */
   readonly isUnsafeFileSystem: boolean
   readonly #directory: string
   readonly #payload: Uint8Array
-  readonly #log: DurableLog
+  readonly #ordered: DurableLog
+  readonly #inline: DurableLog
   readonly #truncator: PrefixTruncator
 
-  private constructor(directory: string, payloadBytes: number, { log, isUnsafe }: OpenedLog) {
-    this.isUnsafeFileSystem = isUnsafe
+  private constructor(
+    directory: string,
+    payloadBytes: number,
+    ordered: OpenedLog,
+    inline: OpenedLog,
+  ) {
+    this.isUnsafeFileSystem = ordered.isUnsafe
     this.#directory = directory
     this.#payload = new Uint8Array(payloadBytes).fill(0x5a)
-    this.#log = log
-    this.#truncator = new PrefixTruncator([log])
+    this.#ordered = ordered.log
+    this.#inline = inline.log
+    this.#truncator = new PrefixTruncator([ordered.log, inline.log])
   }
 
-  /** Opens a log and fills it until it reuses its segments, so that no zero-filling disturbs the loops. */
+  /** Opens the logs and fills them until they reuse their segments, so that no zero-filling disturbs the loops. */
   static async open(
     directory: string,
     payloadBytes: number,
     signal: AbortSignal,
   ): Promise<DiskLoops> {
-    const opened = await openLog(join(directory, 'log'), payloadBytes)
-    try {
+    const logs: DurableLog[] = []
+    const prepare = async (ledger: Options['ledger']): Promise<OpenedLog> => {
+      const opened = await openLog(join(directory, ledger), ledger, payloadBytes)
+      logs.push(opened.log)
       await primeLog(opened.log, signal)
+      return opened
+    }
+    try {
+      return new DiskLoops(
+        directory,
+        payloadBytes,
+        await prepare('ordered'),
+        await prepare('inline'),
+      )
     } catch (error) {
-      await opened.log.close()
+      await Promise.all(logs.map((log) => log.close()))
       throw error
     }
-    return new DiskLoops(directory, payloadBytes, opened)
   }
 
   /** Runs a loop, `operations` times on each of its threads.
    *  @returns the latencies in microseconds, in the order of the operations. */
   run(method: FsyncMethod, operations: number): Promise<number[]> {
-    if (method === 'log-append') return this.#append(operations)
+    if (method === 'log-append') return this.#append(this.#ordered, operations)
+    if (method === 'log-append-inline') return this.#append(this.#inline, operations)
     if (method === 'concurrent') return this.#syncConcurrently(operations)
     return rawLatenciesUs(this.#directory, method, this.#payload.length, operations)
   }
@@ -76,15 +96,15 @@ export class DiskLoops implements AsyncDisposable {
     try {
       await this.#truncator.stop()
     } finally {
-      await this.#log.close()
+      await Promise.all([this.#ordered.close(), this.#inline.close()])
     }
   }
 
-  async #append(operations: number): Promise<number[]> {
+  async #append(log: DurableLog, operations: number): Promise<number[]> {
     const latenciesUs: number[] = []
     while (latenciesUs.length < operations) {
       const startMs = performance.now()
-      await this.#log.append(this.#payload)
+      await log.append(this.#payload)
       latenciesUs.push((performance.now() - startMs) * 1e3)
     }
     return latenciesUs
@@ -128,10 +148,14 @@ interface OpenedLog {
   readonly isUnsafe: boolean
 }
 
-/** The options are the defaults, except that small segments keep the preparation short. */
-async function openLog(directory: string, payloadBytes: number): Promise<OpenedLog> {
+/** The other options are the defaults, except that small segments keep the preparation short. */
+async function openLog(
+  directory: string,
+  ledger: Options['ledger'],
+  payloadBytes: number,
+): Promise<OpenedLog> {
   const segmentBytes = payloadBytes <= MiB ? 8 * MiB : optionTable.segmentBytes.default
-  const options = { directory, segmentBytes, payloadBytesMax: Math.max(MiB, payloadBytes) }
+  const options = { directory, ledger, segmentBytes, payloadBytesMax: Math.max(MiB, payloadBytes) }
   try {
     return { log: (await DurableLog.open(options)).log, isUnsafe: false }
   } catch (error) {

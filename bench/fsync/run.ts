@@ -55,7 +55,7 @@ export async function benchFsync(bench: FsyncBench): Promise<FsyncReport> {
   const directory = await makeWorkDirectory(bench.directory)
   try {
     const { payloadBytes, rounds, seconds, operations, electionTimeoutMs } = bench
-    bench.onProgress('preparing a log')
+    bench.onProgress('preparing two logs')
     await using loops = await DiskLoops.open(directory, payloadBytes, bench.signal)
     const others = new OthersMeter([])
     const figures = await measure(loops, bench)

@@ -28,6 +28,12 @@ export interface Verdict {
   readonly summary: string
   /** The disk's share of a commit. The nodes append in parallel, so it is one append. */
   readonly commitLatency: { readonly p50Us: number; readonly p99Us: number }
+  /** The median append with each of two ledger modes, and what the difference buys. */
+  readonly secondSync: {
+    readonly orderedUs: number
+    readonly inlineUs: number
+    readonly summary: string
+  }
   readonly electionTimeout: {
     readonly timeoutMs: number
     readonly requiredMs: number
@@ -67,10 +73,20 @@ export function evaluateDisk(facts: DiskFacts): Verdict {
     rating,
     summary: summaries[rating],
     commitLatency: { p50Us: append.p50Us.median, p99Us: append.p99Us.median },
+    secondSync: secondSyncOf(facts),
     electionTimeout,
     settings: [...electionSettings(electionTimeout), ...latencySettings(facts)],
     warnings: [...dangers, ...otherWarnings(facts)],
   }
+}
+
+function secondSyncOf(facts: DiskFacts): Verdict['secondSync'] {
+  const orderedUs = loopOf(facts, 'log-append').p50Us.median
+  const inlineUs = loopOf(facts, 'log-append-inline').p50Us.median
+  const summary =
+    `An append takes ${formatLatency(orderedUs)} with the default, ledger = "ordered", which syncs twice, and ${formatLatency(inlineUs)} with "inline", which syncs once, as etcd does. ` +
+    'Neither loses an acknowledged write in a crash. The second sync lets recovery detect that the disk has corrupted or lost the newest writes; without it, that can pass for a torn write.'
+  return { orderedUs, inlineUs, summary }
 }
 
 function rate(

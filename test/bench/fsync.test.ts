@@ -124,6 +124,13 @@ test('a fast disk needs no changes', (t) => {
   })
 })
 
+test('the verdict says what the second sync costs and buys', (t) => {
+  const { secondSync } = evaluateDisk(disk(times(2_000, 2_000)))
+
+  t.is(Math.round(secondSync.orderedUs / secondSync.inlineUs), 2)
+  t.regex(secondSync.summary, /takes 4[.\d]* ms .*"ordered".* 2[.\d]* ms with "inline".*torn write/)
+})
+
 const slowDisks = [
   ['a hard disk', times(2_000, 12_000), 'needs-tuning'],
   [

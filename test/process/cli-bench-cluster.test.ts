@@ -31,6 +31,7 @@ const refusals = [
   [['--load=scan'], '"scan" is not one of put, insert, get, propose'],
   [['--against=plain'], 'needs --tls, --aead or --keys'],
   [['--against=etcd', '--load=propose'], 'etcd is measured with no other load'],
+  [['--against=inline', '--ledger=inline'], 'needs another --ledger'],
   [['--payload=2MiB'], 'exceeds the largest value'],
 ] as const
 
