@@ -52,11 +52,9 @@ Napi::Value ParseFramesJs(const Napi::CallbackInfo& info) {
     return env.Undefined();
   }
   const StatusOr<FrameRange> range = ParseFrames(*bytes);
-  if (!range.ok()) {
-    ThrowStatus(env, range.status());
-    return env.Undefined();
-  }
-  return FromFrameRange(env, range.value());
+  // JavaScript reads the headers itself, in less time than it takes to make its objects here.
+  if (!range.ok()) ThrowStatus(env, range.status());
+  return env.Undefined();
 }
 
 }  // namespace clustor

@@ -122,7 +122,8 @@ export class PackedResults implements Results {
 
   /** A copy of `count` results that outlives the batch, and keeps none of the others alive. */
   keep(position: number, count: number): Results {
-    if (count === 1 || this.#long !== null) {
+    if (count === 1) return [this.at(position)]
+    if (this.#long !== null) {
       return Array.from({ length: count }, (_, at) => this.at(position + at))
     }
     const [start, end] = [this.startOf(position), this.startOf(position + count)]

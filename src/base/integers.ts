@@ -3,12 +3,15 @@
 
 export function writeUint64(bytes: Uint8Array, offset: number, value: number): void {
   writeUint32(bytes, offset, value >>> 0)
-  writeUint32(bytes, offset + 4, Math.floor(value / 2 ** 32))
+  writeUint32(bytes, offset + 4, value >>> 0 === value ? 0 : Math.floor(value / 2 ** 32))
 }
 
 /** Foreign bytes may hold more than `Number.MAX_SAFE_INTEGER`: look. */
 export function readUint64(bytes: Uint8Array, offset: number): number {
-  return readUint32(bytes, offset) + readUint32(bytes, offset + 4) * 2 ** 32
+  const low = readUint32(bytes, offset)
+  const high = readUint32(bytes, offset + 4)
+  // The product would make a heap number of a small integer, and of every field that it is stored in.
+  return high === 0 ? low : low + high * 2 ** 32
 }
 
 export function writeUint32(bytes: Uint8Array, offset: number, value: number): void {

@@ -312,7 +312,8 @@ export interface NativeAddon {
     firstIndex: number,
     kind: number,
   ): void
-  parseFrames(bytes: Uint8Array): NativeFrameRange
+  /** Throws unless every checksum holds, the indexes are contiguous and the terms never fall. */
+  parseFrames(bytes: Uint8Array): void
   readonly RowTable: NativeRowsClass
   readonly sql: NativeSql
   readonly pages: NativePages

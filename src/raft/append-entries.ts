@@ -38,8 +38,12 @@ function takeEntries(state: CoreState, message: AppendEntries): void {
 }
 
 function accept(state: CoreState, to: AppendEntries['from'], index: LogIndex): void {
-  const noHint = { rejectHintIndex: 0 as LogIndex, rejectHintTerm: 0 as Term }
-  respondToAppend(state, to, { index, rejected: false, ...noHint })
+  respondToAppend(state, to, {
+    index,
+    rejected: false,
+    rejectHintIndex: 0 as LogIndex,
+    rejectHintTerm: 0 as Term,
+  })
 }
 
 /** Says how far back the logs may part: no entry of a term above prevTerm can match (Raft §5.3, last but one paragraph). */

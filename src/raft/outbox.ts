@@ -9,7 +9,18 @@ export function respondToAppend(
   answer: Pick<AppendEntriesResponse, 'index' | 'rejected' | 'rejectHintIndex' | 'rejectHintTerm'>,
 ): void {
   const { id: from, term } = state
-  state.messagesAfterPersist.push({ kind: 'append-entries-response', from, to, term, ...answer })
+  const { index, rejected, rejectHintIndex, rejectHintTerm } = answer
+  const kind = 'append-entries-response'
+  state.messagesAfterPersist.push({
+    kind,
+    from,
+    to,
+    term,
+    index,
+    rejected,
+    rejectHintIndex,
+    rejectHintTerm,
+  })
 }
 
 /** Takes back the acknowledgements of entries from `index` on that were not handed out yet: the same write replaces those entries.

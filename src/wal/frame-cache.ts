@@ -72,6 +72,9 @@ export class FrameCache {
   get(firstIndex: LogIndex, lastIndex: LogIndex, bytesMax: number): FrameBatch | null {
     let position = this.#find(firstIndex)
     if (position < 0) return null
+    const first = this.#batches[position] as FrameBatch
+    const isWhole = first.range.firstIndex === firstIndex && first.range.lastIndex === lastIndex
+    if (isWhole && first.bytes.length <= bytesMax) return first
     const parts: FrameBatch[] = []
     let next = firstIndex
     let bytesLeft = bytesMax
@@ -94,8 +97,8 @@ export class FrameCache {
   #find(index: LogIndex): number {
     let low = this.#head
     let high = this.#batches.length - 1
-    while (low <= high) {
-      const middle = (low + high) >>> 1
+    // Most calls ask for the newest batch or the one before it, so the search begins there.
+    for (let middle = Math.max(low, high - 1); low <= high; middle = (low + high) >>> 1) {
       const range = this.#batches[middle]?.range
       invariant(range !== undefined, 'W2', { middle })
       if (index < range.firstIndex) high = middle - 1
@@ -120,7 +123,7 @@ export class FrameCache {
   }
 }
 
-const cost = (batch: FrameBatch): number => batch.bytes.byteLength + batchOverheadBytes
+const cost = (batch: FrameBatch): number => batch.bytes.length + batchOverheadBytes
 
 /** Stands where an evicted batch was, so that its bytes can be collected. */
 const tombstone: FrameBatch = {
@@ -135,6 +138,6 @@ const tombstone: FrameBatch = {
 
 /** A view into a far larger buffer (a socket's chunk) would keep all of it alive: such bytes are copied. */
 function owned(batch: FrameBatch): FrameBatch {
-  if (batch.bytes.buffer.byteLength <= 2 * batch.bytes.byteLength + batchOverheadBytes) return batch
+  if (batch.bytes.buffer.byteLength <= 2 * batch.bytes.length + batchOverheadBytes) return batch
   return { range: batch.range, bytes: new Uint8Array(batch.bytes) }
 }

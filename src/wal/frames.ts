@@ -1,7 +1,9 @@
 import { viewOf } from '../base/bytes.js'
+import { readUint32, readUint64 } from '../base/integers.js'
 import { invariant } from '../base/invariant.js'
-import type { LogIndex } from '../base/ids.js'
-import type { EntryRange, EntryRun } from '../raft/entry-range.js'
+import { asIndex, asTerm } from '../base/ids.js'
+import type { LogIndex, Term } from '../base/ids.js'
+import type { EntryKind, EntryRange, EntryRun } from '../raft/entry-range.js'
 import type { BlankFrames, FrameBatch } from './replica-log.js'
 
 /** Frame header (12 bytes), then term u64, index u64, kind u8: what stands before a payload (docs/reference/wal-format.md). */
@@ -10,6 +12,31 @@ export const framePrefixBytes = 29
 export const frameTrailerBytes = 4
 /** What a frame adds to its payload. */
 export const frameOverheadBytes = framePrefixBytes + frameTrailerBytes
+
+/** Where the fields of a frame stand, and what a frame has besides its body. */
+const fieldOffsets = { bodyBytes: 4, term: 12, index: 20, kind: 28 } as const
+const aroundBodyBytes = 12 + frameTrailerBytes
+
+/** Says what frames hold, from their headers. They must have been verified. */
+export function rangeOfFrames(bytes: Uint8Array): EntryRange {
+  const runs: { term: Term; kind: EntryKind; count: number }[] = []
+  let count = 0
+  for (let at = 0, run = runs[0]; at < bytes.length; at += frameBytesAt(bytes, at), count++) {
+    const term = asTerm(readUint64(bytes, at + fieldOffsets.term))
+    const kind = bytes[at + fieldOffsets.kind] as EntryKind
+    if (run?.term === term && run.kind === kind) run.count += 1
+    else runs.push((run = { term, kind, count: 1 }))
+  }
+  const byteLengths = new Uint32Array(count)
+  for (let position = 0, at = 0; position < count; position++) {
+    at += byteLengths[position] = frameBytesAt(bytes, at)
+  }
+  const firstIndex = asIndex(readUint64(bytes, fieldOffsets.index))
+  return { firstIndex, lastIndex: asIndex(firstIndex + count - 1), runs, byteLengths }
+}
+
+const frameBytesAt = (bytes: Uint8Array, start: number): number =>
+  readUint32(bytes, start + fieldOffsets.bodyBytes) + aroundBodyBytes
 
 /** Copies payloads to where they stand in their frames. */
 export function blankFrames(payloads: readonly Uint8Array[]): BlankFrames {
@@ -116,7 +143,7 @@ export function sliceRuns(
   for (const run of runs) {
     const from = Math.max(start, position)
     const to = Math.min(start + run.count, position + count)
-    if (to > from) sliced.push({ ...run, count: to - from })
+    if (to > from) sliced.push({ term: run.term, kind: run.kind, count: to - from })
     start += run.count
   }
   return sliced
@@ -128,7 +155,7 @@ export function joinRuns(runs: readonly EntryRun[]): readonly EntryRun[] {
   for (const run of runs) {
     const last = joined.at(-1)
     if (last?.term === run.term && last.kind === run.kind) {
-      joined[joined.length - 1] = { ...last, count: last.count + run.count }
+      joined[joined.length - 1] = { term: run.term, kind: run.kind, count: last.count + run.count }
     } else {
       joined.push(run)
     }

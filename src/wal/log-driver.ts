@@ -1,4 +1,5 @@
 import { ClustorError } from '../base/errors.js'
+import { Fifo } from '../base/fifo.js'
 import type { Timers } from '../base/timers.js'
 import type {
   NativeCompletion,
@@ -50,15 +51,13 @@ export interface LogListener {
  *  is submitted until all that was under way has come back; refusals of that time carry the code of the shortage. */
 export class LogDriver {
   readonly native: NativeLog
-  readonly #pending: PendingWrite[] = []
+  readonly #pending = new Fifo<PendingWrite>()
   readonly #settings: LogSettings
   readonly #timers: Timers
   readonly #watch: StallWatch
   readonly #scrubber: Scrubber
   #owner: DriverOwner | null = null
   readonly #listeners: LogListener[] = []
-  /** The settled writes at the front of #pending that have not been cut off yet. */
-  #head = 0
   #durableIndex: number
   #submittedSequence = 0
   /** After a failure: settled up to here, submitting may go on. */
@@ -310,18 +309,11 @@ export class LogDriver {
 
   #settleThrough(throughSequence: number, error: ClustorError | null): void {
     for (;;) {
-      const write = this.#pending[this.#head]
-      if (write === undefined || write.sequence > throughSequence) break
-      this.#head += 1
+      const write = this.#pending.peek()
+      if (write === undefined || write.sequence > throughSequence) return
+      this.#pending.shift()
       // The caller of this is native code, which cannot pass an exception on.
       guarded(() => write.settle(error))
-    }
-    if (this.#head === this.#pending.length) {
-      this.#pending.length = 0
-      this.#head = 0
-    } else if (this.#head > 4096) {
-      this.#pending.splice(0, this.#head)
-      this.#head = 0
     }
   }
 }

@@ -6,9 +6,9 @@ import { readSyncTimes } from '../native/log-stats.js'
 import type { TimeCount } from '../native/log-stats.js'
 import { toClustorError } from '../native/native-error.js'
 import type { EntryKind } from '../raft/entry-range.js'
-import type { HardState } from '../raft/ready.js'
+import { lendHardState, lendLengths } from './addon-arguments.js'
 import { FrameCache } from './frame-cache.js'
-import { blankFrames, frameOverheadBytes, PayloadCursor } from './frames.js'
+import { blankFrames, frameOverheadBytes, PayloadCursor, rangeOfFrames } from './frames.js'
 import { closedError, LogDriver, type LogListener, type PendingWrite } from './log-driver.js'
 import type { KeyRing } from './key-ring.js'
 import { processHost, type LogHost } from './log-host.js'
@@ -22,7 +22,7 @@ import {
   type OpenLogOptions,
 } from './log-settings.js'
 import { readStatus } from './log-status.js'
-import { toEntryRange, toRecoveredLog } from './recovered.js'
+import { toRecoveredLog } from './recovered.js'
 import type { BlankFrames, FrameBatch, LogWrite, RecoveredLog, ReplicaLog } from './replica-log.js'
 import { storablePayloadBytes } from './storable-payload.js'
 
@@ -91,7 +91,7 @@ class NativeReplicaLog implements ReplicaLog {
     for (let at = 0; at < count; at++) {
       this.#checkPayload((byteLengths[at] ?? 0) - frameOverheadBytes, at)
     }
-    loadAddon().sealFrames(bytes, byteLengths, term, firstIndex, kind)
+    loadAddon().sealFrames(bytes, lendLengths(byteLengths), term, firstIndex, kind)
     const lastIndex = asIndex(firstIndex + count - 1)
     const runs = [{ term, kind, count }]
     return { range: { firstIndex, lastIndex, runs, byteLengths }, bytes }
@@ -198,10 +198,10 @@ class NativeReplicaLog implements ReplicaLog {
   #submit(persisted: PersistedWrite): void {
     const { hardState, truncateFrom, frames } = persisted.write
     const sequence = this.#driver.native.submit(
-      hardState === undefined ? null : toTriple(hardState),
+      hardState === undefined ? null : lendHardState(hardState),
       truncateFrom ?? 0,
       frames?.bytes ?? null,
-      frames?.range.byteLengths ?? null,
+      frames === undefined ? null : lendLengths(frames.range.byteLengths),
       frames?.range.firstIndex ?? 0,
       frames?.range.runs.at(-1)?.term ?? 0,
     )
@@ -223,7 +223,7 @@ class PersistedWrite implements PendingWrite {
     this.#write = write
     this.#done = done
     this.entries = write.frames?.range.byteLengths.length ?? 0
-    this.bytes = write.frames?.bytes.byteLength ?? 0
+    this.bytes = write.frames?.bytes.length ?? 0
   }
 
   get write(): LogWrite {
@@ -241,14 +241,12 @@ class PersistedWrite implements PendingWrite {
   }
 }
 
-const toTriple = ({ term, vote, commitIndex }: HardState): Float64Array =>
-  Float64Array.of(term, vote, commitIndex)
-
 /** Checks frames that came from elsewhere; it needs no open log. @throws as `ReplicaLog.decode`. */
 export function decodeFrames(bytes: Uint8Array): FrameBatch {
   try {
-    return { range: toEntryRange(loadAddon().parseFrames(bytes)), bytes }
+    loadAddon().parseFrames(bytes)
   } catch (error) {
     throw toClustorError(error)
   }
+  return { range: rangeOfFrames(bytes), bytes }
 }

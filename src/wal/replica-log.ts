@@ -25,11 +25,11 @@ export interface BlankFrames {
 export interface LogWrite {
   /** The log begins anew at this index, behind a snapshot, and holds nothing but `hardState`, which must be given. */
   readonly beginAt?: LogIndex
-  readonly hardState?: HardState
+  readonly hardState?: HardState | undefined
   /** Entries at this index and above go. Not below the commit index; not below the first index. */
-  readonly truncateFrom?: LogIndex
+  readonly truncateFrom?: LogIndex | undefined
   /** Starts at the last index + 1, counted after the truncation. */
-  readonly frames?: FrameBatch
+  readonly frames?: FrameBatch | undefined
 }
 
 /** What was on disk when the log was opened, without payloads. */

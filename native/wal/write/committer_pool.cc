@@ -35,7 +35,7 @@ class CommitterPool::Impl {
   void Claim(CommitTask* task) EXCLUDES(mutex_);
   void Unqueue(CommitTask* task) REQUIRES(mutex_);
   void StepEnded(CommitTask* task, bool more) REQUIRES(mutex_);
-  void QueueCommit(CommitTask* task) REQUIRES(mutex_);
+  bool QueueCommit(CommitTask* task) REQUIRES(mutex_);
   bool SpinForWork(const SpinPolicy& spin);
   void EnsureWorker() REQUIRES(mutex_);
   void QueueMaintenance(CommitTask* task) REQUIRES(mutex_);
@@ -83,23 +83,26 @@ void CommitterPool::Impl::EnsureWorker() {
 }
 
 void CommitterPool::Impl::Schedule(CommitTask* task) {
-  const MutexLock lock(&mutex_);
-  if (task->commit_queued_) return;
-  task->commit_queued_ = true;
-  // A running task is queued again by its worker.
-  if (!task->commit_running_) QueueCommit(task);
+  bool must_wake = false;
+  {
+    const MutexLock lock(&mutex_);
+    if (task->commit_queued_) return;
+    task->commit_queued_ = true;
+    // A running task is queued again by its worker.
+    if (!task->commit_running_) must_wake = QueueCommit(task);
+  }
+  // A worker that is woken under the mutex preempts this thread, only to wait for it.
+  if (must_wake) work_.Signal();
 }
 
-// Wakes a thread for the task, unless one polls for it already.
-void CommitterPool::Impl::QueueCommit(CommitTask* task) {
+// Returns whether the caller must wake a sleeping thread for the task: none polls for it already.
+bool CommitterPool::Impl::QueueCommit(CommitTask* task) {
   ready_.push_back(task);
   ready_count_.store(static_cast<uint32_t>(ready_.size()), std::memory_order_release);
-  if (spinning_.load(std::memory_order_acquire) >= ready_.size()) return;
-  if (sleeping_ > 0) {
-    work_.Signal();
-  } else if (busy_ == threads_started_) {
-    EnsureWorker();
-  }
+  if (spinning_.load(std::memory_order_acquire) >= ready_.size()) return false;
+  if (sleeping_ > 0) return true;
+  if (busy_ == threads_started_) EnsureWorker();
+  return false;
 }
 
 void CommitterPool::Impl::ScheduleMaintenance(CommitTask* task) {
@@ -146,7 +149,7 @@ void CommitterPool::Impl::RunHere(CommitTask* task) {
   const bool more = task->RunCommitStep();
   const MutexLock lock(&mutex_);
   StepEnded(task, more);
-  if (task->commit_queued_) QueueCommit(task);
+  if (task->commit_queued_ && QueueCommit(task)) work_.Signal();
 }
 
 void CommitterPool::Impl::Claim(CommitTask* task) {

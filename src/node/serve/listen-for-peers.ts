@@ -2,12 +2,9 @@ import { randomBytes } from 'node:crypto'
 
 import { SeededRandom } from '../../base/random.js'
 import type { NodeConfig } from '../../config/node-config.js'
-import { loadAddon } from '../../native/addon.js'
-import { toClustorError } from '../../native/native-error.js'
-import type { EntryRange } from '../../raft/entry-range.js'
 import { TcpPeerTransport } from '../../transport/peer/peer-transport.js'
 import type { PeerTransportOptions } from '../../transport/peer/peer-transport.js'
-import { toEntryRange } from '../../wal/recovered.js'
+import { decodeFrames } from '../../wal/native-replica-log.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
 import { groupOptions } from '../common/option-groups.js'
 
@@ -26,18 +23,9 @@ export function listenForPeers(
     replica: self,
     listen,
     peers,
-    decodeFrames,
+    decodeFrames: (bytes) => decodeFrames(bytes).range,
     random: new SeededRandom(randomBytes(4).readUInt32LE()),
     options: groupOptions(options, 'transport'),
     ...handlers,
   })
-}
-
-/** Checks received frames: every checksum, contiguous indexes, terms that never fall. */
-function decodeFrames(bytes: Uint8Array): EntryRange {
-  try {
-    return toEntryRange(loadAddon().parseFrames(bytes))
-  } catch (error) {
-    throw toClustorError(error)
-  }
 }

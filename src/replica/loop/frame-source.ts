@@ -65,6 +65,7 @@ export class FrameSource {
   /** The durable index has moved. */
   notifyDurable(): void {
     const waiters = this.#waiters
+    if (waiters.length === 0) return
     this.#waiters = []
     for (const wake of waiters) wake()
   }

@@ -44,8 +44,10 @@ export class FrameStage {
    *  and the one that leaves a joint configuration: they are framed here. */
   take(range: EntryRange | undefined): FrameBatch | undefined {
     const staged = this.#batches
-    this.#batches = []
+    this.clear()
     if (range === undefined) return undefined
+    const only = staged.length === 1 ? staged[0] : undefined
+    if (only !== undefined && isSameRun(only.range, range)) return only
     const parts: FrameBatch[] = []
     let next = range.firstIndex
     for (const batch of staged) {
@@ -71,6 +73,15 @@ export class FrameStage {
     parts.push(frames)
     return asIndex(index + 1)
   }
+}
+
+/** Whether both ranges are one and the same run: the usual case, in which nothing is cut or joined. */
+function isSameRun(staged: EntryRange, wanted: EntryRange): boolean {
+  if (staged.firstIndex !== wanted.firstIndex || staged.lastIndex !== wanted.lastIndex) return false
+  if (staged.runs.length !== 1 || wanted.runs.length !== 1) return false
+  const ours = staged.runs[0]
+  const theirs = wanted.runs[0]
+  return ours?.term === theirs?.term && ours?.kind === theirs?.kind
 }
 
 const isMadeByCore = (kind: EntryKind): boolean =>

@@ -8,6 +8,7 @@ import type { ClustorError } from '../../base/errors.js'
 import type { LogIndex, ReplicaId, Term } from '../../base/ids.js'
 import { noReplica } from '../../base/ids.js'
 import { invariant } from '../../base/invariant.js'
+import { inMicrotask } from '../../base/microtask.js'
 import type { Core } from '../../raft/core.js'
 import type { MembershipChangeResult } from '../../raft/membership-change.js'
 import type { MembershipChange } from '../../raft/membership.js'
@@ -62,6 +63,7 @@ export class ReplicaLoop {
   readonly #readRounds: ReadRounds
   #inputs: Input[] = []
   #scheduled = false
+  #isTurning = false
   #role: Role = 'follower'
   #leader: ReplicaId = noReplica
   readonly #failovers = new FailoverDetector()
@@ -247,13 +249,12 @@ export class ReplicaLoop {
   #schedule(): void {
     if (this.#scheduled || this.#stopError !== null) return
     this.#scheduled = true
-    queueMicrotask(() => {
-      this.#scheduled = false
-      this.#turn()
-    })
+    inMicrotask(this.#turn)
   }
 
-  #turn(): void {
+  readonly #turn = (): void => {
+    this.#scheduled = false
+    this.#isTurning = true
     try {
       do {
         this.#handleInputs()
@@ -267,6 +268,8 @@ export class ReplicaLoop {
       this.clock.follow({ isSilent: this.#core.isQuiesced && !this.#hasWaiters() })
     } catch (error) {
       this.stop(asClustorError(error))
+    } finally {
+      this.#isTurning = false
     }
   }
 
@@ -284,6 +287,7 @@ export class ReplicaLoop {
 
   #handleInputs(): void {
     const inputs = this.#inputs
+    if (inputs.length === 0) return
     this.#inputs = []
     for (const input of inputs) {
       if (this.#stopError !== null) return
@@ -462,7 +466,8 @@ export class ReplicaLoop {
         this.admission.applied()
         this.#core.acknowledgeApplied(appliedIndex)
         this.#parts.changed()
-        this.#schedule()
+        // A turn goes on while the core or the proposals have work. Reads may be waiting for their next round.
+        if (!this.#isTurning || this.reads.pendingCount > 0) this.#schedule()
       },
       again: () => {
         setImmediate(() => {

@@ -108,7 +108,7 @@ export class ReadyExecutor {
   /** @param frames the bytes of `ready.entries`, present exactly when those are. */
   execute(ready: Ready, frames: FrameBatch | undefined): void {
     this.#persist(ready, frames)
-    const voteWrite = this.#pending.findLast((write) => write.changesVote)
+    const voteWrite = this.#pending.findLast(isVoteWrite)
     this.#release(ready.messages, voteWrite)
     this.#release(ready.messagesAfterPersist, this.#pending.at(-1))
   }
@@ -145,11 +145,7 @@ export class ReadyExecutor {
       if (acknowledgement !== undefined) this.#acknowledgeWithLast(acknowledgement)
       return
     }
-    const write: LogWrite = {
-      ...(this.#commitOnly === undefined ? {} : { hardState: this.#commitOnly }),
-      ...(truncateFrom === undefined ? {} : { truncateFrom }),
-      ...(frames === undefined ? {} : { frames }),
-    }
+    const write: LogWrite = { hardState: this.#commitOnly, truncateFrom, frames }
     if (this.#commitOnly !== undefined) this.#written = this.#commitOnly
     this.#commitOnly = undefined
     this.#enqueue(write, changesVote)
@@ -169,7 +165,7 @@ export class ReadyExecutor {
    *  none calls an entry committed that comes with a later one. */
   #enqueue(write: LogWrite, changesVote: boolean): void {
     const { frames, hardState } = write
-    if (frames === undefined || frames.bytes.byteLength <= this.#log.writeBytesMax) {
+    if (frames === undefined || frames.bytes.length <= this.#log.writeBytesMax) {
       this.#queue(write, changesVote)
       return
     }
@@ -276,6 +272,8 @@ export class ReadyExecutor {
     if (first) this.#ports.diskFull(error)
   }
 }
+
+const isVoteWrite = (write: PendingWrite): boolean => write.changesVote
 
 /** The batch in pieces of at most bytesMax, or one entry each. */
 function partsOf(frames: FrameBatch, bytesMax: number): readonly FrameBatch[] {

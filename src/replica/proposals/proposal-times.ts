@@ -103,15 +103,16 @@ export class ProposalTimes {
   /** The disk here has everything up to an index. */
   durable(index: LogIndex): void {
     this.#answer = { by: noReplica, diskMs: 0 }
-    forUpTo(this.#toStore, index, (batch) => {
+    for (let batch; (batch = takeUpTo(this.#toStore, index)) !== undefined;) {
       batch.durableMs = this.#ticks.nowMs()
-    })
+    }
   }
 
   /** A follower has answered: what is committed next is committed by that. */
   heard(response: AppendEntriesResponse): void {
     if (response.rejected) return
-    const [by, diskMs] = [response.from, diskMsOf(response)]
+    const by = response.from
+    const diskMs = diskMsOf(response)
     this.#answer = { by, diskMs }
     const probe = this.#probes.get(by)
     if (probe && response.index < probe.lastIndex) return
@@ -121,19 +122,19 @@ export class ProposalTimes {
 
   committed(index: LogIndex): void {
     const { by, diskMs } = this.#answer
-    forUpTo(this.#toCommit, index, (batch) => {
+    for (let batch; (batch = takeUpTo(this.#toCommit, index)) !== undefined;) {
       batch.committedMs = this.#ticks.nowMs()
       batch.quorumBy = by
       batch.quorumDiskMs = diskMs
-    })
+    }
   }
 
   applied(index: LogIndex): void {
-    forUpTo(this.#toApply, index, (batch) => {
+    for (let batch; (batch = takeUpTo(this.#toApply, index)) !== undefined;) {
       const times = timed(batch, this.#ticks.nowMs())
       this.#latest = times
       this.#observer.applied(times)
-    })
+    }
   }
 
   /** Another leader decides about what is under way. */
@@ -143,12 +144,10 @@ export class ProposalTimes {
   }
 }
 
-function forUpTo(batches: Fifo<Batch>, index: LogIndex, act: (batch: Batch) => void): void {
-  for (let next = batches.peek(); next !== undefined && next.lastIndex <= index;) {
-    act(next)
-    batches.shift()
-    next = batches.peek()
-  }
+/** Removes the oldest batch, if it ends at or before an index. */
+function takeUpTo(batches: Fifo<Batch>, index: LogIndex): Batch | undefined {
+  const oldest = batches.peek()
+  return oldest !== undefined && oldest.lastIndex <= index ? batches.shift() : undefined
 }
 
 function timed(batch: Batch, appliedMs: number): TimedBatch {
@@ -170,7 +169,9 @@ function timed(batch: Batch, appliedMs: number): TimedBatch {
  *  (docs/reference/peer-protocol.md). */
 export function withDiskTime(message: Message, diskMs: number): Message {
   if (message.kind !== 'append-entries-response' || message.rejected) return message
-  return { ...message, rejectHintIndex: asIndex(Math.round(diskMs * 1000)) }
+  const { kind, from, to, term, index, rejected, rejectHintTerm } = message
+  const rejectHintIndex = asIndex(Math.round(diskMs * 1000))
+  return { kind, from, to, term, index, rejected, rejectHintIndex, rejectHintTerm }
 }
 
 const diskMsOf = ({ rejectHintIndex }: AppendEntriesResponse): number => rejectHintIndex / 1000

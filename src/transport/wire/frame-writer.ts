@@ -1,5 +1,6 @@
 import { placeBytes, viewOf } from '../../base/bytes.js'
 import { writeUint32 } from '../../base/integers.js'
+import { inMicrotask } from '../../base/microtask.js'
 import { lengthPrefixBytes } from './frame-types.js'
 
 /** Memory in which small frames are gathered. */
@@ -104,7 +105,7 @@ export class FrameWriter {
   #schedule(): void {
     if (this.#scheduled) return
     this.#scheduled = true
-    queueMicrotask(this.#afterMicrotasks)
+    inMicrotask(this.#afterMicrotasks)
   }
 
   readonly #afterMicrotasks = (): void => {

@@ -1,4 +1,5 @@
 /** Raft messages by hand, fixed layout: docs/reference/peer-protocol.md. */
+import { viewOf } from '../../base/bytes.js'
 import { ClustorError } from '../../base/errors.js'
 import type { LogIndex, ReplicaId, Term } from '../../base/ids.js'
 import { writeUint64 } from '../../base/integers.js'
@@ -85,17 +86,22 @@ export function writeMessage(
   channel: number,
   { message, frames }: PeerMessage,
 ): void {
-  const offset = writer.begin(headBytes(message), messageBodyBytes({ message, frames }))
+  const head = headBytes(message)
+  const offset = writer.begin(head, head + (frames?.length ?? 0))
   const bytes = writer.buffer
   bytes[offset] = messageTypes[message.kind]
   bytes[offset + 1] = flagsOf(message)
-  bytes.writeUInt16LE(channel, offset + 2)
+  bytes[offset + 2] = channel
+  bytes[offset + 3] = channel >>> 8
   writeUint64(bytes, offset + 4, message.term)
   writeFields(bytes, offset + 12, message)
   if (frames !== null) writer.block(frames)
 }
 
 function flagsOf(message: Message): number {
+  // `in` is slow on objects of many shapes, so the two messages of every write come first.
+  if (message.kind === 'append-entries') return 0
+  if (message.kind === 'append-entries-response') return message.rejected ? rejectedFlag : 0
   let flags = 0
   if ('rejected' in message && message.rejected) flags |= rejectedFlag
   if ('quiesce' in message) flags |= quiesceFlag
@@ -247,7 +253,7 @@ function readAppend(
   const prevIndex = readIndex(body, 12)
   const prevTerm = readTerm(body, 20)
   const commitIndex = readIndex(body, 28)
-  const frames = body.length === headBytes ? null : body.subarray(headBytes)
+  const frames = body.length === headBytes ? null : viewOf(body, headBytes, body.length)
   const entries = frames === null ? null : decodeFrames(frames)
   if (entries !== null) assertFollows(entries, prevIndex, term)
   return {
