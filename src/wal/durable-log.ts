@@ -234,7 +234,7 @@ class PendingTruncation implements PendingWrite {
   }
 }
 
-const rejected = (error: unknown): Promise<never> => Promise.reject(error as Error)
+const rejected = (error: unknown): Promise<never> => Promise.reject(error)
 
 function checkedPayload(payload: Uint8Array): Uint8Array {
   if (!(payload instanceof Bytes)) throw invalid('a payload must be a Uint8Array')
