@@ -8,7 +8,7 @@ import type { NodeOptions, NodeProgram, NodeStatus } from '../index.js'
 import { KeyValueMachine, Node, runNode } from '../index.js'
 import type { CommandContext } from './context.js'
 import { assertSelfTest } from './self-test.js'
-import { tuneServerHeap } from './server-heap.js'
+import { tuneServerHeap } from './v8-flags.js'
 import { hostedDatabases } from './sql/hosted-database.js'
 import { printable } from '../base/control-characters.js'
 
