@@ -7,6 +7,8 @@ export class CommandContext {
   readonly environment: NodeJS.ProcessEnv
   /** The exit code when nothing is thrown; a command lowers or raises it. */
   exitCode: number = exitCodes.ok
+  /** False for a command that runs inside another program. */
+  ownsProcess = false
   readonly #stop = new AbortController()
   /** What a hang-up does instead of ending the command. */
   #hungUp: (() => void) | null = null
@@ -17,6 +19,7 @@ export class CommandContext {
   /** The surroundings of a command that is a process. */
   static of(process: NodeJS.Process): CommandContext {
     const context = new CommandContext(new Output(process), process.env)
+    context.ownsProcess = process === globalThis.process
     // A reader that went away (`clustor tail | head -1`) has seen enough: end quietly, but through the same clean-up.
     context.output.onReaderGone(() => {
       context.#end('reader gone')

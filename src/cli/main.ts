@@ -20,8 +20,6 @@ const [{ CommandContext }, { run }] = (await Promise.all([
   import(`${folder}/run.js`),
 ])) as [typeof Context, typeof Run]
 const plugins = needsBench ? [(await import('../../bench/command.js')).addBench] : []
-// Here, because tests run this command inside processes whose compiler must stay as it is.
-if (words[0] === 'start') (await import('./v8-flags.js')).compileSooner()
 const context = CommandContext.of(process)
 if (isService) context.onHangUp(ignore)
 process.exitCode = await run(words, context, plugins)

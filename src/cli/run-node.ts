@@ -8,7 +8,7 @@ import type { NodeOptions, NodeProgram, NodeStatus } from '../index.js'
 import { KeyValueMachine, Node, runNode } from '../index.js'
 import type { CommandContext } from './context.js'
 import { assertSelfTest } from './self-test.js'
-import { tuneServerHeap } from './v8-flags.js'
+import { compileSooner, tuneServerHeap } from './v8-flags.js'
 import { hostedDatabases } from './sql/hosted-database.js'
 import { printable } from '../base/control-characters.js'
 
@@ -81,6 +81,8 @@ async function openProgram(
     node,
     start: async () => {
       await node.ready()
+      // Not earlier: compiling the code of the start itself would only delay it.
+      if (context.ownsProcess) compileSooner()
       sayWhere(node.status(), config, json === true, context)
       watch = sayTroubles(node, logger)
     },

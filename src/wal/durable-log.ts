@@ -234,7 +234,8 @@ class PendingTruncation implements PendingWrite {
   }
 }
 
-const rejected = (error: unknown): Promise<never> => Promise.reject(error)
+const rejected = (error: unknown): Promise<never> =>
+  Promise.reject(error instanceof Error ? error : new Error(String(error)))
 
 function checkedPayload(payload: Uint8Array): Uint8Array {
   if (!(payload instanceof Bytes)) throw invalid('a payload must be a Uint8Array')
