@@ -93,7 +93,7 @@ async function measureFirstPuts(parent: string, bench: ClusterBench): Promise<Sa
     for (const name of inTurn(systemsFor('first', bench), round)) {
       const system = await start(name, 'first', parent, bench)
       try {
-        samples.push(await measureSlice(system, point, round, bench))
+        samples.push(await measureSlice(system, [system], point, round, bench))
       } finally {
         await system.stop()
       }
@@ -122,7 +122,7 @@ async function measureInSlices(
       for (const point of pointsOf(load, bench)) {
         for (let round = 0; round < bench.rounds; round += 1) {
           for (const system of inTurn(systems, round)) {
-            samples.push(await measureSlice(system, point, round, bench))
+            samples.push(await measureSlice(system, [...running.values()], point, round, bench))
           }
         }
       }
@@ -162,6 +162,7 @@ async function warmUp(
 
 async function measureSlice(
   system: LoadedSystem,
+  running: readonly LoadedSystem[],
   point: LoadPoint,
   round: number,
   { rounds, seconds, payloadBytes, signal, onProgress }: ClusterBench,
@@ -170,7 +171,7 @@ async function measureSlice(
   const pace = rate === null ? `${clients} ${clients === 1 ? 'client' : 'clients'}` : `${rate}/s`
   onProgress(`${load}, ${pace}, round ${round + 1} of ${rounds}: ${system.name}`)
   const shape = { load, clients: clients ?? defaultClients, rate, seconds, payloadBytes }
-  const others = new OthersMeter(system.pids)
+  const others = new OthersMeter(running.flatMap(({ pids }) => pids))
   const sample = await system.load(shape, signal)
   const source = { system: system.name, loader: system.loaderOf(shape) }
   return { ...sample, ...source, point, round, otherCores: others.cores() }

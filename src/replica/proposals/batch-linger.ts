@@ -10,11 +10,11 @@ const expectedShare = 0.9
 const expectedDecay = 0.98
 /** Two callers, of which one is not seen at every commit. */
 const expectedCountMin = 1.5
-/** A wait that gains one proposal may last this share of a commit. The limit grows with the square root of the gain. */
-const commitShareMax = 1 / 3
+/** The wait for a batch of two may last this share of a commit. The limit grows with the square root of the batch's size. */
+const commitShareMax = 0.5
 /** Lingering stops when the confidence is zero. */
 const confidenceMax = 8
-const confidenceChanges = { closedLoop: 1, openLoop: -2, waitedTooLong: -4 }
+const confidenceChanges = { closedLoop: 1, openLoop: -2, waitedTooLong: -2, waitedInVain: -4 }
 const trialConfidence = 4
 /** Between two trials; it doubles with each that fails. */
 const pauseMsMin = 100
@@ -81,13 +81,11 @@ export class BatchLinger {
 
   /** A batch has started. @param isAlone no other is uncommitted. */
   started(count: number, isAlone: boolean, nowMs: number): void {
-    const isTooLong = this.#heldCount > 0 && !this.#hasPaidOff(count - this.#heldCount, nowMs)
-    if (isTooLong) {
-      this.#rate('waitedTooLong', nowMs)
-      this.#expectedCount = 0
-    }
+    const fault = this.#faultOfWait(count, nowMs)
+    if (fault !== null) this.#rate(fault, nowMs)
+    if (fault === 'waitedInVain') this.#expectedCount = 0
     if (isAlone) {
-      const isRated = !isTooLong && this.#confidence > 0
+      const isRated = fault === null && this.#confidence > 0
       this.#probe = { startedMs: nowMs, rate: count / (nowMs - this.#startedMs), isRated }
     }
     this.#startedMs = nowMs
@@ -125,9 +123,11 @@ export class BatchLinger {
     this.#endWait()
   }
 
-  #hasPaidOff(gainedCount: number, nowMs: number): boolean {
-    const waitedMs = nowMs - this.#heldSinceMs
-    return gainedCount > 0 && waitedMs <= Math.sqrt(gainedCount) * commitShareMax * this.#commitMs
+  #faultOfWait(count: number, nowMs: number): 'waitedInVain' | 'waitedTooLong' | null {
+    if (this.#heldCount === 0) return null
+    if (count <= this.#heldCount) return 'waitedInVain'
+    const waitMsMax = Math.sqrt(count - 1) * commitShareMax * this.#commitMs
+    return nowMs - this.#heldSinceMs > waitMsMax ? 'waitedTooLong' : null
   }
 
   #rate(batch: keyof typeof confidenceChanges, nowMs: number): void {
