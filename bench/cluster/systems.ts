@@ -1,5 +1,5 @@
 /** The operations that `--load` selects. `put` overwrites keys, `insert` puts new ones, and `first` is the first puts of new processes. `propose` and `command` run inside the leader's process; the others go through a client. */
-export const loadNames = ['put', 'insert', 'first', 'get', 'propose', 'command'] as const
+export const loadNames = ['put', 'insert', 'get', 'propose', 'command', 'first'] as const
 
 /** One of `loadNames`. */
 export type LoadName = (typeof loadNames)[number]

@@ -82,8 +82,11 @@ export class BatchLinger {
   /** A batch has started. @param isAlone no other is uncommitted. */
   started(count: number, isAlone: boolean, nowMs: number): void {
     const fault = this.#faultOfWait(count, nowMs)
-    if (fault !== null) this.#rate(fault, nowMs)
-    if (fault === 'waitedInVain') this.#expectedCount = 0
+    if (fault !== null) {
+      this.#rate(fault, nowMs)
+      // Those that did not come are not expected again, unless the next commit sees them.
+      this.#expectedCount = 0
+    }
     if (isAlone) {
       const isRated = fault === null && this.#confidence > 0
       this.#probe = { startedMs: nowMs, rate: count / (nowMs - this.#startedMs), isRated }
