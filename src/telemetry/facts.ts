@@ -392,7 +392,7 @@ export interface MachineProblemFacts {
   /** Whether the file is not encrypted although `databaseFormat` is `encrypted`. */
   readonly isDemanded?: boolean
   /** What is missing for an encrypted file. */
-  readonly lacks?: 'driver' | 'key' | 'gate' | 'option'
+  readonly lacks?: 'driver' | 'key' | 'machines' | 'gate' | 'option'
   /** Whether the replica is too far behind to catch up from its leader's log. */
   readonly needsSnapshot?: boolean
   /** Whether the state has replayed writes that another driver or SQLite version ran. */

@@ -20,6 +20,8 @@ const encryptionRemedies = {
   driver:
     'Let `connect` return a connection of `node:sqlite` or better-sqlite3, or of a subclass, that opens the path it is given; then restart the node with `databaseFormat = "encrypted"`.',
   key: 'Restart the node with a `keysFile` that has a data key; `clustor keys create` writes one.',
+  machines:
+    'Run the cluster with the option `machines`, which needs `adopt` for existing data, and set `databaseFormat = "encrypted"`.',
   gate: 'Upgrade every node, run `clustor upgrade finalize`, and set `databaseFormat = "encrypted"` where it is not set.',
   option: 'Restart the node with `databaseFormat = "encrypted"`.',
 }

@@ -39,7 +39,7 @@ const define = (open = connect) =>
     connect: open,
     migrations: [{ name: 'items', sql: table }],
     commands: {
-      exec: (db, sql: string) => void db.exec(sql),
+      exec: (db, sql: string) => db.exec(sql),
       work: (db, ms: number) => work(db, ms),
     },
     queries: {
@@ -127,6 +127,7 @@ test("a reader on the node's own thread never waits for the event loop", async (
   const { commands, partition, readerOf } = await start(t)
   await partition()!.snapshot()
   const read = readerOf()
+  await until(() => read() === 0)
 
   await commands.exec('INSERT INTO items VALUES (zeroblob(4000000))', { timeoutMs: 60_000 })
   const snapshot = partition()!.snapshot()
@@ -146,7 +147,7 @@ for (const [from, to] of [
     await commands.exec(add)
     await partition()!.snapshot()
     const read = readerOf()
-    t.is(read(), 1)
+    await until(() => read() === 1)
 
     await cluster.stop('n1')
     await cluster.open('n1', { databaseFormat: to })
@@ -166,7 +167,7 @@ test('a reader that stays connected through a repair gets an error, and the old 
   await (await on('n2')).queries.count()
   await partition('n2')!.snapshot()
   const read = readerOf('n2')
-  t.is(read(), 1)
+  await until(() => read() === 1)
   await cluster.stop('n2')
   const foreign = path.join(newDirectory(t), 'foreign.db')
   const source = connect(foreign)

@@ -18,6 +18,7 @@ import { WatchedReplicas } from './watched-replicas.js'
 export interface FileWatchPorts extends Pick<PeerNetwork, 'callReplica'> {
   readonly config: NodeConfig
   readonly tasks: TaskGroup
+  readonly members: { readonly hasControl: boolean }
   readonly authority: Pick<Authority, 'mayUse'>
   readonly host: { readonly databaseKeyEpoch: number }
 }
@@ -89,7 +90,7 @@ export class FileWatch {
   }
 
   #formatProblem({ file, failure }: Watched): FileProblem | null {
-    const { config, host, authority } = this.#ports
+    const { config, host, authority, members } = this.#ports
     const option = config.options.databaseFormat
     const isDemanded = option === 'encrypted' && file.format !== 'encrypted'
     if (failure !== null) return { kind: 'unconverted', error: failure, isDemanded }
@@ -100,6 +101,8 @@ export class FileWatch {
       return { ...problem, lacks: 'driver', error: file.driverProblem }
     if (host.databaseKeyEpoch === 0)
       return { ...problem, lacks: 'key', error: 'the node has no data key' }
+    if (!members.hasControl)
+      return { ...problem, lacks: 'machines', error: 'the node runs without the option machines' }
     return authority.mayUse('page-store')
       ? { ...problem, lacks: 'option', error: 'the node has keys for its log' }
       : { ...problem, lacks: 'gate', error: 'the upgrade of the cluster is not finalized' }
