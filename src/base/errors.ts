@@ -255,3 +255,6 @@ export const isError = (value: unknown): value is Error =>
 /** The message of whatever was thrown. */
 export const messageOf = (error: unknown): string =>
   isError(error) ? error.message : String(error)
+
+/** Follows the path in the message about a file that was copied over a replica's own. `why` then gives the remedy for that. */
+export const foreignFile = 'is a foreign file'

@@ -1,5 +1,5 @@
 import { shellWord } from '../base/shell-word.js'
-import { foreignFile } from '../machine/storage/storage.js'
+import { foreignFile } from '../base/errors.js'
 import { throttleReasons } from '../flow/throttle.js'
 import { callReasons } from './call-reasons.js'
 import { certificateReasons } from './certificate-reasons.js'

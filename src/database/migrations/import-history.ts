@@ -51,7 +51,7 @@ export function planImport(
       : { tool, ...readTool(history, rowsOf(history.table), migrations) },
   )
   const reports = tables.filter(({ applied }) => applied.length > 0)
-  const tool = markedTool(set)?.tool ?? (reports[0] ?? tables[0])?.tool
+  const tool = markedTool(set) ?? (reports[0] ?? tables[0])?.tool
   const rules = new ToolRules(set, tool)
   const ignored = migrations.filter(
     (each) => rules.ignores(each) && !reports.some(({ applied }) => applied.includes(each)),

@@ -2,7 +2,6 @@
 import { createHash } from 'node:crypto'
 
 import type { ImportRecord } from '../../machine/metadata/machine-metadata.js'
-import type { Convention } from './conventions.js'
 
 /** One step of a database's schema. */
 export interface SqlMigration {
@@ -67,7 +66,7 @@ export interface Migration extends MigrationSource {
   /** Whether the option `confirmedMigrations` names it. */
   readonly isConfirmed: boolean
   /** The tool whose heading begins its up section. */
-  readonly sectionsOf: Convention | undefined
+  readonly sectionsOf: string | undefined
 }
 
 /** The migrations of a definition, in the order in which a new database runs them. */
@@ -76,7 +75,7 @@ export interface MigrationSet {
   /** About files that are ignored, although they may be meant as migrations. */
   readonly warnings: readonly string[]
   /** The tool whose marker the folder has. */
-  readonly marked?: Convention | undefined
+  readonly marked?: string | undefined
   /** The path of the journal that has listed the migrations. */
   readonly journal?: string | undefined
 }

@@ -48,7 +48,7 @@ export function readFolder(
   return {
     sources: journal === null ? sources : inJournalOrder(sources, journal),
     warnings: ignored.length > 0 ? [warning] : [],
-    marked: convention,
+    marked: convention?.tool,
     journal: journal === null ? undefined : convention?.journal,
   }
 }

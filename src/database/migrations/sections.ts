@@ -1,6 +1,5 @@
 /** Separates the statements that apply a migration from those that undo it. */
 import { conventions } from './conventions.js'
-import type { Convention } from './conventions.js'
 import type { Doubt, Migration } from './migration.js'
 import { mayLoseData } from './tool-rules.js'
 
@@ -23,7 +22,7 @@ export function upSectionsOf(text: string): Pick<Migration, 'sql' | 'doubt' | 's
   /** A heading that makes the migration unclear if a statement follows it. */
   let unclearHeading: string | undefined
   let doubt: Doubt | undefined
-  let sectionsOf: Convention | undefined
+  let sectionsOf: string | undefined
   const endSection = (end: number): void => {
     const part = text.slice(section.start, end)
     sql += section.direction === 'up' ? part : part.replace(/[^\n]+/g, '')
@@ -40,7 +39,7 @@ export function upSectionsOf(text: string): Pick<Migration, 'sql' | 'doubt' | 's
     if (heading === undefined) continue
     if (/^\+goose\s+ENVSUB\s+ON/i.test(heading) && section.direction === 'up')
       doubt ??= substitution
-    sectionsOf ??= conventions.find(({ sections }) => sections?.up.test(heading) === true)
+    sectionsOf ??= conventions.find(({ sections }) => sections?.up.test(heading) === true)?.tool
     const plain = plainHeading.exec(heading)?.[1]?.toLowerCase() as Direction | undefined
     const isAfterStatement = lastCode === ';'
     const isPlainHeading: boolean =

@@ -14,7 +14,7 @@ export const mayLoseData = (sql: string): boolean =>
   [...statementsOf(sql, newestRules)].some((each) => losingWords.test(wordsOf(each)))
 
 /** The tool that a marker file or a section heading shows, which is certain. */
-export const markedTool = ({ migrations, marked }: MigrationSet): Convention | undefined =>
+export const markedTool = ({ migrations, marked }: MigrationSet): string | undefined =>
   marked ?? migrations.find(({ sectionsOf }) => sectionsOf !== undefined)?.sectionsOf
 
 export class ToolRules {
@@ -27,9 +27,9 @@ export class ToolRules {
   constructor(set: MigrationSet, importedTool: string | undefined) {
     const hasFile = (pattern: RegExp | undefined): boolean =>
       set.migrations.some(({ file }) => pattern?.test(file) === true)
+    const name = markedTool(set) ?? importedTool
     this.#tool =
-      markedTool(set) ??
-      conventions.find(({ tool }) => tool === importedTool) ??
+      conventions.find(({ tool }) => tool === name) ??
       conventions.find(({ names }) => hasFile(names))
     this.#journal = set.journal
     this.#runs = hasFile(this.#tool?.runs) ? this.#tool?.runs : undefined

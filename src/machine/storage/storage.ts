@@ -68,9 +68,6 @@ export type FaultKind =
 /** Begins the message of a fault that stops a replica. `why` then blames the node instead of the machine's code. */
 export const databaseFailed = 'its database failed'
 
-/** Follows the path in the message about a file that was copied over a replica's own. `why` then gives the remedy for that. */
-export const foreignFile = 'is a foreign file'
-
 /** An error that a command cannot catch, because its batch must be repeated or its replica stopped. */
 export class StorageFault extends Error {
   readonly kind: FaultKind

@@ -1,11 +1,10 @@
 /** Recognizes a file that was copied over `state.db`. A file without the engine's tables is no replica's. Another replica's has another
  *  id than the file `state.id` beside it. Either id may be missing after a crash, and is then taken from the other. */
 import { randomBytes } from 'node:crypto'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 
-import { ClustorError } from '../../base/errors.js'
-import { foreignFile } from '../../machine/storage/storage.js'
+import { ClustorError, foreignFile } from '../../base/errors.js'
 import type { SqliteConnection } from '../driver/connection.js'
 
 /** The id within a database. */
@@ -17,6 +16,9 @@ export interface IdRow {
 const idBytes = 16
 
 export const idPathOf = (path: string): string => join(dirname(path), 'state.id')
+
+export const isNewFile = (path: string): boolean =>
+  (statSync(path, { throwIfNoEntry: false })?.size ?? 0) === 0
 
 /** Call it before anything is written to a file that is not new. @throws ERR_SNAPSHOT_CORRUPT */
 export function assertEngineTables(connection: SqliteConnection, path: string): void {

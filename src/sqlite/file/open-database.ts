@@ -6,8 +6,7 @@ import type { SavedState } from '../../machine/storage/storage.js'
 import { loadAddon } from '../../native/addon.js'
 import { freeBytesBeside } from './checkpoints.js'
 import type { SqliteConnection } from '../driver/connection.js'
-import { sizeOf } from './database-file.js'
-import { assertEngineTables } from './file-identity.js'
+import { assertEngineTables, isNewFile } from './file-identity.js'
 import { deferredKeyError, DeferredKeys } from '../guard/deferred-keys.js'
 import type { KeyMode } from '../guard/foreign-keys.js'
 import { GuardedDatabase } from '../guard/guarded-database.js'
@@ -107,7 +106,7 @@ export class OpenDatabase {
     }
     try {
       const calendar = open(':memory:')
-      const isNew = sizeOf(file) === 0
+      const isNew = isNewFile(file)
       const writer = open(file)
       if (!isNew) assertEngineTables(writer, file)
       this.#writer = writer
