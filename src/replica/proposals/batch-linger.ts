@@ -70,7 +70,8 @@ export class BatchLinger {
       if (nowMs - this.#committedMs > returnMsMax) return false
       this.#heldCount = waitingCount
       this.#heldSinceMs = nowMs
-      this.#waitEndMs = nowMs + lingerMs
+      // A wait that is somewhat too long still ends with a whole batch, which keeps the callers in step.
+      this.#waitEndMs = nowMs + Math.min(lingerMs, 2 * this.#fairWaitMs(this.#expectedCount))
     }
     // By the clock, so that the next tick ends the wait if a test has replaced the timers.
     const leftMs = this.#waitEndMs - nowMs
@@ -129,8 +130,11 @@ export class BatchLinger {
   #faultOfWait(count: number, nowMs: number): 'waitedInVain' | 'waitedTooLong' | null {
     if (this.#heldCount === 0) return null
     if (count <= this.#heldCount) return 'waitedInVain'
-    const waitMsMax = Math.sqrt(count - 1) * commitShareMax * this.#commitMs
-    return nowMs - this.#heldSinceMs > waitMsMax ? 'waitedTooLong' : null
+    return nowMs - this.#heldSinceMs > this.#fairWaitMs(count) ? 'waitedTooLong' : null
+  }
+
+  #fairWaitMs(count: number): number {
+    return Math.sqrt(count - 1) * commitShareMax * this.#commitMs
   }
 
   #rate(batch: keyof typeof confidenceChanges, nowMs: number): void {
