@@ -230,6 +230,15 @@ test('a doubtful file creates a database with a warning, and is refused only whe
   )
 })
 
+test('a database with data does not pass over a script to a destructive migration', (t) => {
+  const files = { '1_a.sql': 'A', '2_copy.go': '', '3_c.sql': 'ALTER TABLE t DROP COLUMN c' }
+  const applied = { '1_a': 'A' }
+
+  t.regex(plan(t, files, applied).refusal, /2_copy.go is numbered.*confirmedMigrations/)
+  t.is(plan(t, files, applied, { kind: 'new' }).refusal, '')
+  t.is(planMigrations(read(t, files, ['2_copy.go']), historyOf(applied), used).steps.length, 1)
+})
+
 test('foreign keys follow the tool, and a pragma counts only where it would for the tool', (t) => {
   const on = 'PRAGMA foreign_keys = ON;'
   const cases: [Files, boolean, string?][] = [

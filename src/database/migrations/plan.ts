@@ -10,7 +10,7 @@ import type {
   MigrationSet,
   MigrationTask,
 } from './migration.js'
-import { ToolRules } from './tool-rules.js'
+import { mayLoseData, ToolRules } from './tool-rules.js'
 
 export interface MigrationPlan {
   /** Empty if there is a refusal. */
@@ -182,7 +182,10 @@ function checkDoubt(
   const sentence = `the migration ${migration.file} ${text}`
   if (refusedIn === undefined) return warn(sentence)
   const hasSql = migration.text !== null
-  const isGuarded = origin.kind === 'imported' || origin.kind === refusedIn
+  const isGuarded =
+    origin.kind === 'imported' ||
+    origin.kind === refusedIn ||
+    (origin.kind === 'used' && !hasSql && precedesLoss(migration, comparison))
   const isAdvancing = comparison.pending.some((each) => each.text !== null)
   const isRefusal =
     isGuarded && (hasSql || (isAdvancing && appliedAfter(migration, comparison).length === 0))
@@ -193,6 +196,10 @@ function checkDoubt(
         `${sentence}. ${hasSql ? 'It runs as it is' : 'The other migrations run without it'}; the option confirmedMigrations ends this warning`,
       )
 }
+
+/** A script often copies the data that the next migration drops. */
+const precedesLoss = (migration: Migration, { pending }: Comparison): boolean =>
+  pending.slice(pending.indexOf(migration)).some(({ sql }) => mayLoseData(sql))
 
 /** Names without a common numbering express no order, so such a migration only gets a warning. */
 function checkOrder(migration: Migration, comparison: Comparison): Finding | null {
