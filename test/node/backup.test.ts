@@ -13,17 +13,20 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
 import { test } from '../sim/world/virtual-test.js'
+import type { ClustorError } from '../../src/base/errors.js'
 import { KeyValueMachine } from '../../src/key-value/machine.js'
 import { Node } from '../../src/node/node.js'
 import type { NodeOptions } from '../../src/node/node-options.js'
 import { findRollback } from '../../src/node/recovery/find-backup.js'
 import { replaceFromBackup } from '../../src/node/recovery/replace-from-backup.js'
 import { restoreBackup } from '../../src/node/recovery/restore-backup.js'
+import { ReplicaLoop } from '../../src/replica/loop/loop.js'
 import type { Partition } from '../../src/replica/replica.js'
 import { listBackup, verifyBackup } from '../../src/snapshot/backup/inspect-backup.js'
+import { PartitionBackup } from '../../src/snapshot/backup/partition-backup.js'
 import { openSealed } from '../../src/snapshot/backup/sealed-bytes.js'
 import { KeyRing } from '../../src/wal/key-ring.js'
-import { until } from '../../src/testing.js'
+import { TestCluster, until } from '../../src/testing.js'
 import { told } from '../support/told.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { putCommand } from '../cluster/loopback-cluster.js'
@@ -216,6 +219,46 @@ for (const [when, ownCount] of [
     t.is(await again.partition.read((machine) => machine.keyCount), 3)
   })
 }
+
+test('a former leader does not take the uploads of its successor for those of a clone', async (t) => {
+  const backupTo = join(temporaryDirectory(t), 'backup')
+  const machines = { machine: () => new KeyValueMachine() }
+  const cluster = await TestCluster.start({ machines, backupTo, backupLagMs: 3_600_000 })
+  t.teardown(() => cluster.remove())
+  const on = (name: string) => cluster.node(name).partition('default') as Partition<KeyValueMachine>
+  await until(() =>
+    cluster.node('n1').cluster.transferLeadership({ partition: 'default', to: 'n1' }),
+  )
+  await until(() => on('n1').snapshots.backUp())
+  const id = on('n1').status().replica
+  /* eslint-disable @typescript-eslint/unbound-method -- Both are put back, or called with their object. */
+  const { input } = ReplicaLoop.prototype
+  const { catalogue } = PartitionBackup.prototype
+  /* eslint-enable @typescript-eslint/unbound-method */
+  t.teardown(() => {
+    ReplicaLoop.prototype.input = input
+    PartitionBackup.prototype.catalogue = catalogue
+  })
+  // While n1 waits for its listing, it stops hearing the others, and another leader uploads.
+  PartitionBackup.prototype.catalogue = async function () {
+    PartitionBackup.prototype.catalogue = catalogue
+    ReplicaLoop.prototype.input = function (given) {
+      if (given.kind !== 'message' || given.incoming.message.to !== id) input.call(this, given)
+    }
+    const next = await until(() => ['n2', 'n3'].find((name) => on(name).status().role === 'leader'))
+    await put(on(next), 0, 3)
+    await on(next).snapshots.backUp()
+    return this.catalogue()
+  }
+
+  const { code } = await t.throwsAsync<ClustorError>(on('n1').snapshots.backUp())
+
+  t.deepEqual(
+    (await verifyBackup(backupTo)).flatMap(({ conflict }) => conflict ?? []),
+    [],
+  )
+  t.is(code, 'ERR_NOT_LEADER')
+})
 
 test('a log keeps what is not in the backup yet, and says so', async (t) => {
   const { member } = shop(t)

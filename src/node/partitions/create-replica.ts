@@ -79,7 +79,9 @@ export function createReplica<Machine extends StateMachine>(
     usesHistories: () => host.ports.mayUse('histories'),
     usesMachineStorage: () => host.ports.mayUse('machine-storage'),
     ...stored,
-    backup: backupOf(name, created, register, host),
+    backup: backupOf({ name, created }, register, host, () =>
+      replica.read(() => undefined, { readGate: 'quorum' }),
+    ),
     writeTimes: config.backupTo === null ? undefined : new WriteTimes(config.options.backupLagMs),
     verdictIndex: () =>
       machine instanceof TypedMachine ? machine.metadata.dispute.verdictIndex : 0,
@@ -124,10 +126,10 @@ export function createReplica<Machine extends StateMachine>(
 }
 
 function backupOf(
-  partition: string,
-  created: number,
+  { name: partition, created }: Omit<PartitionIdentity, 'founders'>,
   at: PeerRegister,
   { ports, keys }: ReplicaHost,
+  confirmLeadership: () => Promise<void>,
 ): PartitionBackup | undefined {
   const { archive, config, members, mayUse } = ports
   if (archive === null) return undefined
@@ -146,6 +148,7 @@ function backupOf(
     isBound,
     usesControlBackups,
     marksLateUploads,
+    confirmLeadership,
     recordsEntryTimes: () => mayUse('exact-recovery'),
     recordsOrigins: () => mayUse('data-origins'),
     machine: () =>

@@ -116,6 +116,8 @@ interface BackupOptions extends BackupPlace {
   readonly recordsOrigins?: () => boolean
   /** The name of the state machine; undefined for a partition that `_control` does not describe. */
   readonly machine?: () => string | undefined
+  /** Rejects unless a majority confirms that the uploader leads. */
+  readonly confirmLeadership?: () => Promise<void>
 }
 
 export class PartitionBackup {
@@ -257,8 +259,10 @@ export class PartitionBackup {
     await this.#put(`${this.#prefix}late/${name}`, Buffer.from(`${name}\n`))
   }
 
-  /** Lets a restore warn of entries that may be another cluster's. */
+  /** Lets a restore warn of entries that may be another cluster's. @throws ERR_NOT_LEADER, ERR_TIMEOUT */
   async recordFork({ firstIndex, sharedMs }: Fork): Promise<void> {
+    // To a leader that was replaced, the uploads of its successor look like those of another cluster.
+    await this.#options.confirmLeadership?.()
     if (this.#options.recordsOrigins?.() !== true) return
     const name = `${padded(firstIndex)}-${sharedMs}`
     await this.#put(`${this.#prefix}forks/${name}`, Buffer.from(`${name}\n`))
