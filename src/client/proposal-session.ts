@@ -135,7 +135,9 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
       this.proposalAnswered(proposal)
       return
     }
-    this.#lastError = error
+    // After the leader has refused, the followers are asked, and only point back to it.
+    if (error.code !== 'ERR_NOT_LEADER' || this.#lastError?.code !== 'ERR_UNAVAILABLE')
+      this.#lastError = error
     if (error.code === 'ERR_BUSY') this.#window.refused(this.#next - this.#head)
     const retryAfterMs = retryAfterMsOf(error)
     // The next number of the session will never be applied.

@@ -145,9 +145,12 @@ test('an undecided dispute stops commands and timers, also after a restart, and 
   await toldAs('state-disputed', /a voter that could decide it/, cluster.node('n2'))
   await deploy(faulty, 'n1')
 
-  await t.throwsAsync((await lead('n1')).store(undefined, { timeoutMs: 5_000 }), {
-    message: /accepts no writes/,
-  })
+  const { store } = await lead('n1')
+  const refused = (timeoutMs: number) =>
+    t.throwsAsync(store(undefined, { timeoutMs }), { message: /accepts no writes/ })
+  await refused(5_000)
+  // The client asks the nodes in turn, so these calls end after the refusals of different nodes.
+  await Promise.all(Array.from({ length: 30 }, (_, at) => refused(10 + 20 * at)))
   await replicaOf('n1').snapshot()
   t.is(replicaOf('n1').status().firstIndex, firstIndex)
   t.deepEqual(typedMachineOf(replicaOf('n1'))!.state.disk.read(values), ['wrong'])
