@@ -23,8 +23,10 @@ export function libsql(
   handle: MachineHandle<AnyDefinition>,
   options: SqlReadOptions = {},
 ): LibsqlConfig {
-  warnUnknown('libsql', options, keysOf<SqlReadOptions>({ staleMs: 0 }))
-  const server = new HranaServer(partitionOfHandle(handle), staleMsOf(options))
+  // Programs that predate the options may pass anything there, as `handles.map(libsql)` does.
+  const given = Object(options) as SqlReadOptions
+  warnUnknown('libsql', given, keysOf<SqlReadOptions>({ staleMs: 0 }))
+  const server = new HranaServer(partitionOfHandle(handle), staleMsOf(given))
   return {
     url: 'http://clustor.invalid',
     concurrency: 1_024,

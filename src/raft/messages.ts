@@ -115,7 +115,7 @@ export interface ReadIndexRequest extends Envelope {
   readonly context: number
 }
 
-/** Answers it, once a quorum has confirmed the leadership after the request had come. */
+/** Answers it, once a quorum has confirmed the leadership after its reads began. The request counts as its sender's confirmation. */
 export interface ReadIndexResponse extends Envelope {
   readonly kind: 'read-index-response'
   readonly context: number

@@ -91,7 +91,6 @@ const comparedCalls = [
   (client) => client.batch(['DELETE FROM t'], 'read'),
   (client) => client.batch([]),
   (client) => client.migrate(['ALTER TABLE t ADD c']),
-  (client) => client.executeMultiple("BEGIN; DELETE FROM t WHERE v = 'a'"),
   (client) => client.execute('COMMIT'),
   (client) => client.sync(),
   (client) => client.execute('SELECT * FROM t'),

@@ -50,6 +50,16 @@ test('a transaction that has lost its leader changes nothing, and the client goe
   t.deepEqual(await valuesOf(client), ['next'])
 })
 
+test('a BEGIN that its call leaves open is an error', async (t) => {
+  const client = sqlClient((await sqlCluster(t)).handle)
+  const misuse = { code: 'SQLITE_MISUSE' }
+
+  await t.throwsAsync(client.execute('BEGIN'), misuse)
+  await t.throwsAsync(client.executeMultiple("BEGIN; INSERT INTO a (v) VALUES ('open')"), misuse)
+
+  t.deepEqual(await valuesOf(client), [])
+})
+
 test('closing a client rolls its transactions back', async (t) => {
   const client = sqlClient((await sqlCluster(t)).handle)
   const transaction = await client.transaction()

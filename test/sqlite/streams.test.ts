@@ -82,6 +82,18 @@ for (const cause of ['an idle minute', 'a restart of its server']) {
   })
 }
 
+test('a COMMIT that is repeated with its old baton is not reported as rolled back', async (t) => {
+  const { server } = (await sqlCluster(t)).open()
+  const post = async (baton: string | null, ...statements: string[]) => {
+    const sent = JSON.stringify({ baton, requests: statements.map(execute) })
+    return JSON.parse((await server.answer('POST', '/v3/pipeline', sent)).body) as { baton: string }
+  }
+  const { baton } = await post(null, 'BEGIN', insert('once'))
+  await post(baton, 'COMMIT')
+
+  t.like(await post(baton, 'COMMIT'), { results: [{ error: { code: 'OUTCOME_UNKNOWN' } }] })
+})
+
 test('no statement commits by itself after a BEGIN that has not got its turn', async (t) => {
   const { open } = await sqlCluster(t)
   const [deferred, immediate] = [open(), open()]

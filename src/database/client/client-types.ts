@@ -74,7 +74,7 @@ export interface SqlClient {
   ): Promise<SqlResultSet[]>
   /** A batch with foreign keys off, which are checked at its end. */
   migrate(statements: readonly SqlClientStatement[]): Promise<SqlResultSet[]>
-  /** Runs the statements of a script, up to the first that fails. A transaction that it leaves open is rolled back. */
+  /** Runs the statements of a script, up to the first that fails. A transaction that it leaves open is rolled back, with an error. */
   executeMultiple(script: string): Promise<void>
   /** Resolves when it is the transaction's turn. Default mode: `write`. */
   transaction(mode?: SqlTransactionMode): Promise<SqlTransaction>

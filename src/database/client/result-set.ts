@@ -91,7 +91,7 @@ function clientValueOf(value: SqlValue, intMode: IntMode): SqlClientValue {
   if (intMode === 'string') return value.toString()
   if (Number.isSafeInteger(Number(value))) return Number(value)
   throw new RangeError(
-    `the integer ${value} is too large for a number; use the option intMode: 'bigint'`,
+    `the statement has run, but its result ${value} is too large for a number; use the option intMode: 'bigint'`,
   )
 }
 

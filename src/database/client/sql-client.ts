@@ -6,6 +6,7 @@ import { partitionOfHandle, staleMsOf } from '../sessions/handle-arguments.js'
 import type { SqlReadOptions } from '../sessions/handle-arguments.js'
 import { RemoteDatabase } from '../sessions/remote-database.js'
 import { scriptSteps } from '../sessions/script-steps.js'
+import { isStepError } from '../statements/steps.js'
 import type { Step, StepOutcome } from '../statements/steps.js'
 import { asTransaction, beginStep, stepOf } from './client-steps.js'
 import { ClientTransaction } from './client-transaction.js'
@@ -115,7 +116,12 @@ class DirectClient implements SqlClient {
   ): Promise<StepOutcome[]> {
     const connection = this.#connect(before)
     try {
-      return await connection.run(steps)
+      const outcomes = await connection.run(steps)
+      if (connection.mode === 'autocommit' || outcomes.some(isStepError)) return outcomes
+      // Its later statements would get other connections, and commit by themselves.
+      const message =
+        'a transaction cannot outlast the call that begins it, so it was rolled back; use transaction() or batch()'
+      throw new SqlClientError({ code: 'SQLITE_MISUSE', message })
     } finally {
       const { areKeysOff } = connection.state
       if (areKeysOff !== before.areKeysOff) this.#areKeysOff = areKeysOff

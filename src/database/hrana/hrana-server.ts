@@ -28,7 +28,7 @@ const streamIdleMs = 60_000
 
 const expired: StepError = {
   code: 'STREAM_EXPIRED',
-  message: `the stream was idle for ${streamIdleMs / 1000} s, or its server has restarted, so its transaction was rolled back; send ROLLBACK, and run it again`,
+  message: `the stream was idle for ${streamIdleMs / 1000} s, or its server has restarted, so its transaction was rolled back unless it had committed; send ROLLBACK, and run it again`,
 }
 
 export class HranaServer {

@@ -28,6 +28,8 @@ interface OpenTransaction {
 interface FailedTransaction {
   readonly kind: 'failed'
   readonly error: StepError
+  /** What `COMMIT` gets, if that differs. */
+  readonly commitError?: StepError
   /** What else ends it:
    *  - `rollback`: nothing, because the client believes that its transaction is open;
    *  - `reply`: the reply that tells the client that its `BEGIN` has failed;
@@ -47,6 +49,13 @@ const leftOpen: StepError = {
     'a batch has skipped its COMMIT, so its transaction was rolled back; send ROLLBACK, and run it again',
 }
 
+/** A client that has lost the reply to its `COMMIT` may send it again, to a server that has forgotten the connection. */
+const commitUnknown: StepError = {
+  code: 'OUTCOME_UNKNOWN',
+  message:
+    'the stream of this transaction has expired; it was rolled back, unless an earlier COMMIT of it has arrived. Read the rows before you repeat it',
+}
+
 export class Connection {
   readonly #database: RemoteDatabase
   #transaction: OpenTransaction | FailedTransaction | null = null
@@ -60,7 +69,13 @@ export class Connection {
   /** Continues a connection that has been lost. @param error is what the statements of its transaction get. */
   static resume(database: RemoteDatabase, state: ConnectionState, error: StepError): Connection {
     const connection = new Connection(database, state)
-    if (state.hasTransaction) connection.#transaction = { kind: 'failed', error, until: 'rollback' }
+    if (state.hasTransaction)
+      connection.#transaction = {
+        kind: 'failed',
+        error,
+        commitError: commitUnknown,
+        until: 'rollback',
+      }
     return connection
   }
 
@@ -145,7 +160,7 @@ export class Connection {
     if (sql.kind === 'set-keys') this.#areKeysOff = sql.areOff
     else if (sql.kind === 'commit' && transaction?.kind === 'failed') {
       this.#transaction = { ...transaction, until: 'statement' }
-      return transaction.error
+      return transaction.commitError ?? transaction.error
     } else if (sql.kind === 'commit' && transaction?.kind === 'open' && transaction.hasWritten) {
       await transaction.remote.commit()
       this.#transaction = null

@@ -5,8 +5,8 @@ import type { SqlPartition } from '../../machine/entries/sql-partition.js'
 
 /** How fresh the reads of a library are. */
 export interface SqlReadOptions {
-  /** Lets a node answer reads outside a transaction without asking the leader. They may then miss what other processes have written
-   *  within this many milliseconds, but never a write of this one. Default: 0, which makes every read linearizable. */
+  /** Lets a node answer reads outside a transaction without asking the leader. They may then miss what other processes or threads have
+   *  written within this many milliseconds, but never a write of the calling thread. Default: 0, which makes every read linearizable. */
   readonly staleMs?: number | undefined
 }
 
