@@ -207,7 +207,7 @@ test('a doubtful file creates a database with a warning, and is refused only whe
     [{ ...dbmate, 'seed.sql': wipe }, 'seed.sql', /dbmate/, 'imported'],
     [{ '2_b.sql': '-- +goose Up\nB', 'seed.sql': wipe }, 'seed.sql', /goose/, 'imported'],
     [{ '2_b.up.sql': 'B', 'seed.sql': wipe }, 'seed.sql', /sqlx/, 'imported'],
-    [{ '2_b/up.sql': 'B', 'seed.sql': wipe }, 'seed.sql', /Diesel/, 'imported'],
+    [{ '2026-01-31-120000_b/up.sql': 'B', 'seed.sql': wipe }, 'seed.sql', /Diesel/, 'imported'],
   ]
 
   for (const [others, file, message, refusedFrom] of doubts) {
@@ -255,8 +255,15 @@ test('foreign keys follow the tool, and a pragma counts only where it would for 
     [{ '1_a.sql': `-- +goose NO TRANSACTION\n-- +goose Up\n${on} ${wipe}` }, false],
     [{ 'V1__a.sql': wipe }, true],
     [{ 'V1__a.sql': `${on} ${wipe}` }, false],
-    [{ '1_a/up.sql': `${on} ${wipe}` }, true],
-    [{ '1_a/up.sql': `${on} ${wipe}`, '1_a/metadata.toml': 'run_in_transaction = false' }, false],
+    [{ '1_a/up.sql': wipe }, false],
+    [{ '20260131120000_a/up.sql': `${on} ${wipe}` }, true],
+    [
+      {
+        '20260131120000_a/up.sql': `${on} ${wipe}`,
+        '20260131120000_a/metadata.toml': 'run_in_transaction = false',
+      },
+      false,
+    ],
   ]
 
   for (const [files, areOff, tool] of cases) {

@@ -128,7 +128,8 @@ export const conventions: readonly Convention[] = [
   },
   {
     tool: 'Diesel',
-    names: /^\d[^/]*\/up\.sql$/,
+    // Only with its timestamp: a folder of no tool may also have `001_NAME/up.sql`, and keeps its foreign keys.
+    names: /^(\d{4}-\d\d-\d\d-\d{6}|\d{14})[^/]*\/up\.sql$/,
     runs: /\/up\.sql$/,
     keysOff: true,
     outsideTransaction: /^\s*run_in_transaction\s*=\s*false/m,
