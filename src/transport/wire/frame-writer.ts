@@ -1,6 +1,6 @@
 import { placeBytes, viewOf } from '../../base/bytes.js'
 import { writeUint32 } from '../../base/integers.js'
-import { inMicrotask } from '../microtask.js'
+import { inMicrotask } from './microtask.js'
 import { lengthPrefixBytes } from './frame-types.js'
 
 /** Memory in which small frames are gathered. */
