@@ -65,8 +65,6 @@ export default defineConfig(
       '@typescript-eslint/promise-function-async': 'off',
       // The project declares no enums, and this rule takes an eighth of the time of all rules.
       '@typescript-eslint/no-unsafe-enum-assignment': 'off',
-      // Classes keep their state in `#private` fields, which the compiler already tells apart. It takes a seventh of the time.
-      '@typescript-eslint/no-unsafe-class-instance-assignment': 'off',
       '@typescript-eslint/switch-exhaustiveness-check': [
         'error',
         { considerDefaultExhaustiveForUnions: true },
@@ -90,6 +88,12 @@ export default defineConfig(
         { argsIgnorePattern: '^_', varsIgnorePattern: '^_', ignoreRestSiblings: true },
       ],
     },
+  },
+  {
+    files: ['**/*.ts', '**/*.tsx'],
+    ignores: ['src/services/**'],
+    // The engine's classes have `#private` fields, by which the compiler already tells them apart. The rule takes a seventh of the time.
+    rules: { '@typescript-eslint/no-unsafe-class-instance-assignment': 'off' },
   },
   {
     files: pureRooms.map((name) => `src/${name}/**/*.ts`),
