@@ -56,6 +56,11 @@ const checks = [
     command: ['node', 'scripts/api-reference.mjs', '--check'],
     after: 'compile',
   },
+  {
+    name: 'specification',
+    command: ['npm', 'run', '--silent', 'spec-sync-check'],
+    after: 'compile',
+  },
   { name: 'addon', command: ['node', 'scripts/build-native.cjs'] },
   {
     name: 'house rules and docs',
