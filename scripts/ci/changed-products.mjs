@@ -27,7 +27,8 @@ export function changedProducts() {
  * @returns {boolean}
  */
 function hasChanged(folders) {
-  const paths = ['--', ...folders, ':(exclude,glob)**/*.md']
+  // A manifest holds the hashes of documents.
+  const paths = ['--', ...folders, ':(exclude,glob)**/*.md', ':(exclude,glob)**/manifests/**']
   const diff = git('diff', '--find-renames', '--unified=0', '--no-color', lastRelease(), ...paths)
   const untracked = git('ls-files', '--others', '--exclude-standard', ...paths)
   return diff === null || untracked !== '' || changesCode(diff)
