@@ -20,6 +20,9 @@ import { lateOptimizer } from './late-optimizer.mjs'
 const cores = os.availableParallelism()
 const deliveryTest = 'src/services/caxton/test/simulation/delivery.test.ts'
 
+/** Its failovers must end within the ten seconds for which an alert holds, so it does not run among the other process tests. */
+const timedFailoverTest = 'src/services/ceptra/test/process/failover.test.ts'
+
 /** @param {string} file */
 const isOfNode = (file) => /^test\/(node|operations)\//.test(file)
 
@@ -41,9 +44,9 @@ const needsSyncs = /kill|history|full-|disks|storage|stall|bench|sync-mode|tour|
 /** Process tests that download a package from npm. */
 const usesRegistry = /\/mcp\.test/
 
-/** Of a product that has not changed, these still run: its upgrade, and one failover. */
+/** Of a product that has not changed, these still run: its upgrade, and one failover. ceptra's is above. */
 const essentialProductTests =
-  /\/(caxton\/test\/process\/(upgrade|partition)|ceptra\/test\/process\/failover|craton\/test\/process\/cluster)\.test/
+  /\/(caxton\/test\/process\/(upgrade|partition)|craton\/test\/process\/cluster)\.test/
 
 /**
  * @param {Scope} scope
@@ -83,6 +86,7 @@ function tests() {
     { name: 'test', command: ['bash', 'scripts/ci/as-user.sh', 'npm', 'test'], needs: ['sqlite'] },
     { ...nodeJob('test:native', 'scripts/test-native.mjs'), needs: ['native'] },
     nodeJob('conformance', 'dist/test/conformance/main.js', '--mode', 'exact'),
+    { ...processStep(timedFailoverTest), environment: lateOptimizer },
   ]
 }
 
@@ -148,7 +152,7 @@ function seededTests(seed) {
  * @returns {Job[]}
  */
 function processes(scope) {
-  const files = filesOf('process')
+  const files = filesOf('process').filter((file) => file !== timedFailoverTest)
   const jobOf = (file) => processJob(scope, file)
   const jobs = [
     nodeJob('campaign', 'dist/test/campaign/main.js', '--seeds', 1, '--first-seed', 5_739_715),
