@@ -74,8 +74,6 @@ if(CMAKE_JS_INC)
   foreach(name clustor clustor_simulation)
     set_target_properties(${name} PROPERTIES PREFIX "" SUFFIX ".node")
     target_include_directories(${name} SYSTEM PRIVATE ${CMAKE_JS_INC})
-    target_compile_definitions(${name} PRIVATE NAPI_VERSION=8 NAPI_DISABLE_CPP_EXCEPTIONS
-      NODE_API_SWALLOW_UNTHROWABLE_EXCEPTIONS NODE_API_NO_EXTERNAL_BUFFERS_ALLOWED)
     target_link_libraries(${name} PRIVATE ${CMAKE_JS_LIB})
   endforeach()
 endif()

@@ -46,14 +46,6 @@
   },
   'target_defaults': {
     'include_dirs': ['.', '<!(node -p "require(\'node-addon-api\').include_dir")'],
-    'defines': [
-      'NAPI_VERSION=8',
-      'NAPI_DISABLE_CPP_EXCEPTIONS',
-      # A terminated worker makes every napi_throw fail; that must not abort the process.
-      'NODE_API_SWALLOW_UNTHROWABLE_EXCEPTIONS',
-      # Electron forbids external buffers: bytes handed to JavaScript are copied.
-      'NODE_API_NO_EXTERNAL_BUFFERS_ALLOWED',
-    ],
     # Frame pointers (Node.js has them, too) serve debuggers and profilers; tables for unwinding would double them.
     'cflags': [
       '-fvisibility=hidden',

@@ -30,11 +30,8 @@ function link() {
   const unfinished = `${output}.${process.pid}`
   run(compiler, [
     ...launcherArguments,
-    // The flags and definitions of native/clustor.gypi that affect inline functions.
-    ...['-std=c++20', '-fno-exceptions', '-fno-rtti', '-fvisibility=hidden', '-DNAPI_VERSION=8'],
-    '-DNAPI_DISABLE_CPP_EXCEPTIONS',
-    '-DNODE_API_SWALLOW_UNTHROWABLE_EXCEPTIONS',
-    '-DNODE_API_NO_EXTERNAL_BUFFERS_ALLOWED',
+    // The flags of native/clustor.gypi that affect inline functions.
+    ...['-std=c++20', '-fno-exceptions', '-fno-rtti', '-fvisibility=hidden'],
     ...['-Wall', '-Wextra', '-shared', '-fPIC', '-fno-lto', '-Inative'],
     ...headers.flatMap((folder) => ['-isystem', folder]),
     ...(process.platform === 'darwin' ? ['-undefined', 'dynamic_lookup'] : []),

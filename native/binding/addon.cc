@@ -1,9 +1,8 @@
 // The addon: what src/native/addon.ts declares as `NativeAddon`.
-#include <napi.h>
-
 #include "binding/frame_functions.h"
 #include "binding/inspect_functions.h"
 #include "binding/log_object.h"
+#include "binding/node_addon_api.h"
 #include "binding/open_progress.h"
 #include "binding/page_functions.h"
 #include "binding/repair_functions.h"

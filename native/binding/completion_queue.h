@@ -8,13 +8,12 @@
 // is called.
 #pragma once
 
-#include <napi.h>
-
 #include <cstdint>
 #include <deque>
 #include <vector>
 
 #include "base/status.h"
+#include "binding/node_addon_api.h"
 #include "os/mutex.h"
 #include "wal/log.h"
 

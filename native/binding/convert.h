@@ -2,8 +2,6 @@
 // in; everything on the way out is below 2^53 by the format.
 #pragma once
 
-#include <napi.h>
-
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -11,6 +9,7 @@
 #include <string>
 
 #include "base/status.h"
+#include "binding/node_addon_api.h"
 #include "wal/format/frame.h"
 #include "wal/log.h"
 #include "wal/offline/inspect.h"

@@ -2,7 +2,7 @@
 // native/simulation/executor.cc runs it at once, so that nothing depends on threads.
 #pragma once
 
-#include <napi.h>
+#include "binding/node_addon_api.h"
 
 namespace clustor {
 

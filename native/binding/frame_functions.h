@@ -1,12 +1,12 @@
 // Frames for JavaScript: encoding in place, checking what the network brought.
 #pragma once
 
-#include <napi.h>
-
 #include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <span>
+
+#include "binding/node_addon_api.h"
 
 namespace clustor {
 

@@ -1,13 +1,12 @@
 // Shared pointers as JavaScript objects. A handle's type is checked whenever it comes back.
 #pragma once
 
-#include <napi.h>
-
 #include <memory>
 #include <utility>
 
 #include "base/status.h"
 #include "binding/js_error.h"
+#include "binding/node_addon_api.h"
 
 namespace clustor {
 

@@ -1,7 +1,7 @@
 // Offline inspection and the raw loops of `bench fsync`, for JavaScript.
 #pragma once
 
-#include <napi.h>
+#include "binding/node_addon_api.h"
 
 namespace clustor {
 

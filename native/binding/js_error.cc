@@ -32,10 +32,7 @@ Napi::Value ToJsError(Napi::Env env, const Status& status) {
 }
 
 void ThrowStatus(Napi::Env env, const Status& status) {
-  // A failure here means that an exception is pending already or that JavaScript may not run; in
-  // both cases there is nobody to tell.
-  const napi_status ignored = napi_throw(env, ToJsError(env, status));
-  static_cast<void>(ignored);
+  if (!IsCallAborted(env)) napi_throw(env, ToJsError(env, status));
 }
 
 }  // namespace clustor

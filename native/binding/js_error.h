@@ -2,9 +2,8 @@
 // side: it makes a ClustorError of what is built here.
 #pragma once
 
-#include <napi.h>
-
 #include "base/status.h"
+#include "binding/node_addon_api.h"
 
 namespace clustor {
 
@@ -12,7 +11,8 @@ namespace clustor {
 // firstIndex, lastIndex, ownerPid. REQUIRES: !status.ok(); a handle scope.
 Napi::Value ToJsError(Napi::Env env, const Status& status);
 
-// Makes the current native function throw. REQUIRES: !status.ok().
+// Makes the current native function throw, unless its call is aborted already. REQUIRES:
+// !status.ok().
 void ThrowStatus(Napi::Env env, const Status& status);
 
 }  // namespace clustor

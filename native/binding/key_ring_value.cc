@@ -30,6 +30,9 @@ StatusOr<std::shared_ptr<const KeyRing>> ToKeyRing(const Napi::Value& value) {
   ring->SetActive(static_cast<uint32_t>(NumberProperty(object, "activeDek", 0)),
                   static_cast<uint32_t>(NumberProperty(object, "activeMac", 0)));
   ring->AllowPlain(object.Get("allowPlain").ToBoolean());
+  // A ring whose active epochs could not be read would switch encryption off.
+  if (IsCallAborted(value.Env()))
+    return Status(StatusCode::kInvalidArgument, "keys cannot be read");
   return std::shared_ptr<const KeyRing>(std::move(ring));
 }
 

@@ -1,11 +1,10 @@
 // Keys from JavaScript.
 #pragma once
 
-#include <napi.h>
-
 #include <memory>
 
 #include "base/status.h"
+#include "binding/node_addon_api.h"
 #include "crypto/key_ring.h"
 
 namespace clustor {

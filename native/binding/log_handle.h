@@ -2,13 +2,12 @@
 // operations in flight and the cleanup hook of the environment.
 #pragma once
 
-#include <napi.h>
-
 #include <cstdint>
 #include <memory>
 
 #include "base/status.h"
 #include "binding/completion_queue.h"
+#include "binding/node_addon_api.h"
 #include "os/closing_env.h"
 #include "os/env.h"
 #include "wal/log.h"

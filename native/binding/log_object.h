@@ -1,12 +1,11 @@
 // LogObject: the `NativeLog` of src/native/addon.ts. Checks arguments, copies bytes, hands over.
 #pragma once
 
-#include <napi.h>
-
 #include <memory>
 #include <vector>
 
 #include "binding/log_handle.h"
+#include "binding/node_addon_api.h"
 
 namespace clustor {
 

@@ -1,10 +1,9 @@
 // How far an opening has come, for JavaScript to look at while it runs.
 #pragma once
 
-#include <napi.h>
-
 #include <memory>
 
+#include "binding/node_addon_api.h"
 #include "wal/options.h"
 
 namespace clustor {

@@ -1,10 +1,9 @@
 // The `NativePages` of src/native/pages.ts.
 #pragma once
 
-#include <napi.h>
-
 #include <memory>
 
+#include "binding/node_addon_api.h"
 #include "pages/page_store.h"
 
 namespace clustor {

@@ -1,7 +1,7 @@
 // Making logs anew, for JavaScript: rewriting one in its place, salvaging a damaged one.
 #pragma once
 
-#include <napi.h>
+#include "binding/node_addon_api.h"
 
 namespace clustor {
 

@@ -1,12 +1,11 @@
 // RowTableObject: the `NativeRows` of src/native/rows.ts. Checks arguments, and copies bytes.
 #pragma once
 
-#include <napi.h>
-
 #include <cstdint>
 #include <memory>
 #include <string>
 
+#include "binding/node_addon_api.h"
 #include "rows/row_tree.h"
 
 namespace clustor {

@@ -1,7 +1,7 @@
 // The watchdog and the threads of SQL: what src/native/sql.ts declares as `NativeSql`.
 #pragma once
 
-#include <napi.h>
+#include "binding/node_addon_api.h"
 
 namespace clustor {
 

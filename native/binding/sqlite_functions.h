@@ -2,7 +2,7 @@
 // SqliteLibrary and DriverConnection.
 #pragma once
 
-#include <napi.h>
+#include "binding/node_addon_api.h"
 
 namespace clustor {
 

@@ -1,11 +1,10 @@
 // The addon of simulations: the log of the shipped addon, the same sources, on disks in memory and
 // without threads.
-#include <napi.h>
-
 #include <string>
 
 #include "base/planted_bug.h"
 #include "binding/log_object.h"
+#include "binding/node_addon_api.h"
 #include "binding/open_progress.h"
 #include "simulation/simulated_disk.h"
 

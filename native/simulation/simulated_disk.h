@@ -3,11 +3,10 @@
 // calls give the same bytes.
 #pragma once
 
-#include <napi.h>
-
 #include <memory>
 #include <random>
 
+#include "binding/node_addon_api.h"
 #include "fault_env.h"
 
 namespace clustor::test {

@@ -40,6 +40,15 @@ test('W28: of fifty workers that are terminated while they open, append, read an
   t.true(told.roundsWithAppends >= 20, `${told.roundsWithAppends} rounds`)
 })
 
+test('W28: a worker may end before any function of the addon and at any property that one reads, and a getter may throw', async (t) => {
+  const { functions, reads } = (await report(t, 'interrupted-calls', [
+    temporaryDirectory(t),
+  ])) as Record<'functions' | 'reads', number>
+
+  t.true(functions >= 20, `${functions} functions`)
+  t.true(reads >= 40, `${reads} reads`)
+})
+
 test('W28: an exception that nobody catches, after an append, ends the process with its message', async (t) => {
   const directory = temporaryDirectory(t)
 

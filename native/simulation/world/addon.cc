@@ -1,9 +1,8 @@
 // The addon of `npm run sim:world`: the object files of the real addon, linked against a simulated
 // operating system (system.cc). It exports the functions that touch files.
-#include <napi.h>
-
 #include "binding/inspect_functions.h"
 #include "binding/log_object.h"
+#include "binding/node_addon_api.h"
 #include "binding/open_progress.h"
 #include "binding/page_functions.h"
 #include "binding/repair_functions.h"

@@ -1,5 +1,6 @@
 #include "simulation/world/script_env.h"
 
+#include <cerrno>
 #include <cstring>
 #include <set>
 #include <utility>
@@ -22,16 +23,19 @@ Napi::Value ToJs(std::span<const std::byte> bytes) {
   return Napi::Buffer<std::byte>::Copy(script_system->Env(), bytes.data(), bytes.size());
 }
 
+// Empty if the thread is being terminated.
 template <typename... Arguments>
 Napi::Value Call(const char* method, const Arguments&... arguments) {
   const Napi::Object system = script_system->Value();
   const Napi::Value result =
       system.Get(method).As<Napi::Function>().Call(system, {ToJs(arguments)...});
-  if (result.IsEmpty()) {
-    const std::string message = system.Env().GetAndClearPendingException().Message();
-    Napi::Error::Fatal(method, message.c_str());
-  }
-  return result;
+  if (!result.IsEmpty()) return result;
+  const Napi::Env env = system.Env();
+  napi_value thrown = nullptr;
+  napi_get_and_clear_last_exception(env, &thrown);
+  if (IsCallAborted(env)) return result;
+  // An exception is a defect of the simulator.
+  Napi::Error::Fatal(method, Napi::Value(env, thrown).ToString().Utf8Value().c_str());
 }
 
 // A system call fails by returning its negated errno.
@@ -39,6 +43,7 @@ template <typename... Arguments>
 StatusOr<Napi::Value> Syscall(const char* name, const std::string& path,
                               const Arguments&... arguments) {
   const Napi::Value result = Call(name, arguments...);
+  if (result.IsEmpty()) return Status::FromErrno(EIO, name, path);
   if (result.IsNumber() && result.As<Napi::Number>().DoubleValue() < 0) {
     return Status::FromErrno(-result.As<Napi::Number>().Int32Value(), name, path);
   }

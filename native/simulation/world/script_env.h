@@ -3,8 +3,7 @@
 // one simulated disk. JavaScript thread only.
 #pragma once
 
-#include <napi.h>
-
+#include "binding/node_addon_api.h"
 #include "os/env.h"
 
 namespace clustor::test {
