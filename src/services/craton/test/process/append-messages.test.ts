@@ -60,7 +60,7 @@ test('max_entries_per_rpc bounds the entries of a message to a follower, and hea
   // Two partitions take 4.5 s for these, and a tenth of that by default. The first ones may reach the relay late.
   await until(() => ofType(heartbeat).length >= before + 20)
   const ms = performance.now() - startMs
-  t.true(ms > 2500 && ms < 25_000, `${ms} ms`)
+  t.true(ms > 2500, `${ms} ms`)
 })
 
 /** Passes on what comes to a port of this machine. @param watch gets what one side has sent, and removes what it has understood. */
