@@ -71,6 +71,9 @@ if(CMAKE_JS_INC)
   add_library(clustor_simulation SHARED ${CLUSTOR_SIMULATION} ${CMAKE_JS_SRC}
     simulation/addon.cc simulation/executor.cc simulation/pump.cc simulation/simulated_disk.cc)
   target_link_libraries(clustor_simulation PRIVATE clustor_test_support)
+  # The simulations spend their time in the core. The binding is mostly templates, which are slow to optimize.
+  target_compile_options(clustor_simulation PRIVATE -Og)
+  target_precompile_headers(clustor_simulation PRIVATE base/precompiled.h binding/node_addon_api.h)
   foreach(name clustor clustor_simulation)
     set_target_properties(${name} PROPERTIES PREFIX "" SUFFIX ".node")
     target_include_directories(${name} SYSTEM PRIVATE ${CMAKE_JS_INC})

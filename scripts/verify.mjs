@@ -1,15 +1,17 @@
 // npm run verify: the static checks. It changes no source, and reports everything that is wrong.
+//   npm run verify -- --changed    ESLint and Prettier leave out most files that are as in the last release
 // npm run fix: applies what ESLint can mend by itself, formats, and writes the generated parts of the docs.
 
 import { readdirSync } from 'node:fs'
 import path from 'node:path'
+import { changedFiles, lastRelease } from './ci/changed-files.mjs'
 import { packageRoot, runSteps } from './steps.mjs'
 import { filesOf } from './suite/files.mjs'
+import { largeHeap, styleChecks } from './suite/style-checks.mjs'
 
 const cppFiles = filesBelow('native').filter((file) => /^(?!native.vendor).*\.(cc|h)$/.test(file))
 
-/** ESLint keeps the types of all projects in memory, which is close to Node.js's default limit. */
-const largeHeap = { NODE_OPTIONS: '--max-old-space-size=8192' }
+const changed = process.argv.includes('--changed') ? changedFiles() : null
 
 const fixes = [
   { name: 'routes, metrics and reasons', command: ['node', 'scripts/management-tables.mjs'] },
@@ -25,12 +27,8 @@ const fixes = [
 ]
 
 const checks = [
-  // The workspaces' types come from the compiled package, so ESLint waits for it.
   { name: 'compile', command: ['node', 'scripts/compile.mjs'] },
-  // ESLint uses one core and most of the time, so it runs in two parts, beside each other and the other checks.
-  eslintStep('the engine', '.', '--ignore-pattern', 'src/services/'),
-  eslintStep('the products', 'src/services'),
-  { name: 'prettier', command: ['prettier', '--check', '--log-level', 'warn', '.'] },
+  ...styleChecks(changed),
   { name: 'clang-format', command: ['clang-format', '--dry-run', '--Werror', ...cppFiles] },
   {
     name: 'import table',
@@ -72,22 +70,18 @@ const checks = [
 
 const fixing = process.argv.includes('--fix')
 const steps = fixing ? fixes : checks
+if (changed !== null && !fixing) {
+  const reason = `unchanged since ${lastRelease()}; --all runs it`
+  console.log(
+    `- [skip] Prettier, and ESLint outside the engine's source, on older files (${reason})`,
+  )
+}
 await runSteps(
   steps
     .filter((step) => step.name !== 'clang-format' || cppFiles.length > 0)
     .map((step) => ({ quiet: true, single: true, ...step })),
   fixing ? 1 : 2,
 )
-
-/**
- * @param {string} subject
- * @param {string[]} words which files it reads
- * @returns {import('./steps.mjs').Step}
- */
-function eslintStep(subject, ...words) {
-  const command = ['eslint', '--max-warnings', '0', ...words]
-  return { name: `eslint: ${subject}`, command, environment: largeHeap, after: 'compile' }
-}
 
 function filesBelow(folder) {
   return readdirSync(path.join(packageRoot, folder), { recursive: true }).map((name) =>

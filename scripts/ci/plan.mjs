@@ -5,7 +5,7 @@ import os from 'node:os'
 import path from 'node:path'
 import { packageRoot } from '../steps.mjs'
 import { filesOf, processStep } from '../suite/files.mjs'
-import { lastRelease } from './changed-products.mjs'
+import { lastRelease } from './changed-files.mjs'
 import { lateOptimizer } from './late-optimizer.mjs'
 
 /** @typedef {import('./jobs.mjs').Job} Job */
@@ -14,7 +14,7 @@ import { lateOptimizer } from './late-optimizer.mjs'
  * @typedef {object} Scope
  * @property {number} seed the first seed of every random campaign
  * @property {boolean} runsAll
- * @property {string[]} changedProducts
+ * @property {string[]} changedFiles those that differ from the last release
  */
 
 const cores = os.availableParallelism()
@@ -44,25 +44,40 @@ const needsSyncs = /kill|history|full-|disks|storage|stall|bench|sync-mode|tour|
 /** Process tests that download a package from npm. */
 const usesRegistry = /\/mcp\.test/
 
-/** Of a product that has not changed, these still run: its upgrade, and one failover. ceptra's is above. */
-const essentialProductTests =
-  /\/(caxton\/test\/process\/(upgrade|partition)|craton\/test\/process\/cluster)\.test/
+/** Process tests of the products and of the console. They take 55 CPU minutes, so a run has only those that have changed. */
+const extendedProcessFiles =
+  /^src\/services\/|^test\/process\/(browser-.*|console-proxy|dashboard|input-commands)\.test/
+
+/** One failover under load runs all the same. safety-lifecycle upgrades, kills and recovers each product. */
+const productFailoverTest = 'src/services/craton/test/process/cluster.test.ts'
+
+/** The tests that need better-sqlite3, or that check its files. The others would only repeat what has run with node:sqlite. */
+const ofBetterSqlite = /^examples\/|\/(kills|planned-time|releases)\.test/
 
 /**
  * @param {Scope} scope
  * @returns {import('./jobs.mjs').Stage[]}
  */
 export function stagesOf(scope) {
-  return [
-    { name: 'static checks', jobs: [verify()], atOnce: 1, buildsItself: true },
+  const stages = [
+    { name: 'static checks', jobs: [verify(scope)], atOnce: 1, buildsItself: true },
     // Each of these jobs uses all cores by itself.
-    { name: 'tests', jobs: tests(), atOnce: 1 },
+    { name: 'tests', jobs: tests(scope), atOnce: 1 },
     { name: 'simulations', jobs: simulations(scope), atOnce: cores },
     // These wait for much of their time. On busy cores, more at once would starve the nodes, whose elections run in real time.
     { name: 'processes', jobs: processes(scope), atOnce: 2 * cores },
     // The README's examples have fixed ports, so they cannot run on Node.js 24 while the stage before runs them.
     { name: 'package and SQLite drivers', jobs: packageAndDrivers(scope), atOnce: 2 },
   ]
+  // test/support/needs.ts reads this, for the files of which a run skips only some tests.
+  const CLUSTOR_TEST_ALL = String(scope.runsAll)
+  return stages.map((stage) => ({
+    ...stage,
+    jobs: stage.jobs.map((job) => ({
+      ...job,
+      environment: { ...job.environment, CLUSTOR_TEST_ALL },
+    })),
+  }))
 }
 
 /**
@@ -75,18 +90,24 @@ function optional({ runsAll }, reason, job) {
   return runsAll ? job : { ...job, skip: `${reason}; --all runs it` }
 }
 
-/** @returns {Job} */
-function verify() {
-  return { name: 'verify', command: ['npm', 'run', '--silent', 'verify'] }
+/**
+ * @param {Scope} scope
+ * @returns {Job}
+ */
+function verify({ runsAll }) {
+  return nodeJob('verify', 'scripts/verify.mjs', ...(runsAll ? [] : ['--changed']))
 }
 
-/** @returns {Job[]} */
-function tests() {
+/**
+ * @param {Scope} scope
+ * @returns {Job[]}
+ */
+function tests(scope) {
   return [
     { name: 'test', command: ['bash', 'scripts/ci/as-user.sh', 'npm', 'test'], needs: ['sqlite'] },
     { ...nodeJob('test:native', 'scripts/test-native.mjs'), needs: ['native'] },
     nodeJob('conformance', 'dist/test/conformance/main.js', '--mode', 'exact'),
-    { ...processStep(timedFailoverTest), environment: lateOptimizer },
+    { ...processJob(scope, timedFailoverTest), environment: lateOptimizer },
   ]
 }
 
@@ -98,7 +119,10 @@ function simulations(scope) {
   const { seed } = scope
   const databaseSeeds = ['--database', '--seeds', 16, '--first-seed', seed + 8]
   const world = 'dist/test/sim/world/main.js'
-  const crashPoints = ['--crash-points', '--every', 160, '--from', 7]
+  /** @param {string} name @param {(string | number)[]} flags */
+  const worldJob = (name, ...flags) => preferringNode24(nodeJob(name, world, ...flags, '--jobs', 1))
+  const crashPoints = (from) => ['--crash-points', '--every', 320, '--from', from]
+  const isMore = 'it doubles a sample'
   const jobs = [
     optional(
       scope,
@@ -106,15 +130,17 @@ function simulations(scope) {
       preferringNode24(nodeJob('sim:bugs', 'dist/test/sim/bugs/main.js')),
     ),
     testJob('product-tests', filesOf('products')),
-    preferringNode24(nodeJob('sim:databases', world, ...databaseSeeds, '--jobs', 1)),
-    preferringNode24(nodeJob('sim:world', world, '--seeds', 8, '--first-seed', seed, '--jobs', 1)),
-    preferringNode24(nodeJob('sim:world-crash-points', world, ...crashPoints, '--jobs', 1)),
-    nodeJob('sim', 'dist/test/sim/main.js', '--seeds', 100, '--seed', seed),
     testJob('node-safety', filesOf('slow').filter(isOfNode)),
     testJob(
       'slow-tests',
       filesOf('slow').filter((file) => !isOfNode(file)),
     ),
+    worldJob('sim:databases', ...databaseSeeds),
+    worldJob('sim:world', '--seeds', 4, '--first-seed', seed),
+    optional(scope, isMore, worldJob('sim:world-more', '--seeds', 4, '--first-seed', seed + 4)),
+    worldJob('sim:world-crash-points', ...crashPoints(7)),
+    optional(scope, isMore, worldJob('sim:world-crash-points-more', ...crashPoints(167))),
+    nodeJob('sim', 'dist/test/sim/main.js', '--seeds', 100, '--seed', seed),
     seededTests(seed),
     testJob('root-tests', filesOf('unit').filter(needsRoot)),
     {
@@ -159,7 +185,11 @@ function processes(scope) {
     ...files.filter((file) => longProcessFiles.test(file)).map(jobOf),
     ...files.filter((file) => !longProcessFiles.test(file)).map(jobOf),
     ...filesOf('tools').map((file) =>
-      optional(scope, 'it tests a benchmark or a layout', preferringNode24(testJob(file, [file]))),
+      optional(
+        scope,
+        'it tests a benchmark, a simulator or a layout',
+        preferringNode24(testJob(file, [file])),
+      ),
     ),
   ]
   // Node.js parses these certificates at every start, which takes a fifth of the time of a short command.
@@ -184,10 +214,9 @@ function processes(scope) {
  */
 function processJob(scope, file) {
   const job = processStep(file)
-  const [, product] = /^src\/services\/(\w+)\//.exec(file) ?? []
-  if (product === undefined || essentialProductTests.test(file)) return job
-  if (scope.changedProducts.includes(product)) return job
-  return optional(scope, `${product} has not changed since ${lastRelease()}`, job)
+  const isExtended = extendedProcessFiles.test(file) && file !== productFailoverTest
+  if (!isExtended || scope.changedFiles.includes(file)) return job
+  return optional(scope, `the file has not changed since ${lastRelease()}`, job)
 }
 
 /**
@@ -202,28 +231,49 @@ function packageAndDrivers(scope) {
   ]
   // Clusters run only with node:sqlite, and the example only with better-sqlite3.
   const withBetterSqlite = sqliteFiles.filter((file) => !file.startsWith('test/sqlite/cluster'))
+  const betterSqlite = (name, isOwn) => ({
+    ...testJob(
+      name,
+      withBetterSqlite.filter((file) => ofBetterSqlite.test(file) === isOwn),
+    ),
+    needs: ['sqlite'],
+  })
   const repeated = testJob('node-24', ['test/process/readme.test.ts', ...logTests()])
   return [
     onNode24(testJob('node-sqlite', withNodeSqlite)),
-    packaging(scope),
-    { ...testJob('better-sqlite3', withBetterSqlite), needs: ['sqlite'] },
-    ...withLibraries(),
+    ...packaging(scope),
+    betterSqlite('better-sqlite3', true),
+    optional(
+      scope,
+      'it repeats node-sqlite with the other driver',
+      betterSqlite('better-sqlite3-more', false),
+    ),
+    optional(scope, 'it installs large libraries', withLibraries('test/libraries')),
+    withLibraries('examples/accounts'),
     optional(scope, 'it repeats the tests of the log and the README', onNode24(repeated)),
   ]
 }
 
 /**
  * @param {Scope} scope
- * @returns {Job} one job, because each of its parts packs the checkout
+ * @returns {Job[]} only one of them runs, because both pack the checkout
  */
 function packaging({ runsAll }) {
   const script = 'node scripts/check-package.mjs && exec node scripts/test.mjs --no-build "$@"'
-  return {
+  const all = {
     name: 'packaging',
     command: ['sh', '-c', script, 'sh', ...filesOf('packaging')],
-    environment: { CLUSTOR_TEST_COMPILATION: runsAll ? 'true' : 'false' },
     needs: ['binary'],
   }
+  if (runsAll) return [all]
+  return [
+    { ...testJob('packaging', ['test/packaging/tarball.test.ts']), needs: ['binary'] },
+    {
+      ...all,
+      name: 'the rest of packaging',
+      skip: 'it tests bundlers and the staging of a release; --all runs it',
+    },
+  ]
 }
 
 /**
@@ -235,12 +285,16 @@ function onNode24(job) {
   return { ...job, skip: 'needs the path of Node.js 24 in NODE_24' }
 }
 
-/** @returns {Job[]} These packages are too large for the root's `npm install`, so each folder installs its own. */
-function withLibraries() {
+/**
+ * @param {string} folder it installs its own packages, which are too large for the root's `npm install`
+ * @returns {Job}
+ */
+function withLibraries(folder) {
   const install = 'npm ci --prefer-offline --no-progress --loglevel=error'
-  return ['test/libraries', 'examples/accounts'].map((folder) =>
-    onNode24({ name: folder, command: ['bash', '-c', `cd ${folder} && ${install} && npm test`] }),
-  )
+  return onNode24({
+    name: folder,
+    command: ['bash', '-c', `cd ${folder} && ${install} && npm test`],
+  })
 }
 
 /**

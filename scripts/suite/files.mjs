@@ -20,15 +20,16 @@ const patternsBySet = {
   /** `npm test`: one real start and kill. */
   smoke: [/^test\/process\/start-and-kill\./],
   /** `npm test`. CI repeats them with the other SQLite driver. */
-  database: [/^test\/sqlite\/(database(?!-model|-disputes)|drizzle)/],
-  /** `npm run ci -- --all`: the tests of benchmarks, and of the console's layout. */
+  database: [/^test\/sqlite\/(database(?!-model|-disputes|-formats)|drizzle)/],
+  /** `npm run ci -- --all`: the tests of benchmarks, of the simulators, and of the console's layout. */
   tools: [
     /^test\/bench\//,
     /^test\/process\/(cli-bench.*|browser-checks)\./,
+    /^test\/sim\/(run-seed|world\/run-world)\./,
     /^test\/sqlite\/cluster-bench\./,
     /^test\/wal\/bench-append\./,
   ],
-  /** CI: once with each SQLite driver. */
+  /** CI: with node:sqlite, and some also with better-sqlite3. */
   sqlite: [/^test\/sqlite\//, /^examples\/jobs\//],
   /** CI: the packed tarball. */
   packaging: [/^test\/packaging\//],
@@ -38,14 +39,16 @@ const patternsBySet = {
   seeded: [/^test\/raft\/network\./, /\/caxton\/test\/(swim|simulation\/delivery)\./],
   /** CI: tests in worker threads that need external programs or much processor time. */
   slow: [
+    /^test\/admin\/seed-admin-routes\./,
+    /^test\/cli\/completion\./,
     /^test\/deploy\//,
-    /^test\/machine\/cluster\./,
-    /^test\/node\/(safety-.*|disputes|overrides|readiness|restore-cluster|why)\./,
+    /^test\/machine\/(cluster|transactions)\./,
+    /^test\/node\/(safety-.*|adoption|backup|disputes|overrides|readiness|restore-cluster|why)\./,
     /^test\/snapshot\/backup-(chain|prune)\./,
     /^test\/operations\//,
     /^test\/raft\/(forwarded-reads|high-round-trip|lease|quiescence)\./,
     /^test\/replica\/(batch-window|chaos|replacement)\./,
-    /^test\/sim\/(run-seed|world\/run-world)\./,
+    /^test\/toolkit\/input-forms\./,
     /^test\/(releases|scripts)\//,
   ],
   /** CI: the products' tests in worker threads. */

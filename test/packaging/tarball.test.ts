@@ -171,7 +171,7 @@ test('where there is no prebuilt binary the package of the platform serves', (t)
 })
 
 // It compiles the whole addon, so CI leaves it to `--all`.
-const compiles = process.env['CLUSTOR_TEST_COMPILATION'] !== 'false'
+const compiles = process.env['CLUSTOR_TEST_ALL'] !== 'false'
 const [compiling, reason] = compiles ? [test, ''] : [test.skip, ' (--all runs it)']
 
 compiling(

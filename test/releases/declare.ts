@@ -4,6 +4,7 @@ import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
 import { missingFrom } from '../house/project.js'
+import { optionalInCi } from '../support/needs.js'
 import type { Declare } from '../support/needs.js'
 import { Build } from './build.js'
 import { fixturePath, recordedList, releases, releasesWith, unpack } from './fixtures.js'
@@ -25,22 +26,40 @@ export async function openFixture(
 
 /** Declares the tests of a scenario for every release that has it. They are serial, because their addresses are fixed. */
 export function declareScenario(scenario: Scenario, declare: Declare = test.serial): void {
-  const { name } = scenario
-  const routesName = `${name}-routes.txt`
-  for (const release of releasesWith(`${name}.tar.gz`)) {
-    declare(`the ${name} data of ${release} opens whole and takes writes`, async (t) => {
-      const site = await check(t, scenario, release, 'data')
-
-      if (!existsSync(fixturePath(release, routesName))) return
-      t.deepEqual(missingFrom(recordedList(release, routesName), listRoutes(site.routesFile)), [])
-    })
-
-    // The first release had no backups.
-    if (scenario.restore === undefined || release === releases[0]) continue
-    declare(`the ${name} backup of ${release} is restored whole and takes writes`, async (t) => {
-      await check(t, scenario, release, 'restored')
-    })
+  for (const release of releasesWith(`${scenario.name}.tar.gz`)) {
+    declareData(scenario, release, declare)
+    declareBackup(scenario, release, declare)
   }
+}
+
+/** The same for a product, which is slow to start. CI always opens its oldest and newest data, and restores its newest backup. */
+export function declareProduct(scenario: Scenario): void {
+  const recorded = releasesWith(`${scenario.name}.tar.gz`)
+  const optional = optionalInCi('a later release is tested', test.serial)
+  for (const release of recorded) {
+    const ifNewest = release === recorded.at(-1) ? test.serial : optional
+    declareData(scenario, release, release === recorded[0] ? test.serial : ifNewest)
+    declareBackup(scenario, release, ifNewest)
+  }
+}
+
+function declareData(scenario: Scenario, release: string, declare: Declare): void {
+  const routesName = `${scenario.name}-routes.txt`
+  declare(`the ${scenario.name} data of ${release} opens whole and takes writes`, async (t) => {
+    const site = await check(t, scenario, release, 'data')
+
+    if (!existsSync(fixturePath(release, routesName))) return
+    t.deepEqual(missingFrom(recordedList(release, routesName), listRoutes(site.routesFile)), [])
+  })
+}
+
+function declareBackup(scenario: Scenario, release: string, declare: Declare): void {
+  // The first release had no backups.
+  if (scenario.restore === undefined || release === releases[0]) return
+  const title = `the ${scenario.name} backup of ${release} is restored whole and takes writes`
+  declare(title, async (t) => {
+    await check(t, scenario, release, 'restored')
+  })
 }
 
 async function check(

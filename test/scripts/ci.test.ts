@@ -1,15 +1,21 @@
+import { execFileSync } from 'node:child_process'
+import { renameSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import test from 'ava'
 import { importScript } from '../house/project.js'
+import { temporaryDirectory } from '../support/temporary-directory.js'
 
 interface Job {
+  readonly name: string
   readonly command: readonly string[]
+  readonly environment?: Readonly<Record<string, string>>
   readonly skip?: string
 }
 
 interface Scope {
   readonly seed: number
   readonly runsAll: boolean
-  readonly changedProducts: readonly string[]
+  readonly changedFiles: readonly string[]
 }
 
 interface Plan {
@@ -27,7 +33,7 @@ interface Files {
 }
 
 interface Steps {
-  readonly runStep: (step: Job & { name: string; quiet: true }) => Promise<{ cpuSeconds: number }>
+  readonly runStep: (step: Job & { quiet: true }) => Promise<{ cpuSeconds: number }>
   readonly runCommand: (step: {
     command: string[]
     quiet: boolean
@@ -36,14 +42,17 @@ interface Steps {
 }
 
 const { stagesOf } = (await importScript('ci/plan.mjs')) as Plan
-const { changesCode } = (await importScript('ci/changed-products.mjs')) as {
-  changesCode: (diff: string) => boolean
+const { changedFiles } = (await importScript('ci/changed-files.mjs')) as {
+  changedFiles: (commit: string, folder: string) => string[] | null
+}
+const { styleChecks } = (await importScript('suite/style-checks.mjs')) as {
+  styleChecks: (changed: string[] | null) => Job[]
 }
 const { releaseParts } = (await importScript('ci/release-plan.mjs')) as ReleasePlan
 const { testFiles, filesOf, compiled } = (await importScript('suite/files.mjs')) as Files
 const { runCommand, runStep } = (await importScript('steps.mjs')) as Steps
 
-const usual: Scope = { seed: 1, runsAll: false, changedProducts: [] }
+const usual: Scope = { seed: 1, runsAll: false, changedFiles: [] }
 
 function filesIn(groups: readonly { readonly jobs: readonly Job[] }[]): string[] {
   const words = new Set(
@@ -64,8 +73,10 @@ test('every test file is run by npm test, verify, CI or the release tests', (t) 
   t.deepEqual([...run].sort(), testFiles())
 })
 
-test('every run of CI has every safety test, drill and upgrade', (t) => {
-  const safety = testFiles().filter((file) => /\/(safety-.*|drills-.*|upgrade)\.test/.test(file))
+test("every run of CI has the engine's safety tests, drills and upgrade, and the release fixtures", (t) => {
+  const safety = testFiles().filter((file) =>
+    /^test\/(.*\/(safety-.*|drills-.*|upgrade|releases)|releases\/.*)\.test/.test(file),
+  )
   const run = filesIn(stagesOf(usual))
 
   t.true(safety.length >= 4)
@@ -75,40 +86,75 @@ test('every run of CI has every safety test, drill and upgrade', (t) => {
   )
 })
 
-test('a changed product gets all its process tests, and an unchanged one its failover', (t) => {
-  const run = filesIn(stagesOf({ ...usual, changedProducts: ['craton'] }))
-  const of = (product: string, files: string[]): string[] =>
-    files.filter((file) => file.startsWith(`src/services/${product}/test/process/`))
+test("of the products' process tests, a run has one failover and those that have changed", (t) => {
+  const changed = ['ceptra/test/process/failover.test.ts', 'craton/test/process/sql.test.ts']
+  const run = (...files: string[]): string[] =>
+    filesIn(stagesOf({ ...usual, changedFiles: files.map((file) => `src/services/${file}`) }))
+      .filter((file) => /^src\/services\/.*\/process\//.test(file))
+      .map((file) => file.replace('src/services/', ''))
 
-  t.deepEqual(of('craton', run), of('craton', filesOf('process')))
-  t.deepEqual(of('ceptra', run), ['src/services/ceptra/test/process/failover.test.ts'])
+  t.deepEqual(run('craton/index.ts'), ['craton/test/process/cluster.test.ts'])
+  t.deepEqual(run(...changed), [...changed, 'craton/test/process/cluster.test.ts'].sort())
 })
 
-const edit = (before: string, after: string): string =>
-  `diff --git a/x b/x\n--- a/x\n+++ b/x\n@@ -1 +1 @@\n-${before}\n+${after}\n`
+const jobsOf = (scope: Scope): Job[] => stagesOf(scope).flatMap(({ jobs }) => jobs)
 
-for (const [name, diff, expected] of [
-  ['a new version', edit('  "version": "0.4.0",', '  "version": "0.5.0",'), false],
-  [
-    'a moved file',
-    'diff --git a/x b/y\nsimilarity index 100%\nrename from x\nrename to y\n',
-    false,
-  ],
-  ['the import of a moved file', edit("} from '../a/x.js'", "} from '../b/c/x.js'"), false],
-  ['the import of another file', edit("} from '../a/x.js'", "} from '../a/y.js'"), true],
-  [
-    'a version constant',
-    edit("export const version = '0.4.0'", "export const version = '0.5.0'"),
-    false,
-  ],
-  ['a newer dependency', edit('  "fastify": "5.1.0",', '  "fastify": "5.2.0",'), true],
-  ['an edited line', edit('return 1', 'return 2'), true],
-  ['a binary file', 'diff --git a/x b/x\nBinary files a/x and b/x differ\n', true],
-] as const) {
-  test(`${name} ${expected ? 'changes' : 'does not change'} a product`, (t) => {
-    t.is(changesCode(diff), expected)
-  })
-}
+test('whatever a run leaves out is a skipped job with a reason, and --all leaves nothing out', (t) => {
+  const [usualJobs, allJobs] = [jobsOf(usual), jobsOf({ ...usual, runsAll: true })]
+  const listed = [{ jobs: usualJobs.map(({ name, command }) => ({ name, command })) }]
+  const names = usualJobs.map(({ name }) => name)
+
+  t.deepEqual(filesIn(listed), filesIn([{ jobs: allJobs }]))
+  t.deepEqual(
+    allJobs.filter(({ name, skip }) => !names.includes(name) || skip?.includes('--all') === true),
+    [],
+  )
+  t.true(usualJobs.every(({ environment }) => environment?.['CLUSTOR_TEST_ALL'] === 'false'))
+  t.true(allJobs.every(({ environment }) => environment?.['CLUSTOR_TEST_ALL'] === 'true'))
+  t.true(usualJobs[0]?.command.includes('--changed'))
+  t.false(allJobs[0]?.command.includes('--changed'))
+})
+
+test('no job of tests has an empty list of files, which would run npm test again', (t) => {
+  t.deepEqual(
+    jobsOf(usual).filter(({ command }) => command.at(-1) === '--no-build'),
+    [],
+  )
+})
+
+test('edited, moved and new files have changed, and deleted ones are not listed', (t) => {
+  const folder = temporaryDirectory(t)
+  const git = (words: string): Buffer => execFileSync('git', words.split(' '), { cwd: folder })
+  const write = (name: string, text = name): void => writeFileSync(join(folder, name), text)
+  for (const name of ['kept', 'edited', 'before', 'deleted']) write(name)
+  git('init -q')
+  git('add .')
+  git('-c user.name=a -c user.email=a@example.com -c commit.gpgSign=false commit -qm first')
+  write('edited', 'again')
+  renameSync(join(folder, 'before'), join(folder, 'moved'))
+  rmSync(join(folder, 'deleted'))
+  git('add .')
+  write('new ä')
+
+  t.deepEqual(changedFiles('HEAD', folder), ['edited', 'moved', 'new ä'])
+  t.is(changedFiles('unknown', folder), null)
+})
+
+test("ESLint reads the engine's source and all changed code, and Prettier all changed files", (t) => {
+  const pathsOf = (changed: string[] | null): string[][] =>
+    styleChecks(changed).map(({ command }) =>
+      command.slice(1).filter((word) => !/^(--.*|0|warn|src\/services\/)$/.test(word)),
+    )
+  const changed = ['src/a.ts', 'src/services/craton/b.ts', 'test/c.ts', 'd.mjs', 'e.json']
+
+  t.deepEqual(pathsOf(changed), [
+    ['src', 'test/c.ts', 'd.mjs'],
+    ['src/services/craton/b.ts'],
+    changed,
+  ])
+  t.deepEqual(pathsOf([]), [['src']])
+  t.deepEqual(pathsOf(null), [['.'], ['src/services'], ['.']])
+})
 
 test('the CPU time of a job includes a child that was killed', async (t) => {
   const burn = 'while (process.cpuUsage().user < 300_000); process.kill(process.pid, "SIGKILL")'

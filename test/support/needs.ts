@@ -15,3 +15,10 @@ export function testNeeding<Context = unknown>(
   if (isThere) declare(title, run)
   else test.skip(`${title} (needs ${what})`, run)
 }
+
+/** Declares a test that CI skips without `--all`. Everywhere else it runs.
+ *  @param reason why CI can do without it */
+export function optionalInCi(reason: string, declare: Declare = test): Declare {
+  if (process.env['CLUSTOR_TEST_ALL'] !== 'false') return declare
+  return (title, run) => test.skip(`${title} (needs --all: ${reason})`, run)
+}

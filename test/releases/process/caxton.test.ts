@@ -1,4 +1,4 @@
-import { declareScenario } from '../declare.js'
+import { declareProduct } from '../declare.js'
 import { caxtonScenario } from '../scenarios/caxton.js'
 
-declareScenario(caxtonScenario)
+declareProduct(caxtonScenario)

@@ -1,4 +1,4 @@
-import { declareScenario } from '../declare.js'
+import { declareProduct } from '../declare.js'
 import { ceptraScenario } from '../scenarios/ceptra.js'
 
-declareScenario(ceptraScenario)
+declareProduct(ceptraScenario)

@@ -1,4 +1,4 @@
-import { declareScenario } from '../declare.js'
+import { declareProduct } from '../declare.js'
 import { cratonScenario } from '../scenarios/craton.js'
 
-declareScenario(cratonScenario)
+declareProduct(cratonScenario)
