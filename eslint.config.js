@@ -96,6 +96,17 @@ export default defineConfig(
     rules: { '@typescript-eslint/no-unsafe-class-instance-assignment': 'off' },
   },
   {
+    files: ['src/**/*.ts'],
+    // It asks a person at a terminal.
+    ignores: ['src/cli/commands/shell.ts'],
+    rules: {
+      'no-restricted-imports': [
+        'error',
+        { name: 'node:readline', message: 'It also ends a line at U+2028. Use readLines.' },
+      ],
+    },
+  },
+  {
     files: pureRooms.map((name) => `src/${name}/**/*.ts`),
     rules: {
       'no-restricted-globals': [

@@ -168,6 +168,7 @@ export const rooms = {
       'src/security/identity.ts',
       'src/toolkit/local-cluster.ts',
       'src/toolkit/probe-ports.ts',
+      'src/toolkit/read-lines.ts',
       'src/toolkit/run-program.ts',
       'src/toolkit/table.ts',
       'src/telemetry/explanations.ts',

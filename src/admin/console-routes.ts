@@ -1,5 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { ClustorError } from '../base/errors.js'
+import { jsonLine } from '../base/json-line.js'
 import { consoleFolder } from '../native/package-files.js'
 import { streamEvents } from './event-stream.js'
 import type { AdminReply, AdminRequest } from './http.js'
@@ -41,7 +42,7 @@ export function consoleRoutes(subject: AdminSubject): readonly Route[] {
       '/v1/cluster/live',
       'All nodes and partitions every second, as server-sent events.',
       (_, reply) => {
-        streamEvents(reply, async () => `data: ${JSON.stringify(await subject.cluster())}\n\n`)
+        streamEvents(reply, async () => `data: ${jsonLine(await subject.cluster())}\n\n`)
       },
     ),
   ]

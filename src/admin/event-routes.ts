@@ -1,3 +1,4 @@
+import { jsonLine } from '../base/json-line.js'
 import type { Reason } from '../telemetry/explanations.js'
 import { streamEvents } from './event-stream.js'
 import type { Route } from './route.js'
@@ -29,7 +30,7 @@ function eventsOf(event: string, reasons: readonly Reason[], others: readonly Re
   const keys = new Set(others.map(keyOf))
   return reasons
     .filter((reason) => !keys.has(keyOf(reason)))
-    .map((reason) => `event: ${event}\ndata: ${JSON.stringify(reason)}\n\n`)
+    .map((reason) => `event: ${event}\ndata: ${jsonLine(reason)}\n\n`)
     .join('')
 }
 

@@ -6,5 +6,5 @@ const escaped = (control: string): string =>
 /** Escapes all control characters but tabs and line feeds. */
 export const escapeControls = (text: string): string => text.replace(/(?![\t\n])\p{Cc}/gu, escaped)
 
-/** Escapes all control characters, so that the text cannot forge a line or a column either. */
-export const printable = (text: string): string => text.replace(/\p{Cc}/gu, escaped)
+/** Escapes all control characters and line separators, so that the text cannot forge a line or a column either. */
+export const printable = (text: string): string => text.replace(/[\p{Cc}\u2028\u2029]/gu, escaped)

@@ -1,6 +1,7 @@
 import { once } from 'node:events'
 import type { WriteStream } from 'node:tty'
 import { escapeControls } from '../base/control-characters.js'
+import { jsonLine } from '../base/json-line.js'
 import { dropFailedLines } from '../telemetry/dropped-lines.js'
 
 const tab = Buffer.from('\t')
@@ -53,7 +54,7 @@ export class Output {
 
   /** Prints a value as one line of JSON; bigint and undefined do not occur in it. */
   json(value: unknown): void {
-    this.line(JSON.stringify(value))
+    this.line(jsonLine(value))
   }
 
   /** Writes results and waits while the reader is slower than the writer. Bytes are written as they are. */

@@ -1,3 +1,4 @@
+import { jsonLine } from '../base/json-line.js'
 import type { Progress } from '../index.js'
 import type { Output } from './output.js'
 import { formatSize } from './quantities.js'
@@ -13,7 +14,7 @@ export function progressNotes(
   return (progress) => {
     if (performance.now() - shownMs < progressMs) return
     shownMs = performance.now()
-    output.note(flags.json ? JSON.stringify({ progress }) : formatProgress(progress))
+    output.note(flags.json ? jsonLine({ progress }) : formatProgress(progress))
   }
 }
 

@@ -1,5 +1,6 @@
 import { CommanderError } from 'commander'
 import { ClustorError } from '../base/errors.js'
+import { jsonLine } from '../base/json-line.js'
 import type { CommandContext } from './context.js'
 import type { ExitCode } from './exit-codes.js'
 import { exitCodeOf, exitCodes } from './exit-codes.js'
@@ -57,7 +58,7 @@ function report(error: unknown, { output }: CommandContext, asJson: boolean): vo
     const stack = error instanceof Error ? (error.stack ?? error.message) : String(error)
     output.note(`clustor: this is a defect in clustor itself\n${stack}`)
   } else if (asJson) {
-    output.note(JSON.stringify({ error: known }))
+    output.note(jsonLine({ error: known }))
   } else {
     output.note(`clustor: ${known.message} (${known.code})`)
   }

@@ -1,5 +1,6 @@
 /** What the nodes are doing about the snapshots and the backup of a partition, for people who wait. */
 import { setTimeout as pause } from 'node:timers/promises'
+import { jsonLine } from '../base/json-line.js'
 import type { Operation } from '../client.js'
 import type { Progress, SnapshotStatus } from '../index.js'
 import { viewCluster } from './cluster-view.js'
@@ -47,9 +48,7 @@ async function watch(
     for (const view of nodes.filter((each) => each.reachable)) {
       const node = view.nodeId
       for (const progress of workOf(view)) {
-        output.note(
-          json ? JSON.stringify({ node, progress }) : `${node}: ${formatProgress(progress)}`,
-        )
+        output.note(json ? jsonLine({ node, progress }) : `${node}: ${formatProgress(progress)}`)
       }
     }
   }

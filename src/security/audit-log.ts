@@ -7,6 +7,7 @@ import type { FileHandle } from 'node:fs/promises'
 import path from 'node:path'
 import { text as textOf } from 'node:stream/consumers'
 import { ClustorError, messageOf } from '../base/errors.js'
+import { jsonLine } from '../base/json-line.js'
 import { replaceFile, syncDirectory } from '../os/replace-file.js'
 import type { BreakGlass } from './break-glass.js'
 import type { CallerRole } from './identity.js'
@@ -130,7 +131,7 @@ export class AuditLog {
       ...entry,
       arguments: bounded(entry.arguments),
     }
-    const line = JSON.stringify(record)
+    const line = jsonLine(record)
     try {
       if (this.#tornAt !== null) await this.#truncate(this.#tornAt)
       this.#tornAt = null

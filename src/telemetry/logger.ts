@@ -1,5 +1,6 @@
 import type { ClustorError, ErrorCode } from '../base/errors.js'
 import type { LoggerOptions } from 'pino'
+import { escapeLineSeparators } from '../base/json-line.js'
 import { loadOptional } from './optional-package.js'
 import { dropFailedLines } from './dropped-lines.js'
 import { printable } from '../base/control-characters.js'
@@ -28,6 +29,7 @@ export async function createLogger(
     messageKey: 'message',
     nestedKey: 'fields',
     timestamp: () => `,"timestamp":"${new Date().toISOString()}"`,
+    hooks: { streamWrite: escapeLineSeparators },
     formatters: { level: (level) => ({ level, target }) },
   }
   if (output === process.stderr) dropFailedLines(process.stderr)

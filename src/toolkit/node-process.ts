@@ -1,7 +1,7 @@
 import type { ChildProcess } from 'node:child_process'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { createInterface } from 'node:readline'
+import { readLines } from './read-lines.js'
 
 const stopTimeoutMs = 5_000
 
@@ -19,7 +19,10 @@ export function spawnNode(
     detached: true,
     env,
   })
-  createInterface({ input: child.stderr }).on('line', onLine)
+  const relay = async (): Promise<void> => {
+    for await (const line of readLines(child.stderr)) onLine(line)
+  }
+  relay().catch((error: unknown) => child.emit('error', error))
   return child
 }
 

@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import { jsonLine } from '../../base/json-line.js'
 import { connect } from '../connect.js'
 import type { CommandContext } from '../context.js'
 import { exitCodes } from '../exit-codes.js'
@@ -34,7 +35,7 @@ async function get(key: string, flags: GetFlags, context: CommandContext): Promi
     if (flags.json) output.json({ key, version: 0 })
     else output.note(`clustor: there is no key ${key}`)
   } else if (flags.json) {
-    await output.record(JSON.stringify({ key, version: row.version, ...valueFields(row.value) }))
+    await output.record(jsonLine({ key, version: row.version, ...valueFields(row.value) }))
   } else {
     await (flags.raw ? output.write(row.value) : output.record(row.value))
   }

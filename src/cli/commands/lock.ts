@@ -1,6 +1,7 @@
 import { hostname } from 'node:os'
 import type { Command } from 'commander'
 import { Option } from 'commander'
+import { jsonLine } from '../../base/json-line.js'
 import { ClustorError } from '../../client.js'
 import type { Election, Leader, Lock } from '../../client.js'
 import { connect } from '../connect.js'
@@ -131,6 +132,6 @@ async function observe(
 }
 
 function formatLeader(leader: Leader | null, { json }: ClientFlags): string | Uint8Array {
-  if (json) return JSON.stringify(leader && { token: leader.token, ...valueFields(leader.value) })
+  if (json) return jsonLine(leader && { token: leader.token, ...valueFields(leader.value) })
   return leader === null ? '' : leader.value
 }

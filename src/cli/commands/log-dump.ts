@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import { Option } from 'commander'
+import { jsonLine } from '../../base/json-line.js'
 import type { DumpItem, InspectOptions } from '../../log.js'
 import { dumpDirectory } from '../../log.js'
 import type { CommandContext } from '../context.js'
@@ -49,7 +50,7 @@ async function dump(
     for await (const item of dumpDirectory(directory, { ...options, from: flags.from })) {
       if (signal.aborted || printed === flags.limit) return
       if (!isWanted(item, flags)) continue
-      const text = flags.json ? JSON.stringify({ directory, ...item }) : formatItem(item)
+      const text = flags.json ? jsonLine({ directory, ...item }) : formatItem(item)
       await output.write(`${text}\n`)
       printed += 1
     }

@@ -3,6 +3,7 @@ import { once } from 'node:events'
 import { finished } from 'node:stream/promises'
 import type { Command } from 'commander'
 import { Option } from 'commander'
+import { jsonLine } from '../../base/json-line.js'
 import { optionTable } from '../../config/options.js'
 import type { InspectOptions, RewriteReport, SalvageReport } from '../../log.js'
 import { ClustorError, DurableLog, rewriteDirectory, salvageDirectory } from '../../log.js'
@@ -145,7 +146,7 @@ async function exportEntries(
   const stream = createWriteStream(file, { flags: 'wx' })
   try {
     for await (const { index, payload } of log.read()) {
-      const line = `${JSON.stringify({ index, ...valueFields(payload) })}\n`
+      const line = `${jsonLine({ index, ...valueFields(payload) })}\n`
       if (!stream.write(line)) await once(stream, 'drain')
     }
     stream.end()

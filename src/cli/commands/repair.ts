@@ -1,5 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Command } from 'commander'
+import { jsonLine } from '../../base/json-line.js'
 import { ClustorError } from '../../client.js'
 import type { CommandContext } from '../context.js'
 import { askEachNode } from '../each-node.js'
@@ -93,9 +94,7 @@ const notesOf = ({ node, repairs }: Report, { json }: RepairFlags): readonly str
   repairs
     .filter(({ state }) => state !== 'done')
     .map((each) =>
-      json
-        ? JSON.stringify({ node, repair: each })
-        : `${node}: ${each.partition}: ${stateOf(each)}`,
+      json ? jsonLine({ node, repair: each }) : `${node}: ${each.partition}: ${stateOf(each)}`,
     )
 
 function print(

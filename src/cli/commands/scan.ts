@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import { jsonLine } from '../../base/json-line.js'
 import { connect } from '../connect.js'
 import type { CommandContext } from '../context.js'
 import type { ClientFlags } from '../flags.js'
@@ -69,7 +70,7 @@ export function addScan(program: Command, context: CommandContext): void {
 }
 
 function fieldsOf({ key, value, version }: Row, flags: ScanFlags): (string | Uint8Array)[] {
-  if (flags.json) return [JSON.stringify({ key, version, ...valueFields(value) })]
+  if (flags.json) return [jsonLine({ key, version, ...valueFields(value) })]
   if (flags.keys) return [key]
   return flags.values ? [value] : [key, value]
 }

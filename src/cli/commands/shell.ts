@@ -2,6 +2,7 @@ import { createInterface } from 'node:readline'
 import type { Command } from 'commander'
 import type { Client } from '../../client.js'
 import { ClustorError } from '../../client.js'
+import { readLines } from '../../toolkit/read-lines.js'
 import { describeCommands } from '../completion.js'
 import { connect } from '../connect.js'
 import type { CommandContext } from '../context.js'
@@ -59,7 +60,7 @@ class Shell {
     const { output, signal } = this.#context
     const isTyped = process.stdin.isTTY
     if (isTyped) output.note('Tab completes, help lists the commands, Ctrl-D ends the shell.')
-    for await (const line of isTyped ? this.#typed() : createInterface({ input: process.stdin })) {
+    for await (const line of isTyped ? this.#typed() : readLines(process.stdin)) {
       if (line.trim() === 'exit' || signal.aborted) return
       await this.#obey(line)
     }

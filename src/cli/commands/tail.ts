@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import { jsonLine } from '../../base/json-line.js'
 import { decodeCommand } from '../../key-value/codec.js'
 import { decodeExtendedCommand } from '../../key-value/extended-commands.js'
 import { describeEntry } from '../../database/describe-entry.js'
@@ -41,7 +42,7 @@ async function tail(flags: TailFlags, context: CommandContext): Promise<void> {
     const changes = client.subscribe(flags.partition, { from: flags.from, signal: idle.signal })
     for await (const change of changes) {
       idle.restart()
-      await context.output.write(`${JSON.stringify(describeChange(change))}\n`)
+      await context.output.write(`${jsonLine(describeChange(change))}\n`)
       printed += 1
       if (printed === flags.limit) break
     }

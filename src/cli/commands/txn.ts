@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import { messageOf } from '../../base/errors.js'
+import { jsonLine } from '../../base/json-line.js'
 import { ClustorError } from '../../client.js'
 import type { OperationResult, Transaction } from '../../client.js'
 import { connect } from '../connect.js'
@@ -29,7 +30,7 @@ export function addTransaction(program: Command, context: CommandContext): void 
         ...row,
         ...(value && valueFields(value)),
       }))
-      await output.record(JSON.stringify({ succeeded, version, results: rows }))
+      await output.record(jsonLine({ succeeded, version, results: rows }))
       return
     }
     output.line(`${succeeded ? 'succeeded' : 'a condition failed'} at version ${version}`)

@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import { Option } from 'commander'
+import { jsonLine } from '../../base/json-line.js'
 import type { KeyChange, KeyRange, KeyValueClient, WatchPosition } from '../../client.js'
 import { connect } from '../connect.js'
 import type { CommandContext } from '../context.js'
@@ -72,6 +73,6 @@ function fieldsOf(
   { type, key, value, version }: Omit<KeyChange, 'isLast'>,
   { json }: WatchFlags,
 ): (string | Uint8Array)[] {
-  if (json) return [JSON.stringify({ type, key, version, ...(value && valueFields(value)) })]
+  if (json) return [jsonLine({ type, key, version, ...(value && valueFields(value)) })]
   return [String(version), type, key, ...(value === null ? [] : [value])]
 }

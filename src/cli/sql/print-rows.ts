@@ -1,5 +1,6 @@
 /** The result of a statement as a table, CSV or JSON. Integers keep all their digits. */
 import { printable } from '../../base/control-characters.js'
+import { jsonLine } from '../../base/json-line.js'
 import { isBytes } from '../../base/values.js'
 import type { ScriptResult, SqlValue } from '../../database/tasks/script.js'
 import type { Output } from '../output.js'
@@ -26,7 +27,7 @@ export async function printRows(
   } else {
     // A join may give two columns one name.
     const keys = columns.map((name, at) =>
-      JSON.stringify(columns.indexOf(name) === at ? name : `${name}:${at + 1}`),
+      jsonLine(columns.indexOf(name) === at ? name : `${name}:${at + 1}`),
     )
     const objects = rows.map(
       (row) => `{${row.map((value, at) => `${keys[at] ?? ''}:${jsonValue(value)}`).join(',')}}`,
@@ -58,8 +59,6 @@ function csvField(value: SqlValue): string {
 }
 
 function jsonValue(value: SqlValue): string {
-  if (isBytes(value)) return JSON.stringify({ base64: Buffer.from(value).toString('base64') })
-  return typeof value === 'string'
-    ? JSON.stringify(value)
-    : String(value).replace('Infinity', '9e999')
+  if (isBytes(value)) return jsonLine({ base64: Buffer.from(value).toString('base64') })
+  return typeof value === 'string' ? jsonLine(value) : String(value).replace('Infinity', '9e999')
 }

@@ -9,6 +9,7 @@ import { isIP } from 'node:net'
 import type { AddressInfo } from 'node:net'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
+import { escapeLineSeparators } from '../../base/json-line.js'
 import { machineAccessOf } from '../../client/client.js'
 import { decodeReply } from '../../machine/codec/replies.js'
 import { packData } from '../../database/tasks/sql-operation.js'
@@ -101,7 +102,9 @@ function listenerOf(
   return (request, response) => {
     const send = ({ status, body }: HranaResponse): void => {
       const ending = request.complete ? {} : { connection: 'close' }
-      response.writeHead(status, { 'content-type': 'application/json', ...ending }).end(body)
+      response.writeHead(status, { 'content-type': 'application/json', ...ending })
+      // The answer of a cursor is JSON lines.
+      response.end(escapeLineSeparators(body))
     }
     answer(request).then(send, (error: unknown) => send(failed(error)))
   }

@@ -72,7 +72,9 @@ function sniff(head: string, name: string): Format {
   if (named === 'ndjson' || /^\s*\{/.test(head)) return 'ndjson'
   if (/\.tsv(\.gz)?$/i.test(name)) return 'tsv'
   // The first line of NDJSON may be damaged, and have commas.
-  return named ?? (/^.*[,;\t|]/.test(head.trimStart()) && !/^\{"/m.test(head) ? 'csv' : 'ndjson')
+  return (
+    named ?? (/^[^\r\n]*[,;\t|]/.test(head.trimStart()) && !/^\{"/m.test(head) ? 'csv' : 'ndjson')
+  )
 }
 
 const startsIndentedObject = (head: string): boolean => /^\s*\{[ \t]*[\r\n]+[ \t]+"/.test(head)

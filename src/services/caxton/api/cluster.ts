@@ -1,4 +1,5 @@
 import type { FastifyInstance, FastifyReply } from 'fastify'
+import { jsonLine } from 'clustor/service'
 import type { Host } from '../host/host.js'
 import { clusterStatus } from '../control/status.js'
 import { comparePartition, detectPartition } from '../control/partition.js'
@@ -52,7 +53,7 @@ function stream(host: Host, after: number, reply: FastifyReply): void {
   const { raw } = reply
   raw.setHeader('content-type', 'text/event-stream').writeHead(200, { 'cache-control': 'no-cache' })
   const write = (notice: Notice): void => {
-    raw.write(`id: ${notice.id}\ndata: ${JSON.stringify(notice)}\n\n`)
+    raw.write(`id: ${notice.id}\ndata: ${jsonLine(notice)}\n\n`)
   }
   raw.write(': watching\n\n')
   for (const notice of host.events.since(after)) write(notice)

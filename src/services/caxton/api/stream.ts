@@ -1,5 +1,6 @@
 import { Readable } from 'node:stream'
 import type { FastifyReply } from 'fastify'
+import { jsonLine } from 'clustor/service'
 
 /** Sends rows as they come, a line of JSON each. What goes wrong in the middle is the last line. */
 export function streamRows(reply: FastifyReply, rows: AsyncIterable<unknown>): FastifyReply {
@@ -8,9 +9,9 @@ export function streamRows(reply: FastifyReply, rows: AsyncIterable<unknown>): F
 
 async function* linesOf(rows: AsyncIterable<unknown>): AsyncGenerator<string> {
   try {
-    for await (const row of rows) yield `${JSON.stringify(row)}\n`
+    for await (const row of rows) yield `${jsonLine(row)}\n`
   } catch (error) {
     const { code, message, help } = error as Error & { code?: string; help?: string }
-    yield `${JSON.stringify({ code: code ?? 'ERR_INTERNAL', error: message, help })}\n`
+    yield `${jsonLine({ code: code ?? 'ERR_INTERNAL', error: message, help })}\n`
   }
 }

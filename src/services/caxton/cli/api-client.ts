@@ -1,5 +1,5 @@
 import type { ConnectionOptions } from 'node:tls'
-import { HttpClient } from 'clustor/service'
+import { HttpClient, readLines } from 'clustor/service'
 import type { HttpResponse } from 'clustor/service'
 import type { Command } from 'commander'
 import { reasonOf } from '../network/peers.js'
@@ -66,12 +66,7 @@ export class ApiClient {
   async *lines(path: string, body?: unknown): AsyncGenerator<string> {
     const response = await this.#fetch(body === undefined ? 'GET' : 'POST', path, body)
     if (response.status >= 300) throw refusalOf(response.status, (await response.json()) as Refusal)
-    let rest = ''
-    for await (const chunk of response.body.setEncoding('utf8')) {
-      const lines = (rest + String(chunk)).split('\n')
-      rest = lines.pop() ?? ''
-      yield* lines
-    }
+    yield* readLines(response.body, { dropsUnfinished: true })
   }
 
   async #call<Result>(method: string, path: string, body?: unknown): Promise<Result> {

@@ -1,6 +1,7 @@
 import type { ServerResponse } from 'node:http'
 import { finished } from 'node:stream'
 import type { FastifyReply, FastifyRequest } from 'fastify'
+import { escapeLineSeparators } from 'clustor/service'
 
 const backlogBytesMax = 1024 * 1024
 
@@ -26,7 +27,7 @@ export function toWebRequest(request: FastifyRequest, { raw: response }: Fastify
   return webRequest
 }
 
-/** Sends what such a library answered, streams included. */
+/** Sends what such a library answered: JSON, or a stream of events in JSON. */
 export async function sendWebResponse(
   reply: FastifyReply,
   { status, headers, body }: Response,
@@ -47,12 +48,13 @@ async function pump(
   finished(response, () => {
     reader.cancel().catch(() => undefined)
   })
+  const decoder = new TextDecoder()
   let backlogBytes = 0
   for (let read = await reader.read(); !read.done; read = await reader.read()) {
     if (!response.writableNeedDrain) backlogBytes = 0
     else if (backlogBytes > backlogBytesMax) throw new Error('the client does not read')
     else backlogBytes += read.value.length
-    response.write(read.value)
+    response.write(escapeLineSeparators(decoder.decode(read.value, { stream: true })))
   }
   response.end()
 }

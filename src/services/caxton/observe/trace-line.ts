@@ -1,3 +1,4 @@
+import { jsonLine } from 'clustor/service'
 import { packMessage, packTurn, unpackMessage, unpackTurn } from '../state/codec.js'
 import type { PackedMessage, PackedTurn } from '../state/codec.js'
 import type { StateChange } from '../state/commands.js'
@@ -47,7 +48,7 @@ export function writeLines(events: readonly AppliedEvent[], afterIndex: number):
       rows.push(event)
     }
   }
-  return lines.map((line) => JSON.stringify(line))
+  return lines.map((line) => jsonLine(line))
 }
 
 /** A line that a crash or a full disk has torn holds nothing. */

@@ -1,7 +1,7 @@
 import { createReadStream } from 'node:fs'
 import { appendFile, mkdir, open, readdir, rm, stat } from 'node:fs/promises'
 import path from 'node:path'
-import { createInterface } from 'node:readline'
+import { escapeLineSeparators, readLines } from 'clustor/service'
 import type { AppliedEvent } from '../state/events.js'
 import { readLine, writeLines } from './trace-line.js'
 import type { Traced } from './trace-line.js'
@@ -55,15 +55,19 @@ export class TraceStore {
   }: { since?: number; text?: string; lastBytes?: number } = {}): AsyncGenerator<Traced> {
     this.#flush()
     await this.#writing
+    // Earlier releases wrote line separators as they are.
+    const escaped = escapeLineSeparators(text)
+    const matches = (line: string): boolean =>
+      line.includes(text) || (escaped !== text && line.includes(escaped))
     for (const file of await filesOf(this.#directory)) {
       if (hourOf(file) + hourMs < since) continue
       const start = Math.max(0, (await stat(file)).size - lastBytes)
       let lines = 0
-      for await (const line of createInterface({ input: createReadStream(file, { start }) })) {
+      for await (const line of readLines(createReadStream(file, { start }))) {
         lines += 1
         // Reading began in the middle of this line.
         if (start > 0 && lines === 1) continue
-        if (line.includes(text)) yield* readLine(line).filter((event) => timeOf(event) >= since)
+        if (matches(line)) yield* readLine(line).filter((event) => timeOf(event) >= since)
       }
     }
   }

@@ -47,7 +47,7 @@ export function callByFetch(fetch: RemoteFetch, call: RemoteCall): Promise<unkno
     if (session !== undefined) headers['mcp-session-id'] = session
     if (body.id === undefined) return undefined
     const isStream = answer.headers['content-type']?.startsWith('text/event-stream') === true
-    const texts = isStream ? (answer.body.match(/(?<=^data: *)\{.*/gm) ?? []) : [answer.body]
+    const texts = isStream ? (answer.body.match(eventData) ?? []) : [answer.body]
     const found = texts.map((each) => JSON.parse(each) as Response).find(({ id }) => id === body.id)
     if (found?.result === undefined)
       throw new Error(`${call.url}: ${found?.error?.message ?? 'it gave no answer'}`)
@@ -55,6 +55,9 @@ export function callByFetch(fetch: RemoteFetch, call: RemoteCall): Promise<unkno
   }
   return call.protocol === 'mcp' ? callTool(request, call) : sendText(request, call)
 }
+
+/** `.` and `^` would also end a line at U+2028 and U+2029. */
+const eventData = /(?<=(?:^|[\r\n])data: *)\{[^\r\n]*/g
 
 const mcpVersion = '2025-06-18'
 

@@ -1,7 +1,7 @@
-import { createInterface } from 'node:readline'
+import { PassThrough, pipeline } from 'node:stream'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { ConnectionOptions } from 'node:tls'
-import { HttpClient, keysOf, warnUnknown } from 'clustor/service'
+import { HttpClient, keysOf, readLines, warnUnknown } from 'clustor/service'
 import type { HttpResponse } from 'clustor/service'
 import type { RelayedCode } from '../base/error-codes.js'
 import { CaxtonError } from '../base/errors.js'
@@ -215,6 +215,8 @@ export class CaxtonClient {
 
 type Row = Readonly<Record<string, unknown>>
 
+const readAheadBytes = 16 * 1024 * 1024
+
 /** A JSON response is one row. @throws what the node refused, and a plain error for a response that breaks off. */
 async function* rowsOf(response: HttpResponse): AsyncGenerator<Row> {
   const { status, headers, body } = response
@@ -223,8 +225,10 @@ async function* rowsOf(response: HttpResponse): AsyncGenerator<Row> {
     yield (await response.json()) as Row
     return
   }
+  // Reading ahead lets a response end within its deadline, however slowly the rows are taken.
+  const ahead = pipeline(body, new PassThrough({ highWaterMark: readAheadBytes }), () => undefined)
   try {
-    for await (const line of createInterface({ input: body })) {
+    for await (const line of readLines(ahead, { dropsUnfinished: true })) {
       const row = JSON.parse(line) as Row
       if (row.error !== undefined) throw refusalOf(streamStatuses[String(row.code)] ?? 500, row)
       yield row

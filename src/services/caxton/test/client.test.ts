@@ -122,6 +122,19 @@ test('a stream that breaks off is reset and continued at the next node', async (
   ])
 })
 
+test('a stream of an earlier release may hold line separators', async (t) => {
+  const text = 'pasted\u2028text\u2029'
+  const { client } = await scripted(t, rows({ delta: text }, { reply: reply(text) }))
+  const events = []
+
+  for await (const event of client.stream('a', 'hi')) events.push(event)
+
+  t.deepEqual(events, [
+    { type: 'delta', text },
+    { type: 'reply', content: text },
+  ])
+})
+
 test('a signal ends the wait, also in the middle of a stream', async (t) => {
   const { client } = await scripted(t, (response) =>
     response.writeHead(200, { 'content-type': 'application/x-ndjson' }).write('{"delta":"a"}\n'),

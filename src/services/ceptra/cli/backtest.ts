@@ -1,6 +1,7 @@
 import { once } from 'node:events'
 import type { InputOptions, TextRecord } from 'clustor/service'
 import { Command } from 'commander'
+import { jsonLine } from 'clustor/service'
 import type { DerivedEvent } from '../engine/outbox.js'
 import type { ComparisonResult } from '../explain/comparison.js'
 import type { MappingOptions } from '../ingest/mapping.js'
@@ -44,7 +45,7 @@ async function compare(text: string, options: BacktestOptions): Promise<void> {
     for (const event of events) {
       console.log(
         options.json
-          ? JSON.stringify({ ...event, backtest: group })
+          ? jsonLine({ ...event, backtest: group })
           : `${group.padEnd(4)}  ${describeEvent(event)}`,
       )
     }
@@ -74,7 +75,7 @@ async function runFile(text: string, file: string, options: BacktestOptions): Pr
   let alerts = 0
   const print = async (derived: readonly DerivedEvent[]): Promise<void> => {
     alerts += derived.filter(({ status }) => status === 'firing').length
-    const shown = derived.map((event) => `${json ? JSON.stringify(event) : describeEvent(event)}\n`)
+    const shown = derived.map((event) => `${json ? jsonLine(event) : describeEvent(event)}\n`)
     if (!process.stdout.write(shown.join(''))) await once(process.stdout, 'drain')
   }
   const events = await EventFile.open(file, options, {

@@ -1,4 +1,5 @@
 import { Command } from 'commander'
+import { jsonLine } from 'clustor/service'
 import { toCloudEvent } from '../delivery/messages.js'
 import type { Delivery } from '../delivery/queries.js'
 import type { PartitionView, Queries } from '../partition/queries.js'
@@ -20,7 +21,7 @@ export function undeliveredCommand(): Command {
       for (const { derived, ...rest } of list) {
         console.log(
           options.json
-            ? JSON.stringify({ ...rest, event: toCloudEvent(derived.event) })
+            ? jsonLine({ ...rest, event: toCloudEvent(derived.event) })
             : `${describeEvent(derived.event)}\n  ${describeDelivery(rest)}`,
         )
       }

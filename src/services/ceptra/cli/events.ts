@@ -1,4 +1,5 @@
 import { Command } from 'commander'
+import { jsonLine } from 'clustor/service'
 import type { Queries } from '../partition/queries.js'
 import { countUpTo } from './arguments.js'
 import { undeliveredCommand } from './deliveries.js'
@@ -22,7 +23,7 @@ function listCommand(): Command {
     async (options: ServerOptions & { limit: number; json?: true }) => {
       const events = await clientOf(options).events(options.limit)
       for (const derived of events) {
-        console.log(options.json ? JSON.stringify(derived.event) : describeEvent(derived.event))
+        console.log(options.json ? jsonLine(derived.event) : describeEvent(derived.event))
       }
       if (events.length === 0 && !options.json) console.log('no alerts so far')
     },
@@ -39,7 +40,7 @@ function lateCommand(): Command {
       const { time, id, bundle, query, watermark } = sample
       console.log(
         options.json
-          ? JSON.stringify(sample)
+          ? jsonLine(sample)
           : `${moment(time)}  ${shown(id)}  ${bundle}/${query}  ${watermark - time} ms behind the watermark`,
       )
     }

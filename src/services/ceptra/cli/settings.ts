@@ -1,4 +1,4 @@
-import { parseBytes, parseDuration } from 'clustor/service'
+import { jsonLine, parseBytes, parseDuration } from 'clustor/service'
 import { Command, InvalidArgumentError } from 'commander'
 import { parseLine } from '../engine/event.js'
 import type { SettingsVersion } from '../engine/settings.js'
@@ -68,7 +68,7 @@ async function show(options: ReadOptions): Promise<void> {
 async function history(options: ReadOptions): Promise<void> {
   for (const each of await clientOf(options).get<SettingsVersion[]>('/v1/settings/history')) {
     const what = each.version === 1 ? 'the defaults' : `${moment(each.at_ms)}  ${changesOf(each)}`
-    console.log(options.json ? JSON.stringify(each) : `${each.version}  ${what}`)
+    console.log(options.json ? jsonLine(each) : `${each.version}  ${what}`)
   }
 }
 

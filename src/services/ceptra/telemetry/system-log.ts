@@ -1,3 +1,5 @@
+import { jsonLine } from 'clustor/service'
+
 /** Tells an operator what happens, on standard error as lines of `event=clustor_system_log kind=… …`, and counts it. */
 export class SystemLog {
   readonly #counts = new Map<string, number>()
@@ -20,12 +22,9 @@ export class SystemLog {
     this.#counts.set(kind, (this.#counts.get(kind) ?? 0) + 1)
     const pairs = Object.entries(fields).map(([name, value]) => `${name}=${value}`)
     this.#write(
-      [
-        'event=clustor_system_log',
-        `kind=${kind}`,
-        ...pairs,
-        `message=${JSON.stringify(message)}`,
-      ].join(' '),
+      ['event=clustor_system_log', `kind=${kind}`, ...pairs, `message=${jsonLine(message)}`].join(
+        ' ',
+      ),
     )
   }
 }

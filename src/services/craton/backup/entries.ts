@@ -1,5 +1,5 @@
 /** Entries of the state as a stream of JSON lines. */
-import { StringDecoder } from 'node:string_decoder'
+import { jsonLine, readLineBatches } from 'clustor/service'
 import type { Entry } from '../core/state.js'
 
 export type Batches = AsyncIterable<readonly Entry[]> | Iterable<readonly Entry[]>
@@ -9,7 +9,7 @@ export type Chunks = AsyncIterable<Buffer | string> | Iterable<Buffer | string>
 export const endEntry: Entry = ['end', '']
 
 export const toLines = (entries: readonly Entry[]): string =>
-  entries.map((entry) => `${JSON.stringify(entry)}\n`).join('')
+  entries.map((entry) => `${jsonLine(entry)}\n`).join('')
 
 export async function* formatEntries(batches: Batches): AsyncGenerator<string> {
   for await (const batch of batches) if (batch.length > 0) yield toLines(batch)
@@ -17,14 +17,8 @@ export async function* formatEntries(batches: Batches): AsyncGenerator<string> {
 
 /** @throws SyntaxError for a line that is not an entry. */
 export async function* parseEntries(chunks: Chunks): AsyncGenerator<Entry[]> {
-  const decoder = new StringDecoder()
-  let rest = ''
-  for await (const chunk of chunks) {
-    const lines = (rest + decoder.write(chunk)).split('\n')
-    rest = lines.pop() ?? ''
+  for await (const lines of readLineBatches(chunks))
     yield lines.filter((line) => line !== '').map(parseEntry)
-  }
-  if (rest !== '') yield [parseEntry(rest)]
 }
 
 export async function* filterEntries(

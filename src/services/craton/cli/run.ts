@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs'
 import path from 'node:path'
-import { formatTable, runProgram } from 'clustor/service'
+import { formatTable, jsonLine, runProgram } from 'clustor/service'
 import type { Command } from 'commander'
 import { CratonClient } from '../client/client.js'
 import { adminSocketName } from '../server/api/admin-socket.js'
@@ -79,7 +79,7 @@ function adminSocket(): string | null {
 
 /** JSON for programs, `text` for people. */
 export function print({ json }: CommonOptions, value: unknown, text: () => string): void {
-  console.log(json === true ? JSON.stringify(value) : text())
+  console.log(json === true ? jsonLine(value) : text())
 }
 
 /** Columns as wide as their widest cell. */

@@ -1,7 +1,6 @@
 import { randomUUID } from 'node:crypto'
-import { createInterface } from 'node:readline'
 import { setTimeout } from 'node:timers/promises'
-import { HttpClient, keysOf, warnUnknown } from 'clustor/service'
+import { HttpClient, keysOf, readLines, warnUnknown } from 'clustor/service'
 import type { HttpResponse } from 'clustor/service'
 import type { ErasureReport } from '../core/erasure-report.js'
 import type { ErrorCode } from '../core/errors.js'
@@ -199,7 +198,7 @@ export class CratonClient {
     for (;;) {
       const { body, headers } = feed
       try {
-        for await (const line of createInterface({ input: body })) {
+        for await (const line of readLines(body, { dropsUnfinished: true })) {
           if (line.startsWith('data:{')) throwIfFinal(line.slice(5))
           if (!line.startsWith('data: ')) continue
           const event = JSON.parse(line.slice(6)) as StoredEvent

@@ -1,9 +1,9 @@
 // From a line of a log to who wrote it, and to the pattern that it has in common with others.
 
 const syslog =
-  /^(?<time>\w{3} +\d+ [\d:]{8}|\d{4}-\d\d-\d\dT[\d:.]+\S*) (?<host>\S+) (?<program>[^:[\s]+)(?:\[\d+\])?: (?<text>.*)$/
+  /^(?<time>\w{3} +\d+ [\d:]{8}|\d{4}-\d\d-\d\dT[\d:.]+\S*) (?<host>\S+) (?<program>[^:[\s]+)(?:\[\d+\])?: (?<text>.*)$/s
 const plain =
-  /^\[?(?<time>\d{4}[-/]\d\d[-/]\d\d[ T][\d:.,]+\S*)\]? +(?:\[?(?<level>[A-Za-z]+)\]?:? +)?(?<text>.*)$/
+  /^\[?(?<time>\d{4}[-/]\d\d[-/]\d\d[ T][\d:.,]+\S*)\]? +(?:\[?(?<level>[A-Za-z]+)\]?:? +)?(?<text>.*)$/s
 
 export function readLine(line) {
   const found = syslog.exec(line) ?? plain.exec(line)

@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import { jsonLine } from 'clustor/service'
 import type { ReadOptions } from '../../client/client.js'
 import { parseJson } from '../../core/json.js'
 import { common, connect, patient, print, table } from '../run.js'
@@ -79,7 +80,7 @@ async function read(
     limit: Number(options.limit),
   }
   const events = options.follow === true ? client.follow(wanted) : await client.read(wanted)
-  for await (const event of events) console.log(JSON.stringify(event))
+  for await (const event of events) console.log(jsonLine(event))
 }
 
 async function sql(

@@ -1,6 +1,7 @@
 /** Events as they come: server-sent events. */
 import type { ServerResponse } from 'node:http'
 import type { FastifyReply } from 'fastify'
+import { jsonLine } from 'clustor/service'
 import { CratonError } from '../../core/errors.js'
 import { keepAliveMs } from '../../core/keep-alive.js'
 import { originHeader } from '../../core/origin.js'
@@ -61,7 +62,7 @@ async function sendEvents(services: Services, feed: Feed): Promise<void> {
   while (!response.closed) {
     const page = await reader.events(tenant, { ...query, after: position, limit: pageEvents })
     for (const event of page.events)
-      response.write(`id: ${event.position}${idSuffix}\ndata: ${JSON.stringify(event)}\n\n`)
+      response.write(`id: ${event.position}${idSuffix}\ndata: ${jsonLine(event)}\n\n`)
     const erased =
       query.stream === undefined ? null : await reader.erasedError(tenant, query.stream)
     if (erased !== null) throw erased
@@ -85,7 +86,7 @@ async function nextMatch({ replica }: Services, { subscription }: Feed): Promise
 
 /** `CratonClient` takes every line that begins with `data: ` for an event. Without the optional space it can tell this one apart. */
 function endWith(response: ServerResponse, { code, message, fields }: CratonError): void {
-  response.end(`event: ${code}\ndata:${JSON.stringify({ ...fields, code, detail: message })}\n\n`)
+  response.end(`event: ${code}\ndata:${jsonLine({ ...fields, code, detail: message })}\n\n`)
 }
 
 /** A client that reads slowly is waited for, or gone. */

@@ -1,3 +1,5 @@
+import { jsonLine } from 'clustor/service'
+
 export const logLevels = ['trace', 'debug', 'info', 'warn', 'error'] as const
 export type LogLevel = (typeof logLevels)[number]
 
@@ -22,9 +24,7 @@ export class Logger {
       if (logLevels.indexOf(own) < logLevels.indexOf(level)) return () => undefined
       return (fields, message) => {
         const timestamp = new Date().toISOString()
-        write(
-          `${JSON.stringify({ timestamp, level: own.toUpperCase(), target, message, fields })}\n`,
-        )
+        write(`${jsonLine({ timestamp, level: own.toUpperCase(), target, message, fields })}\n`)
       }
     }
     this.isTracing = level === 'trace'
