@@ -59,7 +59,7 @@ export interface CheckedAgent {
 
 const namePattern = /^[a-zA-Z0-9][a-zA-Z0-9._-]{0,62}$/
 /** By format. */
-const scriptVersions = { 2: 1, 3: 2, 4: 3, 5: 3 } as const
+const scriptVersions = { 2: 1, 3: 2, 4: 3, 5: 3, 6: 3 } as const
 const codeBytesMax = 100 * MiB
 
 /** Checks an agent as far as that is possible without a message: it must load, and say what it can do.
@@ -68,7 +68,7 @@ const codeBytesMax = 100 * MiB
 export async function checkAgent(
   pool: WorkerPool,
   given: GivenAgent,
-  { format }: { readonly format: Format } = { format: 5 },
+  { format }: { readonly format: Format } = { format: 6 },
 ): Promise<CheckedAgent> {
   checkFields(given)
   checkGate(given, format)

@@ -1,5 +1,4 @@
 import type { Host } from '../host/host.js'
-import { clusterStatus } from './status.js'
 
 export interface PartitionView {
   readonly partitioned: boolean
@@ -13,7 +12,7 @@ export function detectPartition(host: Host): PartitionView {
   const isAbsent = (status: string): boolean => status === 'failed' || status === 'suspect'
   const absent = members.filter(({ status }) => isAbsent(status)).map(({ id }) => id)
   const present = members.filter(({ status }) => !isAbsent(status)).map(({ id }) => id)
-  const isMajority = clusterStatus(host).operations === 'READ-WRITE'
+  const isMajority = host.delivery.hasMajority
   const sides = [
     { nodes: present.sort(), side: isMajority ? 'majority' : 'minority' },
     { nodes: absent.sort(), side: isMajority ? 'minority' : 'majority' },

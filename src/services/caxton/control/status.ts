@@ -1,4 +1,5 @@
 import type { Host } from '../host/host.js'
+import { pausedInstances } from '../invocations/report.js'
 import { deadLetterFills } from './queues.js'
 
 export interface ClusterStatus {
@@ -20,9 +21,11 @@ export function clusterStatus(host: Host): ClusterStatus {
   const { leader, term } = host.partition.status()
   const isMajority = host.delivery.hasMajority
   const members = host.gossip.members()
+  const paused = pausedInstances(host.machine)
+  const health = paused.length === 0 ? 'HEALTHY' : 'DEGRADED'
   return {
     node: host.id,
-    status: isMajority ? 'HEALTHY (majority partition)' : 'DEGRADED (minority partition)',
+    status: isMajority ? `${health} (majority partition)` : 'DEGRADED (minority partition)',
     operations: isMajority ? 'READ-WRITE' : 'READ-ONLY',
     queued_writes: host.outbox.waiting,
     nodes: {
@@ -32,8 +35,14 @@ export function clusterStatus(host: Host): ClusterStatus {
     leader: isMajority ? leader : null,
     term,
     agents: host.machine.agents().length,
-    notes: [...notesOf(host), ...deadLetterNotes(host)],
+    notes: [...notesOf(host), ...pauseNotes(paused), ...deadLetterNotes(host)],
   }
+}
+
+function pauseNotes([first, ...others]: readonly string[]): string[] {
+  if (first === undefined) return []
+  const subject = others.length === 0 ? `${first} is` : `${first} and ${others.length} more are`
+  return [`${subject} paused: see \`caxton invocation list --status paused\``]
 }
 
 const deadLetterNotes = (host: Host): string[] =>

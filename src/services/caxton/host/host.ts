@@ -21,6 +21,7 @@ import { TraceStore } from '../observe/trace-store.js'
 import { openCredentials } from '../config/credentials.js'
 import { electionOptions } from '../config/elections.js'
 import {
+  causesGate,
   instancesGate,
   invocationsGate,
   isAtLeast,
@@ -147,7 +148,7 @@ export class Host {
       clientListen: 'none',
       machines: { [partitionName]: () => this.#newMachine() },
       partitions: [partitionName],
-      gates: [emergencyGate, instancesGate, invocationsGate, recordsGate, outcomesGate],
+      gates: [emergencyGate, instancesGate, invocationsGate, recordsGate, outcomesGate, causesGate],
       adopt: true,
       rejoinWhenStale: true,
       votersMax: everyNode,
@@ -202,7 +203,7 @@ export class Host {
 
   /** The newest format of entries that every node can apply. */
   get format(): Format {
-    if (this.#format === 5) return 5
+    if (this.#format === 6) return 6
     // Unlike `node.usesGate`, `features` holds right after a restart, while `_control` is still replayed.
     const features = this.node.hasControl ? this.node.control.features() : []
     const isOpen = (name: string): boolean =>
@@ -213,7 +214,8 @@ export class Host {
     if (!has(2, instancesGate)) return undefined
     if (!has(3, invocationsGate)) this.#format = 2
     else if (!has(4, recordsGate)) this.#format = 3
-    else this.#format = has(5, outcomesGate) ? 5 : 4
+    else if (!has(5, outcomesGate)) this.#format = 4
+    else this.#format = has(6, causesGate) ? 6 : 5
     return this.#format
   }
 

@@ -159,6 +159,20 @@ const recordOfReply = (reply: Message): EndedInvocation => ({
 
 const timeOf = (ms: number): string => new Date(Math.min(ms, 8.64e15)).toISOString()
 
+/** The addresses of the instances that do nothing until an operator acts. */
+export const pausedInstances = (machine: AgentMachine): string[] =>
+  [...machine.residents.values()]
+    .filter(({ agent }) => agent.wanted === 'running')
+    .flatMap((resident) => [resident, ...resident.instances.values()])
+    .filter(
+      (instance) =>
+        machine.post.isPaused(instance) ||
+        instance.mailbox.some(
+          (waiting) => parkedUntil(waiting) > 0 && waiting.parked?.pause !== undefined,
+        ),
+    )
+    .map(({ address }) => address)
+
 function pauseOf(
   { post }: AgentMachine,
   { instance, waiting }: OpenInvocation,

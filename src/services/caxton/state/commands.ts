@@ -18,13 +18,16 @@ export const invocationsGate = 'caxton-invocations'
 export const recordsGate = 'caxton-records'
 /** The feature gate of format 5. */
 export const outcomesGate = 'caxton-outcomes'
+/** The feature gate of format 6. */
+export const causesGate = 'caxton-causes'
 
 /** The rules under which a command is applied; entries without it keep the rules under which they were written. Format 2 has keys,
  *  ids per receiver, the table of timers, journals that outlast a failure, and refuses ask cycles and the agents of other apps.
  *  Format 3 has journals that only grow, signals and cancellation, and keeps the deployment of a running turn.
  *  Format 4 has a record for each invocation, derived seeds, and interruptions. Its rules hold from the command `start-records` on.
- *  Format 5 keeps cancelled turns that had an effect, limits dead letters by key, and lets those of a `FinalError` expire. */
-export type Format = 2 | 3 | 4 | 5 | undefined
+ *  Format 5 keeps cancelled turns that had an effect, limits dead letters by key, and lets those of a `FinalError` expire.
+ *  Format 6 notes the key that has caused an invocation, and charges it for the dead letter. */
+export type Format = 2 | 3 | 4 | 5 | 6 | undefined
 
 export const isAtLeast = (format: Format, wanted: NonNullable<Format>): boolean =>
   format !== undefined && format >= wanted

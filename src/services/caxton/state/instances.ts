@@ -157,10 +157,11 @@ export function cancelTimer(instance: Instance, id: string): Waiting | undefined
 export const firedCount = ({ mailbox }: Instance): number =>
   mailbox.filter(({ message, notBefore }) => message.due !== undefined && notBefore === 0).length
 
-/** Moves timers that are due into the mailbox. @returns their messages. */
+/** Moves timers that are due into the mailbox. @returns their messages, with their causes. */
 export function fireTimers(instance: Instance, at: number): Message[] {
   const due = instance.timers?.takeDue(at, Math.max(0, firedMax - firedCount(instance))) ?? []
   if (instance.timers?.size === 0) instance.timers = undefined
-  for (const message of due) enqueue(instance, { message, at, tries: 0, notBefore: 0 })
+  for (const { cause, ...message } of due)
+    enqueue(instance, { message, at, tries: 0, notBefore: 0 })
   return due
 }

@@ -9,7 +9,7 @@ export interface InvocationRecord extends Lineage {
   readonly address: string
   readonly conversation: string
   readonly isAsk: boolean
-  /** The app whose share it counts against. */
+  /** The app whose share it counts against, unless its cause is in another. */
   readonly app: string
   /** `discarded` is a dead letter that an operator has given up. */
   status: 'open' | 'discarded' | Ending['status']
@@ -37,6 +37,7 @@ export const newRecord = (message: RecordedMessage, arrival: Arrival): Invocatio
     app: arrival.app,
     parent: arrival.parent,
     generation: arrival.generation,
+    cause: arrival.cause,
     status: 'open',
     at: arrival.at,
     bytes: 0,
@@ -52,6 +53,7 @@ export const copyRecord = (record: InvocationRecord): InvocationRecord => ({
   app: record.app,
   parent: record.parent,
   generation: record.generation,
+  cause: record.cause,
   status: record.status,
   at: record.at,
   bytes: record.bytes,

@@ -1,5 +1,6 @@
 import { weightOf } from '../base/json.js'
 import { DeadLetterShares } from './dead-letter-shares.js'
+import type { Party } from './dead-letter-shares.js'
 import { awaitsReply, copyRecord, newRecord } from './invocation-record.js'
 import type { InvocationRecord, RecordedMessage } from './invocation-record.js'
 import { invocationId } from './invocations.js'
@@ -88,13 +89,18 @@ export class InvocationRecords implements Ledger {
     return [...this.#asked.itemsOf(invocationId(asker))]
   }
 
-  /** See `DeadLetterShares.fill`. */
-  deadLetterFill(app: string, address?: string): number {
-    return this.#shares.fill(app, address)
+  /** How much of its share an app uses; 1 at the limit. */
+  deadLetterFill(app: string): number {
+    return this.#shares.fill(app)
+  }
+
+  /** See `DeadLetterShares.fillFor`. */
+  deadLetterFillFor(party: Party): number {
+    return this.#shares.fillFor(party)
   }
 
   appsWithDeadLetters(): string[] {
-    return this.#failed.names()
+    return this.#shares.apps()
   }
 
   /** Counts a remembered id. @returns its generation, which has always changed by the time that the id is forgotten. */

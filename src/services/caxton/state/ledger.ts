@@ -1,6 +1,6 @@
 /** What the cluster remembers of invocations beside their mailboxes. */
 import type { InvocationRef } from './invocations.js'
-import type { DeadLetter, Message, Signal } from './types.js'
+import type { Cause, DeadLetter, Message, Signal } from './types.js'
 
 export type Question = Pick<Message, 'message_id' | 'receiver'>
 
@@ -10,6 +10,8 @@ export interface Lineage {
   readonly parent?: InvocationRef | undefined
   /** Of a message from outside: tells it from an earlier one whose id has been forgotten. */
   readonly generation?: number | undefined
+  /** Since format 6. */
+  readonly cause?: Cause | undefined
 }
 
 export interface Arrival extends Lineage {

@@ -376,7 +376,7 @@ export class AgentMachine implements StateMachine {
         closeIfEmpty(resident, instance)
       } else if (given !== null) {
         const expires = isOwnAnswer(turn) || undefined
-        this.post.bury({ ...given, address: instance.address, expires }, turn.error, stamp.at)
+        this.post.buryFailed(instance, { ...given, expires }, turn.error, stamp.at)
       }
     }
     return committed

@@ -2,8 +2,11 @@ import { addressOf, capabilityPrefix, isCapability, splitAddress } from './addre
 import { refusalOf } from './admission.js'
 import { awaitsAnswer, closesCycle } from './ask-cycles.js'
 import { keepAnswer, replyText } from './call-answers.js'
+import { causeOf } from './causes.js'
+import type { Origin, Target } from './causes.js'
 import { isAtLeast } from './commands.js'
 import type { Format, LetterFilter, Turn } from './commands.js'
+import type { Party } from './dead-letter-shares.js'
 import type { Happened } from './events.js'
 import { agentsFill, areKeysFull, areTimersFull, fillOf, mayPassOn } from './fill.js'
 import {
@@ -29,21 +32,16 @@ import type { KnownId } from './known-ids.js'
 import type { Ending, Ledger, Lineage, Question } from './ledger.js'
 import { legacyUnfinishedReason } from './legacy-cancellation.js'
 import { LegacyLedger } from './legacy-ledger.js'
+import { hasMadeCalls } from './mailbox.js'
 import { migrateToRecords } from './record-migration.js'
 import { matchesFilter, needsReplayById, supersedeFailedChildren } from './replays.js'
 import { cancelledReason, failureOf, resultOf } from './results.js'
-import type { DeadLetter, History, Message, Refusal, Waiting } from './types.js'
+import type { Cause, DeadLetter, History, Message, Refusal, Waiting } from './types.js'
 
 /** The time and the rules of the command that is applied. */
 interface Stamp {
   readonly at: number
   readonly format?: Format
-}
-
-/** Where a message goes. The instance of a key may not exist yet. */
-interface Target {
-  readonly resident: Resident
-  readonly key: string | undefined
 }
 
 const notFound = 'agent-not-found'
@@ -88,16 +86,17 @@ export class Post {
 
   /** Whether an instance starts no turns. Its timers and other agents could otherwise add dead letters without end. */
   isPaused({ agent, address }: Instance): boolean {
-    return (this.#records?.deadLetterFill(agent.app, address) ?? 0) >= agentsFill
+    return (this.#records?.deadLetterFillFor({ app: agent.app, address }) ?? 0) >= agentsFill
   }
 
   /** Takes messages from outside, each id once.
    *  @returns for each message why it was not taken, or null. */
   accept(messages: readonly Message[], stamp: Stamp): (Refusal | null)[] {
     return messages.map((message) => {
-      const refusal = this.#idRefusal(message, stamp.format) ?? this.#refusal(message, stamp)
+      const cause = this.#causeOf(message, this.#askingTurnOf(message), stamp)
+      const refusal = this.#idRefusal(message, stamp.format) ?? this.#refusal(message, stamp, cause)
       if (refusal !== null) return refusal
-      this.#deliver(message, stamp, this.#remember(message, stamp.format))
+      this.#deliver(message, stamp, { ...this.#remember(message, stamp.format), cause })
       return null
     })
   }
@@ -145,11 +144,13 @@ export class Post {
     supersedeFailedChildren(waiting, this.#records)
     const { message, signals } = waiting
     const { at } = stamp
-    const lineage = { parent: { address: instance.address, message: message.message_id } }
+    const parent = { address: instance.address, message: message.message_id }
+    const origin = { sender: instance, handled: message }
     for (const id of turn.cancels ?? []) this.#cancelTimer(instance, id, at)
     const reply = turn.sends.find((sent) => sent.in_reply_to === message.message_id)
     for (const sent of turn.sends) {
-      if (!this.#isForAbsentClient(sent, message, stamp)) this.#deliver(sent, stamp, lineage)
+      if (!this.#isForAbsentClient(sent, message, stamp))
+        this.#deliver(sent, stamp, { parent, cause: this.#causeOf(sent, origin, stamp) })
       else if (sent !== reply) this.#tell({ kind: 'dead', at, message: sent, reason: notFound })
     }
     const result = message.ask === true ? undefined : (reply ?? resultOf(message, turn.result))
@@ -161,9 +162,10 @@ export class Post {
     const { address, agent, key } = instance
     const due = fireTimers(instance, at)
     for (const message of due) {
-      this.#records?.open(message, { address, app: agent.app, at })
+      this.#records?.open(message, { address, app: agent.app, at, cause: message.cause })
       this.#tell({ kind: 'mail', agent: agent.name, key })
     }
+    if (due.some(({ cause }) => this.#isCausePaused(cause))) this.#turnAwayPaused(instance, at)
     return due.length
   }
 
@@ -185,6 +187,18 @@ export class Post {
     supersedeFailedChildren(given, this.#records)
     const told = wasCancelled === true ? cancelledReason : reason
     this.#fail(message, told, { status: 'failed', at, signals, letter })
+  }
+
+  /** Keeps the message of a turn that has had its last try. */
+  buryFailed(
+    instance: Instance,
+    given: Omit<DeadLetter, 'reason' | 'at'>,
+    reason: string,
+    at: number,
+  ): void {
+    const cause = this.#records?.get(given.message)?.cause
+    this.bury({ ...given, address: instance.address }, reason, at)
+    if (this.#isCausePaused(cause)) this.#turnAwayPaused(instance, at)
   }
 
   /** Ends a cancelled invocation without a dead letter, so that no replay brings it back. */
@@ -212,8 +226,8 @@ export class Post {
       else if (isAtLeast(format, 5)) this.endCancelled(instance, waiting, stamp)
       else this.drop(waiting, at)
     }
-    for (const message of instance.timers?.all() ?? [])
-      this.#buryUndelivered(message, 'agent-removed', { at, app: instance.agent.app })
+    for (const { cause, ...message } of instance.timers?.all() ?? [])
+      this.#buryUndelivered(message, 'agent-removed', { at, cause, app: instance.agent.app })
   }
 
   /** Dead letters go back to their receivers. */
@@ -287,25 +301,60 @@ export class Post {
       this.#answer(question, message, at)
       return
     }
+    const { parent, generation, cause } = lineage
     const target = this.#targetOf(message, format)
     const instance = target && openInstance(target.resident, target.key)
     const isDelayed =
       isTimer(message, format) && (history?.answers ?? history?.journal) === undefined
     if (instance !== undefined && isDelayed) {
       if (message.timer !== undefined) this.#cancelTimer(instance, message.timer, at)
-      setTimer(instance, message)
+      setTimer(instance, cause === undefined ? message : { ...message, cause })
       this.#tell({ kind: 'timer', agent: instance.agent.name, key: instance.key })
       return
     }
-    const { parent, generation } = lineage
     const app = instance?.agent.app ?? this.#appOf(message)
-    this.ledger.open(message, { address: instance?.address, app, at, parent, generation })
+    this.ledger.open(message, { address: instance?.address, app, at, parent, generation, cause })
     if (instance === undefined) {
       this.bury({ message }, notFound, at)
       return
     }
     enqueue(instance, { message, at, tries: 0, notBefore: message.due ?? 0, ...history })
     this.#tell({ kind: 'mail', agent: instance.agent.name, key: instance.key })
+    if (history === undefined && this.#isCausePaused(cause)) this.#turnAwayPaused(instance, at)
+  }
+
+  #causeOf(message: Message, origin: Origin | undefined, { format }: Stamp): Cause | undefined {
+    if (origin === undefined || !isAtLeast(format, 6)) return undefined
+    return causeOf(origin, this.#targetOf(message, format), this.#records)
+  }
+
+  #askingTurnOf({ sender: address, during }: Message): Origin | undefined {
+    const sender = during === undefined ? undefined : instanceAt(this.#residents, address)
+    const handled = sender?.mailbox.find(({ message }) => message.message_id === during)?.message
+    return sender && handled && { sender, handled }
+  }
+
+  /** Makes dead letters of the messages that paused keys have caused. If they ran, their journals would add to the letters without
+   *  bound; if they waited, they would fill a mailbox that other keys need. */
+  #turnAwayPaused(instance: Instance, at: number): void {
+    if (this.isPaused(instance)) return
+    const refused = instance.mailbox.filter(
+      (waiting) =>
+        waiting.message.message_id !== instance.begun &&
+        !hasMadeCalls(waiting) &&
+        this.#isCausePaused(this.#records?.get(waiting.message)?.cause),
+    )
+    for (const waiting of refused) {
+      consume(instance, instance.mailbox.indexOf(waiting))
+      this.bury(waiting, 'dead-letters-full', at)
+    }
+    if (refused.length > 0) this.#tell(changeEventOf(instance))
+  }
+
+  #isCausePaused(cause: Cause | undefined): boolean {
+    if (cause === undefined) return false
+    const party = { app: cause.app, address: addressOf('', cause.key) }
+    return (this.#records?.deadLetterFillFor(party) ?? 0) >= agentsFill
   }
 
   /** A client has no mailbox, so no replay could deliver such a message, and it must not use up the app's dead letters. */
@@ -375,7 +424,7 @@ export class Post {
     return during === undefined ? { generation } : { parent: askerOf(message) }
   }
 
-  #refusal(message: Message, { at, format }: Stamp): Refusal | null {
+  #refusal(message: Message, { at, format }: Stamp, cause: Cause | undefined): Refusal | null {
     const target = this.#targetOf(message, format)
     if (target === undefined) return 'agent-not-found'
     const instance = instanceOf(target.resident, target.key)
@@ -385,7 +434,7 @@ export class Post {
       ? this.#questionRefusal(message, instance, format)
       : refusalOf(this.#settings, message, at)
     if (refusal !== null) return refusal
-    if (this.#hasTooManyDeadLetters(target, message, format)) return 'dead-letters-full'
+    if (this.#hasTooManyDeadLetters(target, message, { format, cause })) return 'dead-letters-full'
     if (!isInternal && target.key !== undefined && areKeysFull(target.resident)) return 'queue-full'
     if (instance === undefined) return null
     const isFull = isTimer(message, format)
@@ -398,16 +447,19 @@ export class Post {
   #hasTooManyDeadLetters(
     { resident, key }: Target,
     { during, sender }: Message,
-    format: Format,
+    { format, cause }: { readonly format: Format; readonly cause: Cause | undefined },
   ): boolean {
     const { app, name } = resident.agent
-    const isFull = (address?: string): boolean =>
-      (this.#records?.deadLetterFill(app, address) ?? 0) >= 1
-    if (!isFull()) return false
+    const records = this.#records
+    if (records === undefined || records.deadLetterFill(app) < 1) return false
     if (!isAtLeast(format, 5)) return during === undefined
+    const isFull = (party: Party): boolean => records.deadLetterFillFor(party) >= 1
+    const receiver = { app, address: addressOf(name, key) }
+    if (during === undefined) return isFull(receiver)
     return (
-      isFull(addressOf(name, key)) &&
-      (during === undefined || (key !== undefined && !isFull(sender)))
+      key !== undefined &&
+      !isFull({ app, address: sender }) &&
+      (isFull(receiver) || isFull({ ...receiver, cause, isAsk: true }))
     )
   }
 

@@ -11,11 +11,11 @@ export function matchesFilter(
   { message, at }: DeadLetter,
   records: InvocationRecords | undefined,
 ): boolean {
-  const { address = message.receiver, app } = records?.get(message) ?? {}
+  const { address = message.receiver, app, cause } = records?.get(message) ?? {}
   return (
     at >= filter.since &&
     (filter.conversation === null || filter.conversation === message.conversation_id) &&
-    (filter.app === undefined || filter.app === app) &&
+    (filter.app === undefined || filter.app === app || filter.app === cause?.app) &&
     (filter.id === undefined ||
       filter.id === invocationId({ address, message: message.message_id }))
   )

@@ -48,6 +48,14 @@ export interface Message {
   readonly alias?: string | undefined
   /** The node at which an MCP client waits for this message's turn. */
   readonly caller?: string | undefined
+  /** Of a timer, until it is due and its record takes this over. Since format 6. */
+  readonly cause?: Cause | undefined
+}
+
+/** The key for which an invocation of another instance runs. */
+export interface Cause {
+  readonly app: string
+  readonly key: string
 }
 
 /** Every replica parses a content in the thread of Raft, which must not pause for as long as an election timeout. */

@@ -80,7 +80,7 @@ test('failing keys are refused before the others, also in a loaded copy', (t) =>
   for (const chunk of records.saveChunks()) copy.loadChunk(chunk)
   const addresses = ['sync/eve', 'front/eve', 'sync/bob', 'sync/new', 'sync']
   const refused = (): string[] =>
-    addresses.filter((address) => copy.deadLetterFill('shop', address) >= 1)
+    addresses.filter((address) => copy.deadLetterFillFor({ app: 'shop', address }) >= 1)
 
   t.deepEqual(refused(), ['sync/eve', 'front/eve'])
   for (let key = 0; key < 64; key += 1) fail(copy, `sync/${key}`, 1)
@@ -95,7 +95,7 @@ test('the dead letters of a FinalError use no share, and are bounded like result
 
   fail(records, 'trip', 100, true)
 
-  t.is(records.deadLetterFill('shop', 'trip'), 0)
+  t.is(records.deadLetterFill('shop'), 0)
   t.is(records.deadLetterCount, 63)
   t.is(records.deadLetters().at(-1)?.message.message_id, 'trip-99')
   t.is(records.replyTo('kept')?.content, 'kept')

@@ -87,6 +87,7 @@ test('a running turn keeps its code and env through deployments, and gets the cu
   await signal('support/ada', 'go')
 
   await untilStatus('support/ada', 'paused')
+  t.regex(JSON.stringify(await node.http('/v1/cluster')), /DEGRADED.*support\/ada.* paused/)
   t.is(pathsOf(seen), '/model /refund')
   await node.deploy('support', script('newest'))
   t.is(await asked, 'old,warm,ok')

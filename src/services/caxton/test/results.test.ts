@@ -219,10 +219,14 @@ test.serial(
     t.like(await node.send('odd@new'), { http: 202 })
     t.is(await node.ask('noisy/healthy'), 'ran')
     t.like(await node.invocation('noisy@accepted'), { status: 'paused' })
-    t.regex(String((await node.http('/v1/cluster')).notes), /noisy has 200%/)
+    t.regex(
+      JSON.stringify(await node.http('/v1/cluster')),
+      /DEGRADED.*noisy is paused.*noisy has 200%/,
+    )
     t.like(await node.http('/v1/queues/discard', {}), { http: 400 })
     t.like(await node.http('/v1/queues/discard', { app: 'noisy' }), { discarded: lost.length })
     t.is(await resultOf('noisy@accepted'), 'ran')
+    t.like(await node.http('/v1/cluster'), { status: 'HEALTHY (majority partition)' })
     t.like(await node.invocation('nobody@lost-7'), { status: 'discarded' })
   },
 )
