@@ -1,4 +1,4 @@
-import { renameSync, rmSync } from 'node:fs'
+import { existsSync, renameSync, rmSync, statSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 
@@ -23,25 +23,34 @@ for (const withSnapshot of [false, true]) {
   })
 }
 
-test('whichever object goes missing, the next backup is complete and verifies', async (t) => {
-  const shop = new BackupShop(t)
-  const { orders } = await shop.start()
-  let lastIndex = 0
-  for (let round = 0; round < 5; round++) {
-    lastIndex = await shop.write(orders, 10)
-    if (round % 2 === 1) await shop.snapshot(orders)
-  }
-  t.true(orders.status().firstIndex > 1)
+for (const [fate, pattern, damage] of [
+  ['goes missing', /./, (file: string) => rmSync(file)],
+  [
+    'is cut off',
+    /\/(log|snapshots)\//,
+    (file: string) => truncateSync(file, statSync(file).size >> 1),
+  ],
+] as const) {
+  test(`whichever object ${fate}, the next backup is complete and verifies`, async (t) => {
+    const shop = new BackupShop(t)
+    const { orders } = await shop.start()
+    let lastIndex = 0
+    for (let round = 0; round < 5; round++) {
+      lastIndex = await shop.write(orders, 10)
+      if (round % 2 === 1) await shop.snapshot(orders)
+    }
+    t.true(orders.status().firstIndex > 1)
 
-  for (const key of shop.objects().reverse()) {
-    rmSync(join(shop.place, key), { force: true })
-    t.like(await orders.snapshots.backUp(), { index: lastIndex, lastError: null }, key)
-    t.like(await verifyBackup(shop.place), [{ lastIndex, damage: null }], key)
-    t.like(await shop.restore(), { index: lastIndex }, key)
-  }
+    for (const key of shop.objects(pattern).reverse()) {
+      if (existsSync(join(shop.place, key))) damage(join(shop.place, key))
+      t.like(await orders.snapshots.backUp(), { index: lastIndex, lastError: null }, key)
+      t.like(await verifyBackup(shop.place), [{ lastIndex, damage: null }], key)
+      t.like(await shop.restore(), { index: lastIndex }, key)
+    }
 
-  t.is(await shop.restoredKeys(), 50)
-})
+    t.is(await shop.restoredKeys(), 50)
+  })
+}
 
 test('a gap that arose while the node was stopped is repaired after its start', async (t) => {
   const shop = new BackupShop(t)

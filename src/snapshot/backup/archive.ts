@@ -1,6 +1,6 @@
 /** Where backups are kept: a directory, or a bucket of an S3-compatible server. Keys are paths with slashes. */
 import { randomUUID } from 'node:crypto'
-import { readdir, rm, rmdir } from 'node:fs/promises'
+import { readdir, rm, rmdir, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 
 import { ClustorError } from '../../base/errors.js'
@@ -14,8 +14,12 @@ export interface Archive {
   put(key: string, bytes: Uint8Array, signal?: AbortSignal): Promise<void>
   /** Null when there is no such object. */
   get(key: string, signal?: AbortSignal): Promise<Buffer | null>
-  /** All keys that begin with a prefix, in order. */
-  list(prefix: string, signal?: AbortSignal): Promise<readonly string[]>
+  /** All keys that begin with a prefix, in order. `onSize` is told the bytes of each object. */
+  list(
+    prefix: string,
+    signal?: AbortSignal,
+    onSize?: (key: string, bytes: number) => void,
+  ): Promise<readonly string[]>
   /** Succeeds if there is no such object. */
   remove(key: string, signal?: AbortSignal): Promise<void>
 }
@@ -35,7 +39,7 @@ export async function openArchive(place: string): Promise<Archive> {
   return {
     put: (key, bytes, signal) => call(() => archive.put(key, bytes, signal), signal),
     get: (key, signal) => call(() => archive.get(key, signal), signal),
-    list: (prefix, signal) => call(() => archive.list(prefix, signal), signal),
+    list: (prefix, signal, onSize) => call(() => archive.list(prefix, signal, onSize), signal),
     remove: (key, signal) => call(() => archive.remove(key, signal), signal),
   }
 }
@@ -54,6 +58,9 @@ function unavailable(given: string, cause: unknown): ClustorError {
 /** The error is shown to observers, and stored in incidents. The endpoint may be percent-encoded. */
 const withoutCredentials = (place: string): string =>
   place.replace(/(?<=:\/\/)[^/?]*@|(?<=%2F%2F)[^&]*(?:@|%40)/gi, '')
+
+/** Files that are measured at the same time. */
+const statsMax = 64
 
 class DirectoryArchive implements Archive {
   readonly #root: string
@@ -80,9 +87,21 @@ class DirectoryArchive implements Archive {
     return diskFiles.read(join(this.#root, key))
   }
 
-  async list(prefix: string): Promise<readonly string[]> {
-    const keys = await this.#keysBelow(prefix.slice(0, prefix.lastIndexOf('/') + 1))
-    return keys.filter((key) => key.startsWith(prefix)).sort()
+  async list(
+    prefix: string,
+    _signal?: AbortSignal,
+    onSize?: (key: string, bytes: number) => void,
+  ): Promise<readonly string[]> {
+    const below = await this.#keysBelow(prefix.slice(0, prefix.lastIndexOf('/') + 1))
+    const keys = below.filter((key) => key.startsWith(prefix)).sort()
+    const measure = async (key: string): Promise<void> => {
+      // A concurrent prune may have removed it.
+      const found = await stat(join(this.#root, key)).catch(() => null)
+      if (found !== null) onSize?.(key, found.size)
+    }
+    for (let at = 0; onSize !== undefined && at < keys.length; at += statsMax)
+      await Promise.all(keys.slice(at, at + statsMax).map(measure))
+    return keys
   }
 
   async remove(key: string): Promise<void> {

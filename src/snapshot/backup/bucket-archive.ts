@@ -131,7 +131,11 @@ class BucketArchive {
     }
   }
 
-  async list(prefix: string, signal?: AbortSignal): Promise<readonly string[]> {
+  async list(
+    prefix: string,
+    signal?: AbortSignal,
+    onSize?: (key: string, bytes: number) => void,
+  ): Promise<readonly string[]> {
     const root = await this.#prefix(signal)
     const keys: string[] = []
     let after: string | undefined
@@ -144,8 +148,10 @@ class BucketArchive {
         }),
         until(signal),
       )
-      for (const { Key: key } of page.Contents ?? []) {
-        if (key !== undefined) keys.push(key.slice(root.length))
+      for (const { Key: key, Size: bytes } of page.Contents ?? []) {
+        if (key === undefined) continue
+        keys.push(key.slice(root.length))
+        if (bytes !== undefined) onSize?.(key.slice(root.length), bytes)
       }
       after = page.NextContinuationToken
     } while (after !== undefined)

@@ -126,6 +126,8 @@ export class PartitionBackup {
   #claimed = ''
   /** Chunk counts by snapshot key, so that each manifest is read once. */
   readonly #chunkCounts = new Map<string, number>()
+  /** The sizes of the objects, as this process has stored or last listed them. */
+  readonly #sizes = new Map<string, number>()
 
   constructor(options: BackupOptions) {
     this.#options = options
@@ -189,9 +191,7 @@ export class PartitionBackup {
   async catalogue(): Promise<LineListing> {
     const prefix = this.#prefix
     const isFirst = prefix === prefixOf(this.owner)
-    const keys = (await this.#options.archive.list(prefix, this.#options.signal)).filter(
-      (key) => !key.startsWith(`${prefix}lines/`),
-    )
+    const keys = (await this.#listWhole(prefix)).filter((key) => !key.startsWith(`${prefix}lines/`))
     const marks = keys.flatMap((key) => /\/whole-(\d+)$/.exec(key)?.[1] ?? []).map(Number)
     const listed = keys.flatMap(asSnapshot)
     const brokenSnapshots = await this.#brokenAmong(listed, new Set(keys))
@@ -205,6 +205,39 @@ export class PartitionBackup {
       machine: keys.flatMap((key) => asMachine(key.slice(prefix.length)))[0] ?? null,
       pieces: keys.flatMap(asPiece),
       wholeMs: isFirst ? 0 : marks.length === 0 ? null : Math.min(...marks),
+    }
+  }
+
+  /** Lists objects. A writer first removes those that were cut off, so that they are repaired like missing ones. */
+  async #listWhole(prefix: string): Promise<readonly string[]> {
+    const { archive, signal, writers } = this.#options
+    if (writers === undefined) return await archive.list(prefix, signal)
+    const before = new Map(this.#sizes)
+    const sizes = new Map<string, number>()
+    const keys = await archive.list(prefix, signal, (key, bytes) => sizes.set(key, bytes))
+    const cut = new Set<string>()
+    for (const [key, bytes] of sizes) {
+      if (bytes < (before.get(key) ?? 1) && (await this.#isCorrupt(key))) {
+        // Credentials may lack the right to delete, which must not stop the uploads.
+        await archive.remove(key, signal).catch(() => undefined)
+        cut.add(key)
+      } else this.#sizes.set(key, bytes)
+    }
+    for (const key of before.keys()) if (!sizes.has(key) || cut.has(key)) this.#sizes.delete(key)
+    return keys.filter((key) => !cut.has(key))
+  }
+
+  /** Another leader may have replaced an object with a shorter one that is sound. */
+  async #isCorrupt(key: string): Promise<boolean> {
+    const [piece] = asPiece(key)
+    const [archived] = asSnapshot(key.replace(/[^/]+$/, manifestFile))
+    try {
+      if (piece !== undefined) await this.logObject(piece)
+      else if (archived !== undefined) await (await this.snapshot(archived)).verify()
+      return false
+    } catch (error) {
+      if (!(error instanceof ClustorError) || error.code === 'ERR_BACKUP_UNAVAILABLE') throw error
+      return error.code === 'ERR_SNAPSHOT_CORRUPT'
     }
   }
 
@@ -376,8 +409,9 @@ export class PartitionBackup {
     return this.#get(key + chunkFile(position))
   }
 
-  #put(key: string, bytes: Uint8Array): Promise<void> {
-    return this.#options.archive.put(key, bytes, this.#options.signal)
+  async #put(key: string, bytes: Uint8Array): Promise<void> {
+    await this.#options.archive.put(key, bytes, this.#options.signal)
+    this.#sizes.set(key, bytes.length)
   }
 
   async #get(key: string): Promise<Buffer> {
