@@ -1,4 +1,12 @@
-import { createReadStream, createWriteStream, existsSync, rmSync, statSync } from 'node:fs'
+import {
+  accessSync,
+  constants,
+  createReadStream,
+  createWriteStream,
+  existsSync,
+  rmSync,
+  statSync,
+} from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { Readable } from 'node:stream'
@@ -20,12 +28,13 @@ import { renameDurably } from '../store/durable.js'
 
 /** Writes a backup at one position: an archive, and the keys beside it.
  *  @param position the last one in it; undefined: the newest. The backup ends earlier if it would split an append.
- *  @throws position_ahead. */
+ *  @throws position_ahead; not_found and invalid_request for a place that cannot take the archive. */
 export async function createArchive(
   dataDirectory: string,
   output: string,
   position: number | undefined,
 ): Promise<BackupManifest> {
+  checkOutput(output)
   const source = await readSource(dataDirectory, position === undefined ? undefined : position + 1)
   const wanted = position === undefined ? source.size : position + 1
   if (wanted > source.size) {
@@ -57,6 +66,31 @@ export async function createArchive(
   await reportBackup(dataDirectory, { kind: 'snapshot', position: manifest.position })
   return manifest
 }
+
+/** Otherwise the error would name a temporary file. */
+function checkOutput(output: string): void {
+  const folder = path.dirname(output)
+  if (!isFolder(folder))
+    throw new CratonError(
+      'not_found',
+      `there is no folder ${folder}; create it, or name another --output`,
+    )
+  if (isFolder(output))
+    throw new CratonError(
+      'invalid_request',
+      `${output} is a folder; give --output the name of a file`,
+    )
+  try {
+    accessSync(folder, constants.W_OK)
+  } catch {
+    throw new CratonError(
+      'invalid_request',
+      `the folder ${folder} is not writable; name another --output`,
+    )
+  }
+}
+
+const isFolder = (place: string): boolean => existsSync(place) && statSync(place).isDirectory()
 
 /** `X.keys` beside `X.tar.gz`. */
 export const keysFileOf = (archive: string): string =>

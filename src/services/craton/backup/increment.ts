@@ -2,10 +2,10 @@
 import { randomBytes } from 'node:crypto'
 import { textHash } from '../core/record.js'
 import type { Removals } from '../core/removals.js'
-import { logNameIn, noRemovals, removalsBeyond } from '../core/removals.js'
+import { logNameIn, noRemovals, removalsBeyond, removalsIn } from '../core/removals.js'
 import type { Entry } from '../core/state.js'
 import { concatEntries, endEntry, formatEntries, parseEntries, toLines } from './entries.js'
-import { keysAt, readRemovals, summarizeKeys, withoutRemoved } from './key-files.js'
+import { keysAt, readRemovals, salvageSummary, withoutRemoved } from './key-files.js'
 import type { BackupManifest, Increment } from './manifest.js'
 import {
   addedKeysName,
@@ -82,9 +82,9 @@ export async function shipAllKeys(
   source: SourceState,
   size: number,
 ): Promise<Removals> {
-  const chunks = await store.get(keysName)
-  const shipped = chunks && (await summarizeKeys(parseEntries(chunks), keysName))
-  const removals = shipped?.log === logNameIn(source.entries) ? shipped.removals : noRemovals
+  const shipped = await salvageSummary(parseEntries((await store.get(keysName)) ?? []))
+  const removals =
+    logNameIn(shipped) === logNameIn(source.entries) ? removalsIn(shipped) : noRemovals
   await store.put(keysName, formatEntries(keysAt(source, size, removals)))
   return removals
 }
@@ -116,7 +116,8 @@ async function shipKeys(
   return { keys_round: numberOf(id), keys_digest: knowsAll ? digest : null }
 }
 
-function keysDigest({ source, manifest }: Round): string {
+/** Changes with everything that requires writing `keys.ndjson` again. */
+export function keysDigest({ source, manifest }: Pick<Round, 'source' | 'manifest'>): string {
   const entries = source.entries.filter(
     (entry) =>
       entry[0].startsWith('erasure') ||

@@ -37,6 +37,17 @@ export async function summarizeKeys(batches: Batches, place: string): Promise<Ke
   throw new CratonError('invalid_request', `${place} does not hold the keys of a backup`)
 }
 
+/** The entries of a summary that a file still has, if it is cut off. */
+export async function salvageSummary(batches: Batches): Promise<Entry[]> {
+  const entries: Entry[] = []
+  try {
+    for await (const batch of batches) entries.push(...batch.filter((entry) => !isStreamKey(entry)))
+  } catch (error) {
+    if (!(error instanceof SyntaxError)) throw error
+  }
+  return entries
+}
+
 export const isStreamKey = ([key, value]: Entry): boolean =>
   key.startsWith('key/') && value !== erasedMark
 

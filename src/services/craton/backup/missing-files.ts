@@ -1,82 +1,128 @@
-/** Finds the files that a continuous backup has lost, for example to a bucket's expiry rule. It lists folders, and reads only the
- *  increments of the last days. */
+/** Finds the files that a continuous backup has lost, for example to a bucket's expiry rule, or has only in part, as after an
+ *  interrupted copy. Segments are compared by their sizes. The other files are small, and are read to their ends. */
+import { statSync } from 'node:fs'
+import path from 'node:path'
+import { CratonError } from '../core/errors.js'
 import { segmentName } from '../store/segments.js'
+import type { Batches } from './entries.js'
+import { endEntry, parseEntries, toLines } from './entries.js'
+import { keysDigest } from './increment.js'
+import { isStreamKey, keysAt } from './key-files.js'
 import type { BackupManifest, Increment } from './manifest.js'
 import {
-  idsFolder,
+  addedKeysName,
   incrementName,
   incrementsFolder,
-  keysFolder,
   keysName,
   numberOf,
   parseManifest,
 } from './manifest.js'
+import type { SourceState } from './source.js'
 import type { BackupStore } from './stores.js'
 import { getText } from './stores.js'
 
-/** @returns their names; `*` stands for the random part of a name that is no longer known. */
+/** Files that are read at the same time. */
+const readsMax = 16
+const lastLine = Buffer.from(toLines([endEntry]))
+
+/** @returns their names. */
 export async function findMissingFiles(
   store: BackupStore,
-  { increment }: BackupManifest,
-  segmentCount: number,
+  manifest: BackupManifest,
+  { source, segmentCount }: { readonly source: SourceState; readonly segmentCount: number },
 ): Promise<string[]> {
-  const present = new Set(await store.list('log'))
+  const sizes = await store.sizes('log')
   const segments = Array.from({ length: segmentCount }, (_, at) => `log/${segmentName(at)}`).filter(
-    (name) => !present.has(name),
+    (name) => sizes.get(name) !== statSync(path.join(source.dataDirectory, name)).size,
   )
+  const { increment: head } = manifest
   // Without increments, every round writes all other files again.
-  if (increment === undefined) return segments
+  if (head === undefined) return segments
+  const { rounds, missing } = await readRounds(store, head)
+  const lists = rounds.flatMap(({ id, ids }) => [
+    ...(numberOf(id) > head.keys_round ? [addedKeysName(id)] : []),
+    ...ids.filter((name) => numberOf(name) >= head.first_day),
+  ])
+  const areWhole = await readEach(lists, (name) => hasLastLine(store, name))
   return [
     ...segments,
-    ...(await missingIncrement(store, increment)),
-    ...(await missingKeys(store, increment)),
-    ...(await missingIds(store, increment)),
+    ...missing,
+    ...((await hasAllKeys(store, manifest, source)) ? [] : [keysName]),
+    ...lists.filter((_, at) => areWhole[at] !== true),
   ]
 }
 
-/** The rounds must be present without a gap, back to one that has no predecessor. */
-async function missingIncrement(store: BackupStore, { id }: Increment): Promise<string[]> {
-  const names = await listComplete(store, incrementsFolder)
-  if (!names.includes(incrementName(id))) return [incrementName(id)]
-  const rounds = new Set(names.map(numberOf))
-  let first = numberOf(id)
-  while (rounds.has(first - 1)) first -= 1
-  const oldest = await readIncrement(store, names.find((name) => numberOf(name) === first) ?? '')
-  return oldest?.previous === null ? [] : [incrementName(oldest?.previous ?? '*')]
-}
-
-async function missingKeys(
+/** Follows the rounds back to one that has no predecessor, as a restore does. */
+async function readRounds(
   store: BackupStore,
-  { id, keys_round: keysRound }: Increment,
-): Promise<string[]> {
-  const rounds = new Set((await listComplete(store, keysFolder)).map(numberOf))
-  const missing = (await store.get(keysName)) === null ? [keysName] : []
-  for (let round = keysRound + 1; round <= numberOf(id); round += 1)
-    if (!rounds.has(round)) missing.push(`${keysFolder}/*${round}-*.ndjson`)
-  return missing
-}
-
-async function missingIds(store: BackupStore, head: Increment): Promise<string[]> {
-  const present = new Set(await store.list(idsFolder))
-  const missing: string[] = []
-  // A round has no ids of a day later than the one after its `first_day`.
-  for (
-    let round: Increment | undefined = head;
-    round !== undefined && round.first_day + 1 >= head.first_day;
-  ) {
-    const { id, ids, previous }: Increment = round
-    missing.push(...ids.filter((name) => numberOf(name) >= head.first_day && !present.has(name)))
-    if (previous === null || numberOf(previous) >= numberOf(id)) break
-    round = await readIncrement(store, incrementName(previous))
+  head: Increment,
+): Promise<{ readonly rounds: readonly Increment[]; readonly missing: readonly string[] }> {
+  const found = await readEach(await store.list(incrementsFolder), (name) =>
+    readIncrement(store, name),
+  )
+  const unread = new Map(found.flatMap((round) => (round === undefined ? [] : [[round.id, round]])))
+  const rounds: Increment[] = []
+  for (let id: string | null = head.id; id !== null;) {
+    const round: Increment | undefined = unread.get(id)
+    if (round === undefined) return { rounds, missing: [incrementName(id)] }
+    unread.delete(id)
+    rounds.push(round)
+    id = round.previous
   }
-  return missing
-}
-
-async function listComplete(store: BackupStore, folder: string): Promise<string[]> {
-  return (await store.list(folder)).filter((name) => !name.endsWith('.part'))
+  return { rounds, missing: [] }
 }
 
 async function readIncrement(store: BackupStore, name: string): Promise<Increment | undefined> {
-  const text = await getText(store, name)
-  return text === null ? undefined : parseManifest(text, name).increment
+  const text = name.endsWith('.json') ? await getText(store, name) : null
+  try {
+    return text === null ? undefined : parseManifest(text, name).increment
+  } catch (error) {
+    if (error instanceof CratonError && error.code === 'log_damaged') return undefined
+    throw error
+  }
+}
+
+async function hasLastLine(store: BackupStore, name: string): Promise<boolean> {
+  let end = Buffer.alloc(0)
+  for await (const chunk of (await store.get(name)) ?? [])
+    end = Buffer.concat([end, Buffer.from(chunk)]).subarray(-lastLine.length)
+  return end.equals(lastLine)
+}
+
+/** `keys.ndjson` has no last line of its own. But the tenants and removals follow the keys of the streams, so any cut loses one. */
+async function hasAllKeys(
+  store: BackupStore,
+  manifest: BackupManifest,
+  source: SourceState,
+): Promise<boolean> {
+  const present = await namesIn(parseEntries((await store.get(keysName)) ?? [])).catch(
+    (error: unknown) => {
+      if (error instanceof SyntaxError) return new Set<string>()
+      throw error
+    },
+  )
+  if (present.size === 0) return false
+  // After a change, this round writes the file again anyway.
+  if (manifest.increment?.keys_digest !== keysDigest({ source, manifest })) return true
+  return [...(await namesIn(keysAt(source, manifest.position + 1)))].every((name) =>
+    present.has(name),
+  )
+}
+
+/** Leaves out the keys of streams, which may be too many for the memory. */
+async function namesIn(batches: Batches): Promise<Set<string>> {
+  const names = new Set<string>()
+  for await (const batch of batches)
+    for (const entry of batch) if (!isStreamKey(entry)) names.add(entry[0])
+  return names
+}
+
+async function readEach<Value>(
+  names: readonly string[],
+  read: (name: string) => Promise<Value>,
+): Promise<Value[]> {
+  const values: Value[] = []
+  for (let at = 0; at < names.length; at += readsMax)
+    values.push(...(await Promise.all(names.slice(at, at + readsMax).map(read))))
+  return values
 }

@@ -3,7 +3,7 @@ import path from 'node:path'
 import { CratonError } from '../core/errors.js'
 import type { RecordHead } from '../core/record.js'
 import { parseHead, textHash } from '../core/record.js'
-import { removalsIn, revokedPrefix } from '../core/removals.js'
+import { erasedTenants, removalsIn, revokedPrefix } from '../core/removals.js'
 import type { Entry } from '../core/state.js'
 import { erasedMark, keys, restoredKey } from '../core/state.js'
 import { leafHash } from '../core/tree.js'
@@ -22,7 +22,7 @@ export async function restoreState(backup: OpenBackup, end: LogEnd): Promise<voi
   const state = await StateStore.open(path.join(directory, 'meta', 'state'))
   try {
     const erased = await restoreKeys(state, backup, end.size)
-    const lastTime = await restoreStreams(state, path.join(directory, 'log'))
+    const lastTime = await restoreStreams(state, path.join(directory, 'log'), erased)
     for await (const batch of backup.stateEntries) {
       for (const entry of batch.filter((each) => isWithin(each, end.size))) {
         if (!entry[0].startsWith('cursor/')) state.put(...entry)
@@ -65,14 +65,21 @@ async function restoreKeys(
 }
 
 /** Writes what the records tell. @returns the time of the last one. */
-async function restoreStreams(state: StateStore, log: string): Promise<string> {
+async function restoreStreams(
+  state: StateStore,
+  log: string,
+  erased: readonly string[],
+): Promise<string> {
+  const erasedIds = new Set(erasedTenants({ erased }).map(({ id }) => id))
   const counts = new Map<number, number>()
   let lastTime = ''
   for (const name of segmentNames(log)) {
     for (const { head, stored } of scanSegment(log, name)) {
       const parsed = parseHead(head.toString())
       const { tenant, stream, version, position, time } = parsed
-      if (version === 1) requireKey(state, parsed, stored)
+      const isErased = (): boolean =>
+        erasedIds.has(tenant) && state.get(keys.tenant(tenant)) === undefined
+      if (version === 1 && !isErased()) requireKey(state, parsed, stored)
       const leaf = leafHash(head).toString('base64')
       state.put(keys.head(tenant, stream), JSON.stringify({ version, position, leaf }))
       state.put(keys.version(tenant, stream, version), String(position))
@@ -85,13 +92,12 @@ async function restoreStreams(state: StateStore, log: string): Promise<string> {
   return lastTime
 }
 
-/** @throws not_found for an encrypted stream that has neither a key nor the mark of an erasure. */
+/** @throws not_found for an encrypted stream that has neither a key nor the mark of an erasure, or whose tenant has no key. */
 function requireKey(
   state: StateStore,
   { tenant, stream, position, content }: RecordHead,
   stored: Buffer,
 ): void {
-  if (state.get(keys.tenant(tenant)) === undefined) return
   if (state.get(keys.streamKeys(tenant, stream)) !== undefined) return
   const [body = ''] = stored.toString().split(' ', 1)
   if (textHash(Buffer.from(body, 'base64')) === content) return

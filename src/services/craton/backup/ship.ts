@@ -28,7 +28,7 @@ import { getText, readChunks } from './stores.js'
 export interface Shipped {
   readonly position: number
   readonly segmentCount: number
-  /** The files that it had lost before the round. */
+  /** The files that it had lost, or had only in part, before the round. */
   readonly missing: readonly string[]
 }
 
@@ -41,12 +41,13 @@ export async function ship(
   { checksFiles = false } = {},
 ): Promise<Shipped> {
   const log = path.join(dataDirectory, 'log')
-  const text = await getText(store, manifestName)
-  const found = text === null ? null : parseManifest(text, manifestName)
+  const found = await readManifest(store)
   const start = await readSource(dataDirectory)
   const { measure: resumed, shippedCount } = await resume(start, found)
   const missing =
-    checksFiles && found !== null ? await findMissingFiles(store, found, shippedCount) : []
+    checksFiles && found !== null
+      ? await findMissingFiles(store, found, { source: start, segmentCount: shippedCount })
+      : []
   // An incomplete backup starts over, but keeps the segments that it still has.
   const previous = missing.length === 0 ? found : null
   const measure = previous === null ? new Measure() : resumed
@@ -93,6 +94,18 @@ export async function ship(
     await store.put(manifestName, [formatManifest(manifest)])
   }
   return { position: size - 1, segmentCount: start.sealedCount, missing }
+}
+
+/** Only the manifest tells whose backup this is, so a damaged one is not overwritten. */
+async function readManifest(store: BackupStore): Promise<BackupManifest | null> {
+  const text = await getText(store, manifestName)
+  try {
+    return text === null ? null : parseManifest(text, manifestName)
+  } catch (error) {
+    if (!(error instanceof CratonError) || error.code !== 'log_damaged') throw error
+    const message = `${error.message}, so the backup cannot be restored; if it is that of this log, delete the file to ship everything again`
+    throw new CratonError('log_damaged', message)
+  }
 }
 
 /** The node's tree shows whether the shipped records are its own, so they are not read again. */

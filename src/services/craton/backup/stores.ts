@@ -1,5 +1,5 @@
 import { createReadStream, existsSync } from 'node:fs'
-import { mkdir, readdir, rm, writeFile } from 'node:fs/promises'
+import { mkdir, readdir, rm, stat, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { text } from 'node:stream/consumers'
 import { Readable } from 'node:stream'
@@ -18,6 +18,8 @@ export interface BackupStore {
   get(name: string): Promise<Chunks | null>
   /** The files in a folder, as `FOLDER/NAME`. */
   list(folder: string): Promise<readonly string[]>
+  /** The same with the bytes of each. */
+  sizes(folder: string): Promise<ReadonlyMap<string, number>>
   remove(name: string): Promise<void>
 }
 
@@ -72,6 +74,13 @@ class FileStore implements BackupStore {
       : []
   }
 
+  async sizes(folder: string): Promise<Map<string, number>> {
+    const sizes = new Map<string, number>()
+    for (const name of await this.list(folder))
+      sizes.set(name, (await stat(path.join(this.#directory, name))).size)
+    return sizes
+  }
+
   remove(name: string): Promise<void> {
     return rm(path.join(this.#directory, name), { force: true })
   }
@@ -104,6 +113,14 @@ class S3Store implements BackupStore {
     const names = await this.#call((archive) => archive.list(`${folder}/`))
     // Folders are objects on some servers.
     return names.filter((name) => !name.endsWith('/'))
+  }
+
+  async sizes(folder: string): Promise<Map<string, number>> {
+    const sizes = new Map<string, number>()
+    await this.#call((archive) =>
+      archive.list(`${folder}/`, undefined, (name, bytes) => sizes.set(name, bytes)),
+    )
+    return sizes
   }
 
   remove(name: string): Promise<void> {

@@ -1,16 +1,17 @@
-import { existsSync } from 'node:fs'
+import { existsSync, statSync } from 'node:fs'
 import path from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { readRevocations } from 'clustor'
 import { CratonError } from '../core/errors.js'
+import { adminSocketName } from '../server/api/admin-socket.js'
 import type { NodeStatus } from '../server/cluster/status.js'
 import { readDuration } from '../server/config/config-keys.js'
 import { segmentNames } from '../store/scan.js'
-import { isSealedName } from '../store/segments.js'
+import { currentName, isSealedName } from '../store/segments.js'
 import type { Shipped } from './ship.js'
 import { ship } from './ship.js'
-import { callNode, reportBackup, requireIdentity } from './source.js'
+import { callNode, readSource, reportBackup, requireIdentity } from './source.js'
 import type { BackupStore } from './stores.js'
 import { openStore } from './stores.js'
 
@@ -30,7 +31,7 @@ const checkFilesEveryMs = 86_400_000
 
 /** Ships each segment once when it is complete, and the keys as they are then. A segment that stays open for longer than the allowed
  *  lag is ended.
- *  @throws what the destination says, unless it may pass. */
+ *  @throws what the destination says, unless it may pass; with `once`, unavailable if the backup may lack the newest records. */
 export async function stream({ source, destination, maxLag, once }: StreamOptions): Promise<void> {
   const maxLagMs = readDuration(maxLag)
   if (maxLagMs === undefined) {
@@ -41,20 +42,37 @@ export async function stream({ source, destination, maxLag, once }: StreamOption
     throw new CratonError('not_found', `there is no ${source}; name the folder log of a node`)
   requireIdentity(dataDirectory)
   const shipper = new Shipper(dataDirectory, openStore(destination))
-  let endMs = once === true ? Date.now() : Date.now() + maxLagMs
+  if (once === true) return shipOnce(dataDirectory, shipper)
+  let endMs = Date.now() + maxLagMs
   for (;;) {
     const isDue = Date.now() >= endMs
     const isSealed = isDue && (await endSegment(dataDirectory))
-    const hasGrown = await retry(() => shipper.ship(), once === true ? attemptsOnce : Infinity)
+    const hasGrown = await retry(() => shipper.ship(), Infinity)
     if (isDue || hasGrown) endMs = Date.now() + maxLagMs
     if (isSealed || hasGrown) {
-      const schedule = once === true ? {} : { interval_ms: maxLagMs }
-      await reportBackup(dataDirectory, { kind: 'stream', position: shipper.position, ...schedule })
+      const { position } = shipper
+      await reportBackup(dataDirectory, { kind: 'stream', position, interval_ms: maxLagMs })
     }
-    if (once === true) return
     await setTimeout(pauseMs)
   }
 }
+
+async function shipOnce(dataDirectory: string, shipper: Shipper): Promise<void> {
+  const { size } = await retry(() => readSource(dataDirectory), attemptsOnce)
+  const isSealed = await endSegment(dataDirectory)
+  const hasGrown = await retry(() => shipper.ship(), attemptsOnce)
+  const { position } = shipper
+  if (position < size - 1 || (!isSealed && mayHaveMore(dataDirectory))) {
+    const message = `the backup ends at position ${position}, and the node has not closed a segment with the later records; run this again when the node is running and has a leader, or use craton-backup snapshot`
+    throw new CratonError('unavailable', message)
+  }
+  if (isSealed || hasGrown) await reportBackup(dataDirectory, { kind: 'stream', position })
+}
+
+/** A node that has crashed, or has no leader, may lack records that were acknowledged. A clean stop removes the socket. */
+const mayHaveMore = (dataDirectory: string): boolean =>
+  existsSync(path.join(dataDirectory, adminSocketName)) ||
+  (statSync(path.join(dataDirectory, 'log', currentName), { throwIfNoEntry: false })?.size ?? 0) > 0
 
 /** Begins a round whenever the node has something new, and once a day to check the destination's files. */
 class Shipper {
@@ -97,7 +115,7 @@ class Shipper {
 }
 
 const repairNotice = ([first, ...others]: readonly string[]): string =>
-  `craton-backup: the destination had lost ${first}${others.length > 0 ? ` and ${others.length} more` : ''}, and is complete again; a restore needs its oldest files too, so remove any rule that expires them`
+  `craton-backup: the destination had lost all or part of ${first}${others.length > 0 ? ` and ${others.length} more` : ''}, and is complete again; a restore needs its oldest files too, so remove any rule that expires them`
 
 /** The last erasure whose key the node has destroyed; null without a server, and then nothing is erased either. An erased stream's key
  *  must leave the backup at once, not with the next segment. */
@@ -112,8 +130,7 @@ async function erasedUpTo(dataDirectory: string): Promise<number | null> {
   }
 }
 
-/** Asks the server to end the current segment. Without a server nothing is written, and nothing is missing.
- *  @returns whether it did. */
+/** Asks the server to end the current segment. @returns whether it did. */
 async function endSegment(dataDirectory: string): Promise<boolean> {
   try {
     await callNode(dataDirectory, async (client) => {

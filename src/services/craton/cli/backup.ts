@@ -30,7 +30,7 @@ program
   .requiredOption('--source <PATH>', 'the log directory of a node')
   .requiredOption('--destination <URL>', 's3://BUCKET/PREFIX, file:///PATH or a path')
   .option('--max-lag <DURATION>', 'how far the backup may fall behind, such as 10min', '1h')
-  .option('--once', 'ship the existing segments and exit')
+  .option('--once', 'ship everything up to now and exit; fail if that is not possible')
   .action(stream)
 program
   .command('forget')

@@ -1,3 +1,4 @@
+import { readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import test from 'ava'
 import { until } from 'clustor/testing'
@@ -35,7 +36,7 @@ test('a snapshot of an earlier position splits no append, and has the cursors of
   ])
 })
 
-test('a stream has the cursors of its last complete segment', async (t) => {
+test('a stream has the cursors of its last complete segment, and says that a stopped node has more', async (t) => {
   const node = await LocalNode.start(t)
   await node.append('order', 'order')
   await bill(node, -1, 0)
@@ -43,7 +44,8 @@ test('a stream has the cursors of its last complete segment', async (t) => {
   await bill(node, 0, 1)
   await node.stop()
 
-  await node.restore(await node.ship())
+  await t.throwsAsync(node.ship(), { code: 'unavailable', message: /ends at position 2,/ })
+  await node.restore(path.join(node.folder, 'shipped'))
 
   t.deepEqual(await node.subjects(), ['order', 'order', 'invoices', '$recovery'])
   t.is(await node.client.cursor('billing'), 0)
@@ -81,4 +83,26 @@ test('a restore refuses keys that are older than its events', async (t) => {
   await t.notThrowsAsync(
     restore({ ...options, keysFile: path.join(await node.ship(), 'keys.ndjson') }),
   )
+})
+
+test('a restore refuses keys that are cut off after any line', async (t) => {
+  const node = await LocalNode.start(t)
+  await node.append('ann', 'bob')
+  await node.erase('bob')
+  const options = { source: await node.snapshot(), dataDirectory: path.join(node.folder, 'new') }
+  const lines = readFileSync(keysFileOf(options.source), 'utf8').split(/(?<=\n)/)
+
+  for (const count of lines.keys()) {
+    writeFileSync(keysFileOf(options.source), lines.slice(0, count).join(''))
+    await t.throwsAsync(restore(options), { message: /keys/ }, `${count} lines`)
+  }
+})
+
+test('a snapshot names the folder that is missing', async (t) => {
+  const node = await LocalNode.start(t)
+
+  await t.throwsAsync(node.snapshot('absent/backup'), {
+    code: 'not_found',
+    message: /^there is no folder \S+\/absent;/,
+  })
 })

@@ -195,3 +195,35 @@ test('stream ships again what its destination has lost', async (t) => {
     t.like(await node.client.append({ events: [eventOf('a')] }), { duplicate: true }, name)
   }
 })
+
+test('stream ships again what is cut off at its destination, or fails', async (t) => {
+  const node = await LocalNode.start(t)
+  for (const id of ['a', 'b']) {
+    await node.client.append({ events: [eventOf(id)] })
+    await node.ship('whole')
+  }
+  const [whole = '', source = '', dataDirectory = ''] = ['whole', 'cut', 'new'].map((name) =>
+    path.join(node.folder, name),
+  )
+  const cut = (name: string, lengthOf: (bytes: Buffer) => number): void => {
+    rmSync(source, { recursive: true, force: true })
+    cpSync(whole, source, { recursive: true })
+    const bytes = readFileSync(path.join(whole, name))
+    writeFileSync(path.join(source, name), bytes.subarray(0, lengthOf(bytes)))
+  }
+  const oldest = ['log', 'increments', 'ids', 'keys'].map((folder) =>
+    path.join(folder, readdirSync(path.join(whole, folder)).sort()[0] ?? ''),
+  )
+  const lengths = [() => 0, () => -9, (bytes: Buffer) => bytes.lastIndexOf('\n', -2) + 1]
+
+  for (const name of [...oldest, 'keys.ndjson']) {
+    for (const lengthOf of lengths) {
+      cut(name, lengthOf)
+      await node.ship('cut')
+      t.like(await restore({ source, dataDirectory }), { manifest: { position: 1 } }, name)
+      rmSync(dataDirectory, { recursive: true })
+    }
+  }
+  cut('BACKUP.json', () => -9)
+  await t.throwsAsync(node.ship('cut'), { code: 'log_damaged', message: /BACKUP.json.*delete/ })
+})
