@@ -59,6 +59,19 @@ export class CounterRuns {
     return chain.samples
   }
 
+  /** When the value of a run last fell; -Infinity for never. The step from one run to the next is no fall. */
+  lastFallOf(id: DataPoint['run']): number {
+    if (id === undefined)
+      return this.#chains[0]?.samples.lastFallIn(-Infinity, Infinity) ?? -Infinity
+    for (const { runs, samples } of this.#chains) {
+      const position = runs.findIndex((run) => run.id === id)
+      const run = runs[position]
+      if (run !== undefined)
+        return samples.lastFallIn(run.fromMs, runs[position + 1]?.fromMs ?? Infinity)
+    }
+    return -Infinity
+  }
+
   valueUntil(endPane: number, untilMs: number): number {
     let total = Number.NaN
     for (const { samples } of this.#chains) {

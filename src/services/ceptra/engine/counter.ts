@@ -56,6 +56,19 @@ export class CounterSeries implements Series {
     if (nextMs >= timeMs) this.add(paneOf(startMs, paneMs), startMs, 0)
   }
 
+  /** Whether another value is stored for that millisecond. */
+  contradicts(timeMs: number, value: number): boolean {
+    const position = this.#after(timeMs - 1)
+    return this.#times[position] === timeMs && this.#value(position) !== value
+  }
+
+  /** The time of the last fall between two samples that are both in a range; -Infinity for none. */
+  lastFallIn(fromMs: number, beforeMs: number): number {
+    const fallMs = this.#resets.findLast((timeMs) => timeMs < beforeMs)
+    if (fallMs === undefined) return -Infinity
+    return this.#time(this.#after(fallMs - 1) - 1) >= fromMs ? fallMs : -Infinity
+  }
+
   /** Moves the samples from a time on into an empty series. */
   moveFrom(timeMs: number, target: CounterSeries): void {
     const position = this.#after(timeMs - 1)

@@ -27,6 +27,8 @@ class PointCounter implements OrderedSeries {
   readonly #runs: CounterRuns
   #expecting: CounterSeries | undefined
   #settledMs: number | null = null
+  /** The time of the last point, if it was ignored for another value of the same millisecond. Not part of the state. */
+  #clashMs = -Infinity
 
   constructor(window: PaneWindow, fn: 'rate' | 'increase') {
     this.#runs = new CounterRuns(window, fn)
@@ -44,7 +46,12 @@ class PointCounter implements OrderedSeries {
   add(pane: number, timeMs: number, value: number): void {
     const series = this.#expecting ?? this.#runs.seriesFor(undefined, undefined, timeMs)
     this.#expecting = undefined
+    this.#clashMs = series.contradicts(timeMs, value) ? timeMs : -Infinity
     series.add(pane, timeMs, value)
+  }
+
+  lastConflictOf({ run }: DataPoint): number {
+    return Math.max(this.#clashMs, this.#runs.lastFallOf(run))
   }
 
   settle(_pane: number, timeMs: number): void {

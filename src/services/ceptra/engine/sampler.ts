@@ -117,7 +117,8 @@ export class Sampler {
           ? windows.add(labels, time, value, point)
           : 'late'
         if (outcome === 'counted' && arrival.isDetached) windows.detach(values, watermark - time)
-        if (outcome === 'counted' && point !== null) health.series.observe(windows, arrival, point)
+        if (outcome === 'counted' && point !== null)
+          health.series.observe(windows, arrival, point, value)
         if (outcome === 'counted' || outcome === 'ignored' || !windows.selects(values)) continue
         if (point !== null) windows.noteDroppedPoint(time)
         const subject = `query ${windows.named.name}`

@@ -20,15 +20,30 @@ interface Failures {
 /** One of the runs that feed a stored series. If it returns after another, the two overlap; a successor alone is no fault. */
 interface Tracked extends Pick<DataPoint, 'series' | 'run'> {
   time: number
+  value: number
   other: Fault | null
 }
 
+/** The recent values of one run that a single process would not have sent. */
+interface Conflicts {
+  readonly count: number
+  readonly lastMs: number
+}
+
 const reportMs = 15 * 60_000
+
+/** So many conflicts, each so soon after the last, show several processes in one run. A single fall is a reset. Without a start time
+ *  every restart is a fall too, so they must come at the pace of exports. */
+const mixedRun = {
+  withStart: { countMin: 2, gapMsMax: reportMs },
+  withoutStart: { countMin: 5, gapMsMax: 90_000 },
+}
 
 /** Finds queries that cannot give the right value for the data points they get. It is not part of the replicated state. */
 export class SeriesChecks {
   readonly #failures = new Map<Windows, Failures>()
   readonly #tracked = new WeakMap<OrderedSeries, Tracked>()
+  readonly #conflicts = new WeakMap<OrderedSeries, Map<DataPoint['run'], Conflicts>>()
   readonly #hasRuns: boolean
   #nowMs = 0
 
@@ -37,12 +52,10 @@ export class SeriesChecks {
   }
 
   /** Notes a data point that windows have counted. */
-  observe(windows: Windows, arrival: Arrival, point: DataPoint): void {
+  observe(windows: Windows, arrival: Arrival, point: DataPoint, value: number): void {
     const { query } = windows.named
-    const isCounter = isCounterFunction(query.range.fn)
     this.#nowMs = arrival.leaderMs
-    if (isCounter && !point.isDelta && this.#hasRuns) return
-    const fault = isCounter && point.isDelta ? 'deltas' : this.#overlapOf(windows, arrival, point)
+    const fault = this.#faultOf(windows, arrival, point, value)
     if (fault === null) return
     const failures: Failures = this.#failures.get(windows) ?? {
       signature: lanesSignature(query),
@@ -68,16 +81,37 @@ export class SeriesChecks {
     return undefined
   }
 
-  #overlapOf(
-    windows: Windows,
-    { labels, time }: Arrival,
-    { series, run }: DataPoint,
-  ): Fault | null {
-    const stored = windows.seriesOf(labels)
+  #faultOf(windows: Windows, arrival: Arrival, point: DataPoint, value: number): Fault | null {
+    const isCounter = isCounterFunction(windows.named.query.range.fn)
+    if (isCounter && point.isDelta) return 'deltas'
+    const stored = windows.seriesOf(arrival.labels)
     if (stored === undefined) return null
+    return isCounter && this.#hasRuns
+      ? this.#noteConflict(stored, point.run, stored.lastConflictOf?.(point) ?? -Infinity)
+      : this.#overlapOf(stored, point, { time: arrival.time, value, windowMs: windows.windowMs })
+  }
+
+  /** Processes that begin a series in the same millisecond have the same run. */
+  #noteConflict(stored: OrderedSeries, run: DataPoint['run'], atMs: number): Fault | null {
+    if (atMs === -Infinity) return null
+    const byRun = this.#conflicts.get(stored) ?? new Map<DataPoint['run'], Conflicts>()
+    const { count: before = 0, lastMs = -Infinity } = byRun.get(run) ?? {}
+    if (atMs <= lastMs) return null
+    const { countMin, gapMsMax } = run === undefined ? mixedRun.withoutStart : mixedRun.withStart
+    const count = atMs - lastMs <= gapMsMax ? before + 1 : 1
+    for (const [other, each] of byRun) if (each.lastMs < atMs - reportMs) byRun.delete(other)
+    this.#conflicts.set(stored, byRun.set(run, { count, lastMs: atMs }))
+    return count >= countMin ? 'processes' : null
+  }
+
+  #overlapOf(
+    stored: OrderedSeries,
+    { series, run }: DataPoint,
+    { time, value, windowMs }: Record<'time' | 'value' | 'windowMs', number>,
+  ): Fault | null {
     const tracked = this.#tracked.get(stored)
-    if (tracked === undefined || time - tracked.time > windows.windowMs) {
-      this.#tracked.set(stored, { series, run, time, other: null })
+    if (tracked === undefined || time - tracked.time > windowMs) {
+      this.#tracked.set(stored, { series, run, time, value, other: null })
       return null
     }
     if (tracked.series !== series || tracked.run !== run) {
@@ -85,9 +119,11 @@ export class SeriesChecks {
       return time === tracked.time ? tracked.other : null
     }
     const { other } = tracked
+    const isClash = time === tracked.time && value !== tracked.value
     tracked.time = time
+    tracked.value = value
     tracked.other = null
-    return other
+    return other ?? (isClash ? this.#noteConflict(stored, run, time) : null)
   }
 }
 

@@ -14,6 +14,8 @@ export interface OrderedSeries {
   add(pane: number, timeMs: number, value: number): void
   /** Announces the data point that the next `add` brings. @param startMs see `CounterSeries.start`. */
   expect?(point: DataPoint, startMs: number | undefined, timeMs: number): void
+  /** To be asked after `add`: when the run of that point last had a value that a single counter cannot have; -Infinity for never. */
+  lastConflictOf?(point: DataPoint): number
   /** Applies a stale marker. @returns whether it has ended the last value. */
   end?(point: DataPoint, timeMs: number): boolean
   /** The first pane after this one in which the last value ends; Infinity for none. */

@@ -108,7 +108,11 @@ export class Maintenance {
       const own = (await verifyBackup(backupTo, { signal })).filter(
         ({ cluster }) => cluster === node.status().cluster,
       )
-      for (const name of partitions.names) {
+      // A damaged backup of `_control` stops a restore too.
+      for (const name of [
+        ...partitions.names,
+        ...own.flatMap(({ partition }) => (partition === '_control' ? partition : [])),
+      ]) {
         const { damage = 'nothing was shipped' } =
           own.find(({ partition }) => partition === name) ?? {}
         if (damage !== null) throw new Error(`${name}: ${damage}`)

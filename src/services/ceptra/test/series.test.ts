@@ -150,6 +150,48 @@ for (const [name, starts] of [
   })
 }
 
+type Export = readonly [second: number, value: number, start: number | undefined]
+const inTurn = (values: readonly number[], start?: number, stepSeconds = 1): Export[] =>
+  values.map((value, at) => [stepSeconds * (at - values.length), value, start])
+const atOnce = (...values: number[]): Export[] =>
+  [-2, -1].flatMap((second) => values.map((value): Export => [second, value + second, -900]))
+
+for (const [name, exports, isFailing, query = 'sum(increase(v[1m]))'] of [
+  ['two processes with one start time', inTurn([40, 10, 40, 10], -900), true],
+  ['three processes with one start time', inTurn([40, 25, 10], -900), true],
+  ['two processes that export once in a window', inTurn([40, 10, 41, 11], -900, 30), true],
+  ['two processes that export in the same millisecond', atOnce(40, 10), true],
+  ['two gauges of the same millisecond', atOnce(40, 10), true, 'sum(last_over_time(v[1m]))'],
+  ['two processes without a start time', inTurn(range(0, 10).map((n) => (n % 2 ? 10 : 40))), true],
+  ['a single fall', inTurn([40, 50, 1, 2, 60], -900), false],
+  ['two restarts without a start time', inTurn([40, 1, 50, 2]), false],
+  ['exports that arrive twice', atOnce(40, 40), false],
+  ['exports that arrive in reverse', inTurn([40, 50, 60, 1, 2, 3], -900).reverse(), false],
+  [
+    'a restart and a fall',
+    [
+      [-9, 40, -900],
+      [-7, 5, -8],
+      [-6, 1, -8],
+      [-5, 2, -8],
+    ],
+    false,
+  ],
+] as [string, Export[], boolean, string?][]) {
+  test(`a rule is ${isFailing ? '' : 'not '}reported as failing for ${name}`, async (t) => {
+    const server = new VirtualServer(bundleWith(query))
+
+    for (const [second, value, start] of exports) {
+      const sent = point(second, value, start === undefined ? {} : { start })
+      await server.exportMetrics(resourceOf({}, [counter('c', sent)]))
+    }
+
+    const [health] = server.view.bundles[0]?.health ?? []
+    t.is(health?.isFailing, isFailing)
+    t.is(health?.lastError?.includes('service.instance.id') ?? false, isFailing)
+  })
+}
+
 test('a total whose start a collector sets to its first point does not count', async (t) => {
   const server = new VirtualServer(increase)
 
