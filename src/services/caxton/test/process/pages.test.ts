@@ -52,8 +52,7 @@ async function startDev(): Promise<void> {
 
 /** Types a line. `# → text` is what it prints. */
 async function type(line: string): Promise<void> {
-  if (line.startsWith('npm install &&')) return install()
-  if (line.startsWith('npx caxton dev')) return startDev()
+  if (line.startsWith('npx caxton dev')) return install().then(startDev)
   const typed = line.replace('http://127.0.0.1:8080', env.CAXTON_SERVER?.split(',')[0] ?? '')
   const { code, output } = await attempt(inFolder(typed), env)
   const [, wanted = ''] = line.split('# → ')
