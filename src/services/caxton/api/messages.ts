@@ -15,8 +15,12 @@ export function messageRoutes(host: Host, app: FastifyInstance): void {
   app.post('/v1/messages', async ({ body }, reply) => {
     const isBatch = isRecord(body) && 'messages' in body
     const messages = readMessages(isBatch ? body.messages : [body])
-    const receipt = await host.delivery.router.send(messages, readAfter(body))
-    const ids = messages.map(({ message_id, conversation_id }) => ({ message_id, conversation_id }))
+    const { repeated = [], ...receipt } = await host.delivery.router.send(messages, readAfter(body))
+    const first = await firstConversations(host, repeated)
+    const ids = messages.map((message) => ({
+      message_id: message.message_id,
+      conversation_id: first.get(message) ?? message.conversation_id,
+    }))
     return reply.status(202).send({ ...(isBatch ? { messages: ids } : ids[0]), ...receipt })
   })
   app.post<{ Body: { timeout_ms?: unknown; stream?: unknown } }>('/v1/ask', ({ body }, reply) => {
@@ -40,6 +44,20 @@ export function messageRoutes(host: Host, app: FastifyInstance): void {
         receiver === undefined ? undefined : readId('receiver', receiver),
       ),
   )
+}
+
+/** The conversations in which these messages were accepted, as far as they are on record. */
+async function firstConversations(
+  host: Host,
+  repeated: readonly Message[],
+): Promise<ReadonlyMap<Message, string | undefined>> {
+  const find = (): Map<Message, string | undefined> =>
+    new Map(repeated.map((each) => [each, host.machine.post.records?.get(each)?.conversation]))
+  const found = find()
+  if (![...found.values()].includes(undefined)) return found
+  // This node may not have applied the first yet. The messages are accepted, whether or not it can catch up.
+  await host.partition.read(() => 0, { anywhere: true }).catch(() => undefined)
+  return find()
 }
 
 /** @param id of a message, or of an invocation. @throws ERR_EXPIRED, ERR_NO_ANSWER */

@@ -55,15 +55,26 @@ export async function readBackup(
       help: 'a backup in a folder is on the node that took it; see `caxton backup list`',
     })
   }
-  const manifest = JSON.parse((await read(manifestName)).toString()) as BackupManifest
+  const manifest = parseManifest(id, await read(manifestName))
   const bytes = await read(manifest.file)
   if (bytes.length !== manifest.bytes || sha256(bytes) !== manifest.sha256) {
-    throw new CaxtonError(
-      'ERR_BACKUP_DAMAGED',
-      409,
-      `${id} is damaged: ${manifest.file} has ${bytes.length} bytes and another hash than its manifest`,
-      { help: 'take another backup' },
+    throw damaged(
+      id,
+      `${manifest.file} has ${bytes.length} bytes and another hash than its manifest`,
     )
   }
   return { manifest, state: manifest.compressed ? await promisify(gunzip)(bytes) : bytes }
 }
+
+function parseManifest(id: string, bytes: Buffer): BackupManifest {
+  try {
+    return JSON.parse(bytes.toString()) as BackupManifest
+  } catch {
+    throw damaged(id, `${manifestName} is cut off or is not JSON`)
+  }
+}
+
+const damaged = (id: string, what: string): CaxtonError =>
+  new CaxtonError('ERR_BACKUP_DAMAGED', 409, `${id} is damaged: ${what}`, {
+    help: 'take another backup',
+  })

@@ -1,10 +1,12 @@
 import { existsSync } from 'node:fs'
 import { readFile, rename, stat } from 'node:fs/promises'
 import path from 'node:path'
+import { Readable } from 'node:stream'
 import { openArchive } from 'clustor/snapshot'
 import { replaceFile } from 'clustor/service'
 import { CaxtonError } from '../base/errors.js'
 import type { Host } from '../host/host.js'
+import { readRecords } from '../state/records.js'
 import { readBackup, sha256 } from './backup-files.js'
 import type { BackupManifest } from './backup-files.js'
 import { catalogPrefix } from './backup.js'
@@ -38,10 +40,9 @@ export async function prepareRestore(given: {
 
 async function lookUp(id: string, target: string): Promise<string> {
   const file = path.join(path.resolve(target), catalogName)
-  const catalog = await readFile(file, 'utf8').then(
-    (text) => JSON.parse(text) as BackupManifest[],
-    () => [],
-  )
+  const catalog = await readFile(file, 'utf8')
+    .then((text) => JSON.parse(text) as BackupManifest[])
+    .catch(() => [])
   const found = catalog.find((manifest) => manifest.id === id)
   if (found !== undefined) return found.destination
   throw new CaxtonError('ERR_NO_BACKUP', 404, `${file} knows no backup ${id}`, {
@@ -58,6 +59,7 @@ export async function applyRestore(host: Host): Promise<boolean> {
   const folder = path.join(host.directory, folderName)
   const state = await readFile(path.join(folder, 'state.bin')).catch(() => null)
   if (state === null) return false
+  await assertWhole(state, folder)
   const id = sha256(state)
   for (let offset = 0; offset < state.length; offset += partBytes) {
     const bytes = state.subarray(offset, offset + partBytes)
@@ -75,4 +77,16 @@ export async function applyRestore(host: Host): Promise<boolean> {
   await rename(folder, `${folder}d-${Date.now()}`)
   host.events.tell('info', `Restored ${answer.count} agents from a backup`)
   return true
+}
+
+/** A state that was cut off after it was staged would stop every replica. */
+async function assertWhole(state: Buffer, folder: string): Promise<void> {
+  try {
+    await Readable.from(readRecords(Readable.from([state]))).forEach(() => undefined)
+  } catch (error) {
+    const text = `the state in ${folder} is damaged: ${(error as Error).message}`
+    throw new CaxtonError('ERR_BACKUP_DAMAGED', 409, text, {
+      help: 'run `caxton backup restore` again',
+    })
+  }
 }

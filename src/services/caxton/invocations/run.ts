@@ -98,10 +98,12 @@ export class InvocationRun {
     const reserve = this.#ports.machine.post.records === undefined ? noReserve : compensationReserve
     let [count, bytes] = [0, 0]
     for (let ran: Ran | null = first; ran !== null;) {
-      // Each run after a long wait would repeat the lines of the log.
+      // Each run after a long wait would repeat the lines of the log and the progress. Written text has its offset.
       const isKnown =
         ran.kind === 'waiting' && ran.failure === undefined && this.#cursor.isRepeating
-      const notices = (ran.notices ?? []).filter((each) => !isKnown || typeof each !== 'string')
+      const notices = (ran.notices ?? []).filter(
+        (each) => !isKnown || (typeof each !== 'string' && 'offset' in each),
+      )
       await tellNotices(this.#ports, this.#turn, notices)
       if (ran.kind !== 'waiting') return this.#ended(ran)
       if (ran.failure !== undefined) {

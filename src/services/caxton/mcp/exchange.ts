@@ -88,6 +88,7 @@ class Exchange implements Caller {
   >()
   #visit: Visit
   #count = 0
+  #lastProgress: Extract<Notice, { progress: number }> | undefined
   /** Present once the client has aborted its request. */
   #cancellation: Promise<void> | undefined
   #asked: () => void = () => undefined
@@ -137,7 +138,8 @@ class Exchange implements Caller {
       if (typeof notice === 'string') {
         // eslint-disable-next-line @typescript-eslint/no-deprecated -- Clients of 2025 expect it.
         await mcpReq.log('info', notice, this.#message.receiver)
-      } else if (progressToken !== undefined && 'progress' in notice) {
+      } else if (progressToken !== undefined && 'progress' in notice && this.#isNews(notice)) {
+        this.#lastProgress = notice
         await mcpReq.notify({
           method: 'notifications/progress',
           params: { ...notice, progressToken },
@@ -167,6 +169,13 @@ class Exchange implements Caller {
       if (await this.#isCancelPending()) await this.#answer
       throw error
     }
+  }
+
+  /** A turn that is tried again begins its progress again, which MCP does not allow. */
+  #isNews({ progress, total, message }: Extract<Notice, { progress: number }>): boolean {
+    const last = this.#lastProgress
+    if (last?.progress !== progress) return progress > (last?.progress ?? -Infinity)
+    return message !== last.message || total !== last.total
   }
 
   /** Passes a cancellation on for as long as the current request waits. */

@@ -3,6 +3,7 @@ import { CaxtonError } from '../base/errors.js'
 import { depthMax, idCharactersMax, isId, isRecord, isTooDeep, weightOf } from '../base/json.js'
 import { contentBytesMax, isPerformative, performatives } from '../state/types.js'
 import type { Message } from '../state/types.js'
+import { defaultConversation } from './conversations.js'
 
 const batchMax = 10_000
 
@@ -35,7 +36,10 @@ function readMessage(given: unknown, ask: Message['ask']): Message {
     sender: readId('sender', sender),
     receiver: readId('receiver', receiver),
     content,
-    conversation_id: readId('conversation_id', given.conversation_id ?? randomUUID()),
+    conversation_id: readId(
+      'conversation_id',
+      given.conversation_id ?? defaultConversation(receiver, given.message_id),
+    ),
     in_reply_to:
       given.in_reply_to === undefined ? undefined : readId('in_reply_to', given.in_reply_to),
     ask,

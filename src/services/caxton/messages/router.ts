@@ -21,8 +21,10 @@ interface RouterPorts extends Omit<FastPorts, 'answer' | 'forward'> {
   readonly answerTo: (question: Question, timeoutMs: number) => Promise<Message | null>
 }
 
-/** Empty unless the messages wait on this node's disk. */
 interface Receipt {
+  /** The messages whose ids had been accepted before. */
+  readonly repeated?: readonly Message[]
+  /** The messages wait on this node's disk. */
   readonly queued?: true
   readonly outbox_id?: number
 }
@@ -54,8 +56,8 @@ export class Router {
     if ((queuesWrites && !hasMajority()) || durable.some((message) => outbox.holds(message)))
       return this.#queue(durable)
     try {
-      await this.#deliver(durable)
-      return {}
+      const repeated = await this.#deliver(durable)
+      return repeated.length === 0 ? {} : { repeated }
     } catch (error) {
       if (!queuesWrites || (error as CaxtonError).code !== 'ERR_NO_LEADER') throw error
       return this.#queue(durable)
@@ -184,14 +186,16 @@ export class Router {
     return { queued: true, outbox_id: await outbox.add(messages) }
   }
 
-  async #deliver(messages: readonly Message[]): Promise<void> {
+  /** @returns the messages that had been accepted before. */
+  async #deliver(messages: readonly Message[]): Promise<Message[]> {
     const answer = await this.#ports.propose({ kind: 'send', at: Date.now(), messages })
-    if (answer.kind !== 'sent') return
+    if (answer.kind !== 'sent') return []
     for (const [position, refusal] of answer.refused.entries()) {
       if (refusal === null || refusal === 'duplicate') continue
       const { receiver, message_id } = messages[position] as Message
       throw refused(refusal as ClientRefusal, receiver, { message_id })
     }
+    return messages.filter((_, position) => answer.refused[position] === 'duplicate')
   }
 }
 

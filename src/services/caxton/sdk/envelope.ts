@@ -2,6 +2,7 @@
 import { randomUUID } from 'node:crypto'
 import { CaxtonError } from '../base/errors.js'
 import { isRecord, isText } from '../base/json.js'
+import { defaultConversation } from '../messages/conversations.js'
 import type { Message } from './agent.js'
 
 export interface SendOptions {
@@ -27,10 +28,11 @@ export interface Envelope extends Receipt {
 }
 
 export function envelopeOf(agent: string, content: unknown, options: SendOptions): Envelope {
-  const { key, messageId = randomUUID(), conversationId = randomUUID() } = options
+  const { key, messageId = randomUUID() } = options
   // Without this check, a missing customer id would address the instance that has no key.
   if (key === '') throw new CaxtonError('ERR_INVALID_MESSAGE', 400, `the key for ${agent} is empty`)
   const receiver = key === undefined ? agent : `${agent}/${key}`
+  const { conversationId = defaultConversation(receiver, options.messageId) } = options
   return { receiver, content, message_id: messageId, conversation_id: conversationId }
 }
 

@@ -120,6 +120,18 @@ for (const [form, write] of Object.entries<(now: number) => unknown>({
   })
 }
 
+for (const [form, write] of Object.entries<(now: number) => unknown>({
+  'a percent-encoded time': (now) => encodeURIComponent(new Date(now).toISOString()),
+  'a due date from an earlier reading of the clock': (now) => new Date(now - (now % 997) + 864e5),
+  'a time in microseconds': (now) => now * 1_000,
+})) {
+  test(`${form} changes the name of an effect, as the docs say`, (t) => {
+    const later = firstRunAt + 7_654_321
+
+    t.not(nameOf(later, write(later)), nameOf(firstRunAt, write(firstRunAt)))
+  })
+}
+
 test('accounts and appointments change the name of an effect, and so do seconds before format 5', (t) => {
   const contents = [1234567890, 1234567891, '2026-01-02T15:00:00Z', '2026-01-02T15:30:00Z']
 

@@ -309,3 +309,67 @@ test.serial('a node that stops tells a waiting MCP client the id of its invocati
 
   t.regex(JSON.stringify(await call), new RegExp(`do not repeat it.* ${String(id)}`))
 })
+
+test.serial(
+  'an MCP client gets each progress once, also from a turn that runs again',
+  async (t) => {
+    const script = `for (const step of [1, 2, 3]) { ctx.progress(step, 3); await ctx.signal('go' + step) }`
+    await node.deploy('job', script)
+    const client = new Client({ name: 'test', version: '1' })
+    await client.connect(
+      new StreamableHTTPClientTransport(new URL(`http://${node.host.listening}/mcp`)),
+    )
+    t.teardown(() => client.close())
+    const steps: number[] = []
+
+    const called = client.callTool(
+      { name: 'job', arguments: { message: 'hi' } },
+      { onprogress: ({ progress }) => steps.push(progress) },
+    )
+    for (const step of [1, 2, 3]) {
+      await until(() => steps.includes(step))
+      await node.untilStatus('job', 'waiting')
+      // A deployment makes the turn run again.
+      await node.deploy('job', script)
+      await node.http('/v1/invocations/signal', { id: 'job', name: `go${step}` })
+    }
+    await called
+
+    t.deepEqual(steps, [1, 2, 3])
+  },
+)
+
+test.serial(
+  'a stream and the trace escape line separators, and lose no turn to them',
+  async (t) => {
+    const text = 'pasted\u2028text'
+    await node.deploy('talk', `ctx.write(content); return content`)
+    const question = { receiver: 'talk', content: text, conversation_id: text, stream: true }
+
+    const response = await fetch(`http://${node.host.listening}/v1/ask`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify(question),
+    })
+
+    t.regex(await response.text(), /^\{"delta":"pasted\\u2028text"\}\n\{"reply":.*\}\n$/)
+    const kinds = []
+    for await (const { kind } of node.host.trace.read({ text: JSON.stringify(text) }))
+      kinds.push(kind)
+    t.deepEqual(kinds, ['turn', 'answered'])
+  },
+)
+
+test.serial('a repeated message is answered with the conversation of the first', async (t) => {
+  await node.deploy('inbox', '')
+  const send = async (id: string, conversation?: string): Promise<unknown> => {
+    const sent = { receiver: 'inbox', message_id: id, conversation_id: conversation }
+    return (await node.http('/v1/messages', sent)).conversation_id
+  }
+
+  t.is(await send('unnamed'), await send('unnamed'))
+  t.deepEqual(
+    [await send('named', 'first'), await send('named'), await send('named', 'other')],
+    ['first', 'first', 'first'],
+  )
+})
