@@ -5,6 +5,7 @@ import { createServer } from 'node:http'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { Node } from 'clustor'
+import { jsonLine } from 'clustor/service'
 import { queue } from './queue.js'
 import { work } from './worker.js'
 
@@ -49,7 +50,7 @@ async function stream(response: ServerResponse): Promise<void> {
   response.on('close', () => closed.abort())
   response.writeHead(200, { 'content-type': 'text/event-stream' })
   for await (const rows of jobs.live.newest(undefined, { signal })) {
-    if (!response.write(`data: ${JSON.stringify(rows)}\n\n`)) await once(response, 'drain', closed)
+    if (!response.write(`data: ${jsonLine(rows)}\n\n`)) await once(response, 'drain', closed)
   }
 }
 
