@@ -18,6 +18,10 @@ import { lateOptimizer } from './late-optimizer.mjs'
  */
 
 const cores = os.availableParallelism()
+/** Node.js 24 differs from 20 in what it takes for the end of a line. */
+const productClientTests = ['craton', 'caxton'].map(
+  (name) => `src/services/${name}/test/client.test.ts`,
+)
 const deliveryTest = 'src/services/caxton/test/simulation/delivery.test.ts'
 
 /** Its failovers must end within the ten seconds for which an alert holds, so it does not run among the other process tests. */
@@ -241,6 +245,7 @@ function packageAndDrivers(scope) {
   const repeated = testJob('node-24', ['test/process/readme.test.ts', ...logTests()])
   return [
     onNode24(testJob('node-sqlite', withNodeSqlite)),
+    onNode24(testJob('product-clients', productClientTests)),
     ...packaging(scope),
     betterSqlite('better-sqlite3', true),
     optional(
