@@ -97,8 +97,8 @@ export default defineConfig(
   },
   {
     files: ['src/**/*.ts'],
-    // It asks a person at a terminal.
-    ignores: ['src/cli/commands/shell.ts'],
+    // The shell asks a person at a terminal.
+    ignores: ['src/cli/commands/shell.ts', 'src/services/*/test/**'],
     rules: {
       'no-restricted-imports': [
         'error',

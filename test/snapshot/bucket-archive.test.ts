@@ -57,6 +57,18 @@ test('an upload carries the checksum that Object Lock requires', async (t) => {
   t.deepEqual(checksums, [createHash('md5').update('content').digest('base64')])
 })
 
+test('a listing tells the size of each object', async (t) => {
+  const object = '<Contents><Key>prefix/log/a</Key><Size>7</Size></Contents>'
+  const archive = await bucketServedBy(t, (_request, response) => {
+    response.end(`<ListBucketResult>${object}</ListBucketResult>`)
+  })
+  const sizes: unknown[] = []
+
+  await archive.list('log/', undefined, (...told) => sizes.push(told))
+
+  t.deepEqual(sizes, [['log/a', 7]])
+})
+
 test('a download that breaks off is repeated', async (t) => {
   const archive = await bucketServedBy(t, cutting(2))
 

@@ -4,8 +4,8 @@ import test from 'ava'
 import { diskTmpdir } from 'clustor/service'
 import { readBackup, writeBackup } from '../control/backup-files.js'
 import { applyRestore } from '../control/restore.js'
-import type { Host } from '../host/host.js'
 import { recordHead } from '../state/records.js'
+import { OneNode } from './support/one-node.js'
 
 test('a backup with a truncated file names it', async (t) => {
   const destination = await mkdtemp(path.join(diskTmpdir(), 'caxton-backup-'))
@@ -28,10 +28,12 @@ test('a backup with a truncated file names it', async (t) => {
 })
 
 test('a staged state that is cut off does not reach the log', async (t) => {
-  const directory = await mkdtemp(path.join(diskTmpdir(), 'caxton-backup-'))
-  t.teardown(() => rm(directory, { recursive: true }))
-  await mkdir(path.join(directory, 'restore'))
-  await writeFile(path.join(directory, 'restore/state.bin'), recordHead('json', 100))
+  const node = new OneNode()
+  await node.open()
+  t.teardown(() => node.close())
+  const folder = path.join(node.host.directory, 'restore')
+  await mkdir(folder)
+  await writeFile(path.join(folder, 'state.bin'), recordHead('json', 100))
 
-  await t.throwsAsync(applyRestore({ directory } as Host), { code: 'ERR_BACKUP_DAMAGED' })
+  await t.throwsAsync(applyRestore(node.host), { code: 'ERR_BACKUP_DAMAGED' })
 })

@@ -1,7 +1,7 @@
 import path from 'node:path'
+import { createInterface } from 'node:readline'
 import { Readable } from 'node:stream'
 import test from 'ava'
-import { readLines } from 'clustor/service'
 import type { StreamRow } from '../../api/streamed-ask.js'
 import { nodeOf } from '../../state/key-placement.js'
 import { inPackage, until } from '../support/commands.js'
@@ -46,7 +46,7 @@ function askStreamed(
         stream: true,
       }),
     })
-    for await (const line of readLines(Readable.from(response.body as never))) {
+    for await (const line of createInterface(Readable.from(response.body as never))) {
       const row = JSON.parse(line) as StreamRow
       client.rows.push(row)
       if ('reply' in row) return row.reply.content

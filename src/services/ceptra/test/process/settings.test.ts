@@ -54,7 +54,8 @@ test('a busy partition takes a checkpoint that a kill leaves whole, and a damage
 
   const file = `${env.CEPTRA_BACKUP_TO}/${(await shipped(/p0\/.*snapshots.*chunk/)) ?? ''}`
   const intact = await readFile(file)
-  await writeFile(file, 'rot')
+  // The leader would repair a shorter file by itself.
+  await writeFile(file, Buffer.alloc(intact.length, 'rot'))
   await client.post('/v1/settings', { backup_check_interval_ms: 1_000 })
   await eventually(async () => (await client.state()).reasons.includes('backup_damaged'))
   await writeFile(file, intact)
