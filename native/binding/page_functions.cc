@@ -4,11 +4,14 @@
 #include <utility>
 #include <vector>
 
+#include "base/coding.h"
 #include "binding/async_task.h"
 #include "binding/convert.h"
 #include "binding/handles.h"
 #include "binding/key_ring_value.h"
+#include "binding/page_log_functions.h"
 #include "pages/page_file_writer.h"
+#include "pages/page_log.h"
 
 namespace clustor {
 namespace {
@@ -82,12 +85,13 @@ Napi::Value Open(Call info) {
     return ThrowUsage(info, "open takes a host, a path and a mode");
   }
   const std::string mode = info[2].As<Napi::String>();
+  const bool is_secret = mode == "encrypted" || mode == "scratch";
   const StatusOr<std::shared_ptr<PageStore>> store =
       PageStore::Open({.env = PosixEnv(),
                        .path = info[1].As<Napi::String>(),
                        .host = host,
-                       .secrecy = mode == "encrypted" ? Secrecy::kEncrypted : Secrecy::kReadable,
-                       .is_probe = mode == "probe"});
+                       .secrecy = is_secret ? Secrecy::kEncrypted : Secrecy::kReadable,
+                       .is_probe = mode == "probe" || mode == "scratch"});
   if (!store.ok()) return Throw(info, store.status());
   return ToHandle(info.Env(), std::make_shared<StoreOwner>(*store));
 }
@@ -97,6 +101,10 @@ Napi::Value GetStatus(Call info, const std::shared_ptr<PageStore>& store) {
   const Napi::Object object = Napi::Object::New(info.Env());
   object.Set("changedBytes", static_cast<double>(status.changed_bytes));
   object.Set("oldestEpoch", status.oldest_epoch);
+  object.Set("pageBytes", status.extent.page_bytes);
+  object.Set("pageCount", status.extent.page_count);
+  object.Set("position", FromBytes(info.Env(), status.position.bytes));
+  object.Set("checksum", Napi::BigInt::New(info.Env(), status.position.checksum));
   if (!status.damage.ok()) object.Set("damage", status.damage.message());
   return object;
 }
@@ -140,6 +148,12 @@ Napi::Value Scan(Call info, const std::shared_ptr<PageStore>& store) {
   });
 }
 
+Napi::Value NoteDamage(Call info, const std::shared_ptr<PageStore>& store) {
+  if (!info[1].IsString()) return ThrowUsage(info, "noteDamage takes a reason");
+  store->NoteDamage(info[1].As<Napi::String>());
+  return info.Env().Undefined();
+}
+
 Napi::Value Close(Call info, const std::shared_ptr<PageStore>& store) {
   store->Close();
   return info.Env().Undefined();
@@ -147,7 +161,9 @@ Napi::Value Close(Call info, const std::shared_ptr<PageStore>& store) {
 
 Napi::Value OpenView(Call info, const std::shared_ptr<PageStore>& store) {
   const auto owner = std::make_shared<ViewOwner>();
-  owner->view = std::make_shared<PageStore::View>(store);
+  using Kind = PageStore::View::Kind;
+  const Kind kind = info[1].ToBoolean() ? Kind::kCommitted : Kind::kCopy;
+  owner->view = std::make_shared<PageStore::View>(store, kind);
   return ToHandle(info.Env(), owner);
 }
 
@@ -168,6 +184,27 @@ Napi::Value ReadView(Call info) {
       info.Env(), "clustor:readView",
       [=, view = owner->view]() mutable {
         return ReadBytes(std::exchange(view, nullptr).get(), *offset, *count);
+      },
+      [](Napi::Env env, Bytes& bytes) { return FromBytes(env, bytes); });
+}
+
+Napi::Value HashView(Call info) {
+  const auto owner = FromHandle<ViewOwner>(info[0]);
+  const auto first = ToPosition(info[1]);
+  const auto count = ToPosition(info[2]);
+  if (!owner || !owner->view || !first || !count || (*first | *count) > UINT32_MAX) {
+    return ThrowUsage(info, "hashView takes an open view, a page and a count");
+  }
+  return AsyncTask<Bytes>::Run(
+      info.Env(), "clustor:hashView",
+      [=, view = owner->view]() mutable -> StatusOr<Bytes> {
+        const StatusOr<uint64_t> sum =
+            SumOfPageHashes(std::exchange(view, nullptr).get(), static_cast<uint32_t>(*first),
+                            static_cast<uint32_t>(*count));
+        RETURN_IF_ERROR(sum.status());
+        Bytes bytes(sizeof(uint64_t));
+        Store64(bytes.data(), *sum);
+        return bytes;
       },
       [](Napi::Env env, Bytes& bytes) { return FromBytes(env, bytes); });
 }
@@ -225,9 +262,11 @@ Napi::Object PageFunctions(Napi::Env env) {
       {"continueCheckpoint", OfStore<ContinueCheckpoint>},
       {"continueCheckpointSync", OfStore<ContinueCheckpointSync>},
       {"scan", OfStore<Scan>},
+      {"noteDamage", OfStore<NoteDamage>},
       {"close", OfStore<Close>},
       {"openView", OfStore<OpenView>},
       {"readView", ReadView},
+      {"hashView", HashView},
       {"closeView", CloseView},
       {"openWriter", OpenWriter},
       {"write", WritePages},
@@ -235,6 +274,7 @@ Napi::Object PageFunctions(Napi::Env env) {
   };
   const Napi::Object object = Napi::Object::New(env);
   for (const auto& [name, call] : functions) object.Set(name, Napi::Function::New(env, call, name));
+  AddPageLogFunctions(env, object);
   return object;
 }
 

@@ -6,6 +6,7 @@
 #include "binding/handles.h"
 #include "binding/page_functions.h"
 #include "sqlite/library.h"
+#include "sqlite/page_vfs.h"
 #include "sqlite/vfs_files.h"
 
 namespace clustor {
@@ -32,12 +33,60 @@ Napi::Value Connect(Call info) {
   return ToHandle(info.Env(), position ? scope.Find(*position) : nullptr);
 }
 
-Napi::Value ReserveRoomForSeals(Call info) {
+template <Napi::Value (*method)(Call, DriverConnection*)>
+Napi::Value OfConnection(Call info) {
   const auto connection = FromHandle<DriverConnection>(info[0]);
-  if (!connection || connection->database == nullptr) {
-    return ThrowUsage(info, "reserveRoomForSeals takes an open connection");
-  }
+  const bool is_open = connection != nullptr && connection->database != nullptr;
+  return is_open ? method(info, connection.get()) : ThrowUsage(info, "the connection is closed");
+}
+
+Napi::Value ReserveRoomForSeals(Call info, DriverConnection* connection) {
   ReserveSealBytes(connection->library->api, connection->database);
+  return info.Env().Undefined();
+}
+
+Napi::Value MarkAhead(Call info, DriverConnection* connection) {
+  connection->is_ahead = ReadAhead(connection->library->api, connection->database);
+  return Napi::Boolean::New(info.Env(), connection->is_ahead);
+}
+
+Napi::Value IsGuarded(Call info, DriverConnection* connection) {
+  const SqliteApi api = connection->library->api;
+  sqlite3_stmt* statement = nullptr;
+  connection->guard.was_asked = false;
+  api->prepare_v2(connection->database, "SELECT 1", -1, &statement, nullptr);
+  api->finalize(statement);
+  return Napi::Boolean::New(info.Env(), connection->guard.was_asked);
+}
+
+Napi::Value SetGuard(Call info, DriverConnection* connection) {
+  const uint64_t mode = ToPosition(info[1]).value_or(0);
+  const auto now_ms = static_cast<int64_t>(ToPosition(info[2]).value_or(0));
+  if (mode > static_cast<uint64_t>(CallGuard::Mode::kWrite)) {
+    return ThrowUsage(info, "setGuard takes a mode and a time");
+  }
+  connection->guard.mode = static_cast<CallGuard::Mode>(mode);
+  if (now_ms != 0) connection->now_ms = now_ms;
+  SetSqlClock(now_ms);
+  return Napi::Boolean::New(info.Env(), connection->guard.has_changed_connection);
+}
+
+Napi::Value TakeRefusal(Call info, DriverConnection* connection) {
+  return Napi::String::New(info.Env(), std::exchange(connection->guard.refusal, ""));
+}
+
+Napi::Value IsInTransaction(Call info, DriverConnection* connection) {
+  const SqliteApi api = connection->library->api;
+  return Napi::Boolean::New(info.Env(), api->get_autocommit(connection->database) == 0);
+}
+
+Napi::Value SetLastRowId(Call info, DriverConnection* connection) {
+  int64_t id = 0;
+  bool is_exact = false;
+  if (napi_get_value_bigint_int64(info.Env(), info[1], &id, &is_exact) != napi_ok) {
+    return ThrowUsage(info, "setLastRowId takes a BigInt");
+  }
+  connection->library->api->set_last_insert_rowid(connection->database, id);
   return info.Env().Undefined();
 }
 
@@ -52,7 +101,13 @@ Napi::Object SqliteFunctions(Napi::Env env) {
       {"takeLibrary", TakeLibrary},
       {"connect", Connect},
       {"fullDiskCount", GetFullDiskCount},
-      {"reserveRoomForSeals", ReserveRoomForSeals},
+      {"reserveRoomForSeals", OfConnection<ReserveRoomForSeals>},
+      {"readAhead", OfConnection<MarkAhead>},
+      {"isGuarded", OfConnection<IsGuarded>},
+      {"setGuard", OfConnection<SetGuard>},
+      {"takeRefusal", OfConnection<TakeRefusal>},
+      {"isInTransaction", OfConnection<IsInTransaction>},
+      {"setLastRowId", OfConnection<SetLastRowId>},
   };
   const Napi::Object object = Napi::Object::New(env);
   for (const auto& [name, call] : functions) object.Set(name, Napi::Function::New(env, call, name));

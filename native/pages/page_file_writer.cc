@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "pages/position_page.h"
+
 namespace clustor {
 namespace {
 
@@ -39,8 +41,11 @@ Status PageFileWriter::Append(std::span<const std::byte> bytes) {
   const Page pages = Page(pending_).first(pending_.size() / page_bytes * page_bytes);
   for (size_t at = 0; at < pages.size(); at += page_bytes, ++page_count_) {
     const Page page = pages.subspan(at, page_bytes);
+    const uint32_t database_count = PageCountOf(first_page_);
+    const bool counts = page_count_ < database_count ||
+                        (page_count_ == PositionPageNumber(database_count, page_bytes) &&
+                         DecodePositionPage(page, first_page_));
     RETURN_IF_ERROR(sealer_.Seal(page_count_, page));
-    const bool counts = page_count_ < PageCountOf(first_page_);
     if (counts && !IsLockPage(page_count_, page_bytes)) seal_sum_ += sealer_.SealOf(page);
   }
   RETURN_IF_ERROR(file_->WriteAt(offset, pages));

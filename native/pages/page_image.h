@@ -41,7 +41,12 @@ class PageImage {
   PageImage& operator=(const PageImage&) = delete;
 
   bool is_in_memory() const { return bytes_ != nullptr; }
+  // Empty unless it is in memory.
+  ConstPage bytes() const { return {bytes_.get(), byte_count_}; }
   Status Read(Page page) const;
+
+  // Its PageHash, or 0 until that is needed. Only the thread of the PageLog uses it.
+  mutable uint64_t hash = 0;
 
  private:
   std::shared_ptr<PageHost> host_;

@@ -97,16 +97,46 @@ Status PageStore::LoadFirstPage(Page start, uint64_t file_bytes) {
     return DamagedFile(path(), "it is shorter than its header says");
   }
   first_page_ = std::make_shared<const PageImage>(options_.host, page);
-  seals_.Reset(extent_.page_count, summary.seal_sum);
+  const StatusOr<uint32_t> page_count = LoadPositionPage(file_bytes);
+  RETURN_IF_ERROR(page_count.status());
+  seals_.Reset(*page_count, summary.seal_sum);
   seals_.Observe(0, 0);
   const uint64_t lock_page = kLockByteOffset / page_bytes;
-  if (lock_page < extent_.page_count) seals_.Observe(static_cast<uint32_t>(lock_page), 0);
+  if (lock_page < *page_count) seals_.Observe(static_cast<uint32_t>(lock_page), 0);
   return Status::Ok();
+}
+
+// Without that page, the file may go on with reserved space or with pages that were cut off. The
+// engine's header says whether there should be one.
+StatusOr<uint32_t> PageStore::LoadPositionPage(uint64_t file_bytes) {
+  const uint32_t number = PositionPageNumber(extent_.page_count, extent_.page_bytes);
+  if (number >= file_bytes / extent_.page_bytes) return extent_.page_count;
+  std::vector<std::byte> page(extent_.page_bytes);
+  RETURN_IF_ERROR(file_->ReadPage(number, page));
+  const StatusOr<bool> is_intact = sealer_->Open(number, page);
+  if (!is_intact.ok() || !*is_intact) return extent_.page_count;
+  position_ = DecodePositionPage(page, first_page_->bytes()).value_or(LogPosition());
+  return logs_pages() ? number + 1 : extent_.page_count;
+}
+
+void PageStore::SetPosition(uint64_t checksum, ConstPage bytes) {
+  position_.checksum = checksum;
+  position_.bytes.assign(bytes.begin(), bytes.end());
+  changed_[0] = first_page_;
+}
+
+uint32_t PageStore::AddPositionPage(PageImages* pages) const {
+  if (!logs_pages()) return extent_.page_count;
+  const uint32_t number = PositionPageNumber(extent_.page_count, extent_.page_bytes);
+  const std::vector<std::byte> page = EncodePositionPage(position_, first_page_->bytes());
+  (*pages)[number] = std::make_shared<const PageImage>(options_.host, page);
+  return number + 1;
 }
 
 PageStoreStatus PageStore::status() {
   const MutexLock lock(&mutex_);
-  return {changed_.size() * uint64_t{extent_.page_bytes}, oldest_epoch_, damage_};
+  return {changed_.size() * uint64_t{extent_.page_bytes}, oldest_epoch_, extent_, position_,
+          damage_};
 }
 
 StatusOr<std::shared_ptr<BlockFile>> PageStore::NewTemporaryFile() const {
@@ -163,14 +193,20 @@ Status PageStore::Noted(Status status) {
   return status;
 }
 
+void PageStore::NoteDamage(const std::string& why) {
+  const MutexLock lock(&mutex_);
+  if (damage_.ok()) damage_ = DamagedFile(path(), why);
+}
+
 bool PageStore::BeginCheckpoint() {
   const MutexLock lock(&mutex_);
   if (checkpoint_ != nullptr || changed_.empty() || file_ == nullptr) return false;
   changed_[0] = first_page_;
+  const uint32_t page_count = AddPositionPage(&changed_);
   checkpoint_ = std::make_shared<Checkpoint>(
       this, Checkpoint::Plan{.pages = std::exchange(changed_, {}),
                              .page_bytes = extent_.page_bytes,
-                             .page_count = extent_.page_count,
+                             .page_count = page_count,
                              .old_page_count = seals_.page_count(),
                              .uniform_epoch = std::exchange(coming_epoch_, 0),
                              .file = file_});
@@ -280,6 +316,8 @@ void PageStore::Close() {
   first_page_ = nullptr;
   spill_ = nullptr;
   changed_.clear();
+  position_ = {};
+  ahead_.Clear();
 }
 
 std::shared_ptr<const KeyHolder> PageStore::keys() const {

@@ -1,6 +1,7 @@
 // PageStore: a database file, and above it the pages that have changed since its last checkpoint.
 //
-//   transaction   the pages of the one writer; a commit moves them to the next level
+//   transaction   the pages of a writer; a commit moves them to the next level
+//   ahead         where the Raft log carries pages, those that it has not committed (page_log.h)
 //   changed       committed pages, in memory or in a temporary file
 //   frozen        those that the running checkpoint writes (checkpoint.h)
 //   file          the state at some earlier commit
@@ -22,13 +23,16 @@
 #include "os/mutex.h"
 #include "pages/block_file.h"
 #include "pages/journal.h"
+#include "pages/layer_stack.h"
 #include "pages/page_format.h"
 #include "pages/page_image.h"
+#include "pages/position_page.h"
 #include "pages/seal_table.h"
 
 namespace clustor {
 
 class Checkpoint;
+class PageLog;
 
 struct PageStoreOptions {
   Env* env = nullptr;
@@ -36,7 +40,8 @@ struct PageStoreOptions {
   std::shared_ptr<PageHost> host;
   // For an empty file. Any other file keeps its format.
   Secrecy secrecy = Secrecy::kReadable;
-  // The store is empty, and never touches the file. It shows whether a driver can use one.
+  // The store is empty, and never touches the file. It shows whether a driver can use one, or
+  // collects a database that replaces the file.
   bool is_probe = false;
 };
 
@@ -44,6 +49,8 @@ struct PageStoreStatus {
   // Of the pages that the next checkpoint has to write.
   uint64_t changed_bytes = 0;
   uint32_t oldest_epoch = 0;
+  Extent extent;
+  LogPosition position;
   // The first damage that was found.
   Status damage;
 };
@@ -56,17 +63,27 @@ class PageStore : public std::enable_shared_from_this<PageStore> {
   // The database at one commit, with its holder's own writes. One thread at a time.
   class View {
    public:
-    explicit View(std::shared_ptr<PageStore> store);
+    enum class Kind : uint8_t {
+      // Its commits are discarded where the log carries pages.
+      kCommitted,
+      // The position page follows its last page.
+      kCopy,
+      // Reads through the layers, and commits to them.
+      kAhead,
+    };
+
+    explicit View(std::shared_ptr<PageStore> store, Kind kind = Kind::kCommitted);
     ~View();
     View(const View&) = delete;
     View& operator=(const View&) = delete;
 
+    const Extent& extent() const { return transaction_ ? transaction_->extent : extent_; }
     uint64_t Bytes() const;
     // Returns how many bytes there were; the rest of `into` is zeroed. Seals read as zeros.
     // Errors: kSnapshotCorrupt, kKeyUnknownEpoch, kIo, kClosed.
     StatusOr<size_t> ReadAt(uint64_t offset, std::span<std::byte> into);
 
-    // False while there is another writer, or if there was a commit since this view was opened.
+    // False while another view of its kind writes, or if there was a commit since it was opened.
     bool BeginWrite();
     bool is_writing() const { return transaction_.has_value(); }
     // REQUIRES for these three: is_writing(). A failed write leaves the page as it was.
@@ -81,22 +98,13 @@ class PageStore : public std::enable_shared_from_this<PageStore> {
    private:
     friend class PageStore;
     friend class Checkpoint;
+    friend class PageLog;
 
-    struct Extent {
-      // 0 for an empty database.
-      uint32_t page_bytes = 0;
-      uint32_t page_count = 0;
-    };
-    struct Transaction {
-      Extent extent;
-      PageImages pages;
-    };
-
-    const Extent& extent() const { return transaction_ ? transaction_->extent : extent_; }
     Status ReadPage(uint32_t number, Page page);
 
     const std::shared_ptr<PageStore> store_;
-    std::optional<Transaction> transaction_;
+    const bool is_ahead_;
+    std::optional<Layer> transaction_;
     // The rest is changed only under the store's mutex.
     Extent extent_;
     uint64_t commit_count_ = 0;
@@ -113,7 +121,8 @@ class PageStore : public std::enable_shared_from_this<PageStore> {
 
   // Errors: kLocked, kSnapshotCorrupt, kKeyUnknownEpoch, kIo.
   static StatusOr<std::shared_ptr<PageStore>> Open(PageStoreOptions options);
-  explicit PageStore(PageStoreOptions options) : options_(std::move(options)) {}
+  explicit PageStore(PageStoreOptions options)
+      : options_(std::move(options)), secrecy_(options_.is_probe ? options_.secrecy : Secrecy::kReadable) {}
 
   const std::string& path() const { return options_.path; }
   Secrecy secrecy() const { return secrecy_; }
@@ -135,14 +144,24 @@ class PageStore : public std::enable_shared_from_this<PageStore> {
   // Checks about so many bytes of the file. Returns the page to go on with; 0 at the end.
   StatusOr<uint32_t> Scan(uint32_t first, uint64_t bytes_max, ScanMode mode) EXCLUDES(mutex_);
 
+  // Records damage that the store cannot see by itself.
+  void NoteDamage(const std::string& why) EXCLUDES(mutex_);
   // Releases the file without a checkpoint. Every later read or write fails with kClosed.
   void Close() EXCLUDES(mutex_);
 
  private:
   friend class Checkpoint;
+  friend class PageLog;
 
   Status Load() EXCLUDES(mutex_);
   Status LoadFirstPage(Page start, uint64_t file_bytes) REQUIRES(mutex_);
+  // Returns the page count of the file, with that page.
+  StatusOr<uint32_t> LoadPositionPage(uint64_t file_bytes) REQUIRES(mutex_);
+
+  bool logs_pages() const REQUIRES(mutex_) { return !position_.bytes.empty(); }
+  void SetPosition(uint64_t checksum, ConstPage bytes) REQUIRES(mutex_);
+  // Puts the position page among `pages`, if there is one. Returns the page count with it.
+  uint32_t AddPositionPage(PageImages* pages) const REQUIRES(mutex_);
 
   // The newest committed version; null if that is in the file.
   PageImage::Pointer Newest(uint32_t number) const REQUIRES(mutex_);
@@ -155,6 +174,8 @@ class PageStore : public std::enable_shared_from_this<PageStore> {
 
   StatusOr<PageImage::Pointer> NewImage(uint32_t number, ConstPage page) REQUIRES(mutex_);
   void Commit(View* writer) EXCLUDES(mutex_);
+  // Afterwards `layer` holds the replaced versions.
+  void CommitPages(const View* writer, Layer* layer) REQUIRES(mutex_);
   void Preserve(const View* writer, uint32_t number) REQUIRES(mutex_);
 
   std::shared_ptr<const KeyHolder> keys() const;
@@ -162,7 +183,7 @@ class PageStore : public std::enable_shared_from_this<PageStore> {
 
   // Constant after Open.
   const PageStoreOptions options_;
-  Secrecy secrecy_ = Secrecy::kReadable;
+  Secrecy secrecy_;
   FileSalt salt_{};
 
   Mutex mutex_;
@@ -173,7 +194,9 @@ class PageStore : public std::enable_shared_from_this<PageStore> {
   std::optional<PageSealer> sealer_ GUARDED_BY(mutex_);
   SealTable seals_ GUARDED_BY(mutex_);
 
-  View::Extent extent_ GUARDED_BY(mutex_);
+  Extent extent_ GUARDED_BY(mutex_);
+  LogPosition position_ GUARDED_BY(mutex_);
+  LayerStack ahead_ GUARDED_BY(mutex_);
   uint64_t commit_count_ GUARDED_BY(mutex_) = 0;
   // Every transaction reads it, and every checkpoint writes it.
   PageImage::Pointer first_page_ GUARDED_BY(mutex_);
@@ -184,7 +207,8 @@ class PageStore : public std::enable_shared_from_this<PageStore> {
   // Of those that have ended.
   uint64_t checkpoint_count_ GUARDED_BY(mutex_) = 0;
   std::vector<View*> views_ GUARDED_BY(mutex_);
-  const View* writer_ GUARDED_BY(mutex_) = nullptr;
+  bool has_writer_ GUARDED_BY(mutex_) = false;
+  bool has_writer_ahead_ GUARDED_BY(mutex_) = false;
 
   // The range of the key epochs in the file.
   uint32_t oldest_epoch_ GUARDED_BY(mutex_) = 0;

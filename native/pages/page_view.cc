@@ -17,15 +17,24 @@ void Shrink(PageImages* pages, uint32_t old_count, uint32_t count) {
 
 }  // namespace
 
-PageStore::View::View(std::shared_ptr<PageStore> store) : store_(std::move(store)) {
+PageStore::View::View(std::shared_ptr<PageStore> store, Kind kind)
+    : store_(std::move(store)), is_ahead_(kind == Kind::kAhead) {
   const MutexLock lock(&store_->mutex_);
+  if (is_ahead_) {
+    // It always wants the newest pages, so no commit preserves any for it.
+    extent_ = store_->ahead_.NewestExtent().value_or(store_->extent_);
+    commit_count_ = store_->ahead_.version();
+    return;
+  }
   extent_ = store_->extent_;
+  if (kind == Kind::kCopy) extent_.page_count = store_->AddPositionPage(&preserved_);
   commit_count_ = store_->commit_count_;
   store_->views_.push_back(this);
 }
 
 PageStore::View::~View() {
   EndWrite();
+  if (is_ahead_) return;
   const MutexLock lock(&store_->mutex_);
   std::erase(store_->views_, this);
 }
@@ -66,9 +75,11 @@ Status PageStore::View::ReadPage(uint32_t number, Page page) {
 
 bool PageStore::View::BeginWrite() {
   const MutexLock lock(&store_->mutex_);
-  if (store_->writer_ != nullptr || commit_count_ != store_->commit_count_) return false;
-  store_->writer_ = this;
-  transaction_ = Transaction{extent_, {}};
+  bool& has_writer = is_ahead_ ? store_->has_writer_ahead_ : store_->has_writer_;
+  const uint64_t newest = is_ahead_ ? store_->ahead_.version() : store_->commit_count_;
+  if (has_writer || commit_count_ != newest) return false;
+  has_writer = true;
+  transaction_ = Layer{extent_, {}};
   return true;
 }
 
@@ -91,14 +102,15 @@ Status PageStore::View::WriteAt(uint64_t offset, ConstPage page) {
 }
 
 void PageStore::View::Truncate(uint64_t bytes) {
-  auto& [extent, pages] = *transaction_;
+  Extent& extent = transaction_->extent;
   if (extent.page_bytes == 0) return;
   const auto page_count = static_cast<uint32_t>(bytes / extent.page_bytes);
-  Shrink(&pages, std::exchange(extent.page_count, page_count), page_count);
+  Shrink(&transaction_->pages, std::exchange(extent.page_count, page_count), page_count);
 }
 
 void PageStore::View::Commit() {
-  auto& [extent, pages] = *transaction_;
+  const Extent extent = transaction_->extent;
+  PageImages& pages = transaction_->pages;
   if (pages.empty()) return;
   // SQLite does not write a new page that is free again.
   for (uint32_t number = extent_.page_count; number < extent.page_count; ++number) {
@@ -114,21 +126,38 @@ void PageStore::View::EndWrite() {
   if (!transaction_) return;
   transaction_.reset();
   const MutexLock lock(&store_->mutex_);
-  store_->writer_ = nullptr;
+  (is_ahead_ ? store_->has_writer_ahead_ : store_->has_writer_) = false;
 }
 
 void PageStore::Commit(View* writer) {
-  auto& [extent, pages] = *writer->transaction_;
+  Layer& commit = *writer->transaction_;
   const MutexLock lock(&mutex_);
-  if (views_.size() > 1) {
+  if (writer->is_ahead_) {
+    ahead_.AddCommit(&commit);
+    writer->commit_count_ = ahead_.version();
+  } else if (logs_pages()) {
+    // No other replica would have it.
+    commit.extent = writer->extent_;
+  } else {
+    ahead_.Clear();
+    CommitPages(writer, &commit);
+    writer->commit_count_ = commit_count_;
+  }
+  writer->extent_ = commit.extent;
+}
+
+void PageStore::CommitPages(const View* writer, Layer* layer) {
+  const Extent extent = layer->extent;
+  PageImages& pages = layer->pages;
+  if (views_.size() > (writer == nullptr ? 0u : 1u)) {
     for (const auto& [number, image] : pages) Preserve(writer, number);
     for (uint32_t cut = extent.page_count; cut < extent_.page_count; ++cut) Preserve(writer, cut);
   }
   if (const auto first = pages.find(0); first != pages.end()) first_page_ = first->second;
   for (auto& [number, image] : pages) changed_[number].swap(image);
   Shrink(&changed_, extent_.page_count, extent.page_count);
-  writer->extent_ = extent_ = extent;
-  writer->commit_count_ = ++commit_count_;
+  extent_ = extent;
+  ++commit_count_;
 }
 
 void PageStore::Preserve(const View* writer, uint32_t number) {
@@ -145,6 +174,10 @@ PageImage::Pointer PageStore::Newest(uint32_t number) const {
 }
 
 PageImage::Pointer PageStore::Find(const View& view, uint32_t number) const {
+  if (view.is_ahead_) {
+    const PageImage::Pointer image = ahead_.Find(number);
+    return image != nullptr ? image : Newest(number);
+  }
   const auto found = view.preserved_.find(number);
   return found != view.preserved_.end() ? found->second : Newest(number);
 }
@@ -158,7 +191,7 @@ StatusOr<PageImage::Pointer> PageStore::NewImage(uint32_t number, ConstPage page
   const bool has_memory = used_bytes < host.memory_bytes_max;
   const auto is_hot = [](const PageImage::Pointer& old) { return old && old->is_in_memory(); };
   if (number == 0 || used_bytes < host.memory_bytes_max / 2 ||
-      (has_memory && is_hot(Newest(number)))) {
+      (has_memory && (is_hot(ahead_.Find(number)) || is_hot(Newest(number))))) {
     return std::make_shared<const PageImage>(options_.host, page);
   }
   StatusOr<std::shared_ptr<BlockFile>> file = spill_ != nullptr ? spill_ : NewTemporaryFile();

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "pages/page_store.h"
+#include "sqlite/call_guard.h"
 #include "vendor/sqlite3ext.h"
 
 namespace clustor {
@@ -41,6 +42,11 @@ struct DriverConnection {
   std::shared_ptr<PageStore> store;
   // Null once it is closed. Only the driver's thread changes it, and not while it is armed.
   sqlite3* database = nullptr;
+  CallGuard guard;
+  // See ReadAhead.
+  bool is_ahead = false;
+  // What SQL took for the current time in its last call; 0 for the system's clock.
+  int64_t now_ms = 0;
 };
 
 // While this exists, a connection that the calling thread opens to the store's path uses the store.

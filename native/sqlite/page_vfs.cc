@@ -7,6 +7,11 @@
 namespace clustor {
 namespace {
 
+// SQLite counts from noon on 24 November 4714 BC.
+constexpr int64_t kUnixEpochMs = 210'866'760'000'000;
+
+thread_local int64_t stopped_clock_ms = 0;
+
 SqliteLibrary& LibraryOf(sqlite3_vfs* vfs) { return *reinterpret_cast<SqliteLibrary*>(vfs); }
 
 // Calls the same method of the driver's VFS.
@@ -43,6 +48,12 @@ int Delete(sqlite3_vfs* vfs, const char* name, int syncs) {
   return IsHiddenName(name) ? SQLITE_OK : Forward<&sqlite3_vfs::xDelete, int>(vfs, name, syncs);
 }
 
+int CurrentTime(sqlite3_vfs* vfs, sqlite3_int64* now_ms) {
+  if (stopped_clock_ms == 0) return Forward<&sqlite3_vfs::xCurrentTimeInt64, int>(vfs, now_ms);
+  *now_ms = kUnixEpochMs + stopped_clock_ms;
+  return SQLITE_OK;
+}
+
 }  // namespace
 
 void InitializeVfs(SqliteLibrary* library) {
@@ -65,7 +76,7 @@ void InitializeVfs(SqliteLibrary* library) {
   vfs.xSleep = Forward<&sqlite3_vfs::xSleep>;
   vfs.xCurrentTime = Forward<&sqlite3_vfs::xCurrentTime>;
   vfs.xGetLastError = Forward<&sqlite3_vfs::xGetLastError>;
-  vfs.xCurrentTimeInt64 = Forward<&sqlite3_vfs::xCurrentTimeInt64>;
+  vfs.xCurrentTimeInt64 = CurrentTime;
 }
 
 bool IsPaged(SqliteApi api, sqlite3* database) {
@@ -73,5 +84,13 @@ bool IsPaged(SqliteApi api, sqlite3* database) {
   api->file_control(database, "main", SQLITE_FCNTL_FILE_POINTER, &file);
   return IsPagedFile(file);
 }
+
+bool ReadAhead(SqliteApi api, sqlite3* database) {
+  sqlite3_file* file = nullptr;
+  api->file_control(database, "main", SQLITE_FCNTL_FILE_POINTER, &file);
+  return IsPagedFile(file) && MarkFileAhead(file);
+}
+
+void SetSqlClock(int64_t now_ms) { stopped_clock_ms = now_ms; }
 
 }  // namespace clustor

@@ -14,4 +14,11 @@ void InitializeVfs(SqliteLibrary* library);
 // Whether the main database of a connection is a PageStore.
 bool IsPaged(SqliteApi api, sqlite3* database);
 
+// Makes a connection read through the layers of its store, and commit to them (layer_stack.h).
+// False unless it is paged and holds no lock.
+bool ReadAhead(SqliteApi api, sqlite3* database);
+
+// Stops the clock of SQL on the calling thread at a time since 1970. With 0 it runs again.
+void SetSqlClock(int64_t now_ms);
+
 }  // namespace clustor

@@ -25,11 +25,13 @@ bool SqlThread::Open(const DriverConnection& driver) {
   SqliteLibrary* const library = driver.library;
   const sqlite3_vfs& vfs = driver.store == nullptr ? *library->system_vfs : library->vfs;
   const ConnectionScope scope(library, driver.store);
+  now_ms_ = driver.now_ms;
   const auto configure = [this](int option, int value) {
     return api_->db_config(db_, option, value, static_cast<int*>(nullptr)) == SQLITE_OK;
   };
   return api_->open_v2(path, &db_, SQLITE_OPEN_READWRITE, vfs.zName) == SQLITE_OK &&
          (driver.store == nullptr || IsPaged(api_, db_)) &&
+         (!driver.is_ahead || ReadAhead(api_, db_)) &&
          configure(SQLITE_DBCONFIG_DEFENSIVE, 1) && configure(SQLITE_DBCONFIG_DQS_DML, 0) &&
          configure(SQLITE_DBCONFIG_DQS_DDL, 0);
 }
@@ -42,6 +44,7 @@ bool SqlThread::Refuse(const std::string& name, bool is_deterministic) {
 
 SqlOutcome SqlThread::Run(const std::string& sql, uint64_t result_bytes_max) {
   running_api = api_;
+  SetSqlClock(now_ms_);
   SqlOutcome outcome;
   for (const char* rest = sql.c_str(); *rest != '\0' && outcome.code == SQLITE_OK;) {
     sqlite3_stmt* statement = nullptr;
@@ -53,6 +56,7 @@ SqlOutcome SqlThread::Run(const std::string& sql, uint64_t result_bytes_max) {
     }
     api_->finalize(statement);
   }
+  SetSqlClock(0);
   return outcome;
 }
 

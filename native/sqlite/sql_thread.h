@@ -35,7 +35,8 @@ class SqlThread {
   explicit SqlThread(SqliteApi api) : api_(api) {}
   ~SqlThread() { Close(); }
 
-  // Opens the file of `driver`, with the strictest settings that a driver has.
+  // Opens the file of `driver`, with its layers and its clock, and the strictest settings that a
+  // driver has.
   bool Open(const DriverConnection& driver);
   // For its next VACUUM INTO.
   void ReserveRoomForSeals() { ReserveSealBytes(api_, db_); }
@@ -58,6 +59,7 @@ class SqlThread {
 
   const SqliteApi api_;
   sqlite3* db_ = nullptr;
+  int64_t now_ms_ = 0;
   Thread thread_;
   // While it is true, the fields below belong to the thread.
   std::atomic<bool> is_running_ = false;

@@ -48,6 +48,7 @@ struct PagedFile {
   const SqliteApi api;
   const std::shared_ptr<PageStore> store;
   const std::string name;
+  PageStore::View::Kind view_kind = PageStore::View::Kind::kCommitted;
   // Present while SQLite holds a lock.
   std::optional<PageStore::View> view;
 };
@@ -107,7 +108,7 @@ template <typename Use>
 int WithView(sqlite3_file* file, Use use) {
   PagedFile& paged = StateOf<PagedFile>(file);
   if (paged.view) return use(&*paged.view);
-  PageStore::View view(paged.store);
+  PageStore::View view(paged.store, paged.view_kind);
   return use(&view);
 }
 
@@ -118,7 +119,7 @@ PageStore::View* WriterOf(sqlite3_file* file) {
 
 int Lock(sqlite3_file* file, int level) {
   PagedFile& paged = StateOf<PagedFile>(file);
-  if (!paged.view) paged.view.emplace(paged.store);
+  if (!paged.view) paged.view.emplace(paged.store, paged.view_kind);
   const bool is_granted =
       level == SQLITE_LOCK_SHARED || paged.view->is_writing() || paged.view->BeginWrite();
   return is_granted ? SQLITE_OK : SQLITE_BUSY;
@@ -275,6 +276,12 @@ int OpenSecretFile(sqlite3_vfs* system, sqlite3_file* file, int flags) {
 
 bool IsPagedFile(const sqlite3_file* file) {
   return file != nullptr && file->pMethods == &kPagedMethods;
+}
+
+bool MarkFileAhead(sqlite3_file* file) {
+  PagedFile& paged = StateOf<PagedFile>(file);
+  if (!paged.view) paged.view_kind = PageStore::View::Kind::kAhead;
+  return !paged.view;
 }
 
 bool IsHiddenName(const char* name) {

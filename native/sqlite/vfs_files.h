@@ -20,6 +20,8 @@ int OpenJournalFile(sqlite3_file* file, sqlite3_file* database);
 int OpenSecretFile(sqlite3_vfs* system, sqlite3_file* file, int flags);
 
 bool IsPagedFile(const sqlite3_file* file);
+// See ReadAhead. REQUIRES: IsPagedFile(file).
+bool MarkFileAhead(sqlite3_file* file);
 // Whether it is the journal or the write-ahead log of a paged file that is open.
 bool IsHiddenName(const char* name);
 // SQLite does not say which database a temporary file is for.

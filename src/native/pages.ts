@@ -9,6 +9,7 @@ export interface Handle<Kind extends string> {
 /** The keys and the memory that the stores of a node share. */
 export type NativePageHost = Handle<'page-host'>
 export type NativePageStore = Handle<'page-store'>
+export type NativePageLog = Handle<'page-log'>
 type NativeView = Handle<'view'>
 type NativeWriter = Handle<'writer'>
 
@@ -25,17 +26,43 @@ export interface NativePageStatus {
   readonly changedBytes: number
   /** Of the keys that the file needs; 0 unless it is encrypted. */
   readonly oldestEpoch: number
+  readonly pageBytes: number
+  readonly pageCount: number
+  /** Empty unless the log carries pages. */
+  readonly position: Buffer
+  /** Of all pages, if there is a position. */
+  readonly checksum: bigint
   readonly damage?: string
 }
 
+/** See native/pages/page_log.h. */
+interface NativePageLogs {
+  openLog(store: NativePageStore): NativePageLog
+  keepCall(log: NativePageLog): void
+  /** @returns whether the call had committed anything. */
+  undoCall(log: NativePageLog): boolean
+  /** @returns false if there was nothing to make a layer of. */
+  cutLayer(log: NativePageLog, isWhole: boolean): boolean
+  dropLayers(log: NativePageLog): void
+  /** @returns twice the byte count of the piece, plus one for the last piece. */
+  encodeLayer(log: NativePageLog, into: Uint8Array): number
+  promoteLayer(log: NativePageLog, position: Uint8Array): void
+  stage(log: NativePageLog, piece: Uint8Array, isFirst: boolean): void
+  publishStaged(log: NativePageLog, position: Uint8Array): void
+  adoptStaged(log: NativePageLog): void
+  discardStaged(log: NativePageLog): void
+  movePosition(log: NativePageLog, position: Uint8Array): void
+  newestChecksum(log: NativePageLog): bigint | null
+}
+
 /** See native/pages/page_store.h. */
-export interface NativePages {
+export interface NativePages extends NativePageLogs {
   newHost(memoryBytes: number): NativePageHost
   setKeys(host: NativePageHost, keys: NativeKeys | null): void
   /** Recovers the file if that is needed. Closing a descriptor drops SQLite's locks, so no connection may be open. */
   inspect(path: string): number
-  /** @param mode the format of a new file. A probe is empty, and touches no file. */
-  open(host: NativePageHost, path: string, mode: SealedFormat | 'probe'): NativePageStore
+  /** @param mode the format of a new file. A probe is empty, and touches no file. So is a scratch store, which keeps its pages secret. */
+  open(host: NativePageHost, path: string, mode: SealedFormat | 'probe' | 'scratch'): NativePageStore
   status(store: NativePageStore): NativePageStatus
   beginCheckpoint(store: NativePageStore): boolean
   /** Other programs can read again when its work ends, without any help from the event loop. */
@@ -43,9 +70,12 @@ export interface NativePages {
   continueCheckpointSync(store: NativePageStore, bytesMax: number): number
   /** @returns the page to go on with; 0 at the end. */
   scan(store: NativePageStore, firstPage: number, bytesMax: number, mode: number): Promise<number>
+  noteDamage(store: NativePageStore, why: string): void
   close(store: NativePageStore): void
-  /** The last commit, as the bytes of a plain SQLite file. */
-  openView(store: NativePageStore): NativeView
+  /** The last commit, as the bytes of a plain SQLite file, followed by the position page. */
+  openView(store: NativePageStore, omitsPosition?: boolean): NativeView
+  /** @returns the sum of these pages' hashes, as a u64. */
+  hashView(view: NativeView, firstPage: number, pageCount: number): Promise<Buffer>
   readView(view: NativeView, offset: number, byteCount: number): Promise<Uint8Array>
   closeView(view: NativeView): void
   /** See native/pages/page_file_writer.h. */

@@ -6,6 +6,9 @@ export type NativeLibrary = Handle<'library'>
 /** A connection of a driver. */
 export type NativeConnection = Handle<'connection'>
 
+/** See native/sqlite/call_guard.h. */
+export const guardModes = { off: 0, query: 1, write: 2 } as const
+
 /** See native/sqlite/library.h. */
 export interface NativeSqlite {
   /** The file that a connection must load. The loader of the addon adds this function. */
@@ -24,4 +27,15 @@ export interface NativeSqlite {
   fullDiskCount(): number
   /** For the connection's next `VACUUM INTO`. */
   reserveRoomForSeals(connection: NativeConnection): void
+  /** Makes the connection read and commit ahead of the log. @returns false if it is in a transaction. */
+  readAhead(connection: NativeConnection): boolean
+  /** False if the program has set an authorizer of its own. */
+  isGuarded(connection: NativeConnection): boolean
+  /** @param nowMs what SQL on this thread takes for the current time; 0 for the system's clock.
+   *  @returns whether guarded SQL has ever left something on the connection. */
+  setGuard(connection: NativeConnection, mode: number, nowMs: number): boolean
+  /** What the guard has refused since the last call; empty for nothing. */
+  takeRefusal(connection: NativeConnection): string
+  isInTransaction(connection: NativeConnection): boolean
+  setLastRowId(connection: NativeConnection, id: bigint): void
 }

@@ -1,0 +1,129 @@
+// PageLog: turns the layers of a store (layer_stack.h) into changes for the Raft log, and such
+// changes into commits. docs/explanation/databases.md has the safety argument.
+//
+// The changes of one write are a stream of bytes, which may be divided anywhere:
+//
+//   head     varint page bytes | varint page count afterwards | varint 1 if against zeros, or 0
+//   pages    varint (number + 1) | varint byte count | steps (page_diff.h); ascending
+//   end      varint 0 | checksum afterwards u64
+//
+// Every new page is listed, and every page that is cut off, without steps. So each piece of the
+// stream takes a bounded time to encode and to decode.
+//
+// One thread calls all methods.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "pages/page_store.h"
+
+namespace clustor {
+
+class PageLog {
+ public:
+  struct Piece {
+    size_t byte_count;
+    bool is_last;
+  };
+
+  explicit PageLog(std::shared_ptr<PageStore> store) : store_(std::move(store)) {}
+
+  // See LayerStack.
+  void KeepCall();
+  bool UndoCall();
+  bool Cut(bool is_whole);
+  // Forgets all layers. SQLite would trust its cache of them if the change counter came back, so
+  // the writer's connection must be closed.
+  void Drop();
+
+  // The next piece of the changes of the oldest layer that has not been encoded. It may be empty.
+  // Errors: kInvalidArgument without such a layer; as PageStore::View::ReadAt.
+  StatusOr<Piece> Encode(Page into);
+  // Commits the oldest layer, which must have been encoded. Errors: kInvalidArgument.
+  Status Promote(ConstPage position);
+
+  // Decodes a piece of another writer's changes, on top of all layers. No view sees them yet.
+  // After a shortage the call can be repeated. Errors: a shortage; kInvalidArgument for invalid
+  // changes, and for those that give another checksum; as PageStore::View::ReadAt.
+  Status Stage(ConstPage piece, bool is_first);
+  // These take complete changes that are staged: Publish commits them, and Adopt makes them the
+  // newest layer. Errors: kInvalidArgument.
+  Status Publish(ConstPage position);
+  Status Adopt();
+  void DiscardStaged() { decoding_.reset(); }
+
+  // Replaces the position, and no page. Errors: kInvalidArgument unless there is one.
+  Status Move(ConstPage position);
+  // Of the newest layer, or without one of the store. Nothing while that is not known.
+  std::optional<uint64_t> NewestChecksum();
+
+ private:
+  struct Version {
+    PageImage::Pointer image;
+    ConstPage bytes;
+    // 0 for a page that does not exist.
+    uint64_t hash = 0;
+  };
+
+  struct Encoding {
+    std::shared_ptr<Layer> layer;
+    uint32_t old_page_count;
+    uint64_t checksum;
+    // The next page comes last.
+    std::vector<uint32_t> numbers = {};
+    bool has_ended = false;
+  };
+
+  // Copied before each piece, so that it can be repeated.
+  struct DecodingProgress {
+    uint64_t checksum = 0;
+    uint32_t old_page_count = 0;
+    uint64_t next_number = 0;
+    bool has_head = false;
+    bool has_ended = false;
+  };
+
+  struct Decoding {
+    Layer layer;
+    DecodingProgress progress;
+    // The incomplete item with which the last piece has ended.
+    std::vector<std::byte> rest;
+  };
+
+  // page_log_encode.cc
+  Status BeginEncoding();
+  Status EncodePage(uint32_t number, PageStore::View* committed);
+
+  // page_log_decode.cc. These return false, and take nothing, if the item is incomplete.
+  Status DecodeItems(ConstPage* from);
+  StatusOr<bool> DecodeHead(ConstPage* from);
+  StatusOr<bool> DecodePage(ConstPage* from, PageStore::View* committed);
+  // Whether every page before this one that must be listed has been.
+  bool IsCompleteBefore(uint64_t number) const;
+  Status PatchPage(uint32_t number, ConstPage steps, PageStore::View* committed);
+
+  // A page as the oldest `layer_count` layers leave it. `room` is used unless it is in memory.
+  StatusOr<Version> VersionOf(uint32_t number, size_t layer_count, PageStore::View* committed,
+                              std::vector<std::byte>* room);
+  Version Zeros(size_t page_bytes);
+  void CommitLayer(Layer* layer, ConstPage position) REQUIRES(store_->mutex_);
+
+  const std::shared_ptr<PageStore> store_;
+  // How many of the oldest layers have been encoded.
+  size_t encoded_count_ = 0;
+  std::optional<Encoding> encoding_;
+  std::optional<Decoding> decoding_;
+  // Encoded, and not yet returned.
+  std::vector<std::byte> output_;
+  std::vector<std::byte> before_;
+  std::vector<std::byte> after_;
+  std::vector<std::byte> steps_;
+};
+
+// The sum of PageHash over some pages of a view. Errors: as PageStore::View::ReadAt.
+StatusOr<uint64_t> SumOfPageHashes(PageStore::View* view, uint32_t first, uint32_t count);
+
+}  // namespace clustor
