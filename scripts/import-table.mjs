@@ -92,7 +92,7 @@ export const rooms = {
   },
   database: {
     pure: false,
-    imports: ['base', 'options', 'os', 'apply', 'transport', 'machine', 'sqlite'],
+    imports: ['base', 'options', 'os', 'native', 'apply', 'transport', 'machine', 'sqlite'],
   },
   'control-plane': {
     pure: true,
@@ -211,13 +211,15 @@ export const folders = {
   'src/machine': layered([
     ...['codec', 'storage', 'memory', 'metadata', 'entries', 'state', 'runtime', '.'],
   ]),
-  'src/sqlite': layered(['driver', 'guard', 'file', '.']),
+  'src/sqlite': layered(['driver', 'guard', 'page-log', 'file', '.']),
   'src/database': layered([
     ...[
       'migrations',
       'statements',
       'tasks',
       'statement-log',
+      'page-log',
+      'turns',
       'runtime',
       'sessions',
       'hrana',

@@ -11,8 +11,12 @@ import { decodeProposal, decodeSessionCommand, envelopeBytesOf } from './command
 import type { SessionStamp } from './command.js'
 import { EntryWalker } from './entry-walker.js'
 import type { EntryBatch } from './entry-walker.js'
+import { executeProposals } from './execution.js'
+import type { Executing } from './execution.js'
 import { changeFence, frozen, noFence } from './fence.js'
 import type { Fence } from './fence.js'
+import { GroupBuffer } from './groups.js'
+import type { ArrangedBatch } from './groups.js'
 import { isThenable } from './machine-output.js'
 import type { PackedEntries } from './packed-batch.js'
 import { ApplyDeferred, ApplyPaused, packedApplyOf } from './packed-methods.js'
@@ -56,6 +60,9 @@ export class Applier {
   #skipped: SkippedIndexes
   #fence: Fence
   #durableIndex: LogIndex
+  #seenIndex: LogIndex
+  /** Null for a machine whose leader makes no groups. */
+  readonly #groups: GroupBuffer | null
   #appliedIndex: LogIndex
   #appliedTerm = asTerm(0)
   #busy = false
@@ -65,7 +72,8 @@ export class Applier {
   constructor(machine: StateMachine, start: ApplierStart) {
     this.#machine = machine
     this.#applyMembership = start.applyMembership ?? null
-    this.#appliedIndex = start.appliedIndex
+    this.#seenIndex = this.#appliedIndex = start.appliedIndex
+    this.#groups = (machine as Executing)[executeProposals] === undefined ? null : new GroupBuffer()
     this.#sessions = start.sessions ?? new SessionTable()
     this.#skipped = start.skipped ?? new SkippedIndexes()
     this.#fence = start.fence ?? noFence
@@ -74,6 +82,11 @@ export class Applier {
 
   get appliedIndex(): LogIndex {
     return this.#appliedIndex
+  }
+
+  /** The last entry that it was given. Those after the applied index belong to an incomplete group, and have had no effect. */
+  get seenIndex(): LogIndex {
+    return this.#seenIndex
   }
 
   /** The term of the last entry that was applied since the start; 0 before. */
@@ -103,26 +116,28 @@ export class Applier {
     fence,
   }: Required<Omit<ApplierStart, 'applyMembership' | 'durableIndex'>>): void {
     invariant(!this.#busy && appliedIndex >= this.#appliedIndex, 'P5', { appliedIndex })
-    this.#appliedIndex = appliedIndex
+    this.#seenIndex = this.#appliedIndex = appliedIndex
+    this.#groups?.clear()
     this.#durableIndex = appliedIndex
     this.#sessions = sessions
     this.#skipped = skipped
     this.#fence = fence
   }
 
-  /** Applies the entries right after the applied index. Returns undefined when the machine answered at once, a promise
+  /** Applies the entries right after `seenIndex`. Returns undefined when the machine answered at once, a promise
    *  otherwise; until that has ended no other batch may come (P5).
    *  @throws ERR_APPLY_FAULT when the machine throws, rejects or returns another number of results;
    *  ERR_FORMAT_NEWER, ERR_LOG_CORRUPT or ERR_PROTOCOL when a committed command or membership change cannot be read. The applier is useless afterwards:
    *  the entry was neither applied nor skipped. */
   apply(batch: EntryBatch, settler: Settler | null, retry?: RetryApply): Promise<void> | undefined {
     const { range } = batch
-    invariant(!this.#busy && range.firstIndex === this.#appliedIndex + 1, 'P5', {
+    invariant(!this.#busy && range.firstIndex === this.#seenIndex + 1, 'P5', {
       firstIndex: range.firstIndex,
-      appliedIndex: this.#appliedIndex,
+      appliedIndex: this.#seenIndex,
     })
     this.#busy = true
-    const plan = this.#plan(batch)
+    const arranged = this.#groups?.arrange(batch) ?? null
+    const plan = arranged === null ? this.#plan(batch) : this.#planEach(arranged)
     const results = plan.entries.count === 0 ? [] : this.#runMachine(plan, range, retry)
     if (results instanceof Promise) {
       return results.then((settled) => this.#finish(settled, plan, range, settler))
@@ -143,7 +158,22 @@ export class Applier {
     return plan
   }
 
-  #planOwnEntry(plan: BatchPlan, { kind, term }: EntryRun, walker: EntryWalker): void {
+  #planEach({ bytes, entries }: ArrangedBatch): BatchPlan {
+    const plan = BatchPlan.begin(bytes, entries.length)
+    for (const entry of entries) {
+      const { index, term } = entry
+      const range = { firstIndex: index, byteLengths: [entry.frameBytes] }
+      const walker = new EntryWalker({ bytes, range }, entry.offset)
+      if (entry.isAbandoned) {
+        this.#skipped.add(index)
+        plan.steps.push({ index, term, outcome: abandoned(index, term) })
+      } else if (entry.kind === entryKinds.normal) this.#planProposals(plan, term, walker, 1)
+      else this.#planOwnEntry(plan, entry, walker)
+    }
+    return plan
+  }
+
+  #planOwnEntry(plan: BatchPlan, { kind, term }: Omit<EntryRun, 'count'>, walker: EntryWalker): void {
     const { index } = walker
     const entry: PlannedEntry = { index, term, outcome: null }
     if (kind === entryKinds.session)
@@ -258,7 +288,8 @@ export class Applier {
     plan.keep(results)
     // Only what has run decides who votes: a change of this batch counts from here on.
     if (this.#changes.length > 0) this.#changeMembership()
-    this.#appliedIndex = range.lastIndex
+    this.#seenIndex = range.lastIndex
+    this.#appliedIndex = asIndex((this.#groups?.openIndex ?? range.lastIndex + 1) - 1)
     this.#appliedTerm = range.runs.at(-1)?.term ?? this.#appliedTerm
     this.#busy = false
     if (settler !== null) plan.settle(results, settler)
@@ -277,6 +308,12 @@ export class Applier {
     }
   }
 }
+
+const abandoned = (index: LogIndex, term: Term): Refused =>
+  new Refused(
+    'ERR_PROPOSAL_LOST',
+    `leadership of term ${term} ended before the changes of the proposal at index ${index} were in the log`,
+  )
 
 function refuse(
   evaluation: Exclude<Evaluation, { kind: 'apply' | 'duplicate' }>,

@@ -2,7 +2,7 @@
  *
  *  Entry kind `normal`, a proposal:
  *    0  version u8 = 1
- *    1  flags u8         bit 0: a session follows; bit 1: the leader refused the proposal; other bits are 0
+ *    1  flags u8         bit 0: a session follows; bit 1: the leader refused the proposal; bits 2 and 3: see groups.ts; other bits are 0
  *    2  session u64      \
  *    10 sequence u64      } only with bit 0
  *    18 acknowledged u64 /
@@ -73,6 +73,11 @@ export type SessionCommand =
 const version = 1
 const sessionFlag = 1
 const refusedFlag = 2
+/** A later entry ends this one's group. */
+export const continuedFlag = 4
+/** It is a part of its group's changes, and no proposal of a caller. */
+export const partFlag = 8
+export const flagsOffset = 1
 const plainHeaderBytes = 2
 const sessionHeaderBytes = 26
 const operations = { open: 1, close: 2, freeze: 3, thaw: 4, openWithId: 5 } as const
@@ -117,14 +122,14 @@ export function continuesProposal(
 ): boolean {
   if (end - start < plainHeaderBytes) return false
   if (words.getUint16(start) !== words.getUint16(first)) return false
-  if (words.getUint8(first + 1) === 0) return true
+  if ((words.getUint8(first + flagsOffset) & sessionFlag) === 0) return true
   return end - start >= sessionHeaderBytes && continuesStamp(words, first + 2, start + 2, distance)
 }
 
 /** @throws ERR_FORMAT_NEWER for another version or unknown flags; ERR_LOG_CORRUPT for bytes that end too early. */
 export function decodeProposal(bytes: Uint8Array): Command {
   assertVersion(bytes)
-  const flags = bytes[1] ?? 0
+  const flags = (bytes[flagsOffset] ?? 0) & ~(continuedFlag | partFlag)
   if (flags === 0)
     return { stamp: null, refusal: null, payload: viewOf(bytes, plainHeaderBytes, bytes.length) }
   if ((flags & ~refusedFlag) !== sessionFlag) throw newer('flags', flags)
@@ -137,6 +142,9 @@ export function decodeProposal(bytes: Uint8Array): Command {
   const payload = viewOf(bytes, sessionHeaderBytes, bytes.length)
   return { stamp, refusal: flags === sessionFlag ? null : decodeRefusal(payload), payload }
 }
+
+/** Whether a proposal's entry is a part of a group, which no subscriber sees. */
+export const isPart = (bytes: Uint8Array): boolean => ((bytes[flagsOffset] ?? 0) & partFlag) !== 0
 
 export function encodeSessionCommand(command: SessionCommand): Uint8Array {
   const owner = command.kind === 'open-session' ? (command.owner ?? '') : ''

@@ -12,15 +12,22 @@ export interface EntryBatch {
   readonly bytes: Uint8Array
 }
 
+interface WalkedBatch {
+  readonly range: { readonly firstIndex: LogIndex; readonly byteLengths: ArrayLike<number> }
+  readonly bytes: Uint8Array
+}
+
 /** Walks through the entries of a batch, in place. */
 export class EntryWalker {
-  readonly #batch: EntryBatch
+  readonly #batch: WalkedBatch
   #position = 0
-  #offset = 0
+  #offset: number
   #words: DataView | null = null
 
-  constructor(batch: EntryBatch) {
+  /** @param offset of the first entry in the bytes. */
+  constructor(batch: WalkedBatch, offset = 0) {
     this.#batch = batch
+    this.#offset = offset
   }
 
   get index(): LogIndex {

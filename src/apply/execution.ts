@@ -5,20 +5,44 @@ import type { CommittedEntry } from './state-machine.js'
 export const executeProposals = Symbol('execute proposals')
 
 export interface Executing {
-  /** Called on the leader when it has applied its whole log. Everything up to `end` happens without yielding to the event loop. */
+  /** Called on the leader when it has applied its whole log. */
   readonly [executeProposals]?: () => Execution
 }
 
-/** One batch of proposals. Each sees the changes of those before it, and `end` takes all of them back. */
+/** Batches of proposals, each of which sees the changes of those before it. A batch runs without yielding to the event loop. */
 export interface Execution {
-  /** Whether further proposals must wait until these are applied. */
+  /** Whether the batch takes no further proposal. */
   readonly isOver: boolean
-  /** @param proposal with the index that it will have. @returns the payload to append, of at most `bytesMax` bytes.
+  /** Whether the next batch may run although the earlier ones have not been applied. */
+  readonly mayRunAhead: boolean
+  /** @param proposal with the index that it will have. @param bytesMax of each payload.
    *  @throws a ClustorError if this replica cannot run it now. */
-  run(proposal: CommittedEntry, bytesMax: number): Uint8Array | Hold
-  end(): void
+  run(proposal: CommittedEntry, bytesMax: number): ExecutionResult
+  /** Ends a batch. @returns the parts that make its entries a group (groups.ts); null if each entry stands by itself. */
+  end(): Parts | null
 }
 
-/** Stands for a proposal that needs the machine to itself for a while. It is called after `end`, if no entry precedes the proposal.
- *  That stays at the head of the queue, and runs again when the promise has resolved. */
+/** Bytes are the payload of the proposal's entry. */
+export type ExecutionResult = Uint8Array | OwnEntries | Hold | typeof afterApply
+
+/** Payloads that no caller waits for. They are returned only for the first proposal of a batch, and end it. */
+export interface OwnEntries {
+  readonly payloads: readonly Uint8Array[]
+  /** Whether the proposal runs again. Otherwise it has succeeded, without an entry of its own. */
+  readonly staysQueued: boolean
+}
+
+/** Stands for a proposal that needs the machine to itself for a while. It is called after `end`, if no entry precedes the proposal in
+ *  its batch. No proposal runs until the promise has settled, and this one stays at the head of the queue. */
 export type Hold = () => Promise<void>
+
+/** Stands for a proposal that can run only when the whole log is applied. */
+export const afterApply = Symbol('after apply')
+
+/** The changes of a batch. */
+export interface Parts {
+  /** @param index that the part will have. @throws a ClustorError if the changes are lost. */
+  next(index: number, bytesMax: number): { readonly payload: Uint8Array; readonly isLast: boolean }
+  /** The rest will not be appended. */
+  abandon(): void
+}

@@ -6,7 +6,7 @@ import { decodePlain } from '../transport/wire/control-codec.js'
 import { bodyBytesMax } from '../transport/wire/frame-types.js'
 import type { RepeatableRequest, RequestQueue } from './request-queue.js'
 
-/** Sends the operation `statements` to a partition's leader. `begin` waits for other transactions, so it must not hold up their requests. */
+/** Sends the operation `statements` to a partition's leader. `begin` and `take-turn` wait for other transactions, so they must not hold up their requests. */
 export async function sendStatements(
   { requests, polls }: { readonly requests: RequestQueue; readonly polls: RequestQueue },
   partition: string,
@@ -22,7 +22,7 @@ export async function sendStatements(
     })
   }
   const userCode = request.step === 'query' ? (): string => 'an SQL query' : undefined
-  const queue = request.step === 'begin' ? polls : requests
+  const queue = request.step === 'begin' || request.step === 'take-turn' ? polls : requests
   const { payload } = await queue.send({ partition, write, userCode }, options)
   return decodePlain(payload, bodyBytesMax) as ReplyPage
 }

@@ -43,6 +43,8 @@ export const gateTable = {
     'The file of a SQLite partition has a checksum in every page, or is encrypted. Programs that read `state.db` lag by ten seconds or more, unless the option `databaseFormat` is `wal`.',
   'data-origins':
     "A migration follows its tool's foreign keys without a final check, and an import records which files that tool ignores. A database file has an id. A backup names its state machine, and records a second cluster that writes to it.",
+  'page-log':
+    'The log of a database carries the bytes that each write has changed, and a node may run its transactions itself. Each existing database passes through its log once, and its writes wait meanwhile.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type Gate = keyof typeof gateTable

@@ -4,8 +4,10 @@ import { inspect } from 'node:util'
 import { messageOf } from '../base/errors.js'
 import { decodeReply } from '../machine/codec/replies.js'
 import { newestRulesVersion } from '../machine/storage/rules.js'
-import { databaseFormat, decodeEntry, timeOf } from '../machine/entries/entries.js'
+import { callFormat, databaseFormat, decodeEntry, timeOf } from '../machine/entries/entries.js'
 import type { Entry } from '../machine/entries/entries.js'
+import { decodeCall } from './page-log/note.js'
+import type { Note } from './page-log/note.js'
 import { decodeDatabaseEntry } from './statement-log/recorded-entry.js'
 import type { RecordedCall } from './statement-log/recorded-entry.js'
 import type { TaskEntry } from './tasks/task-entry.js'
@@ -13,11 +15,13 @@ import type { TaskEntry } from './tasks/task-entry.js'
 /** @returns null for the payload of another kind of machine. */
 export function describeEntry(payload: Uint8Array): Record<string, unknown> | null {
   try {
+    const time = new Date(timeOf(payload)).toISOString()
+    if (payload[0] === callFormat) return { time, ...fieldsOfCall(decodeCall(payload)) }
     const entry =
       payload[0] === databaseFormat
         ? decodeDatabaseEntry(payload)
         : decodeEntry(payload, { storage: 'memory', rules: newestRulesVersion })
-    return { time: new Date(timeOf(payload)).toISOString(), ...fieldsOf(entry) }
+    return { time, ...fieldsOf(entry) }
   } catch {
     return null
   }
@@ -40,8 +44,14 @@ function fieldsOf(entry: Entry | RecordedCall | TaskEntry): Record<string, unkno
     }
     case 'activation':
       return { activation: entry.to }
-    case 'recorded':
-      return fieldsOfCall(entry)
+    case 'recorded': {
+      const { fired, key } = entry.effects ?? {}
+      return fieldsOfCall({
+        ...entry,
+        key: key?.key,
+        kind: fired === undefined ? 'command' : 'timer',
+      })
+    }
     case 'task':
       return entry.task.op === 'without-keys'
         ? { ...fieldsOf(decodeDatabaseEntry(entry.task.call)), foreignKeys: 'off' }
@@ -53,15 +63,23 @@ function fieldsOf(entry: Entry | RecordedCall | TaskEntry): Record<string, unkno
   }
 }
 
-function fieldsOfCall({ name, reply, writes, effects }: RecordedCall): Record<string, unknown> {
+function fieldsOfCall(
+  note: Omit<Note, 'writes'> & {
+    readonly reply: Uint8Array
+    readonly writes: Note['writes'] | RecordedCall['writes']
+  },
+): Record<string, unknown> {
+  const { name, kind = 'command', key, areKeysOff, reply, writes } = note
   const call = {
-    [effects?.fired === undefined ? 'command' : 'timer']: name,
-    ...(effects?.key && { idempotencyKey: effects.key.key }),
-    writes: writes.map(({ statement, outcome, values }) => ({
-      statement,
-      parameters: asJson(values, new Set()),
-      ...(outcome !== null && (outcome < 0 ? { errorCode: -outcome } : { changes: outcome })),
-    })),
+    [kind]: name,
+    ...(typeof key === 'string' && { idempotencyKey: key }),
+    ...(areKeysOff === true && { foreignKeys: 'off' }),
+    writes:
+      writes?.map(({ statement, outcome, values }) => ({
+        statement,
+        parameters: asJson(values, new Set()),
+        ...(outcome !== null && (outcome < 0 ? { errorCode: -outcome } : { changes: outcome })),
+      })) ?? null,
   }
   try {
     return { ...call, result: asJson(decodeReply(reply, name), new Set()) }

@@ -399,6 +399,11 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     this.#loop.input({ kind: 'expect-stall', durationMs })
   }
 
+  /** See ReplicaLoop.announceCommit. */
+  announceCommit(): void {
+    this.#loop.announceCommit()
+  }
+
   /** Changes run-time settings. */
   retune(from: Tuning, to: Tuning): void {
     retune({ log: this.#options.log, loop: this.#loop, snapshots: this.#snapshots }, from, to)

@@ -8,6 +8,7 @@ import type { RecordChange } from '../machine/storage/records.js'
 import type { Rules } from '../machine/storage/rules.js'
 import { diskStorages, StorageFault } from '../machine/storage/storage.js'
 import type { DiskStore, SavedState, SqliteStorage } from '../machine/storage/storage.js'
+import type { DriverStatement } from './driver/compiled-statement.js'
 import type { SqliteConnection } from './driver/connection.js'
 import type { Connect } from './driver/extension.js'
 import type { Chunks } from './file/file-writer.js'
@@ -15,6 +16,7 @@ import type { OpenDatabase } from './file/open-database.js'
 import { chunksOf, namingDamage, ReplicaFile } from './file/replica-file.js'
 import { rowChunks } from './file/row-digest.js'
 import type { Runner, SqlWriteScope } from './guard/write-scope.js'
+import { WritingConnection } from './page-log/writing-connection.js'
 import { asFault } from './driver/sql-errors.js'
 
 /** Keeps the state of a typed machine in a SQLite database, in the partition's directory. Commands are transactions, and queries
@@ -58,7 +60,8 @@ export class SqliteStore implements DiskStore {
   }
 
   load(): SavedState | null {
-    return namingDamage(this.file.path, () => this.#open.load())
+    const saved = namingDamage(this.file.path, () => this.#open.load())
+    return saved && { ...saved, position: this.file.pageLog?.position ?? null }
   }
 
   read<Value>(query: (state: unknown) => Value, timeoutMs?: number): Value {
@@ -66,12 +69,52 @@ export class SqliteStore implements DiskStore {
     try {
       return this.#open.read(query, timeoutMs)
     } catch (error) {
-      throw this.#noted(error)
+      throw this.callerError(error)
+    }
+  }
+
+  /** Runs a query of the engine on the last commit. @throws StorageFault */
+  readOwn<Value>(sql: string, use: (statement: DriverStatement) => Value): Value {
+    return this.#own((database) => use(database.ownQuery(sql)))
+  }
+
+  /** Notes a fault. @returns what the caller of the SQL gets: an inconsistency in intact pages is an error of its statement. */
+  callerError(error: unknown): unknown {
+    this.#noted(error)
+    const isShared =
+      error instanceof StorageFault &&
+      error.kind === 'damaged' &&
+      this.file.logsPages &&
+      this.file.inspect() === null
+    return isShared ? error.cause : error
+  }
+
+  /** A write from the log has been committed. */
+  notePages({ hasChangedSchema }: { readonly hasChangedSchema: boolean }): void {
+    if (hasChangedSchema) this.#open.forgetSchema()
+    this.file.noteCommit()
+  }
+
+  /** For a trial of a migration where the log carries pages. Close it afterwards. @throws StorageFault */
+  openTrial(): WritingConnection {
+    return this.#own(() => new WritingConnection(this.file.open.connect(), 'discarded'))
+  }
+
+  /** Call it after a full disk, before the next attempt. Copies and digests keep old pages on the disk, so they give way to writes. */
+  freeSpace(): void {
+    if (!this.#lacksSpace) return
+    this.#lacksSpace = false
+    this.file.endReads()
+    try {
+      this.#open.checkpoint()
+    } catch {
+      // The checkpoint may need more room than the transaction, which reports its own failure.
     }
   }
 
   begin(): void {
-    if (this.#lacksSpace) this.#freeSpace()
+    this.#dropSwitch()
+    this.freeSpace()
     this.#own((database) => database.begin())
   }
 
@@ -129,9 +172,13 @@ export class SqliteStore implements DiskStore {
   }
 
   /** The log is compacted afterwards, and a copy begins with it, so a damaged database must not get past it. */
-  sync(header: Uint8Array): void {
+  sync(header: Uint8Array, index: number): void {
     this.file.assertIntact()
-    this.#own((database) => database.sync(header))
+    if (this.file.logsPages) this.file.pageLog?.moveTo(index)
+    else {
+      this.#dropSwitch()
+      this.#own((database) => database.sync(header))
+    }
     this.file.noteCommit()
   }
 
@@ -165,6 +212,7 @@ export class SqliteStore implements DiskStore {
 
   async *digest(signal: AbortSignal, rules: Rules): AsyncGenerator<Uint8Array, void> {
     this.file.assertIntact()
+    if (this.file.logsPages) return yield* this.file.checksum(signal)
     using read = this.file.beginRead(signal)
     yield noBytes
     read.signal.throwIfAborted()
@@ -199,15 +247,9 @@ export class SqliteStore implements DiskStore {
     }
   }
 
-  /** Copies and digests keep old pages on the disk, so they give way to commands. */
-  #freeSpace(): void {
-    this.#lacksSpace = false
-    this.file.endReads()
-    try {
-      this.#open.checkpoint()
-    } catch {
-      // The checkpoint may need more room than the transaction, which reports its own failure.
-    }
+  /** A switch to pages has copied the database as it was, so it cannot go on beside another writer. */
+  #dropSwitch(): void {
+    if (this.file.pageLog?.isAhead === true) this.file.pageLog.drop()
   }
 
   #noted(error: unknown): unknown {

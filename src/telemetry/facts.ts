@@ -388,6 +388,7 @@ export interface MachineProblemFacts {
     | 'outvoted'
     | 'replaced'
     | 'other-sqlite'
+    | 'unswitched'
   readonly error: string
   /** Whether the file is not encrypted although `databaseFormat` is `encrypted`. */
   readonly isDemanded?: boolean

@@ -152,6 +152,18 @@ export const machineReasons = {
     helpOf: ({ lacks = 'option' }) =>
       `${encryptionRemedies[lacks]} \`clustor status\` then shows the format. To keep the file readable, set \`databaseFormat\` to \`checksummed\` or \`wal\`.`,
   }),
+  'log-switch-waiting': row({
+    rank: 'warning',
+    canWait: true,
+    meaning:
+      'The log of a database still [carries statements](../explanation/statement-logs.md), because it cannot be switched to pages yet.',
+    check: null,
+    errors: [],
+    find: problemsOf('unswitched'),
+    sentence: ({ partition, error }) =>
+      `The log of ${partition} is not switched to pages yet: ${error}`,
+    help: 'Remove the cause; the leader then switches the log automatically. If replicas differ, `clustor rebuild --partition PARTITION` gives them the state of the majority.',
+  }),
   'import-unfinished': row({
     rank: 'fault',
     meaning:

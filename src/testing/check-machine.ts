@@ -6,7 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { inspect, isDeepStrictEqual } from 'node:util'
 
 import { databaseOf } from '../database/runtime/database.js'
-import type { CommittedEntry, SnapshotMoment } from '../apply/state-machine.js'
+import type { SnapshotMoment } from '../apply/state-machine.js'
 import { ClustorError, messageOf } from '../base/errors.js'
 import { asIndex, asTerm } from '../base/ids.js'
 import { invalidArgument } from '../base/values.js'
@@ -27,8 +27,12 @@ import { decodeReply, encodeResult } from '../machine/codec/replies.js'
 import { packTokens } from '../machine/codec/tokens.js'
 import { stepsOf } from '../database/migrations/plan.js'
 import { TypedMachine } from '../machine/runtime/typed-machine.js'
+import { fileHosts } from '../machine/storage/file-host.js'
+import type { FileHost } from '../machine/storage/file-host.js'
+import { loneHost } from '../machine/storage/lone-host.js'
 import { writeValue } from '../machine/codec/value-writer.js'
 import { watchAmbientInput, withoutAmbientInput } from './ambient-input.js'
+import { executeAlone } from './execute-alone.js'
 import { encodeTask } from '../database/tasks/task-entry.js'
 
 /** A machine under test: the calls of a real partition, and these. */
@@ -91,6 +95,7 @@ class Replicas {
   #machines: readonly [TypedMachine, TypedMachine, TypedMachine]
   /** Of the databases; made when the first one is needed. */
   #directory: string | null = null
+  #host: FileHost | null = null
   #machineCount = 0
   #nowMs = Date.UTC(2000, 0)
   #index = 0
@@ -123,6 +128,8 @@ class Replicas {
       const to = withNewestRules(offerOf(code).at(-1) ?? from)
       decodeReply(await this.#apply(encodeActivation({ from, to }), nowMs), what)
       const database = databaseOf(this.#machines[0])
+      if (database?.logsPages === false)
+        await this.#apply(encodeTask({ op: 'choose-log', log: 'pages' }), nowMs)
       for (const step of database === null ? [] : stepsOf(database.plan)) {
         decodeReply(await this.#apply(encodeTask(step), nowMs), what)
       }
@@ -173,7 +180,7 @@ class Replicas {
 
   async finish(): Promise<void> {
     await this.#queue
-    for (const machine of this.#machines) machine.close()
+    for (const machine of this.#machines) await machine.close()
     if (this.#directory !== null) rmSync(this.#directory, { recursive: true, force: true })
     const failure = this.#failure
     this.#failure ??= new ClustorError('ERR_CLOSED', 'the scenario of checkMachine has ended')
@@ -181,13 +188,12 @@ class Replicas {
   }
 
   #lookForChange({ of }: { readonly of: 'state' | 'events' }): Uint8Array {
-    return encodeResult(of === 'state' ? this.#index : this.#machines[0].metadata.events.lastIndex)
+    return encodeResult(of === 'state' ? this.#index : this.#machines[0].events.lastIndex)
   }
 
   async #fireTimers(untilMs: number): Promise<void> {
     for (let count = 0; count < firingsMax; count++) {
-      const { metadata, database, code } = this.#machines[0]
-      const { timers } = metadata
+      const { timers, database, code } = this.#machines[0]
       const [timer] = timers.due(untilMs, 1, database === null ? undefined : code.newest.commands)
       if (timer === undefined) return
       const reply = await this.#apply(
@@ -202,10 +208,14 @@ class Replicas {
 
   async #apply(payload: Uint8Array, nowMs: number): Promise<Uint8Array> {
     stampEntry(payload, nowMs)
-    const batch = [
-      executed(this.#machines[0], { index: asIndex(++this.#index), term: asTerm(1), payload }),
-    ]
-    const replies = this.#machines.flatMap((each) => withoutAmbientInput(() => each.apply(batch)))
+    const { database } = this.#machines[0]
+    const proposal = { index: asIndex(this.#index + 1), term: asTerm(1), payload }
+    const batch =
+      database === null ? [proposal] : await executeAlone(() => database.execute(), proposal)
+    this.#index += batch.length
+    const replies = this.#machines.flatMap((each) =>
+      withoutAmbientInput(() => each.apply(batch)).slice(0, 1),
+    )
     const [first, second, third] = this.#machines
     const states = first.state.isOnDisk
       ? await Promise.all(this.#machines.map((each) => bytesOf(each.stateDigest(this.#moment))))
@@ -230,7 +240,7 @@ class Replicas {
     const snapshot = await bytesOf(machine.snapshot(this.#moment))
     const copy = this.#create(code)
     await copy.restore(Readable.from([snapshot]))
-    machine.close()
+    await machine.close()
     if (machine.context !== undefined) rmSync(machine.context.directory, { recursive: true })
     return copy
   }
@@ -240,7 +250,11 @@ class Replicas {
     this.#directory ??= mkdtempSync(path.join(tmpdir(), 'clustor-check-'))
     const directory = path.join(this.#directory, String(this.#machineCount++))
     mkdirSync(directory)
-    return new TypedMachine(code, { partition: 'checked', directory })
+    const context = { partition: 'checked', directory }
+    // As on a node, the log of a database carries pages.
+    this.#host ??= loneHost((_current, kind) => (kind === 'database' ? 'checksummed' : 'wal'))
+    fileHosts.set(context, this.#host)
+    return new TypedMachine(code, context)
   }
 
   /** One at a time, in call order. After a failure the replicas are of no use. */
@@ -258,17 +272,6 @@ class Replicas {
     })
     this.#queue = done.catch(() => undefined)
     return done
-  }
-}
-
-/** The entry that a leader with the default `proposalBytesMax` appends for a proposal. */
-function executed({ database }: TypedMachine, proposal: CommittedEntry): CommittedEntry {
-  const execution = database?.execute()
-  try {
-    const payload = execution?.run(proposal, 2 * 1024 * 1024)
-    return payload instanceof Uint8Array ? { ...proposal, payload } : proposal
-  } finally {
-    execution?.end()
   }
 }
 

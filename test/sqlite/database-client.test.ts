@@ -44,7 +44,6 @@ test('a transaction that has lost its leader changes nothing, and the client goe
 
   await cluster.stop(leader)
 
-  await t.throwsAsync(transaction.execute(insert('late')), { code: 'SQLITE_BUSY' })
   await t.throwsAsync(transaction.commit(), { code: 'SQLITE_BUSY' })
   await client.execute(insert('next'))
   t.deepEqual(await valuesOf(client), ['next'])

@@ -43,6 +43,8 @@ async function start(t: ExecutionContext, machine = define('1'), names = ['n1', 
   const cluster = await TestCluster.start({
     names,
     machines: { machine },
+    // Only a log that carries statements can have disputes.
+    databaseFormat: 'wal',
     segmentBytes: 1 << 20,
     retainLogBytes: 0,
   })

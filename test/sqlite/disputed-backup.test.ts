@@ -30,6 +30,8 @@ const bank = defineDatabase({
 async function withDamagedLeader(t: ExecutionContext) {
   const cluster = await TestCluster.start({
     machines: { bank },
+    // Only a log that carries statements can have disputes.
+    databaseFormat: 'wal',
     backupTo,
     backupLagMs: 3_600_000,
     requestTimeoutMs: 60_000,

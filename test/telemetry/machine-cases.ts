@@ -42,6 +42,10 @@ export const machineCases = {
     { machineProblems: [{ partition: 'jobs', kind: 'waiting', error: 'database is locked' }] },
     'jobs applies no entries on n1: database is locked.',
   ],
+  'log-switch-waiting': [
+    { machineProblems: [{ partition: 'jobs', kind: 'unswitched', error: 'n2 does not answer' }] },
+    'The log of jobs is not switched to pages yet: n2 does not answer.',
+  ],
   'import-unfinished': [
     {
       machineProblems: [

@@ -7,7 +7,9 @@ import { exportedHistoryTable } from '../../database/migrations/import-history.j
 import type { SqliteConnection } from '../../sqlite/driver/connection.js'
 import { columnOf, hasTable, prepareExact } from './sqlite-file.js'
 
-const engineTables = ['_clustor_header', '_clustor_records']
+const engineTables = ['header', 'records', 'keys', 'events', 'timers'].map(
+  (name) => `_clustor_${name}`,
+)
 /** The tables of an export or of a replica's `state.db` that are not the user's. */
 export const reservedTables = [...engineTables, exportedHistoryTable]
 
@@ -20,7 +22,7 @@ const valueLengthMax = 300
 export function keepOnlyHistory(connection: SqliteConnection): void {
   if (connection.prepare(engineHistory).get() !== undefined)
     connection.exec(`CREATE TABLE ${exportedHistoryTable} AS ${engineHistory}`)
-  for (const table of engineTables) connection.exec(`DROP TABLE ${table}`)
+  for (const table of engineTables) connection.exec(`DROP TABLE IF EXISTS ${table}`)
 }
 
 export function readHistories(connection: SqliteConnection): ImportHistories {

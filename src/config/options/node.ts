@@ -62,6 +62,11 @@ export const nodeRows = {
     ['auto', 'encrypted', 'checksummed', 'wal'],
     'The format of SQLite files. auto: checksummed, but a new file is encrypted if the node has keys. wal: a plain file that other programs can read without lag.',
   ),
+  logStatements: switched(
+    'node',
+    true,
+    "Record the statements and parameters of a database's calls beside their changes, for clustor tail.",
+  ),
   selfTest: switched('node', false, 'Run clustor selftest at startup, and exit if it fails.'),
   stateBytesMax: compared(
     bytes(

@@ -47,7 +47,10 @@ export class ClientTransaction implements SqlTransaction {
   async rollback(): Promise<void> {
     this.#isEnding = true
     this.#onEnd()
-    await this.#inOrder(() => this.#connection.close())
+    await this.#inOrder(async () => {
+      if (this.#connection.isIdle) return
+      assertSucceeded(await this.#connection.run([{ sql: 'ROLLBACK' }]))
+    })
   }
 
   close(): void {

@@ -2,12 +2,10 @@ import { timeCall } from '../../apply/call-table.js'
 import { ClustorError } from '../../base/errors.js'
 import type { RoleCheck } from '../../transport/wire/client-service.js'
 import { encodeFailure } from '../../machine/codec/replies.js'
-import { packTokens } from '../../machine/codec/tokens.js'
-import { writeValue } from '../../machine/codec/value-writer.js'
 import type { SqlDatabase } from '../../machine/storage/sql-database.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
+import { encodeOutcomes } from '../statements/statements-entry.js'
 import { runSteps } from '../statements/run-steps.js'
-import { resultBytesMax } from '../statements/steps.js'
 import type { StepList, StepOutcomes } from '../statements/steps.js'
 import { CallStopped, StorageFault } from '../../machine/storage/storage.js'
 import type { ExecutionHost } from '../statement-log/execution.js'
@@ -69,10 +67,3 @@ export class ClientStatements {
   }
 }
 
-/** A reply that may exceed a frame. @throws ERR_TOO_LARGE for rows that a write has returned; a read is stopped earlier. */
-export function encodeOutcomes(outcomes: StepOutcomes): Uint8Array {
-  const reply = packTokens(writeValue([null], outcomes, 'result'))
-  if (reply.length <= 2 * resultBytesMax) return reply
-  const message = `the result has ${reply.length} bytes, so the transaction was rolled back; return fewer rows from its writes`
-  throw new ClustorError('ERR_TOO_LARGE', message)
-}

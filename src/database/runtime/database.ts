@@ -1,4 +1,5 @@
 import type { Execution } from '../../apply/execution.js'
+import type { PackedEntries, PackedResults } from '../../apply/packed-batch.js'
 import { ClustorError } from '../../base/errors.js'
 import { isDatabase } from '../../machine/metadata/machine-code.js'
 import type { MachineCode, MachineVersion } from '../../machine/metadata/machine-code.js'
@@ -16,16 +17,35 @@ import { planMigrations } from '../migrations/plan.js'
 import type { MigrationPlan } from '../migrations/plan.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
 import { ClientStatements } from './client-statements.js'
+import { PageExecution } from '../page-log/execution.js'
+import type { PageHost, Turns } from '../page-log/execution.js'
+import { SwitchingExecution } from '../page-log/log-switch.js'
+import type { SwitchHost } from '../page-log/log-switch.js'
+import { PageApplier } from '../page-log/page-applier.js'
+import { TaskRunner } from '../page-log/task-runner.js'
 import { DatabaseExecution } from '../statement-log/execution.js'
 import type { ExecutionHost } from '../statement-log/execution.js'
+import { transactionLost } from '../statement-log/interactive-transaction.js'
 import type { InteractiveTransaction } from '../statement-log/interactive-transaction.js'
 import { LongWork } from '../tasks/long-work.js'
 import { SqlApplier } from '../statement-log/sql-applier.js'
 import { StoppedTimers } from '../statement-log/stopped-timers.js'
 import { importInProgressError } from '../tasks/tasks.js'
+import { TurnLender } from '../turns/lender.js'
+import { TransactionQueue } from '../turns/transaction-queue.js'
+import type { QueueHost } from '../turns/transaction-queue.js'
+import type { TurnPorts } from '../turns/turn.js'
 
 const recentMs = 1_000
 const emptyPlan: MigrationPlan = { steps: [], refusal: null, warnings: [] }
+
+const noTurns: Turns = {
+  isLent: false,
+  next: () => {
+    throw transactionLost()
+  },
+  noteWrite: () => undefined,
+}
 
 const migrationReaders = new WeakMap<MachineVersion, () => MigrationSet>()
 
@@ -48,7 +68,12 @@ export const databaseOf = (
 ): Database | null => (machine?.database instanceof Database ? machine.database : null)
 
 /** What a database needs from the node that runs it. */
-export interface NodePorts {
+export interface NodePorts extends Pick<SwitchHost, 'firstLog'> {
+  readonly turns: TurnPorts
+  /** The option `logStatements`. */
+  readonly takesNotes: boolean
+  /** Whether the replica keeps up with the entries that it gets. */
+  isApplying(): boolean
   /** Called with the duration of each batch of commands, and whether a timer was among them. */
   noteDuration(durationMs: number, hasTimer: boolean): void
   /** Whether the replica has stopped, which ends its long work. */
@@ -64,17 +89,21 @@ export interface NodePorts {
 }
 
 /** The part of a typed machine that runs a definition of `defineDatabase` (docs/explanation/databases.md). */
-export class Database implements DatabasePart, ExecutionHost {
+export class Database implements DatabasePart, ExecutionHost, PageHost, SwitchHost {
   readonly migrations: MigrationSet
   readonly applier: SqlApplier
   readonly statements: ClientStatements
   readonly transactions = new Map<string, InteractiveTransaction>()
   readonly stoppedTimers = new StoppedTimers()
   readonly longWork: LongWork
+  readonly tasks: TaskRunner
   /** Null until a node has opened the replica, and in a machine that runs without a node. */
   node: NodePorts | null = null
+  /** For interactive transactions where the log carries pages; null without a node. */
+  writer: (QueueHost & { readonly queue: TransactionQueue }) | null = null
   savepointsLeft = 0
   readonly #machine: MachineParts
+  readonly #pages: PageApplier
   /** The last plan, which is valid until a task runs, the first call writes, or the metadata is replaced. */
   #planned: {
     readonly metadata: MachineMetadata
@@ -89,6 +118,24 @@ export class Database implements DatabasePart, ExecutionHost {
     this.statements = new ClientStatements(machine, this)
     this.longWork = new LongWork(machine, () => this.node?.isStopped() ?? false)
     this.applier = new SqlApplier(machine, this.longWork, () => (this.#planned = null))
+    this.tasks = new TaskRunner(machine, this)
+    this.#pages = new PageApplier(machine, (id, isDone) => this.turns.noteWrite(id, isDone))
+  }
+
+  get logsPages(): boolean {
+    return this.#machine.metadata.database.logsPages === true
+  }
+
+  get stored(): DatabasePart['stored'] {
+    return this.#pages.stored
+  }
+
+  get turns(): Turns {
+    return this.writer?.lender ?? noTurns
+  }
+
+  get takesNotes(): boolean {
+    return this.node?.takesNotes ?? true
   }
 
   /** Whether the partition runs as a database. False before its first activation, and while `previous` runs. */
@@ -169,8 +216,45 @@ export class Database implements DatabasePart, ExecutionHost {
     this.#faultMs = performance.now()
   }
 
+  firstLog(): ReturnType<SwitchHost['firstLog']> {
+    return this.node?.firstLog() ?? 'statements'
+  }
+
+  attach(node: NodePorts): void {
+    const machine = this.#machine
+    const isAvailable = (): boolean =>
+      this.logsPages &&
+      !machine.state.isStale &&
+      !machine.isConverting &&
+      node.isApplying() &&
+      this.unavailableError === null
+    const { turns: ports, takesNotes } = node
+    const host = { machine, ports, takesNotes, lender: new TurnLender(ports), isAvailable }
+    this.node = node
+    this.writer = { ...host, queue: new TransactionQueue(host) }
+  }
+
+  applyPages(entries: PackedEntries, results: PackedResults): boolean {
+    if (!this.isActive) return false
+    const machine = this.#machine
+    const { importId, isImporting } = machine.metadata.database
+    const isApplied = this.#pages.apply(entries, results)
+    const { database } = machine.metadata
+    // A migration that failed without the imported tables gets another attempt.
+    if (database.importId !== importId || database.isImporting !== isImporting)
+      machine.migrationFailure = null
+    return isApplied
+  }
+
   execute(): Execution {
-    this.#machine.state.tryRefresh()
-    return new DatabaseExecution(this.#machine, this)
+    const machine = this.#machine
+    machine.state.tryRefresh()
+    if (this.logsPages) return new PageExecution(machine, this)
+    const statements = new DatabaseExecution(machine, this)
+    return this.isActive ? new SwitchingExecution(machine, this, statements) : statements
+  }
+
+  close(): void {
+    this.#pages.close()
   }
 }

@@ -14,12 +14,12 @@ import type {
   TransactionMode,
 } from '../statements/steps.js'
 import { SqlFailure } from './remote-database.js'
-import type { RemoteDatabase, RemoteTransaction } from './remote-database.js'
+import type { RemoteDatabase, SessionTransaction } from './remote-database.js'
 
 interface OpenTransaction {
   readonly kind: 'open'
   readonly mode: 'write' | 'read'
-  readonly remote: RemoteTransaction
+  readonly remote: SessionTransaction
   hasWritten: boolean
 }
 
@@ -146,7 +146,7 @@ export class Connection {
   async close(): Promise<void> {
     const transaction = this.#transaction
     this.#transaction = null
-    if (transaction?.kind === 'open') await transaction.remote.rollback()
+    if (transaction?.kind === 'open') await transaction.remote.abandon()
   }
 
   #leaveFailure(next: ClientSql['kind'] | undefined): void {
@@ -164,7 +164,13 @@ export class Connection {
     } else if (sql.kind === 'commit' && transaction?.kind === 'open' && transaction.hasWritten) {
       await transaction.remote.commit()
       this.#transaction = null
-    } else await this.close()
+    } else if (sql.kind === 'commit' && transaction?.kind === 'open') {
+      await transaction.remote.finishReading()
+      this.#transaction = null
+    } else {
+      this.#transaction = null
+      if (transaction?.kind === 'open') await transaction.remote.rollback()
+    }
     return {}
   }
 
@@ -191,7 +197,9 @@ export class Connection {
     const list = { steps, mode: this.mode, ...(this.#areKeysOff && { areKeysOff: true }) }
     if (transaction !== null) {
       transaction.hasWritten ||= hasWrites
-      return (await transaction.remote.run(list)).outcomes
+      const { outcomes, wasRolledBack } = await transaction.remote.run(list)
+      if (wasRolledBack) await this.#control({ kind: 'rollback' })
+      return outcomes
     }
     const { outcomes, wasLeftOpen } = await (hasWrites
       ? this.#write(list)
@@ -214,7 +222,7 @@ export class Connection {
       })
       return result
     } catch (error) {
-      await remote.rollback()
+      await remote.abandon()
       throw error
     }
   }

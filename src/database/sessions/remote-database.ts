@@ -1,5 +1,6 @@
 /** Sends steps to a partition. Every failure becomes a `SqlFailure`, whose code says whether anything was changed. */
 import { randomUUID } from 'node:crypto'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 
 import { ClustorError } from '../../base/errors.js'
 import type { ErrorCode } from '../../base/errors.js'
@@ -15,6 +16,19 @@ import type {
 } from '../../machine/entries/sql-partition.js'
 import { transactionWaitMs } from '../statements/steps.js'
 import type { StepError, StepList, StepOutcomes } from '../statements/steps.js'
+import type { PageTransaction } from '../turns/page-transaction.js'
+
+/** An interactive transaction. After a failure it must be abandoned. */
+export interface SessionTransaction {
+  run(list: StepList): Promise<StepOutcomes>
+  commit(): Promise<void>
+  /** @throws if it has read writes that were then lost. */
+  rollback(): Promise<void>
+  /** Rolls back, unless it has ended. */
+  abandon(): Promise<void>
+  /** Ends one that has not written. @throws unless what it has read was current, and is committed. */
+  finishReading(): Promise<void>
+}
 
 export class SqlFailure extends Error implements StepError {
   readonly code: string
@@ -31,6 +45,9 @@ const stepsBytesMax = 3 * 1024 * 1024
 const beginTimeoutMs = transactionWaitMs + 10_000
 /** A rollback that is lost only leaves the transaction to its idle limit. */
 const rollbackTimeoutMs = 1_000
+
+/** The statements of a transaction on this node never wait, so they would keep it from its heartbeats. */
+const busyMsMax = 20
 
 const noOptions = {}
 
@@ -75,22 +92,81 @@ export class RemoteDatabase {
       noteOwnWrite(this.#partition.partition)
       return decodeReply(result, 'SQL') as StepOutcomes
     } catch (error) {
-      if (!(error instanceof ClustorError)) throw error
-      throw error.outcome === 'unknown' ? unknownOutcome(error) : failureOf(error)
+      const isTooLarge = error instanceof ClustorError && error.code === 'ERR_TOO_LARGE'
+      const here = isTooLarge ? await this.#beginHere({ areKeysOff: false }) : null
+      if (here === null) throw writeFailure(error)
+      const outcomes = await here.run(list)
+      await here.commit()
+      return outcomes
     }
   }
 
   /** Resolves when it is the transaction's turn. */
-  async begin({ areKeysOff }: { readonly areKeysOff: boolean }): Promise<RemoteTransaction> {
+  async begin({ areKeysOff }: { readonly areKeysOff: boolean }): Promise<SessionTransaction> {
+    const here = await this.#beginHere({ areKeysOff })
+    if (here !== null) return here
     const id = randomUUID()
     const request = { step: 'begin', id, areKeysOff } as const
     const base = await ask(this.#partition, request, { timeoutMs: beginTimeoutMs })
     return new RemoteTransaction(this.#partition, id, base as number)
   }
+
+  async #beginHere(options: { readonly areKeysOff: boolean }): Promise<LocalTransaction | null> {
+    const partition = this.#partition
+    try {
+      const transaction = (await partition.beginHere?.(options)) as PageTransaction | undefined
+      return transaction ? new LocalTransaction(partition.partition, transaction) : null
+    } catch (error) {
+      throw writeFailure(error)
+    }
+  }
 }
 
-/** An interactive transaction. After a failure it must be rolled back. */
-export class RemoteTransaction {
+/** It runs on this node's replica. */
+class LocalTransaction implements SessionTransaction {
+  readonly #partition: string
+  readonly #transaction: PageTransaction
+  #busySinceMs = performance.now()
+
+  constructor(partition: string, transaction: PageTransaction) {
+    this.#partition = partition
+    this.#transaction = transaction
+  }
+
+  async run(list: StepList): Promise<StepOutcomes> {
+    if (performance.now() - this.#busySinceMs > busyMsMax) {
+      await nextTurn()
+      this.#busySinceMs = performance.now()
+    }
+    try {
+      return this.#transaction.run(list)
+    } catch (error) {
+      throw writeFailure(error)
+    }
+  }
+
+  async commit(): Promise<void> {
+    const violation = await this.#transaction.commit().catch(throwWriteFailure)
+    noteOwnWrite(this.#partition)
+    if (violation !== null) throw rolledBackFor(violation)
+  }
+
+  rollback(): Promise<void> {
+    return this.#transaction.rollback().catch(throwWriteFailure)
+  }
+
+  abandon(): Promise<void> {
+    this.#transaction.abort()
+    return Promise.resolve()
+  }
+
+  async finishReading(): Promise<void> {
+    await this.#transaction.commit().catch(throwWriteFailure)
+  }
+}
+
+/** It runs on the leader, which has confirmed its leadership and applied its whole log before. */
+class RemoteTransaction implements SessionTransaction {
   readonly #partition: SqlPartition
   readonly #id: string
   /** The index of the last entry before it. */
@@ -123,14 +199,20 @@ export class RemoteTransaction {
         ? unknownOutcome(error)
         : failureOf(error)
     }
-    if (violation === null) return
-    const message = `${violation.message}. The transaction was rolled back, so run it again with that change`
-    throw new SqlFailure({ ...violation, message })
+    if (violation !== null) throw rolledBackFor(violation)
   }
 
   async rollback(): Promise<void> {
     const request = { step: 'rollback', id: this.#id } as const
     await ask(this.#partition, request, { timeoutMs: rollbackTimeoutMs }).catch(() => undefined)
+  }
+
+  abandon(): Promise<void> {
+    return this.rollback()
+  }
+
+  finishReading(): Promise<void> {
+    return this.rollback()
   }
 }
 
@@ -165,6 +247,20 @@ function failureOf(error: ClustorError): SqlFailure {
   if (error.code === 'ERR_REJECTED') return new SqlFailure(stepErrorOf(error.cause))
   const code = sqliteCodes[error.code] ?? (error.retryable ? 'SQLITE_BUSY' : 'SQLITE_ERROR')
   return new SqlFailure({ code, message: `${error.message} (${error.code})` })
+}
+
+function writeFailure(error: unknown): unknown {
+  if (!(error instanceof ClustorError)) return error
+  return error.outcome === 'unknown' ? unknownOutcome(error) : failureOf(error)
+}
+
+function throwWriteFailure(error: unknown): never {
+  throw writeFailure(error)
+}
+
+function rolledBackFor(violation: StepError): SqlFailure {
+  const message = `${violation.message}. The transaction was rolled back, so run it again with that change`
+  return new SqlFailure({ ...violation, message })
 }
 
 const unknownOutcome = ({ message, code }: ClustorError): SqlFailure =>

@@ -78,6 +78,7 @@ type Outcome = Pick<RecordedCall, 'reply' | 'writes' | 'effects'>
 /** Runs one batch of calls on the leader, in a transaction that is rolled back. It does not change the metadata. */
 export class DatabaseExecution implements Execution {
   isOver = false
+  readonly mayRunAhead = false
   readonly #machine: MachineParts
   readonly #host: ExecutionHost
   readonly #startMs = performance.now()
@@ -107,11 +108,7 @@ export class DatabaseExecution implements Execution {
 
   run(queued: CommittedEntry, bytesMax: number): Uint8Array | Hold {
     if (!this.#host.isActive) return this.#execute(queued, bytesMax)
-    const deadlineMs = deadlineOf(queued.payload)
-    this.#timeoutMs =
-      deadlineMs === null
-        ? this.#machine.defaultTimeoutMs()
-        : Math.max(timeoutMsMin, deadlineMs - Date.now())
+    this.#timeoutMs = timeoutOf(queued.payload, this.#machine)
     // The proposal of a transaction is run twice, and needs the same seed both times.
     if (queued.payload[0] === databaseFormat) return this.#execute(queued, bytesMax)
     const { index, term } = queued
@@ -142,16 +139,21 @@ export class DatabaseExecution implements Execution {
       return this.#transaction(entry.task.id, proposal)
     if (entry.kind === 'task' && entry.task.op === 'find-outcome')
       return this.#findOutcome(entry.task, proposal)
+    if (entry.kind === 'task' && entry.task.op === 'turn') throw transactionLost()
+    // The log carries statements already, or this leader cannot switch it.
+    if (entry.kind === 'task' && entry.task.op === 'choose-log')
+      return this.#answer('', encodeResult(null), proposal)
     // Any other entry ends the batch, because its changes are known only when it has been applied.
     if (!isCall) this.isOver = true
     return proposal.payload
   }
 
-  end(): void {
+  end(): null {
     this.#close()
     // A stopped timer does not run here again, and voters should not wait for a leader that repeats it.
-    if (this.#timerEnd === 'stopped') return
-    this.#host.noteDuration(performance.now() - this.#startMs, this.#timerEnd === 'finished')
+    if (this.#timerEnd !== 'stopped')
+      this.#host.noteDuration(performance.now() - this.#startMs, this.#timerEnd === 'finished')
+    return null
   }
 
   #close(): void {
@@ -243,15 +245,8 @@ export class DatabaseExecution implements Execution {
   #findOutcome({ id, base }: { id: string; base: number }, proposal: CommittedEntry): Uint8Array {
     const { keys, activation } = this.#machine.metadata
     const mayBeForgotten = keys.mayHaveForgotten(this.#base - base, activation.keysMax)
-    const { code, message } = transactionLost()
     const reply =
-      this.#knownReply(transactionName, keyOfTransaction(id)) ??
-      (mayBeForgotten
-        ? encodeFailure(
-            'ERR_RESULT_GONE',
-            'the partition has forgotten the keys of that time; raise idempotencyKeysMax',
-          )
-        : encodeFailure(code, message))
+      this.#knownReply(transactionName, keyOfTransaction(id)) ?? missingOutcome({ mayBeForgotten })
     return this.#answer(transactionName, reply, proposal)
   }
 
@@ -326,7 +321,8 @@ export class DatabaseExecution implements Execution {
         this.#close()
         this.isOver = true
         if (cause instanceof CallStopped && call.timer !== undefined) {
-          this.#host.stoppedTimers.add(call.timer, cause, this.#machine.metadata.timers)
+          const { timers } = this.#machine.metadata
+          this.#host.stoppedTimers.add(call.timer, cause, (each) => timers.peek(each, Infinity) !== null)
           this.#timerEnd = 'stopped'
         }
         if (cause instanceof CallStopped) return stopped(call, cause)
@@ -357,7 +353,7 @@ export class DatabaseExecution implements Execution {
     const bytesMax = Math.max(disk.bytesMax, disk.size().bytes)
     const outcome = this.#run(call, proposal)
     if (outcome.writes.length === 0 || disk.size().bytes <= bytesMax) return outcome
-    const message = `${call.name} would grow the database beyond its max_page_count (${disk.bytesMax} bytes), so nothing was changed; delete rows, or raise that limit in connect`
+    const message = beyondSizeLimit(call.name, disk.bytesMax)
     if (call.marks?.fired !== undefined)
       throw new ClustorError('ERR_DISK_FULL', message, { fields: { name: call.name } })
     // The call's writes are still in the transaction.
@@ -408,7 +404,24 @@ export class DatabaseExecution implements Execution {
   }
 }
 
-const keyOfTransaction = (id: string): NonNullable<RecordedEffects['key']> => ({
+/** How long the SQL of a proposal may run. */
+export function timeoutOf(proposal: Uint8Array, machine: MachineParts): number {
+  const deadlineMs = deadlineOf(proposal)
+  if (deadlineMs === null) return machine.defaultTimeoutMs()
+  return Math.max(timeoutMsMin, deadlineMs - Date.now())
+}
+
+/** The reply to `find-outcome` for a transaction whose key is unknown. */
+export function missingOutcome({ mayBeForgotten }: { readonly mayBeForgotten: boolean }): Uint8Array {
+  if (!mayBeForgotten) return encodeFailure('ERR_ABORTED', transactionLost().message)
+  const message = 'the partition has forgotten the keys of that time; raise idempotencyKeysMax'
+  return encodeFailure('ERR_RESULT_GONE', message)
+}
+
+export const beyondSizeLimit = (name: string, bytesMax: number): string =>
+  `${name} would grow the database beyond its max_page_count (${bytesMax} bytes), so nothing was changed; delete rows, or raise that limit in connect`
+
+export const keyOfTransaction = (id: string): NonNullable<RecordedEffects['key']> => ({
   key: id,
   digest: digestOfCall(Buffer.from(transactionName)),
 })

@@ -10,7 +10,7 @@ import type { SqlDatabase } from '../../machine/storage/sql-database.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
 import type { OpenTrial } from '../../machine/state/machine-state.js'
 import { runSteps, stepErrorOf } from '../statements/run-steps.js'
-import { transactionIdleMs, transactionMsMax } from '../statements/steps.js'
+import { transactionIdleMs, transactionMsMax, transactionWaitMs } from '../statements/steps.js'
 import type { StepError, StepList, StepOutcomes } from '../statements/steps.js'
 import { StorageFault } from '../../machine/storage/storage.js'
 import type { WriteScope } from '../../machine/storage/storage.js'
@@ -170,13 +170,19 @@ export const transactionLost = (): ClustorError =>
     `the transaction was rolled back, because the leader changed, it was idle for ${transactionIdleMs / 1000} s, or it lasted ${transactionMsMax / 1000} s; nothing was changed, so run it again`,
   )
 
+export const transactionLocked = (): ClustorError =>
+  new ClustorError(
+    'ERR_ABORTED',
+    `the database is locked: other transactions have kept this one waiting for ${transactionWaitMs / 1000} s; make them shorter, or try again`,
+  )
+
 export const transactionTooLarge = (): ClustorError =>
   new ClustorError(
     'ERR_TOO_LARGE',
     'the writes of the transaction exceed proposalBytesMax, so it was rolled back; split the work into several transactions',
   )
 
-function asEnding(cause: unknown): ClustorError {
+export function asEnding(cause: unknown): ClustorError {
   if (cause instanceof ClustorError) return cause
   const code =
     cause instanceof StorageFault && cause.kind === 'full' ? 'ERR_DISK_FULL' : 'ERR_ABORTED'

@@ -145,7 +145,7 @@ function replayArguments(runner: Runner, rules: Rules, sql: string, write: Logge
 }
 
 /** The driver itself interprets unusual arguments, so a program gets the values and the errors that its driver gives. */
-function loggedForm({ statement, given }: WriteCall, rules: Rules): BoundStatement {
+export function loggedForm({ statement, given }: WriteCall, rules: Rules): BoundStatement {
   const { parameters, sql } = statement
   if (!rules.checksWrites) return { sql, values: copyArguments(sql, given) }
   const values = parameters.plainValues(given)

@@ -91,12 +91,12 @@ export function decodeDatabaseEntry(payload: Uint8Array): RecordedCall | TaskEnt
 }
 
 /** A value that is more than one token is packed into bytes. */
-function toToken(value: unknown): Token {
+export function toToken(value: unknown): Token {
   const token = scalarToken(value)
   return token === undefined ? packTokens(writeValue([], value, 'parameter')) : token
 }
 
-function fromToken(token: Token): unknown {
+export function fromToken(token: Token): unknown {
   if (typeof token !== 'object' || token === null) return token
   return readValue(isBytes(token) ? unpackTokens(token) : [token], 0, token.length)
 }

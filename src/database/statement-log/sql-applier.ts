@@ -1,10 +1,10 @@
 import { noteCallError, timeCall } from '../../apply/call-table.js'
 import type { CommittedEntry } from '../../apply/state-machine.js'
-import { ClustorError, messageOf } from '../../base/errors.js'
 import { encodeFailure, encodeResult } from '../../machine/codec/replies.js'
 import type { AnyEntry } from '../../machine/entries/decode-any.js'
+import { isTask } from '../tasks/task-entry.js'
 import { decodeAny, decodeDatabaseEntry } from './recorded-entry.js'
-import type { CallWithoutKeys, Task, TaskEntry } from '../tasks/task-entry.js'
+import type { CallWithoutKeys, TaskEntry } from '../tasks/task-entry.js'
 import type { RecordedCall } from './recorded-entry.js'
 import type { CallApplier, CallEntry } from '../../machine/state/call-applier.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
@@ -13,7 +13,7 @@ import { notDeployedReply } from './execution.js'
 import { beginWithoutKeys } from './interactive-transaction.js'
 import type { LongWork } from '../tasks/long-work.js'
 import { replayCall } from './replay.js'
-import { migrationFailure, runTask } from '../tasks/tasks.js'
+import { runTask, taskRejection } from '../tasks/tasks.js'
 
 /** Applies the entries of a database. They hold SQL, so none of the user's commands runs here. */
 export class SqlApplier implements CallApplier<RecordedCall | TaskEntry> {
@@ -108,26 +108,21 @@ export class SqlApplier implements CallApplier<RecordedCall | TaskEntry> {
     entry: CommittedEntry,
     rejection?: Error,
   ): boolean | Uint8Array {
-    if (!isForReplicas(task)) return staleBaseReply()
+    // A request is in the log only if no leader has run it.
+    if (!isTask(task)) return staleBaseReply()
     try {
       if (rejection !== undefined) throw rejection
       return runTask(this.#machine.state, task, entry, this.#longWork.takePrepared(entry.index))
     } catch (error) {
       assertDeterministic(error)
       noteCallError(error)
-      if (error instanceof ClustorError) return encodeFailure(error.code, error.message)
-      if (task.op !== 'migrate') return encodeFailure('ERR_REJECTED', messageOf(error))
-      return encodeFailure('ERR_MIGRATION_FAILED', migrationFailure(task, error))
+      return taskRejection(task, error)
     }
   }
 }
 
-/** The other requests are in the log only if no leader has run them. */
-const isForReplicas = (task: TaskEntry['task']): task is Task =>
-  !['script', 'transaction', 'find-outcome'].includes(task.op)
-
 /** The reply to an entry that was not computed on the state to which it is applied. */
-const staleBaseReply = (): Uint8Array =>
+export const staleBaseReply = (): Uint8Array =>
   encodeFailure(
     'ERR_BUSY',
     'the database changed before this call reached the log, so it was not applied; call it again',

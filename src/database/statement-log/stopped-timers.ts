@@ -1,4 +1,4 @@
-import type { TimerId, Timers } from '../../machine/metadata/timers.js'
+import type { TimerId } from '../../machine/metadata/timers.js'
 import type { CallStopped } from '../../machine/storage/storage.js'
 
 /** The pending timers whose SQL this replica has interrupted.
@@ -13,8 +13,8 @@ export class StoppedTimers {
   }
 
   /** Also forgets the timers that have ended. */
-  add(timer: TimerId, cause: CallStopped, pending: Timers): void {
-    this.#stopped = this.#stopped.filter((each) => pending.peek(each.timer, Infinity) !== null)
+  add(timer: TimerId, cause: CallStopped, isPending: (timer: TimerId) => boolean): void {
+    this.#stopped = this.#stopped.filter((each) => isPending(each.timer))
     this.#stopped.push({ timer, cause })
   }
 }

@@ -31,7 +31,12 @@ export class PartialWrite extends Error {}
 
 /** SQLite undoes some failed statements only by rolling back their implicit transaction, and here they share one with other calls.
  *  Such failures are rare, and savepoints are slow and enter the log. So a caller that can repeat the steps first tries without. */
-type WriteUndo = 'savepoints' | 'throw'
+type WriteUndo = 'savepoints' | 'throw' | OwnTransactions
+
+/** The connection of steps that share no transaction with other calls, so that SQLite undoes what it would undo in a file. */
+interface OwnTransactions {
+  readonly isInTransaction: boolean
+}
 
 /** @throws StorageFault; PartialWrite */
 export function runSteps(
@@ -49,6 +54,10 @@ export function runSteps(
       noteCallError(error)
       outcomes.push(stepErrorOf(error))
     }
+    if (typeof undo !== 'object') continue
+    runner.follow(undo)
+    if (runner.mode === 'autocommit' && list.mode !== 'autocommit')
+      return { outcomes, wasRolledBack: true }
   }
   if (runner.mode === list.mode) return { outcomes }
   runner.run({ sql: 'ROLLBACK' })
@@ -87,9 +96,16 @@ class StepRunner {
     return {}
   }
 
+  /** `OR ROLLBACK` ends a transaction, and a savepoint may begin or end one. */
+  follow({ isInTransaction }: OwnTransactions): void {
+    if (isInTransaction === (this.mode === 'autocommit'))
+      this.mode = isInTransaction ? 'write' : 'autocommit'
+  }
+
   /** Like SQLite, it ignores `PRAGMA foreign_keys` within a transaction. Outside one, the sender handles that pragma. */
   #control(sql: ClientSql): void {
     const isOpen = this.mode !== 'autocommit'
+    const isAlone = typeof this.#undo === 'object'
     if (sql.kind === 'begin') {
       if (isOpen) throw new Error('cannot start a transaction within a transaction')
       this.#database.prepare('BEGIN').run()
@@ -99,8 +115,10 @@ class StepRunner {
       this.#database.prepare(sql.kind).run()
       this.mode = 'autocommit'
     } else if (sql.kind === 'savepoint') {
-      if (!isOpen) throw new Error('a savepoint needs a transaction; send BEGIN first')
+      if (!isOpen && !isAlone) throw new Error('a savepoint needs a transaction; send BEGIN first')
       this.#database.prepare(sql.sql).run()
+    } else if (sql.kind === 'defer-keys' && isAlone) {
+      this.#database.exec('PRAGMA defer_foreign_keys = ON')
     } else if (sql.kind === 'defer-keys' && !this.#areKeysOff) {
       throw new Error(
         'PRAGMA defer_foreign_keys is not available; declare the key DEFERRABLE INITIALLY DEFERRED, or send PRAGMA foreign_keys=OFF first',
@@ -123,7 +141,8 @@ class StepRunner {
       const { changes, lastInsertRowid } = statement.run(...given)
       return { changes, lastRowId: BigInt(lastInsertRowid) }
     }
-    return this.mode === 'autocommit' ? this.#writeAlone(write) : write()
+    const sharesTransaction = this.mode === 'autocommit' && typeof this.#undo !== 'object'
+    return sharesTransaction ? this.#writeAlone(write) : write()
   }
 
   /** Runs a write that is its own transaction. */

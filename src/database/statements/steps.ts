@@ -54,6 +54,8 @@ export interface StepOutcomes {
   readonly outcomes: readonly StepOutcome[]
   /** Set if the steps began a transaction and did not end it. It was rolled back. */
   readonly wasLeftOpen?: true
+  /** Set if SQLite has rolled back the transaction that was open before them. The steps after the failed one have no outcome. */
+  readonly wasRolledBack?: true
 }
 
 /** The limits of docs/reference/sql-access.md that the leader enforces. */

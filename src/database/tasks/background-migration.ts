@@ -31,22 +31,22 @@ export function backgroundSteps(task: MigrationTask, rules: Rules): MigrationSte
   return steps.every(({ statement }) => isPortable(statement, rules)) ? steps : null
 }
 
-/** Leaves the migration's transaction open. @param onStep gets the number of each statement that begins.
+/** Leaves the migration's transaction open, unless it `runsOnce`, as where the log carries pages. @param onStep gets the number of each statement that begins.
  *  @returns false if the migration needs the event loop. @throws what a statement or a check throws. */
 export async function migrateInBackground(
   connection: BackgroundConnection,
   steps: readonly MigrationStep[],
-  context: { readonly rules: Rules; readonly onStep: (number: number) => void },
+  context: { readonly rules: Rules; readonly runsOnce: boolean; readonly onStep: (number: number) => void },
   mode: KeyMode,
 ): Promise<boolean> {
   const hasRows = async (sql: string): Promise<boolean> =>
     (await connection.run(sql, checkBytesMax)).rows.length > 0
-  const mayChangeRows = !steps.every(({ statement }) => isIndexChange(statement))
+  const mustAgree = !context.runsOnce && !steps.every(({ statement }) => isIndexChange(statement))
   // A full-text index lays its rows out by the savepoints around its writes, which differ on the event loop.
-  if (mayChangeRows && (await hasRows(virtualTableSql))) return false
+  if (mustAgree && (await hasRows(virtualTableSql))) return false
   // With foreign keys on, only the commit would find a violated deferred key, when it is too late to reject the migration.
   const defersKeys =
-    mayChangeRows &&
+    mustAgree &&
     (steps.some(({ statement }) => wordsOf(statement).includes(' INITIALLY DEFERRED')) ||
       (await hasRows(findDeferredKey)))
   if (defersKeys && !steps.some(({ statement }) => isKeyPragma(statement))) return false
@@ -72,6 +72,7 @@ export async function migrateInBackground(
   )
   await runCheck(connection, keys.finish({ wereDeferred }))
   connection.exec('PRAGMA defer_foreign_keys = OFF')
+  if (context.runsOnce) await connection.run('COMMIT')
   return mode !== 'ON' || !defersKeys
 }
 

@@ -1,9 +1,10 @@
-/** The work of a database that may take minutes: migrations and vacuums. It runs on a thread where it can, while the replica applies
- *  no entry. */
+/** The work of a database that may take minutes: migrations and vacuums. It runs on a thread where it can, while no other write
+ *  runs. */
 import { callTableOf, timeCall } from '../../apply/call-table.js'
 import { ApplyPaused } from '../../apply/packed-methods.js'
 import { ClustorError, messageOf } from '../../base/errors.js'
 import type { MigrationTask } from '../migrations/migration.js'
+import { sqliteStoreOf } from '../../sqlite/store.js'
 import { failedOutcome } from '../../sqlite/driver/sql-errors.js'
 import { vacuumInBackground } from '../../sqlite/file/vacuum.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
@@ -12,7 +13,7 @@ import { CallStopped, StorageFault } from '../../machine/storage/storage.js'
 import { backgroundSteps, migrateInBackground } from './background-migration.js'
 import { keyModeOf } from './run-migration.js'
 import type { MigrationStep } from './run-migration.js'
-import { migrationFailure, runsSql, tryMigration } from './tasks.js'
+import { migrationFailure, planOf, runsSql, tryMigration } from './tasks.js'
 
 interface Work {
   /** In the table of calls. */
@@ -22,6 +23,9 @@ interface Work {
   readonly startMs: number
   step: string
 }
+
+/** Opens the connection of a thread; null if there can be none. @param assertWanted throws to interrupt it. */
+export type OpenThread = (assertWanted: () => void) => BackgroundConnection | null
 
 /** A smaller database is rewritten within a few ticks. */
 const backgroundBytesMin = 1024 * 1024
@@ -73,8 +77,10 @@ export class LongWork {
       if (performance.now() > deadlineMs) throw new CallStopped('ERR_TIMEOUT', 'it is late')
     }
     try {
-      const steps = this.#stepsOf(task)
-      const connection = steps && (await this.#migrate('tries', task, steps, assertInTime))
+      if (this.#machine.metadata.database.logsPages)
+        return await this.#tryOnPages(task, deadlineMs, assertInTime)
+      const steps = this.stepsOf(task)
+      const connection = steps && (await this.#migrate('tries', task, steps, this.#open(assertInTime)))
       if (connection !== null) connection.close()
       else {
         this.#machine.state.openTrial?.suspend()
@@ -90,10 +96,10 @@ export class LongWork {
   /** Call it before the entry of a migration is applied. @throws ApplyPaused while the migration runs on the thread. */
   runAhead(task: MigrationTask, index: number): void {
     if (this.#prepared?.index === index) return
-    const steps = this.#stepsOf(task)
+    const steps = this.stepsOf(task)
     if (steps === null) return
     const run = async (): Promise<void> => {
-      const connection = await this.#migrate('runs', task, steps).catch((error: unknown) => {
+      const connection = await this.#migrate('runs', task, steps, this.#open()).catch((error: unknown) => {
         if (error instanceof ClustorError) throw error
         return null
       })
@@ -113,22 +119,62 @@ export class LongWork {
   /** Shrinks this replica's file, unless the disk lacks the space. Call it between batches. @throws StorageFault; ERR_CLOSED */
   async vacuum(): Promise<void> {
     const { disk } = this.#machine.state
-    const connection = this.isLarge ? this.#open() : null
-    if (connection !== null) {
-      try {
-        await this.#track('vacuum', 'vacuums its database', () => vacuumInBackground(connection))
-        return
-      } catch (error) {
-        if (error instanceof ClustorError) throw error
-      } finally {
-        connection.close()
-      }
-    }
+    if (this.isLarge && (await this.#vacuum(this.#open()))) return
     this.#machine.state.openTrial?.suspend()
     timeCall(this.#machine, 'function', 'vacuum', () => disk.vacuum())
   }
 
-  #stepsOf(task: MigrationTask): MigrationStep[] | null {
+  /** Where the log carries pages, runs and commits a task on a thread. @returns false if the event loop must run it.
+   *  @throws a violated constraint; why it is not wanted. */
+  async commitOnThread(task: MigrationTask | { readonly op: 'vacuum' }, open: OpenThread): Promise<boolean> {
+    const thread = open(() => this.#assertRunning())
+    if (task.op === 'vacuum') return this.#vacuum(thread)
+    const connection = await this.#migrate('runs', task, this.stepsOf(task) ?? [], thread)
+    connection?.close()
+    return connection !== null
+  }
+
+  /** The store discards what the trial commits. */
+  async #tryOnPages(task: MigrationTask, deadlineMs: number, assertInTime: () => void): Promise<void> {
+    const machine = this.#machine
+    const sql = planOf(machine.metadata, task)?.sql
+    if (sql === undefined) return
+    const store = sqliteStoreOf(machine.state)
+    const trial = store.openTrial()
+    try {
+      trial.beginCall(Math.max(Date.now(), machine.metadata.nowMs), { areKeysOff: false })
+      const steps = this.stepsOf(task)
+      const assertWanted = (): void => {
+        this.#assertRunning()
+        assertInTime()
+      }
+      if (steps && (await this.#migrate('tries', task, steps, trial.openThread(assertWanted)))) return
+      timeCall(machine, 'function', trialName, () =>
+        trial.migrate(keyModeOf(task), sql, deadlineMs - performance.now()),
+      )
+    } catch (error) {
+      throw store.callerError(error)
+    } finally {
+      trial.close()
+    }
+  }
+
+  /** Closes the connection. @returns whether it has succeeded. @throws why it is not wanted. */
+  async #vacuum(connection: BackgroundConnection | null): Promise<boolean> {
+    if (connection === null) return false
+    try {
+      await this.#track('vacuum', 'vacuums its database', () => vacuumInBackground(connection))
+      return true
+    } catch (error) {
+      if (error instanceof ClustorError) throw error
+      return false
+    } finally {
+      connection.close()
+    }
+  }
+
+  /** The statements that a thread would run; null if the event loop must. */
+  stepsOf(task: MigrationTask): MigrationStep[] | null {
     const { metadata } = this.#machine
     return runsSql(metadata, task) && this.isLarge ? backgroundSteps(task, metadata.rules) : null
   }
@@ -138,9 +184,9 @@ export class LongWork {
     verb: 'tries' | 'runs',
     task: MigrationTask,
     steps: readonly MigrationStep[],
-    assertWanted?: () => void,
+    connection: BackgroundConnection | null,
   ): Promise<BackgroundConnection | null> {
-    const connection = this.#open(assertWanted)
+    const { rules, database } = this.#machine.metadata
     if (connection === null) return null
     const onStep = (number: number): void => {
       if (this.#work !== null) this.#work.step = `statement ${number} of ${steps.length}, `
@@ -154,7 +200,7 @@ export class LongWork {
           migrateInBackground(
             connection,
             steps,
-            { rules: this.#machine.metadata.rules, onStep },
+            { rules, runsOnce: database.logsPages === true, onStep },
             keyModeOf(task),
           ),
       )
@@ -178,10 +224,14 @@ export class LongWork {
     return this.#machine.state.disk.openBackground({
       access: 'write',
       assertWanted: () => {
-        if (this.#isStopped()) throw new ClustorError('ERR_CLOSED', 'the partition was closed')
+        this.#assertRunning()
         assertWanted?.()
       },
     })
+  }
+
+  #assertRunning(): void {
+    if (this.#isStopped()) throw new ClustorError('ERR_CLOSED', 'the partition was closed')
   }
 
   async #track<Value>(name: string, title: string, run: () => Promise<Value>): Promise<Value> {

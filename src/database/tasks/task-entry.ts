@@ -12,7 +12,7 @@ export interface ImportStep {
   readonly rows: readonly (readonly unknown[])[]
 }
 
-/** Work that every replica does itself, in a transaction of its own. */
+/** Work with a transaction of its own. Where the log carries statements, every replica does it itself. */
 export type Task =
   | MigrationTask
   | {
@@ -43,6 +43,18 @@ export type TransactionRequest =
   | { readonly op: 'transaction'; readonly id: string }
   | { readonly op: 'find-outcome'; readonly id: string; readonly base: number }
 
+/** Where the log carries pages, it waits at the head of the leader's queue while a node writes. */
+export interface TurnRequest {
+  readonly op: 'turn'
+  readonly id: string
+}
+
+/** Switches the log, unless it carries that already. */
+export interface LogRequest {
+  readonly op: 'choose-log'
+  readonly log: 'pages' | 'statements'
+}
+
 /** A recorded call that is replayed in a transaction of its own, with foreign keys off. */
 export interface CallWithoutKeys {
   readonly op: 'without-keys'
@@ -51,8 +63,12 @@ export interface CallWithoutKeys {
 
 export interface TaskEntry {
   readonly kind: 'task'
-  readonly task: Task | CallWithoutKeys | ScriptRequest | TransactionRequest
+  readonly task: Task | CallWithoutKeys | ScriptRequest | TransactionRequest | TurnRequest | LogRequest
 }
+
+const requests = ['without-keys', 'script', 'transaction', 'find-outcome', 'turn', 'choose-log']
+
+export const isTask = (task: TaskEntry['task']): task is Task => !requests.includes(task.op)
 
 export function encodeTask(task: TaskEntry['task']): Uint8Array {
   const payload = packTokens(writeValue([null], task, 'task'), headerBytes).fill(0, 0, headerBytes)

@@ -2,6 +2,7 @@
 import type { CommittedEntry } from '../../apply/state-machine.js'
 import { ClustorError, messageOf } from '../../base/errors.js'
 import { asIndex, asTerm } from '../../base/ids.js'
+import { encodeFailure } from '../../machine/codec/replies.js'
 import { stampEntry } from '../../machine/entries/entries.js'
 import { encodeTask } from './task-entry.js'
 import type { Task } from './task-entry.js'
@@ -15,7 +16,7 @@ import type { BackgroundConnection } from '../../machine/storage/background.js'
 import { keyModeOf, runMigration } from './run-migration.js'
 
 /** What a task does; null for nothing. */
-type Plan = {
+export type Plan = {
   readonly sql?: (database: SqlDatabase) => unknown
   readonly header?: Partial<DatabaseHeader>
   readonly resetsMigrations?: true
@@ -44,10 +45,9 @@ export function runTask(
     Object.assign(database, plan.header, { lastIndex: entry.index })
     return entry.index
   }
-  // The rows of an import come table by table; the importer has checked their foreign keys.
   state.batch(note, (disk) =>
     prepared === null
-      ? disk.beginMigration(write, task.op === 'migrate' ? keyModeOf(task) : 'UNCHECKED')
+      ? disk.beginMigration(write, keyModeOfTask(task))
       : disk.adopt(prepared),
   )
   return true
@@ -81,11 +81,23 @@ export function runsSql(metadata: MachineMetadata, task: MigrationTask): boolean
 export const migrationFailure = ({ file, name }: MigrationTask, error: unknown): string =>
   `the migration ${file ?? name} was rejected: ${messageOf(error)}`
 
+/** The reply to a task that has thrown. */
+export function taskRejection(task: Task, error: unknown): Uint8Array {
+  if (error instanceof ClustorError) return encodeFailure(error.code, error.message)
+  if (task.op !== 'migrate') return encodeFailure('ERR_REJECTED', messageOf(error))
+  return encodeFailure('ERR_MIGRATION_FAILED', migrationFailure(task, error))
+}
+
+/** The rows of an import come table by table; the importer has checked their foreign keys. */
+export const keyModeOfTask = (task: Task): 'ON' | 'IGNORED' | 'UNCHECKED' =>
+  task.op === 'migrate' ? keyModeOf(task) : 'UNCHECKED'
+
 /** Whether a vacuum has succeeded. */
 export const hasShrunk = ({ bytes, freeBytes }: { bytes: number; freeBytes: number }): boolean =>
   freeBytes <= bytes / 10 + 1024 * 1024
 
-function planOf(metadata: MachineMetadata, task: Task): Plan {
+/** @throws why the task is rejected. */
+export function planOf(metadata: MachineMetadata, task: Task): Plan {
   const { importId, importSequence, isImporting, isUsed } = metadata.database
   if (task.op === 'vacuum') return {}
   if (task.op === 'grant') return { header: { grants: task.grants } }

@@ -77,6 +77,9 @@ const checkedFormat = 2
 export const databaseFormat = 3
 /** A library's statements. The leader runs them, and logs what they wrote. */
 export const statementsFormat = 4
+/** Where the log carries pages: what a call has returned, and a part of what it has changed. Only a leader creates them. */
+export const callFormat = 5
+export const partFormat = 6
 const checkBytes = 8
 const keyLengthMax = 256
 const timeOffset = 1

@@ -18,6 +18,9 @@ export type StatementsRequest =
       readonly base: number
     }
   | { readonly step: 'rollback'; readonly id: string }
+  | { readonly step: 'take-turn'; readonly id: string; readonly replica: number }
+  | { readonly step: 'send-pages'; readonly id: string; readonly data: Uint8Array }
+  | { readonly step: 'keep-turn' | 'end-turn'; readonly id: string }
 
 /** A reply, or a part of one that exceeds a frame. */
 export interface ReplyPage {
@@ -41,6 +44,8 @@ export interface SqlPartition {
   readonly statements: (request: StatementsRequest, options: SqlCallOptions) => Promise<ReplyPage>
   /** The step `query` without its encoding, for a caller on the node's thread. @returns null if this node's replica cannot answer. */
   readonly queryHere?: (list: object, options: SqlCallOptions) => Promise<object | null>
+  /** Begins a transaction on this node's replica, for a caller on the node's thread. @returns null if it must run on the leader. */
+  readonly beginHere?: (options: { readonly areKeysOff: boolean }) => Promise<object | null>
 }
 
 /** The key under which the handle of a database has its `SqlPartition`. */

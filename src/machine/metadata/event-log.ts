@@ -9,10 +9,11 @@ export interface EventPage {
 }
 
 /** Replicas must agree on what they retain, so these limits are part of the format. */
-const eventsMax = 100_000
-const bytesMax = 16 * 1024 * 1024
+export const eventLimits = { countMax: 100_000, bytesMax: 16 * 1024 * 1024 }
 /** A page of events ends as soon as it has this size. */
 const pageBytes = 256 * 1024
+
+export type EventFeed = Pick<EventLog, 'lastIndex' | 'page'>
 
 /** The newest events of a partition, numbered from 1 without gaps. They are replicated, so a reader can continue on any node. */
 export class EventLog {
@@ -30,13 +31,23 @@ export class EventLog {
 
   add(event: Buffer): void {
     this.table.add(String(++this.#lastIndex), event)
-    this.table.trim(eventsMax, bytesMax)
+    this.table.trim(eventLimits.countMax, eventLimits.bytesMax)
   }
 
   /** @param wanted null for the oldest events that are retained. @throws ERR_INDEX_COMPACTED, ERR_HISTORY_CHANGED */
   page(wanted: number | null): EventPage {
     const lastIndex = this.#lastIndex
     const droppedIndex = lastIndex - this.table.records.size
+    return pageOfEvents(wanted, { droppedIndex, lastIndex }, (index) => this.table.get(String(index)))
+  }
+}
+
+/** See `EventLog.page`. */
+export function pageOfEvents(
+  wanted: number | null,
+  { droppedIndex, lastIndex }: { readonly droppedIndex: number; readonly lastIndex: number },
+  eventAt: (index: number) => Buffer | undefined,
+): EventPage {
     const after = wanted ?? droppedIndex
     if (after < droppedIndex) {
       const message = `cannot read the events after ${after}: the oldest one that is retained is ${droppedIndex + 1}; query the state, and read the events again without after`
@@ -48,11 +59,10 @@ export class EventLog {
     }
     const events: Buffer[] = []
     for (let bytes = 0; bytes < pageBytes;) {
-      const event = this.table.get(String(after + events.length + 1))
+      const event = eventAt(after + events.length + 1)
       if (event === undefined) break
       events.push(event)
       bytes += event.length
     }
     return { after, events }
   }
-}

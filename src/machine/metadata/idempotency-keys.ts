@@ -4,7 +4,7 @@ import { encodeFailure } from '../codec/replies.js'
 import type { RecordTable } from '../storage/records.js'
 
 /** The size limit of all keys and replies; beyond it the oldest keys are forgotten. Replicas must agree on it, so it is part of the format. */
-const bytesMax = 64 * 1024 * 1024
+export const keyBytesMax = 64 * 1024 * 1024
 const digestBytes = 16
 
 /** The replies to the newest commands with an idempotency key. Part of the replicated state: what is forgotten depends on nothing
@@ -34,21 +34,19 @@ export class IdempotencyKeys {
 
   find(key: string): KeyedReply | undefined {
     const record = this.table.get(key)
-    return (
-      record && { digest: record.subarray(0, digestBytes), reply: record.subarray(digestBytes) }
-    )
+    return record && keyedReplyOf(record)
   }
 
-  /** Whether a key may be gone after this many further entries. No key and reply exceed 4 MiB. */
+  /** See `mayForgetKey`. */
   mayHaveForgotten(entryCount: number, keysMax: number): boolean {
-    return entryCount > keysMax || (entryCount > 8 && this.table.bytes > bytesMax / 2)
+    return mayForgetKey(entryCount, keysMax, this.table.bytes)
   }
 
   remember(key: string, { digest, reply }: KeyedReply, keysMax: number): void {
     // A disputed replica may have a key that its leader lacks.
     this.table.delete(key)
     this.table.add(key, Buffer.concat([digest, reply]))
-    this.table.trim(keysMax, bytesMax)
+    this.table.trim(keysMax, keyBytesMax)
   }
 }
 
@@ -56,6 +54,15 @@ export interface KeyedReply {
   readonly digest: Uint8Array
   readonly reply: Uint8Array
 }
+
+export const keyedReplyOf = (record: Uint8Array): KeyedReply => ({
+  digest: record.subarray(0, digestBytes),
+  reply: record.subarray(digestBytes),
+})
+
+/** Whether a key may be gone after this many further entries. No key and reply exceed 4 MiB. */
+export const mayForgetKey = (entryCount: number, keysMax: number, storedBytes: number): boolean =>
+  entryCount > keysMax || (entryCount > 8 && storedBytes > keyBytesMax / 2)
 
 export const digestOfCall = (call: Uint8Array): Buffer =>
   createHash('sha256').update(call).digest().subarray(0, digestBytes)

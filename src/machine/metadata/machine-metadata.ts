@@ -44,6 +44,8 @@ export interface DatabaseHeader {
   engine?: string
   /** What `clustor sql create` has granted. */
   grants?: SqlGrants
+  /** Set while the log carries pages. Keys, timers and events are then in tables of their own, and not in memory. */
+  logsPages?: true
 }
 
 /** What an import has learned about the migrations of its file. */

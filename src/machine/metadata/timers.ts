@@ -20,7 +20,7 @@ export interface TimerChange {
   readonly call: { readonly dueMs: number; readonly tokens: readonly Token[] } | null
 }
 
-interface Timer extends TimerId {
+export interface Timer extends TimerId {
   readonly dueMs: number
 }
 
@@ -29,6 +29,9 @@ export const timersMax = 1_000_000
 export const timerBytesMax = 64 * 1024 * 1024
 /** The due time, the serial number and the command's name come before the input. */
 const inputStart = 3
+
+/** The pending timers, as those see them who fire them. */
+export type TimerSchedule = Pick<Timers, 'count' | 'nextDueMs' | 'due' | 'dueMsOf'>
 
 /** The pending timers of a partition. */
 export class Timers {
@@ -43,6 +46,14 @@ export class Timers {
     this.table = table
     this.#lastSerial = lastSerial
     for (const key of table.records.keys()) this.#queue.set(timerOf(key, this.#tokensOf(key)), null)
+  }
+
+  get count(): number {
+    return this.table.records.size
+  }
+
+  get bytes(): number {
+    return this.table.bytes
   }
 
   get lastSerial(): number {
@@ -70,7 +81,7 @@ export class Timers {
   }
 
   change({ key: given, call }: TimerChange): void {
-    const key = given === null ? `#${this.#lastSerial + 1}` : `=${given}`
+    const key = storedKeyOf(given, this.#lastSerial + 1)
     this.delete(key)
     if (call === null) return
     const tokens = [call.dueMs, ++this.#lastSerial, ...call.tokens]
@@ -86,12 +97,8 @@ export class Timers {
   }
 
   /** As `take`, but the timer stays. */
-  peek({ key, serial }: TimerId, nowMs: number): { name: string; input: unknown } | null {
-    if (!this.table.records.has(key)) return null
-    const tokens = this.#tokensOf(key)
-    const timer = timerOf(key, tokens)
-    if (timer.serial !== serial || timer.dueMs > nowMs) return null
-    return { name: timer.command, input: readValue(tokens, inputStart, Infinity) }
+  peek(timer: TimerId, nowMs: number): { name: string; input: unknown } | null {
+    return this.table.records.has(timer.key) ? dueCall(timer, this.#tokensOf(timer.key), nowMs) : null
   }
 
   delete(key: string): void {
@@ -105,5 +112,19 @@ export class Timers {
   }
 }
 
-const timerOf = (key: string, [dueMs, serial, command]: readonly Token[]): Timer =>
+export const storedKeyOf = (key: string | null, serial: number): string =>
+  key === null ? `#${serial}` : `=${key}`
+
+/** @param tokens of the stored timer with that key. @returns null if that is another one, or is not due. */
+export function dueCall(
+  { key, serial }: TimerId,
+  tokens: readonly Token[],
+  nowMs: number,
+): { name: string; input: unknown } | null {
+  const timer = timerOf(key, tokens)
+  if (timer.serial !== serial || timer.dueMs > nowMs) return null
+  return { name: timer.command, input: readValue(tokens, inputStart, Infinity) }
+}
+
+export const timerOf = (key: string, [dueMs, serial, command]: readonly Token[]): Timer =>
   ({ key, dueMs, serial, command }) as Timer

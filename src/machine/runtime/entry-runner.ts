@@ -5,7 +5,7 @@ import type { CommittedEntry } from '../../apply/state-machine.js'
 import { messageOf } from '../../base/errors.js'
 import { encodeFailure, encodeResult } from '../codec/replies.js'
 import type { AnyEntry } from '../entries/decode-any.js'
-import { timeOf } from '../entries/entries.js'
+import { partFormat, timeOf } from '../entries/entries.js'
 import type { ActivationChange } from '../entries/entries.js'
 import { inactive, isDatabase, isSameActivation, versionFor } from '../metadata/machine-code.js'
 import type { Activation, MachineVersion } from '../metadata/machine-code.js'
@@ -59,6 +59,7 @@ export class EntryRunner {
 
   /** Applies an activation or a task, or the entries up to the next one. */
   #applyTransaction(entries: PackedEntries, results: PackedResults): void {
+    if (this.#machine.database?.applyPages(entries, results) === true) return
     const committed = entries.at(results.count)
     const entry = this.#decode(committed)
     if (entry.kind === 'activation') {
@@ -86,6 +87,7 @@ export class EntryRunner {
     const start = results.count
     while (results.count < entries.count) {
       const committed = results.count === start ? first.committed : entries.at(results.count)
+      if (results.count > start && committed.payload[0] === partFormat) return
       const entry = results.count === start ? first.entry : this.#decode(committed)
       if (entry.kind === 'activation' || entry.kind === 'task') return
       results.add(this.#applyEntry(entry, committed))

@@ -54,8 +54,8 @@ export class Timekeeper {
 
   #plan(delayMsMin: number): void {
     if (this.#isProposing || this.#host.leadingTerm === 0) return
-    const { metadata, checks } = this.#machine
-    const dueInMs = metadata.timers.nextDueMs - this.#nowMs()
+    const { timers, checks } = this.#machine
+    const dueInMs = timers.nextDueMs - this.#nowMs()
     if (dueInMs === Infinity && !checks.hasUnrecordedResults) return
     const delayMsMax = checks.hasUnrecordedResults ? checkDelayMs : sleepMsMax
     const delayMs = Math.max(delayMsMin, Math.min(dueInMs, delayMsMax))
@@ -82,11 +82,11 @@ export class Timekeeper {
 
   /** @returns the least pause before the next call. */
   async #proposeDue(): Promise<number> {
-    const { metadata, checks, database, code } = this.#machine
+    const { metadata, timers, checks, database, code } = this.#machine
     // The timer of a database waits until its command is deployed.
     const deployed = database?.isActive === true ? code.newest.commands : undefined
     const nowMs = this.#nowMs()
-    const due = metadata.timers.due(nowMs, firingsMax, deployed)
+    const due = timers.due(nowMs, firingsMax, deployed)
     const { count } = metadata.results.newest
     const isQuiet = count === this.#countAtLastWake
     this.#countAtLastWake = count
@@ -94,7 +94,7 @@ export class Timekeeper {
     else if (checks.hasUnrecordedResults && isQuiet) {
       await this.#host.propose(encodeEngineEntry({ kind: 'check' }))
     }
-    return due.length === 0 && metadata.timers.nextDueMs <= nowMs ? retryMs : 0
+    return due.length === 0 && timers.nextDueMs <= nowMs ? retryMs : 0
   }
 
   async #fire(timer: TimerId): Promise<void> {

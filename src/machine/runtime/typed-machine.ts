@@ -31,18 +31,22 @@ import { encodeResult } from '../codec/replies.js'
 import { keepTimeLeft, sentTimeLeft } from '../entries/caller-time.js'
 import {
   appendCheck,
+  callFormat,
   databaseFormat,
   decodeEntry,
   decodeQuery,
   headerBytes,
   looksLikeCommand,
+  partFormat,
   stampEntry,
   statementsFormat,
   typedKind,
 } from '../entries/entries.js'
 import type { EngineQuery } from '../entries/entries.js'
+import type { EventFeed } from '../metadata/event-log.js'
 import type { Activation, MachineCode } from '../metadata/machine-code.js'
 import type { MachineMetadata } from '../metadata/machine-metadata.js'
+import type { TimerSchedule } from '../metadata/timers.js'
 import type { StateReport } from '../metadata/verdict.js'
 import { MachineState } from '../state/machine-state.js'
 import type { Migration } from '../state/migration.js'
@@ -121,6 +125,14 @@ export class TypedMachine implements StateMachine {
 
   get metadata(): MachineMetadata {
     return this.state.metadata
+  }
+
+  get timers(): TimerSchedule {
+    return (this.database?.stored ?? this.metadata).timers
+  }
+
+  get events(): EventFeed {
+    return (this.database?.stored ?? this.metadata).events
   }
 
   get stateBytes(): number {
@@ -219,6 +231,8 @@ export class TypedMachine implements StateMachine {
     // A follower queues proposals without `admit`, and may be elected before it has refused them.
     if (end > start && bytes[start] === databaseFormat && this.#privilege === null) bytes[start] = 0
     if (end > start && bytes[start] === statementsFormat && !this.#mayWriteSql()) bytes[start] = 0
+    if (end > start && (bytes[start] === callFormat || bytes[start] === partFormat))
+      bytes[start] = 0
     const keepsTime = this.database?.isActive === true && end - start >= headerBytes
     const timeLeftMs = keepsTime ? sentTimeLeft(bytes, start) : 0
     stampEntry(bytes, Date.now(), start, end)
@@ -315,6 +329,7 @@ export class TypedMachine implements StateMachine {
   close(): unknown {
     this.#readers.close()
     this.#limit.close()
+    this.database?.close()
     return this.state.close()
   }
 
@@ -340,7 +355,7 @@ export class TypedMachine implements StateMachine {
   }
 
   #announce(index: number): void {
-    this.#readers.announce(index, this.metadata.events.lastIndex)
+    this.#readers.announce(index, this.events.lastIndex)
     this.#limit.changed(index)
   }
 
@@ -378,7 +393,7 @@ export class TypedMachine implements StateMachine {
       throw new ClustorError('ERR_UNAVAILABLE', 'this replica cannot write to its database')
     }
     if (query?.kind === 'timed') return this.#answer(decodeQuery(query.request), query.timeoutMs)
-    if (query?.kind === 'events') return encodeResult(this.metadata.events.page(query.after))
+    if (query?.kind === 'events') return encodeResult(this.events.page(query.after))
     if (query?.kind !== 'wait') return encodeResult(this.activation)
     return this.#readers.wait(query)
   }

@@ -20,6 +20,8 @@ const effectBytesMax = 8 * 1024 * 1024
 interface Trial {
   readonly nowMs: number
   readonly commands: ReadonlyMap<string, unknown>
+  /** The size of the pending timers. */
+  readonly pendingTimers?: () => { readonly count: number; readonly bytes: number }
 }
 
 /** The timers and events of one command. They are copied when they are asked for, and take effect only if the command returns. */
@@ -47,9 +49,8 @@ export class Effects {
     const key = options.key === undefined ? null : checkedKey('key', options.key)
     const call = { dueMs: dueMsOf(options, nowMs), tokens: encode([command], input, 'input') }
     this.#count([key, call.dueMs, ...call.tokens], packTokens(call.tokens).length)
-    const isFull =
-      timers.table.records.size + this.timers.length >= timersMax ||
-      timers.table.bytes + this.#bytes > timerBytesMax
+    const { count, bytes } = this.#trial?.pendingTimers?.() ?? timers
+    const isFull = count + this.timers.length >= timersMax || bytes + this.#bytes > timerBytesMax
     if (isFull) {
       throw new RangeError(
         `cannot schedule ${command}: a partition holds at most ${timersMax} timers, of ${timerBytesMax} bytes together; cancel some`,

@@ -10,6 +10,8 @@ export interface MachineParts {
   readonly metadata: MachineMetadata
   readonly activation: Activation
   readonly checks: ResultChecks
+  /** While its file gets another format, the replica applies no entries. */
+  readonly isConverting: boolean
   migrationFailure: string | null
   migrationIndex: number
   /** The time limit for SQL whose caller has not said how long it waits. */

@@ -18,7 +18,7 @@ import { fileHosts } from '../storage/file-host.js'
 import type { FileCare } from '../storage/file-host.js'
 import { tableNames } from '../storage/records.js'
 import type { RecordChange } from '../storage/records.js'
-import type { DiskStore, Store } from '../storage/storage.js'
+import type { DiskStore, LogPosition, SavedState, Store } from '../storage/storage.js'
 import { metadataAfter, runMigration } from './migration.js'
 import type { Migration } from './migration.js'
 import {
@@ -47,7 +47,7 @@ export class MachineState {
   #metadata = this.#metadataOf(emptyMetadata)
   #savedIndex = 0
   #stateId = randomUUID()
-  /** `rolled-back`: the metadata has changes that the disk does not have. */
+  /** `rolled-back`: the metadata differs from what the disk has. */
   #batch: 'none' | 'running' | 'rolled-back' = 'none'
 
   /** @throws ERR_SNAPSHOT_CORRUPT for a damaged database; what the driver throws. */
@@ -135,6 +135,16 @@ export class MachineState {
     }
   }
 
+  /** The pages of the entries up to an index have been committed. @param hasChangedHeader whether the metadata must be read again. */
+  notePages({ index, nowMs, base }: LogPosition, { hasChangedHeader }: { readonly hasChangedHeader: boolean }): void {
+    this.#savedIndex = index
+    this.#metadata.nowMs = nowMs
+    this.#metadata.database.lastIndex = base
+    if (!hasChangedHeader) return
+    this.#batch = 'rolled-back'
+    this.tryRefresh()
+  }
+
   /** Reads stale metadata from the disk again. @throws StorageFault */
   refresh(): void {
     if (this.isStale) this.#load()
@@ -192,7 +202,7 @@ export class MachineState {
   sync(index: number): void {
     this.openTrial?.suspend()
     this.refresh()
-    this.#activeDisk?.sync(headerOf(this.#metadata, index))
+    this.#activeDisk?.sync(headerOf(this.#metadata, index), index)
     if (this.isOnDisk) this.#savedIndex = index
   }
 
@@ -279,10 +289,7 @@ export class MachineState {
 
   #load(): void {
     const saved = this.#disk?.load() ?? null
-    const { index, ...header } =
-      saved === null
-        ? { ...emptyMetadata, index: 0 }
-        : (readValue(unpackTokens(saved.header), 0, Infinity) as MetadataHeader & { index: number })
+    const { index, ...header } = saved === null ? { ...emptyMetadata, index: 0 } : headerIn(saved)
     const table = (): Map<string, string> => new Map()
     const tables = {
       keys: table(),
@@ -310,6 +317,19 @@ export class MachineState {
 
 const headerOf = (metadata: MachineMetadata, index: number): Uint8Array =>
   packTokens(writeValue([], { ...metadata.header, index }, 'header'))
+
+/** @throws ERR_SNAPSHOT_CORRUPT */
+function headerIn({ header: bytes, position = null }: SavedState): MetadataHeader & { index: number } {
+  const header = readValue(unpackTokens(bytes), 0, Infinity) as MetadataHeader & { index: number }
+  if (header.database?.logsPages !== true) return header
+  if (position === null) {
+    const message =
+      'state.db is damaged (the page with its position in the log is missing, or another program has written to it); the replica needs a copy from a peer or a backup'
+    throw new ClustorError('ERR_SNAPSHOT_CORRUPT', message)
+  }
+  const { index, nowMs, base } = position
+  return { ...header, index, nowMs, database: { ...header.database, lastIndex: base } }
+}
 
 function saveRecords(disk: DiskStore, { contents }: MachineMetadata): void {
   for (const table of tableNames) {

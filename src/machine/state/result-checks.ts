@@ -84,6 +84,8 @@ export class ResultChecks {
   report(): StateReport | null {
     const { stateId, metadata } = this.#state
     if (!metadata.rules.hasVerdicts || !this.#code.checksResults) return null
+    // A replica whose pages differ from the log is damaged, and needs no verdict.
+    if (metadata.database.logsPages) return null
     const { origin, conflict, foreign } = metadata.dispute
     const code = conflict?.code ?? this.#sourceHash()
     const { isOutvoted, isDisputed } = this

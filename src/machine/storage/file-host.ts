@@ -5,6 +5,9 @@ import type { NativePageHost, SealedFormat } from '../../native/pages.js'
 /** `wal` is a plain SQLite file with a write-ahead log. The others are files of the page store. */
 export type FileFormat = 'wal' | SealedFormat
 
+/** Whose file it is: of `defineDatabase`, or of `defineMachine`. */
+export type FileKind = 'database' | 'machine'
+
 export interface FileHost {
   readonly pages: NativePageHost
   /** How long a file that is being closed may take for its last checkpoint. */
@@ -14,14 +17,14 @@ export interface FileHost {
   /** Whether files get an id, by which a copy of another one is recognized. */
   marksFiles(): boolean
   /** The format that a file should have. @param current null for a file that is written anew. */
-  wantedFormat(current: FileFormat | null, kind: 'database' | 'machine'): FileFormat
+  wantedFormat(current: FileFormat | null, kind: FileKind): FileFormat
 }
 
 /** Where a store keeps its file. Without a host, that is always a plain one. */
 export interface FilePlace {
   readonly directory: string
   readonly host?: FileHost | undefined
-  readonly kind?: 'database' | 'machine'
+  readonly kind?: FileKind
 }
 
 /** By the context that a node passes to a machine's factory. Programs see only the context's own fields. */
@@ -32,8 +35,10 @@ export interface FileCare {
   readonly format: FileFormat
   /** Of the database, with the pages that the file does not have yet. */
   readonly bytes: number
-  /** It stays `wal` for a driver that cannot use the page store. */
+  /** It stays `wal` for a driver that cannot use the page store, and never is while the log carries pages. */
   readonly wantedFormat: FileFormat
+  /** Whether the file has to be of the format `wal`, and so needs a log that carries statements. */
+  readonly needsStatements: boolean
   /** Why the driver cannot use the page store; null if it can, or was not asked to. */
   readonly driverProblem: string | null
   /** The oldest key epoch that the file needs; 0 unless it is encrypted. */

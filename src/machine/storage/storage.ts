@@ -107,11 +107,20 @@ export interface Store {
   write<Value>(command: (state: unknown) => Value, scope: WriteScope): Value
 }
 
+/** How far a database has applied a log that carries pages. It alone differs between replicas, so it is not in the header. */
+export interface LogPosition {
+  readonly index: number
+  readonly nowMs: number
+  /** See `DatabaseHeader.lastIndex`. */
+  readonly base: number
+}
+
 /** What the engine stores beside the user's tables. */
 export interface SavedState {
   readonly header: Uint8Array
   /** In the order in which they were set. */
   readonly records: Iterable<RecordChange>
+  readonly position?: LogPosition | null
 }
 
 /** A state in files of its own. `write` and `save` are called between `begin` and `commit`. */
@@ -140,8 +149,8 @@ export interface DiskStore extends Store {
   commit(header: Uint8Array): void
   /** Does nothing outside a transaction. */
   rollback(): void
-  /** Replaces the header. It and all earlier commits are durable after `flush`. */
-  sync(header: Uint8Array): void
+  /** Replaces the header, or the index in the position. That and all earlier commits are durable after `flush`. */
+  sync(header: Uint8Array, index: number): void
   /** Commits may go on meanwhile. @returns null if there is nothing to wait for. */
   flush(): Promise<void> | null
   /** The bytes of `copy` as of now, until the signal aborts. */

@@ -90,9 +90,9 @@ export class Activations {
   /** The partitions led here whose timers are late, because an earlier entry was stamped by a clock that was ahead. */
   timesAhead(): TimeAheadFacts[] {
     return this.#tracked.running().flatMap(({ replica }) => {
-      const metadata = replica.activity.leads ? typedMachineOf(replica)?.metadata : undefined
-      if (metadata === undefined || metadata.timers.nextDueMs === Infinity) return []
-      const aheadMs = metadata.nowMs - Date.now()
+      const machine = replica.activity.leads ? typedMachineOf(replica) : undefined
+      if (machine === undefined || machine.timers.nextDueMs === Infinity) return []
+      const aheadMs = machine.metadata.nowMs - Date.now()
       return aheadMs > aheadMsMax ? { partition: replica.name, aheadMs } : []
     })
   }

@@ -1,6 +1,6 @@
 import { ClustorError } from '../../base/errors.js'
-import { operateAtLeader } from '../../client/client.js'
-import type { NodeConfig } from '../../config/node-config.js'
+import { asIndex } from '../../base/ids.js'
+import { machineAccessOf, operateAtLeader } from '../../client/client.js'
 import { databaseOf } from '../../database/runtime/database.js'
 import { packData, sqlAccess } from '../../database/tasks/sql-operation.js'
 import type { HistoryWithOrigin, SqlAccess } from '../../database/tasks/sql-operation.js'
@@ -13,6 +13,7 @@ import type {
 } from '../../database/migrations/migration.js'
 import { planMigrations, planWithoutHistory, stepsOf } from '../../database/migrations/plan.js'
 import type { MigrationPlan } from '../../database/migrations/plan.js'
+import type { TurnPorts } from '../../database/turns/turn.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import type { Rules } from '../../machine/storage/rules.js'
 import { warnOnce } from '../../options/check.js'
@@ -20,19 +21,15 @@ import type { Replica } from '../../replica/replica.js'
 import type { MachineProblemFacts } from '../../telemetry/facts.js'
 import { readInteger, readText } from '../../transport/wire/control-codec.js'
 import type { PeerHandlers } from '../common/peer-calls.js'
-import type { TaskGroup } from '../common/task-group.js'
-import type { Authority } from '../control/authority.js'
-import type { PeerNetwork } from '../members/peer-network.js'
 import type { Forwarder } from '../serve/forwarder.js'
+import { LogChoices } from './log-choices.js'
+import type { LogChoicePorts } from './log-choices.js'
 import { MigrationTrials } from './migration-trials.js'
 import { Vacuums } from './vacuums.js'
 import { WatchedReplicas } from './watched-replicas.js'
 
 /** What databases need from their node. */
-export interface DatabasePorts extends Pick<PeerNetwork, 'callReplica'> {
-  readonly config: NodeConfig
-  readonly tasks: TaskGroup
-  readonly authority: Pick<Authority, 'mayUse'>
+export interface DatabasePorts extends LogChoicePorts {
   readonly forwarder: Forwarder
   readonly onProblem: (error: ClustorError) => void
 }
@@ -60,9 +57,11 @@ const commandStallMsMax = 10_000
 export class Databases {
   readonly #ports: DatabasePorts
   readonly #watched: WatchedReplicas<Watched>
+  readonly #logs: LogChoices
 
   constructor(ports: DatabasePorts) {
     this.#ports = ports
+    this.#logs = new LogChoices(ports)
     this.#watched = new WatchedReplicas(() =>
       ports.tasks.every('migrate its databases', checkMs, () => this.#checkAll()),
     )
@@ -80,7 +79,11 @@ export class Databases {
     if (database === null) return
     const trials = new MigrationTrials(replica, database, migrationTimeoutMs || Infinity)
     const vacuums = new Vacuums({ replica, machine, database }, callReplica)
-    database.node = {
+    database.attach({
+      turns: this.#turnPorts(replica, machine),
+      takesNotes: config.options.logStatements,
+      firstLog: this.#logs.add(replica, machine, database),
+      isApplying: () => !replica.isStopped && replica.applyError === null,
       noteDuration: (durationMs, hasTimer) => this.#announceStall(replica, durationMs, hasTimer),
       isStopped: () => replica.isStopped,
       // A sole voter keeps its leadership meanwhile, and the caller's next attempt gets the result.
@@ -88,12 +91,13 @@ export class Databases {
       recordsOrigins: () => this.#recordsOrigins,
       tryMigration: (task) => trials.forOtherNode(task),
       vacuum: (id) => vacuums.all(id),
-    }
+    })
     this.#watched.add({ replica, machine, trials, vacuums, migrating: null })
   }
 
   peerHandlers(): PeerHandlers {
     return {
+      ...this.#logs.peerHandlers(),
       'expect-stall': (request) => {
         const watched = this.#watched.get(readText(request, 'partition'))
         watched?.replica.expectStall(readInteger(request, 'durationMs'))
@@ -108,7 +112,26 @@ export class Databases {
   }
 
   problems(): MachineProblemFacts[] {
-    return [...this.#imports(), ...this.#longWork()]
+    return [...this.#imports(), ...this.#longWork(), ...this.#logs.problems()]
+  }
+
+  #turnPorts(replica: Replica, machine: TypedMachine): TurnPorts {
+    const { forwarder, peers } = this.#ports
+    let statements: TurnPorts['statements'] | undefined
+    return {
+      self: replica.status().replica,
+      leadingTerm: () => replica.leadingTerm,
+      isReachable: (id) =>
+        peers().some((peer) => peer.replica === id && peer.state === 'connected'),
+      proposeTurn: (payload, options) =>
+        machine.privileged('transaction', () => replica.propose(payload, options)),
+      whenApplied: (index, timeoutMs) => replica.readAt(asIndex(index), () => null, { timeoutMs }),
+      announceCommit: () => replica.announceCommit(),
+      statements: async (request, options) => {
+        statements ??= machineAccessOf(forwarder.client, replica.name).statements
+        return statements(request, options)
+      },
+    }
   }
 
   #longWork(): MachineProblemFacts[] {

@@ -1,4 +1,4 @@
-/** Answers the reads of a handle from this node's replica where that can, and otherwise from the leader. */
+/** Serves the reads and transactions of a handle from this node's replica where that can, and otherwise from the leader. */
 import { setImmediate as nextTurn } from 'node:timers/promises'
 
 import { ClustorError } from '../../base/errors.js'
@@ -57,6 +57,9 @@ export function localAccess(
         },
         elsewhere: () => null,
       }),
+    beginHere: (options) =>
+      databaseOf(typedMachineOf(replicaOf()))?.writer?.queue.begin(options) ??
+      Promise.resolve(null),
   }
 }
 

@@ -8,6 +8,7 @@ import { machineAccessOf } from '../../client/client.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import { readPartitionName } from '../../config/settings.js'
 import type { ClusterAdministration } from '../../control-plane/administration.js'
+import type { Comparison } from '../../control-plane/comparison.js'
 import { checkedCode } from '../../machine/definition.js'
 import { activationOf } from '../../machine/handle.js'
 import type { AnyDefinition, MachineAccess } from '../../machine/handle.js'
@@ -92,10 +93,10 @@ export class TypedPartitions {
       peers: () => transport.status(),
       accessTo: (name) => machineAccessOf(forwarder.client, name),
     })
-    const compare = (partition: string): Promise<unknown> =>
+    const compare = (partition: string): Promise<Comparison> =>
       ports.operations.compareReplicas({ partition })
     this.#disputes = new Disputes({ ...ports, compare })
-    this.#databases = new Databases(ports)
+    this.#databases = new Databases({ ...ports, compare, peers: () => transport.status() })
     this.#files = new FileWatch(ports)
     this.#states = new StateWatch({
       tasks: ports.tasks,

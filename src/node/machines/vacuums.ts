@@ -1,4 +1,4 @@
-/** Vacuums the replicas of a database one at a time. A vacuum changes no row, so it needs no entry in the log. */
+/** Vacuums the replicas of a database whose log carries statements, one at a time. A vacuum changes no row, so it needs no entry. */
 import { setTimeout as pause } from 'node:timers/promises'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
@@ -95,7 +95,10 @@ export class Vacuums {
     const { longWork } = this.#database
     // A leader that cannot hand over vacuums anyway, and its writes wait.
     if (longWork.isLarge) await handOver(this.#replica).catch(() => undefined)
-    await this.#replica.betweenBatches(() => longWork.vacuum())
+    await this.#replica.betweenBatches(() => {
+      if (this.#database.logsPages) throw new Error('its log has just been switched to pages')
+      return longWork.vacuum()
+    })
     if (!hasShrunk(this.#machine.state.disk.size()))
       throw new Error('it needs free disk space of twice the data, and a temporary directory')
   }

@@ -43,7 +43,7 @@ export function machineSamples(replicas: readonly Replica[]): Samples {
     clustor_call_time_ms_total: ofCalls(({ totalMs }) => totalMs),
     clustor_timers_pending: typed.map(({ partition, machine }) => ({
       labels: { partition },
-      value: timerCountOf(machine),
+      value: machine.timers.count,
     })),
     clustor_database_file_bytes: typed.flatMap(({ partition, machine }) =>
       filesOf(machine).map(({ file, bytes }) => ({ labels: { partition, file }, value: bytes })),
@@ -68,7 +68,7 @@ function databaseOf(machine: TypedMachine): DatabaseFacts {
   const tables = tablesOf(machine)
   return {
     bytes: filesOf(machine).reduce((sum, { bytes }) => sum + bytes, 0),
-    timerCount: timerCountOf(machine),
+    timerCount: machine.timers.count,
     tables: tables.slice(0, shownMax.tables),
     tableCount: tables.length,
     migrations: migrations.slice(-shownMax.migrations),
@@ -92,8 +92,6 @@ function tablesOf({ state }: TypedMachine): DatabaseFacts['tables'] {
     return []
   }
 }
-
-const timerCountOf = ({ metadata }: TypedMachine): number => metadata.timers.table.records.size
 
 function filesOf({ state, context }: TypedMachine): { file: string; bytes: number }[] {
   if (!state.isOnDisk || context === undefined) return []

@@ -1,9 +1,10 @@
 import { ClustorError } from '../../base/errors.js'
 import { encodeFailure, encodeResult } from '../../machine/codec/replies.js'
-import { encodeOutcomes } from '../../database/runtime/client-statements.js'
+import { encodeOutcomes } from '../../database/statements/statements-entry.js'
 import type { Database } from '../../database/runtime/database.js'
 import {
   InteractiveTransaction,
+  transactionLocked,
   transactionLost,
 } from '../../database/statement-log/interactive-transaction.js'
 import { encodeTask } from '../../database/tasks/task-entry.js'
@@ -51,7 +52,7 @@ export class LeaderTransaction {
         this.#expireAfter(transactionIdleMs)
         announce(encodeResult(machine.metadata.database.lastIndex))
       } else {
-        announce(lockedReply())
+        announce(failureReply(transactionLocked()))
         this.#withdrawal.abort()
       }
     }
@@ -120,9 +121,3 @@ function replyToFailure(error: unknown): Uint8Array | null {
   const isLasting = ['ERR_TOO_LARGE', 'ERR_DISK_FULL', 'ERR_FROZEN'].includes(error.code)
   return failureReply(isLasting ? error : transactionLost())
 }
-
-const lockedReply = (): Uint8Array =>
-  encodeFailure(
-    'ERR_ABORTED',
-    `the database is locked: other transactions have kept this one waiting for ${transactionWaitMs / 1000} s; make them shorter, or try again`,
-  )

@@ -169,7 +169,8 @@ export class SqlService {
 
   /** Its result is the size of the database afterwards. */
   async #vacuum(machine: TypedMachine, id: string): Promise<Uint8Array> {
-    if (machine.metadata.rules.vacuumsInTurn) await this.#nodeOf(machine).vacuum(id)
+    const { rules, database } = machine.metadata
+    if (rules.vacuumsInTurn && !database.logsPages) await this.#nodeOf(machine).vacuum(id)
     else decodeReply(await this.#propose(machine, { op: 'vacuum' }), 'vacuum')
     const size = machine.state.disk.size()
     if (hasShrunk(size)) return encodeResult(size.bytes)

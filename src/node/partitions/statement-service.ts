@@ -5,6 +5,7 @@ import { encodeResult } from '../../machine/codec/replies.js'
 import { transactionLost } from '../../database/statement-log/interactive-transaction.js'
 import { unpackData } from '../../database/tasks/sql-operation.js'
 import { encodeTask } from '../../database/tasks/task-entry.js'
+import { ServedTransaction } from '../../database/turns/served-transaction.js'
 import type { ReplyPage, StatementsRequest } from '../../machine/entries/sql-partition.js'
 import type { StepList } from '../../database/statements/steps.js'
 import type { Replica } from '../../replica/replica.js'
@@ -14,6 +15,7 @@ import type { ControlMap } from '../../transport/wire/control-codec.js'
 import { failureReply, LeaderTransaction } from './leader-transaction.js'
 import type { TransactionParts } from './leader-transaction.js'
 import { ReplyPages } from './reply-pages.js'
+import { turnSteps } from './turn-service.js'
 import { typedMachineOf } from './typed-replica.js'
 
 /** Those that are open or wait for their turn. */
@@ -24,7 +26,7 @@ const idLengthMax = 64
 export class StatementService {
   readonly #replica: Replica
   readonly #pages = new ReplyPages()
-  readonly #transactions = new Map<string, LeaderTransaction>()
+  readonly #transactions = new Map<string, LeaderTransaction | ServedTransaction>()
 
   constructor(replica: Replica) {
     this.#replica = replica
@@ -49,8 +51,15 @@ export class StatementService {
         return database.statements.query(stepsOf(request), timeoutMs)
       })
     }
-    // Only its caller knows the id of an open transaction, so the steps after `begin` need no role.
     const id = idOf(request)
+    const turnStep = turnSteps.get(step)
+    if (turnStep !== undefined) {
+      checkRole('member')
+      const { writer } = this.#parts().database
+      if (writer !== null) return turnStep(writer.lender, id, request)
+      throw new ClustorError('ERR_UNAVAILABLE', `${this.#replica.name} is not open yet`)
+    }
+    // Only its caller knows the id of an open transaction, so the steps after `begin` need no role.
     const known = this.#transactions.get(id)
     switch (step) {
       case 'begin':
@@ -84,13 +93,21 @@ export class StatementService {
       const message = `${transactionsMax} transactions are waiting for ${this.#replica.name}; start fewer at a time`
       return failureReply(new ClustorError('ERR_BUSY', message))
     }
-    const transaction = new LeaderTransaction(parts, id, {
-      areKeysOff: request['areKeysOff'] === true,
-    })
+    const { logsPages, writer } = parts.database
+    const options = { areKeysOff: request['areKeysOff'] === true }
+    const transaction =
+      logsPages && writer !== null
+        ? new ServedTransaction(writer, id, options)
+        : new LeaderTransaction(parts, id, options)
     this.#transactions.set(id, transaction)
     const forget = (): boolean => this.#transactions.delete(id)
-    transaction.ended.then(forget, forget)
-    return transaction.begun
+    const forgotten = transaction.ended.then(forget, forget)
+    const [begun] = await Promise.allSettled([transaction.begun])
+    if (logsPages === parts.database.logsPages) return transaction.begun
+    // The log was switched while the transaction waited.
+    if (begun.status === 'fulfilled') transaction.rollback()
+    await forgotten
+    return this.#begin(id, request, checkRole)
   }
 
   /** Asks through the log. Once that entry is committed, the transaction is either before it, or can never commit. */

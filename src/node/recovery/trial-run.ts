@@ -6,8 +6,13 @@ import { asIndex } from '../../base/ids.js'
 import type { MachineCode } from '../../machine/metadata/machine-code.js'
 import { describeDispute } from '../../machine/metadata/dispute-status.js'
 import { TypedMachine } from '../../machine/runtime/typed-machine.js'
+import { fileHosts } from '../../machine/storage/file-host.js'
+import type { FileHost } from '../../machine/storage/file-host.js'
+import { loneHost } from '../../machine/storage/lone-host.js'
+import { loadAddon } from '../../native/addon.js'
 import { applierState, restoreMachine } from '../../replica/replica-start.js'
 import { diskFiles } from '../../snapshot/files.js'
+import { withKeys } from '../../wal/key-ring.js'
 import type { KeyRing } from '../../wal/key-ring.js'
 import { openReplicaLog } from '../../wal/native-replica-log.js'
 import { machineDirectory } from '../common/data-directory.js'
@@ -31,7 +36,9 @@ export async function assertRunnable(
 ): Promise<void> {
   const { partition } = staged
   const scratch = path.join(staged.directory, 'trial')
-  const machine = new TypedMachine(code, { partition, directory: await machineDirectory(scratch) })
+  const context = { partition, directory: await machineDirectory(scratch) }
+  fileHosts.set(context, await trialHost(options.keys))
+  const machine = new TypedMachine(code, context)
   try {
     await replay(staged, machine, options)
     assertSameResults(machine)
@@ -44,9 +51,21 @@ export async function assertRunnable(
       fields: { partition },
     })
   } finally {
-    machine.close()
+    await machine.close()
     await diskFiles.remove(scratch)
   }
+}
+
+/** With keys, no row reaches the disk unencrypted. */
+async function trialHost(ring: KeyRing | undefined): Promise<FileHost> {
+  let isEncrypted = false
+  const host = loneHost(() => (isEncrypted ? 'encrypted' : 'checksummed'))
+  await withKeys(ring, (keys) => {
+    loadAddon().pages.setKeys(host.pages, keys)
+    isEncrypted = (keys?.activeDek ?? 0) > 0
+    return Promise.resolve()
+  })
+  return host
 }
 
 /** Every replica would be disputed, and none would hold the state that answered the callers. */
@@ -77,9 +96,9 @@ async function replay(
         ? { appliedIndex: asIndex(0) }
         : applierState(await restoreMachine(machine, snapshot))
     const applier = new Applier(machine, start)
-    while (applier.appliedIndex < entries.lastIndex) {
+    while (applier.seenIndex < entries.lastIndex) {
       signal.throwIfAborted()
-      const next = asIndex(applier.appliedIndex + 1)
+      const next = asIndex(applier.seenIndex + 1)
       await applier.apply(await log.read(next, entries.lastIndex, batchBytesMax), null)
     }
   } finally {

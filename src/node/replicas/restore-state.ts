@@ -58,9 +58,9 @@ async function replayIfLost(
   if (durableIndex >= index || firstIndex > 1 || lastIndex < index) return
   if (decodeReplicaState(await snapshot.replicaState()).configuration.incoming.length > 1) return
   const applier = new Applier(machine, { appliedIndex: asIndex(0), durableIndex })
-  while (applier.appliedIndex < index) {
+  while (applier.seenIndex < index) {
     await applier.apply(
-      await log.read(asIndex(applier.appliedIndex + 1), index, replayBytesMax),
+      await log.read(asIndex(applier.seenIndex + 1), index, replayBytesMax),
       null,
     )
   }

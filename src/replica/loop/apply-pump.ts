@@ -37,8 +37,8 @@ export interface PumpParts {
 
 export interface PumpPorts {
   nowMs(): number
-  /** Entries up to here are applied. */
-  applied(appliedIndex: LogIndex): void
+  /** A batch or a pause has ended. */
+  applied(): void
   /** The state machine failed, or committed entries cannot be read: the replica must stop. */
   failed(error: unknown): void
   /** Runs the pump again in a later turn of the event loop. */
@@ -109,15 +109,16 @@ export class ApplyPump {
 
   /** Applies what is committed, as far as it is at hand. */
   run(): void {
+    const { applier } = this.#parts
     let budget = this.#parts.batchBytesMax
     while (!this.#busy && !this.#stopped) {
-      this.#parts.reads.serve(this.#parts.applier.appliedIndex)
-      if (this.#startPauses() || this.#parts.applier.appliedIndex >= this.#committedIndex) return
+      this.#parts.reads.serve(applier.appliedIndex, applier.seenIndex)
+      if (this.#startPauses() || applier.seenIndex >= this.#committedIndex) return
       if (budget <= 0 || this.#announcesCommit()) {
         this.#ports.again()
         return
       }
-      const next = asIndex(this.#parts.applier.appliedIndex + 1)
+      const next = asIndex(applier.seenIndex + 1)
       const batch = this.#parts.source.recent(next, this.#lastIndex, budget)
       if (batch === null) this.#start(this.#readAndApply(next))
       else if (!this.#passesMark(batch)) this.#apply(batch)
@@ -137,14 +138,23 @@ export class ApplyPump {
 
   /** Where the next batch ends at the latest. */
   get #lastIndex(): LogIndex {
+    // Larger batches might each end within another group, and the pauses would never begin.
+    if (this.#pauses.length > 0 && this.#isWithinGroup)
+      return asIndex(this.#parts.applier.seenIndex + 1)
     return asIndex(Math.min(this.#committedIndex, this.#mark?.index ?? Infinity))
+  }
+
+  /** A snapshot taken now would lack the parts that the machine has staged. */
+  get #isWithinGroup(): boolean {
+    const { applier } = this.#parts
+    return applier.seenIndex > applier.appliedIndex
   }
 
   /** Followers usually learn of a commit from the next append, so they would begin to apply only when the leader has finished.
    *  @returns whether they were told now. The message leaves when this turn ends. */
   #announcesCommit(): boolean {
     const { applier, sender } = this.#parts
-    const expectedMs = this.#entryMs * (this.#committedIndex - applier.appliedIndex)
+    const expectedMs = this.#entryMs * (this.#committedIndex - applier.seenIndex)
     if (expectedMs < longApplyMs || !sender.hasDeferred) return false
     // Without an estimate, the next call applies even if more has been committed.
     this.#entryMs = 0
@@ -176,7 +186,7 @@ export class ApplyPump {
       if (mark.index === this.#parts.applier.appliedIndex) this.#pauses.push(mark.pause)
       this.#mark = null
     }
-    if (this.#pauses.length === 0) return false
+    if (this.#pauses.length === 0 || (this.#isWithinGroup && !this.#superseded)) return false
     const { appliedIndex } = this.#parts.applier
     const running = this.#pauses.flatMap((pause) => pause.run(appliedIndex) ?? [])
     this.#pauses = []
@@ -189,7 +199,7 @@ export class ApplyPump {
     const startMs = this.#ports.nowMs()
     const pending = this.#feed(batch)
     this.#entryMs = (this.#ports.nowMs() - startMs) / batch.range.byteLengths.length
-    if (pending === undefined) this.#ports.applied(this.#parts.applier.appliedIndex)
+    if (pending === undefined) this.#ports.applied()
     else this.#start(pending)
   }
 
@@ -208,7 +218,7 @@ export class ApplyPump {
     try {
       await work
       this.#busy = false
-      if (!this.#stopped) this.#ports.applied(this.#parts.applier.appliedIndex)
+      if (!this.#stopped) this.#ports.applied()
     } catch (error) {
       if (!this.#stopped) this.#ports.failed(error)
     }

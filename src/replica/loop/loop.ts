@@ -223,6 +223,11 @@ export class ReplicaLoop {
     this.#pump.pauseAtMark(pause)
   }
 
+  /** Tells the followers of the commit index now, instead of with the next append or tick. */
+  announceCommit(): void {
+    if (this.#stopError === null) this.#sender.sendDeferred()
+  }
+
   /** Something waits in `proposals` or `reads`. */
   wake(): void {
     this.#schedule()
@@ -277,7 +282,7 @@ export class ReplicaLoop {
   #hasWaiters(): boolean {
     const { proposals, reads } = this
     const count = proposals.waitingCount + proposals.inFlightCount + reads.pendingCount
-    return count > 0 || !this.#transfers.isEmpty || this.#executor.isDiskFull
+    return count > 0 || this.#intake.isAppending || !this.#transfers.isEmpty || this.#executor.isDiskFull
   }
 
   #hasWork(): boolean {
@@ -461,10 +466,11 @@ export class ReplicaLoop {
         this.#fullDisk.resumed()
         this.#schedule()
       },
-      applied: (appliedIndex) => {
+      applied: () => {
+        const { appliedIndex, seenIndex } = this.#parts.applier
         this.#times.applied(appliedIndex)
         this.admission.applied()
-        this.#core.acknowledgeApplied(appliedIndex)
+        this.#core.acknowledgeApplied(seenIndex)
         this.#parts.changed()
         // A turn goes on while the core or the proposals have work. Reads may be waiting for their next round.
         if (!this.#isTurning || this.reads.pendingCount > 0) this.#schedule()

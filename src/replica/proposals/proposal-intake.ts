@@ -1,8 +1,9 @@
 import type { Applier } from '../../apply/applier.js'
 import { executeProposals } from '../../apply/execution.js'
-import type { Executing, Execution } from '../../apply/execution.js'
+import type { Executing } from '../../apply/execution.js'
 import { ClustorError } from '../../base/errors.js'
 import { Fifo } from '../../base/fifo.js'
+import { noReplica } from '../../base/ids.js'
 import type { LogIndex, ReplicaId } from '../../base/ids.js'
 import type { Core } from '../../raft/core.js'
 import type { MembershipDecision } from '../../raft/decisions.js'
@@ -13,11 +14,12 @@ import { framePrefixBytes, frameTrailerBytes } from '../../wal/frames.js'
 import type { ReplicaLog } from '../../wal/replica-log.js'
 import { BatchLinger } from './batch-linger.js'
 import { BatchWindow } from './batch-window.js'
-import { executeBatch } from './executed-batch.js'
+import type { ExecutedBatch, ExecutedEntries } from './executed-entries.js'
+import { Executor } from './executor.js'
 import type { FrameStage } from '../loop/frame-stage.js'
 import { membershipRefusal } from './membership-entry.js'
 import type { ProposalTimes } from './proposal-times.js'
-import type { ProposalBatch, ProposalCall, ProposalQueue } from './proposals.js'
+import type { ProposalBatch, ProposalQueue } from './proposals.js'
 import { batchWindowLimits } from '../settings.js'
 import type { ReplicaSettings } from '../settings.js'
 import { copyWith } from '../stop-errors.js'
@@ -47,14 +49,18 @@ export class ProposalIntake {
   readonly #batches = new Fifo<{ readonly lastIndex: LogIndex; readonly count: number }>()
   readonly #window: BatchWindow
   readonly #linger: BatchLinger
-  readonly #execute: (() => Execution) | undefined
+  /** Null unless the machine runs its proposals on the leader. */
+  readonly #executor: Executor | null
   #uncommittedCount = 0
-  /** The proposal at the head of the queue that waits for its `Hold` to end. */
-  #held: ProposalCall | undefined
+  /** Entries that have been executed, and of which some are still to be appended. */
+  #executed: ExecutedEntries | null = null
+  /** Their next append waits until then, because the core or the disk takes none. */
+  #retryAtMs = 0
 
   constructor(parts: ProposalIntakeParts) {
+    const execute = (parts.machine as Executing)[executeProposals]
     this.#parts = parts
-    this.#execute = (parts.machine as Executing)[executeProposals]
+    this.#executor = execute === undefined ? null : new Executor(parts, execute)
     this.#window = new BatchWindow(batchWindowLimits(parts.settings))
     this.#linger = new BatchLinger(parts.ticks, parts.wake)
   }
@@ -62,37 +68,36 @@ export class ProposalIntake {
   /** Whether something waits and may go on. */
   get mayPropose(): boolean {
     const { waitingCount } = this.#parts.queue
+    if (this.#executed !== null)
+      return !this.#window.isFull && this.#parts.ticks.nowMs() >= this.#retryAtMs
     if (waitingCount === 0 || this.#window.isFull) return false
-    if (this.#isExecutionNext && !this.#mayExecute) return false
+    const executor = this.#executorOfNext
+    if (executor?.isReady === false) return false
+    if (executor?.isReleased === true) return true
     if (this.#window.prefersLarger(waitingCount, this.#uncommittedCount)) return false
     return !this.#linger.holds(waitingCount, this.#uncommittedCount)
+  }
+
+  /** Whether entries of a batch are still to be appended. */
+  get isAppending(): boolean {
+    return this.#executed !== null
   }
 
   /** Makes one batch of everything that waits. The stage must be empty: received frames and new ones may claim the same
    *  indexes, so the core's decision about the received ones comes first.
    *  @param diskError why the disk takes nothing: then everything that waits is refused; null when it does. */
   propose(diskError: ClustorError | null): void {
-    const { queue, stage, log } = this.#parts
-    if (diskError !== null) queue.failWaiting(() => copyWith(diskError, 'not-applied'))
-    if (!this.mayPropose) return
-    const batch = this.#takeBatch()
-    if (batch === null) return
-    const result = this.#offer(batch)
-    if (result.kind === 'dropped') {
-      queue.dropped(() => this.#dropError(result, batch))
-      return
+    const { queue, core } = this.#parts
+    if (diskError !== null) {
+      queue.failWaiting(() => copyWith(diskError, 'not-applied'))
+      this.#retryLater()
     }
-    const { term, firstIndex, lastIndex } = result
-    const frames = log.encode(term, firstIndex, batch.kind, batch)
-    const count = batch.byteLengths.length
-    stage.add(frames)
-    queue.accepted(term, firstIndex, this.#lostUntilMs())
-    this.#parts.times.taken(lastIndex, count, batch.queuedMs)
-    this.#batches.push({ lastIndex, count })
-    const nowMs = this.#parts.ticks.nowMs()
-    this.#linger.started(count, this.#uncommittedCount === 0, nowMs)
-    this.#uncommittedCount += count
-    this.#window.started(nowMs, frames.bytes.length)
+    if (!this.mayPropose) return
+    const term = core.leadingTerm
+    const executor = this.#executed === null ? this.#executorOfNext : null
+    if (executor !== null && term !== null) this.#executed = executor.run(term)
+    else if (this.#executed === null) this.#appendWaiting()
+    if (this.#executed !== null) this.#appendExecuted(this.#executed)
   }
 
   /** Everything up to `index` is committed. */
@@ -110,6 +115,7 @@ export class ProposalIntake {
   }
 
   leadershipLost(): void {
+    this.#abandon(() => this.#parts.notLeader(noReplica))
     this.#parts.queue.leadershipLost(this.#lostUntilMs())
     this.#parts.times.clear()
     this.#batches.clear()
@@ -131,31 +137,84 @@ export class ProposalIntake {
     return this.#window.isNear || (latest !== null && latest.quorumMs <= latest.diskMs)
   }
 
-  get #isExecutionNext(): boolean {
-    if (this.#execute === undefined) return false
-    return (
-      this.#parts.core.leadingTerm !== null &&
-      this.#parts.queue.nextCall?.kind === entryKinds.normal
-    )
+  /** Null unless the next proposal is to be executed. */
+  get #executorOfNext(): Executor | null {
+    if (this.#executor === null) return null
+    const { core, queue } = this.#parts
+    const isNext = core.leadingTerm !== null && queue.nextCall?.kind === entryKinds.normal
+    return isNext ? this.#executor : null
   }
 
-  get #mayExecute(): boolean {
-    const { applier, core, queue } = this.#parts
-    return applier.appliedIndex >= core.lastIndex && queue.nextCall !== this.#held
+  #appendWaiting(): void {
+    const { queue } = this.#parts
+    const batch = queue.takeBatch()
+    if (batch === null) return
+    const result = this.#offer(batch)
+    if (result.kind === 'dropped') queue.dropped(() => this.#dropError(result, batch))
+    else this.#stage(batch, result, batch.byteLengths.length)
   }
 
-  #takeBatch(): ProposalBatch | null {
-    const term = this.#isExecutionNext ? this.#parts.core.leadingTerm : null
-    if (term === null || this.#execute === undefined) return this.#parts.queue.takeBatch()
-    const result = executeBatch(this.#parts, this.#execute(), term)
-    if (typeof result !== 'function') return result
-    const call = (this.#held = this.#parts.queue.nextCall)
-    const release = (): void => {
-      if (this.#held === call) this.#held = undefined
-      this.#parts.wake()
+  #appendExecuted(executed: ExecutedEntries): void {
+    const { core } = this.#parts
+    const batch = this.#nextBatchOf(executed)
+    if (batch === null) return
+    const result = core.propose(batch.kind, batch.byteLengths)
+    if (result.kind !== 'dropped') {
+      executed.appended()
+      if (executed.isDone) this.#executed = null
+      this.#retryAtMs = 0
+      this.#executor?.appended(result.firstIndex, result.lastIndex)
+      this.#stage(batch, result, batch.proposalCount)
+    } else if (executed.hasBegun) {
+      this.#executor?.endChain()
+      this.#retryLater()
+    } else this.#abandon(() => this.#dropError(result, batch))
+  }
+
+  /** Null if the entries had to be abandoned. */
+  #nextBatchOf(executed: ExecutedEntries): ExecutedBatch | null {
+    const { core } = this.#parts
+    try {
+      if (core.leadingTerm !== executed.term) throw this.#parts.notLeader(noReplica)
+      return executed.nextBatch(core.lastIndex + 1)
+    } catch (error) {
+      if (!(error instanceof ClustorError)) throw error
+      this.#abandon(() => copyWith(error, 'not-applied'))
+      // Only an entry of a later term ends an incomplete group.
+      if (executed.hasBegun && core.leadingTerm === executed.term) core.surrenderLeadership()
+      return null
     }
-    result().then(release, release)
-    return null
+  }
+
+  #abandon(error: () => ClustorError): void {
+    this.#executor?.endChain()
+    this.#executed?.abandon()
+    this.#executed = null
+    this.#retryAtMs = 0
+    this.#parts.queue.dropped(error)
+  }
+
+  #retryLater(): void {
+    const { ticks, settings } = this.#parts
+    if (this.#executed !== null) this.#retryAtMs = ticks.nowMs() + settings.tickMs
+  }
+
+  /** @param count how many of the batch's entries are proposals. */
+  #stage(
+    batch: ProposalBatch,
+    { term, firstIndex, lastIndex }: Exclude<MembershipDecision, Drop>,
+    count: number,
+  ): void {
+    const { queue, stage, log, times, ticks } = this.#parts
+    const frames = log.encode(term, firstIndex, batch.kind, batch)
+    stage.add(frames)
+    queue.accepted(term, firstIndex, this.#lostUntilMs(), count)
+    times.taken(lastIndex, Math.max(1, count), batch.queuedMs)
+    this.#batches.push({ lastIndex, count })
+    const nowMs = ticks.nowMs()
+    this.#linger.started(count, this.#uncommittedCount === 0, nowMs)
+    this.#uncommittedCount += count
+    this.#window.started(nowMs, frames.bytes.length)
   }
 
   #offer(batch: ProposalBatch): MembershipDecision {

@@ -6,7 +6,7 @@ import { viewOf } from '../../base/bytes.js'
 import { ClustorError } from '../../base/errors.js'
 import type { Outcome } from '../../base/errors.js'
 import { Fifo } from '../../base/fifo.js'
-import { asIndex } from '../../base/ids.js'
+import { asIndex, asTerm } from '../../base/ids.js'
 import type { LogIndex, Term } from '../../base/ids.js'
 import { entryKinds } from '../../raft/entry-range.js'
 import type { EntryKind } from '../../raft/entry-range.js'
@@ -238,12 +238,22 @@ export class ProposalQueue implements Settler {
     this.#waitingCount -= 1
   }
 
+  /** The oldest proposal has succeeded without an entry. */
+  finishNext(): void {
+    const proposal = this.#waiting.shift() as ProposalRun
+    this.#waitingCount -= 1
+    const result = { index: asIndex(0), term: asTerm(0), result: undefined }
+    this.#advance(proposal, 1)?.resolve(result, 0)
+  }
+
   /** The taken batch became entries of `term` from `firstIndex` on.
-   *  @param lostUntilMs until when entries of an earlier leadership, if there are any left, wait for their fate. */
-  accepted(term: Term, firstIndex: LogIndex, lostUntilMs: number): void {
+   *  @param lostUntilMs until when entries of an earlier leadership, if there are any left, wait for their fate.
+   *  @param runCount how many of those from `takeNext`; the others stay taken. */
+  accepted(term: Term, firstIndex: LogIndex, lostUntilMs: number, runCount = Infinity): void {
     const oldest = this.#inFlight.peek()
     if (oldest !== undefined && oldest.term !== term) this.leadershipLost(lostUntilMs)
     let index: number = firstIndex
+    const later = runCount < this.#taken.length ? this.#taken.splice(runCount) : []
     for (const proposal of this.#taken) {
       proposal.term = term
       proposal.index = asIndex(index)
@@ -252,7 +262,7 @@ export class ProposalQueue implements Settler {
       this.#inFlightCount += proposal.count
       this.#inFlight.push(proposal)
     }
-    this.#taken = []
+    this.#taken = later
   }
 
   /** What got done since the last call. */
@@ -325,6 +335,7 @@ export class ProposalQueue implements Settler {
   /** Fails everything: what waits with outcome not-applied, what is in the log with outcome unknown. */
   failAll(error: (outcome: Outcome) => ClustorError): void {
     this.failWaiting(() => error('not-applied'))
+    this.dropped(() => error('not-applied'))
     this.failInFlight(() => error('unknown'))
     for (const proposals of this.#lost.values()) {
       for (const proposal of proposals) this.#reject(proposal, error('unknown'))

@@ -145,10 +145,11 @@ export class ReadQueue {
     this.#rejectAll(reads, error)
   }
 
-  /** Serves what the applied state is good enough for. Call it between batches only. */
-  serve(appliedIndex: LogIndex): void {
+  /** Serves what the applied state is good enough for. Call it between batches only.
+   *  @param seenIndex the entries after the applied index up to here have had no effect on any replica when they were committed. */
+  serve(appliedIndex: LogIndex, seenIndex = appliedIndex): void {
     this.#takeIndexed(appliedIndex)
-    this.#takeConfirmed(appliedIndex)
+    this.#takeConfirmed(seenIndex)
     if (this.#isResting || this.#due.length === 0) return
     const endMs = this.#ports.nowMs() + sliceMs
     for (let read = this.#due.shift(); read !== undefined; read = this.#due.shift()) {

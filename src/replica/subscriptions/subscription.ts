@@ -1,4 +1,4 @@
-import { decodeProposal } from '../../apply/command.js'
+import { decodeProposal, isPart } from '../../apply/command.js'
 import type { SkippedIndexes } from '../../apply/skipped-indexes.js'
 import { ClustorError } from '../../base/errors.js'
 import { assertHistory, historyChanged } from '../../base/history.js'
@@ -123,8 +123,9 @@ function changesOf(
     for (let end = position + count; position < end; position++) {
       const index = asIndex(batch.range.firstIndex + position)
       if (kind !== entryKinds.normal || skipped.has(index)) continue
-      const { payload, refusal } = decodeProposal(log.payload(batch, position))
-      if (refusal !== null) continue
+      const bytes = log.payload(batch, position)
+      const { payload, refusal } = decodeProposal(bytes)
+      if (refusal !== null || isPart(bytes)) continue
       page.push(history === null ? { index, term, payload } : { index, term, payload, history })
     }
   }

@@ -90,5 +90,22 @@ export function asFault(cause: unknown): StorageFault {
   return new StorageFault(kind, `${databaseFailed}: ${messageOf(cause)}`, cause)
 }
 
+/** Runs statements of the engine, whose failure must not pass for a rejection by the command. @throws StorageFault */
+export function own<Value>(run: () => Value): Value {
+  try {
+    return run()
+  } catch (cause) {
+    throw asFault(cause)
+  }
+}
+
+/** Whether a repetition that works in memory may succeed. */
+export const lacksFiles = (error: unknown): boolean =>
+  error instanceof StorageFault &&
+  (error.kind === 'full' || error.kind === 'no-temporary-directory')
+
+export const idsExhausted =
+  'a table has no row id left: an AUTOINCREMENT table has held the id 9223372036854775807'
+
 const lookUp = (code: string | number | undefined): Outcome | undefined =>
   resultCodes.find(([name, number]) => code === name || code === number)?.[2]

@@ -67,6 +67,10 @@ export async function writeSealed(path: string, chunks: Chunks, sealing: Sealing
   await seal(path, chunks, sealing)
 }
 
+/** Seals a plain file whose pages have room for that. */
+export const sealInPlace = (path: string, sealing: Sealing): Promise<void> =>
+  seal(path, chunksOf(path), sealing)
+
 /** @param chunks of a database whose pages lack that room. They are on the disk unencrypted for a while, as at their source. */
 export async function writeSealedWithRoom(
   path: string,
@@ -99,7 +103,7 @@ export async function copySealed(
   } finally {
     source.close()
   }
-  await seal(to, chunksOf(to), sealing)
+  await sealInPlace(to, sealing)
 }
 
 /** `VACUUM INTO` keeps the row ids. */

@@ -1,18 +1,25 @@
 import type { BackgroundConnection, BackgroundOptions } from '../../machine/storage/background.js'
+import type { FileKind } from '../../machine/storage/file-host.js'
 import type { RecordChange, TableName } from '../../machine/storage/records.js'
 import type { Rules } from '../../machine/storage/rules.js'
 import { StorageFault } from '../../machine/storage/storage.js'
 import type { SavedState } from '../../machine/storage/storage.js'
 import { loadAddon } from '../../native/addon.js'
+import { guardModes } from '../../native/sqlite.js'
+import type { NativeConnection } from '../../native/sqlite.js'
 import { freeBytesBeside } from './checkpoints.js'
 import type { SqliteConnection } from '../driver/connection.js'
 import { assertEngineTables, isNewFile } from './file-identity.js'
+import { Authorizer } from '../guard/authorizer.js'
 import { deferredKeyError, DeferredKeys } from '../guard/deferred-keys.js'
 import type { KeyMode } from '../guard/foreign-keys.js'
 import { GuardedDatabase } from '../guard/guarded-database.js'
 import { MigrationSession } from '../guard/migration-session.js'
 import type { Runner, SqlWriteScope } from '../guard/write-scope.js'
-import { asFault, outcomeOf } from '../driver/sql-errors.js'
+import type { DriverStatement } from '../driver/compiled-statement.js'
+import { handleOf } from '../driver/extension.js'
+import { defaultPageCountMax, liftSizeLimit, numericPragma } from '../driver/size-limit.js'
+import { asFault, idsExhausted, lacksFiles, outcomeOf, own } from '../driver/sql-errors.js'
 import { quoteText } from '../driver/sql-statements.js'
 import { ThreadConnection } from '../driver/thread-connection.js'
 import { dropVacuumIndexes, vacuumKeepingRowids } from './vacuum.js'
@@ -52,8 +59,6 @@ const statements = {
   delete: 'DELETE FROM _clustor_records WHERE kind = ? AND key = ?',
 }
 
-/** The lowest default of any SQLite version. A limit below it is the user's. */
-const defaultPageCountMax = 1_073_741_823
 /** A connection notices a new schema when it runs a statement, not when it prepares one. */
 const readSchema = 'SELECT count(*) FROM sqlite_schema'
 const roomBytesMin = 1024 * 1024
@@ -73,6 +78,7 @@ export class OpenDatabase {
   readonly #connections: SqliteConnection[] = []
   readonly #connect: (path: string) => SqliteConnection
   readonly #file: string
+  readonly #kind: FileKind
   readonly #writer: SqliteConnection
   readonly #reader: SqliteConnection
   readonly #writerState: WriterState
@@ -80,6 +86,9 @@ export class OpenDatabase {
   readonly #commands: GuardedDatabase
   readonly #deferredKeys: DeferredKeys
   readonly #queries: GuardedDatabase
+  /** Set if SQLite's authorizer checks the queries. */
+  readonly #guardedReader: NativeConnection | undefined
+  readonly #ownQueries = new Map<string, DriverStatement>()
   readonly #threads = new Set<BackgroundConnection>()
   /** The connection whose transaction `save` and `commit` continue, if it is not the writer. */
   #adopted: BackgroundConnection | null = null
@@ -96,8 +105,9 @@ export class OpenDatabase {
   #hasVirtualTables: boolean | null = null
 
   /** @throws what the driver throws; nothing stays open then. */
-  constructor(connect: (path: string) => SqliteConnection, file: string) {
+  constructor(connect: (path: string) => SqliteConnection, file: string, kind: FileKind) {
     this.#connect = connect
+    this.#kind = kind
     this.#file = file
     const open = (path: string): SqliteConnection => {
       const connection = connect(path)
@@ -112,7 +122,7 @@ export class OpenDatabase {
       this.#writer = writer
       const state = new WriterState(writer, calendar, () => this.#currentScope())
       this.engine = engineOf(writer)
-      this.bytesMax = this.#liftSizeLimit()
+      this.bytesMax = liftSizeLimit(writer)
       writer.exec(setUp)
       dropVacuumIndexes(writer)
       const reader = open(file)
@@ -123,9 +133,11 @@ export class OpenDatabase {
       this.#reader = reader
       this.#writerState = state
       this.#statements = Object.fromEntries(prepared) as Statements
-      this.#commands = new GuardedDatabase(writer, state)
+      this.#commands = new GuardedDatabase(writer, { writer: state })
       this.#deferredKeys = new DeferredKeys(writer)
-      this.#queries = new GuardedDatabase(reader)
+      const authorizer = kind === 'database' ? Authorizer.of(reader) : null
+      this.#guardedReader = authorizer === null ? undefined : handleOf(reader)
+      this.#queries = new GuardedDatabase(reader, { authorizer })
     } catch (error) {
       this.close()
       throw error
@@ -154,8 +166,14 @@ export class OpenDatabase {
   }
 
   read<Value>(query: (database: unknown) => Value, timeoutMs?: number): Value {
-    const run = (): Value =>
-      withWatchdog(this.#reader, timeoutMs, () => this.#queries.withConnection(query, null))
+    const run = (): Value => {
+      this.#guardReader(guardModes.query)
+      try {
+        return withWatchdog(this.#reader, timeoutMs, () => this.#queries.withConnection(query, null))
+      } finally {
+        this.#guardReader(guardModes.off)
+      }
+    }
     if (this.#hasReaderOldSchema) {
       own(() => this.#reader.exec(`${reloadSchemaSql}; ${readSchema}`))
       this.#queries.forgetStatements()
@@ -168,6 +186,18 @@ export class OpenDatabase {
       this.#reader.exec('PRAGMA temp_store = MEMORY')
       return run()
     }
+  }
+
+  /** A query of the engine on the last commit. An integer in its rows may be a BigInt. */
+  ownQuery(sql: string): DriverStatement {
+    const statement = this.#ownQueries.get(sql) ?? this.#reader.prepare(sql)
+    this.#ownQueries.set(sql, statement)
+    return statement
+  }
+
+  /** Pages from the log have changed the schema or the planner's statistics. */
+  forgetSchema(): void {
+    this.#hasReaderOldSchema = true
   }
 
   begin(): void {
@@ -337,7 +367,7 @@ export class OpenDatabase {
     this.#connections.splice(this.#connections.indexOf(this.#writer), 1)
     this.#writer.close()
     try {
-      return new OpenDatabase(this.#connect, this.#file)
+      return new OpenDatabase(this.#connect, this.#file, this.#kind)
     } finally {
       this.close()
     }
@@ -346,6 +376,10 @@ export class OpenDatabase {
   close(): void {
     for (const connection of this.#threads) connection.close()
     for (const connection of this.#connections.splice(0)) connection.close()
+  }
+
+  #guardReader(mode: number): void {
+    if (this.#guardedReader !== undefined) loadAddon().sqlite.setGuard(this.#guardedReader, mode, 0)
   }
 
   #run(name: keyof Statements, ...values: (string | Uint8Array)[]): void {
@@ -370,21 +404,11 @@ export class OpenDatabase {
     const hadRoom =
       this.#isWorkingInMemory && this.#fullDiskCount === loadAddon().sqlite.fullDiskCount()
     if (hadRoom && this.#pragma('max_page_count') >= defaultPageCountMax) {
-      const message =
-        'a table has no row id left: an AUTOINCREMENT table has held the id 9223372036854775807'
-      return new StorageFault('ids-exhausted', message, fault.cause)
+      return new StorageFault('ids-exhausted', idsExhausted, fault.cause)
     }
     // A transaction can be larger than memory, so it stays on a disk that is plainly full.
     this.#isWorkingInMemory = fault.kind !== 'full' || freeBytesBeside(this.#file) >= roomBytesMin
     return fault
-  }
-
-  /** Replicas differ in their page counts, so `max_page_count` must not stop a replay. @returns the user's limit in bytes. */
-  #liftSizeLimit(): number {
-    const pageCountMax = this.#pragma('max_page_count')
-    if (pageCountMax >= defaultPageCountMax) return Infinity
-    this.#writer.exec(`PRAGMA max_page_count = ${defaultPageCountMax}`)
-    return pageCountMax * this.#pragma('page_size')
   }
 
   #assertDeferredKeys({ rules, hasNoUndo, observer }: SqlWriteScope): void {
@@ -424,7 +448,7 @@ export class OpenDatabase {
   }
 
   #pragma(name: string): number {
-    return Number((this.#writer.prepare(`PRAGMA ${name}`).get() as Record<string, unknown>)[name])
+    return numericPragma(this.#writer, name)
   }
 
   #currentScope(): SqlWriteScope {
@@ -445,15 +469,3 @@ function engineOf(connection: SqliteConnection): string {
 const literalOf = (value: string | Uint8Array): string =>
   typeof value === 'string' ? quoteText(value) : `x'${Buffer.from(value).toString('hex')}'`
 
-const lacksFiles = (error: unknown): boolean =>
-  error instanceof StorageFault &&
-  (error.kind === 'full' || error.kind === 'no-temporary-directory')
-
-/** A failure of the engine's own statements must not pass for a rejection by the command. */
-function own<Value>(run: () => Value): Value {
-  try {
-    return run()
-  } catch (cause) {
-    throw asFault(cause)
-  }
-}

@@ -4,18 +4,21 @@ import { loadAddon } from '../../native/addon.js'
 import { toClustorError } from '../../native/native-error.js'
 import { scanModes } from '../../native/pages.js'
 import type { NativePageStore, SealedFormat } from '../../native/pages.js'
-import type { FileHost } from '../../machine/storage/file-host.js'
+import type { FileHost, FileKind } from '../../machine/storage/file-host.js'
 import { Checkpoints } from './checkpoints.js'
 import { inodeOf, replacedDamage } from './database-file.js'
 import type { DatabaseFile, ReadTransaction } from './database-file.js'
 import type { SqliteConnection } from '../driver/connection.js'
 import type { Driver } from '../driver/extension.js'
+import { reloadSchemaSql } from '../guard/writer-state.js'
+import { PageLog } from '../page-log/page-log.js'
 import { OpenDatabase } from './open-database.js'
 
 export interface PagedFilePorts {
   readonly driver: Driver
   readonly host: FileHost
   readonly path: string
+  readonly kind: FileKind
   readonly onFullDisk: () => void
 }
 
@@ -28,6 +31,7 @@ export class PagedFile implements DatabaseFile {
   readonly format: SealedFormat
   database: OpenDatabase
   readonly checkpoints: Checkpoints
+  readonly log: PageLog
   readonly #ports: PagedFilePorts
   readonly #native = loadAddon().pages
   readonly #store: NativePageStore
@@ -38,16 +42,18 @@ export class PagedFile implements DatabaseFile {
 
   /** @param format that of the file, or for an empty one, the format that it gets. @throws as the addon and the driver. */
   constructor(ports: PagedFilePorts, format: SealedFormat) {
-    const { driver, host, path, onFullDisk } = ports
+    const { driver, host, path, kind, onFullDisk } = ports
     const store = this.#native.open(host.pages, path, format)
     this.#ports = ports
     this.#store = store
     this.format = format
+    this.log = new PageLog(store, () => this.connect())
     try {
       this.#inode = inodeOf(path)
       this.database = new OpenDatabase(
         (each) => (each === path ? this.connect() : driver.connect(each)),
         path,
+        kind,
       )
     } catch (error) {
       this.#native.close(store)
@@ -69,7 +75,16 @@ export class PagedFile implements DatabaseFile {
   }
 
   connect(): SqliteConnection {
-    return this.#ports.driver.connectPaged(this.#ports.path, this.#store)
+    const connection = this.#ports.driver.connectPaged(this.#ports.path, this.#store)
+    if (this.log.position === null) return connection
+    try {
+      // The store has discarded whatever `connect` has committed, so the connection must forget it too.
+      connection.exec(`PRAGMA shrink_memory; ${reloadSchemaSql}`)
+      return connection
+    } catch (error) {
+      connection.close()
+      throw error
+    }
   }
 
   noteCommit(): void {
@@ -92,6 +107,31 @@ export class PagedFile implements DatabaseFile {
       signal.throwIfAborted()
       page = await this.#scan(page, scanBytes, 'verify')
       if (page === 0) return
+    }
+  }
+
+  /** The checksum of the last commit, as of the first chunk, which is empty. It is computed again from all pages. */
+  async *checksum(signal: AbortSignal): AsyncGenerator<Uint8Array, void> {
+    const { pageBytes, pageCount, checksum } = this.#native.status(this.#store)
+    const view = this.#native.openView(this.#store, true)
+    const close = (): void => this.#native.closeView(view)
+    signal.addEventListener('abort', close)
+    try {
+      yield new Uint8Array(0)
+      const step = Math.ceil(scanBytes / pageBytes)
+      let sum = 0n
+      for (let page = 0; page < pageCount; page += step) {
+        const hash = await this.#ports.host.inTurn(() => {
+          signal.throwIfAborted()
+          return this.#tracked(this.#native.hashView(view, page, step))
+        })
+        sum = BigInt.asUintN(64, sum + hash.readBigUInt64LE())
+      }
+      if (sum !== checksum) this.#native.noteDamage(this.#store, 'its pages differ from the log')
+      yield Buffer.from(sum.toString(16))
+    } finally {
+      signal.removeEventListener('abort', close)
+      close()
     }
   }
 
@@ -126,6 +166,7 @@ export class PagedFile implements DatabaseFile {
   }
 
   close(checkpointMs: number): Promise<void> {
+    this.log.close()
     this.database.close()
     return this.checkpoints.end(checkpointMs).then(async () => {
       this.#native.close(this.#store)
@@ -134,6 +175,7 @@ export class PagedFile implements DatabaseFile {
   }
 
   abandon(): void {
+    this.log.close()
     this.database.close()
     this.checkpoints.stop()
     this.#native.close(this.#store)

@@ -11,7 +11,7 @@ import { loadAddon } from '../../native/addon.js'
 import { toClustorError } from '../../native/native-error.js'
 import { pageFormats } from '../../native/pages.js'
 import { renameWhenFree, syncDirectory } from '../../os/replace-file.js'
-import type { FileCare, FileFormat, FilePlace } from '../../machine/storage/file-host.js'
+import type { FileCare, FileFormat, FileKind, FilePlace } from '../../machine/storage/file-host.js'
 import { cuttingOffReaders } from '../../machine/storage/outside-readers.js'
 import { inMemoryDirectory, StorageFault } from '../../machine/storage/storage.js'
 import { freeBytesBeside } from './checkpoints.js'
@@ -24,6 +24,7 @@ import {
   peekHeader,
   removal,
   removeSideFiles,
+  sealInPlace,
   writePlain,
   writeSealed,
   writeSealedWithRoom,
@@ -33,6 +34,9 @@ import type { Chunks, Sealing } from './file-writer.js'
 import { PagedFile, pageStoreProblem } from './paged-file.js'
 import type { PagedFilePorts } from './paged-file.js'
 import { asFault, outcomeOf } from '../driver/sql-errors.js'
+import { IncomingDatabase } from '../page-log/incoming-database.js'
+import type { PageLog } from '../page-log/page-log.js'
+import { hasPositionPage } from '../page-log/position.js'
 import { WalFile } from './wal-file.js'
 
 const incomingPrefix = 'state.db.incoming'
@@ -84,7 +88,32 @@ export class ReplicaFile implements FileCare {
   }
 
   get wantedFormat(): FileFormat {
-    return this.#formatFor(this.format)
+    const wanted = this.#formatFor(this.format)
+    return wanted === 'wal' && this.logsPages ? this.format : wanted
+  }
+
+  get needsStatements(): boolean {
+    return this.#formatFor(this.format) === 'wal'
+  }
+
+  /** Null for a plain file, and while the file is being replaced. */
+  get pageLog(): PageLog | null {
+    return this.#paged?.log ?? null
+  }
+
+  /** @throws StorageFault without one. */
+  get openPageLog(): PageLog {
+    const { open } = this
+    if (open instanceof PagedFile) return open.log
+    throw new StorageFault('failure', `${this.path} is not a file of the page store`)
+  }
+
+  get logsPages(): boolean {
+    return (this.pageLog?.position ?? null) !== null
+  }
+
+  get #kind(): FileKind {
+    return this.#place.kind ?? 'machine'
   }
 
   get driverProblem(): string | null {
@@ -113,7 +142,9 @@ export class ReplicaFile implements FileCare {
     if (error instanceof StorageFault && error.kind === 'damaged') {
       const found = this.#file?.inspect()
       const damage = typeof found === 'object' ? found?.damage : undefined
-      this.#damage ??= damage ?? `${this.path} is damaged (${messageOf(error.cause)})`
+      // Intact pages of a page log are those of every replica, so a copy would not help.
+      if (damage !== undefined || !this.logsPages)
+        this.#damage ??= damage ?? `${this.path} is damaged (${messageOf(error.cause)})`
     }
     return error
   }
@@ -177,6 +208,34 @@ export class ReplicaFile implements FileCare {
     await this.#checked(this.open.verify(read.reader, read.signal))
   }
 
+  /** See PagedFile.checksum. */
+  async *checksum(outer: AbortSignal): AsyncGenerator<Uint8Array, void> {
+    using read = this.beginRead(outer)
+    read.reader.exec('ROLLBACK')
+    try {
+      yield* this.#paged?.checksum(read.signal) ?? []
+    } finally {
+      this.assertIntact()
+    }
+  }
+
+  /** @throws StorageFault if this replica cannot hold a database whose log carries pages. It then needs a copy of a later state. */
+  openIncoming(): IncomingDatabase {
+    const ports = this.#pagedPorts()
+    if (ports !== null) return new IncomingDatabase(ports.host.pages, this.path)
+    this.#damage ??= this.#unusableDriver('needs the page store').message
+    throw new StorageFault('damaged', this.#damage)
+  }
+
+  /** Call it when the log has begun or ceased to carry pages. What the connections have cached may then look current by chance. */
+  reconnect(): void {
+    const file = this.open
+    this.endReads()
+    this.pageLog?.drop()
+    file.database = file.database.reopen()
+    this.#assertOwnId(file)
+  }
+
   async verifySeals(signal: AbortSignal): Promise<void> {
     try {
       await this.#paged?.verify(null, signal)
@@ -200,7 +259,8 @@ export class ReplicaFile implements FileCare {
     await this.#writeIncoming(incoming, async () => {
       const { start, all } = await peekHeader(chunks)
       const kind = kindOfStart(start)
-      if (sealing === null || kind === 'unknown') return writePlain(incoming, all)
+      if (kind === 'unknown') return writePlain(incoming, all)
+      if (sealing === null) return this.#writePlainIfPossible(incoming, all)
       if (kind === 'has-room') return writeSealed(incoming, all, sealing)
       return writeSealedWithRoom(incoming, all, this.#driver, sealing)
     })
@@ -253,9 +313,24 @@ export class ReplicaFile implements FileCare {
   }
 
   #formatFor(current: FileFormat | null): FileFormat {
-    const { host, kind = 'machine' } = this.#place
-    const wanted = host?.wantedFormat(current, kind) ?? 'wal'
+    const wanted = this.#place.host?.wantedFormat(current, this.#kind) ?? 'wal'
     return wanted === 'wal' || this.#pagedPorts() === null ? 'wal' : wanted
+  }
+
+  /** A log that carries pages needs a page store, until its leader has switched it back to statements. */
+  async #writePlainIfPossible(incoming: string, chunks: Chunks): Promise<void> {
+    await writePlain(incoming, chunks)
+    if (!hasPositionPage(incoming)) return
+    const sealing = this.#pagedPorts() && this.#sealingFor('checksummed')
+    if (sealing === null) throw this.#unusableDriver('needs the page store')
+    await sealInPlace(incoming, sealing)
+  }
+
+  #unusableDriver(need: string): ClustorError {
+    const { path } = this
+    const problem = this.#driverProblem ?? 'its machine was opened without a node'
+    const message = `${path} ${need}, but ${problem}; use better-sqlite3 or node:sqlite`
+    return new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { path } })
   }
 
   #sealingFor(format: FileFormat): Sealing | null {
@@ -268,7 +343,8 @@ export class ReplicaFile implements FileCare {
   #pagedPorts(): PagedFilePorts | null {
     const { host } = this.#place
     if (host === undefined) return null
-    const ports = { driver: this.#driver, host, path: this.path, onFullDisk: () => this.endReads() }
+    const onFullDisk = (): void => this.endReads()
+    const ports = { driver: this.#driver, host, path: this.path, kind: this.#kind, onFullDisk }
     if (this.#driverProblem === undefined) this.#driverProblem = pageStoreProblem(ports)
     return this.#driverProblem === null ? ports : null
   }
@@ -281,14 +357,20 @@ export class ReplicaFile implements FileCare {
   }
 
   #identified(file: DatabaseFile): DatabaseFile {
-    const { host } = this.#place
     try {
-      if (host !== undefined) assertOwnId(file.database, this.path, { mayWrite: host.marksFiles() })
+      this.#assertOwnId(file)
       return file
     } catch (error) {
       file.abandon()
       throw error
     }
+  }
+
+  #assertOwnId(file: DatabaseFile): void {
+    const { host } = this.#place
+    // The pages of a page log are those of every replica.
+    const row = file instanceof PagedFile && file.log.position !== null ? file.log : file.database
+    if (host !== undefined) assertOwnId(row, this.path, { mayWrite: host.marksFiles() })
   }
 
   #openFile(): DatabaseFile {
@@ -301,9 +383,10 @@ export class ReplicaFile implements FileCare {
       const ports = this.#pagedPorts()
       if (ports !== null) return new PagedFile(ports, format)
     }
-    if (format !== 'encrypted') return new WalFile((each) => this.#driver.connect(each), path)
-    const message = `${path} is encrypted, but ${String(this.#driverProblem)}; use better-sqlite3 or node:sqlite`
-    throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { path } })
+    if (format === 'encrypted') throw this.#unusableDriver('is encrypted')
+    if (format === 'checksummed' && hasPositionPage(path))
+      throw this.#unusableDriver('needs the page store until its node has run with databaseFormat wal')
+    return new WalFile((each) => this.#driver.connect(each), path, this.#kind)
   }
 
   #disconnect(checkpointMs: number): Promise<void> | null {

@@ -2,6 +2,7 @@ import { closeSync, openSync, read } from 'node:fs'
 
 import type { PinnedState } from '../../apply/pinned-state.js'
 import { ClustorError } from '../../base/errors.js'
+import type { FileKind } from '../../machine/storage/file-host.js'
 import { inodeOf, replacedDamage, sizeOf } from './database-file.js'
 import type { DatabaseFile, ReadTransaction } from './database-file.js'
 import type { SqliteConnection } from '../driver/connection.js'
@@ -24,10 +25,10 @@ export class WalFile implements DatabaseFile {
   #descriptor: number | null = null
 
   /** @throws what the driver throws. */
-  constructor(connect: Connect, path: string) {
+  constructor(connect: Connect, path: string, kind: FileKind) {
     this.#connect = connect
     this.#path = path
-    this.database = new OpenDatabase(connect, path)
+    this.database = new OpenDatabase(connect, path, kind)
     this.#inodes = { main: inodeOf(path), wal: inodeOf(`${path}-wal`) }
   }
 

@@ -15,6 +15,7 @@ import {
 import type { DriverStatement, RowMode } from '../driver/compiled-statement.js'
 import type { SqlDatabase } from '../../machine/storage/sql-database.js'
 import type { SqliteConnection } from '../driver/connection.js'
+import type { Authorizer } from './authorizer.js'
 import type { MigrationSession } from './migration-session.js'
 import { controlOf, Savepoints } from '../driver/savepoints.js'
 import type { TransactionControl } from '../driver/savepoints.js'
@@ -49,6 +50,13 @@ interface RunResult {
 
 type StatementKind = Pick<CompiledStatement, 'parsed' | 'changesSchema' | 'changesStatistics'>
 
+interface GuardParts {
+  /** Keeps a connection deterministic whose SQL other replicas run too. */
+  readonly writer?: WriterState
+  /** Takes the place of the rules in sql-rules.ts. */
+  readonly authorizer?: Authorizer | null
+}
+
 const statementsMax = 500
 
 /** Gives the user's code a connection that follows the rules of a state machine, and behaves alike with both drivers. */
@@ -57,6 +65,7 @@ export class GuardedDatabase implements StatementRunner {
   hasChangedSchema = false
   readonly #connection: SqliteConnection
   readonly #writer: WriterState | undefined
+  readonly #authorizer: Authorizer | null
   readonly #statements = new Map<string, CompiledStatement>()
   readonly #database = userDatabase(this)
   #use: Use | null = null
@@ -68,9 +77,9 @@ export class GuardedDatabase implements StatementRunner {
   /** Runs statements that `call` has already checked. */
   readonly #direct = { compile: this.compile.bind(this), call: this.#run.bind(this) }
 
-  /** @param writer is absent for the connection of queries. */
-  constructor(connection: SqliteConnection, writer?: WriterState) {
+  constructor(connection: SqliteConnection, { writer, authorizer = null }: GuardParts) {
     this.#writer = writer
+    this.#authorizer = authorizer
     this.#connection = connection
   }
 
@@ -149,6 +158,8 @@ export class GuardedDatabase implements StatementRunner {
       if (!isLasting) (use.datedPlans ??= []).push(sql)
       return compiled
     })
+    // A pragma may do its work while it is compiled, and an unusual BEGIN is not allowed everywhere.
+    if (this.#authorizer !== null && isSingleUse(statement)) return statement
     if (this.#statements.size >= statementsMax) this.#statements.clear()
     this.#statements.set(sql, statement)
     return statement
@@ -177,7 +188,7 @@ export class GuardedDatabase implements StatementRunner {
       if (this.#rules.hashesSqlText) fingerprint.addWrite(statement.textHash, null)
       return value
     } catch (error) {
-      throw classified(use, error)
+      throw this.#classified(use, error)
     } finally {
       noteStatement(statement.sql, startMs)
       // Recording a write may compile statements, and so refresh the writer's state too early.
@@ -239,7 +250,7 @@ export class GuardedDatabase implements StatementRunner {
     mode: RowMode,
     given: readonly unknown[],
   ): unknown {
-    if (statement.control !== null) return this.#control(statement.control, method)
+    if (statement.control !== null) return this.#control(statement, statement.control, method)
     if (method === 'iterate') return this.#rows(statement, mode, given)
     const prepared = statement.shared(mode)
     if (method === 'get') return plainRow(prepared.get(...given), mode)
@@ -263,16 +274,17 @@ export class GuardedDatabase implements StatementRunner {
     }
   }
 
-  /** Whether only this replica runs the current call: a query, or a leader's trial. */
+  /** Whether only this replica runs the current call. */
   get #isLocal(): boolean {
     const scope = this.#use?.scope
-    return scope === null || scope?.observer !== undefined
+    return scope === null || scope?.observer !== undefined || scope?.runsOnce === true
   }
 
-  #control(control: TransactionControl, method: Method): RunResult {
+  #control({ sql: own }: CompiledStatement, control: TransactionControl, method: Method): RunResult {
     const use = this.#current()
     if (method !== 'run') throw new TypeError('this statement returns no rows; use run()')
-    const sql = (use.savepoints ??= new Savepoints()).translate(control)
+    const isOwn = use.scope?.ownsTransactions === true
+    const sql = isOwn ? own : (use.savepoints ??= new Savepoints()).translate(control)
     if (use.scope !== null) this.#connection.exec(sql)
     if (use.changesSchema) this.forgetStatements()
     return { changes: 0, lastInsertRowid: 0 }
@@ -298,14 +310,17 @@ export class GuardedDatabase implements StatementRunner {
     const statements = [...statementsOf(sql, this.#rules)]
     for (const each of statements) {
       if (this.#controlOf(each) !== null) continue
-      if (this.#use?.migration) this.#use.migration.admit(each)
-      else assertAllowed(each, this.#rules)
+      const { migration = null, scope = null } = this.#use ?? {}
+      const isAuthorized = this.#authorizer !== null
+      this.#authorizer?.check(each, { mayControl: scope?.ownsTransactions === true })
+      if (migration !== null) migration.admit(each, { isAuthorized })
+      else if (!isAuthorized) assertAllowed(each, this.#rules)
     }
     return statements
   }
 
   #checkStrings(statement: Statement): void {
-    if (this.#use?.scope === null) return
+    if (this.#use?.scope === null || this.#authorizer !== null) return
     assertStringsAllowed(statement, this.#rules, (sql) => {
       try {
         this.#connection.prepare(sql)
@@ -373,20 +388,26 @@ export class GuardedDatabase implements StatementRunner {
     try {
       return run(use)
     } catch (error) {
-      throw classified(use, error)
+      throw this.#classified(use, error)
     }
+  }
+
+  /** Notes an error that is a fault of this replica. */
+  #classified(use: Use, error: unknown): unknown {
+    const refusal = this.#authorizer?.takeRefusal() ?? null
+    if (refusal !== null) return refusal
+    const outcome = outcomeOf(error)
+    // Such as an attempt to write in a query. No other replica has to get the same error.
+    const isAlone = use.scope === null || use.scope.runsOnce === true
+    if (outcome === 'rejection' || (outcome === 'failure' && isAlone && !isFileError(error)))
+      return error
+    use.fault = asFault(error)
+    return use.fault
   }
 }
 
-/** Notes an error that is a fault of this replica. */
-function classified(use: Use, error: unknown): unknown {
-  const outcome = outcomeOf(error)
-  // Among the failures of a query is its attempt to write.
-  const isOfQuery = outcome === 'failure' && use.scope === null && !isFileError(error)
-  if (outcome === 'rejection' || isOfQuery) return error
-  use.fault = asFault(error)
-  return use.fault
-}
+const isSingleUse = ({ parsed, control }: CompiledStatement): boolean =>
+  control === null && /^(PRAGMA|BEGIN|COMMIT|END|ROLLBACK|SAVEPOINT|RELEASE)$/.test(parsed[0]?.tokens[0]?.word ?? '')
 
 function closeIterators({ iterators }: Use): void {
   if (iterators !== null) for (const { rows } of iterators) rows.return?.()

@@ -59,12 +59,12 @@ export class MigrationSession {
   }
 
   /** Call this before a statement is compiled, which is when a pragma takes effect. @throws TypeError if it is refused. */
-  admit(statement: Statement): void {
+  admit(statement: Statement, { isAuthorized }: { readonly isAuthorized: boolean }): void {
     if (isKeyPragma(statement)) return
     const isExtended = this.#rules.extendsMigrationSql
     const pragma = isExtended ? (pragmaOf(statement)?.name ?? '') : ''
     if (connectionPragmas.includes(pragma)) this.#savePragma(pragma)
-    else if (!storedPragmas.includes(pragma))
+    else if (!isAuthorized && !storedPragmas.includes(pragma))
       assertAllowed(statement, this.#rules, { allowsTemporary: isExtended })
     if (createsTemporaryObject(statement))
       this.#keptObjects ??= new Set(this.#temporaryObjects().map(({ name }) => name))

@@ -7,6 +7,10 @@ import type { Method, StatementRunner } from './user-database.js'
 export interface SqlWriteScope extends WriteScope {
   /** Set where the leader of a database runs a call. */
   readonly observer?: WriteInterceptor
+  /** Set where the log carries pages, so that no other replica runs this SQL. */
+  readonly runsOnce?: true
+  /** With `runsOnce`, `BEGIN` and `COMMIT` are the connection's own, instead of savepoints. */
+  readonly ownsTransactions?: boolean
 }
 
 /** Runs each statement that may write, so that it can record it. */

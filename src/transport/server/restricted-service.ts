@@ -1,3 +1,4 @@
+import { ClustorError } from '../../base/errors.js'
 import { withoutValues } from '../../base/sql-values.js'
 import type { Caller, CallerRole } from '../../security/identity.js'
 import { mayDo, parseIdentity, sessionOwnerOf } from '../../security/identity.js'
@@ -56,7 +57,13 @@ export function restrictTo(caller: Caller, service: ClientService): RestrictedSe
 /** The audit log gets one line for each connection, role and decision. The writes themselves are in the partition's log. */
 function sqlRoleCheck(caller: Caller, guard: ClientService['guard'], partition: string): RoleCheck {
   const audited = new Set<CallerRole>()
+  const isMember = caller === trusted || parseIdentity(caller.name)?.kind === 'node'
   return (needed) => {
+    if (needed === 'member') {
+      if (isMember && mayDo(caller.role, 'client')) return
+      const message = `only a node of the cluster may write the pages of ${partition}; send SQL instead`
+      throw new ClustorError('ERR_FORBIDDEN', message, { fields: { partition } })
+    }
     const call = { call: 'statements', needed, arguments: { partition } }
     // The guard reports a line that it cannot write, and the refusal follows here.
     if (!audited.has(needed)) guard.pass(caller, call).catch(() => undefined)

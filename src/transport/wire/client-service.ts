@@ -67,8 +67,9 @@ export interface Operation {
   readonly [argument: string]: unknown
 }
 
-/** Admits a caller's SQL, for which the database decides what role is needed. @throws ERR_FORBIDDEN */
-export type RoleCheck = (needed: CallerRole) => void
+/** Admits a caller's SQL, for which the database decides what role is needed. A `member` is a node of the cluster.
+ *  @throws ERR_FORBIDDEN */
+export type RoleCheck = (needed: CallerRole | 'member') => void
 
 /** Who proposes. */
 export interface Proposer {

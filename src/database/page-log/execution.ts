@@ -1,0 +1,226 @@
+/** Runs the proposals of a leader whose log carries pages (docs/explanation/databases.md). Each runs once, on the result of those
+ *  before it. The calls of a batch are followed by one write with all their changes. */
+import { afterApply } from '../../apply/execution.js'
+import type { Execution, ExecutionResult, Hold, Parts } from '../../apply/execution.js'
+import type { CommittedEntry } from '../../apply/state-machine.js'
+import { ClustorError } from '../../base/errors.js'
+import { encodeFailure, encodeResult } from '../../machine/codec/replies.js'
+import { statementsFormat, timeOf } from '../../machine/entries/entries.js'
+import type { MachineParts } from '../../machine/state/machine-parts.js'
+import type { PageLog, Write } from '../../sqlite/page-log/page-log.js'
+import type { CallSettings, Lease, WriteCall } from '../../sqlite/page-log/page-writer.js'
+import { sqliteStoreOf } from '../../sqlite/store.js'
+import type { ExecutionHost } from '../statement-log/execution.js'
+import { transactionLost } from '../statement-log/interactive-transaction.js'
+import { decodeAny } from '../statement-log/recorded-entry.js'
+import { isTask } from '../tasks/task-entry.js'
+import type { TaskEntry } from '../tasks/task-entry.js'
+import { CallRunner } from './call-runner.js'
+import type { CallFrame, CallHost } from './call-runner.js'
+import type { GroupHead } from './entries.js'
+import { plainEntry } from './note.js'
+import type { TaskRunner } from './task-runner.js'
+import { WriteParts } from './write-parts.js'
+
+/** The state on which a node writes during its turn. */
+export interface Grant {
+  /** The index of the last entry before it. */
+  readonly base: number
+  readonly checksum: bigint | null
+  readonly nowMs: number
+  /** Of a transaction's entry. */
+  readonly bytesMax: number
+}
+
+/** Finished transactions: the payloads of their entries, and their changes, which are a layer of the leader. */
+export interface Flush {
+  readonly entries: readonly Uint8Array[]
+  readonly write: Write
+}
+
+/** What an execution needs to lend the writer (src/database/turns). */
+export interface Turns {
+  /** Whether a node has the turn. */
+  readonly isLent: boolean
+  /** What the proposal of a turn does next. @throws a ClustorError if the turn has ended. */
+  next(
+    id: string,
+    leader: { readonly log: PageLog; readonly isAhead: boolean; grant(): Grant },
+  ): Hold | typeof afterApply | { readonly flush: Flush | undefined; readonly isLast: boolean }
+  noteWrite(id: number, hasTakenEffect: boolean): void
+}
+
+export interface PageHost extends CallHost, Pick<ExecutionHost, 'unavailableError' | 'noteDuration'> {
+  readonly tasks: TaskRunner
+  readonly turns: Turns
+}
+
+interface Batch {
+  readonly startMs: number
+  callCount: number
+  lease?: Lease
+  /** Set if a turn has made the write. */
+  write?: Write
+  switchesTo?: GroupHead['switchesTo']
+}
+
+export class PageExecution implements Execution {
+  isOver = false
+  readonly #machine: MachineParts
+  readonly #host: PageHost
+  readonly #calls: CallRunner
+  /** Null while the file is being replaced. */
+  readonly #log: PageLog | null
+  readonly #generation: number | undefined
+  #batch: Batch | null = null
+  #base: number
+  #nowMs: number
+  /** Whether it has made entries, which the state does not show yet. */
+  #isAhead = false
+  /** Set after a change of the header, which later calls must see in the state. */
+  #isLast = false
+
+  /** The whole log is applied, so whatever is still ahead of it will never be committed. */
+  constructor(machine: MachineParts, host: PageHost) {
+    const log = sqliteStoreOf(machine.state).file.pageLog
+    if (log !== null && !host.turns.isLent) {
+      log.discardStaged()
+      if (log.isAhead) log.drop()
+      else if (!host.tasks.hasOpenCall) log.revoke()
+    }
+    this.#machine = machine
+    this.#host = host
+    this.#calls = new CallRunner(machine, host)
+    this.#log = log
+    this.#generation = log?.generation
+    this.#base = machine.metadata.database.lastIndex
+    this.#nowMs = machine.metadata.nowMs
+  }
+
+  get mayRunAhead(): boolean {
+    return !this.#isLast && this.#isIntact
+  }
+
+  get #isIntact(): boolean {
+    const log = this.#log
+    return log !== null && log.generation === this.#generation && !log.isSpoiled
+  }
+
+  run(proposal: CommittedEntry, bytesMax: number): ExecutionResult {
+    const batch = (this.#batch ??= { startMs: performance.now(), callCount: 0 })
+    const { state, isConverting } = this.#machine
+    if (state.isStale || isConverting || !this.#isIntact) {
+      if (!isConverting) this.#host.noteFault()
+      throw new ClustorError('ERR_UNAVAILABLE', 'the leader cannot write to its database')
+    }
+    this.#nowMs = Math.max(this.#nowMs, timeOf(proposal.payload))
+    const result = this.#run({ proposal, nowMs: this.#nowMs, bytesMax, begin: this.#begin }, batch)
+    if (result instanceof Uint8Array) batch.callCount += 1
+    return result
+  }
+
+  end(): Parts | null {
+    const [batch, log, { timerEnd }] = [this.#batch, this.#log, this.#calls]
+    this.#batch = this.#calls.timerEnd = null
+    this.isOver = false
+    if (batch === null || log === null) return null
+    // A stopped timer does not run here again, and voters should not wait for a leader that repeats it.
+    if (timerEnd !== 'stopped')
+      this.#host.noteDuration(performance.now() - batch.startMs, timerEnd === 'finished')
+    const { callCount, switchesTo } = batch
+    if (batch.write === undefined && callCount === 0) {
+      // A lookup has been kept, and its call was refused afterwards.
+      if (batch.lease?.isValid === true) log.cut()
+      return null
+    }
+    const write = batch.write ?? log.cut()
+    this.#isAhead = true
+    const head = { ...write, nowMs: this.#nowMs, base: this.#base, callCount, switchesTo }
+    return new WriteParts(log, head, {
+      onLast: (index) => (this.#base = index),
+      onAbandoned: () => this.#host.turns.noteWrite(write.id, false),
+    })
+  }
+
+  readonly #begin = (settings: CallSettings): WriteCall => {
+    const batch = this.#batch as Batch
+    batch.lease ??= (this.#log as PageLog).lease()
+    return batch.lease.begin(settings)
+  }
+
+  #run(frame: CallFrame, batch: Batch): ExecutionResult {
+    const { payload } = frame.proposal
+    if (payload[0] === statementsFormat) return this.#available().statements(frame)
+    const entry = decodeAny(payload, this.#machine.activation)
+    switch (entry.kind) {
+      case 'command':
+        return this.#available().command(entry, frame)
+      case 'timer':
+        return this.#available().timer(entry.timer, frame)
+      case 'task':
+        return this.#request(entry.task, frame, batch)
+      case 'activation':
+        return this.#alone(batch, () => this.#host.tasks.activate(entry, frame))
+      case 'invalid':
+        return plainEntry({ name: '' }, frame.nowMs, encodeFailure('ERR_COMMAND_INVALID', entry.reason))
+      default:
+        return plainEntry({ name: entry.kind, kind: 'task' }, frame.nowMs, encodeResult(null))
+    }
+  }
+
+  #request(task: TaskEntry['task'], frame: CallFrame, batch: Batch): ExecutionResult {
+    const { tasks } = this.#host
+    if (isTask(task)) return this.#alone(batch, () => tasks.run(task, frame))
+    switch (task.op) {
+      case 'script':
+        return this.#calls.script(task, frame)
+      case 'find-outcome':
+        return this.#calls.findOutcome(task.id, this.#base - task.base, frame)
+      case 'turn':
+        return this.#turn(task.id, frame, batch)
+      case 'choose-log':
+        if (task.log === 'pages') return { payloads: [], staysQueued: false }
+        return this.#alone(batch, () => {
+          const payload = tasks.logStatements(frame)
+          batch.switchesTo = 'statements'
+          return payload
+        })
+      default:
+        // It was begun before the log was switched.
+        throw transactionLost()
+    }
+  }
+
+  /** Runs what reads or changes the header. */
+  #alone(batch: Batch, run: () => Uint8Array | Hold): ExecutionResult {
+    if (this.#isAhead || batch.callCount > 0) return afterApply
+    const result = run()
+    if (result instanceof Uint8Array) this.isOver = this.#isLast = true
+    return result
+  }
+
+  #turn(id: string, { bytesMax }: CallFrame, batch: Batch): ExecutionResult {
+    const { turns } = this.#host
+    const log = this.#log as PageLog
+    if (!turns.isLent) this.#available()
+    this.#nowMs = Math.max(this.#nowMs, Date.now())
+    const grant = (): Grant => {
+      log.revoke()
+      return { base: this.#base, checksum: log.newestChecksum, nowMs: this.#nowMs, bytesMax }
+    }
+    const step = turns.next(id, { log, isAhead: this.#isAhead || batch.callCount > 0, grant })
+    if (typeof step !== 'object') return step
+    const { flush, isLast } = step
+    if (flush !== undefined) {
+      batch.write = flush.write
+      batch.callCount = flush.entries.length
+    }
+    return { payloads: flush?.entries ?? [], staysQueued: !isLast }
+  }
+
+  #available(): CallRunner {
+    const { unavailableError } = this.#host
+    if (unavailableError !== null) throw unavailableError
+    return this.#calls
+  }
+}

@@ -1,0 +1,60 @@
+import { ClustorError } from '../../base/errors.js'
+import { loadAddon } from '../../native/addon.js'
+import { CallStopped, StorageFault } from '../../machine/storage/storage.js'
+import { idsExhausted, lacksFiles } from '../../sqlite/driver/sql-errors.js'
+import type { WriteCall } from '../../sqlite/page-log/page-writer.js'
+import type { SqliteStore } from '../../sqlite/store.js'
+
+export interface FaultPorts {
+  /** Of the call. */
+  readonly name: string
+  readonly store: SqliteStore
+  readonly onFault: () => void
+}
+
+/** Runs a write, and keeps all of its changes or none.
+ *
+ *  SQLite has one error for a full data volume, a full temporary directory and a table without further row ids. The page store counts
+ *  the first. Otherwise the write is repeated in memory, which cures the second.
+ *  @param onRejected gets what the caller's own code or SQL has thrown, after the write has been undone.
+ *  @throws a ClustorError if this replica cannot write now; a StorageFault that must stop it. */
+export function throughFaults<Value>(
+  begin: () => WriteCall,
+  run: (write: WriteCall) => Value,
+  onRejected: (error: unknown) => Value,
+  ports: FaultPorts,
+): Value {
+  const { sqlite } = loadAddon()
+  for (let attempt: 'first' | 'again' | 'in-memory' = 'first'; ;) {
+    const fullCount = sqlite.fullDiskCount()
+    let write: WriteCall | undefined
+    let error: unknown
+    try {
+      write = begin()
+      if (attempt === 'in-memory') write.connection.workInMemory()
+      const value = run(write)
+      write.keep()
+      return value
+    } catch (thrown) {
+      write?.undo()
+      error = ports.store.callerError(thrown)
+    }
+    if (error instanceof CallStopped || !(error instanceof StorageFault)) return onRejected(error)
+    const hadRoom =
+      fullCount === sqlite.fullDiskCount() && write?.connection.hasFailedCommit !== true
+    if (lacksFiles(error) && attempt === 'in-memory' && hadRoom)
+      return onRejected(new RangeError(idsExhausted))
+    if (!lacksFiles(error) || attempt !== 'first') throw leaderFault(error, ports)
+    ports.store.freeSpace()
+    attempt = hadRoom ? 'in-memory' : 'again'
+  }
+}
+
+function leaderFault(cause: StorageFault, { name, onFault }: FaultPorts): Error {
+  if (cause.kind === 'failure') return cause
+  onFault()
+  const code = cause.kind === 'full' ? 'ERR_DISK_FULL' : 'ERR_UNAVAILABLE'
+  return new ClustorError(code, `the leader cannot run ${name}, because ${cause.message}`, {
+    cause,
+  })
+}

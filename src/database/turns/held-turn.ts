@@ -1,0 +1,163 @@
+import { randomUUID } from 'node:crypto'
+
+import { ClustorError, messageOf } from '../../base/errors.js'
+import { decodeReply } from '../../machine/codec/replies.js'
+import type { MachineParts } from '../../machine/state/machine-parts.js'
+import type { PageLog } from '../../sqlite/page-log/page-log.js'
+import type { Lease } from '../../sqlite/page-log/page-writer.js'
+import { findKey } from '../page-log/engine-tables.js'
+import { transactionLost } from '../statement-log/interactive-transaction.js'
+import { PageTransaction } from './page-transaction.js'
+import type { TransactionTurn } from './page-transaction.js'
+import type { FlushOutcome, Turn, TurnPorts } from './turn.js'
+
+export interface TurnUse {
+  readonly machine: MachineParts
+  readonly ports: TurnPorts
+  readonly takesNotes: boolean
+  /** Set for the one transaction of a remote client, which looks for its outcome under this key. */
+  readonly key?: string
+}
+
+/** Finished transactions that wait for one commit. */
+interface OpenFlush {
+  readonly entries: Uint8Array[]
+  readonly outcome: Promise<void>
+  readonly settle: (outcome: Promise<void>) => void
+  byteCount: number
+}
+
+/** No further transaction begins after this long, so that other nodes, commands and timers get their share. Finished transactions
+ *  wait no longer for a slow one. */
+export const turnMs = 20
+const flushCountMax = 256
+const flushBytesMax = 512 * 1024
+/** With the entries before it and a piece, a note must fit into a request. */
+const noteBytesMax = 2 * 1024 * 1024
+
+/** Runs transactions one after the other during a turn, and submits those that have finished together. */
+export class HeldTurn implements TransactionTurn {
+  readonly machine: MachineParts
+  readonly bytesMax: number
+  readonly noteBytesMax: number
+  readonly #turn: Turn
+  readonly #log: PageLog
+  readonly #use: TurnUse
+  readonly #lease: Lease
+  readonly #onIdle: () => void
+  readonly #startMs = performance.now()
+  readonly #watch: NodeJS.Timeout
+  #open: PageTransaction | null = null
+  #flush: OpenFlush | null = null
+  #key: string
+
+  /** @param log must be in the state of the grant. @param onIdle is called when a transaction has ended. */
+  constructor(turn: Turn, log: PageLog, use: TurnUse, onIdle: () => void) {
+    this.machine = use.machine
+    this.bytesMax = Math.min(turn.grant.bytesMax, noteBytesMax)
+    this.noteBytesMax = use.takesNotes ? this.bytesMax : 0
+    this.#turn = turn
+    this.#log = log
+    this.#use = use
+    this.#lease = log.lease()
+    this.#onIdle = onIdle
+    this.#key = use.key ?? randomUUID()
+    this.#watch = setInterval(() => this.#check(), turnMs).unref()
+  }
+
+  /** Whether another transaction may begin. */
+  get hasRoom(): boolean {
+    const { entries = [], byteCount = 0 } = this.#flush ?? {}
+    const isFull = entries.length >= flushCountMax || byteCount >= flushBytesMax
+    return this.#isValid && !isFull && performance.now() - this.#startMs < turnMs
+  }
+
+  get wantedKey(): string | null {
+    return (this.#flush?.entries.length ?? 0) === 0 ? this.#key : null
+  }
+
+  get #isValid(): boolean {
+    return this.#turn.isOpen && this.#lease.isValid
+  }
+
+  /** @throws StorageFault; ERR_ABORTED */
+  begin({ areKeysOff }: { readonly areKeysOff: boolean }): PageTransaction {
+    if (!this.#isValid) throw transactionLost()
+    const nowMs = this.#turn.grant.nowMs + Math.floor(performance.now() - this.#startMs)
+    const { key } = this.#use
+    const readsAhead = key === undefined && this.#log.isAhead
+    const write = this.#lease.begin({ nowMs, areKeysOff })
+    try {
+      // A delayed copy of `begin` must not open a transaction whose outcome the log already has.
+      if (key !== undefined && findKey(write, key) !== undefined) throw transactionLost()
+      this.#open = new PageTransaction(this, write, { nowMs, areKeysOff, readsAhead })
+      return this.#open
+    } catch (error) {
+      write.undo()
+      throw error
+    }
+  }
+
+  join(entry: Uint8Array | null): Promise<void> {
+    const flush = (this.#flush ??= newFlush())
+    if (entry === null)
+      return flush.outcome.catch(() => {
+        throw transactionLost()
+      })
+    flush.entries.push(entry)
+    flush.byteCount += entry.length
+    return flush.outcome
+  }
+
+  onEnd(): void {
+    this.#open = null
+    this.#onIdle()
+  }
+
+  /** Call it while no transaction is open. */
+  close(): void {
+    clearInterval(this.#watch)
+    if (!this.#submit({ isLast: true })) this.#turn.end()
+    if (this.#lease.isValid) this.#log.revoke()
+  }
+
+  #check(): void {
+    this.#submit({ isLast: false })
+    if (!this.#isValid || this.#open?.isOverdue === true) this.#open?.abort()
+  }
+
+  /** @returns whether anything was submitted. */
+  #submit(options: { readonly isLast: boolean }): boolean {
+    const flush = this.#flush
+    if (flush === null) return false
+    const { entries } = flush
+    const key = entries.length > 0 ? this.#key : null
+    this.#flush = null
+    if (!this.#isValid) {
+      flush.settle(Promise.reject(transactionLost()))
+      return false
+    }
+    const outcome = this.#turn.submit({ entries, write: this.#log.cut() }, options)
+    flush.settle(outcome.then((known) => this.#conclude(known, key)))
+    if (key !== null && !options.isLast) this.#key = randomUUID()
+    return true
+  }
+
+  /** Asks through the log. Once that entry is committed, the flush is either before it, or can never commit. */
+  async #conclude(outcome: FlushOutcome, key: string | null): Promise<void> {
+    if (outcome === 'committed') return
+    if (outcome === 'lost' || key === null) throw transactionLost()
+    const request = { step: 'commit', id: key, sequence: 0, base: this.#turn.grant.base } as const
+    const { bytes } = await this.#use.ports.statements(request, {}).catch((cause: unknown) => {
+      const code = cause instanceof ClustorError ? cause.code : 'ERR_UNAVAILABLE'
+      throw new ClustorError(code, messageOf(cause), { cause, outcome: 'unknown' })
+    })
+    decodeReply(bytes, 'COMMIT')
+  }
+}
+
+function newFlush(): OpenFlush {
+  let settle: OpenFlush['settle'] = () => undefined
+  const outcome = new Promise<void>((resolve) => (settle = resolve))
+  return { entries: [], byteCount: 0, outcome, settle }
+}

@@ -1,0 +1,94 @@
+import { randomUUID } from 'node:crypto'
+
+import type { ReplicaId } from '../../base/ids.js'
+import type { PageLog } from '../../sqlite/page-log/page-log.js'
+import { changeFlags } from '../../sqlite/page-log/page-writer.js'
+import type { Flush, Grant } from '../page-log/execution.js'
+import { transactionIdleMs, transactionMsMax } from '../statements/steps.js'
+import type { FlushOutcome, Turn } from './turn.js'
+import type { SentPiece } from './turn-messages.js'
+
+export interface Loan {
+  readonly log: PageLog
+  readonly grant: Grant
+  readonly term: number
+  /** Null for the leader's own transactions. */
+  readonly borrower: ReplicaId | null
+  /** Resolves when the log has decided about a write. */
+  outcomeOf(writeId: number): Promise<FlushOutcome>
+}
+
+/** The last transaction of a turn may begin shortly after it. */
+const turnMsMax = transactionMsMax + 1_000
+
+/** The leader's side of a turn. What is submitted to it becomes a layer at once, and waits here for the executor. */
+export class LentTurn implements Turn {
+  /** Names this loan. A delayed request of an earlier one must never match. */
+  readonly token = randomUUID()
+  readonly loan: Loan
+  readonly flushes: Flush[] = []
+  isOpen = true
+  readonly #generation: number
+  #heardMs = performance.now()
+  #deadlineMs = this.#heardMs + turnMsMax
+  #pieceCount = 0
+  #wake: () => void = () => undefined
+
+  constructor(loan: Loan) {
+    this.loan = loan
+    this.#generation = loan.log.generation
+  }
+
+  get grant(): Grant {
+    return this.loan.grant
+  }
+
+  /** Whether the leader's layers are still those on which it was lent. */
+  get isIntact(): boolean {
+    return this.loan.log.generation === this.#generation
+  }
+
+  /** Whether its borrower has been silent or slow for too long. */
+  get isOverdue(): boolean {
+    return performance.now() > Math.min(this.#deadlineMs, this.#heardMs + transactionIdleMs)
+  }
+
+  /** Resolves when the executor has something to do. */
+  nextChange(): Promise<void> {
+    return new Promise((resolve) => (this.#wake = resolve))
+  }
+
+  submit(flush: Flush, { isLast }: { readonly isLast: boolean }): Promise<FlushOutcome> {
+    if (!this.isOpen) return Promise.resolve('lost')
+    this.flushes.push(flush)
+    this.isOpen = !isLast
+    this.#wake()
+    return this.loan.outcomeOf(flush.write.id)
+  }
+
+  /** What has been submitted is still logged. */
+  end(): void {
+    this.isOpen = false
+    this.#wake()
+  }
+
+  keep(): void {
+    this.#heardMs = performance.now()
+  }
+
+  /** Takes a piece of what another node has written. Call it only while this replica leads in the term of the loan.
+   *  @returns null if more pieces may follow. @throws StorageFault */
+  receive(sent: SentPiece): Promise<FlushOutcome> | FlushOutcome | null {
+    const { write, entries, piece, isFirst } = sent
+    const { log } = this.loan
+    // It may be the repetition of a piece that has been logged.
+    if (!this.isOpen || !this.isIntact || sent.sequence !== this.#pieceCount++) return 'unknown'
+    this.keep()
+    this.#deadlineMs = Math.max(this.#deadlineMs, this.#heardMs + transactionIdleMs)
+    if (write.hasPages && !log.adopt(write.id, piece, { isFirst, isLast: entries !== null }))
+      return 'lost'
+    if (entries === null) return null
+    if ((write.flags & changeFlags.schema) !== 0) log.forgetSchema()
+    return this.submit({ entries, write }, { isLast: sent.endsTurn })
+  }
+}

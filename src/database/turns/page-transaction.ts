@@ -1,0 +1,184 @@
+import { timeCall } from '../../apply/call-table.js'
+import { ClustorError } from '../../base/errors.js'
+import { encodeResult } from '../../machine/codec/replies.js'
+import type { MachineParts } from '../../machine/state/machine-parts.js'
+import { StorageFault } from '../../machine/storage/storage.js'
+import { lacksFiles } from '../../sqlite/driver/sql-errors.js'
+import type { WriteCall } from '../../sqlite/page-log/page-writer.js'
+import { sqliteStoreOf } from '../../sqlite/store.js'
+import { markUsed, rememberKey } from '../page-log/engine-tables.js'
+import { NoteTaker } from '../page-log/note.js'
+import { runStatements, watchSize } from '../page-log/run-statements.js'
+import { beyondSizeLimit, keyOfTransaction } from '../statement-log/execution.js'
+import {
+  asEnding,
+  transactionLost,
+  transactionName,
+} from '../statement-log/interactive-transaction.js'
+import { runSteps, stepErrorOf } from '../statements/run-steps.js'
+import { transactionIdleMs, transactionMsMax } from '../statements/steps.js'
+import type { StepError, StepList, StepOutcomes } from '../statements/steps.js'
+
+/** What a transaction needs from the turn in which it runs. */
+export interface TransactionTurn {
+  readonly machine: MachineParts
+  readonly bytesMax: number
+  readonly noteBytesMax: number
+  /** The key that the next commit must store, so that the outcome of its flush can be found; null if an earlier one has. */
+  readonly wantedKey: string | null
+  /** Joins the next flush. @param entry null only to learn whether what it has read is committed.
+   *  @throws (by rejection) a ClustorError, whose outcome may be unknown. */
+  join(entry: Uint8Array | null): Promise<void>
+  /** Called once, after `join` if that is called at all. */
+  onEnd(): void
+}
+
+export interface TransactionSettings {
+  readonly nowMs: number
+  readonly areKeysOff: boolean
+  /** Whether it sees writes that are not committed yet. */
+  readonly readsAhead: boolean
+}
+
+const committed = encodeResult(null)
+/** Databases in which the last transaction found no room for a temporary file. */
+const lackingFiles = new WeakSet<MachineParts>()
+
+/** An interactive transaction on this replica's writer. Its steps either continue SQLite's transaction, or are a whole batch. */
+export class PageTransaction {
+  readonly #turn: TransactionTurn
+  readonly #write: WriteCall
+  readonly #settings: TransactionSettings
+  readonly #note: NoteTaker
+  readonly #hasGrownTooLarge: () => boolean
+  readonly #deadlineMs = performance.now() + transactionMsMax
+  #activeMs = performance.now()
+  /** `lost`: it was rolled back, and its caller has not been told. */
+  #state: 'open' | 'lost' | 'ended' = 'open'
+  /** What `rollback` waits for after SQLite has ended the transaction. */
+  #confirmation: Promise<void> | null = null
+
+  /** @throws StorageFault */
+  constructor(turn: TransactionTurn, write: WriteCall, settings: TransactionSettings) {
+    this.#turn = turn
+    this.#write = write
+    this.#settings = settings
+    this.#note = new NoteTaker(turn.noteBytesMax)
+    this.#hasGrownTooLarge = watchSize(write.connection, turn.machine.state.disk.bytesMax)
+    if (lackingFiles.delete(turn.machine)) write.connection.workInMemory()
+  }
+
+  get isOverdue(): boolean {
+    return performance.now() > Math.min(this.#deadlineMs, this.#activeMs + transactionIdleMs)
+  }
+
+  /** @throws a ClustorError, after which it has ended. */
+  run(list: StepList): StepOutcomes {
+    this.#assertOpen()
+    const { machine } = this.#turn
+    let outcomes: StepOutcomes
+    try {
+      outcomes = timeCall(machine, 'command', transactionName, () => this.#run(list))
+      if (this.#note.hasWritten && this.#hasGrownTooLarge()) {
+        const message = beyondSizeLimit('the transaction', machine.state.disk.bytesMax)
+        throw new ClustorError('ERR_DISK_FULL', message)
+      }
+    } catch (thrown) {
+      const error = this.#fail(thrown)
+      if (error instanceof ClustorError) throw error
+      throw new ClustorError('ERR_REJECTED', stepErrorOf(error).message, { cause: error })
+    }
+    this.#activeMs = performance.now()
+    if (outcomes.wasRolledBack) {
+      this.#confirmation = this.rollback()
+      this.#confirmation.catch(() => undefined)
+    }
+    return outcomes
+  }
+
+  /** @returns the violated constraint, if it was rolled back for one. @throws a ClustorError, whose outcome may be unknown. */
+  async commit(): Promise<StepError | null> {
+    this.#assertOpen()
+    let entry: Uint8Array | null = null
+    let violation: StepError | null = null
+    try {
+      if (this.#note.hasWritten) entry = this.#keep()
+    } catch (thrown) {
+      const error = sqliteStoreOf(this.#turn.machine.state).callerError(thrown)
+      if (error instanceof StorageFault) throw this.#fail(error)
+      violation = stepErrorOf(error)
+    }
+    this.#write.undo()
+    const flushed = this.#turn.join(entry)
+    this.#end('ended')
+    await flushed
+    return violation
+  }
+
+  /** Resolves when all that it has read is committed. @throws a ClustorError if that may never be. */
+  async rollback(): Promise<void> {
+    const { readsAhead } = this.#settings
+    if (this.#state === 'ended') return this.#confirmation ?? undefined
+    if (readsAhead) this.#assertOpen()
+    this.#write.undo()
+    const flushed = readsAhead ? this.#turn.join(null) : null
+    this.#end('ended')
+    await flushed
+  }
+
+  /** Rolls back at once. */
+  abort(): void {
+    if (this.#state !== 'open') return
+    this.#write.undo()
+    this.#end('lost')
+  }
+
+  #run(list: StepList): StepOutcomes {
+    const { connection } = this.#write
+    const scope = { observer: this.#note, timeoutMs: transactionMsMax, ownsTransactions: true }
+    if (list.mode === 'autocommit' && !connection.isInTransaction)
+      return runStatements(connection, list, { ...scope, ownsTransactions: false })
+    if (!connection.isInTransaction) connection.begin()
+    return connection.call((database) => runSteps(database, list, connection), scope)
+  }
+
+  /** @returns the payload of its entry. */
+  #keep(): Uint8Array {
+    const write = this.#write
+    const { machine, wantedKey, bytesMax } = this.#turn
+    const { nowMs, areKeysOff } = this.#settings
+    if (wantedKey !== null) {
+      const { digest } = keyOfTransaction(wantedKey)
+      rememberKey(write, wantedKey, { digest, reply: committed }, machine.activation.keysMax)
+    }
+    markUsed(write, machine.metadata)
+    if (write.connection.isInTransaction) write.connection.commit()
+    write.keep()
+    return this.#note.entry({ name: transactionName, areKeysOff }, nowMs, committed, bytesMax)
+  }
+
+  #assertOpen(): void {
+    if (this.#state === 'open' && this.#write.isOpen) return
+    this.#end('ended')
+    throw transactionLost()
+  }
+
+  /** @returns a ClustorError, or an error of the caller's SQL. */
+  #fail(thrown: unknown): unknown {
+    const { machine } = this.#turn
+    const store = sqliteStoreOf(machine.state)
+    const error = store.callerError(thrown)
+    this.#write.undo()
+    this.#end('ended')
+    if (!(error instanceof StorageFault)) return error
+    if (lacksFiles(error) && error.kind !== 'full') lackingFiles.add(machine)
+    store.freeSpace()
+    return asEnding(error)
+  }
+
+  #end(state: 'lost' | 'ended'): void {
+    const wasOpen = this.#state === 'open'
+    this.#state = state
+    if (wasOpen) this.#turn.onEnd()
+  }
+}

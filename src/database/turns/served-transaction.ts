@@ -1,0 +1,102 @@
+import { ClustorError } from '../../base/errors.js'
+import { encodeFailure, encodeRejection, encodeResult } from '../../machine/codec/replies.js'
+import { sqliteStoreOf } from '../../sqlite/store.js'
+import { asEnding, transactionLost } from '../statement-log/interactive-transaction.js'
+import { encodeOutcomes } from '../statements/statements-entry.js'
+import type { StepList } from '../statements/steps.js'
+import { HeldTurn } from './held-turn.js'
+import type { PageTransaction } from './page-transaction.js'
+import type { QueueHost } from './transaction-queue.js'
+import type { Turn } from './turn.js'
+
+/** The transaction of a remote client, in a turn of its own on the leader. Each method may be called again after a lost reply. */
+export class ServedTransaction {
+  /** The reply to `begin`. It rejects with why the turn was refused. */
+  readonly begun: Promise<Uint8Array>
+  /** Resolves when it can be forgotten. */
+  readonly ended: Promise<unknown>
+  #transaction: PageTransaction | null = null
+  #isWithdrawn = false
+  #committed: Promise<Uint8Array | null> | null = null
+  #last: { readonly sequence: number; readonly reply: Uint8Array } | null = null
+
+  constructor(host: QueueHost, id: string, options: { readonly areKeysOff: boolean }) {
+    let onEnd = (): void => undefined
+    const hasEnded = new Promise<void>((resolve) => (onEnd = resolve))
+    this.begun = host.lender.request({ borrower: null, readsCommitted: true }).then(
+      (turn) => this.#begin(turn, { ...host, key: id }, options, onEnd),
+      (error: unknown) => {
+        onEnd()
+        if (error instanceof ClustorError && error.code === 'ERR_ABORTED') return replyTo(error)
+        throw error
+      },
+    )
+    this.ended = hasEnded.then(() => this.#committed)
+  }
+
+  run(sequence: number, list: StepList): Uint8Array {
+    if (sequence === this.#last?.sequence) return this.#last.reply
+    const transaction = this.#openAfter(sequence - 1)
+    if (transaction === null) return replyTo(transactionLost())
+    try {
+      this.#last = { sequence, reply: encodeOutcomes(transaction.run(list)) }
+      return this.#last.reply
+    } catch (error) {
+      this.rollback()
+      if (error instanceof ClustorError) return replyTo(error)
+      throw error
+    }
+  }
+
+  /** @returns null if only the log knows the outcome: this may be a delayed copy of a transaction that has committed. */
+  commit(sequence: number): Promise<Uint8Array | null> {
+    const transaction = this.#openAfter(sequence)
+    if (transaction !== null)
+      this.#committed = transaction.commit().then(encodeResult, replyToCommit)
+    this.rollback()
+    return this.#committed ?? Promise.resolve(null)
+  }
+
+  /** Does nothing once the commit has begun. */
+  rollback(): void {
+    this.#isWithdrawn = true
+    this.#transaction?.abort()
+  }
+
+  #begin(
+    turn: Turn,
+    use: QueueHost & { readonly key: string },
+    options: { readonly areKeysOff: boolean },
+    onEnd: () => void,
+  ): Uint8Array {
+    const store = sqliteStoreOf(use.machine.state)
+    const log = store.file.pageLog
+    let held: HeldTurn | undefined
+    const end = (): void => {
+      if (held === undefined) turn.end()
+      else held.close()
+      onEnd()
+    }
+    try {
+      const isUsable = turn.isOpen && log !== null && !log.isSpoiled
+      if (this.#isWithdrawn || !isUsable) throw transactionLost()
+      held = new HeldTurn(turn, log, use, end)
+      this.#transaction = held.begin(options)
+      return encodeResult(turn.grant.base)
+    } catch (error) {
+      end()
+      return replyTo(asEnding(store.callerError(error)))
+    }
+  }
+
+  #openAfter(sequence: number): PageTransaction | null {
+    const isNext = this.#committed === null && sequence === (this.#last?.sequence ?? 0)
+    return isNext ? this.#transaction : null
+  }
+}
+
+const replyTo = ({ code, message, cause }: ClustorError): Uint8Array =>
+  code === 'ERR_REJECTED' ? encodeRejection(cause) : encodeFailure(code, message)
+
+const replyToCommit = (error: unknown): Uint8Array | null =>
+  error instanceof ClustorError && error.outcome !== 'unknown' ? replyTo(error) : null

@@ -1,0 +1,130 @@
+import { ClustorError } from '../../base/errors.js'
+import { Fifo } from '../../base/fifo.js'
+import type { PageLog } from '../../sqlite/page-log/page-log.js'
+import { sqliteStoreOf } from '../../sqlite/store.js'
+import { asEnding, transactionLocked } from '../statement-log/interactive-transaction.js'
+import { transactionWaitMs } from '../statements/steps.js'
+import { BorrowedTurn } from './borrowed-turn.js'
+import { HeldTurn } from './held-turn.js'
+import type { TurnUse } from './held-turn.js'
+import type { TurnLender } from './lender.js'
+import type { PageTransaction } from './page-transaction.js'
+import type { Turn } from './turn.js'
+
+export interface QueueHost extends Omit<TurnUse, 'key'> {
+  readonly lender: TurnLender
+  /** Whether this replica could run a transaction on its current state. */
+  isAvailable(): boolean
+}
+
+interface Waiter {
+  readonly areKeysOff: boolean
+  readonly untilMs: number
+  readonly resolve: (transaction: PageTransaction | null) => void
+  readonly reject: (error: unknown) => void
+}
+
+/** Everybody waits while a borrower catches up. One that needs longer uses the leader for a while. */
+const catchUpMs = 250
+const laggingMs = 5_000
+
+/** The interactive transactions that wait for this node's turn. */
+export class TransactionQueue {
+  readonly #host: QueueHost
+  readonly #waiting = new Fifo<Waiter>()
+  #isServing = false
+  #waitTimer: NodeJS.Timeout | undefined
+  #laggingUntilMs = -Infinity
+
+  constructor(host: QueueHost) {
+    this.#host = host
+  }
+
+  /** @returns null if it must run on the leader instead. @throws (by rejection) ERR_ABORTED after a long wait; as `asEnding`. */
+  begin({ areKeysOff }: { readonly areKeysOff: boolean }): Promise<PageTransaction | null> {
+    const nowMs = performance.now()
+    const isLagging = nowMs < this.#laggingUntilMs && this.#host.ports.leadingTerm() === 0
+    if (isLagging || this.#log === null) return Promise.resolve(null)
+    return new Promise((resolve, reject) => {
+      this.#waiting.push({ areKeysOff, untilMs: nowMs + transactionWaitMs, resolve, reject })
+      if (!this.#isServing) void this.#serve()
+    })
+  }
+
+  /** Null unless transactions can run here. */
+  get #log(): PageLog | null {
+    if (!this.#host.isAvailable()) return null
+    const { file } = sqliteStoreOf(this.#host.machine.state)
+    return file.logsPages ? file.pageLog : null
+  }
+
+  async #serve(): Promise<void> {
+    this.#isServing = true
+    this.#expireWaiters()
+    while (this.#waiting.length > 0) {
+      const isUsed = await this.#useTurn().catch(
+        (error: unknown) => error instanceof ClustorError && error.code === 'ERR_ABORTED',
+      )
+      if (!isUsed) while (this.#waiting.length > 0) this.#waiting.shift()?.resolve(null)
+    }
+    clearTimeout(this.#waitTimer)
+    this.#isServing = false
+  }
+
+  /** @returns false if this replica cannot use a turn now. @throws why it has got none. */
+  async #useTurn(): Promise<boolean> {
+    const { ports, lender } = this.#host
+    const log = this.#log
+    if (log === null) return false
+    const leads = ports.leadingTerm() !== 0
+    const turn = await (leads
+      ? lender.request({ borrower: null, readsCommitted: false })
+      : BorrowedTurn.take(ports, log))
+    if (!leads && turn.grant.checksum !== this.#log?.newestChecksum) await this.#catchUp(turn, log)
+    const isUsable =
+      turn.isOpen &&
+      this.#log === log &&
+      !log.isSpoiled &&
+      turn.grant.checksum === log.newestChecksum &&
+      // A replica that has been elected meanwhile uses its writer for other calls.
+      leads === (ports.leadingTerm() !== 0)
+    if (isUsable) await this.#run(turn, log)
+    else turn.end()
+    return isUsable
+  }
+
+  async #catchUp({ grant }: Turn, log: PageLog): Promise<void> {
+    const { ports } = this.#host
+    try {
+      await ports.whenApplied(grant.base, catchUpMs)
+      // Its remaining layers have not reached the log before this turn, and so never will.
+      if (this.#log === log && log.isAhead && ports.leadingTerm() === 0) log.drop()
+    } catch {
+      this.#laggingUntilMs = performance.now() + laggingMs
+    }
+  }
+
+  async #run(turn: Turn, log: PageLog): Promise<void> {
+    let onIdle = (): void => undefined
+    const held = new HeldTurn(turn, log, this.#host, () => onIdle())
+    do {
+      const waiter = this.#waiting.shift()
+      if (waiter === undefined) break
+      try {
+        waiter.resolve(held.begin(waiter))
+        await new Promise<void>((resolve) => (onIdle = resolve))
+      } catch (error) {
+        waiter.reject(asEnding(sqliteStoreOf(this.#host.machine.state).callerError(error)))
+      }
+    } while (held.hasRoom)
+    held.close()
+  }
+
+  #expireWaiters(): void {
+    const nowMs = performance.now()
+    while ((this.#waiting.peek()?.untilMs ?? Infinity) <= nowMs)
+      this.#waiting.shift()?.reject(transactionLocked())
+    const delayMs = (this.#waiting.peek()?.untilMs ?? nowMs + transactionWaitMs) - nowMs
+    this.#waitTimer = setTimeout(() => this.#expireWaiters(), Math.ceil(delayMs)).unref()
+  }
+}

@@ -1,0 +1,32 @@
+/** A turn is the right to write to a database whose log carries pages. The leader lends it to one node at a time, which runs its
+ *  transactions on its own replica and submits their changes (docs/explanation/databases.md). */
+import type { ReplicaId } from '../../base/ids.js'
+import type { SqlPartition } from '../../machine/entries/sql-partition.js'
+import type { CallOptions } from '../../transport/wire/call-options.js'
+import type { Flush, Grant } from '../page-log/execution.js'
+
+export type FlushOutcome = 'committed' | 'lost' | 'unknown'
+
+export interface Turn {
+  readonly grant: Grant
+  /** False once the node knows that the turn has ended. */
+  readonly isOpen: boolean
+  /** Has a layer of this node logged, after those that were submitted before it. @param isLast whether that ends the turn. */
+  submit(flush: Flush, { isLast }: { readonly isLast: boolean }): Promise<FlushOutcome>
+  end(): void
+}
+
+/** What turns need from the node that holds the replica. */
+export interface TurnPorts {
+  readonly self: ReplicaId
+  /** 0 unless this replica leads. */
+  leadingTerm(): number
+  isReachable(replica: ReplicaId): boolean
+  /** Proposes the entry that stands for a turn in the leader's queue. */
+  proposeTurn(payload: Uint8Array, options: CallOptions): Promise<unknown>
+  whenApplied(index: number, timeoutMs: number): Promise<unknown>
+  /** Tells the followers the commit index now. */
+  announceCommit(): void
+  /** Sends a request to the leader, wherever that is. */
+  readonly statements: SqlPartition['statements']
+}

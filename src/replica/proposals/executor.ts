@@ -1,0 +1,164 @@
+/** Turns the waiting proposals of an `Executing` machine into entries (docs/explanation/databases.md). */
+import type { Applier } from '../../apply/applier.js'
+import { decodeProposal } from '../../apply/command.js'
+import type { SessionStamp } from '../../apply/command.js'
+import { afterApply } from '../../apply/execution.js'
+import type { Execution, ExecutionResult, Hold } from '../../apply/execution.js'
+import { ClustorError } from '../../base/errors.js'
+import { asIndex } from '../../base/ids.js'
+import type { LogIndex, Term } from '../../base/ids.js'
+import { entryKinds } from '../../raft/entry-range.js'
+import { executedLimitBytes, proposalLimits } from '../settings.js'
+import type { ReplicaSettings } from '../settings.js'
+import { ExecutedEntries, frameBytesOf, plainEnvelope } from './executed-entries.js'
+import type { ExecutedEntry } from './executed-entries.js'
+import type { ProposalQueue } from './proposals.js'
+
+export interface ExecutorParts {
+  readonly core: { readonly lastIndex: LogIndex; readonly leadingTerm: Term | null }
+  readonly queue: ProposalQueue
+  readonly applier: Applier
+  readonly settings: ReplicaSettings
+  readonly ticks: { nowMs(): number }
+  readonly wake: () => void
+}
+
+/** Batches of one leadership, each of which has run on the result of those before it. */
+interface Chain {
+  readonly execution: Execution
+  readonly term: Term
+  readonly willApply: (index: LogIndex, stamp: SessionStamp) => boolean
+  /** Its forecast covers the entries up to here. */
+  readonly endIndex: number
+  /** Of its last entry. Any other entry may change the sessions or the fence, and so ends the chain. */
+  lastIndex: number
+  /** Set when the next proposal needs the whole log applied, or the forecast has counted one that was not appended. */
+  isBroken: boolean
+}
+
+/** A batch takes no further proposal after this long, so that heartbeats go on. */
+const batchMsMax = 20
+/** After this many entries, the leader waits until its log is applied. */
+const chainCountMax = 50_000
+
+export class Executor {
+  readonly #parts: ExecutorParts
+  readonly #execute: () => Execution
+  #chain: Chain | null = null
+  #hold: 'none' | 'pending' | 'released' = 'none'
+
+  constructor(parts: ExecutorParts, execute: () => Execution) {
+    this.#parts = parts
+    this.#execute = execute
+  }
+
+  /** Whether the next proposal can run now. */
+  get isReady(): boolean {
+    if (this.#hold === 'pending') return false
+    const { applier, core } = this.#parts
+    if (applier.appliedIndex >= core.lastIndex) return true
+    const chain = this.#chain
+    if (chain?.lastIndex !== core.lastIndex || chain.term !== core.leadingTerm) return false
+    return !chain.isBroken && chain.lastIndex < chain.endIndex && chain.execution.mayRunAhead
+  }
+
+  /** Whether the next proposal has waited for its `Hold`. No other could join its batch. */
+  get isReleased(): boolean {
+    return this.#hold === 'released'
+  }
+
+  /** Runs one batch, and takes its proposals from the queue. @returns null if nothing is to be appended. */
+  run(term: Term): ExecutedEntries | null {
+    const { queue, settings, wake } = this.#parts
+    const chain = this.#chainFor(term)
+    const queuedMs = queue.nextCall?.queuedMs ?? 0
+    const entries: ExecutedEntry[] = []
+    this.#hold = 'none'
+    const hold = this.#fill(chain, entries)
+    const parts = chain.execution.end()
+    if (hold !== null) {
+      const release = (): void => {
+        this.#hold = 'released'
+        wake()
+      }
+      this.#hold = 'pending'
+      hold().then(release, release)
+    }
+    if (entries.length === 0 && parts === null) return null
+    return new ExecutedEntries({ term, queuedMs, entries, parts }, settings)
+  }
+
+  /** The core has appended entries of the last batch. */
+  appended(firstIndex: LogIndex, lastIndex: LogIndex): void {
+    if (this.#chain?.lastIndex === firstIndex - 1) this.#chain.lastIndex = lastIndex
+  }
+
+  /** The next batch waits until the whole log is applied. */
+  endChain(): void {
+    this.#chain = null
+  }
+
+  #chainFor(term: Term): Chain {
+    const { applier, core, settings } = this.#parts
+    const { lastIndex } = core
+    if (this.#chain !== null && applier.appliedIndex < lastIndex) return this.#chain
+    const willApply = applier.sessions.forecast(
+      chainCountMax + proposalLimits(settings).batchCountMax,
+    )
+    const endIndex = lastIndex + chainCountMax
+    const execution = this.#execute()
+    this.#chain = { execution, term, willApply, endIndex, lastIndex, isBroken: false }
+    return this.#chain
+  }
+
+  /** @returns the `Hold` of the batch's first proposal. */
+  #fill(chain: Chain, entries: ExecutedEntry[]): Hold | null {
+    const { queue, settings, ticks } = this.#parts
+    const { batchBytesMax, batchCountMax } = proposalLimits(settings)
+    const endMs = ticks.nowMs() + batchMsMax
+    for (let byteCount = 0; queue.nextCall?.kind === entryKinds.normal;) {
+      const bytes = queue.nextPayload()
+      const command = decodeProposal(bytes)
+      const result = this.#runNext(chain, command, entries.length)
+      if (!(result instanceof Uint8Array)) {
+        chain.isBroken ||= command.stamp !== null || result === afterApply
+        if (typeof result === 'function') return entries.length === 0 ? result : null
+        if (result === null || result === afterApply) return null
+        for (const payload of result.payloads)
+          entries.push({ envelope: plainEnvelope, payload, isProposal: false })
+        if (!result.staysQueued) queue.finishNext()
+        return null
+      }
+      const envelope = bytes.subarray(0, bytes.length - command.payload.length)
+      const entry = { envelope, payload: result, isProposal: true }
+      queue.takeNext()
+      byteCount += frameBytesOf(entry)
+      const isFull = entries.push(entry) === batchCountMax || byteCount > batchBytesMax / 2
+      if (isFull || chain.execution.isOver || ticks.nowMs() >= endMs) break
+    }
+    return null
+  }
+
+  /** @param position within the batch. @returns null if the machine cannot run it. The first of a batch is then rejected. */
+  #runNext(
+    { execution, willApply, term, lastIndex }: Chain,
+    { stamp, refusal, payload }: ReturnType<typeof decodeProposal>,
+    position: number,
+  ): ExecutionResult | null {
+    const { queue, applier, settings } = this.#parts
+    const index = asIndex(lastIndex + 1 + position)
+    const isDue = stamp === null || willApply(index, stamp)
+    // The applier answers such an entry without the machine.
+    if (!isDue || refusal !== null || applier.fence.isFrozen) return payload
+    try {
+      return execution.run({ index, term, payload }, executedLimitBytes(settings))
+    } catch (error) {
+      if (!(error instanceof ClustorError)) throw error
+      if (position === 0) {
+        queue.takeNext()
+        queue.dropped(() => error)
+      }
+      return null
+    }
+  }
+}

@@ -1,0 +1,222 @@
+/** The pages of one replica that are on their way through the Raft log (native/pages/page_log.h): its own writes as layers, and those
+ *  of another node while they are staged. */
+import { randomBytes } from 'node:crypto'
+
+import { messageOf } from '../../base/errors.js'
+import { Fifo } from '../../base/fifo.js'
+import { invariant } from '../../base/invariant.js'
+import { loadAddon } from '../../native/addon.js'
+import type { NativePageLog, NativePageStore } from '../../native/pages.js'
+import { databaseFailed, StorageFault } from '../../machine/storage/storage.js'
+import type { FaultKind, LogPosition } from '../../machine/storage/storage.js'
+import type { SqliteConnection } from '../driver/connection.js'
+import { PageWriter } from './page-writer.js'
+import type { Lease } from './page-writer.js'
+import { decodePosition, encodePosition, fileIdIn } from './position.js'
+
+/** What some calls have changed. It takes effect as a whole. */
+export interface Write {
+  /** Tells a node its own write when the log applies it. */
+  readonly id: number
+  /** See `changeFlags`. */
+  readonly flags: number
+  /** False if no page has changed. */
+  readonly hasPages: boolean
+}
+
+const idCount = 2 ** 48
+const noPosition = new Uint8Array(0)
+
+const faultKinds: Readonly<Record<string, FaultKind>> = {
+  ERR_DISK_FULL: 'full',
+  ERR_QUOTA_EXCEEDED: 'full',
+  ERR_TOO_MANY_FILES: 'locked',
+  ERR_OUT_OF_MEMORY: 'locked',
+  ERR_CLOSED: 'locked',
+  ERR_SNAPSHOT_CORRUPT: 'damaged',
+  // Changes that do not fit the pages.
+  ERR_INVALID_ARGUMENT: 'damaged',
+}
+
+/** Its methods throw a StorageFault. */
+export class PageLog {
+  /** Null while the log carries statements. */
+  position: LogPosition | null
+  /** Changes when layers are dropped or spoiled. */
+  generation = 0
+  readonly #native = loadAddon().pages
+  readonly #store: NativePageStore
+  readonly #log: NativePageLog
+  readonly #writer: PageWriter
+  /** The ids of the layers, oldest first. */
+  readonly #layers = new Fifo<number>()
+  #fileId: string | undefined
+  #lastId = randomBytes(6).readUIntLE(0, 6)
+  #isSpoiled = false
+  /** The last write whose pieces were not decoded, because they are a layer. */
+  #skippedId = -1
+
+  constructor(store: NativePageStore, connect: () => SqliteConnection) {
+    const { position } = this.#native.status(store)
+    this.#store = store
+    this.#log = this.#native.openLog(store)
+    this.#writer = new PageWriter(this.#log, connect)
+    this.position = decodePosition(position)
+    this.#fileId = fileIdIn(position)
+  }
+
+  get pageBytes(): number {
+    return this.#native.status(this.#store).pageBytes
+  }
+
+  /** Of the newest layer, or else of the committed pages. Null if further writes cannot build on them. */
+  get newestChecksum(): bigint | null {
+    return this.#isSpoiled ? null : this.#native.newestChecksum(this.#log)
+  }
+
+  /** Whether some of its changes will never be in the log. Only `drop` ends that. */
+  get isSpoiled(): boolean {
+    return this.#isSpoiled
+  }
+
+  /** Whether the writer sees anything that is not committed, apart from its open call. */
+  get isAhead(): boolean {
+    return this.#layers.length > 0 || this.#writer.hasKeptCalls || this.#isSpoiled
+  }
+
+  /** See PageWriter. */
+  lease(): Lease {
+    invariant(!this.#isSpoiled, 'P8')
+    return this.#writer.lease()
+  }
+
+  /** Ends the current lease. */
+  revoke(): void {
+    this.#writer.revoke()
+    if (this.#writer.hasKeptCalls) this.spoil()
+  }
+
+  /** The layers stay, because the log may be applying one of them. */
+  spoil(): void {
+    this.#writer.revoke()
+    this.#isSpoiled = true
+    this.generation += 1
+  }
+
+  /** Forgets all that its writer has done ahead of the log. That must not be in the middle of applying a complete layer. */
+  drop(): void {
+    this.#writer.revoke()
+    this.#writer.disconnect()
+    this.#writer.takeKept()
+    this.#native.dropLayers(this.#log)
+    this.#layers.clear()
+    this.#isSpoiled = false
+    this.generation += 1
+  }
+
+  /** Call it before the store is closed. */
+  close(): void {
+    this.drop()
+    this.discardStaged()
+  }
+
+  /** Another connection has changed the schema. */
+  forgetSchema(): void {
+    this.#writer.disconnect()
+  }
+
+  /** Makes a layer of the calls that were kept. @param isWhole whether its changes hold the whole database. */
+  cut({ isWhole } = { isWhole: false }): Write {
+    const id = (this.#lastId = (this.#lastId + 1) % idCount)
+    const hasPages = this.#native.cutLayer(this.#log, isWhole)
+    if (hasPages) this.#layers.push(id)
+    return { id, flags: this.#writer.takeKept(), hasPages }
+  }
+
+  /** Writes the next piece of the oldest layer that has not been encoded. */
+  encode(into: Uint8Array): { readonly byteCount: number; readonly isLast: boolean } {
+    const result = this.#checked(() => this.#native.encodeLayer(this.#log, into))
+    return { byteCount: result >>> 1, isLast: (result & 1) === 1 }
+  }
+
+  /** Takes a piece of a committed write. No reader sees it before `commit`. It can be repeated after a full disk. */
+  receive(id: number, piece: Uint8Array, { isFirst }: { readonly isFirst: boolean }): void {
+    if (this.isOwn(id)) this.#skippedId = id
+    // A layer is dropped in the middle of its pieces only if the log will never get the last one.
+    if (this.#skippedId === id) return
+    // The log has gone another way than the layers, and than the open call of a lease.
+    if (this.isAhead) this.drop()
+    else this.#writer.revoke()
+    this.#checked(() => this.#native.stage(this.#log, piece, isFirst))
+  }
+
+  /** Makes a write visible whose pieces have all been received. @param position null if the log carries statements from here on. */
+  commit({ id, hasPages }: Omit<Write, 'flags'>, position: LogPosition | null): void {
+    const bytes = position === null ? noPosition : encodePosition(position, this.#fileId)
+    const isOwn = this.isOwn(id)
+    this.#checked(() => {
+      if (!hasPages) this.#native.movePosition(this.#log, bytes)
+      else if (isOwn) this.#native.promoteLayer(this.#log, bytes)
+      else this.#native.publishStaged(this.#log, bytes)
+    })
+    if (isOwn) this.#layers.shift()
+    this.position = position
+  }
+
+  /** Whether the log's next write with pages is this node's own. */
+  isOwn(id: number): boolean {
+    return this.#layers.peek() === id
+  }
+
+  /** Takes a piece of what another node has written on top of the layers. With the last one it becomes a layer.
+   *  @returns false if the changes do not fit. */
+  adopt(
+    id: number,
+    piece: Uint8Array,
+    { isFirst, isLast }: { readonly isFirst: boolean; readonly isLast: boolean },
+  ): boolean {
+    try {
+      this.#native.stage(this.#log, piece, isFirst)
+      if (isLast) this.#native.adoptStaged(this.#log)
+    } catch (error) {
+      if ((error as { code?: unknown }).code === 'ERR_INVALID_ARGUMENT') return false
+      throw this.#faultOf(error)
+    }
+    if (isLast) this.#layers.push(id)
+    return true
+  }
+
+  /** Frees the pieces of a write that will not be completed. */
+  discardStaged(): void {
+    this.#native.discardStaged(this.#log)
+  }
+
+  /** Records that the entries up to an index have changed nothing more. */
+  moveTo(index: number): void {
+    invariant(this.position !== null, 'P8')
+    this.commit({ id: -1, hasPages: false }, { ...this.position, index })
+  }
+
+  readId(): string | undefined {
+    return this.#fileId
+  }
+
+  writeId(id: string): void {
+    this.#fileId = id
+    this.moveTo(this.position?.index ?? 0)
+  }
+
+  #checked<Value>(call: () => Value): Value {
+    try {
+      return call()
+    } catch (error) {
+      throw this.#faultOf(error)
+    }
+  }
+
+  #faultOf(cause: unknown): StorageFault {
+    const kind = faultKinds[String((cause as { code?: unknown }).code)] ?? 'failure'
+    if (kind === 'damaged') this.#native.noteDamage(this.#store, messageOf(cause))
+    return new StorageFault(kind, `${databaseFailed}: ${messageOf(cause)}`, cause)
+  }
+}

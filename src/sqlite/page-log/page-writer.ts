@@ -1,0 +1,185 @@
+/** The one owner of the connection that writes ahead of the log.
+ *
+ *      closed --open--> idle --begin--> in a call --keep, undo--> idle or closed
+ *
+ *  A call may commit any number of SQLite transactions. They all stay or all go. One `Lease` at a time may begin calls: that of a
+ *  batch on the leader, of a task on a thread, or of a node's turn. A new lease ends the earlier one, and undoes its call. */
+import { invariant } from '../../base/invariant.js'
+import { loadAddon } from '../../native/addon.js'
+import type { NativePageLog } from '../../native/pages.js'
+import { StorageFault } from '../../machine/storage/storage.js'
+import type { SqliteConnection } from '../driver/connection.js'
+import { own } from '../driver/sql-errors.js'
+import { WritingConnection } from './writing-connection.js'
+
+/** What a write has changed besides rows, so that replicas know what to read again. */
+export const changeFlags = { schema: 1, header: 2, timers: 4, events: 8 } as const
+
+type State = 'closed' | 'idle' | 'in-call'
+
+const transitions: Readonly<Record<State, readonly State[]>> = {
+  closed: ['idle'],
+  idle: ['in-call', 'closed'],
+  'in-call': ['idle', 'closed'],
+}
+
+export interface CallSettings {
+  readonly nowMs: number
+  readonly areKeysOff?: boolean
+}
+
+export interface Lease {
+  readonly isValid: boolean
+  /** @throws StorageFault */
+  begin(settings: CallSettings): WriteCall
+}
+
+export interface WriteCall {
+  /** False once it has ended, also with its lease. */
+  readonly isOpen: boolean
+  /** Use it only while the call is open. */
+  readonly connection: WritingConnection
+  /** Of `changeFlags`. The connection knows about the schema. */
+  flags: number
+  /** Makes its commits part of the next layer. No transaction may be open. */
+  keep(): void
+  /** Does nothing if it has ended. */
+  undo(): void
+}
+
+export class PageWriter {
+  readonly #native = loadAddon().pages
+  readonly #log: NativePageLog
+  readonly #connect: () => SqliteConnection
+  #state: State = 'closed'
+  #connection: WritingConnection | null = null
+  #lease: Lease | null = null
+  #call: WriteCall | null = null
+  /** Of the calls that were kept since the last layer; null without any. */
+  #keptFlags: number | null = null
+
+  constructor(log: NativePageLog, connect: () => SqliteConnection) {
+    this.#log = log
+    this.#connect = connect
+  }
+
+  /** Whether calls have been kept that are in no layer yet. */
+  get hasKeptCalls(): boolean {
+    return this.#keptFlags !== null
+  }
+
+  /** No calls of an earlier lease may have been kept. */
+  lease(): Lease {
+    this.revoke()
+    invariant(!this.hasKeptCalls, 'P8')
+    const isValid = (): boolean => this.#lease === lease
+    const lease: Lease = {
+      get isValid() {
+        return isValid()
+      },
+      begin: (settings) => {
+        invariant(isValid(), 'P8')
+        return this.#begin(settings)
+      },
+    }
+    this.#lease = lease
+    return lease
+  }
+
+  revoke(): void {
+    this.#lease = null
+    this.#call?.undo()
+  }
+
+  /** @returns the `changeFlags` of the kept calls, which the caller makes a layer of or drops. */
+  takeKept(): number {
+    const flags = this.#keptFlags ?? 0
+    this.#keptFlags = null
+    return flags
+  }
+
+  /** Makes the next call open a new connection. */
+  disconnect(): void {
+    if (this.#state === 'in-call' && this.#connection !== null) this.#connection.isSpent = true
+    else this.#close()
+  }
+
+  #begin({ nowMs, areKeysOff = false }: CallSettings): WriteCall {
+    const connection = this.#connection ?? this.#open()
+    this.#enter('in-call')
+    const isOpen = (): boolean => this.#call === call
+    const call: WriteCall = {
+      get isOpen() {
+        return isOpen()
+      },
+      connection,
+      flags: 0,
+      keep: () => this.#keep(call),
+      undo: () => {
+        if (isOpen()) this.#undo(connection)
+      },
+    }
+    this.#call = call
+    try {
+      connection.beginCall(nowMs, { areKeysOff })
+    } catch (error) {
+      call.undo()
+      throw error
+    }
+    return call
+  }
+
+  #open(): WritingConnection {
+    try {
+      this.#connection = own(() => new WritingConnection(this.#connect(), 'ahead'))
+    } catch (cause) {
+      // For example, the process has no file descriptor left. Another replica may lead meanwhile.
+      const { kind, message } = cause as StorageFault
+      throw kind === 'failure' ? new StorageFault('locked', message, cause) : cause
+    }
+    this.#enter('idle')
+    return this.#connection
+  }
+
+  #keep(call: WriteCall): void {
+    const { connection, flags } = call
+    invariant(this.#call === call && !connection.isInTransaction, 'P8')
+    this.#call = null
+    this.#native.keepCall(this.#log)
+    const schema = connection.endCall() ? changeFlags.schema : 0
+    this.#keptFlags = (this.#keptFlags ?? 0) | flags | schema
+    if (connection.isSpent) this.#close()
+    else this.#enter('idle')
+  }
+
+  #undo(connection: WritingConnection): void {
+    this.#call = null
+    // A thread of the connection may still be committing.
+    if (connection.endCall() || connection.isSpent || !tryRollback(connection)) this.#close()
+    // SQLite would trust its cache of the undone pages if the change counter came back.
+    if (this.#native.undoCall(this.#log)) this.#close()
+    if (this.#state === 'in-call') this.#enter('idle')
+  }
+
+  #close(): void {
+    if (this.#state === 'closed') return
+    this.#enter('closed')
+    this.#connection?.close()
+    this.#connection = null
+  }
+
+  #enter(state: State): void {
+    invariant(transitions[this.#state].includes(state), 'P8', { from: this.#state, to: state })
+    this.#state = state
+  }
+}
+
+/** An interrupt stays in force while a statement is open, as the blob handle of an R*Tree is. Only closing ends the transaction then. */
+function tryRollback(connection: WritingConnection): boolean {
+  try {
+    connection.rollback()
+    return true
+  } catch {
+    return false
+  }
+}

@@ -1,0 +1,245 @@
+import { loadAddon } from '../../native/addon.js'
+import { guardModes } from '../../native/sqlite.js'
+import type { NativeConnection } from '../../native/sqlite.js'
+import type { BackgroundConnection, BackgroundOptions } from '../../machine/storage/background.js'
+import { newestRules } from '../../machine/storage/rules.js'
+import type { SqlDatabase } from '../../machine/storage/sql-database.js'
+import type { DriverStatement } from '../driver/compiled-statement.js'
+import type { SqliteConnection } from '../driver/connection.js'
+import { handleOf } from '../driver/extension.js'
+import { liftSizeLimit } from '../driver/size-limit.js'
+import { asFault, outcomeOf, own, resultCodeOf } from '../driver/sql-errors.js'
+import { ThreadConnection } from '../driver/thread-connection.js'
+import { withWatchdog } from '../driver/watchdog.js'
+import { Authorizer } from '../guard/authorizer.js'
+import { deferredKeyError, findDeferredKey } from '../guard/deferred-keys.js'
+import type { KeyMode } from '../guard/foreign-keys.js'
+import { GuardedDatabase } from '../guard/guarded-database.js'
+import { MigrationSession } from '../guard/migration-session.js'
+import type { SqlWriteScope } from '../guard/write-scope.js'
+
+/** How a caller's SQL runs. */
+export type CallerScope = Pick<SqlWriteScope, 'observer' | 'timeoutMs' | 'ownsTransactions'>
+
+/** Its journal serves only rollbacks, so there is nothing to sync. */
+const setUp = `
+  PRAGMA busy_timeout = 0;
+  PRAGMA synchronous = OFF;
+  PRAGMA foreign_keys = ON;
+  PRAGMA trusted_schema = ON`
+
+/** SQLite's own clock and random source are used. */
+const noContext = { now: 0, random: Math.random }
+
+/** A connection that runs the writes of a page log, with SQLite's own transactions. Its methods throw a StorageFault for any failure
+ *  of the engine's statements. */
+export class WritingConnection {
+  /** Whether a caller's SQL has left something on it, such as a temporary table. It must not run another call then. */
+  isSpent = false
+  /** Whether a fault has ended a commit, and not a statement. */
+  hasFailedCommit = false
+  readonly #native = loadAddon().sqlite
+  readonly #connection: SqliteConnection
+  readonly #handle: NativeConnection
+  readonly #callers: GuardedDatabase
+  readonly #statements = new Map<string, DriverStatement>()
+  #thread: BackgroundConnection | null = null
+  #nowMs = 0
+  #isGuarded = false
+  #areKeysOn = true
+  #hasDeferredKeys: boolean | null = null
+
+  /** @param connection of a page store; it is closed if this throws.
+   *  @param commits whether its commits are kept, as layers. Otherwise the store discards them. */
+  constructor(connection: SqliteConnection, commits: 'ahead' | 'discarded') {
+    this.#connection = connection
+    this.#handle = handleOf(connection) as NativeConnection
+    try {
+      if (commits === 'ahead' && !this.#native.readAhead(this.#handle))
+        throw new TypeError('connect has left a transaction or a statement open')
+      connection.exec(setUp)
+      liftSizeLimit(connection)
+      this.#callers = new GuardedDatabase(connection, { authorizer: Authorizer.of(connection) })
+    } catch (error) {
+      connection.close()
+      throw error
+    }
+  }
+
+  get isInTransaction(): boolean {
+    return this.#native.isInTransaction(this.#handle)
+  }
+
+  get hasDeferredKeys(): boolean {
+    if (this.#callers.hasChangedSchema) this.#hasDeferredKeys = null
+    return (this.#hasDeferredKeys ??= this.get(findDeferredKey) !== undefined)
+  }
+
+  get bytes(): number {
+    const row = this.get(
+      'SELECT page_count * page_size AS bytes FROM pragma_page_count, pragma_page_size',
+    )
+    return Number(row?.['bytes'])
+  }
+
+  /** Call it outside a transaction. */
+  beginCall(nowMs: number, { areKeysOff }: { readonly areKeysOff: boolean }): void {
+    this.#nowMs = nowMs
+    this.#native.setLastRowId(this.#handle, 0n)
+    this.#setKeys(!areKeysOff)
+  }
+
+  /** @returns whether the call may have changed the schema. */
+  endCall(): boolean {
+    const { hasChangedSchema } = this.#callers
+    this.#callers.hasChangedSchema = false
+    if (hasChangedSchema) this.#hasDeferredKeys = null
+    return hasChangedSchema
+  }
+
+  /** Its statements write no temporary file, and no page before their commit. */
+  workInMemory(): void {
+    this.exec('PRAGMA temp_store = MEMORY; PRAGMA cache_spill = OFF')
+    this.isSpent = true
+  }
+
+  /** Runs a caller's function with its `db`. @throws what it throws; StorageFault */
+  call<Value>(
+    callback: (database: SqlDatabase) => Value,
+    { observer, timeoutMs, ownsTransactions = false }: CallerScope,
+    migration: MigrationSession | null = null,
+  ): Value {
+    const scope = {
+      context: noContext,
+      rules: newestRules,
+      runsOnce: true,
+      ownsTransactions,
+    } as const
+    this.#setGuard(true)
+    try {
+      return withWatchdog(this.#connection, timeoutMs, () =>
+        this.#callers.withConnection(
+          callback,
+          observer ? { ...scope, observer } : scope,
+          migration,
+        ),
+      )
+    } finally {
+      this.#setGuard(false)
+    }
+  }
+
+  /** Runs a migration or a part of an import, in a transaction of its own. @throws as `call` and `commit`. */
+  migrate(mode: KeyMode, migrate: (database: SqlDatabase) => unknown, timeoutMs?: number): void {
+    const session = new MigrationSession(this.#connection, mode)
+    this.#setKeys(mode === 'ON')
+    try {
+      this.begin()
+      own(() => session.begin(newestRules))
+      this.call(migrate, timeoutMs === undefined ? {} : { timeoutMs }, session)
+      session.finish()
+      if (!session.keys.wantsOff) this.commit()
+    } catch (error) {
+      if (!session.keys.wantsOff) throw error
+    } finally {
+      own(() => session.end())
+    }
+    if (!session.keys.wantsOff) return
+    this.rollback()
+    this.migrate('OFF', migrate, timeoutMs)
+  }
+
+  /** A connection on a thread that sees and commits what this one does, which must not be used meanwhile. Null if there can be none. */
+  openThread(assertWanted: BackgroundOptions['assertWanted']): BackgroundConnection | null {
+    // The thread takes over the clock of the last call.
+    this.#setGuard(true)
+    this.#setGuard(false)
+    this.#thread?.close()
+    this.#thread = ThreadConnection.open(this.#connection, { access: 'write', assertWanted })
+    this.#callers.hasChangedSchema = true
+    this.isSpent = true
+    return this.#thread
+  }
+
+  /** Rewrites the file on the event loop. @param vacuum gets the driver's connection. */
+  rewrite(vacuum: (connection: SqliteConnection) => void): void {
+    this.#callers.hasChangedSchema = true
+    this.isSpent = true
+    vacuum(this.#connection)
+  }
+
+  begin(): void {
+    this.run('BEGIN')
+  }
+
+  /** @throws an error of the caller if its SQL has ended the transaction. */
+  assertInTransaction(): void {
+    if (this.isInTransaction) return
+    throw new TypeError(
+      'the command went on after OR ROLLBACK or RAISE(ROLLBACK) had ended its transaction; do not catch that error, or use ABORT',
+    )
+  }
+
+  /** @throws an error of the caller if a deferred key is violated; as `assertInTransaction`. */
+  commit(): void {
+    try {
+      this.#prepared('COMMIT').run()
+    } catch (error) {
+      const code = resultCodeOf(error)
+      if (code === 'SQLITE_CONSTRAINT') throw deferredKeyError()
+      if (code === 'SQLITE_ERROR' && outcomeOf(error) === 'rejection') this.assertInTransaction()
+      this.isSpent = this.hasFailedCommit = true
+      throw asFault(error)
+    }
+  }
+
+  rollback(): void {
+    if (this.isInTransaction) this.run('ROLLBACK')
+  }
+
+  /** Runs a statement of the engine, also within `call`. */
+  run(sql: string, ...values: unknown[]): void {
+    this.#asEngine(() => this.#prepared(sql).run(...values))
+  }
+
+  /** As `run`. An integer may be a BigInt. */
+  get(sql: string, ...values: unknown[]): Record<string, unknown> | undefined {
+    return this.#asEngine(() => this.#prepared(sql).get(...values) as Record<string, unknown>)
+  }
+
+  exec(sql: string): void {
+    this.#asEngine(() => this.#connection.exec(sql))
+  }
+
+  close(): void {
+    this.#thread?.close()
+    this.#connection.close()
+  }
+
+  #prepared(sql: string): DriverStatement {
+    const statement = this.#statements.get(sql) ?? this.#connection.prepare(sql)
+    if (!this.#statements.has(sql)) this.#statements.set(sql, statement)
+    return statement
+  }
+
+  #asEngine<Value>(use: () => Value): Value {
+    if (!this.#isGuarded) return own(use)
+    this.#setGuard(false)
+    try {
+      return own(use)
+    } finally {
+      this.#setGuard(true)
+    }
+  }
+
+  #setGuard(isOn: boolean): void {
+    const mode = isOn ? guardModes.write : guardModes.off
+    this.#isGuarded = isOn
+    if (this.#native.setGuard(this.#handle, mode, isOn ? this.#nowMs : 0)) this.isSpent = true
+  }
+
+  #setKeys(areOn: boolean): void {
+    if (areOn !== this.#areKeysOn) this.exec(`PRAGMA foreign_keys = ${areOn ? 'ON' : 'OFF'}`)
+    this.#areKeysOn = areOn
+  }
+}
