@@ -77,3 +77,17 @@ test('whose proposals they are says the certificate, if it is for a tenant', (t)
 
   t.deepEqual(seen, ['acme', 'said'])
 })
+
+test('only a node may send the pages of a database, whatever the role of another caller', async (t) => {
+  const partition: Partial<PartitionService> = {
+    operate: (_operation, checkRole) => Promise.resolve(checkRole!('member')),
+  }
+  const service = { partition: () => partition } as unknown as ClientService
+  const send = (name: string) =>
+    restrictTo({ name, role: 'admin', node: null, validUntilMs: Infinity }, service)
+      .partition('default')!
+      .operate({ operation: 'statements', step: 'send-pages' })
+
+  await t.notThrowsAsync(send('spiffe://shop/node/n2'))
+  await t.throwsAsync(send('spiffe://shop/admin/ann'), { code: 'ERR_FORBIDDEN' })
+})

@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs'
 
 import { testNeeding } from '../support/needs.js'
 import { hasDriver, neededDriver } from './fixtures/driver.js'
-import { record, replay } from './fixtures/model.js'
+import { record, recordPages, replay, replayPages } from './fixtures/model.js'
 import type { Recording } from './fixtures/model.js'
 import { newDirectory } from './fixtures/notes.js'
 
@@ -23,6 +23,17 @@ for (const seed of seeds) {
 
       t.deepEqual(replay(newDirectory(t), log), rows)
       t.deepEqual(replay(newDirectory(t), log, 'javascript'), rows)
+    },
+  )
+
+  testNeeding(
+    neededDriver,
+    hasDriver,
+    `a page log agrees with the plain driver, and gives a replica the same bytes, seed ${seed}`,
+    async (t) => {
+      const { log, rows } = await recordPages(newDirectory(t), seed)
+
+      t.deepEqual(await replayPages(newDirectory(t), log, seed), rows)
     },
   )
 }
@@ -51,6 +62,12 @@ testNeeding(
 
       t.deepEqual(await inChild('replay', newDirectory(t), own.log), own.rows, `seed ${seed}`)
       t.deepEqual(replay(newDirectory(t), other.log), other.rows, `seed ${seed}`)
+
+      const pages = await recordPages(newDirectory(t), seed)
+      const otherPages = (await inChild('recordPages', newDirectory(t), seed)) as Recording
+
+      t.deepEqual(await inChild('replayPages', newDirectory(t), pages.log, seed), pages.rows)
+      t.deepEqual(await replayPages(newDirectory(t), otherPages.log, seed), otherPages.rows)
     }
   },
 )

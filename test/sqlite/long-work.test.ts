@@ -134,19 +134,32 @@ test('the thread rejects what the event loop rejects, and leaves functions to it
   t.deepEqual(await queries.column('SELECT DISTINCT name FROM users'), ['own same'])
 })
 
-test('each replica is vacuumed once, one at a time, and keeps its row ids', async (t) => {
-  const { cluster, commands, queries } = await start(t, {})
+async function vacuum(t: ExecutionContext, options: TestClusterOptions) {
+  const { cluster, commands, queries } = await start(t, options)
   await commands.tryEach(['DELETE FROM users WHERE id < 190'])
   const work = watchWork(t)
   const endpoint = cluster.node('n1').status().clientListen
 
   const { stdout } = await runInProcess(['sql', 'vacuum', partition, '--json', '-e', endpoint], {})
 
-  const vacuums = work.filter(({ name }) => name === 'vacuum')
-  t.is(vacuums.length, 3)
-  for (const [at, { endMs, durationMs }] of vacuums.entries())
-    t.true(endMs - durationMs >= (vacuums[at - 1]?.endMs ?? 0))
   t.true((JSON.parse(stdout) as { bytes: number }).bytes < 500_000)
   t.deepEqual(await queries.column('SELECT min(rowid) FROM orders'), [190])
   t.deepEqual(await queries.column("SELECT name FROM sqlite_schema WHERE name GLOB '*vacuum*'"), [])
+  return { cluster, vacuums: work.filter(({ name }) => name === 'vacuum') }
+}
+
+test('a vacuum keeps the row ids, and gives every replica the same pages', async (t) => {
+  const { cluster } = await vacuum(t, {})
+
+  const { majority } = await cluster.node('n1').cluster.compareReplicas({ partition })
+
+  t.deepEqual(majority.toSorted(), cluster.names)
+})
+
+test('where the log carries statements, each replica is vacuumed once, one at a time', async (t) => {
+  const { vacuums } = await vacuum(t, { databaseFormat: 'wal' })
+
+  t.is(vacuums.length, 3)
+  for (const [at, { endMs, durationMs }] of vacuums.entries())
+    t.true(endMs - durationMs >= (vacuums[at - 1]?.endMs ?? 0))
 })

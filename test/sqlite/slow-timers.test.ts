@@ -31,14 +31,20 @@ const app = defineDatabase({
       db.prepare('SELECT work(?)').get(durationMs)
       db.exec("INSERT INTO done VALUES ('timer')")
     },
+    workAndFill(db, durationMs: number) {
+      db.prepare('SELECT work(?)').get(durationMs)
+      db.exec(
+        "CREATE TABLE filled AS SELECT randomblob(3000000); INSERT INTO done VALUES ('large')",
+      )
+    },
     workLater: (_db, durationMs: number, { schedule }) =>
       schedule('work', durationMs, { afterMs: 1_000 }),
   },
   queries: { done: (db) => db.prepare<string>('SELECT name FROM done').pluck().all() },
 })
 
-/** Runs a timer on nodes that have a process each, and the default timing. @returns once a later write has been applied. */
-async function writeAfterTimer(t: ExecutionContext, nodeCount: number, durationMs: number) {
+/** Starts nodes that have a process each, and the default timing. */
+async function start(t: ExecutionContext, nodeCount: number) {
   const members = Object.fromEntries(
     Array.from({ length: nodeCount }, (_, at) => [
       `n${at + 1}`,
@@ -59,8 +65,12 @@ async function writeAfterTimer(t: ExecutionContext, nodeCount: number, durationM
   const endpoints = Object.values(members).map(({ clientListen }) => clientListen)
   const client = await until(() => Client.connect({ endpoints }))
   t.teardown(() => client.close())
-  const { commands, queries } = await until(() => client.machine('default', app))
+  return { ...(await until(() => client.machine('default', app))), problems }
+}
 
+/** Runs a timer. @returns once a later write has been applied. */
+async function writeAfterTimer(t: ExecutionContext, nodeCount: number, durationMs: number) {
+  const { commands, queries, problems } = await start(t, nodeCount)
   await commands.workLater(durationMs, patiently)
   await pause(2_000)
   const startMs = performance.now()
@@ -85,4 +95,12 @@ test('a timer that needs most of its time limit is applied once', async (t) => {
   const { done } = await writeAfterTimer(t, 3, limitMs - 1_000)
 
   t.deepEqual(done, ['timer', 'write'])
+})
+
+test('a slow write of many parts is committed, although it stalls each leader that runs it', async (t) => {
+  const { commands, queries } = await start(t, 3)
+
+  await commands.workAndFill(4_000, { timeoutMs: 60_000 })
+
+  t.deepEqual(await queries.done(), ['large'])
 })

@@ -61,7 +61,7 @@ test('sql prints exact values, writes only with --write, needs an administrator 
   )
   t.regex((await sql('default', 'SELECT char(27) AS control')).stdout, /control *\n \\u001b/)
   t.regex((await sql('default', insert)).stderr, /add --write/)
-  t.regex((await sql('default', 'PRAGMA table_info(notes)')).stderr, /pragma_table_info/)
+  t.regex((await sql('default', 'PRAGMA table_info(notes)', '--csv')).stdout, /^cid,name,type/)
   t.regex((await sql('default', `SELECT 1 AS ${'x'.repeat(5000)}`)).stderr, /split it/)
   t.regex(
     (await sql('default', `${insert}; DELETE FROM missing`, '--write')).stderr,

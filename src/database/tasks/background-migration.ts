@@ -36,7 +36,11 @@ export function backgroundSteps(task: MigrationTask, rules: Rules): MigrationSte
 export async function migrateInBackground(
   connection: BackgroundConnection,
   steps: readonly MigrationStep[],
-  context: { readonly rules: Rules; readonly runsOnce: boolean; readonly onStep: (number: number) => void },
+  context: {
+    readonly rules: Rules
+    readonly runsOnce: boolean
+    readonly onStep: (number: number) => void
+  },
   mode: KeyMode,
 ): Promise<boolean> {
   const hasRows = async (sql: string): Promise<boolean> =>
@@ -71,8 +75,9 @@ export async function migrateInBackground(
     ({ statement }) => pragmaOf(statement)?.name === 'DEFER_FOREIGN_KEYS',
   )
   await runCheck(connection, keys.finish({ wereDeferred }))
-  connection.exec('PRAGMA defer_foreign_keys = OFF')
+  // That pragma would also make a commit forget the violations of deferred keys.
   if (context.runsOnce) await connection.run('COMMIT')
+  else connection.exec('PRAGMA defer_foreign_keys = OFF')
   return mode !== 'ON' || !defersKeys
 }
 

@@ -58,6 +58,7 @@ export class ReplicaLoop {
   readonly #transfers: Transfers
   readonly #promotion: LearnerPromotion
   readonly #intake: ProposalIntake
+  #staysUntilMs = 0
   readonly #times: ProposalTimes
   readonly #fullDisk: FullDisk
   readonly #readRounds: ReadRounds
@@ -282,7 +283,9 @@ export class ReplicaLoop {
   #hasWaiters(): boolean {
     const { proposals, reads } = this
     const count = proposals.waitingCount + proposals.inFlightCount + reads.pendingCount
-    return count > 0 || this.#intake.isAppending || !this.#transfers.isEmpty || this.#executor.isDiskFull
+    return (
+      count > 0 || this.#intake.isAppending || !this.#transfers.isEmpty || this.#executor.isDiskFull
+    )
   }
 
   #hasWork(): boolean {
@@ -356,9 +359,7 @@ export class ReplicaLoop {
   #tick(): void {
     const { nowMs, stalledMs, skippedCount, isForDeadlines } = this.clock.begin()
     this.#core.skipTicks(skippedCount)
-    if (stalledMs === 0) this.#core.tick()
-    else if (stalledMs >= this.#parts.settings.loopStallMsMax) this.#core.surrenderLeadership()
-    else this.#core.rearmElectionTimer()
+    this.#tickCore(nowMs, stalledMs)
     this.#sender.sendDeferred()
     this.source.release(this.#core)
     this.#fullDisk.tick()
@@ -367,6 +368,18 @@ export class ReplicaLoop {
     this.reads.expire(nowMs)
     this.#transfers.expire(nowMs)
     this.#promotion.look(nowMs)
+  }
+
+  /** A large write is lost with its leader, and its repetition would stall the next one just as long. So a leader that is appending one
+   *  stays, and gives its peers time to connect again. */
+  #tickCore(nowMs: number, stalledMs: number): void {
+    const { loopStallMsMax } = this.#parts.settings
+    const { isAppending } = this.#intake
+    if (stalledMs >= loopStallMsMax && !isAppending) return this.#core.surrenderLeadership()
+    if (stalledMs >= loopStallMsMax) this.#staysUntilMs = nowMs + loopStallMsMax
+    if (stalledMs > 0 || (isAppending && nowMs < this.#staysUntilMs))
+      this.#core.rearmElectionTimer()
+    if (stalledMs === 0) this.#core.tick()
   }
 
   #transfer(request: TransferRequest): void {

@@ -1,0 +1,79 @@
+import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { setTimeout as pause } from 'node:timers/promises'
+import type { ExecutionContext } from 'ava'
+
+import type { SqlDatabase } from '../../src/sqlite.js'
+import { until } from '../../src/testing.js'
+import { testNeeding } from '../support/needs.js'
+import { alterDatabase, machineOn } from './fixtures/alter.js'
+import { hasDriver, neededDriver } from './fixtures/driver.js'
+import { pageCluster } from './fixtures/page-cluster.js'
+
+const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
+  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
+
+const plain = { databaseFormat: 'wal' } as const
+const paged = { databaseFormat: 'auto' } as const
+
+test('a log is switched to statements for a plain file and back, with its keys, timers and events', async (t) => {
+  const { cluster, on, leader, follower, restart, logsPages, values, assertEqualReplicas } =
+    await pageCluster(t)
+  const { commands, events } = await on(leader)
+  const formatOf = (name: string) => machineOn(cluster, name).state.file!.format
+  await commands.add('pages', { idempotencyKey: 'one' })
+  await commands.addLater(120_000)
+  t.true(logsPages(leader))
+
+  await restart(follower, plain)
+  await until(() => formatOf(follower) === 'wal')
+  t.false(cluster.names.some(logsPages))
+  t.is(await commands.add('pages', { idempotencyKey: 'one' }), 1)
+  await commands.add('statements', { idempotencyKey: 'two' })
+  await restart(follower, paged)
+  await until(() => cluster.names.every(logsPages))
+  t.is(await commands.add('statements', { idempotencyKey: 'two' }), 2)
+  await pause(120_000)
+
+  const emitted: unknown[] = []
+  for await (const { event } of events({ after: 0 })) if (emitted.push(event) === 3) break
+  t.deepEqual(emitted, ['pages', 'statements', 'timer'])
+  t.deepEqual(await values(), emitted)
+  await assertEqualReplicas()
+})
+
+test('a switch waits for a node that is down, and why says so', async (t) => {
+  const { cluster, on, restart, logsPages, values } = await pageCluster(t, plain)
+  await (await on('n1')).commands.add('kept')
+  await restart('n1', paged)
+  await restart('n2', paged)
+  await cluster.stop('n3')
+
+  const { sentence } = await until(
+    async () => (await cluster.node(await cluster.leaderOf()).why.reasons('log-switch-waiting'))[0],
+  )
+  t.regex(sentence, /not switched to pages yet: n3 does not answer/)
+  t.false(logsPages('n1'))
+  await cluster.open('n3', paged)
+
+  await until(() => cluster.names.every(logsPages))
+  t.deepEqual(await values('n3'), ['kept'])
+})
+
+test('a leader whose rows differ does not make them those of all', async (t) => {
+  const { cluster, on, restart } = await pageCluster(t, plain)
+  await (await on('n1')).commands.add('right')
+  await restart('n2', paged)
+  await restart('n3', paged)
+  await restart('n1', paged)
+  alterDatabase(machineOn(cluster, 'n1'), "UPDATE a SET v = 'wrong'")
+  const read = (db: unknown) => (db as SqlDatabase).prepare('SELECT v FROM a').pluck().all()
+  t.deepEqual(machineOn(cluster, 'n1').state.disk.read(read), ['wrong'])
+  await until(async () => {
+    if ((await cluster.leaderOf()) === 'n1') return true
+    return cluster.node('n1').cluster.transferLeadership({ partition: 'default', to: 'n1' })
+  })
+
+  await pause(20_000)
+
+  t.deepEqual(machineOn(cluster, 'n2').state.disk.read(read), ['right'])
+})
