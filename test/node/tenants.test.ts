@@ -5,7 +5,11 @@ import { Client } from '../../src/client.js'
 import type { ClustorError } from '../../src/client.js'
 import { KeyValueMachine, Node } from '../../src/index.js'
 import { restrictTo } from '../../src/transport/server/restricted-service.js'
-import type { ClientService, Proposer } from '../../src/transport/wire/client-service.js'
+import type {
+  ClientService,
+  PartitionService,
+  Proposer,
+} from '../../src/transport/wire/client-service.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
 test('a tenant has its rate, and the others do not notice', async (t) => {
@@ -84,7 +88,7 @@ test('only a node may send the pages of a database, whatever the role of another
   }
   const service = { partition: () => partition } as unknown as ClientService
   const send = (name: string) =>
-    restrictTo({ name, role: 'admin', node: null, validUntilMs: Infinity }, service)
+    restrictTo({ name, role: 'admin', validUntilMs: Infinity }, service)
       .partition('default')!
       .operate({ operation: 'statements', step: 'send-pages' })
 
