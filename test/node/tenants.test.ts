@@ -88,7 +88,7 @@ test('only a node may send the pages of a database, whatever the role of another
   }
   const service = { partition: () => partition } as unknown as ClientService
   const send = (name: string) =>
-    restrictTo({ name, role: 'admin', validUntilMs: Infinity }, service)
+    restrictTo({ name, role: 'admin' }, service)
       .partition('default')!
       .operate({ operation: 'statements', step: 'send-pages' })
 
