@@ -42,7 +42,9 @@ Napi::Value UndoCall(Call info, PageLog* log) {
 }
 
 Napi::Value Cut(Call info, PageLog* log) {
-  return Napi::Boolean::New(info.Env(), log->Cut(info[1].ToBoolean()));
+  const bool is_whole = info[1].ToBoolean();
+  if (IsCallAborted(info.Env())) return info.Env().Undefined();
+  return Napi::Boolean::New(info.Env(), log->Cut(is_whole));
 }
 
 Napi::Value Encode(Call info, PageLog* log) {
@@ -57,7 +59,9 @@ Napi::Value Encode(Call info, PageLog* log) {
 Napi::Value Stage(Call info, PageLog* log) {
   const auto piece = ToBytes(info[1]);
   if (!piece) return ThrowUsage(info, "stage takes a piece of changes");
-  return Returned(info, log->Stage(*piece, info[2].ToBoolean()));
+  const bool is_first = info[2].ToBoolean();
+  if (IsCallAborted(info.Env())) return info.Env().Undefined();
+  return Returned(info, log->Stage(*piece, is_first));
 }
 
 Napi::Value Adopt(Call info, PageLog* log) { return Returned(info, log->Adopt()); }

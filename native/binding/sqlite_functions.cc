@@ -60,12 +60,13 @@ Napi::Value IsGuarded(Call info, DriverConnection* connection) {
 }
 
 Napi::Value SetGuard(Call info, DriverConnection* connection) {
-  const uint64_t mode = ToPosition(info[1]).value_or(0);
+  const std::optional<uint64_t> mode = ToPosition(info[1]);
   const auto now_ms = static_cast<int64_t>(ToPosition(info[2]).value_or(0));
-  if (mode > static_cast<uint64_t>(CallGuard::Mode::kWrite)) {
+  if (!mode || *mode > static_cast<uint64_t>(CallGuard::Mode::kWrite)) {
     return ThrowUsage(info, "setGuard takes a mode and a time");
   }
-  connection->guard.mode = static_cast<CallGuard::Mode>(mode);
+  if (IsCallAborted(info.Env())) return info.Env().Undefined();
+  connection->guard.mode = static_cast<CallGuard::Mode>(*mode);
   if (now_ms != 0) connection->now_ms = now_ms;
   SetSqlClock(now_ms);
   return Napi::Boolean::New(info.Env(), connection->guard.has_changed_connection);

@@ -30,6 +30,7 @@ struct Layer {
   bool is_whole = false;
   // Of the database afterwards. Known once its changes have been encoded or decoded.
   std::optional<uint64_t> checksum = std::nullopt;
+  bool is_encoded = false;
 };
 
 class LayerStack {

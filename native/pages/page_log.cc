@@ -27,8 +27,6 @@ bool PageLog::Cut(bool is_whole) {
 
 void PageLog::Drop() {
   encoding_.reset();
-  output_.clear();
-  encoded_count_ = 0;
   const MutexLock lock(&store_->mutex_);
   store_->ahead_.Clear();
 }
@@ -39,10 +37,11 @@ Status PageLog::Promote(ConstPage position) {
   const MutexLock lock(&store_->mutex_);
   RETURN_IF_ERROR(store_->failure_);
   LayerStack& ahead = store_->ahead_;
-  if (encoded_count_ == 0 || ahead.layers().empty()) return Misuse("no layer has been encoded");
+  if (ahead.layers().empty() || !ahead.layers().front()->is_encoded) {
+    return Misuse("no layer has been encoded");
+  }
   layer = ahead.layers().front();
   ahead.PopOldest();
-  --encoded_count_;
   CommitLayer(layer.get(), position);
   return Status::Ok();
 }
@@ -51,8 +50,8 @@ Status PageLog::Publish(ConstPage position) {
   std::optional<Decoding> staged = std::exchange(decoding_, std::nullopt);
   if (!staged || !staged->progress.has_ended) return Misuse("the changes are incomplete");
   const MutexLock lock(&store_->mutex_);
-  RETURN_IF_ERROR(store_->failure_);
   if (store_->ahead_.NewestExtent()) return Misuse("there are layers");
+  RETURN_IF_ERROR(CheckBase(*staged));
   store_->ahead_.Clear();
   CommitLayer(&staged->layer, position);
   return Status::Ok();
@@ -62,7 +61,8 @@ Status PageLog::Adopt() {
   std::optional<Decoding> staged = std::exchange(decoding_, std::nullopt);
   if (!staged || !staged->progress.has_ended) return Misuse("the changes are incomplete");
   const MutexLock lock(&store_->mutex_);
-  if (staged->layer.is_whole || !store_->ahead_.is_cut()) return Misuse("the base has changed");
+  if (staged->layer.is_whole) return Misuse("a whole database cannot become a layer");
+  RETURN_IF_ERROR(CheckBase(*staged));
   store_->ahead_.Push(std::move(staged->layer));
   return Status::Ok();
 }
@@ -77,9 +77,12 @@ Status PageLog::Move(ConstPage position) {
 
 std::optional<uint64_t> PageLog::NewestChecksum() {
   const MutexLock lock(&store_->mutex_);
-  const LayerStack& ahead = store_->ahead_;
-  if (!ahead.is_cut()) return std::nullopt;
-  if (!ahead.layers().empty()) return ahead.layers().back()->checksum;
+  return ChecksumOfNewest();
+}
+
+std::optional<uint64_t> PageLog::ChecksumOfNewest() const {
+  if (!store_->ahead_.is_cut()) return std::nullopt;
+  if (!store_->ahead_.layers().empty()) return store_->ahead_.layers().back()->checksum;
   return store_->logs_pages() ? std::optional(store_->position_.checksum) : std::nullopt;
 }
 
@@ -95,9 +98,8 @@ StatusOr<PageLog::Version> PageLog::VersionOf(uint32_t number, size_t layer_coun
   {
     const MutexLock lock(&store_->mutex_);
     RETURN_IF_ERROR(store_->failure_);
-    const LayerStack& ahead = store_->ahead_;
-    if (layer_count > ahead.layers().size()) return Misuse("the layers have been dropped");
-    image = ahead.FindInLayers(layer_count, number);
+    if (layer_count > store_->ahead_.layers().size()) return Misuse("the layers have been dropped");
+    image = store_->ahead_.FindInLayers(layer_count, number);
     if (image == nullptr) image = store_->Newest(number);
   }
   if (image == nullptr) {

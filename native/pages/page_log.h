@@ -8,7 +8,8 @@
 //   end      varint 0 | checksum afterwards u64
 //
 // Every new page is listed, and every page that is cut off, without steps. So each piece of the
-// stream takes a bounded time to encode and to decode.
+// stream takes a bounded time to encode and to decode. If the page count changes, the first page is
+// listed too.
 //
 // One thread calls all methods.
 #pragma once
@@ -40,7 +41,8 @@ class PageLog {
   void Drop();
 
   // The next piece of the changes of the oldest layer that has not been encoded. It may be empty.
-  // Errors: kInvalidArgument without such a layer; as PageStore::View::ReadAt.
+  // Errors: kInvalidArgument without such a layer, or if the one that was begun is gone; as
+  // PageStore::View::ReadAt.
   StatusOr<Piece> Encode(Page into);
   // Commits the oldest layer, which must have been encoded. Errors: kInvalidArgument.
   Status Promote(ConstPage position);
@@ -50,7 +52,7 @@ class PageLog {
   // changes, and for those that give another checksum; as PageStore::View::ReadAt.
   Status Stage(ConstPage piece, bool is_first);
   // These take complete changes that are staged: Publish commits them, and Adopt makes them the
-  // newest layer. Errors: kInvalidArgument.
+  // newest layer. Errors: kInvalidArgument, also if the pages below them have changed meanwhile.
   Status Publish(ConstPage position);
   Status Adopt();
   void DiscardStaged() { decoding_.reset(); }
@@ -72,8 +74,12 @@ class PageLog {
     std::shared_ptr<Layer> layer;
     uint32_t old_page_count;
     uint64_t checksum;
+    // How many layers are below it. That changes between pieces.
+    size_t depth = 0;
     // The next page comes last.
     std::vector<uint32_t> numbers = {};
+    // Encoded, and not yet returned.
+    std::vector<std::byte> output = {};
     bool has_ended = false;
   };
 
@@ -88,17 +94,24 @@ class PageLog {
 
   struct Decoding {
     Layer layer;
+    // Of the pages that the changes apply to.
+    uint64_t base_checksum;
     DecodingProgress progress;
     // The incomplete item with which the last piece has ended.
     std::vector<std::byte> rest;
   };
 
   // page_log_encode.cc
-  Status BeginEncoding();
+  // Finds the layer of the next piece.
+  Status PrepareEncoding();
+  void EncodeHead();
   Status EncodePage(uint32_t number, PageStore::View* committed);
 
-  // page_log_decode.cc. These return false, and take nothing, if the item is incomplete.
+  // page_log_decode.cc
+  // Whether the changes fit the newest pages. REQUIRES: their head has been decoded.
+  Status CheckBase(const Decoding& decoding) const REQUIRES(store_->mutex_);
   Status DecodeItems(ConstPage* from);
+  // These two return false if the item is incomplete.
   StatusOr<bool> DecodeHead(ConstPage* from);
   StatusOr<bool> DecodePage(ConstPage* from, PageStore::View* committed);
   // Whether every page before this one that must be listed has been.
@@ -109,15 +122,12 @@ class PageLog {
   StatusOr<Version> VersionOf(uint32_t number, size_t layer_count, PageStore::View* committed,
                               std::vector<std::byte>* room);
   Version Zeros(size_t page_bytes);
+  std::optional<uint64_t> ChecksumOfNewest() const REQUIRES(store_->mutex_);
   void CommitLayer(Layer* layer, ConstPage position) REQUIRES(store_->mutex_);
 
   const std::shared_ptr<PageStore> store_;
-  // How many of the oldest layers have been encoded.
-  size_t encoded_count_ = 0;
   std::optional<Encoding> encoding_;
   std::optional<Decoding> decoding_;
-  // Encoded, and not yet returned.
-  std::vector<std::byte> output_;
   std::vector<std::byte> before_;
   std::vector<std::byte> after_;
   std::vector<std::byte> steps_;

@@ -23,7 +23,7 @@ Status Differs() {
 }  // namespace
 
 Status PageLog::Stage(ConstPage piece, bool is_first) {
-  if (is_first) decoding_.emplace();
+  if (is_first) decoding_ = Decoding{};
   if (!decoding_) return Invalid();
   std::vector<std::byte> joined;
   if (!decoding_->rest.empty()) {
@@ -43,7 +43,20 @@ Status PageLog::Stage(ConstPage piece, bool is_first) {
   return status;
 }
 
+// The checksum at the end would miss a change of pages that are not listed.
+Status PageLog::CheckBase(const Decoding& decoding) const {
+  RETURN_IF_ERROR(store_->failure_);
+  const uint32_t page_bytes = store_->ahead_.NewestExtent().value_or(store_->extent_).page_bytes;
+  const bool fits = page_bytes == decoding.layer.extent.page_bytes || page_bytes == 0;
+  const bool is_base = decoding.layer.is_whole || ChecksumOfNewest() == decoding.base_checksum;
+  return fits && is_base ? Status::Ok() : Differs();
+}
+
 Status PageLog::DecodeItems(ConstPage* from) {
+  if (decoding_->progress.has_head) {
+    const MutexLock lock(&store_->mutex_);
+    RETURN_IF_ERROR(CheckBase(*decoding_));
+  }
   PageStore::View committed(store_);
   while (!from->empty()) {
     if (decoding_->progress.has_ended) return Invalid();
@@ -68,18 +81,14 @@ StatusOr<bool> PageLog::DecodeHead(ConstPage* from) {
   if (!is_page_size || *page_count == 0 || *page_count > UINT32_MAX - 2 || *is_whole > 1) {
     return Invalid();
   }
-  const std::optional<uint64_t> old_checksum = *is_whole == 1 ? 0 : NewestChecksum();
-  Extent old_extent;
-  {
-    const MutexLock lock(&store_->mutex_);
-    old_extent = store_->ahead_.NewestExtent().value_or(store_->extent_);
-  }
-  const bool fits = old_extent.page_bytes == *page_bytes || old_extent.page_bytes == 0;
-  if (!fits || !old_checksum) return Differs();
   Layer& layer = decoding_->layer;
   layer.extent = {static_cast<uint32_t>(*page_bytes), static_cast<uint32_t>(*page_count)};
   layer.is_whole = *is_whole == 1;
-  decoding_->progress = {.checksum = *old_checksum,
+  const MutexLock lock(&store_->mutex_);
+  const Extent old_extent = store_->ahead_.NewestExtent().value_or(store_->extent_);
+  decoding_->base_checksum = layer.is_whole ? 0 : ChecksumOfNewest().value_or(0);
+  RETURN_IF_ERROR(CheckBase(*decoding_));
+  decoding_->progress = {.checksum = decoding_->base_checksum,
                          .old_page_count = layer.is_whole ? 0 : old_extent.page_count,
                          .has_head = true};
   return true;
@@ -96,6 +105,9 @@ StatusOr<bool> PageLog::DecodePage(ConstPage* from, PageStore::View* committed) 
     if (!IsCompleteBefore(larger_count) || Load64(from->data()) != progress.checksum) {
       return Differs();
     }
+    // The header has the page count, by which the store finds its position page.
+    const bool is_resized = extent.page_count != progress.old_page_count;
+    if (is_resized && !decoding_->layer.pages.contains(0)) return Differs();
     *from = from->subspan(sizeof(uint64_t));
     decoding_->layer.checksum = progress.checksum;
     progress.has_ended = true;
@@ -115,7 +127,8 @@ StatusOr<bool> PageLog::DecodePage(ConstPage* from, PageStore::View* committed) 
 }
 
 bool PageLog::IsCompleteBefore(uint64_t number) const {
-  const auto& [layer, progress, rest] = *decoding_;
+  const Layer& layer = decoding_->layer;
+  const DecodingProgress& progress = decoding_->progress;
   const uint32_t kept_count = std::min(layer.extent.page_count, progress.old_page_count);
   uint64_t expected = std::max<uint64_t>(kept_count, progress.next_number);
   if (expected * layer.extent.page_bytes == kLockByteOffset) ++expected;
@@ -123,7 +136,8 @@ bool PageLog::IsCompleteBefore(uint64_t number) const {
 }
 
 Status PageLog::PatchPage(uint32_t number, ConstPage steps, PageStore::View* committed) {
-  auto& [layer, progress, rest] = *decoding_;
+  Layer& layer = decoding_->layer;
+  DecodingProgress& progress = decoding_->progress;
   const auto [page_bytes, page_count] = layer.extent;
   before_.resize(page_bytes);
   size_t layer_count = 0;

@@ -87,10 +87,12 @@ class PageStore : public std::enable_shared_from_this<PageStore> {
     bool BeginWrite();
     bool is_writing() const { return transaction_.has_value(); }
     // REQUIRES for these three: is_writing(). A failed write leaves the page as it was.
-    // Errors: a shortage; kInvalidArgument for anything but a whole page with room for its seal.
+    // Errors: a shortage; kInvalidArgument for anything but a whole page with room for its seal;
+    // kLocked if it is ahead, and the layers have changed under it.
     Status WriteAt(uint64_t offset, ConstPage page);
     void Truncate(uint64_t bytes);
-    // Cannot fail. The view then shows this commit, and is still the writer.
+    // Cannot fail. The view then shows this commit, and is still the writer. If a PageLog has
+    // changed the pages under the view, the commit is discarded.
     void Commit();
     // Discards what has not been committed.
     void EndWrite();
@@ -122,7 +124,8 @@ class PageStore : public std::enable_shared_from_this<PageStore> {
   // Errors: kLocked, kSnapshotCorrupt, kKeyUnknownEpoch, kIo.
   static StatusOr<std::shared_ptr<PageStore>> Open(PageStoreOptions options);
   explicit PageStore(PageStoreOptions options)
-      : options_(std::move(options)), secrecy_(options_.is_probe ? options_.secrecy : Secrecy::kReadable) {}
+      : options_(std::move(options)),
+        secrecy_(options_.is_probe ? options_.secrecy : Secrecy::kReadable) {}
 
   const std::string& path() const { return options_.path; }
   Secrecy secrecy() const { return secrecy_; }
@@ -173,6 +176,8 @@ class PageStore : public std::enable_shared_from_this<PageStore> {
   Status Noted(Status status) REQUIRES(mutex_);
 
   StatusOr<PageImage::Pointer> NewImage(uint32_t number, ConstPage page) REQUIRES(mutex_);
+  // Whether the newest pages of its kind are others than the view has begun with or committed.
+  bool IsOutdated(const View& view) const REQUIRES(mutex_);
   void Commit(View* writer) EXCLUDES(mutex_);
   // Afterwards `layer` holds the replaced versions.
   void CommitPages(const View* writer, Layer* layer) REQUIRES(mutex_);

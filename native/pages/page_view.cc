@@ -76,8 +76,7 @@ Status PageStore::View::ReadPage(uint32_t number, Page page) {
 bool PageStore::View::BeginWrite() {
   const MutexLock lock(&store_->mutex_);
   bool& has_writer = is_ahead_ ? store_->has_writer_ahead_ : store_->has_writer_;
-  const uint64_t newest = is_ahead_ ? store_->ahead_.version() : store_->commit_count_;
-  if (has_writer || commit_count_ != newest) return false;
+  if (has_writer || store_->IsOutdated(*this)) return false;
   has_writer = true;
   transaction_ = Layer{extent_, {}};
   return true;
@@ -95,6 +94,9 @@ Status PageStore::View::WriteAt(uint64_t offset, ConstPage page) {
     const MutexLock lock(&store_->mutex_);
     StatusOr<PageImage::Pointer> image = store_->NewImage(number, page);
     RETURN_IF_ERROR(image.status());
+    if (is_ahead_ && store_->IsOutdated(*this)) {
+      return Status(StatusCode::kLocked, "the pages have changed during the transaction");
+    }
     transaction_->pages.insert_or_assign(number, std::move(*image));
   }
   extent = {static_cast<uint32_t>(page_bytes), std::max(extent.page_count, number + 1)};
@@ -129,15 +131,19 @@ void PageStore::View::EndWrite() {
   (is_ahead_ ? store_->has_writer_ahead_ : store_->has_writer_) = false;
 }
 
+bool PageStore::IsOutdated(const View& view) const {
+  return view.commit_count_ != (view.is_ahead_ ? ahead_.version() : commit_count_);
+}
+
 void PageStore::Commit(View* writer) {
   Layer& commit = *writer->transaction_;
   const MutexLock lock(&mutex_);
-  if (writer->is_ahead_) {
+  if (IsOutdated(*writer) || (!writer->is_ahead_ && logs_pages())) {
+    // It would mix two versions of the database, or no other replica would have it.
+    commit.extent = writer->extent_;
+  } else if (writer->is_ahead_) {
     ahead_.AddCommit(&commit);
     writer->commit_count_ = ahead_.version();
-  } else if (logs_pages()) {
-    // No other replica would have it.
-    commit.extent = writer->extent_;
   } else {
     ahead_.Clear();
     CommitPages(writer, &commit);

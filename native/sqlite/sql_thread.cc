@@ -31,9 +31,8 @@ bool SqlThread::Open(const DriverConnection& driver) {
   };
   return api_->open_v2(path, &db_, SQLITE_OPEN_READWRITE, vfs.zName) == SQLITE_OK &&
          (driver.store == nullptr || IsPaged(api_, db_)) &&
-         (!driver.is_ahead || ReadAhead(api_, db_)) &&
-         configure(SQLITE_DBCONFIG_DEFENSIVE, 1) && configure(SQLITE_DBCONFIG_DQS_DML, 0) &&
-         configure(SQLITE_DBCONFIG_DQS_DDL, 0);
+         (!driver.is_ahead || ReadAhead(api_, db_)) && configure(SQLITE_DBCONFIG_DEFENSIVE, 1) &&
+         configure(SQLITE_DBCONFIG_DQS_DML, 0) && configure(SQLITE_DBCONFIG_DQS_DDL, 0);
 }
 
 bool SqlThread::Refuse(const std::string& name, bool is_deterministic) {
