@@ -37,7 +37,8 @@ export const releaseParts = {
     debian: ['cmake'],
   },
   fuzz: {
-    subject: "libFuzzer on the log's decoders, and malformed requests to the admin listener",
+    subject:
+      'libFuzzer on the decoders of the log and of page changes, and malformed requests to the admin listener',
     jobs: [script('fuzz', '--seconds', '20'), script('fuzz-http')],
     debian: clang,
   },
