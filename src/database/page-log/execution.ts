@@ -50,7 +50,8 @@ export interface Turns {
   noteWrite(id: number, hasTakenEffect: boolean): void
 }
 
-export interface PageHost extends CallHost, Pick<ExecutionHost, 'unavailableError' | 'noteDuration'> {
+export interface PageHost
+  extends CallHost, Pick<ExecutionHost, 'unavailableError' | 'noteDuration'> {
   readonly tasks: TaskRunner
   readonly turns: Turns
 }
@@ -162,7 +163,11 @@ export class PageExecution implements Execution {
       case 'activation':
         return this.#alone(batch, () => this.#host.tasks.activate(entry, frame))
       case 'invalid':
-        return plainEntry({ name: '' }, frame.nowMs, encodeFailure('ERR_COMMAND_INVALID', entry.reason))
+        return plainEntry(
+          { name: '' },
+          frame.nowMs,
+          encodeFailure('ERR_COMMAND_INVALID', entry.reason),
+        )
       default:
         return plainEntry({ name: entry.kind, kind: 'task' }, frame.nowMs, encodeResult(null))
     }
@@ -214,6 +219,8 @@ export class PageExecution implements Execution {
     if (flush !== undefined) {
       batch.write = flush.write
       batch.callCount = flush.entries.length
+      // The time of a turn advances even while this clock is behind the log.
+      for (const entry of flush.entries) this.#nowMs = Math.max(this.#nowMs, timeOf(entry))
     }
     return { payloads: flush?.entries ?? [], staysQueued: !isLast }
   }

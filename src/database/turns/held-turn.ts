@@ -15,7 +15,8 @@ export interface TurnUse {
   readonly machine: MachineParts
   readonly ports: TurnPorts
   readonly takesNotes: boolean
-  /** Set for the one transaction of a remote client, which looks for its outcome under this key. */
+  /** Set for the one transaction of a remote client, which looks for its outcome under this key. Its leader has confirmed its
+   *  leadership, and applied its whole log. */
   readonly key?: string
 }
 
@@ -85,12 +86,15 @@ export class HeldTurn implements TransactionTurn {
     if (!this.#isValid) throw transactionLost()
     const nowMs = this.#turn.grant.nowMs + Math.floor(performance.now() - this.#startMs)
     const { key } = this.#use
-    const readsAhead = key === undefined && this.#log.isAhead
     const write = this.#lease.begin({ nowMs, areKeysOff })
     try {
       // A delayed copy of `begin` must not open a transaction whose outcome the log already has.
       if (key !== undefined && findKey(write, key) !== undefined) throw transactionLost()
-      this.#open = new PageTransaction(this, write, { nowMs, areKeysOff, readsAhead })
+      this.#open = new PageTransaction(this, write, {
+        nowMs,
+        areKeysOff,
+        isConfirmed: key !== undefined,
+      })
       return this.#open
     } catch (error) {
       write.undo()
@@ -147,6 +151,11 @@ export class HeldTurn implements TransactionTurn {
   async #conclude(outcome: FlushOutcome, key: string | null): Promise<void> {
     if (outcome === 'committed') return
     if (outcome === 'lost' || key === null) throw transactionLost()
+    // The client asks the next leader. A request from here would wait for this very commit.
+    if (this.#use.key !== undefined)
+      throw new ClustorError('ERR_PROPOSAL_LOST', 'the leadership has ended', {
+        outcome: 'unknown',
+      })
     const request = { step: 'commit', id: key, sequence: 0, base: this.#turn.grant.base } as const
     const { bytes } = await this.#use.ports.statements(request, {}).catch((cause: unknown) => {
       const code = cause instanceof ClustorError ? cause.code : 'ERR_UNAVAILABLE'

@@ -36,8 +36,8 @@ export interface TransactionTurn {
 export interface TransactionSettings {
   readonly nowMs: number
   readonly areKeysOff: boolean
-  /** Whether it sees writes that are not committed yet. */
-  readonly readsAhead: boolean
+  /** Whether its state is known to be committed and current. Otherwise only an entry of its turn can show that. */
+  readonly isConfirmed: boolean
 }
 
 const committed = encodeResult(null)
@@ -55,7 +55,8 @@ export class PageTransaction {
   #activeMs = performance.now()
   /** `lost`: it was rolled back, and its caller has not been told. */
   #state: 'open' | 'lost' | 'ended' = 'open'
-  /** What `rollback` waits for after SQLite has ended the transaction. */
+  #hasRead = false
+  /** What `rollback` waits for. */
   #confirmation: Promise<void> | null = null
 
   /** @throws StorageFault */
@@ -75,6 +76,7 @@ export class PageTransaction {
   /** @throws a ClustorError, after which it has ended. */
   run(list: StepList): StepOutcomes {
     this.#assertOpen()
+    this.#hasRead = true
     const { machine } = this.#turn
     let outcomes: StepOutcomes
     try {
@@ -89,10 +91,7 @@ export class PageTransaction {
       throw new ClustorError('ERR_REJECTED', stepErrorOf(error).message, { cause: error })
     }
     this.#activeMs = performance.now()
-    if (outcomes.wasRolledBack) {
-      this.#confirmation = this.rollback()
-      this.#confirmation.catch(() => undefined)
-    }
+    if (outcomes.wasRolledBack) this.#undo('ended')
     return outcomes
   }
 
@@ -115,22 +114,25 @@ export class PageTransaction {
     return violation
   }
 
-  /** Resolves when all that it has read is committed. @throws a ClustorError if that may never be. */
+  /** Resolves when all that it has read is known to be committed and current. @throws a ClustorError if it may not be. */
   async rollback(): Promise<void> {
-    const { readsAhead } = this.#settings
-    if (this.#state === 'ended') return this.#confirmation ?? undefined
-    if (readsAhead) this.#assertOpen()
-    this.#write.undo()
-    const flushed = readsAhead ? this.#turn.join(null) : null
-    this.#end('ended')
-    await flushed
+    this.#undo('ended')
+    await this.#confirmation
   }
 
   /** Rolls back at once. */
   abort(): void {
-    if (this.#state !== 'open') return
+    if (this.#state === 'open') this.#undo('lost')
+  }
+
+  /** The turn may have come from a deposed leader, or after writes that are never committed. */
+  #undo(state: 'lost' | 'ended'): void {
     this.#write.undo()
-    this.#end('lost')
+    if (this.#state === 'open' && this.#hasRead && !this.#settings.isConfirmed) {
+      this.#confirmation = this.#turn.join(null)
+      this.#confirmation.catch(() => undefined)
+    }
+    this.#end(state)
   }
 
   #run(list: StepList): StepOutcomes {

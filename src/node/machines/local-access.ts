@@ -21,6 +21,8 @@ interface Ways<Value> {
   elsewhere(): Value | Promise<Value>
 }
 
+const faultCodes = ['ERR_CLOSED', 'ERR_UNAVAILABLE', 'ERR_APPLY_FAULT']
+
 /** When the newest linearizable read began that a replica has served. It has every write that was acknowledged by then. */
 const confirmedMs = new WeakMap<Replica, number>()
 
@@ -87,8 +89,7 @@ async function read<Value>(
     return await replica.read(serve, { timeoutMs, signal, forward: true })
   } catch (error) {
     // The partition is being moved away or repaired here, or its database has failed.
-    if (error instanceof ClustorError && ['ERR_CLOSED', 'ERR_UNAVAILABLE'].includes(error.code))
-      return ways.elsewhere()
+    if (error instanceof ClustorError && faultCodes.includes(error.code)) return ways.elsewhere()
     throw error
   }
 }

@@ -4,7 +4,7 @@ import { decodeProposal } from '../../apply/command.js'
 import type { SessionStamp } from '../../apply/command.js'
 import { afterApply } from '../../apply/execution.js'
 import type { Execution, ExecutionResult, Hold } from '../../apply/execution.js'
-import { ClustorError } from '../../base/errors.js'
+import { ClustorError, messageOf } from '../../base/errors.js'
 import { asIndex } from '../../base/ids.js'
 import type { LogIndex, Term } from '../../base/ids.js'
 import { entryKinds } from '../../raft/entry-range.js'
@@ -153,7 +153,7 @@ export class Executor {
     try {
       return execution.run({ index, term, payload }, executedLimitBytes(settings))
     } catch (error) {
-      if (!(error instanceof ClustorError)) throw error
+      if (!(error instanceof ClustorError)) throw executionFault(error)
       if (position === 0) {
         queue.takeNext()
         queue.dropped(() => error)
@@ -161,4 +161,10 @@ export class Executor {
       return null
     }
   }
+}
+
+/** It stops the replica, as it would have done if the machine had met it in a committed entry. */
+function executionFault(cause: unknown): ClustorError {
+  const message = `the state machine failed on a proposal: ${messageOf(cause)}`
+  return new ClustorError('ERR_APPLY_FAULT', message, { cause, outcome: 'unknown' })
 }
