@@ -121,7 +121,7 @@ function tests(scope) {
  */
 function simulations(scope) {
   const { seed } = scope
-  const databaseSeeds = ['--database', '--seeds', 16, '--first-seed', seed + 8]
+  const databaseSeeds = ['--database', '--seeds', 9, '--first-seed', seed + 8]
   const world = 'dist/test/sim/world/main.js'
   /** @param {string} name @param {(string | number)[]} flags */
   const worldJob = (name, ...flags) => preferringNode24(nodeJob(name, world, ...flags, '--jobs', 1))
@@ -140,6 +140,7 @@ function simulations(scope) {
       filesOf('slow').filter((file) => !isOfNode(file)),
     ),
     worldJob('sim:databases', ...databaseSeeds),
+    worldJob('sim:database-storms', '--database-storms', '--seeds', 7, '--first-seed', seed),
     worldJob('sim:world', '--seeds', 4, '--first-seed', seed),
     optional(scope, isMore, worldJob('sim:world-more', '--seeds', 4, '--first-seed', seed + 4)),
     worldJob('sim:world-crash-points', ...crashPoints(7)),

@@ -44,11 +44,11 @@ const world =
     firstSeed,
     '--seeds',
     seedCount,
-    isRepeated ? '--repeat' : '--step',
-    step,
     '--first',
     // A recorded seed must not depend on whether a driver is installed.
-    needsDatabase ? '--database' : '--no-sqlite',
+    ...(needsDatabase
+      ? ['--database-storms']
+      : [isRepeated ? '--repeat' : '--step', step, '--no-sqlite']),
   ]
 
 const build = fileURLToPath(new URL('../../../', import.meta.url))

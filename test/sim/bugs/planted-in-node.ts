@@ -7,7 +7,7 @@ export interface NodeBug extends PlantedBug {
   readonly step: WorldStep['kind']
   /** The step shows it so rarely that the seeds do nothing else. */
   readonly isRepeated?: boolean
-  /** Only seeds with a database are searched, which needs a SQLite driver. */
+  /** The storms that aim at a database are searched instead, which needs a SQLite driver. */
   readonly needsDatabase?: boolean
 }
 
@@ -17,8 +17,8 @@ export const nodeBugs: readonly NodeBug[] = [
     step: 'storm',
     needsDatabase: true,
     file: 'machine/state/machine-state.js',
-    text: "this.#batch = 'rolled-back';",
-    replacement: ';',
+    text: "if (this.#batch === 'running')",
+    replacement: 'if (false)',
   },
   {
     name: 'a transaction gives up its turn between a read and its first write',
@@ -31,6 +31,62 @@ export const nodeBugs: readonly NodeBug[] = [
       transaction.remote = await this.#database.begin({ areKeysOff: false });
     }
     transaction.hasWritten ||= hasWrites;`,
+  },
+  {
+    name: 'the layers of a lost leadership stay under the pages of the next leader',
+    step: 'storm',
+    needsDatabase: true,
+    file: 'sqlite/page-log/page-log.js',
+    text: 'if (this.isAhead)',
+    replacement: 'if (false)',
+  },
+  {
+    name: 'the parts of an abandoned write stay staged',
+    step: 'storm',
+    needsDatabase: true,
+    file: 'sqlite/page-log/page-log.js',
+    text: 'this.#checked(() => this.#native.stage(this.#log, piece, isFirst));',
+    replacement: `this.#checked(() => this.#native.stage(this.#log, piece, isFirst && !this.isStaging));
+      this.isStaging = true;`,
+    also: [
+      {
+        file: 'sqlite/page-log/page-log.js',
+        text: 'const isOwn = this.isOwn(id);',
+        replacement: 'const isOwn = this.isOwn(id); this.isStaging = false;',
+      },
+    ],
+  },
+  {
+    name: 'the switch to statements forgets the idempotency keys',
+    step: 'storm',
+    needsDatabase: true,
+    file: 'database/page-log/switch-tables.js',
+    text: 'FROM _clustor_keys ORDER BY id',
+    replacement: 'FROM _clustor_keys WHERE false',
+  },
+  {
+    name: 'only the first of the transactions that share a commit keeps its update',
+    step: 'storm',
+    needsDatabase: true,
+    file: 'database/turns/page-transaction.js',
+    text: 'write.keep();',
+    replacement: 'if (wantedKey !== null) write.keep();',
+  },
+  {
+    name: 'a follower uses its turn before it has caught up',
+    step: 'storm',
+    needsDatabase: true,
+    file: 'database/turns/transaction-queue.js',
+    text: 'await this.#catchUp(turn, log);',
+    replacement: 'turn.grant.checksum = log.newestChecksum;',
+  },
+  {
+    name: 'a rollback does not confirm what its transaction has read',
+    step: 'storm',
+    needsDatabase: true,
+    file: 'database/turns/page-transaction.js',
+    text: '!this.#settings.isConfirmed',
+    replacement: 'false',
   },
   {
     name: 'a repeated rollback runs again on another node',

@@ -320,8 +320,8 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'sessions are lost in a failover',
     file: 'apply/applier.js',
-    text: 'const plan = this.#plan(batch);',
-    replacement: 'this.answers = settler !== null;\n        const plan = this.#plan(batch);',
+    text: 'this.#busy = true;',
+    replacement: 'this.#busy = true;\n        this.answers = settler !== null;',
     also: [
       {
         file: 'apply/applier.js',

@@ -10,12 +10,18 @@ import { hasDriver, neededDriver } from '../../sqlite/fixtures/driver.js'
 import { crashPointPlan, procedures } from './crash-points.js'
 import type { ProcedureName } from './crash-points.js'
 import { interruptions } from './faults/troubles.js'
-import { drawRepeatedFault, drawWorldPlan, faultRules, withoutSqlite } from './plan.js'
-import type { FaultKind } from './plan.js'
+import {
+  drawDatabaseStorm,
+  drawRepeatedFault,
+  drawWorldPlan,
+  faultRules,
+  withoutSqlite,
+} from './plan.js'
+import type { FaultKind, WorldPlan } from './plan.js'
 import { Report } from './report.js'
 import { WorldThread } from './world-thread.js'
 
-const usage = `npm run sim:world -- [--seed N [--journal FILE] | --seeds COUNT [--first-seed N] [--step KIND] [--database] [--first]] [--repeat FAULT] [--no-sqlite] [--jobs N]
+const usage = `npm run sim:world -- [--seed N [--journal FILE] | --seeds COUNT [--first-seed N] [--step KIND] [--database] [--first]] [--repeat FAULT | --database-storms] [--no-sqlite] [--jobs N]
        npm run sim:world -- --crash-points [--procedure NAME] [--every N] [--from N] [--to N] [--journal FILE] [--jobs N]`
 
 const seedFlags = ['seed', 'seeds', 'first-seed', 'step', 'repeat'] as const
@@ -45,14 +51,21 @@ function seedJobs(): Job[] {
   if (!hasDriver) console.log(`SQLite machines run in memory instead; they need ${neededDriver}`)
   return options.seeds.map((seed) => async (thread) => {
     const { repeated, usesSqlite } = options
-    const plan = repeated === undefined ? drawWorldPlan(seed) : drawRepeatedFault(seed, repeated)
+    const plan = planOf(seed)
     const result = await thread.run(usesSqlite ? plan : withoutSqlite(plan))
     if (options.journalFile !== undefined) writeFileSync(options.journalFile, result.journal)
     const flags = [`--seed ${seed}`]
     if (repeated !== undefined) flags.push(`--repeat ${repeated}`)
+    if (options.hasDatabaseStorms) flags.push('--database-storms')
     if (!usesSqlite) flags.push('--no-sqlite')
     report.add(`seed ${seed}`, flags.join(' '), result)
   })
+}
+
+function planOf(seed: number): WorldPlan {
+  const { repeated, hasDatabaseStorms } = options
+  if (hasDatabaseStorms) return drawDatabaseStorm(seed)
+  return repeated === undefined ? drawWorldPlan(seed) : drawRepeatedFault(seed, repeated)
 }
 
 /** Each job goes on until its procedure ends without reaching the next file operation. */
@@ -106,6 +119,7 @@ function parseFlags() {
       repeat: text,
       first: flag,
       database: flag,
+      'database-storms': flag,
       'no-sqlite': flag,
       'crash-points': flag,
     },
@@ -142,6 +156,15 @@ function parseOptions() {
   if (repeat !== undefined && !(repeat in faultRules)) {
     throw new Error(`--repeat must be one of ${Object.keys(faultRules).join(', ')}`)
   }
+  const hasDatabaseStorms = values['database-storms']
+  if (
+    hasDatabaseStorms &&
+    (values.database || values['crash-points'] || (step ?? repeat) !== undefined)
+  ) {
+    throw new Error(
+      '--database-storms cannot be combined with --database, --step, --repeat or --crash-points',
+    )
+  }
   const kinds: readonly string[] = [...stepKinds, ...Object.keys(faultRules)]
   if (step !== undefined && !kinds.includes(step)) {
     throw new Error(`--step must be one of ${kinds.join(', ')}`)
@@ -155,8 +178,10 @@ function parseOptions() {
     isCampaign:
       !values['crash-points'] &&
       !values.database &&
+      !hasDatabaseStorms &&
       (step ?? repeat) === undefined &&
       length >= 300,
+    hasDatabaseStorms,
     repeated: repeat as FaultKind | undefined,
     threadCount: count('jobs', availableParallelism()),
     journalFile: values.journal,

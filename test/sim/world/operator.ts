@@ -40,7 +40,7 @@ export class WorldOperator extends Operator {
     super(nodes, journal, seed)
     this.program = program
     this.traffic = traffic
-    this.typed = new TallyClients(traffic, () => program.storage === 'database')
+    this.typed = new TallyClients(traffic, program)
     this.#note = note
   }
 

@@ -21,8 +21,9 @@ import {
 import { storm } from './faults/storm.js'
 import { troubleKinds } from './faults/troubles.js'
 import type { Trouble } from './faults/troubles.js'
-import { drawSettings } from './settings.js'
+import { drawDatabaseSettings, drawSettings } from './settings.js'
 import type { WorldSettings } from './settings.js'
+import { typedPartition } from './workload/tally.js'
 import type { TallyStorage } from './workload/tally.js'
 
 interface FaultRule {
@@ -72,6 +73,8 @@ export interface WorldPlan extends Pick<Plan, 'seed' | 'nodeCount'> {
   readonly storage: TallyStorage
   /** The storage of its second version, and the position of the step during which that is deployed. */
   readonly migration: { readonly storage: TallyStorage; readonly step: number } | null
+  /** See `Program.walNode`. */
+  readonly walNode?: string | null
   readonly foundingTrouble: Trouble | null
   readonly steps: readonly WorldStep[]
 }
@@ -108,6 +111,20 @@ export function drawWorldPlan(seed: number): WorldPlan {
   const step = integerBetween(random, 0, scenario.steps.length - 1)
   const migration = next === undefined ? null : { storage: next, step }
   return { ...scenario, settings: drawSettings(random, { isStorm }), storage, migration }
+}
+
+/** One storm that aims only at a database, and leaves the other partitions almost idle. */
+export function drawDatabaseStorm(seed: number): WorldPlan {
+  const random = new SeededRandom(~seed)
+  return {
+    ...drawStorms(seed, random),
+    nodeCount: seed % 10 === 0 ? 5 : 3,
+    steps: [{ ...drawFault(random, 'storm'), partition: typedPartition }],
+    settings: drawDatabaseSettings(random),
+    storage: 'database',
+    migration: null,
+    walNode: anyOf(random, [null, null, null, 'n3']),
+  }
 }
 
 /** The same plan with its typed machine in memory. */

@@ -1,18 +1,30 @@
 /** What the nodes of a world run: `clustor start`, with the options that only a program can give. */
 import { KeyValueMachine, Node } from '../../../src/index.js'
 import type { NodeOptions } from '../../../src/index.js'
+import type { MachineHandle } from '../../../src/machine/handle.js'
 import { TypedMachine } from '../../../src/machine/runtime/typed-machine.js'
 import type { ReadonlySqlDatabase } from '../../../src/sqlite.js'
+import { sqliteStoreOf } from '../../../src/sqlite/store.js'
+import { codeOf } from '../../campaign/violation.js'
 import { alterDatabase } from '../../sqlite/fixtures/alter.js'
+import type { WorldPlan } from './plan.js'
 import type { SimulatedProcess } from './runtime/process.js'
 import { currentWorld } from './runtime/world.js'
 import type { World } from './runtime/world.js'
 import { drawDatabase } from './workload/tally-database.js'
 import { editedCode, firstVersion, secondVersion, typedPartition } from './workload/tally.js'
-import type { Definition, State, TallyStorage } from './workload/tally.js'
+import type { Definition, State, tally, TallyStorage } from './workload/tally.js'
 
 /** Each start of a node takes the next one, so that files are converted in both directions. */
 const formats = ['auto', 'auto', 'wal', 'auto', 'encrypted', 'auto', 'checksummed'] as const
+
+type Handle = MachineHandle<typeof tally>
+
+/** What the log of the database carries on one node, and whether that node has writes that are not committed. */
+export interface LogState {
+  readonly logsPages: boolean
+  readonly isAhead: boolean
+}
 
 const programs = new WeakMap<World, Program>()
 const openNode: (options: NodeOptions) => Promise<Node> = Node.open.bind(Node)
@@ -29,13 +41,21 @@ export class Program {
   editedNode: string | null = null
   /** Whether a fault has given the replicas a reason to differ. */
   mayDiverge = false
+  /** Only this node gets the format `wal`, or with null none does. While it is undefined, all do in turn. */
+  walNode: string | null | undefined
+  /** Whether any version of the typed machine is a database. */
+  readonly becomesDatabase: boolean
   readonly #world: World
   readonly #firstStorage: TallyStorage
   readonly #outdated: SimulatedProcess[] = []
   readonly #opened = new Map<SimulatedProcess, Node>()
+  /** Of the nodes whose code is a database. */
+  readonly #handles = new Map<SimulatedProcess, () => Promise<Handle>>()
   #startCount = 0
 
-  constructor(world: World, storage: TallyStorage) {
+  constructor(world: World, { storage, migration, walNode }: WorldPlan) {
+    this.walNode = walNode
+    this.becomesDatabase = (migration?.storage ?? storage) === 'database'
     this.#world = world
     this.#firstStorage = storage
     programs.set(world, this)
@@ -48,6 +68,33 @@ export class Program {
   /** The nodes that run with only the first version. */
   get outdatedNodes(): string[] {
     return this.#outdated.filter(({ isAlive }) => isAlive).map(({ machine }) => machine.name)
+  }
+
+  /** The nodes whose code and replica are a database. */
+  get databaseNodes(): string[] {
+    const names = [...this.#handles.keys()].map(({ machine }) => machine.name)
+    return names.filter((name) => this.logOn(name) !== null)
+  }
+
+  /** Null unless the node has a running database. */
+  logOn(name: string): LogState | null {
+    const machine = this.#replicaOn(name)?.machine
+    if (machine?.database?.isActive !== true) return null
+    const { logsPages, pageLog } = sqliteStoreOf(machine.state).file
+    return { logsPages, isAhead: pageLog?.isAhead ?? false }
+  }
+
+  /** Runs code of the application in the process of a node. @returns null if that process ends first, or its replica has stopped. */
+  withHandle<Result>(
+    name: string,
+    use: (handle: Handle) => Promise<Result>,
+  ): Promise<Result | null> {
+    const [process, open] = [...this.#handles].find(([each]) => each.machine.name === name) ?? []
+    if (process === undefined || open === undefined) return Promise.resolve(null)
+    return process.call(async () => {
+      const handle = await open().catch(unlessStopped)
+      return handle && use(handle)
+    })
   }
 
   /** The node that leads in the highest term. Faults need to know this while no client could find out. */
@@ -112,12 +159,27 @@ export class Program {
     const node = await openNode({
       ...options,
       machines: { ...machines, [typedPartition]: definition },
-      databaseFormat: formats[this.#startCount++ % formats.length]!,
+      databaseFormat: this.#formatFor(process.machine.name),
       ...(this.controlPlane === 'adopting' && { adopt: true }),
     })
     this.#opened.set(process, node)
     process.onExit(() => this.#opened.delete(process))
+    if (this.storage === 'database') this.#offerHandle(process, node, definition)
     return node
+  }
+
+  #formatFor(name: string): (typeof formats)[number] {
+    const next = formats[this.#startCount++ % formats.length]!
+    if (this.walNode === undefined) return next
+    if (name === this.walNode) return 'wal'
+    return next === 'wal' ? 'auto' : next
+  }
+
+  #offerHandle(process: SimulatedProcess, node: Node, definition: Definition): void {
+    let handle: Handle | undefined
+    const replicate = () => node.replicate(typedPartition, definition, { timeoutMs: 3_000 })
+    this.#handles.set(process, async () => (handle ??= (await replicate()) as unknown as Handle))
+    process.onExit(() => this.#handles.delete(process))
   }
 
   #definitionFor(name: string): Definition {
@@ -132,4 +194,9 @@ export class Program {
     const machine = node?.partition(typedPartition)?.readLocal((each) => each).value
     return process && machine instanceof TypedMachine ? { process, machine } : undefined
   }
+}
+
+function unlessStopped(error: unknown): null {
+  if (codeOf(error) === 'ERR_APPLY_FAULT') return null
+  throw error
 }

@@ -27,6 +27,7 @@ import type { Directory } from './runtime/inodes.js'
 import { World } from './runtime/world.js'
 import { keysFile } from './settings.js'
 import type { WorldSettings } from './settings.js'
+import { typedPartition } from './workload/tally.js'
 import { Traffic } from './workload/traffic.js'
 import { configureJoin } from './faults/disks.js'
 
@@ -110,7 +111,7 @@ class Run implements SeedState {
     createKeyFile(keysFile)
     const nodes = new WorldNodes(host, journal, '/shared', endpoints)
     const traffic = new Traffic({ endpoints, random, fail: (problem) => this.fail(problem) })
-    const program = new Program(world, plan.storage)
+    const program = new Program(world, plan)
     this.operator = new WorldOperator(nodes, journal, {
       seed: plan.seed,
       program,
@@ -164,7 +165,11 @@ class Run implements SeedState {
       await endEarlierStates(operator, step)
     }
     if (step.kind === 'restore') this.#rounds.forgetTokens()
-    if (kindsWithoutCoordination.includes(step.kind) || operator.live.get('default')!.isFrozen) {
+    if (
+      kindsWithoutCoordination.includes(step.kind) ||
+      step.partition === typedPartition ||
+      operator.live.get('default')!.isFrozen
+    ) {
       await run()
     } else {
       const problem = await this.#rounds.during(run)
@@ -215,7 +220,10 @@ class Run implements SeedState {
   /** The cluster repairs a replica that differs, which would hide the bug that made it differ. */
   #record(text: string): void {
     this.#journal += text
-    const [, report] = /^ *\S+ n\d+ +(.*ERR_REPLICAS_DIFFER.*)/m.exec(text) ?? []
+    const [, report] =
+      /^ *\S+ n\d+ +(.*(?:ERR_REPLICAS_DIFFER|its pages differ|logged pages|changes are incomplete).*)/m.exec(
+        text,
+      ) ?? []
     if (report !== undefined && !this.operator.program.mayDiverge) this.fail(report)
   }
 

@@ -60,13 +60,33 @@ export function drawSettings(random: Random, { isStorm }: { isStorm: boolean }):
         ['', '', '--pre-vote=false'],
       ]
     : [['', '', lease, '--quiesce-ms=1s']]
-  const drawn = [...flagChoices, ...raftChoices].flatMap((row) => anyOf(random, row).split(' '))
   return {
-    startFlags: [...commonFlags, ...timerFlags(electionMs), ...drawn.filter(Boolean)],
+    startFlags: startFlagsOf(random, electionMs, [...flagChoices, ...raftChoices]),
     electionMs,
     latencyMsMax: anyOf(random, [0.55, 3, isStorm ? electionMs / 25 : 8]),
     syncMsMax: anyOf(random, [0.5, 3, 15]),
   }
+}
+
+/** Many writes need several parts, and round trips are long enough for a fault to come between them. */
+export function drawDatabaseSettings(random: Random): WorldSettings {
+  const electionMs = 450
+  const rows = [
+    ...flagChoices.filter((row) => !row.join().includes('--append-')),
+    ['--append-bytes-max=4KiB --inflight-messages-max=2', '--append-bytes-max=16KiB', ''],
+    ['', `--lease-ms=${electionMs / 3}`, '--quiesce-ms=1s', '--check-quorum=false'],
+  ]
+  return {
+    startFlags: startFlagsOf(random, electionMs, rows),
+    electionMs,
+    latencyMsMax: anyOf(random, [0.55, 3, 15]),
+    syncMsMax: anyOf(random, [0.5, 3, 15]),
+  }
+}
+
+function startFlagsOf(random: Random, electionMs: number, rows: readonly string[][]): string[] {
+  const drawn = rows.flatMap((row) => anyOf(random, row).split(' '))
+  return [...commonFlags, ...timerFlags(electionMs), ...drawn.filter(Boolean)]
 }
 
 function timerFlags(electionMs: number): string[] {

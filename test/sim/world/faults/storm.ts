@@ -4,7 +4,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 
 import { integerBetween } from '../../../../src/base/random.js'
 import { anyOf } from '../../../campaign/plan.js'
+import { eventually, expect } from '../../../campaign/violation.js'
 import type { FaultContext } from '../fault-context.js'
+import type { LogState } from '../program.js'
 import type { Machine } from '../runtime/machine.js'
 import { check } from '../workload/checks.js'
 import { typedPartition } from '../workload/tally.js'
@@ -24,11 +26,11 @@ const stormLength = 18
 const sqliteFailureRate = 0.2
 /** A node that cannot open a partition has exited after this time. */
 const exitMs = 1_000
+/** A switch of the log begins within this time after a restart, unless a fault delays it. */
+const switchMs = 4_000
 
 export const stormFaults = {
-  crash: ({ machine }) => {
-    for (const process of machine.processes) process.end({ kind: 'killed' })
-  },
+  crash: ({ machine }) => kill(machine),
   'power cut': async ({ step, machine, others, hold }) => {
     const victims = anyOf(step.random, [[machine], [machine], [machine, ...others]])
     machine.disk.interruptAfter(integerBetween(step.random, 1, 30), () => {
@@ -97,7 +99,35 @@ export const stormFaults = {
   },
 } satisfies Record<string, (target: Target) => Promise<void> | void>
 
-type StormFault = keyof typeof stormFaults
+/** A storm that aims at the database has these too. */
+const databaseFaults = {
+  'full disk': async ({ step, machine, hold }) => {
+    machine.disk.fill(anyOf(step.random, [0, 8_192, 100_000]))
+    await hold()
+    machine.disk.free()
+  },
+  snapshot: (target) => takeSnapshot(target, target.machine),
+  backup: async ({ step: { nodes }, partition }) => {
+    await nodes.command('backup', 'create', `--partition=${partition}`, '--timeout=2s')
+  },
+  // The leader then switches the log, and another fault hits it meanwhile.
+  'other format': async ({ step, machine }) => {
+    const { program } = step.operator
+    const restarted = program.walNode ?? machine.name
+    const wantsPages = restarted === program.walNode
+    program.walNode = wantsPages ? null : restarted
+    kill(step.nodes.machine(restarted))
+    const isSwitching = ({ logsPages, isAhead }: LogState): boolean =>
+      isAhead && logsPages !== wantsPages
+    await sleep(step.settings.electionMs)
+    await untilLeader(step, isSwitching, switchMs)
+    await inject(step, anyOf(step.random, ['crash', 'split', 'stall', 'full disk', 'snapshot']))
+  },
+} satisfies Record<string, (target: Target) => Promise<void> | void>
+
+const allFaults = { ...stormFaults, ...databaseFaults }
+
+type StormFault = keyof typeof allFaults
 
 export async function storm(step: FaultContext): Promise<void> {
   const { operator, nodes, random } = step
@@ -115,6 +145,7 @@ export async function storm(step: FaultContext): Promise<void> {
     for (const name of nodes.names) nodes.machine(name).powerOff()
   }
   await operator.convergeUnaided()
+  if (aimsAtDatabase(step)) await untilSwitched(step)
   const replaced = replacedCopies(step).find((copy) => !before.includes(copy))
   check(replaced === undefined, `a replica was replaced although no disk was damaged: ${replaced}`)
 }
@@ -123,26 +154,66 @@ export async function storm(step: FaultContext): Promise<void> {
 export async function overlapFaults(step: FaultContext, length = stormLength): Promise<void> {
   const { operator, random } = step
   const { electionMs } = step.settings
-  const all = Object.keys(stormFaults) as StormFault[]
+  const all = Object.keys(aimsAtDatabase(step) ? allFaults : stormFaults) as StormFault[]
   const kinds = ['split' as const, ...Array.from({ length: 4 }, () => anyOf(random, all))]
+  if (aimsAtDatabase(step) && anyOf(random, [true, false])) kinds.push('other format')
   const endMs = performance.now() + length * electionMs
   const injectFaults = async (): Promise<void> => {
     while (performance.now() < endMs) {
       await sleep(integerBetween(random, 0, 4 * electionMs))
-      const [kind, target] = [anyOf(random, kinds), drawTarget(step)]
-      step.note(`${kind}: ${target.machine.name}`)
-      await stormFaults[kind](target)
+      if (aimsAtDatabase(step)) await untilLeader(step, ({ isAhead }) => isAhead, electionMs)
+      await inject(step, anyOf(random, kinds))
     }
   }
   // An error of the whole disk would stop the log too, and the restart would hide how the database has coped.
   const { disk } = step.machine
   const { sqliteFailureCount } = disk
-  disk.sqliteFailureRate = sqliteFailureRate
-  operator.traffic.setPace(electionMs)
+  // A leader meets so many errors that it soon stops.
+  if (!aimsAtDatabase(step) || anyOf(random, [true, false, false, false]))
+    disk.sqliteFailureRate = sqliteFailureRate
+  operator.traffic.setPace(aimsAtDatabase(step) ? electionMs / 2 : electionMs)
   await Promise.all(Array.from({ length: integerBetween(random, 2, 3) }, injectFaults))
   operator.traffic.setPace()
   disk.sqliteFailureRate = 0
   if (disk.sqliteFailureCount > sqliteFailureCount) await restartAfterIoError(step)
+}
+
+const aimsAtDatabase = ({ partition, operator }: FaultContext): boolean =>
+  partition === typedPartition && operator.program.storage === 'database'
+
+async function inject(step: FaultContext, kind: StormFault): Promise<void> {
+  const target = drawTarget(step)
+  step.note(`${kind}: ${target.machine.name}`)
+  await allFaults[kind](target)
+}
+
+/** Waits until the log of the database's leader is in some state, and then for up to a few round trips. */
+async function untilLeader(
+  { operator: { program }, random, settings }: FaultContext,
+  isDue: (log: LogState) => boolean,
+  timeoutMs: number,
+): Promise<void> {
+  const roundTripMs = Math.ceil(settings.latencyMsMax + settings.syncMsMax)
+  const endMs = performance.now() + timeoutMs
+  const isLeaderDue = (name: string): boolean => {
+    const log = program.logOn(name)
+    return log !== null && isDue(log) && program.leaderOf(typedPartition) === name
+  }
+  while (performance.now() < endMs && !program.databaseNodes.some(isLeaderDue))
+    await sleep(roundTripMs)
+  await sleep(integerBetween(random, 0, 2 * roundTripMs))
+}
+
+function untilSwitched({ operator: { program }, nodes }: FaultContext): Promise<void> {
+  const wantsPages = program.walNode === null
+  return eventually(`the log carries ${wantsPages ? 'pages' : 'statements'}`, () => {
+    const late = nodes.names.filter((name) => program.logOn(name)?.logsPages !== wantsPages)
+    expect(late.length === 0, `it does not on ${late.join(', ')}`)
+  })
+}
+
+function kill({ processes }: Machine): void {
+  for (const process of processes) process.end({ kind: 'killed' })
 }
 
 /** An I/O error stops a replica that applies a batch. That or a full disk ends a node that is starting. The documented remedy is a restart. */
@@ -156,7 +227,7 @@ async function restartAfterIoError({ operator, nodes, node, note }: FaultContext
 
 function drawTarget(step: FaultContext): Target {
   const { operator, nodes, random, settings } = step
-  const partition = anyOf(random, partitions)
+  const partition = aimsAtDatabase(step) ? typedPartition : anyOf(random, partitions)
   const any = anyOf(random, nodes.names)
   const leader = operator.program.leaderOf(partition) ?? any
   const victim = anyOf(random, [leader, leader, any])

@@ -70,6 +70,23 @@ export class SimulatedProcess {
     event.isCleanup = true
   }
 
+  /** Runs a function in this process, and gives its result to the current one. @returns null if this process ends first. */
+  call<Result>(run: () => Promise<Result>): Promise<Result | null> {
+    const { scheduler, current: caller } = this.machine.world
+    return new Promise((resolve) => {
+      const answer = (result: Promise<Result> | null): void => {
+        forgetExit()
+        scheduler.after(0, caller, () => resolve(result))
+      }
+      const forgetExit = this.onExit(() => answer(null))
+      if (!this.isAlive) return answer(null)
+      scheduler.after(0, this, () => {
+        const result = run()
+        void Promise.allSettled([result]).then(() => answer(this.isAlive ? result : null))
+      })
+    })
+  }
+
   /** An uncaught exception or an unhandled rejection. */
   fail(error: unknown): void {
     this.end({ kind: 'crashed', error })

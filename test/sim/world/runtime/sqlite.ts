@@ -1,4 +1,5 @@
 /** Connections of the real SQLite driver to databases on simulated disks. */
+import { randomBytes } from 'node:crypto'
 import fs from 'node:fs'
 
 import type { SqliteConnection } from '../../../../src/sqlite/driver/connection.js'
@@ -76,6 +77,10 @@ function connectPaged(world: World, file: string): SqliteConnection {
     close()
   }
   connection.exec('PRAGMA page_size = 1024')
+  // SQLite seeds its own from the operating system.
+  const varying = { deterministic: false, varargs: true }
+  connection.function('random', varying, () => randomBytes(8).readBigInt64LE())
+  connection.function('randomblob', varying, (count) => randomBytes(Number(count)))
   const { disk } = world.locate(file)
   wrapCommits(connection, (run, sql) => {
     failRandomly(disk, sql)

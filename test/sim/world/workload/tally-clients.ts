@@ -1,29 +1,37 @@
 import { integerBetween } from '../../../../src/base/random.js'
 import { Client } from '../../../../src/client.js'
 import { machineAccessOf } from '../../../../src/client/client.js'
+import { partitionOfHandle } from '../../../../src/database/sessions/handle-arguments.js'
 import type { MachineHandle } from '../../../../src/machine/handle.js'
 import type { SqlPartition } from '../../../../src/machine/entries/sql-partition.js'
 import { anyOf } from '../../../campaign/plan.js'
 import { codeOf, describeError, eventually, expect } from '../../../campaign/violation.js'
 import { wasNotApplied } from '../../../history/recorder.js'
+import type { Program } from '../program.js'
 import { check, checkEqual, ignoreOutage } from './checks.js'
 import { TallyModel } from './tally-model.js'
 import type { Call } from './tally-model.js'
 import { addInTransaction } from './tally-transaction.js'
+import type { TransactionResult } from './tally-transaction.js'
 import { tally, typedPartition } from './tally.js'
-import type { Receipt, Row } from './tally.js'
+import type { Head, Receipt, Row } from './tally.js'
 import type { Traffic } from './traffic.js'
 
 type Handle = MachineHandle<typeof tally>
+/** Runs a transaction where its client is. @returns null if the client's process has ended. */
+type Place = (
+  run: (partition: SqlPartition) => Promise<TransactionResult>,
+) => Promise<TransactionResult | null>
 
 const timeoutMs = 3_000
 const timerKeys = ['a', 'b', 'c']
 
-/** The clients of the typed partition: two that send bursts and transactions, one that reads, and short-lived ones that start at any node. */
+/** The clients of the typed partition: two that send bursts and transactions, one that reads, and short-lived ones that start at any node.
+ *  A database also has two that use the handles of the nodes. */
 export class TallyClients {
   readonly #model = new TallyModel()
   readonly #traffic: Traffic
-  readonly #isDatabase: () => boolean
+  readonly #program: Program
   readonly #clients: Client[] = []
   readonly #partitions = new WeakMap<Handle, SqlPartition>()
   readonly #events: unknown[] = []
@@ -34,9 +42,9 @@ export class TallyClients {
   /** The operator may abandon the results of calls that were sent before this time. */
   #certainFromMs = 0
 
-  constructor(traffic: Traffic, isDatabase: () => boolean) {
+  constructor(traffic: Traffic, program: Program) {
     this.#traffic = traffic
-    this.#isDatabase = isDatabase
+    this.#program = program
   }
 
   async start(): Promise<void> {
@@ -49,6 +57,7 @@ export class TallyClients {
       () => this.#visit(),
       () => this.#followEvents(reader, signal),
       () => this.#followHead(reader, signal),
+      ...(this.#program.becomesDatabase ? writers.map(() => () => this.#useNode()) : []),
     ]
     this.#running = Promise.all(
       actions.map((action) => this.#traffic.repeat(`partition ${typedPartition}`, signal, action)),
@@ -125,7 +134,8 @@ export class TallyClients {
 
   async #sendBurst(handle: Handle): Promise<void> {
     const traffic = this.#traffic
-    if (this.#isDatabase() && traffic.chance(40)) return this.#transact(handle)
+    if (this.#program.storage === 'database' && traffic.chance(40))
+      return this.#transact((run) => run(this.#partitions.get(handle)!))
     const keyed = this.#model.calls.filter(({ idempotencyKey }) => idempotencyKey !== undefined)
     const deadlineMs = anyOf(traffic.random, [300, timeoutMs, 20_000, 20_000])
     const send = (call: Call) => this.#send(handle, call, deadlineMs).catch(ignoreOutage)
@@ -143,16 +153,35 @@ export class TallyClients {
     else await Promise.all([send(earlier), send(earlier)])
   }
 
-  async #transact(handle: Handle): Promise<void> {
+  /** Transactions that wait on one node share its turn. */
+  async #useNode(): Promise<void> {
+    const [traffic, program] = [this.#traffic, this.#program]
+    if (program.databaseNodes.length === 0) return
+    const name = anyOf(traffic.random, program.databaseNodes)
+    const place: Place = (run) =>
+      program.withHandle(name, (handle) => run(partitionOfHandle(handle)))
+    const count = integerBetween(traffic.random, 1, 4)
+    await Promise.all(Array.from({ length: count }, () => this.#transact(place)))
+    await this.#checkRead(() =>
+      program.withHandle(name, (handle) => handle.queries.head(undefined, { timeoutMs })),
+    )
+  }
+
+  async #transact(place: Place): Promise<void> {
     const traffic = this.#traffic
     const text = traffic.drawText(`text ${this.#model.calls.length}`)
-    const input = { text, throws: traffic.chance(10), timer: null, cancels: null }
+    const input = { text, throws: traffic.chance(25), timer: null, cancels: null }
     const call = this.#model.begin(input, { hasKey: false })
     const sentMs = performance.now()
     call.attemptCount += 1
-    const pauseMs = integerBetween(traffic.random, 0, anyOf(traffic.random, [5, 50, 500]))
-    const outcome = await addInTransaction(this.#partitions.get(handle)!, call.input, pauseMs)
-    if (sentMs < this.#certainFromMs) return
+    const style = {
+      pauseMs: integerBetween(traffic.random, 0, anyOf(traffic.random, [0, 5, 5, 50, 500])),
+      withdrawal: anyOf(traffic.random, ['rollback', 'read-only'] as const),
+    }
+    const result = await place((partition) => addInTransaction(partition, call.input, style))
+    if (result === null || sentMs < this.#certainFromMs) return
+    const { outcome, head } = result
+    if (head !== null) this.#observe(head, call.countBefore)
     if (outcome === 'not-applied') call.attemptCount -= 1
     else if (outcome !== 'unknown') this.#model.acknowledge(call, outcome)
   }
@@ -206,11 +235,20 @@ export class TallyClients {
 
   async #read(handle: Handle): Promise<void> {
     const consistency = this.#traffic.chance(20) ? 'local' : 'linearizable'
-    const countMin = consistency === 'local' ? 0 : this.#model.count
-    const sentMs = performance.now()
-    const head = await handle.queries.head(undefined, { consistency, timeoutMs })
+    const read = (): Promise<Head> => handle.queries.head(undefined, { consistency, timeoutMs })
+    await (consistency === 'local' ? read() : this.#checkRead(read))
+  }
+
+  /** @param read a linearizable read; null if its process has ended. */
+  async #checkRead(read: () => Promise<Head | null>): Promise<void> {
+    const [countMin, sentMs] = [this.#model.count, performance.now()]
+    const head = await read()
+    if (head !== null && sentMs >= this.#certainFromMs) this.#observe(head, countMin)
+  }
+
+  #observe(head: Head, countMin: number): void {
     check(head.count >= countMin, `a stale read saw ${head.count} of ${countMin} rows`)
-    if (sentMs >= this.#certainFromMs && consistency !== 'local') this.#model.observe(head)
+    this.#model.observe(head)
   }
 
   /** A new client finds a new leader while the others still talk to the old one, or the other way round. */

@@ -5,7 +5,15 @@ import type { CommandContext } from '../../../../src/index.js'
 import { defineDatabase } from '../../../../src/sqlite.js'
 import type { SqlDatabase } from '../../../../src/sqlite.js'
 import { connectSimulated } from '../runtime/sqlite.js'
-import { addInSql, finishAddition, firstVersion, inSql, schema, tableRebuild } from './tally.js'
+import {
+  addInSql,
+  finishAddition,
+  firstVersion,
+  inSql,
+  replaceBallast,
+  schema,
+  tableRebuild,
+} from './tally.js'
 import type { Addition, Definition, TallyStorage } from './tally.js'
 
 const creation = { name: '1-create', sql: schema }
@@ -48,6 +56,7 @@ export function drawDatabase(from: TallyStorage | null): Definition {
       add(database: SqlDatabase, input: Addition, context: CommandContext) {
         const token = `${build} ${drawToken(database)}`
         const row = { kind: 'add', id: input.id, now: context.now, token } as const
+        for (const sql of replaceBallast(input.id)) database.exec(sql)
         const receipt = addInSql(database, row, input.text)
         finishAddition(input, context)
         return receipt

@@ -130,6 +130,7 @@ export const schema = `
   CREATE TABLE entries (serial INTEGER PRIMARY KEY, kind TEXT, id INTEGER, now INTEGER, token TEXT);
   CREATE TABLE latest (text TEXT, noise INTEGER, stamp TEXT, entry INTEGER REFERENCES entries ON DELETE CASCADE);
   CREATE TABLE draws (value REAL NOT NULL);
+  CREATE TABLE ballast (slot INTEGER PRIMARY KEY, bytes BLOB);
   INSERT INTO latest (text, noise) VALUES ('', 0);`
 export const tableRebuild = `
   PRAGMA foreign_keys = OFF;
@@ -137,6 +138,13 @@ export const tableRebuild = `
   INSERT INTO rebuilt SELECT * FROM entries;
   DROP TABLE entries;
   ALTER TABLE rebuilt RENAME TO entries;`
+
+/** Every fourth addition to a database replaces up to 40 KB, which a log of pages may carry in several parts. */
+export function replaceBallast(id: number): string[] {
+  if (id % 4 !== 0) return []
+  const bytes = `replace(hex(zeroblob(${(id * 997) % 5_000})), '00', hex(randomblob(4)))`
+  return [`REPLACE INTO ballast VALUES (${id % 3}, ${bytes})`]
+}
 
 /** @returns the row's position. */
 function insert(database: SqlDatabase, { kind, id, now, token }: Row): number {
