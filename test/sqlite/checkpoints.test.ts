@@ -1,6 +1,6 @@
 /** Checkpoints of the page store on real file systems. native/test/page_crash_test.cc tries every call on a modelled one. */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { cpSync, existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 
@@ -13,27 +13,17 @@ import { diskStorages } from '../../src/machine/storage/storage.js'
 import { sqlite } from '../../src/sqlite.js'
 import type { SqliteConnection } from '../../src/sqlite.js'
 import { testNeeding } from '../support/needs.js'
-import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
+import { connect, neededDriver } from './fixtures/driver.js'
 import { fileHost } from './fixtures/file-host.js'
 import { newDirectory } from './fixtures/notes.js'
+import { imageOptions, mayMount, mount } from './fixtures/volumes.js'
 
 const churn = fileURLToPath(new URL('fixtures/churn.js', import.meta.url))
 const env = { ...process.env, LD_PRELOAD: '' }
-const works = (program: string, ...words: string[]): boolean =>
-  hasDriver && spawnSync(program, words).status === 0
-const mayMount =
-  existsSync('/dev/loop-control') &&
-  works('unshare', '--mount', 'losetup', '--find') &&
-  works('mkfs.ext4', '-V')
 const never = new AbortController().signal
 
 const openStore = (directory: string, format: FileFormat) =>
   diskStorages.get(sqlite(connect))!({ directory, host: fileHost(format) })
-
-function mount(volume: string, ...words: string[]): Disposable {
-  execFileSync('mount', [...words, volume])
-  return { [Symbol.dispose]: () => void execFileSync('umount', ['--lazy', volume]) }
-}
 
 function assertWhole(t: ExecutionContext, db: unknown, durable: number): void {
   const { n, sum } = (db as SqliteConnection)
@@ -50,13 +40,11 @@ testNeeding(
     const [image, afterCut, volume, copy] = ['image', 'after', 'volume', 'copy'].map((name) =>
       path.join(newDirectory(t), name),
     ) as [string, string, string, string]
-    // Without its periodic commit, the device changes only when the program syncs.
-    const options = ['-o', 'loop,commit=600,noinit_itable']
     const cut = (format: FileFormat, step: number): number => {
       // New files: `mount` would reuse a loop device that a lazy unmount has not released yet.
       for (const file of [image, afterCut]) rmSync(file, { force: true })
       execFileSync('mkfs.ext4', ['-qF', '-b4096', image, '64M'])
-      using _mounted = mount(volume, ...options, image)
+      using _mounted = mount(volume, ...imageOptions, image)
       const words = [churn, volume, format, String(step)]
       const writer = spawnSync(process.execPath, words, { env, encoding: 'utf8', timeout: 120_000 })
       t.is(writer.signal, 'SIGKILL', writer.stderr)
@@ -70,7 +58,7 @@ testNeeding(
     for (let step = 1; step <= 4; step++) {
       const format = step % 2 === 0 ? 'encrypted' : 'checksummed'
       const durable = cut(format, step)
-      using _mounted = mount(volume, ...options, afterCut)
+      using _mounted = mount(volume, ...imageOptions, afterCut)
       rmSync(copy, { recursive: true, force: true })
       cpSync(volume, copy, { recursive: true })
       if (format === 'checksummed') {
