@@ -8,6 +8,7 @@ export type {
   CommittedBatch,
   CommittedEntry,
   DatabaseFileStatus,
+  DatabaseLogStatus,
   MachineContext,
   MachineFactory,
   SnapshotMoment,

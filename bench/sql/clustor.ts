@@ -1,20 +1,25 @@
 /** The callers of three nodes, in this process. */
 import { randomBytes } from 'node:crypto'
 import { setTimeout as pause } from 'node:timers/promises'
-import { Client, ClustorError } from '../../src/client.js'
+import { Client } from '../../src/client.js'
 import type { MachineHandle } from '../../src/client.js'
-import { libsql } from '../../src/sqlite.js'
+import { libsql, sqlClient } from '../../src/sqlite.js'
 import { deviceWrittenBytes } from '../append/counters.js'
 import { runClosedLoop } from '../cluster/closed-loop.js'
+import { sumOf } from './applications.js'
+import type { ShopResult } from './applications.js'
 import { banks, connect, drawPayment } from './bank.js'
 import type { BankName, Rows } from './bank.js'
 import { payThroughLibsql } from './libraries.js'
 import type { Reading } from './member.js'
 import { BankNodes } from './nodes.js'
-import { accountsPerBranch, isLibraryLoad, tellersPerBranch } from './system.js'
+import { shopSchema } from './shop.js'
+import { accountsPerBranch, isLibraryLoad, isShopLoad, tellersPerBranch } from './system.js'
 import type { Load, Sample, SqlSystem, SystemSettings } from './system.js'
 
 type Bank = MachineHandle<(typeof banks)[BankName]>
+
+type Figure = Exclude<keyof Reading, 'leads'>
 
 /** `encrypted` is `database` on nodes with keys. */
 export type Definition = BankName | 'encrypted'
@@ -38,6 +43,7 @@ export async function startClustor(kind: Definition, settings: SystemSettings): 
     client = await Client.connect({ endpoints: nodes.endpoints })
     const bank = await client.machine('default', banks[name])
     await fill(bank, settings)
+    if (settings.hasShop) await sqlClient(bank).executeMultiple(shopSchema('sqlite'))
     return {
       version,
       measure: (load) => measure(bank, nodes, { ...settings, ...load }),
@@ -72,37 +78,36 @@ async function fill({ commands }: Bank, { scale, signal }: SystemSettings): Prom
   }
 }
 
-async function measure(
+function runClients(
   bank: Bank,
-  bankNodes: BankNodes,
-  { load, clients, seconds, scale, signal, directory }: Load & SystemSettings,
-): Promise<Sample> {
+  nodes: BankNodes,
+  settings: Load & SystemSettings,
+): Promise<ShopResult[]> {
+  const { load, clients, seconds, scale, signal } = settings
+  if (isShopLoad(load)) return nodes.runShop({ load, clients, seconds, warmUpSeconds: 0 })
   const pay = isLibraryLoad(load) ? payThroughLibsql(load, libsql(bank)) : bank.commands.pay
   const request = (): Promise<unknown> => {
     const payment = drawPayment(scale, load !== 'update')
     return load === 'select' ? bank.queries.balance(payment.aid) : pay(payment)
   }
+  const loop = { clients, warmUpMs: 0, measuredMs: 1000 * seconds, request, signal }
+  return Promise.all([runClosedLoop({ ...loop, onMeasured: () => undefined })])
+}
+
+async function measure(
+  bank: Bank,
+  bankNodes: BankNodes,
+  settings: Load & SystemSettings,
+): Promise<Sample> {
   // A process's own counter includes the whole page-cache folio of each small write.
-  const diskBytes = (): number => deviceWrittenBytes(directory) ?? NaN
+  const diskBytes = (): number => deviceWrittenBytes(settings.directory) ?? NaN
   const bytesBefore = diskBytes()
   const before = await bankNodes.read()
-  const result = await runClosedLoop({
-    clients,
-    warmUpMs: 0,
-    measuredMs: 1000 * seconds,
-    request,
-    signal,
-    onMeasured: () => undefined,
-  })
+  const result = sumOf(await runClients(bank, bankNodes, settings))
   const after = await bankNodes.read()
-  if (result.failed > 0)
-    throw new ClustorError(
-      'ERR_UNAVAILABLE',
-      `${result.failed} transactions failed; use an idle machine`,
-    )
-  const most = (readings: Reading[], field: keyof Reading): number =>
+  const most = (readings: Reading[], field: Figure): number =>
     Math.max(...readings.map((reading) => reading[field]))
-  const perTransaction = (field: keyof Reading): number =>
+  const perTransaction = (field: Figure): number =>
     after.reduce((sum, reading, at) => sum + reading[field] - (before[at]?.[field] ?? 0), 0) /
     result.operations
   const nodes = {
@@ -113,7 +118,7 @@ async function measure(
     residentBytes: most(after, 'residentBytes'),
     elections: most(after, 'term') - most(before, 'term'),
   }
-  return { perSecond: result.operations / result.seconds, nodes }
+  return { perSecond: result.perSecond, nodes }
 }
 
 /** The load begins after a checkpoint, so the nodes have to replay all of it, up to the ten seconds after which the next one begins. */

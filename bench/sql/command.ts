@@ -26,7 +26,7 @@ export function addBenchSql(bench: Command, context: CommandContext): void {
   const kinds: Definition[] = ['database', 'encrypted', 'sqlite', 'memory']
   const command = bench
     .command('sql')
-    .description("measure pgbench's transactions on three nodes")
+    .description("measure pgbench's transactions and ORM code on three nodes")
     .addOption(
       listOption(
         '--definition <kinds>',

@@ -2,7 +2,7 @@ import type { ReportTable } from '../cluster/format.js'
 import { formatMachine } from '../cluster/machine.js'
 import { median, spread } from '../cluster/statistics.js'
 import type { Measurement, Restart, SqlReport, SystemName } from './run.js'
-import { accountsPerBranch } from './system.js'
+import { accountsPerBranch, isShopLoad } from './system.js'
 import type { LoadName, NodeFigures } from './system.js'
 
 const head = [
@@ -32,10 +32,15 @@ export function formatSqlReport({ machine, settings, measurements, restarts }: S
         (each) => each.system === system && each.load === load && each.clients === clients,
       ),
     )
-  const best = (system: SystemName, load: LoadName): number =>
-    Math.max(
-      ...groupsOf(system, load).map((group) => median(group.map(({ perSecond }) => perSecond))),
-    )
+  const ratesOf = (system: SystemName, load: LoadName): number[] =>
+    groupsOf(system, load).map((group) => median(group.map(({ perSecond }) => perSecond)))
+  const best = (system: SystemName, load: LoadName): number => Math.max(...ratesOf(system, load))
+  const quotientsOf = (system: SystemName, load: LoadName): string => {
+    const others = ratesOf('postgres', load)
+    return ratesOf(system, load)
+      .map((rate, at) => `${(rate / (others[at] ?? NaN)).toFixed(2)} (${settings.clients[at]})`)
+      .join(', ')
+  }
   const compared = systems.includes('postgres')
     ? systems.filter((system) => system !== 'postgres')
     : []
@@ -52,9 +57,10 @@ export function formatSqlReport({ machine, settings, measurements, restarts }: S
     })),
     conclusion: [
       ...compared.flatMap((system) =>
-        loads.map(
-          (load) =>
-            `${system}, ${load}: ${(best(system, load) / best('postgres', load)).toFixed(2)} × the best rate of postgres`,
+        loads.map((load) =>
+          isShopLoad(load)
+            ? `${system}, ${load}, ÷ postgres by number of clients: ${quotientsOf(system, load)}`
+            : `${system}, ${load}: ${(best(system, load) / best('postgres', load)).toFixed(2)} × the best rate of postgres`,
         ),
       ),
       ...systems.flatMap((system) => restartLines(system, restarts)),

@@ -1,6 +1,8 @@
 /** The loads that go through libSQL's client and Drizzle. Those packages are not clustor's, so they come from the working directory. */
 import { createRequire } from 'node:module'
 import path from 'node:path'
+import type * as Drizzle from 'drizzle-orm'
+import type * as SqliteCore from 'drizzle-orm/sqlite-core'
 
 import { ClustorError } from '../../src/client.js'
 import type { LibsqlConfig } from '../../src/sqlite.js'
@@ -28,8 +30,12 @@ interface DrizzleDatabase {
 
 interface Packages {
   '@libsql/client/http': { createClient(config: LibsqlConfig): LibsqlClient }
-  'drizzle-orm': { sql: (texts: readonly string[], ...values: readonly unknown[]) => unknown }
-  'drizzle-orm/libsql/http': { drizzle(client: LibsqlClient): DrizzleDatabase }
+  'drizzle-orm': typeof Drizzle
+  'drizzle-orm/libsql/http': { drizzle(client: object): DrizzleDatabase }
+  'drizzle-orm/sqlite-core': typeof SqliteCore
+  'drizzle-orm/pg-core': Record<'pgTable' | 'integer' | 'text', unknown> & {
+    serial: () => { primaryKey(): unknown }
+  }
   'drizzle-orm/node-postgres': { drizzle(pool: object): DrizzleDatabase }
   pg: { Pool: new (options: object) => { end(): Promise<void> } }
 }
@@ -99,7 +105,7 @@ function payThroughDrizzle(
   return (payment) =>
     db.transaction(async (tx) => {
       for (const each of statements(payment))
-        await tx[method](sql(each.sql.split('?'), ...each.args))
+        await tx[method](sql(each.sql.split('?') as unknown as TemplateStringsArray, ...each.args))
     })
 }
 

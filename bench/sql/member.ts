@@ -1,9 +1,16 @@
-/** One node of `clustor bench sql`, with default options. It answers each message of its parent with a `Reading`. */
+/** One node of `clustor bench sql`, with default options. It answers each message of its parent with a `Reading`, or a `ShopOrder`
+ *  with a `ShopResult`. */
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { KeyRing, Node } from '../../src/index.js'
 import type { NodeOptions } from '../../src/index.js'
+import { sqlClient } from '../../src/sqlite.js'
+import { runShopOrder } from './applications.js'
+import type { ShopOrder } from './applications.js'
 import { banks } from './bank.js'
 import type { BankName } from './bank.js'
+import { loadPackage } from './libraries.js'
+import { shopRequests } from './shop.js'
+import type { ShopDatabase } from './shop.js'
 
 export interface Reading {
   readonly cpuUs: number
@@ -11,9 +18,11 @@ export interface Reading {
   readonly stallMs: number
   readonly residentBytes: number
   readonly term: number
+  readonly leads: boolean
 }
 
 const resolutionMs = 10
+const staleMs = 100
 
 process.on('disconnect', () => process.exit())
 const [name, options = '{}', key = ''] = process.argv.slice(2)
@@ -26,20 +35,33 @@ const node = await Node.open({
   }),
   machines: { bank },
 })
-await node.replicate('default', bank, { timeoutMs: 120_000 })
+const handle = await node.replicate('default', bank, { timeoutMs: 120_000 })
 const delay = monitorEventLoopDelay({ resolution: resolutionMs })
 delay.enable()
 
 function report(): void {
   const { user, system } = process.cpuUsage()
+  const { term = 0, role } = node.partition('default')?.status() ?? {}
   process.send?.({
     cpuUs: user + system,
     stallMs: delay.max / 1e6,
     residentBytes: process.memoryUsage.rss(),
-    term: node.partition('default')?.status().term ?? 0,
+    term,
+    leads: role === 'leader',
   } satisfies Reading)
   delay.reset()
 }
 
-process.on('message', report)
+function drizzleWith(options: { readonly staleMs?: number }): ShopDatabase {
+  const client = sqlClient(handle, options)
+  return loadPackage('drizzle-orm/libsql/http').drizzle({ client }) as unknown as ShopDatabase
+}
+
+let requests: ReturnType<typeof shopRequests> | undefined
+
+process.on('message', (order: ShopOrder | 'read') => {
+  if (order === 'read') return report()
+  requests ??= shopRequests('sqlite', drizzleWith({}), drizzleWith({ staleMs }))
+  void runShopOrder(requests, order).then((result) => process.send?.(result))
+})
 report()

@@ -6,6 +6,8 @@ import path from 'node:path'
 import { ClustorError } from '../../src/client.js'
 import { freePortRange } from '../../src/testing.js'
 import { killChildren } from '../cluster/processes.js'
+import { shareOf } from './applications.js'
+import type { ShopOrder, ShopResult } from './applications.js'
 import type { BankName } from './bank.js'
 import type { Reading } from './member.js'
 
@@ -54,21 +56,29 @@ export class BankNodes {
         'a node of the benchmark has exited; its output says why',
       )
     })
-    await this.#nextReadings()
+    await this.#nextMessages()
   }
 
   read(): Promise<Reading[]> {
     for (const child of this.#children) if (child.connected) child.send('read')
-    return this.#nextReadings()
+    return this.#nextMessages()
+  }
+
+  /** A lone client runs on a follower, as it does two times out of three. */
+  async runShop(order: ShopOrder): Promise<ShopResult[]> {
+    const leader = (await this.read()).findIndex(({ leads }) => leads)
+    for (const [at, child] of this.#children.entries())
+      child.send(shareOf(order, (at + 2 - leader) % names.length))
+    return this.#nextMessages()
   }
 
   kill(): Promise<void> {
     return killChildren(this.#children)
   }
 
-  #nextReadings(): Promise<Reading[]> {
-    const nextOf = async (child: ChildProcess): Promise<Reading> =>
-      (await Promise.race([once(child, 'message'), this.#ended]))[0] as Reading
+  #nextMessages<Message>(): Promise<Message[]> {
+    const nextOf = async (child: ChildProcess): Promise<Message> =>
+      (await Promise.race([once(child, 'message'), this.#ended]))[0] as Message
     return Promise.all(this.#children.map(nextOf))
   }
 }

@@ -1,15 +1,21 @@
 /** A PostgreSQL primary with two standbys, one of which must flush each commit. pgbench makes one prepared call for a transaction. */
-import { execFile, execFileSync } from 'node:child_process'
+import { execFile, execFileSync, fork } from 'node:child_process'
+import type { ChildProcess } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
+import { once } from 'node:events'
 import { appendFileSync, chownSync, existsSync, readdirSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { promisify } from 'node:util'
 import { ClustorError, messageOf } from '../../src/base/errors.js'
 import { freePortRange, until } from '../../src/testing.js'
 import { runClosedLoop } from '../cluster/closed-loop.js'
+import { killChildren } from '../cluster/processes.js'
+import { shareOf, sumOf } from './applications.js'
+import type { ShopOrder, ShopResult } from './applications.js'
 import { drawPayment } from './bank.js'
 import { payThroughPostgres } from './libraries.js'
-import { accountsPerBranch, tellersPerBranch } from './system.js'
+import { shopSchema } from './shop.js'
+import { accountsPerBranch, isShopLoad, tellersPerBranch } from './system.js'
 import type { Load, Sample, SqlSystem, SystemSettings } from './system.js'
 
 const debianRoot = '/usr/lib/postgresql'
@@ -53,6 +59,7 @@ export class Postgres implements SqlSystem {
   /** Other users of the machine can reach its port. */
   readonly #password = randomUUID()
   readonly #started: string[] = []
+  readonly #applications: ChildProcess[] = []
   readonly #settings: SystemSettings
   readonly #port: number
 
@@ -73,6 +80,8 @@ export class Postgres implements SqlSystem {
   }
 
   async measure({ load, clients, seconds }: Load): Promise<Sample> {
+    // Its pools connect during the warm-up.
+    if (isShopLoad(load)) return this.#measureShop({ load, clients, seconds, warmUpSeconds: 0.5 })
     if (load === 'drizzle') return this.#measureDrizzle({ load, clients, seconds })
     const { scale, directory } = this.#settings
     const lines = [
@@ -103,20 +112,37 @@ export class Postgres implements SqlSystem {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    await killChildren(this.#applications)
     await Promise.allSettled(
       this.#started.map((name) => this.#run('pg_ctl', ['stop', '-D', name, '-m', 'immediate'])),
     )
   }
 
+  #poolOptions(max: number): object {
+    const login = { user: 'bench', password: this.#password, database: 'postgres' }
+    return { host: '127.0.0.1', port: this.#port, max, ...login }
+  }
+
+  async #measureShop(order: ShopOrder): Promise<Sample> {
+    const results = await this.#askApplications<ShopResult>((at) => shareOf(order, at))
+    return { perSecond: sumOf(results).perSecond }
+  }
+
+  #askApplications<Reply>(messageFor: (position: number) => object): Promise<Reply[]> {
+    const ask = async (child: ChildProcess, at: number): Promise<Reply> => {
+      const exited = new AbortController()
+      const onExit = (): void => exited.abort()
+      child.once('exit', onExit).send(messageFor(at))
+      const [reply] = (await once(child, 'message', exited)) as [Reply]
+      child.off('exit', onExit)
+      return reply
+    }
+    return Promise.all(this.#applications.map(ask))
+  }
+
   async #measureDrizzle({ clients, seconds }: Load): Promise<Sample> {
     const { scale, signal } = this.#settings
-    const login = { user: 'bench', password: this.#password, database: 'postgres' }
-    await using pool = payThroughPostgres({
-      host: '127.0.0.1',
-      port: this.#port,
-      max: clients,
-      ...login,
-    })
+    await using pool = payThroughPostgres(this.#poolOptions(clients))
     const result = await runClosedLoop({
       clients,
       // The pool connects meanwhile.
@@ -134,7 +160,7 @@ export class Postgres implements SqlSystem {
   }
 
   async #setUp(): Promise<void> {
-    const { directory, scale, clientsMax, signal } = this.#settings
+    const { directory, scale, clientsMax, hasShop, signal } = this.#settings
     const sql = (text: string): Promise<string> => this.#run('psql', ['-XAtc', text])
     if (this.#user !== null) chownSync(directory, this.#user.uid, this.#user.gid)
     writeFileSync(path.join(directory, 'password'), this.#password)
@@ -154,6 +180,7 @@ export class Postgres implements SqlSystem {
     await this.#startServer('primary')
     await this.#run('pgbench', ['--initialize', '--quiet', `--scale=${scale}`])
     await sql(payFunction)
+    if (hasShop) await sql(`${shopSchema('pg')}; ANALYZE`)
     for (const name of ['standby1', 'standby2']) {
       await this.#run('pg_basebackup', ['--checkpoint=fast', '--write-recovery-conf', '-D', name])
       await this.#startServer(name)
@@ -166,6 +193,9 @@ export class Postgres implements SqlSystem {
         (await sql("SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'quorum'")) === '2',
     )
     this.version = `PostgreSQL ${await sql('SHOW server_version')}`
+    const application = new URL('postgres-application.js', import.meta.url)
+    if (hasShop) this.#applications.push(fork(application), fork(application), fork(application))
+    await this.#askApplications(() => this.#poolOptions(Math.ceil(clientsMax / 3)))
   }
 
   async #startServer(name: string): Promise<void> {

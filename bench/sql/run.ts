@@ -8,7 +8,7 @@ import { startClustor } from './clustor.js'
 import type { Definition } from './clustor.js'
 import { loadPackage } from './libraries.js'
 import { findPostgres, Postgres } from './postgres.js'
-import { isLibraryLoad } from './system.js'
+import { isLibraryLoad, isShopLoad } from './system.js'
 import type { LoadName, Sample, SqlSystem } from './system.js'
 
 export type SystemName = Definition | 'postgres'
@@ -71,8 +71,8 @@ export async function benchSql(settings: SqlSettings, context: RunContext): Prom
 }
 
 function assertSupported({ systems, loads }: SqlSettings): void {
-  for (const load of loads.filter(isLibraryLoad)) {
-    const able = load === 'drizzle' ? ['database', 'postgres'] : ['database']
+  for (const load of loads.filter((each) => isLibraryLoad(each) || isShopLoad(each))) {
+    const able = load === 'drizzle' || isShopLoad(load) ? ['database', 'postgres'] : ['database']
     const other = systems.find((system) => !able.includes(system))
     if (other !== undefined) {
       const message = `the load ${load} runs on ${able.join(' and ')}, not on ${other}; pass --definition database`
@@ -89,13 +89,16 @@ async function measureSystem(
 ): Promise<Results> {
   const { loads, scale, seconds, warmUpSeconds } = settings
   const warmUp = { load: 'tpcb', clients: 16, seconds: warmUpSeconds } as const
-  const options = { ...context, scale, clientsMax: Math.max(warmUp.clients, ...settings.clients) }
+  const clientsMax = Math.max(warmUp.clients, ...settings.clients)
+  const options = { ...context, scale, clientsMax, hasShop: loads.some(isShopLoad) }
   await using running: SqlSystem = await (system === 'postgres'
     ? Postgres.start(options)
     : startClustor(system, options))
-  await running.measure(warmUp)
+  if (!loads.every(isShopLoad)) await running.measure(warmUp)
   const measurements: Measurement[] = []
   for (const load of loads) {
+    // Each of these has its own code to compile.
+    if (isShopLoad(load)) await running.measure({ ...warmUp, load })
     for (const clients of settings.clients) {
       const sample = await running.measure({ load, clients, seconds })
       measurements.push({ system, version: running.version, load, clients, ...sample })

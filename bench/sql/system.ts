@@ -4,12 +4,26 @@
 const libraryLoads = ['batch', 'drizzle', 'inserts-100', 'inserts-1000'] as const
 export type LibraryLoad = (typeof libraryLoads)[number]
 
+/** Ordinary code of Drizzle (shop.ts), which runs inside the nodes. */
+const shopLoads = [
+  'orm-point',
+  'orm-stale',
+  'orm-join',
+  'orm-write',
+  'orm-transaction',
+  'orm-mix',
+] as const
+export type ShopLoad = (typeof shopLoads)[number]
+
 /** The first three are pgbench's `tpcb-like`, `simple-update` and `select-only`. */
-export const loadNames = ['tpcb', 'update', 'select', ...libraryLoads] as const
+export const loadNames = ['tpcb', 'update', 'select', ...libraryLoads, ...shopLoads] as const
 export type LoadName = (typeof loadNames)[number]
 
 export const isLibraryLoad = (load: LoadName): load is LibraryLoad =>
   (libraryLoads as readonly string[]).includes(load)
+
+export const isShopLoad = (load: LoadName): load is ShopLoad =>
+  (shopLoads as readonly string[]).includes(load)
 
 /** For each unit of pgbench's scale, which has one branch. */
 export const accountsPerBranch = 100_000
@@ -45,6 +59,8 @@ export interface SystemSettings {
   readonly directory: string
   readonly scale: number
   readonly clientsMax: number
+  /** Whether a load needs the shop's tables. */
+  readonly hasShop: boolean
   readonly signal: AbortSignal
 }
 

@@ -104,7 +104,17 @@ export interface MachineDescription {
   readonly version: number
   readonly remarks: readonly string[]
   readonly databaseFile?: DatabaseFileStatus
+  readonly databaseLog?: DatabaseLogStatus
 }
+
+/** What the log of a `defineDatabase` partition carries. */
+export type DatabaseLogStatus =
+  | { readonly carries: 'pages' }
+  | {
+      readonly carries: 'statements'
+      /** The size of `state.db`, all of which passes through the log in a switch to pages. */
+      readonly fileBytes: number
+    }
 
 /** How a replica keeps its SQLite database. */
 export interface DatabaseFileStatus {

@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import type { ClusterAdministration, NodeRow } from '../../client.js'
+import type { Client, ClusterAdministration, NodeRow } from '../../client.js'
 import { connectToAny } from '../connect.js'
 import type { CommandContext } from '../context.js'
 import type { ClientFlags } from '../flags.js'
@@ -54,7 +54,7 @@ type Act = (
 export async function administer(
   flags: ClientFlags,
   context: CommandContext,
-  act: (cluster: ClusterAdministration, flags: ClientFlags) => Promise<Done>,
+  act: (cluster: ClusterAdministration, flags: ClientFlags, client: Client) => Promise<Done>,
 ): Promise<void> {
   const client = await connectToAny(flags, context)
   const end = (): void => {
@@ -62,7 +62,7 @@ export async function administer(
   }
   context.signal.addEventListener('abort', end, { once: true })
   try {
-    const { line, table, json } = await act(client.cluster, flags)
+    const { line, table, json } = await act(client.cluster, flags, client)
     if (flags.json) context.output.json(json)
     else {
       if (table) context.output.line(formatTable(table.head, table.rows, context.output, numbers))

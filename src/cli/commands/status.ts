@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Command } from 'commander'
 import type { NodeRow } from '../../client.js'
-import type { DatabaseFileStatus } from '../../index.js'
+import type { PartitionStatus } from '../../index.js'
 import type { NodeView, UnreachedNode } from '../cluster-view.js'
 import { leaderOf, viewCluster } from '../cluster-view.js'
 import type { CommandContext } from '../context.js'
@@ -102,10 +102,15 @@ function databaseLines(nodes: readonly NodeView[]): string[] {
   const nodesByFormat = new Map<string, string[]>()
   for (const node of nodes) {
     if (!node.reachable) continue
-    const { databaseFile } = node.details as { databaseFile?: DatabaseFileStatus }
+    const { databaseFile, databaseLog } = node.details as Pick<
+      PartitionStatus,
+      'databaseFile' | 'databaseLog'
+    >
     if (databaseFile === undefined) continue
     const { format, keyEpoch } = databaseFile
-    const text = keyEpoch > 0 ? `${format}, key epoch ${keyEpoch}` : format
+    const file = keyEpoch > 0 ? `${format}, key epoch ${keyEpoch}` : format
+    const text =
+      databaseLog?.carries === 'statements' ? `${file}; its log carries statements` : file
     nodesByFormat.set(text, [...(nodesByFormat.get(text) ?? []), node.nodeId])
   }
   return [...nodesByFormat].map(([text, names]) => `database file: ${text} (${names.join(', ')})`)

@@ -1,11 +1,12 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Command } from 'commander'
-import type { ClusterAdministration, UpgradeReport } from '../../client.js'
+import type { Client, ClusterAdministration, UpgradeReport } from '../../client.js'
 import { ClustorError } from '../../client.js'
 import type { CommandContext } from '../context.js'
 import type { ClientFlags } from '../flags.js'
 import { addClientFlags } from '../flags.js'
 import { packageVersion } from '../package-root.js'
+import { describeSwitches } from '../switch-pauses.js'
 import type { Done } from './nodes.js'
 import { administer } from './nodes.js'
 
@@ -26,7 +27,7 @@ export function addUpgrade(program: Command, context: CommandContext): void {
   add('status', 'show which version every node runs, and what is left to do')
     .option('--to <version>', versionHelp)
     .action((flags: UpgradeFlags) =>
-      administer(flags, context, (cluster) => status(cluster, flags)),
+      administer(flags, context, (_cluster, _flags, client) => status(client, flags)),
     )
   add('next', 'wait until a node can be restarted safely, and print its name', timeoutMs)
     .option('--to <version>', versionHelp)
@@ -34,7 +35,8 @@ export function addUpgrade(program: Command, context: CommandContext): void {
       administer(flags, context, (cluster) => nextNode(cluster, flags, context)),
     )
   add('finalize', 'open the new feature gates, which rules out a downgrade').action(
-    (flags: ClientFlags) => administer(flags, context, (cluster) => finalize(cluster, flags)),
+    (flags: ClientFlags) =>
+      administer(flags, context, (_cluster, _flags, client) => finalize(client, flags, context)),
   )
 }
 
@@ -45,15 +47,16 @@ async function ask(cluster: ClusterAdministration, { to }: UpgradeFlags): Promis
   return cluster.upgrade(to === undefined ? { version } : { to })
 }
 
-async function status(cluster: ClusterAdministration, flags: UpgradeFlags): Promise<Done> {
-  const report = await ask(cluster, flags)
+async function status(client: Client, flags: UpgradeFlags): Promise<Done> {
+  const report = await ask(client.cluster, flags)
   const rows = report.nodes.map(({ node, version, isThere, leads }) => [
     node,
     version ?? '-',
     String(leads),
     isThere ? '' : 'no answer',
   ])
-  const line = report.next === null ? report.why : restart(report)
+  const next = report.next === null ? report.why : restart(report)
+  const line = [next, ...(await describeSwitches(client, report))].join('\n')
   return { table: { head: ['node', 'version', 'leads', ''], rows }, line, json: report }
 }
 
@@ -74,7 +77,14 @@ async function nextNode(
   }
 }
 
-async function finalize(cluster: ClusterAdministration, { timeout }: ClientFlags): Promise<Done> {
+async function finalize(
+  client: Client,
+  flags: ClientFlags,
+  { output }: CommandContext,
+): Promise<Done> {
+  const { cluster } = client
+  const { timeout } = flags
+  for (const text of await describeSwitches(client, await ask(cluster, flags))) output.note(text)
   const { gates } = await cluster.finalizeUpgrade({ timeoutMs: timeout })
   const line =
     gates.length === 0

@@ -1,5 +1,6 @@
 import type { Execution } from '../../apply/execution.js'
 import type { PackedEntries, PackedResults } from '../../apply/packed-batch.js'
+import type { DatabaseLogStatus } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
 import { isDatabase } from '../../machine/metadata/machine-code.js'
 import type { MachineCode, MachineVersion } from '../../machine/metadata/machine-code.js'
@@ -16,6 +17,7 @@ import type {
 import { planMigrations } from '../migrations/plan.js'
 import type { MigrationPlan } from '../migrations/plan.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
+import { sqliteStoreOf } from '../../sqlite/store.js'
 import { ClientStatements } from './client-statements.js'
 import { PageExecution } from '../page-log/execution.js'
 import type { PageHost, Turns } from '../page-log/execution.js'
@@ -124,6 +126,11 @@ export class Database implements DatabasePart, ExecutionHost, PageHost, SwitchHo
 
   get logsPages(): boolean {
     return this.#machine.metadata.database.logsPages === true
+  }
+
+  get logStatus(): DatabaseLogStatus {
+    if (this.logsPages) return { carries: 'pages' }
+    return { carries: 'statements', fileBytes: sqliteStoreOf(this.#machine.state).file.storedBytes }
   }
 
   get stored(): DatabasePart['stored'] {

@@ -1,6 +1,11 @@
 import type { Fence } from '../../apply/fence.js'
 import { describeMachine } from '../../apply/state-machine.js'
-import type { DatabaseFileStatus, Described, StateMachine } from '../../apply/state-machine.js'
+import type {
+  DatabaseFileStatus,
+  DatabaseLogStatus,
+  Described,
+  StateMachine,
+} from '../../apply/state-machine.js'
 import type { ClustorError } from '../../base/errors.js'
 import type { PartitionHistory } from '../../base/history.js'
 import type { Credits } from '../../flow/throttle.js'
@@ -43,6 +48,8 @@ export interface PartitionStatus {
   readonly machineVersion?: number
   /** Of a state in SQLite. */
   readonly databaseFile?: DatabaseFileStatus
+  /** Of a database. */
+  readonly databaseLog?: DatabaseLogStatus
   /** Memory that the state takes, about; null when the machine does not tell. */
   readonly stateBytes: number | null
   /** The numeric id of the replica that reports. */
@@ -146,6 +153,7 @@ export function buildStatus(parts: StatusParts): PartitionStatus {
     machine: parts.machine.kind ?? null,
     ...(described && { machineVersion: described.version }),
     ...(described?.databaseFile && { databaseFile: described.databaseFile }),
+    ...(described?.databaseLog && { databaseLog: described.databaseLog }),
     stateBytes: parts.machine.stateBytes ?? null,
     replica: core.id,
     role: stopError === null ? core.role : 'stopped',

@@ -1,6 +1,6 @@
 /** The file `state.db` of one replica: opens it in its format, and replaces it with a copy or with another format. */
 import { randomUUID } from 'node:crypto'
-import { readdirSync, rmSync } from 'node:fs'
+import { readdirSync, rmSync, statSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 
@@ -85,6 +85,15 @@ export class ReplicaFile implements FileCare {
 
   get bytes(): number {
     return this.#file?.database.size().bytes ?? 0
+  }
+
+  /** Of the file on the disk; 0 if that cannot be told. */
+  get storedBytes(): number {
+    try {
+      return statSync(this.path).size
+    } catch {
+      return 0
+    }
   }
 
   get wantedFormat(): FileFormat {
@@ -385,7 +394,9 @@ export class ReplicaFile implements FileCare {
     }
     if (format === 'encrypted') throw this.#unusableDriver('is encrypted')
     if (format === 'checksummed' && hasPositionPage(path))
-      throw this.#unusableDriver('needs the page store until its node has run with databaseFormat wal')
+      throw this.#unusableDriver(
+        'needs the page store until its node has run with databaseFormat wal',
+      )
     return new WalFile((each) => this.#driver.connect(each), path, this.#kind)
   }
 
