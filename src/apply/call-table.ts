@@ -3,8 +3,9 @@ import { channel } from 'node:diagnostics_channel'
 
 import { withoutQuoted, withoutValues } from '../base/sql-values.js'
 
-/** A `method` is one of a raw state machine, and a `function` is a migration or other work of the engine. */
-export type CallKind = 'command' | 'query' | 'timer' | 'method' | 'function'
+/** A `statement` comes from a library, a `method` is one of a raw state machine, and a `function` is a migration or other work of the
+ *  engine. */
+export type CallKind = 'command' | 'query' | 'timer' | 'statement' | 'method' | 'function'
 
 export interface SlowCall {
   /** Such as `query salesReport`. */
@@ -26,10 +27,23 @@ export interface CallSummary {
   readonly slowestStatement: string | null
   /** The last fault of the last minute, and how many calls have had one since the last success. */
   readonly fault: { readonly message: string; readonly streak: number } | null
+  /** The kind of constraint that a statement has violated last, such as `SQLITE_CONSTRAINT_UNIQUE`. */
+  readonly violation?: string
+}
+
+export interface StatementFailure {
+  readonly error: unknown
+  /** As for `noteCallError`. */
+  readonly fault: string | null
+  readonly violation?: string | undefined
 }
 
 /** What the running call has reported about itself. */
 interface Trace {
+  readonly machine: object | undefined
+  /** Set if its statements are counted in its place. */
+  statements?: StatementCounter
+  violation?: string | undefined
   hasFailed: boolean
   error: unknown
   fault: string | null
@@ -39,7 +53,7 @@ interface Trace {
 
 /** Shorter calls cause no election with any profile. */
 const slowCallMsMin = 100
-/** Further names of a partition share one row for each kind. */
+/** Calls beyond this many distinct names are counted as `(other)`. Statements have as many names again. */
 const namesMax = 100
 const otherNames = '(other)'
 const textLengthMax = 200
@@ -67,7 +81,7 @@ export function timeCall<Value>(
   run: () => Value,
 ): Value {
   const outer = running
-  const trace = (running = newTrace())
+  const trace = (running = newTrace(machine))
   const startMs = performance.now()
   try {
     return run()
@@ -76,7 +90,54 @@ export function timeCall<Value>(
     throw error
   } finally {
     running = outer
-    callTableOf(machine).record(kind, name, performance.now() - startMs, trace)
+    const table = callTableOf(machine)
+    if (trace.statements === undefined) table.record(kind, name, performance.now() - startMs, trace)
+    else trace.statements.finish(name, startMs)
+  }
+}
+
+/** Has the running call counted by its statements instead of by its name. Null outside a call. */
+export function countByStatement(): StatementCounter | null {
+  const trace = running
+  if (trace?.machine === undefined) return null
+  // The statements need not time each row then.
+  running = null
+  return (trace.statements = new StatementCounter(callTableOf(trace.machine)))
+}
+
+/** Times the statements of one call. Each begins when the one before it has ended. */
+export class StatementCounter {
+  readonly #table: CallTable
+  #endMs = performance.now()
+  #slowest = ''
+  #slowestMs = 0
+
+  constructor(table: CallTable) {
+    this.#table = table
+  }
+
+  /** Call it when a statement has ended. @param name has no values. */
+  add(name: string, failure?: StatementFailure): void {
+    const startMs = this.#endMs
+    this.#endMs = performance.now()
+    const durationMs = this.#endMs - startMs
+    this.#table.recordStatement(name, durationMs, failure)
+    if (durationMs < this.#slowestMs) return
+    this.#slowest = name
+    this.#slowestMs = durationMs
+  }
+
+  /** Many fast statements block a node as one slow statement does. */
+  finish(call: string, startMs: number): void {
+    const durationMs = Math.round(this.#endMs - startMs)
+    if (durationMs < slowCallMsMin) return
+    const statement = this.#slowest
+    const isOne = this.#slowestMs > durationMs / 2
+    this.#table.onSlowCall(
+      isOne
+        ? { name: `statement ${statement}`, durationMs }
+        : { name: call, durationMs, statement },
+    )
   }
 }
 
@@ -106,7 +167,9 @@ export class CallTable {
   partition = ''
   onSlowCall: (call: SlowCall) => void = () => undefined
   readonly #rows = new Map<CallKind, Map<string, Row>>()
+  readonly #statements = new Map<string, Row>()
   #rowCount = 0
+  #sweptMs = -Infinity
 
   record(kind: CallKind, name: string, durationMs: number, trace: Trace = newTrace()): void {
     this.#rowOf(kind, name).add(durationMs, trace)
@@ -121,6 +184,14 @@ export class CallTable {
       this.onSlowCall({ name: `${kind} ${name}`, durationMs: Math.round(durationMs), ...statement })
   }
 
+  recordStatement(name: string, durationMs: number, failure?: StatementFailure): void {
+    const row = this.#statements.get(name) ?? this.#newStatementRow(name)
+    row.add(durationMs, failure ? { ...success, ...failure, hasFailed: true } : success)
+    if (!callChannel.hasSubscribers) return
+    const call = { partition: this.partition, kind: 'statement', name, durationMs, statement: name }
+    callChannel.publish(failure ? { ...call, error: failure.error } : call)
+  }
+
   /** Records work on a thread, which takes no time from the event loop. */
   recordBackground(name: string, durationMs: number): void {
     this.#rowOf('function', name).add(durationMs, newTrace())
@@ -131,11 +202,25 @@ export class CallTable {
   /** The calls with the most time come first. */
   summaries(): CallSummary[] {
     const nowMs = performance.now()
-    return [...this.#rows]
+    return [...this.#rows, ['statement', this.#statements] as const]
       .flatMap(([kind, rows]) =>
         Array.from(rows, ([name, row]) => ({ kind, name, ...row.summary(nowMs) })),
       )
       .sort((a, b) => b.totalMs - a.totalMs)
+  }
+
+  /** The statements of a migration run once, and must not keep the names from those of the application. */
+  #newStatementRow(name: string): Row {
+    const rows = this.#statements
+    const nowMs = performance.now()
+    if (rows.size >= namesMax && nowMs - this.#sweptMs > windowMs) {
+      this.#sweptMs = nowMs
+      for (const [old, row] of rows) if (nowMs - row.usedMs > faultMemoryMs) rows.delete(old)
+    }
+    const key = rows.size < namesMax ? name : otherNames
+    const row = rows.get(key) ?? new Row()
+    rows.set(key, row)
+    return row
   }
 
   #rowOf(kind: CallKind, name: string): Row {
@@ -150,6 +235,8 @@ export class CallTable {
 }
 
 class Row {
+  usedMs = 0
+  #violation: string | undefined
   #count = 0
   #errorCount = 0
   #totalMs = 0
@@ -162,8 +249,9 @@ class Row {
   #fault: { readonly message: string; readonly atMs: number } | null = null
   #faultStreak = 0
 
-  add(durationMs: number, { hasFailed, fault, statement, statementMs }: Trace): void {
-    const nowMs = performance.now()
+  add(durationMs: number, { hasFailed, fault, violation, statement, statementMs }: Trace): void {
+    const nowMs = (this.usedMs = performance.now())
+    if (violation !== undefined) this.#violation = violation
     this.#advance(nowMs)
     this.#count += 1
     this.#totalMs += durationMs
@@ -195,6 +283,7 @@ class Row {
         fault === null || nowMs - fault.atMs > faultMemoryMs
           ? null
           : { message: fault.message, streak: this.#faultStreak },
+      ...(this.#violation !== undefined && { violation: this.#violation }),
     }
   }
 
@@ -209,13 +298,16 @@ class Row {
   }
 }
 
-const newTrace = (): Trace => ({
+const newTrace = (machine?: object): Trace => ({
+  machine,
   hasFailed: false,
   error: undefined,
   fault: null,
   statement: null,
   statementMs: 0,
 })
+
+const success = newTrace()
 
 const rounded = (value: number): number => Math.round(value * 1_000) / 1_000
 

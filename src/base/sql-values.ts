@@ -15,3 +15,15 @@ export function withoutValues(sql: string): string {
 
 /** SQLite does not escape what it quotes, so everything between the first and the last quote goes. */
 export const withoutQuoted = (message: string): string => message.replace(/['"][^]*['"]/, '?')
+
+const nameLengthMax = 200
+
+/** One short text for all statements that differ only in their values, or in how many they list. Libraries name every column, so the
+ *  end of a long statement says more than its middle. */
+export function nameOfStatement(sql: string): string {
+  const text = withoutValues(sql.slice(0, 50 * nameLengthMax))
+    .replace(/\?(, ?\?)+/g, '?, …')
+    .replace(/(\([^()]*\))(, ?\1)+/g, '$1')
+  if (text.length <= nameLengthMax) return text
+  return `${text.slice(0, nameLengthMax / 2)} … ${text.slice(-nameLengthMax / 2)}`
+}

@@ -11,32 +11,35 @@ export function callSection(partition: string, nodes: readonly NodeFacts[]): Sec
   if (reported.length === 0) return null
   const sums = new Map<string, CallFacts>()
   for (const call of reported) {
-    const label = `${call.kind} ${call.name}`
+    const label = call.kind === 'statement' ? call.name : `${call.kind} ${call.name}`
     sums.set(label, sumOf(call, sums.get(label)))
   }
   const rows = [...sums]
     .sort(([, a], [, b]) => b.totalMs - a.totalMs)
     .map(([label, call]) => ({
       cells: [
-        label,
+        { text: label, wraps: true, ...detailOf(call) },
         count(call.count),
         count(call.errorCount),
         count(call.totalMs),
         milliseconds(call.totalMs / call.count),
         milliseconds(call.longestMs),
-        {
-          text: call.fault ?? call.slowestStatement ?? '',
-          isWrong: call.fault !== null,
-          wraps: true,
-        },
       ],
     }))
   const figures = ['#calls', '#errors', '#total, ms', '#mean, ms', '#longest, ms']
   return {
     title: 'Calls',
     aside: 'on all nodes, since each started',
-    table: { head: ['call', ...figures, 'slowest statement, or recent error'], rows },
+    table: { head: ['call or statement', ...figures], rows },
   }
+}
+
+function detailOf({ fault, violation, slowestStatement }: CallFacts): {
+  readonly detail?: { readonly text: string; readonly isWrong?: boolean }
+} {
+  if (fault !== null) return { detail: { text: fault, isWrong: true } }
+  if (violation !== undefined) return { detail: { text: `last error: ${violation}` } }
+  return slowestStatement === null ? {} : { detail: { text: `slowest: ${slowestStatement}` } }
 }
 
 export function databaseSections(database: DatabaseFacts): SectionFacts[] {
@@ -77,5 +80,6 @@ function sumOf(call: CallFacts, other: CallFacts | undefined): CallFacts {
     errorCount: call.errorCount + other.errorCount,
     totalMs: call.totalMs + other.totalMs,
     fault: call.fault ?? other.fault,
+    violation: call.violation ?? other.violation,
   }
 }

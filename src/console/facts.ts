@@ -69,6 +69,8 @@ export interface CallFacts {
   readonly slowestStatement: string | null
   /** A SQL error of the last minute. */
   readonly fault: string | null
+  /** The kind of constraint that a statement has violated last. */
+  readonly violation?: string | undefined
 }
 
 export interface DatabaseFacts {

@@ -113,6 +113,8 @@ export interface LinkFacts {
   readonly isWrong?: boolean
   /** True lets a long text break into lines; ignored if `about` is set. */
   readonly wraps?: boolean
+  /** A second line below the text. */
+  readonly detail?: { readonly text: string; readonly isWrong?: boolean }
 }
 
 /** A receipt (C2SP tlog-proof) of a text in a log that is a tree: the browser checks it itself. */

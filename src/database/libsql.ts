@@ -1,6 +1,6 @@
 import { keysOf, warnUnknown } from '../options/check.js'
 import type { AnyDefinition, MachineHandle } from '../machine/handle.js'
-import { partitionOfHandle, staleMsOf } from './sessions/handle-arguments.js'
+import { partitionOfHandle, processName, staleMsOf } from './sessions/handle-arguments.js'
 import type { SqlReadOptions } from './sessions/handle-arguments.js'
 import { HranaServer } from './hrana/hrana-server.js'
 
@@ -17,6 +17,7 @@ export interface LibsqlConfig {
 const headers = { 'content-type': 'application/json' }
 
 /** Lets libSQL's client, and the libraries that use it, run SQL on a database: docs/guide/sql-libraries.md.
+ *  Pragmas belong to the result, so call it once for each client.
  *  @param handle of a `defineDatabase` partition, from `node.replicate` or `client.machine`.
  *  @throws ERR_INVALID_ARGUMENT for anything else. */
 export function libsql(
@@ -26,13 +27,22 @@ export function libsql(
   // Programs that predate the options may pass anything there, as `handles.map(libsql)` does.
   const given = Object(options) as SqlReadOptions
   warnUnknown('libsql', given, keysOf<SqlReadOptions>({ staleMs: 0 }))
-  const server = new HranaServer(partitionOfHandle(handle), staleMsOf(given))
+  const server = new HranaServer(partitionOfHandle(handle), {
+    staleMs: staleMsOf(given),
+    hasOneClient: true,
+  })
+  const client = processName()
   return {
     url: 'http://clustor.invalid',
     concurrency: 1_024,
     fetch: async (request) => {
       const { pathname } = new URL(request.url)
-      const { status, body } = await server.answer(request.method, pathname, await request.text())
+      const { status, body } = await server.answer(
+        request.method,
+        pathname,
+        await request.text(),
+        client,
+      )
       return new Response(body, { status, headers })
     },
   }

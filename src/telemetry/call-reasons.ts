@@ -1,7 +1,8 @@
-import type { CallFacts, Facts } from './facts.js'
+import type { CallFacts, Facts, HolderFacts } from './facts.js'
 import { row } from './reason-row.js'
 
 const streakMin = 3
+const harmfulHoldMs = 2_000
 /** Of the node's time. The lower share counts only while writes to the partition are slow or refused. */
 const shareMin = { always: 0.5, whileSlow: 0.2 }
 
@@ -9,7 +10,9 @@ const shareMin = { always: 0.5, whileSlow: 0.2 }
 export const slowestStatementClause = (statement: string | null | undefined): string =>
   typeof statement === 'string' ? `; its slowest statement is: ${statement}` : ''
 
-const withSubject = (evidence: CallFacts): { subject: string; evidence: CallFacts } => ({
+const withSubject = <Evidence extends { readonly partition: string }>(
+  evidence: Evidence,
+): { subject: string; evidence: Evidence } => ({
   subject: evidence.partition,
   evidence,
 })
@@ -18,17 +21,41 @@ function busiestCalls({ calls = [], slowWrites, refusedWrites }: Facts): CallFac
   const suffering = new Set([...slowWrites, ...refusedWrites].map(({ partition }) => partition))
   return calls.filter(
     ({ partition, kind, recentShare }) =>
-      ['command', 'query', 'timer'].includes(kind) &&
+      ['command', 'query', 'timer', 'statement'].includes(kind) &&
       recentShare >= (suffering.has(partition) ? shareMin.whileSlow : shareMin.always),
   )
 }
 
+function holderSentence(holder: HolderFacts, node: string): string {
+  const { partition, client, statement, heldMs, isOpen, expiredCount } = holder
+  const held = `all writes to ${partition} waiting for ${(heldMs / 1_000).toFixed(1)} s`
+  const others = expiredCount - (isOpen ? 0 : 1)
+  return [
+    `A transaction of ${client}, running on ${node}, ${isOpen ? `has kept ${held}` : `kept ${held}, and was rolled back at a time limit`}`,
+    ...(others > 0 ? [`${others} more reached a time limit within the last minute`] : []),
+    statement === null ? 'it sent no statement after BEGIN' : `its last statement is: ${statement}`,
+  ].join('; ')
+}
+
 /** The rows of the table in reasons.ts that come from the table of calls. */
 export const callReasons = {
+  'transaction-open': row<HolderFacts>({
+    rank: ({ isOpen, heldMs, expiredCount }) =>
+      expiredCount > 1 || (isOpen && (heldMs >= harmfulHoldMs || expiredCount > 0))
+        ? 'degraded'
+        : 'note',
+    meaning:
+      "An interactive transaction has been a database's only writer for 1 s, or one reached a time limit within the last minute. It is a note unless it is still open after 2 s, or follows another that reached a limit.",
+    check: null,
+    errors: [],
+    find: ({ holders = [] }) => holders.map(withSubject),
+    sentence: holderSentence,
+    help: 'Make that client send COMMIT or ROLLBACK on every path, also after an error, and do slow work before BEGIN. A transaction that only reads should be begun as read-only (docs/guide/sql-libraries.md). `clustor why --since 1h` shows how often it happens.',
+  }),
   'call-failing': row<CallFacts>({
     rank: ({ fault }) => ((fault?.streak ?? 0) >= streakMin ? 'degraded' : 'note'),
     meaning:
-      'A command, query or timer had a SQL error other than a constraint violation within the last minute, or was interrupted. It is a note unless three calls in a row failed.',
+      'A command, query, timer or library statement had a SQL error other than a constraint violation within the last minute, or was interrupted. It is a note unless three calls in a row failed.',
     check: null,
     errors: [],
     find: ({ calls = [] }) => calls.filter(({ fault }) => fault !== null).map(withSubject),
@@ -39,7 +66,7 @@ export const callReasons = {
   'call-expensive': row<CallFacts>({
     rank: 'degraded',
     meaning:
-      "One command, query or timer took half of a node's time in the last 10 to 20 s, or a fifth while writes to its partition were slow or refused.",
+      "One command, query, timer or library statement took half of a node's time in the last 10 to 20 s, or a fifth while writes to its partition were slow or refused.",
     check: null,
     errors: [],
     find: (facts) => busiestCalls(facts).map(withSubject),

@@ -53,6 +53,10 @@ export const eventReasons = {
     sentence: (calls, node) =>
       `The ${calls.name} of partition ${calls.partition} blocked ${node} ${howLong(calls)}${slowestStatementClause(calls.statement)}`,
     help: 'A node serves nothing else during a call. Make it cheaper with an index or a limit, or split it into smaller calls. `clustor why --since 1h` shows how often it happens.',
+    helpOf: ({ name }) =>
+      name?.startsWith('function ') === true
+        ? 'This was work of the engine, such as a migration or an import, and does not recur by itself. Run large ones when the load is low.'
+        : null,
   }),
   'event-loop-lag': row<EventFacts & { lagMs?: number }>({
     rank: (stalls) => (keepsHappening(stalls) ? 'symptom' : 'note'),

@@ -34,6 +34,7 @@ export interface Facts extends StandingFacts {
   /** What has happened lately. */
   readonly events?: readonly EventFacts[]
   readonly calls?: readonly CallFacts[]
+  readonly holders?: readonly HolderFacts[]
   readonly crashLoop?: CrashLoopFacts | null
   /** Connected nodes whose client address does not answer this one. */
   readonly unreachableClients?: readonly ClientAddressFacts[]
@@ -82,6 +83,16 @@ export interface CallFacts {
   readonly recentShare: number
   readonly slowestStatement: string | null
   readonly fault: { readonly message: string; readonly streak: number } | null
+}
+
+/** An interactive transaction that has kept the writers of a database waiting: see HolderReport. */
+export interface HolderFacts {
+  readonly partition: string
+  readonly client: string
+  readonly statement: string | null
+  readonly heldMs: number
+  readonly isOpen: boolean
+  readonly expiredCount: number
 }
 
 export interface CrashLoopFacts {

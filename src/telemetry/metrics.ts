@@ -54,7 +54,7 @@ export const metricTable = {
   ),
   clustor_partition_snapshot_age_ms: gauge('Age of the newest snapshot here.', 'partition'),
   clustor_calls_total: counter(
-    'Calls of a state machine that ran on this node.',
+    'Calls of a state machine, and statements of libraries, that ran on this node.',
     'partition',
     'kind',
     'name',
@@ -70,6 +70,26 @@ export const metricTable = {
     'partition',
     'kind',
     'name',
+  ),
+  clustor_transactions_total: counter(
+    'Interactive transactions that held the turn to write on this node.',
+    'partition',
+  ),
+  clustor_transactions_expired_total: counter(
+    'Those transactions that were rolled back at a time limit.',
+    'partition',
+  ),
+  clustor_transaction_time_ms_total: counter(
+    'How long those transactions kept other writers out.',
+    'partition',
+  ),
+  clustor_transaction_open_ms: gauge(
+    'Age of the transaction that holds the turn on this node; 0 without one.',
+    'partition',
+  ),
+  clustor_transactions_waiting: gauge(
+    'Interactive transactions that wait for the turn on this node.',
+    'partition',
   ),
   clustor_timers_pending: gauge('Timers that have not fired yet.', 'partition'),
   clustor_database_file_bytes: gauge("Size of each of a database's files.", 'partition', 'file'),

@@ -140,6 +140,9 @@ const explains: Readonly<Partial<Record<string, Rule>>> = {
   'snapshot-failed': (cause, other) => onSameNode(cause, other) && sameError(cause, other),
   'event-loop-lag': (cause, other) =>
     isOneOf(other, cause.code, 'leader-lost') || slowsDown(cause, other),
+  'transaction-open': (cause, other) =>
+    other.subject === cause.subject &&
+    (isOneOf(other, cause.code, 'slow-writes', 'overloaded') || stopsWrites(other)),
   'call-failing': (cause, other) =>
     repeats(cause, other) && cause.evidence?.['name'] === other.evidence?.['name'],
   'call-expensive': (cause, other) =>

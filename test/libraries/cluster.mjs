@@ -77,5 +77,15 @@ export async function served(prefix, kind = clientKinds[0]) {
   const config = { url, authToken: token }
   const client = kind === 'sqlClient' ? sqlClient(handle) : createClient(config)
   const valueOf = async (...statement) => (await client.execute(...statement)).rows[0][0]
-  return { config, client, valueOf }
+  return { name, config, client, valueOf }
+}
+
+export async function killLeaderOf(partition) {
+  for (const { client, pid } of nodes) {
+    const asked = await Client.connect({ endpoints: [client] })
+    const { partitions } = await asked.status().finally(() => asked.close())
+    if (partitions.some((each) => each.partition === partition && each.role === 'leader'))
+      return process.kill(pid, 'SIGKILL')
+  }
+  throw new Error(`${partition} has no leader`)
 }

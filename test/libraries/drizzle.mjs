@@ -13,7 +13,7 @@ const kitProgram = path.join(import.meta.dirname, 'node_modules/drizzle-kit/bin.
 const schemaFile = path.join(scratch, 'schema.js')
 const configFile = path.join(scratch, 'kit.json')
 
-const writeSchema = (authorColumns) =>
+export const writeSchema = (authorColumns) =>
   writeFileSync(
     schemaFile,
     `import { relations, sql } from 'drizzle-orm'
@@ -43,7 +43,17 @@ function configure(dbCredentials, folder) {
   return out
 }
 
-const kit = (verb) => run(kitProgram, [verb, `--config=${configFile}`])
+/** The dialect `turso` would change a column with SQL that only libSQL has. */
+export function configurePush({ url, authToken }) {
+  const dbCredentials = { url: `${url}/clients/kit/?authToken=${authToken}` }
+  const out = path.relative('.', path.join(scratch, 'pulled'))
+  writeFileSync(
+    configFile,
+    JSON.stringify({ dialect: 'sqlite', schema: schemaFile, out, dbCredentials }),
+  )
+}
+
+export const kit = (verb) => run(kitProgram, [verb, `--config=${configFile}`])
 
 for (const kind of clientKinds) test(`Drizzle with ${kind}`, (t) => testDrizzle(t, kind))
 
@@ -97,22 +107,22 @@ async function testDrizzle(t, kind) {
   // drizzle-kit connects by itself.
   if (kind === 'sqlClient') return
   await t.test('drizzle-kit push', async () => {
-    configure(config, 'pulled')
+    configurePush(config)
     writeSchema("name: text().notNull().default(''), born: integer()")
     assert.match(await kit('push'), /Changes applied/)
     assert.equal(await valueOf('SELECT born FROM authors'), null)
   })
   await t.test('drizzle-kit pull', async () => assert.match(await kit('pull'), /2 +tables fetched/))
-  await t.test("drizzle-kit studio's server", async () =>
-    assert.match(await askStudio('SELECT name FROM authors'), /Ada/),
-  )
 }
 
-async function askStudio(sql) {
+/** @returns a function that runs SQL through the server of `drizzle-kit studio`. */
+export async function startStudio() {
   const port = await freePortRange(1)
   const words = ['studio', `--config=${configFile}`, '--host=127.0.0.1', `--port=${port}`]
   await start(kitProgram, words, { pattern: /up and running/ })
-  const body = JSON.stringify({ type: 'proxy', data: { sql, method: 'all' } })
   const headers = { 'content-type': 'application/json' }
-  return (await fetch(`http://127.0.0.1:${port}`, { method: 'POST', headers, body })).text()
+  return async (sql) => {
+    const body = JSON.stringify({ type: 'proxy', data: { sql, method: 'all' } })
+    return (await fetch(`http://127.0.0.1:${port}`, { method: 'POST', headers, body })).text()
+  }
 }

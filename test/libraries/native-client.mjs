@@ -16,6 +16,32 @@ const driverFor = ({ url, authToken }) =>
     return new Database(url, { authToken })
   }
 
+export function openKnex(t, config) {
+  class Dialect extends require('knex/lib/dialects/better-sqlite3') {
+    _driver() {
+      return driverFor(config)
+    }
+  }
+  const db = knex({ client: Dialect, connection: { filename: 'unused' }, useNullAsDefault: true })
+  t.after(() => db.destroy())
+  return db
+}
+
+/** Synchronizes the tables `note` and `tag`. @param text further options of that column. */
+export async function openTypeorm(t, config, text = {}) {
+  const { DataSource, EntitySchema } = require('typeorm')
+  const id = { type: Number, primary: true, generated: true }
+  const note = { type: 'many-to-one', target: 'note', onDelete: 'CASCADE' }
+  const entities = [
+    new EntitySchema({ name: 'note', columns: { id, text: { type: String, ...text } } }),
+    new EntitySchema({ name: 'tag', columns: { id }, relations: { note } }),
+  ]
+  const options = { type: 'better-sqlite3', database: ':memory:', entities, synchronize: true }
+  const db = await new DataSource({ ...options, driver: driverFor(config) }).initialize()
+  t.after(() => db.destroy())
+  return db
+}
+
 test('libsql runs a transaction', async () => {
   const { config, valueOf } = await served('native')
   const db = driverFor(config)()
@@ -29,13 +55,7 @@ test('libsql runs a transaction', async () => {
 
 test('Knex', async (t) => {
   const { config, client, valueOf } = await served('knex')
-  class Dialect extends require('knex/lib/dialects/better-sqlite3') {
-    _driver() {
-      return driverFor(config)
-    }
-  }
-  const db = knex({ client: Dialect, connection: { filename: 'unused' }, useNullAsDefault: true })
-  t.after(() => db.destroy())
+  const db = openKnex(t, config)
 
   await t.test('a schema and a transaction', async () => {
     await db.schema.createTable('note', (table) => [table.increments(), table.text('text')])
@@ -45,16 +65,14 @@ test('Knex', async (t) => {
     })
     assert.equal(await valueOf('SELECT text FROM note'), 'kept')
   })
-  // This client closes its stream after each statement outside a transaction, which loses Knex's PRAGMA foreign_keys.
-  await t.test('a rebuild that would delete child rows is refused', async () => {
+  await t.test('a rebuild keeps child rows', async () => {
     await db.schema.createTable('tag', (table) =>
       table.integer('note').references('note.id').onDelete('CASCADE'),
     )
     await db('tag').insert({ note: 1 })
-    const rebuild = db.schema.alterTable('note', (table) =>
-      table.text('text').notNullable().alter(),
-    )
-    await assert.rejects(async () => rebuild, /would delete or change rows of tag/)
+    await db.schema.alterTable('note', (table) => table.text('text').notNullable().alter())
+    await assert.rejects(async () => db('note').insert({ text: null }), /NOT NULL/)
+    await assert.rejects(async () => db('tag').insert({ note: 9 }), /FOREIGN KEY/)
     assert.equal(await valueOf('SELECT count(*) FROM tag'), 1)
   })
   await t.test('a connection goes on after its transaction was idle for too long', async () => {
@@ -75,16 +93,14 @@ test('Knex', async (t) => {
   })
 })
 
-test('TypeORM synchronizes a schema and saves a row', async (t) => {
+test('TypeORM saves rows, and rebuilds a table without losing child rows', async (t) => {
   const { config, valueOf } = await served('typeorm')
-  const { DataSource, EntitySchema } = require('typeorm')
-  const columns = { id: { type: Number, primary: true, generated: true }, text: { type: String } }
-  const entities = [new EntitySchema({ name: 'note', columns })]
-  const options = { type: 'better-sqlite3', database: ':memory:', entities, synchronize: true }
-  const db = await new DataSource({ ...options, driver: driverFor(config) }).initialize()
-  t.after(() => db.destroy())
+  const db = await openTypeorm(t, config)
 
-  const { id } = await db.transaction((tx) => tx.save('note', { text: 'kept' }))
+  const note = await db.transaction((tx) => tx.save('note', { text: 'kept' }))
+  await db.manager.save('tag', { note })
+  await openTypeorm(t, config, { default: 'empty' })
 
-  assert.equal(await valueOf('SELECT id FROM note'), id)
+  assert.match(await valueOf("SELECT sql FROM sqlite_schema WHERE name = 'note'"), /empty/)
+  assert.equal(await valueOf('SELECT noteId FROM tag'), note.id)
 })

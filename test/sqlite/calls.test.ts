@@ -4,7 +4,7 @@ import path from 'node:path'
 import ava from 'ava'
 import type { ExecutionContext } from 'ava'
 
-import { defineDatabase } from '../../src/sqlite.js'
+import { defineDatabase, sqlClient } from '../../src/sqlite.js'
 import { TestCluster, until } from '../../src/testing.js'
 import { runInProcess } from '../cluster/in-process-command.js'
 import { testNeeding } from '../support/needs.js'
@@ -32,7 +32,8 @@ async function start(t: ExecutionContext) {
   const node = cluster.node('n1')
   const clustor = (...words: string[]) =>
     runInProcess([...words, '--endpoints', node.status().clientListen], {})
-  return { cluster, node, clustor, ...(await node.replicate('default', app)) }
+  const handle = await node.replicate('default', app)
+  return { cluster, node, clustor, handle, ...handle }
 }
 
 test('why names a command with SQL errors, and ignores constraint violations', async (t) => {
@@ -50,6 +51,27 @@ test('why names a command with SQL errors, and ignores constraint violations', a
     (await clustor('why')).stdout.replace(/\s+/g, ' '),
     /command exec of partition default has failed in 6 of 6 calls .* no column named page/,
   )
+})
+
+test("a library's statements are counted by their text, and why names one that keeps failing", async (t) => {
+  const { node, handle, clustor } = await start(t)
+  const client = sqlClient(handle)
+
+  for (let count = 1; count <= 3; count++) {
+    await client.execute(`SELECT * FROM notes WHERE id IN (0${', 7'.repeat(count)})`)
+    await t.throwsAsync(client.batch(['SELECT 1', `UPDATE notes SET page = 'p${count}'`]))
+  }
+  await (await client.transaction()).commit()
+
+  t.regex(
+    (await clustor('why')).stdout.replace(/\s+/g, ' '),
+    /statement UPDATE notes SET page = \? of partition default has failed in 3 of 3 .* no such column/,
+  )
+  const text = (await node.registry?.metrics()) ?? ''
+  const name = 'SELECT * FROM notes WHERE id IN (?, …)'
+  t.true(text.includes(`calls_total{partition="default",kind="statement",name="${name}"} 3\n`))
+  t.true(text.includes('clustor_transactions_total{partition="default"} 1\n'))
+  t.notRegex(text, /SQL (query|batch)/)
 })
 
 test('the metrics have calls, pending timers and file sizes', async (t) => {

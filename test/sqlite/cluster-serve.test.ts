@@ -29,7 +29,11 @@ const readable = defineDatabase({ connect, grants: { observerReads: true } })
 async function start(t: ExecutionContext, machines = { closed, readable, ...hostedDatabases() }) {
   const { open, issue } = await certifiedShop(t)
   const directory = newDirectory(t)
-  const node = await open({ machines, dataDir: path.join(directory, 'data') })
+  const node = await open({
+    machines,
+    subscribeNeedsGrant: true,
+    dataDir: path.join(directory, 'data'),
+  })
   t.teardown(() => node.close())
   await node.replicate('default', closed)
   const endpoints = [node.status().clientListen]
@@ -40,7 +44,7 @@ async function start(t: ExecutionContext, machines = { closed, readable, ...host
     return async (partition: string) => new TestStream(await client.machine(partition, closed))
   }
   const sql = (...words: string[]) => runInProcess(['sql', ...words, ...where], {})
-  return { node, directory, where, issue, streamsOf, sql }
+  return { node, directory, endpoints, where, issue, streamsOf, sql }
 }
 
 test('SQL needs an administrator, unless a definition or sql create grants more', async (t) => {
@@ -81,6 +85,22 @@ test('SQL needs an administrator, unless a definition or sql create grants more'
   t.regex((await sql('create', 'shared', '--replicas=1')).stderr, /number cannot be changed/)
   const audit = () => readFileSync(auditFileIn(path.join(directory, 'data')), 'utf8').split('\n')
   t.truthy(await until(() => audit().find((line) => /statements.*refused/.test(line))))
+})
+
+test("with subscribeNeedsGrant, a database's log needs the grant to read", async (t) => {
+  const { node, endpoints, issue } = await start(t)
+  await node.replicate('readable', readable)
+  const tail = async (kind: IdentityKind, partition: string): Promise<unknown> => {
+    const identity = await issue(kind, `${kind}-of-${partition}`)
+    await using client = await Client.connect({ endpoints, identity })
+    for await (const { index } of client.subscribe(partition, { from: 1 })) return index
+    return null
+  }
+
+  t.truthy(await tail('admin', 'default'))
+  t.truthy(await tail('observer', 'readable'))
+  for (const kind of ['observer', 'client'] as const)
+    await t.throwsAsync(tail(kind, 'default'), { code: 'ERR_FORBIDDEN' })
 })
 
 test('sql import makes a database without commands, and sql create says how to get a driver', async (t) => {

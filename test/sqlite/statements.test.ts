@@ -91,7 +91,7 @@ test('a batch follows its conditions, and a failed script leaves no part of its 
 })
 
 test('a batch that fails as a whole has no error for a step that depends on a failed one', async (t) => {
-  const stream = (await sqlCluster(t)).open()
+  const stream = (await sqlCluster(t, { log: 'statements' })).open()
   const send = async (...texts: string[]) => {
     const steps = texts.map((sql, at) => ({
       stmt: { sql },
@@ -139,30 +139,77 @@ test("introspection shows the user's tables and none of the engine's", async (t)
   ])
     t.is(await stream.run(sql), 'a,child,late', sql)
   t.regex(await stream.run('PRAGMA main.table_info("a")'), /^0,id,INTEGER,.*,1,v,/)
-  t.is(await stream.run('PRAGMA journal_mode = WAL'), '')
+  t.is(await stream.run('PRAGMA journal_mode = WAL'), 'wal')
   await t.throwsAsync(stream.run('PRAGMA writable_schema = ON'), { message: /not available/ })
   await t.throwsAsync(stream.run('DELETE FROM _clustor_records'), { message: /the engine's/ })
 })
 
-test('a table rebuild keeps child rows with foreign keys off, and is refused with them on', async (t) => {
-  const { open, assertEqualReplicas } = await sqlCluster(t)
-  const stream = open()
-  await stream.script("INSERT INTO a VALUES (1, 'x'); INSERT INTO child VALUES (1)")
+for (const log of ['pages', 'statements'] as const)
+  test(`a table rebuild keeps child rows with foreign keys off, and is refused with them on, in a log of ${log}`, async (t) => {
+    const { open, assertEqualReplicas } = await sqlCluster(t, { log })
+    const stream = open()
+    await stream.script("INSERT INTO a VALUES (1, 'x'); INSERT INTO child VALUES (1)")
 
-  await t.throwsAsync(open().script(`BEGIN; ${rebuild} COMMIT`), { message: /rows of child/ })
-  await stream.script(
-    `PRAGMA defer_foreign_keys=ON; PRAGMA foreign_keys=OFF; ${rebuild} PRAGMA foreign_keys=ON`,
-  )
-  await stream.runAll('PRAGMA foreign_keys = 0', 'BEGIN', ...rebuild.split(';'), 'COMMIT')
-  t.is(await stream.run('PRAGMA foreign_keys'), '0')
-  await t.throwsAsync(stream.run('DELETE FROM a'), {
-    code: 'SQLITE_CONSTRAINT',
-    message: /a row of child/,
+    await t.throwsAsync(open().script(`BEGIN; ${rebuild} COMMIT`), { message: /rows of child/ })
+    await stream.script(
+      `PRAGMA defer_foreign_keys=ON; PRAGMA foreign_keys=OFF; ${rebuild} PRAGMA foreign_keys=ON`,
+    )
+    await stream.runAll('PRAGMA foreign_keys = 0', 'BEGIN', ...rebuild.split(';'), 'COMMIT')
+    t.is(await stream.run('PRAGMA foreign_keys'), '0')
+    if (log === 'statements')
+      await t.throwsAsync(stream.run('DELETE FROM a'), {
+        code: 'SQLITE_CONSTRAINT',
+        message: /a row of child/,
+      })
+
+    t.is(await stream.run('SELECT count(*) FROM child JOIN a ON a = id'), '1')
+    await stream.runAll('PRAGMA foreign_keys = ON', 'DELETE FROM a')
+    t.is(await stream.run('SELECT count(*) FROM child'), '0')
+    await assertEqualReplicas()
   })
 
-  t.is(await stream.run('SELECT count(*) FROM child JOIN a ON a = id'), '1')
-  await stream.runAll('PRAGMA foreign_keys = ON', 'DELETE FROM a')
-  t.is(await stream.run('SELECT count(*) FROM child'), '0')
+test("no spelling reaches the engine's tables, or the node's files and memory", async (t) => {
+  const stream = (await sqlCluster(t)).open()
+  await stream.run(
+    "CREATE VIRTUAL TABLE p USING fts5(file, content='pragma_database_list', content_rowid='seq')",
+  )
+
+  for (const sql of [
+    "SELECT * FROM '_clustor_header'",
+    "SELECT file FROM 'pragma_database_list'",
+    "SELECT fts3_tokenizer('simple')",
+    'SELECT sql FROM sqlite_stmt',
+    'INSERT INTO a (v) SELECT file FROM p WHERE rowid = 0',
+  ]) {
+    const refused = { message: /cannot use|no such (table|function)|readonly/ }
+    await t.throwsAsync(stream.run(sql), refused, sql)
+    await stream.run('BEGIN READONLY')
+    await t.throwsAsync(stream.run(sql), refused, sql)
+    await stream.runAll('ROLLBACK', 'BEGIN')
+    await t.throwsAsync(stream.run(sql), refused, sql)
+    await stream.run('ROLLBACK')
+  }
+  t.is(await stream.run('PRAGMA database_list'), '0,main,')
+})
+
+test('a database that logs statements keeps its own rules', async (t) => {
+  const { open, assertEqualReplicas } = await sqlCluster(t, { log: 'statements' })
+  const stream = open()
+
+  for (const sql of [
+    'PRAGMA user_version = 1',
+    'PRAGMA recursive_triggers = ON',
+    'PRAGMA defer_foreign_keys = ON',
+    'CREATE TEMP TABLE scratch (a)',
+    "INSERT OR ROLLBACK INTO a VALUES (1, 'x')",
+    'INSERT INTO a VALUES (1, sqlite_version())',
+  ])
+    await t.throwsAsync(stream.run(sql), { message: /not available|cannot use/ }, sql)
+  await stream.runAll('BEGIN', 'PRAGMA synchronous', "INSERT INTO a VALUES (7, 'x')", 'COMMIT')
+
+  t.is(await stream.run('SELECT last_insert_rowid(), changes()'), '7,1')
+  await stream.run('INSERT INTO a VALUES (8, last_insert_rowid() || changes())')
+  t.is(await stream.run('SELECT v FROM a WHERE id = 8'), '01')
   await assertEqualReplicas()
 })
 
@@ -179,7 +226,7 @@ test('a NUL character cannot cut a statement short', async (t) => {
 })
 
 test('a result may exceed a frame, and whatever exceeds a limit is refused', async (t) => {
-  const { open, handle } = await sqlCluster(t)
+  const { open, openRemote, handle } = await sqlCluster(t)
   const stream = open()
   const rows = (count: number) =>
     `WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT ${count}) SELECT hex(zeroblob(500000)) FROM n`
@@ -190,7 +237,8 @@ test('a result may exceed a frame, and whatever exceeds a limit is refused', asy
   t.is((await stream.run(rows(5))).length, 5_000_004)
   await t.throwsAsync(stream.run(rows(-1)), { code: 'SQLITE_TOOBIG' })
   await stream.run('COMMIT')
-  await t.throwsAsync(stream.run(`INSERT INTO a VALUES (1, '${'x'.repeat(200_000)}')`), {
+  await stream.run(`INSERT INTO a VALUES (1, '${'x'.repeat(200_000)}') RETURNING v`)
+  await t.throwsAsync(openRemote().run(`INSERT INTO a VALUES (2, '${'x'.repeat(2 ** 22)}')`), {
     code: 'SQLITE_TOOBIG',
   })
   t.is(await post(' '.repeat(17 * 2 ** 20)), 413)
@@ -208,7 +256,7 @@ test('a cursor gives the outcome of each step as lines', async (t) => {
 
   const { body } = await server.answer('POST', '/v3/cursor', JSON.stringify({ baton: null, batch }))
 
-  const lines = body
+  const lines = String(body)
     .trim()
     .split('\n')
     .map((line) => JSON.parse(line) as { type?: string })

@@ -4,10 +4,12 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
 import { HranaServer } from '../../src/database/hrana/hrana-server.js'
+import type { StepList } from '../../src/database/statements/steps.js'
+import { packData, unpackData } from '../../src/database/tasks/sql-operation.js'
 import type { SqlPartition, StatementsRequest } from '../../src/machine/entries/sql-partition.js'
 import { testNeeding } from '../support/needs.js'
 import { hasDriver, neededDriver } from './fixtures/driver.js'
-import { partitionOf, TestStream } from './fixtures/hrana.js'
+import { partitionOf, remotePartitionOf, TestStream } from './fixtures/hrana.js'
 import { sqlCluster } from './fixtures/sql-cluster.js'
 
 const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
@@ -67,7 +69,8 @@ for (const cause of ['an idle minute', 'a restart of its server']) {
   test(`a stream outlasts ${cause}, except for its transaction`, async (t) => {
     const { open, handle } = await sqlCluster(t)
     const [plain, inTransaction] = [open(), open()]
-    await plain.run('PRAGMA foreign_keys = OFF')
+    await plain.runAll('PRAGMA foreign_keys = OFF', 'PRAGMA recursive_triggers = ON')
+    await plain.run('INSERT INTO child (rowid) VALUES (5), (-7)')
     await inTransaction.runAll('BEGIN', insert('lost'))
 
     if (cause === 'an idle minute') await pause(61_000)
@@ -75,6 +78,8 @@ for (const cause of ['an idle minute', 'a restart of its server']) {
       for (const each of [plain, inTransaction]) each.server = new HranaServer(partitionOf(handle))
 
     t.is(await plain.run('PRAGMA foreign_keys'), '0')
+    t.is(await plain.run('PRAGMA recursive_triggers'), '1')
+    t.is(await plain.run('SELECT last_insert_rowid(), changes()'), '-7,2')
     await t.throwsAsync(inTransaction.run(insert('late')), { code: 'STREAM_EXPIRED' })
     await t.throwsAsync(inTransaction.run(insert('later')), { code: 'STREAM_EXPIRED' })
     await inTransaction.runAll('ROLLBACK', insert('next'))
@@ -86,7 +91,9 @@ test('a COMMIT that is repeated with its old baton is not reported as rolled bac
   const { server } = (await sqlCluster(t)).open()
   const post = async (baton: string | null, ...statements: string[]) => {
     const sent = JSON.stringify({ baton, requests: statements.map(execute) })
-    return JSON.parse((await server.answer('POST', '/v3/pipeline', sent)).body) as { baton: string }
+    return JSON.parse(String((await server.answer('POST', '/v3/pipeline', sent)).body)) as {
+      baton: string
+    }
   }
   const { baton } = await post(null, 'BEGIN', insert('once'))
   await post(baton, 'COMMIT')
@@ -119,7 +126,7 @@ test('no statement commits by itself after a BEGIN that has not got its turn', a
 
 test('a delayed copy of BEGIN does not make a committed transaction seem lost', async (t) => {
   const { handle, open } = await sqlCluster(t)
-  const partition = partitionOf(handle)
+  const partition = remotePartitionOf(handle)
   const sent: StatementsRequest[] = []
   const statements: SqlPartition['statements'] = async (request, options) => {
     sent.push(request)
@@ -140,8 +147,8 @@ test('a delayed copy of BEGIN does not make a committed transaction seem lost', 
 })
 
 for (const keys of ['ON', 'OFF']) {
-  test(`a failed statement changes no row unless it says OR FAIL, with foreign keys ${keys}`, async (t) => {
-    const { open, handle, assertEqualReplicas } = await sqlCluster(t)
+  test(`where statements are logged, a failed one changes no row unless it says OR FAIL, with foreign keys ${keys}`, async (t) => {
+    const { open, handle, assertEqualReplicas } = await sqlCluster(t, { log: 'statements' })
     const stream = open()
     await stream.script(
       'CREATE TABLE p (cents INTEGER UNIQUE) STRICT; INSERT INTO p VALUES (100), (301)',
@@ -175,4 +182,61 @@ test('a blob is sent without base64 padding', async (t) => {
   const result = await stream.send(execute("SELECT x'ff', x'ffff', x'ffffff'"))
 
   t.like(result, { rows: [[{ base64: '/w' }, { base64: '//8' }, { base64: '////' }]] })
+})
+
+test('streams share their pragmas only if their path names one client', async (t) => {
+  const { server } = (await sqlCluster(t)).open()
+  const once = async (client: string, sql: string, baton: string | null = null) => {
+    const sent = JSON.stringify({ baton, requests: [execute(sql), { type: 'close' }] })
+    return String((await server.answer('POST', `${client}/v2/pipeline`, sent)).body)
+  }
+  const [get, off, on] = ['PRAGMA foreign_keys', /"value":"0"/, /"value":"1"/]
+
+  await once('/clients/one', 'PRAGMA foreign_keys = OFF')
+  const { baton } = JSON.parse(await once('', 'PRAGMA foreign_keys = OFF')) as { baton: string }
+
+  t.regex(await once('/clients/one', get), off)
+  t.regex(await once('/clients/two', get), on)
+  t.regex(await once('', get), on)
+  t.regex(await once('', get, baton), off)
+})
+
+test('a client of 0.4.0 cannot send a pragma whose effect it would lose', async (t) => {
+  const { handle } = await sqlCluster(t)
+  const partition = remotePartitionOf(handle)
+  const statements: SqlPartition['statements'] = (request, options) => {
+    if (!('data' in request)) return partition.statements(request, options)
+    const { steps, mode } = unpackData(request.data) as StepList
+    return partition.statements({ ...request, data: packData({ steps, mode }) }, options)
+  }
+  const stream = new TestStream(handle, { ...partition, statements })
+  const refused = { message: /this version of the client/ }
+
+  await t.throwsAsync(stream.run('PRAGMA recursive_triggers = ON'), refused)
+  await stream.runAll('BEGIN', 'INSERT INTO a VALUES (7, 7)')
+  await t.throwsAsync(stream.run('PRAGMA user_version = 1'), refused)
+
+  t.is(await stream.run('SELECT last_insert_rowid(), changes()'), '7,1')
+})
+
+test('a transaction that a savepoint has begun heals without ROLLBACK', async (t) => {
+  const stream = (await sqlCluster(t)).open()
+  await stream.runAll('SAVEPOINT s', insert('lost'))
+  await pause(6_000)
+
+  await t.throwsAsync(stream.run(insert('late')), busy)
+  await t.throwsAsync(stream.run('ROLLBACK TO s'), busy)
+
+  await stream.runAll('SAVEPOINT s', insert('next'), 'RELEASE s')
+  t.is(await stream.run(values), 'next')
+})
+
+test('text and blobs that span the pieces of a response arrive whole', async (t) => {
+  const stream = (await sqlCluster(t)).open()
+  const text = `"${'😀'.repeat(30_000)}\u2028`
+  const base64 = Buffer.from(text).toString('base64').replace(/=/g, '')
+
+  const result = await stream.send(execute(`SELECT '${text}', CAST('${text}' AS BLOB)`))
+
+  t.like(result, { rows: [[{ value: text }, { base64 }]] })
 })

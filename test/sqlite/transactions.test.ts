@@ -4,11 +4,12 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
 import type { SqlPartition } from '../../src/machine/entries/sql-partition.js'
+import { sqlClient } from '../../src/sqlite.js'
 import { until } from '../../src/testing.js'
 import { testNeeding } from '../support/needs.js'
 import { machineOn } from './fixtures/alter.js'
 import { hasDriver, neededDriver } from './fixtures/driver.js'
-import { partitionOf, TestStream } from './fixtures/hrana.js'
+import { remotePartitionOf, TestStream } from './fixtures/hrana.js'
 import { sqlCluster } from './fixtures/sql-cluster.js'
 
 const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
@@ -19,7 +20,7 @@ const busy = { code: 'SQLITE_BUSY' }
 
 /** A stream whose requests of one step are sent a second time after `between`, as after a lost reply. */
 function repeating(handle: object, step: string, between: () => Promise<unknown>): TestStream {
-  const partition = partitionOf(handle)
+  const partition = remotePartitionOf(handle)
   const statements: SqlPartition['statements'] = async (request, options) => {
     if (request.step === step) await partition.statements(request, options).then(between)
     return partition.statements(request, options)
@@ -96,6 +97,52 @@ test('a deferred key is checked at the commit, and a read-only transaction canno
   await stream.run('COMMIT')
 })
 
+test('a read-only transaction keeps its snapshot, and holds up nobody', async (t) => {
+  const { open, openRemote, leader, replicaOf } = await sqlCluster(t)
+  const [writer, ...readers] = [open(), open(), open(), openRemote()]
+  await writer.runAll(insert('old'), 'BEGIN', insert('uncommitted'))
+
+  for (const reader of readers) await reader.run('BEGIN TRANSACTION READONLY')
+  await writer.runAll('COMMIT', 'ALTER TABLE a ADD more', 'DELETE FROM a')
+  await replicaOf(leader).snapshot()
+  await pause(40_000)
+
+  for (const reader of readers) {
+    t.is(await reader.run('SELECT * FROM a'), '1,old')
+    await reader.run('COMMIT')
+    t.is(await reader.run('SELECT count(*) FROM a'), '0')
+  }
+})
+
+test('a read-only transaction that is idle for a minute ends, and says so', async (t) => {
+  const transaction = await sqlClient((await sqlCluster(t)).handle).transaction('read')
+
+  await pause(61_000)
+
+  await t.throwsAsync(transaction.execute('SELECT 1'), { ...busy, message: /idle for 60 s/ })
+})
+
+for (const [where, log] of [
+  ['follower', 'pages'],
+  ['leader', 'pages'],
+  ['leader', 'statements'],
+] as const) {
+  test(`why names a forgotten transaction on the ${where}, in a log of ${log}`, async (t) => {
+    const { open, openRemote, cluster, ...nodes } = await sqlCluster(t, { log })
+    const { why } = cluster.node(nodes[where])
+    const forget = () =>
+      (where === 'leader' ? openRemote : open)().runAll('BEGIN', insert('secret'))
+
+    await forget()
+    await forget()
+    await pause(2_500)
+
+    const [reason] = await why.reasons('transaction-open')
+    t.like(reason, { rank: 'degraded', evidence: { isOpen: true, expiredCount: 1 } })
+    t.regex(reason!.sentence, /last statement is: INSERT INTO a \(v\) VALUES \(\?\)/)
+  })
+}
+
 test('closing the streams lets other writers go on at once', async (t) => {
   const { open, handle } = await sqlCluster(t)
   const stream = open()
@@ -127,8 +174,17 @@ test('a transaction that awaits an outside write ends at the idle limit, and a b
   t.is(await open().run('SELECT v FROM a'), 'outside')
 })
 
-test('a transaction whose writes exceed an entry is rolled back', async (t) => {
-  const { open } = await sqlCluster(t)
+test('the writes of a transaction may exceed an entry', async (t) => {
+  const { open, openRemote } = await sqlCluster(t)
+
+  for (const [at, stream] of [open(), openRemote()].entries())
+    await stream.runAll('BEGIN', ...['a', 'b'].map((v) => insert(at + v.repeat(60_000))), 'COMMIT')
+
+  t.is(await open().run('SELECT sum(length(v)) FROM a'), '240004')
+})
+
+test('where statements are logged, a transaction whose writes exceed an entry is rolled back', async (t) => {
+  const { open } = await sqlCluster(t, { log: 'statements' })
   const stream = open()
   await stream.runAll('BEGIN', insert('a'.repeat(60_000)))
 
@@ -149,7 +205,7 @@ test('a transaction that loses its leader fails with SQLITE_BUSY and changes not
   await moved.runAll('BEGIN', insert('moved'))
   await cluster.node(leader).cluster.transferLeadership({ partition: 'default', to })
   await open().run(insert('kept'))
-  await t.throwsAsync(moved.run('SELECT 1'), busy)
+  await t.throwsAsync(moved.runAll('SELECT 1', 'COMMIT'), busy)
   await assertEqualReplicas()
   await stopped.runAll('BEGIN', insert('stopped'))
   await cluster.stop(to)
@@ -188,8 +244,13 @@ test('a commit whose outcome cannot be found is not reported as SQLITE_BUSY', as
 })
 
 test('a transaction that gets its turn during a conversion stays one transaction', async (t) => {
-  const { cluster, leader, open, replicaOf, assertEqualReplicas } = await sqlCluster(t)
+  const { cluster, leader, follower, open, replicaOf, assertEqualReplicas } = await sqlCluster(t)
   const machine = machineOn(cluster, leader)
+  // The log then carries statements, while the leader keeps its page store.
+  const third = cluster.names.find((name) => name !== leader && name !== follower)!
+  await cluster.stop(third)
+  await cluster.open(third, { databaseFormat: 'wal' })
+  await until(() => !databaseOf(machine)!.logsPages)
   const file = machine.state.file!
   const [first, second] = [open(), open()]
   await first.runAll('BEGIN', insert('first'))

@@ -26,6 +26,21 @@ export const eventCases = {
     happened({ kind: 'slow-call', partition: 'orders', name: 'query report', longestMs: 3_000 }),
     'The query report of partition orders blocked n1 for 3 s.',
   ],
+  'transaction-open': [
+    {
+      holders: [
+        {
+          partition: 'orders',
+          client: 'process 7 on web',
+          statement: 'DELETE FROM bills',
+          heldMs: 3_200,
+          isOpen: true,
+          expiredCount: 4,
+        },
+      ],
+    },
+    'A transaction of process 7 on web, running on n1, has kept all writes to orders waiting for 3.2 s; 4 more reached a time limit within the last minute; its last statement is: DELETE FROM bills.',
+  ],
   'call-failing': [
     { calls: [{ ...call, fault: { message: 'no such table: bills', streak: 78 } }] },
     'The command bill of partition orders has failed in 78 of 80 calls on n1, most recently with: no such table: bills.',

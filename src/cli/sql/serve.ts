@@ -9,9 +9,10 @@ import { isIP } from 'node:net'
 import type { AddressInfo } from 'node:net'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
-import { escapeLineSeparators } from '../../base/json-line.js'
 import { machineAccessOf } from '../../client/client.js'
 import { decodeReply } from '../../machine/codec/replies.js'
+import { processName } from '../../database/sessions/handle-arguments.js'
+import type { SqlPartition } from '../../machine/entries/sql-partition.js'
 import { packData } from '../../database/tasks/sql-operation.js'
 import {
   HranaServer,
@@ -52,12 +53,7 @@ export async function serve(flags: ServeFlags, context: CommandContext): Promise
   const server = await serverFor(flags, host)
   await using client = await connect(flags, context)
   const access = machineAccessOf(client, partition)
-  // An empty query shows at once whether this is a database, and whether the identity may use it.
-  const data = packData({ steps: [], mode: 'autocommit' })
-  decodeReply(
-    (await access.statements({ step: 'query', data }, { signal: context.signal })).bytes,
-    'SQL',
-  )
+  await assertUsable(access, context.signal)
   const hrana = new HranaServer(access)
   server.on('request', listenerOf(hrana, token))
   await once(server.listen(port, host.replace(/^\[|\]$/g, '')), 'listening').catch(
@@ -82,18 +78,32 @@ export async function serve(flags: ServeFlags, context: CommandContext): Promise
   await hrana.closeStreams()
 }
 
+/** An empty query shows at once whether this is a database, and whether the identity may use it. */
+async function assertUsable(access: SqlPartition, signal: AbortSignal): Promise<void> {
+  const data = packData({ steps: [], mode: 'autocommit' })
+  try {
+    decodeReply((await access.statements({ step: 'query', data }, { signal })).bytes, 'SQL')
+  } catch (cause) {
+    if (!(cause instanceof ClustorError) || cause.code !== 'ERR_MACHINE_MISMATCH') throw cause
+    const message = `partition ${access.partition} is not a database; make one with clustor sql create NAME, and serve that`
+    throw new ClustorError(cause.code, message, { cause })
+  }
+}
+
 function listenerOf(
   hrana: HranaServer,
   token: string,
 ): (request: IncomingMessage, response: ServerResponse) => void {
   const digestOf = (text: string): Buffer => createHash('sha256').update(text).digest()
   const expected = digestOf(`Bearer ${token}`)
+  const server = `clustor sql serve (${processName()})`
   const answer = async (request: IncomingMessage): Promise<HranaResponse> => {
     const { method = '', url = '', headers } = request
     if (!timingSafeEqual(digestOf(headers.authorization ?? ''), expected)) return unauthorized
     const body = await readBody(request)
     if (body === null) return responseOf(requestTooLarge())
-    return hrana.answer(method, url.replace(/\?.*/, ''), body)
+    const sender = `${request.socket.remoteAddress} through ${server}`
+    return hrana.answer(method, url.replace(/\?.*/, ''), body, sender)
   }
   const failed = (error: unknown): HranaResponse => ({
     status: 500,
@@ -103,8 +113,7 @@ function listenerOf(
     const send = ({ status, body }: HranaResponse): void => {
       const ending = request.complete ? {} : { connection: 'close' }
       response.writeHead(status, { 'content-type': 'application/json', ...ending })
-      // The answer of a cursor is JSON lines.
-      response.end(escapeLineSeparators(body))
+      response.end(body)
     }
     answer(request).then(send, (error: unknown) => send(failed(error)))
   }

@@ -67,6 +67,11 @@ export const nodeRows = {
     true,
     "Record the statements and parameters of a database's calls beside their changes, for clustor tail.",
   ),
+  subscribeNeedsGrant: switched(
+    'node',
+    false,
+    'Let only callers who may read a database with SQL subscribe to its log, as clustor tail does. The log holds every written row.',
+  ),
   selfTest: switched('node', false, 'Run clustor selftest at startup, and exit if it fails.'),
   stateBytesMax: compared(
     bytes(

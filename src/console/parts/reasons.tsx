@@ -15,17 +15,23 @@ export function Reasons({ facts }: { facts: ClusterFacts }): JSX.Element {
   const solved = useSolved(facts).slice(0, Math.max(0, room - reasons.length))
   const sorted = reasons.toSorted((a, b) => Number(a.canWait) - Number(b.canWait))
   const problemCount = reasons.filter(({ isNote }) => isNote !== true).length
+  const noteCount = reasons.length - problemCount
+  const shown = chosen(sorted, room)
+  /** Notes that follow each other share their remedy, which stands after the last of them. */
+  const hasOwnHelp = ({ isNote, help }: ReasonFacts, at: number): boolean =>
+    isNote !== true || shown[at + 1]?.help !== help
   return (
     <section class="first">
       <div class="head">
         <h2>Problems</h2>
         <span class="aside" data-v="reasons">
           {problemCount > room && `${room} of `}
-          {problemCount}
+          {problemCount === 0 && noteCount > 0 ? 'none' : problemCount}
+          {noteCount > 0 && `, and ${noteCount} ${noteCount === 1 ? 'note' : 'notes'}`}
         </span>
       </div>
       <ol class="reasons" aria-live="polite">
-        {chosen(sorted, room).map((reason) => (
+        {shown.map((reason, at) => (
           <li key={reason.id} class={reason.canWait ? '' : 'now'}>
             <p>{reason.isNote === true ? `Note: ${reason.sentence}` : reason.sentence}</p>
             {!isWall.value &&
@@ -34,10 +40,12 @@ export function Reasons({ facts }: { facts: ClusterFacts }): JSX.Element {
                   {effect}
                 </p>
               ))}
-            {(!isWall.value || reason.command === null) && (
+            {(!isWall.value || reason.command === null) && hasOwnHelp(reason, at) && (
               <p class="help">{withCode(reason.help)}</p>
             )}
-            {reason.command !== null && <Command command={reason.command} on={reason.on ?? ''} />}
+            {reason.command !== null && hasOwnHelp(reason, at) && (
+              <Command command={reason.command} on={reason.on ?? ''} />
+            )}
           </li>
         ))}
         {solved.map((reason) => (

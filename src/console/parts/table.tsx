@@ -50,10 +50,19 @@ export function Table({ table, page, wanted = '' }: TableProperties): JSX.Elemen
 export function Cell({ cell, page }: { cell: CellFacts; page: string }): JSX.Element {
   if (typeof cell === 'string') return <>{cell}</>
   if ('share' in cell) return <Gauge {...cell} />
-  const { text, about, isWrong, wraps } = cell
+  const { text, about, isWrong, wraps, detail } = cell
   if (about !== undefined) return <a href={`#/${page}/${encodeURIComponent(about)}`}>{text}</a>
   const classes = `${isWrong ? 'bad' : ''} ${wraps ? 'wraps' : ''}`.trim()
-  return <span class={classes}>{isWrong ? `✕ ${text}` : text}</span>
+  return (
+    <span class={classes}>
+      {isWrong ? `✕ ${text}` : text}
+      {detail && (
+        <small class={detail.isWrong ? 'detail bad' : 'detail'}>
+          {detail.isWrong ? `✕ ${detail.text}` : detail.text}
+        </small>
+      )}
+    </span>
+  )
 }
 
 const Gauge = ({ share, text }: GaugeFacts): JSX.Element => (

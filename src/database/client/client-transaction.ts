@@ -1,5 +1,5 @@
 import type { Connection } from '../sessions/connection.js'
-import { scriptSteps } from '../sessions/script-steps.js'
+import type { SessionState, SharedState } from '../statements/session-state.js'
 import type { Step, StepOutcome } from '../statements/steps.js'
 import { chained, stepOf } from './client-steps.js'
 import type { SqlClientStatement, SqlResultSet, SqlTransaction } from './client-types.js'
@@ -8,6 +8,8 @@ import type { IntMode } from './result-set.js'
 
 export class ClientTransaction implements SqlTransaction {
   readonly #connection: Connection
+  readonly #shared: SharedState
+  readonly #firstState: SessionState
   readonly #intMode: IntMode
   readonly #onEnd: () => void
   /** A connection runs one request at a time. */
@@ -15,7 +17,9 @@ export class ClientTransaction implements SqlTransaction {
   #isEnding = false
 
   /** @param connection has begun the transaction. */
-  constructor(connection: Connection, intMode: IntMode, onEnd: () => void) {
+  constructor(connection: Connection, shared: SharedState, intMode: IntMode, onEnd: () => void) {
+    this.#shared = shared
+    this.#firstState = connection.state
     this.#connection = connection
     this.#intMode = intMode
     this.#onEnd = onEnd
@@ -36,7 +40,7 @@ export class ClientTransaction implements SqlTransaction {
   }
 
   async executeMultiple(script: string): Promise<void> {
-    assertSucceeded(await this.#run(scriptSteps(script)))
+    assertSucceeded(await this.#run(script))
   }
 
   async commit(): Promise<void> {
@@ -49,7 +53,7 @@ export class ClientTransaction implements SqlTransaction {
     this.#onEnd()
     await this.#inOrder(async () => {
       if (this.#connection.isIdle) return
-      assertSucceeded(await this.#connection.run([{ sql: 'ROLLBACK' }]))
+      assertSucceeded(await this.#send([{ sql: 'ROLLBACK' }]))
     })
   }
 
@@ -57,14 +61,25 @@ export class ClientTransaction implements SqlTransaction {
     this.rollback().catch(() => undefined)
   }
 
-  #run(steps: readonly Step[]): Promise<StepOutcome[]> {
+  /** @param steps or a script. */
+  #run(steps: readonly Step[] | string): Promise<StepOutcome[]> {
     const wasEnding = this.#isEnding
     return this.#inOrder(() => {
       // An earlier call may have sent COMMIT or ROLLBACK as SQL, after which these steps would commit by themselves.
-      if (!wasEnding && this.#connection.mode !== 'autocommit') return this.#connection.run(steps)
+      if (!wasEnding && this.#connection.mode !== 'autocommit') return this.#send(steps)
       const message = 'the transaction has ended; begin another'
       throw new SqlClientError({ code: 'TRANSACTION_CLOSED', message })
     })
+  }
+
+  /** The client gets the state of the connection when the transaction has ended, so its other calls are not affected before. */
+  async #send(steps: readonly Step[] | string): Promise<StepOutcome[]> {
+    const connection = this.#connection
+    const outcomes = await (typeof steps === 'string'
+      ? connection.runScript(steps)
+      : connection.run(steps))
+    if (connection.isIdle) this.#shared.merge(this.#firstState, connection.state)
+    return outcomes
   }
 
   #inOrder<Value>(work: () => Promise<Value>): Promise<Value> {

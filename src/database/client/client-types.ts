@@ -59,7 +59,8 @@ export interface SqlTransaction {
   close(): void
 }
 
-/** A client of one database. Its errors have a `code` of docs/reference/sql-access.md; that of a batch also has `statementIndex`. */
+/** A client of one database. Its errors have a `code` of docs/reference/sql-access.md, and SQLite's `extendedCode` and `rawCode`. That
+ *  of a batch also has `statementIndex`. */
 export interface SqlClient {
   /** Whether `close` has been called. Its methods then fail with the code `CLIENT_CLOSED`. */
   readonly closed: boolean
@@ -72,11 +73,11 @@ export interface SqlClient {
     statements: readonly (SqlClientStatement | readonly [string, SqlClientParameters?])[],
     mode?: SqlTransactionMode,
   ): Promise<SqlResultSet[]>
-  /** A batch with foreign keys off, which are checked at its end. */
+  /** A batch with foreign keys off. */
   migrate(statements: readonly SqlClientStatement[]): Promise<SqlResultSet[]>
   /** Runs the statements of a script, up to the first that fails. A transaction that it leaves open is rolled back, with an error. */
   executeMultiple(script: string): Promise<void>
-  /** Resolves when it is the transaction's turn. Default mode: `write`. */
+  /** Resolves when it is the transaction's turn. With `read` it reads a snapshot, and needs no turn. Default mode: `write`. */
   transaction(mode?: SqlTransactionMode): Promise<SqlTransaction>
   /** Fails with the code `SYNC_NOT_SUPPORTED`: there is no local copy to bring up to date. */
   sync(): Promise<never>

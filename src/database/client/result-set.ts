@@ -1,4 +1,5 @@
 /** Turns the outcome of a step into the result or the error of a client's call. */
+import { numberOfCode } from '../../sqlite/driver/sql-errors.js'
 import { isStepError } from '../statements/steps.js'
 import type { SqlValue, StepError, StepOutcome, StepResult } from '../statements/steps.js'
 import type { SqlClientRow, SqlClientValue, SqlResultSet } from './client-types.js'
@@ -9,13 +10,19 @@ export type IntMode = 'number' | 'bigint' | 'string'
 /** It has the name and the fields of libSQL's errors, by which libraries recognize them. */
 export class SqlClientError extends Error {
   readonly code: string
+  /** The extended code of a violated constraint, and otherwise the same as `code`. */
+  readonly extendedCode: string
+  /** SQLite's number for `extendedCode`. */
+  readonly rawCode: number | undefined
   declare readonly statementIndex?: number
 
   /** @param statementIndex the position of the failed statement in its batch. */
-  constructor({ code, message }: StepError, statementIndex?: number) {
+  constructor({ code, extendedCode = code, message }: StepError, statementIndex?: number) {
     super(`${code}: ${message}`)
     this.name = statementIndex === undefined ? 'LibsqlError' : 'LibsqlBatchError'
     this.code = code
+    this.extendedCode = extendedCode
+    this.rawCode = numberOfCode(extendedCode)
     if (statementIndex !== undefined) this.statementIndex = statementIndex
   }
 }

@@ -2,10 +2,11 @@ import { invalidArgument } from '../../base/values.js'
 import type { AnyDefinition, MachineHandle } from '../../machine/handle.js'
 import { keysOf, refuseUnknown } from '../../options/check.js'
 import { Connection } from '../sessions/connection.js'
-import { partitionOfHandle, staleMsOf } from '../sessions/handle-arguments.js'
+import { partitionOfHandle, processName, staleMsOf } from '../sessions/handle-arguments.js'
 import type { SqlReadOptions } from '../sessions/handle-arguments.js'
 import { RemoteDatabase } from '../sessions/remote-database.js'
-import { scriptSteps } from '../sessions/script-steps.js'
+import { SharedState } from '../statements/session-state.js'
+import type { SessionState } from '../statements/session-state.js'
 import { isStepError } from '../statements/steps.js'
 import type { Step, StepOutcome } from '../statements/steps.js'
 import { asTransaction, beginStep, stepOf } from './client-steps.js'
@@ -41,7 +42,7 @@ export function sqlClient(
   if (!['number', 'bigint', 'string'].includes(intMode))
     throw invalidArgument('intMode', intMode, "'number', 'bigint' or 'string'")
   return new DirectClient(
-    new RemoteDatabase(partitionOfHandle(handle), staleMsOf(options)),
+    new RemoteDatabase(partitionOfHandle(handle), staleMsOf(options), processName()),
     intMode,
   )
 }
@@ -53,8 +54,8 @@ class DirectClient implements SqlClient {
   readonly #database: RemoteDatabase
   readonly #intMode: IntMode
   readonly #transactions = new Set<SqlTransaction>()
-  /** As on a file, `PRAGMA foreign_keys` lasts beyond its call. */
-  #areKeysOff = false
+  /** As on a file, pragmas and counters last beyond their call. */
+  #shared = new SharedState()
 
   constructor(database: RemoteDatabase, intMode: IntMode) {
     this.#database = database
@@ -76,18 +77,22 @@ class DirectClient implements SqlClient {
 
   async migrate(statements: readonly SqlClientStatement[]): Promise<SqlResultSet[]> {
     const steps = statements.map((each) => stepOf(each))
-    return this.#resultsOf(await this.#run(asTransaction(steps, 'deferred'), { areKeysOff: true }))
+    const state = { ...this.#shared.current, areKeysOff: true }
+    return this.#resultsOf(await this.#run(asTransaction(steps, 'deferred'), state))
   }
 
   async executeMultiple(script: string): Promise<void> {
-    assertSucceeded(await this.#run(scriptSteps(script)))
+    assertSucceeded(await this.#run(script))
   }
 
   async transaction(mode: SqlTransactionMode = 'write'): Promise<SqlTransaction> {
-    const connection = this.#connect({ areKeysOff: this.#areKeysOff })
+    const connection = this.#connect(this.#shared.current)
     assertSucceeded(await connection.run([beginStep(mode)]))
-    const transaction: SqlTransaction = new ClientTransaction(connection, this.#intMode, () =>
-      this.#transactions.delete(transaction),
+    const transaction: SqlTransaction = new ClientTransaction(
+      connection,
+      this.#shared,
+      this.#intMode,
+      () => this.#transactions.delete(transaction),
     )
     this.#transactions.add(transaction)
     if (this.closed) transaction.close()
@@ -107,30 +112,32 @@ class DirectClient implements SqlClient {
   reconnect(): void {
     this.close()
     this.closed = false
-    this.#areKeysOff = false
+    this.#shared = new SharedState()
   }
 
+  /** @param steps or a script. */
   async #run(
-    steps: readonly Step[],
-    before = { areKeysOff: this.#areKeysOff },
+    steps: readonly Step[] | string,
+    before = this.#shared.current,
   ): Promise<StepOutcome[]> {
     const connection = this.#connect(before)
     try {
-      const outcomes = await connection.run(steps)
+      const outcomes = await (typeof steps === 'string'
+        ? connection.runScript(steps)
+        : connection.run(steps))
       if (connection.mode === 'autocommit' || outcomes.some(isStepError)) return outcomes
       // Its later statements would get other connections, and commit by themselves.
       const message =
         'a transaction cannot outlast the call that begins it, so it was rolled back; use transaction() or batch()'
       throw new SqlClientError({ code: 'SQLITE_MISUSE', message })
     } finally {
-      const { areKeysOff } = connection.state
-      if (areKeysOff !== before.areKeysOff) this.#areKeysOff = areKeysOff
+      this.#shared.merge(before, connection.state)
       if (!connection.isIdle) await connection.close()
     }
   }
 
-  #connect(pragmas: { readonly areKeysOff: boolean }): Connection {
-    if (!this.closed) return new Connection(this.#database, pragmas)
+  #connect(state: SessionState): Connection {
+    if (!this.closed) return new Connection(this.#database, state)
     const message = 'the client was closed; call reconnect(), or create another'
     throw new SqlClientError({ code: 'CLIENT_CLOSED', message })
   }

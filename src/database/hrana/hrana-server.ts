@@ -1,16 +1,14 @@
 /** Hrana over HTTP for one partition, without a listener: docs/reference/sql-access.md. */
 import type { SqlPartition } from '../../machine/entries/sql-partition.js'
+import { warnOnce } from '../../options/check.js'
+import { beyondHeap, heapCosts, requestHeapBytes } from '../statements/memory.js'
+import { newSession, SharedState } from '../statements/session-state.js'
+import type { SessionState } from '../statements/session-state.js'
 import type { StepError } from '../statements/steps.js'
 import { newBaton, stateOfBaton } from './baton.js'
 import { Connection } from '../sessions/connection.js'
-import {
-  cursorEntriesOf,
-  ProtocolError,
-  readList,
-  readObject,
-  readText,
-  stringify,
-} from './messages.js'
+import { JsonWriter } from './json-writer.js'
+import { cursorEntriesOf, ProtocolError, readList, readObject, readText } from './messages.js'
 import type { Json } from './messages.js'
 import { RemoteDatabase } from '../sessions/remote-database.js'
 import { Stream } from './stream.js'
@@ -18,101 +16,219 @@ import { Stream } from './stream.js'
 export interface HranaResponse {
   readonly status: number
   /** JSON, or lines of JSON. */
-  readonly body: string
+  readonly body: string | Buffer
+}
+
+export interface HranaOptions {
+  readonly staleMs?: number
+  /** Whether all streams come from one client. Otherwise a path may name theirs. */
+  readonly hasOneClient?: boolean
 }
 
 export const requestBytesMax = 16 * 1024 * 1024
+const responseBytesMax = 512 * 1024 * 1024
 const streamsMax = 4_096
-/** The leader ends an idle transaction much earlier, so an expired stream holds nothing there. */
+const clientsMax = 1_024
+/** The leader ends an idle transaction no later, so an expired stream holds nothing there. */
 const streamIdleMs = 60_000
+/** A smaller request is admitted at any time, so that a transaction can always end. */
+const largeRequestBytes = 64 * 1024
+const pathPattern = /^(?:\/clients\/([\w.-]{1,64}))?(\/v[23]|\/v[23]\/pipeline|\/v3\/cursor)$/
 
 const expired: StepError = {
   code: 'STREAM_EXPIRED',
   message: `the stream was idle for ${streamIdleMs / 1000} s, or its server has restarted, so its transaction was rolled back unless it had committed; send ROLLBACK, and run it again`,
 }
 
+const responseFull: StepError = {
+  code: 'SQLITE_TOOBIG',
+  message: `the earlier results of this pipeline exceed ${responseBytesMax / 2 ** 20} MiB, so this request did not run; send it by itself`,
+}
+
+const keyWarnings = {
+  lasts:
+    'PRAGMA foreign_keys=OFF has outlasted its request. As on a file, no key is checked for this client until it sends PRAGMA foreign_keys=ON',
+  ends: 'a client has closed its stream after PRAGMA foreign_keys=OFF. Unless it keeps its baton, as the package libsql does, its next statements run with foreign keys on; add /clients/NAME/ to its URL (docs/guide/sql-libraries.md#migrate)',
+}
+
 export class HranaServer {
-  readonly #database: RemoteDatabase
+  readonly #partition: SqlPartition
+  readonly #staleMs: number
+  readonly #onlyClient: SharedState | undefined
+  /** By their name in the path, with the one that was used last at the end. */
+  readonly #clients = new Map<string, SharedState>()
   /** The streams that have a transaction or stored SQL between two requests, by baton, with the one that has waited longest first. */
   readonly #idle = new Map<string, { readonly stream: Stream; readonly sinceMs: number }>()
   #busyCount = 0
+  /** What the requests that are under way take of the heap. */
+  #busyBytes = 0
+  /** Of the SQL that idle streams have stored. */
+  #storedLength = 0
 
-  constructor(partition: SqlPartition, staleMs = 0) {
-    this.#database = new RemoteDatabase(partition, staleMs)
+  constructor(partition: SqlPartition, { staleMs = 0, hasOneClient = false }: HranaOptions = {}) {
+    this.#partition = partition
+    this.#staleMs = staleMs
+    this.#onlyClient = hasOneClient ? new SharedState() : undefined
   }
 
-  async answer(method: string, path: string, body: string): Promise<HranaResponse> {
-    if (method === 'GET' && /^\/v[23]$/.test(path)) return { status: 200, body: '{}' }
+  /** @param sender how operators see the transactions of a new stream. */
+  async answer(
+    method: string,
+    path: string,
+    body: string,
+    sender?: string,
+  ): Promise<HranaResponse> {
+    const [, name, route = ''] = pathPattern.exec(path) ?? []
+    const isVersion = /^\/v.$/.test(route)
+    if (method === 'GET' && isVersion) return { status: 200, body: '{}' }
+    let heapBytes = 0
     try {
-      if (method !== 'POST' || !/^\/(v[23]\/pipeline|v3\/cursor)$/.test(path)) {
+      if (method !== 'POST' || route === '' || isVersion) {
         const message =
           'this server speaks Hrana over HTTP in JSON; use POST /v2/pipeline or /v3/pipeline, with an http: or https: URL'
         throw new ProtocolError(message, { status: 404, code: 'NOT_FOUND' })
       }
-      if (body.length > requestBytesMax) throw requestTooLarge()
-      return { status: 200, body: await this.#serve(parse(body), path) }
+      heapBytes = this.#admit(body)
+      const request = parse(body)
+      const client = name === undefined ? this.#onlyClient : this.#clientNamed(name)
+      const label = name === undefined ? sender : [name, sender].filter(Boolean).join(' at ')
+      const stream = this.#take(request['baton'] ?? null, client?.current ?? newSession, label)
+      return { status: 200, body: await this.#serve(stream, request, route, client) }
     } catch (error) {
       if (error instanceof ProtocolError) return responseOf(error)
       throw error
+    } finally {
+      this.#busyBytes -= heapBytes
     }
   }
 
   /** Rolls back the transactions of idle streams, which would hold up other writers until their idle limit. */
   async closeStreams(): Promise<void> {
-    const idle = [...this.#idle.values()]
-    this.#idle.clear()
-    await Promise.all(idle.map(({ stream }) => stream.close()))
+    const streams = [...this.#idle.keys()].flatMap((baton) => this.#wake(baton) ?? [])
+    await Promise.all(streams.map((stream) => stream.close()))
   }
 
-  async #serve(request: Json, path: string): Promise<string> {
-    const stream = this.#take(request['baton'] ?? null)
+  /** @returns what the request takes of the heap. */
+  #admit(body: string): number {
+    if (body.length > requestBytesMax) throw requestTooLarge()
+    if (body.length < largeRequestBytes) return 0
+    const heapBytes = heapCosts.character * body.length + heapCosts.sign * countSigns(body)
+    if (heapBytes > requestHeapBytes) {
+      const { code, message } = beyondHeap('the request', 'send it in parts')
+      throw new ProtocolError(message, { status: 413, code })
+    }
+    if (this.#busyBytes + heapBytes > requestHeapBytes) {
+      const message = 'other large requests fill the heap of the server; send this one again'
+      throw new ProtocolError(message, { status: 503, code: 'SQLITE_BUSY' })
+    }
+    this.#busyBytes += heapBytes
+    return heapBytes
+  }
+
+  async #serve(
+    stream: Stream,
+    request: Json,
+    route: string,
+    client: SharedState | undefined,
+  ): Promise<string | Buffer> {
+    const writer = new JsonWriter()
+    const before = stream.connection.state
     this.#busyCount += 1
     try {
-      if (path === '/v3/cursor') {
-        const entries = cursorEntriesOf(await stream.runBatch(request['batch']))
-        return [this.#keep(stream), ...entries].map((line) => `${stringify(line)}\n`).join('')
-      }
-      const results: Json[] = []
-      for (const each of readList(request['requests'], 'requests'))
-        results.push(await stream.answer(readObject(each, 'a request')))
-      return stringify({ ...this.#keep(stream), results })
+      if (route === '/v3/cursor') await this.#runCursor(stream, request, writer)
+      else await this.#runPipeline(stream, request, writer)
+      return writer.finish()
     } catch (error) {
       await stream.close()
       throw error
     } finally {
       this.#busyCount -= 1
+      const after = stream.connection.state
+      client?.merge(before, after)
+      if (after.areKeysOff && !before.areKeysOff && (client !== undefined || stream.isClosed))
+        warnOnce(keyWarnings[client === undefined ? 'ends' : 'lasts'], 'CLUSTOR_FOREIGN_KEYS')
     }
   }
 
-  #take(given: unknown): Stream {
+  async #runCursor(stream: Stream, { batch }: Json, writer: JsonWriter): Promise<void> {
+    const entries = cursorEntriesOf(await stream.runBatch(batch))
+    writer.raw(`{"baton":${this.#keep(stream)},"base_url":null}\n`)
+    for (const entry of entries) {
+      writer.value(entry)
+      writer.raw('\n')
+    }
+  }
+
+  async #runPipeline(stream: Stream, { requests }: Json, writer: JsonWriter): Promise<void> {
+    writer.raw('{"results":[')
+    for (const [at, each] of readList(requests, 'requests').entries()) {
+      const request = readObject(each, 'a request')
+      const isRefused = writer.byteCount > responseBytesMax && request['type'] !== 'close'
+      if (at > 0) writer.raw(',')
+      writer.value(
+        isRefused ? { type: 'error', error: responseFull } : await stream.answer(request),
+      )
+    }
+    writer.raw(`],"baton":${this.#keep(stream)},"base_url":null}`)
+  }
+
+  #clientNamed(name: string): SharedState {
+    const client = this.#clients.get(name) ?? new SharedState()
+    this.#clients.delete(name)
+    const [oldest] = this.#clients.keys()
+    if (oldest !== undefined && this.#clients.size === clientsMax) this.#clients.delete(oldest)
+    this.#clients.set(name, client)
+    return client
+  }
+
+  /** @param session that of a new stream. */
+  #take(given: unknown, session: SessionState, sender: string | undefined): Stream {
     const oldestMs = performance.now() - streamIdleMs
     for (const [baton, { sinceMs }] of this.#idle) {
       if (sinceMs > oldestMs) break
-      this.#idle.delete(baton)
+      this.#wake(baton)
     }
-    if (given === null) return this.#open(new Connection(this.#database))
-    const baton = readText(given, 'baton')
-    const found = this.#idle.get(baton)
+    const baton = given === null ? null : readText(given, 'baton')
+    const found = baton === null ? undefined : this.#wake(baton)
+    if (found !== undefined) return found
+    const state = baton === null ? { session, hasTransaction: false } : stateOfBaton(baton)
+    if (state === null) {
+      const message = 'the baton is not from this version of the server; open a new connection'
+      throw new ProtocolError(message, { code: expired.code })
+    }
+    if (this.#idle.size + this.#busyCount >= streamsMax) {
+      const message = `${streamsMax} streams are open; close connections and transactions when they are done`
+      throw new ProtocolError(message, { status: 503, code: 'SQLITE_BUSY' })
+    }
+    const database = new RemoteDatabase(this.#partition, this.#staleMs, sender)
+    const connection = new Connection(database, state.session)
+    if (state.hasTransaction) connection.resumeLostTransaction(expired)
+    return new Stream(connection)
+  }
+
+  #wake(baton: string): Stream | undefined {
+    const stream = this.#idle.get(baton)?.stream
     this.#idle.delete(baton)
-    if (found !== undefined) return found.stream
-    const state = stateOfBaton(baton)
-    if (state !== null) return this.#open(Connection.resume(this.#database, state, expired))
-    const message = 'the baton is not from this version of the server; open a new connection'
-    throw new ProtocolError(message, { code: expired.code })
+    this.#storedLength -= stream?.storedLength ?? 0
+    return stream
   }
 
-  #open(connection: Connection): Stream {
-    if (this.#idle.size + this.#busyCount < streamsMax) return new Stream(connection)
-    const message = `${streamsMax} streams are open; close connections and transactions when they are done`
-    throw new ProtocolError(message, { status: 503, code: 'SQLITE_BUSY' })
-  }
-
-  #keep(stream: Stream): Json {
-    if (stream.isClosed) return { baton: null, base_url: null }
-    stream.connection.noteReply()
-    const baton = newBaton(stream.connection.state)
-    if (stream.needsKeeping) this.#idle.set(baton, { stream, sinceMs: performance.now() })
-    return { baton, base_url: null }
+  /** @returns the baton as JSON. A closed stream gets one too if it has any state: libSQL's native client closes its stream after
+   *  each statement, and sends that baton with the next. */
+  #keep(stream: Stream): string {
+    const { connection, isClosed } = stream
+    connection.noteReply()
+    const session = connection.state
+    if (isClosed && session === newSession) return 'null'
+    const baton = newBaton({ session, hasTransaction: connection.mode !== 'autocommit' })
+    // Its client is told to store them again.
+    if (heapCosts.character * (this.#storedLength + stream.storedLength) > requestHeapBytes / 4)
+      stream.forgetTexts()
+    if (!isClosed && stream.needsKeeping) {
+      this.#idle.set(baton, { stream, sinceMs: performance.now() })
+      this.#storedLength += stream.storedLength
+    }
+    return `"${baton}"`
   }
 }
 
@@ -126,6 +242,19 @@ export const requestTooLarge = (): ProtocolError =>
     status: 413,
     code: 'SQLITE_TOOBIG',
   })
+
+/** The brackets, commas and colons outside strings. Each stands for a value that parsing creates. */
+function countSigns(json: string): number {
+  let count = 0
+  let isInString = false
+  for (let at = 0; at < json.length; at++) {
+    const sign = json[at]
+    if (sign === '"') isInString = !isInString
+    else if (isInString) at += sign === '\\' ? 1 : 0
+    else if (sign === '{' || sign === '[' || sign === ',' || sign === ':') count += 1
+  }
+  return count
+}
 
 function parse(body: string): Json {
   let value: unknown

@@ -1,6 +1,14 @@
 /** The JSON structures of Hrana, libSQL's protocol, in versions 2 and 3. Unknown fields are ignored, as it requires. */
 import { isStepError } from '../statements/steps.js'
-import type { Condition, SqlValue, Step, StepOutcome, StepResult } from '../statements/steps.js'
+import type {
+  Condition,
+  SqlValue,
+  Step,
+  StepError,
+  StepOutcome,
+  StepResult,
+} from '../statements/steps.js'
+import { JsonRow } from './json-writer.js'
 
 export type Json = Readonly<Record<string, unknown>>
 
@@ -87,7 +95,7 @@ export const columnsOf = ({ columns = [] }: StepResult): Json[] =>
 /** Some clients require the last three fields, which libSQL's server adds. */
 export const resultOf = (result: StepResult): Json & { readonly rows: readonly unknown[] } => ({
   cols: columnsOf(result),
-  rows: result.rows?.map((row) => row.map(valueOf)) ?? [],
+  rows: result.rows?.map((row) => new JsonRow(row)) ?? [],
   affected_row_count: result.changes ?? 0,
   last_insert_rowid: result.lastRowId?.toString() ?? null,
   rows_read: result.rows?.length ?? 0,
@@ -99,12 +107,12 @@ export const batchResultOf = (outcomes: readonly StepOutcome[]): Json => ({
   step_results: outcomes.map((each) =>
     each === null || isStepError(each) ? null : resultOf(each),
   ),
-  step_errors: outcomes.map((each) => (isStepError(each) ? each : null)),
+  step_errors: outcomes.map((each) => (isStepError(each) ? errorOf(each) : null)),
 })
 
 export function* cursorEntriesOf(outcomes: readonly StepOutcome[]): Generator<Json, void> {
   for (const [step, outcome] of outcomes.entries()) {
-    if (isStepError(outcome)) yield { type: 'step_error', step, error: outcome }
+    if (isStepError(outcome)) yield { type: 'step_error', step, error: errorOf(outcome) }
     else if (outcome !== null) {
       const { cols, rows, affected_row_count, last_insert_rowid } = resultOf(outcome)
       yield { type: 'step_begin', step, cols }
@@ -114,25 +122,8 @@ export function* cursorEntriesOf(outcomes: readonly StepOutcome[]): Generator<Js
   }
 }
 
-/** JSON has no infinity, and `JSON.stringify` would write null. A parser reads a number that is too large as infinity. */
-export const stringify = (message: Json): string =>
-  JSON.stringify(message).replace(
-    /\{"type":"float","infinite":(?<sign>-?)1\}/g,
-    '{"type":"float","value":$<sign>1e999}',
-  )
-
-function valueOf(value: SqlValue): Json {
-  if (value === null) return { type: 'null' }
-  if (typeof value === 'string') return { type: 'text', value }
-  if (typeof value === 'bigint') return { type: 'integer', value: value.toString() }
-  if (typeof value !== 'number') return { type: 'blob', base64: unpaddedBase64(value) }
-  return Number.isFinite(value)
-    ? { type: 'float', value }
-    : { type: 'float', infinite: Math.sign(value) }
-}
-
-/** libSQL's server sends no padding, and its Go client reads a padded blob as NULL. */
-const unpaddedBase64 = (bytes: Uint8Array): string =>
-  Buffer.from(bytes)
-    .toString('base64')
-    .slice(0, Math.ceil((4 * bytes.length) / 3))
+export const errorOf = ({ code, extendedCode, message }: StepError): Json => ({
+  message,
+  code,
+  ...(extendedCode !== undefined && { extended_code: extendedCode }),
+})

@@ -1,11 +1,11 @@
-import { scriptSteps } from '../sessions/script-steps.js'
 import { classify } from '../statements/client-sql.js'
 import { isStepError } from '../statements/steps.js'
-import type { Step, StepError, StepOutcome, StepResult } from '../statements/steps.js'
+import type { Step, StepOutcome, StepResult } from '../statements/steps.js'
 import type { Connection } from '../sessions/connection.js'
 import {
   batchResultOf,
   columnsOf,
+  errorOf,
   ProtocolError,
   readInteger,
   readList,
@@ -22,9 +22,10 @@ const storedLengthMax = 1024 * 1024
 /** A stream of Hrana: one connection, and the SQL texts that its client has stored. */
 export class Stream {
   isClosed = false
+  /** Of its SQL texts together. */
+  storedLength = 0
   readonly connection: Connection
   readonly #texts = new Map<number, string>()
-  #storedLength = 0
 
   constructor(connection: Connection) {
     this.connection = connection
@@ -52,22 +53,25 @@ export class Stream {
     return this.connection.run(steps)
   }
 
+  forgetTexts(): void {
+    this.#texts.clear()
+    this.storedLength = 0
+  }
+
   close(): Promise<void> {
     this.isClosed = true
     return this.connection.close()
   }
 
-  async #dispatch(request: Json): Promise<Json | { readonly error: StepError }> {
+  async #dispatch(request: Json): Promise<Json> {
     switch (request['type']) {
       case 'execute':
         return answerOf((await this.connection.run([this.#stepOf(request['stmt'])]))[0], resultOf)
       case 'batch':
         return { result: batchResultOf(await this.runBatch(request['batch'])) }
       case 'sequence': {
-        const error = (await this.connection.run(scriptSteps(this.#sqlOf(request)))).find(
-          isStepError,
-        )
-        return error === undefined ? {} : { error }
+        const error = (await this.connection.runScript(this.#sqlOf(request))).find(isStepError)
+        return error === undefined ? {} : { error: errorOf(error) }
       }
       case 'describe': {
         const sql = this.#sqlOf(request)
@@ -105,15 +109,15 @@ export class Stream {
 
   #store(id: number, sql: string): void {
     if (this.#texts.has(id)) throw new ProtocolError(`the sql_id ${id} is in use; close it first`)
-    this.#storedLength += sql.length
-    if (this.#texts.set(id, sql).size <= storedCountMax && this.#storedLength <= storedLengthMax)
+    this.storedLength += sql.length
+    if (this.#texts.set(id, sql).size <= storedCountMax && this.storedLength <= storedLengthMax)
       return
     const message = `a stream can store ${storedCountMax} SQL texts of ${storedLengthMax} characters in all; close some, or send the text with each statement`
     throw new ProtocolError(message, { status: 413, code: 'SQLITE_TOOBIG' })
   }
 
   #forget(id: number): void {
-    this.#storedLength -= this.#texts.get(id)?.length ?? 0
+    this.storedLength -= this.#texts.get(id)?.length ?? 0
     this.#texts.delete(id)
   }
 }
@@ -121,7 +125,8 @@ export class Stream {
 const answerOf = (
   outcome: StepOutcome | undefined,
   describe: (result: StepResult) => Json,
-): Json => (isStepError(outcome) ? { error: outcome } : { result: describe(outcome ?? {}) })
+): Json =>
+  isStepError(outcome) ? { error: errorOf(outcome) } : { result: describe(outcome ?? {}) }
 
 function descriptionOf(text: string, result: StepResult): Json {
   const sql = classify(text)
@@ -129,7 +134,7 @@ function descriptionOf(text: string, result: StepResult): Json {
   return {
     params: isRunnable ? sql.parameters.names.map((name) => ({ name })) : [],
     cols: columnsOf(result),
-    is_explain: isRunnable && sql.statement.tokens[0]?.word === 'EXPLAIN',
+    is_explain: isRunnable && sql.verb === 'EXPLAIN',
     is_readonly: sql.kind !== 'write',
   }
 }

@@ -11,10 +11,13 @@ export function runStatements(
 ): StepOutcomes {
   if (!checksKeysAtEnd(connection, list)) {
     const own = { ...scope, ownsTransactions: true }
-    return connection.call((database) => runSteps(database, list, connection), own)
+    return connection.call((database) => runSteps(database, list, 'sqlite', connection), own)
   }
   connection.begin()
-  const outcomes = connection.call((database) => runSteps(database, list, 'savepoints'), scope)
+  const outcomes = connection.call(
+    (database) => runSteps(database, list, 'savepoints', connection),
+    scope,
+  )
   connection.commit()
   return outcomes
 }
@@ -27,7 +30,9 @@ function checksKeysAtEnd(
   if (mode !== 'autocommit' || areKeysOff === true) return false
   const kinds = steps.map(({ sql }) => classify(sql).kind)
   if (kinds[0] === 'begin' || kinds.filter((kind) => kind === 'write').length < 2) return false
-  return connection.hasDeferredKeys || steps.some(({ sql }) => /\bINITIALLY\s+DEFERRED\b/i.test(sql))
+  return (
+    connection.hasDeferredKeys || steps.some(({ sql }) => /\bINITIALLY\s+DEFERRED\b/i.test(sql))
+  )
 }
 
 /** Measures the database now. @param bytesMax the limit that `connect` has set. @returns whether it has grown beyond that since. */

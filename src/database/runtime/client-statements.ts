@@ -5,29 +5,37 @@ import { encodeFailure } from '../../machine/codec/replies.js'
 import type { SqlDatabase } from '../../machine/storage/sql-database.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
 import { encodeOutcomes } from '../statements/statements-entry.js'
-import { runSteps } from '../statements/run-steps.js'
+import { needsOwnConnection, runSteps } from '../statements/run-steps.js'
 import type { StepList, StepOutcomes } from '../statements/steps.js'
 import { CallStopped, StorageFault } from '../../machine/storage/storage.js'
 import type { ExecutionHost } from '../statement-log/execution.js'
+import { readAlone, Snapshots } from './snapshots.js'
 
 /** Decides whether a database takes SQL from a caller, and answers its reads. */
 export class ClientStatements {
+  readonly snapshots: Snapshots
   readonly #machine: MachineParts
   readonly #host: Pick<ExecutionHost, 'isActive' | 'unavailableError'>
 
   constructor(machine: MachineParts, host: Pick<ExecutionHost, 'isActive' | 'unavailableError'>) {
     this.#machine = machine
     this.#host = host
+    this.snapshots = new Snapshots(machine, host)
   }
 
   /** @throws ERR_FORBIDDEN; ERR_GATE_CLOSED */
   assertAllowed(access: 'read' | 'write', checkRole: RoleCheck): void {
+    this.assertGranted(access, checkRole)
+    this.assertSupported()
+  }
+
+  /** @throws ERR_FORBIDDEN */
+  assertGranted(access: 'read' | 'write', checkRole: RoleCheck): void {
     const { code, metadata } = this.#machine
     const grants = [code.newest.grants, this.#host.isActive ? metadata.database.grants : undefined]
     const mayRead = access === 'read' && grants.some((each) => each?.observerReads === true)
     const mayWrite = grants.some((each) => each?.clientWrites === true)
     checkRole(mayRead ? 'observer' : mayWrite ? 'client' : 'admin')
-    this.assertSupported()
   }
 
   /** @throws ERR_GATE_CLOSED */
@@ -53,10 +61,14 @@ export class ClientStatements {
   ): StepOutcomes | ClustorError {
     const { unavailableError } = this.#host
     if (unavailableError !== null) throw unavailableError
+    const machine = this.#machine
     const run = (database: unknown): StepOutcomes => runSteps(database as SqlDatabase, list)
     try {
-      const { disk } = this.#machine.state
-      return timeCall(this.#machine, 'query', 'SQL query', () => disk.read(run, timeoutMs))
+      return timeCall(machine, 'query', 'SQL query', () =>
+        needsOwnConnection(list) && machine.metadata.database.logsPages === true
+          ? readAlone(machine, list, timeoutMs)
+          : machine.state.disk.read(run, timeoutMs),
+      )
     } catch (cause) {
       if (cause instanceof CallStopped)
         return new ClustorError(cause.code, cause.sentenceFor('the query'))
@@ -66,4 +78,3 @@ export class ClientStatements {
     }
   }
 }
-

@@ -74,6 +74,8 @@ export interface NodePorts extends Pick<SwitchHost, 'firstLog'> {
   readonly turns: TurnPorts
   /** The option `logStatements`. */
   readonly takesNotes: boolean
+  /** The option `subscribeNeedsGrant`. */
+  readonly guardsLog: boolean
   /** Whether the replica keeps up with the entries that it gets. */
   isApplying(): boolean
   /** Called with the duration of each batch of commands, and whether a timer was among them. */
@@ -213,6 +215,11 @@ export class Database implements DatabasePart, ExecutionHost, PageHost, SwitchHo
 
   assertMayWriteSql(checkRole: RoleCheck): void {
     this.statements.assertAllowed('write', checkRole)
+  }
+
+  /** @throws ERR_FORBIDDEN */
+  assertMaySubscribe(checkRole: RoleCheck): void {
+    if (this.node?.guardsLog === true) this.statements.assertGranted('read', checkRole)
   }
 
   noteDuration(durationMs: number, hasTimer: boolean): void {

@@ -4,6 +4,14 @@
  *  open starts an interactive transaction. */
 import { classify } from '../statements/client-sql.js'
 import type { ClientSql } from '../statements/client-sql.js'
+import { requestHeapBytes, resultHeapBytesMax } from '../statements/memory.js'
+import {
+  afterTransaction,
+  countersAfter,
+  newSession,
+  switchesAfter,
+} from '../statements/session-state.js'
+import type { SessionState } from '../statements/session-state.js'
 import { conditionAfter, holds, isStepError } from '../statements/steps.js'
 import type {
   Step,
@@ -15,12 +23,15 @@ import type {
 } from '../statements/steps.js'
 import { SqlFailure } from './remote-database.js'
 import type { RemoteDatabase, SessionTransaction } from './remote-database.js'
+import { scriptSteps } from './script-steps.js'
 
 interface OpenTransaction {
   readonly kind: 'open'
   readonly mode: 'write' | 'read'
   readonly remote: SessionTransaction
   hasWritten: boolean
+  /** Whether the next savepoint is the one that has begun it. */
+  isFirstSavepoint?: boolean
 }
 
 /** A transaction that has been rolled back, or never began. No statement that was meant for it may commit by itself, so each one
@@ -37,11 +48,8 @@ interface FailedTransaction {
   readonly until: 'rollback' | 'reply' | 'statement'
 }
 
-/** What a connection needs to go on in another process. */
-export interface ConnectionState {
-  readonly areKeysOff: boolean
-  readonly hasTransaction: boolean
-}
+const nothing: ClientSql = { kind: 'nothing' }
+const commit: ClientSql = { kind: 'commit' }
 
 const leftOpen: StepError = {
   code: 'SQLITE_ABORT',
@@ -57,36 +65,26 @@ const commitUnknown: StepError = {
 }
 
 export class Connection {
+  state: SessionState
   readonly #database: RemoteDatabase
   #transaction: OpenTransaction | FailedTransaction | null = null
-  #areKeysOff: boolean
+  /** The open savepoints of a transaction that `SAVEPOINT` has begun. Releasing the first one commits it. */
+  #savepoints: string[] = []
 
-  constructor(database: RemoteDatabase, { areKeysOff } = { areKeysOff: false }) {
+  constructor(database: RemoteDatabase, state = newSession) {
     this.#database = database
-    this.#areKeysOff = areKeysOff
+    this.state = state
   }
 
-  /** Continues a connection that has been lost. @param error is what the statements of its transaction get. */
-  static resume(database: RemoteDatabase, state: ConnectionState, error: StepError): Connection {
-    const connection = new Connection(database, state)
-    if (state.hasTransaction)
-      connection.#transaction = {
-        kind: 'failed',
-        error,
-        commitError: commitUnknown,
-        until: 'rollback',
-      }
-    return connection
+  /** Continues a connection that has been lost within a transaction. @param error is what its statements get. */
+  resumeLostTransaction(error: StepError): void {
+    this.#transaction = { kind: 'failed', error, commitError: commitUnknown, until: 'rollback' }
   }
 
   get mode(): TransactionMode {
     const transaction = this.#transaction
     if (transaction?.kind === 'open') return transaction.mode
     return transaction === null || transaction.until === 'statement' ? 'autocommit' : 'write'
-  }
-
-  get state(): ConnectionState {
-    return { areKeysOff: this.#areKeysOff, hasTransaction: this.mode !== 'autocommit' }
   }
 
   /** Whether its `state` says everything about it. */
@@ -108,8 +106,14 @@ export class Connection {
     return outcome
   }
 
+  /** It stops at its first error. */
+  runScript(script: string): Promise<StepOutcome[]> {
+    const steps = scriptSteps(script)
+    return Array.isArray(steps) ? this.run(steps) : Promise.resolve([steps])
+  }
+
   async run(steps: readonly Step[]): Promise<StepOutcome[]> {
-    const kinds = steps.map((step) => (step.wants === 'columns' ? 'read' : classify(step.sql).kind))
+    const all = steps.map((step) => (step.wants === 'columns' ? nothing : classify(step.sql)))
     const outcomes: StepOutcome[] = []
     for (let step = steps[0]; step !== undefined; step = steps[outcomes.length]) {
       const start = outcomes.length
@@ -117,26 +121,26 @@ export class Connection {
         outcomes.push(null)
         continue
       }
-      this.#leaveFailure(kinds[start])
-      const end = this.#transaction === null ? endOfBatch(kinds, start) : endOfRun(kinds, start)
+      const sql = this.#meaningOf(all[start] ?? nothing)
+      this.#leaveFailure(sql)
+      if (this.#transaction === null && opensSavepoint(sql)) await this.#beginWith(sql.name)
+      const end =
+        sql === commit && this.#transaction !== null ? start : this.#endOfRequest(all, start)
       const part = steps.slice(start, end).map((each) => stepAfter(each, outcomes))
       try {
-        if (part.length === 0) outcomes.push(await this.#control(classify(step.sql)))
-        else {
-          const hasWrites = kinds.slice(start, end).includes('write')
-          for (const outcome of await this.#send(part, { hasWrites })) outcomes.push(outcome)
-        }
-      } catch (error) {
-        if (!(error instanceof SqlFailure)) throw error
-        const failure = { code: error.code, message: error.message }
-        outcomes.push(failure)
+        if (part.length === 0) outcomes.push(await this.#control(sql))
+        else for (const each of await this.#send(part, all.slice(start, end))) outcomes.push(each)
+      } catch (thrown) {
+        if (!(thrown instanceof SqlFailure)) throw thrown
+        const { error } = thrown
+        outcomes.push(error)
         // libSQL's client awaits only the first error of a batch. Another one would be an unhandled rejection, and end its process.
         for (const { condition = true } of steps.slice(outcomes.length, end))
-          outcomes.push(holds(condition, outcomes, this.mode) ? failure : null)
+          outcomes.push(holds(condition, outcomes, this.mode) ? error : null)
         // A violated deferred key leaves SQLite's transaction open, so a client may send more for it.
-        const isOver = kinds[start] === 'commit' && failure.code !== 'SQLITE_CONSTRAINT'
+        const isOver = sql.kind === 'commit' && error.code !== 'SQLITE_CONSTRAINT'
         if (this.#transaction?.kind === 'open')
-          await this.#fail(failure, isOver ? 'statement' : 'rollback')
+          await this.#fail(error, isOver ? 'statement' : 'rollback')
       }
     }
     return outcomes
@@ -149,16 +153,40 @@ export class Connection {
     if (transaction?.kind === 'open') await transaction.remote.abandon()
   }
 
-  #leaveFailure(next: ClientSql['kind'] | undefined): void {
-    if (this.#transaction?.kind !== 'failed' || next === 'commit' || next === 'rollback') return
-    if (next === 'begin' || this.#transaction.until === 'statement') this.#transaction = null
+  /** A client whose transaction began with a savepoint sends no `COMMIT` or `ROLLBACK`. */
+  #meaningOf(sql: ClientSql): ClientSql {
+    if (sql.kind !== 'savepoint' || this.mode === 'autocommit') return sql
+    const isFailed = this.#transaction?.kind === 'failed'
+    const isEnd = sql.action === 'release' || (sql.action === 'undo' && isFailed)
+    return isEnd && this.#savepoints.lastIndexOf(sql.name) === 0 ? commit : sql
+  }
+
+  #leaveFailure({ kind }: ClientSql): void {
+    if (this.#transaction?.kind !== 'failed' || kind === 'commit' || kind === 'rollback') return
+    if (kind === 'begin' || this.#transaction.until === 'statement') this.#transaction = null
+  }
+
+  #endOfRequest(all: readonly ClientSql[], start: number): number {
+    if (this.#transaction === null) return endOfBatch(all, start)
+    const tracksSavepoints = this.#savepoints.length > 0
+    let end = start
+    for (; end < all.length; end++) {
+      const kind = all[end]?.kind
+      if (kind === 'commit' || kind === 'rollback') break
+      if (kind === 'savepoint' && tracksSavepoints) return Math.max(end, start + 1)
+    }
+    return end
   }
 
   async #control(sql: ClientSql): Promise<StepOutcome> {
     const transaction = this.#transaction
     if (sql.kind === 'begin') return this.#begin(sql)
-    if (sql.kind === 'set-keys') this.#areKeysOff = sql.areOff
-    else if (sql.kind === 'commit' && transaction?.kind === 'failed') {
+    if (sql.kind === 'set-keys') {
+      this.state = { ...this.state, areKeysOff: sql.areOff }
+      return {}
+    }
+    this.#update(afterTransaction(this.state.switches), this.state.counters)
+    if (sql.kind === 'commit' && transaction?.kind === 'failed') {
       this.#transaction = { ...transaction, until: 'statement' }
       return transaction.commitError ?? transaction.error
     } else if (sql.kind === 'commit' && transaction?.kind === 'open' && transaction.hasWritten) {
@@ -174,57 +202,91 @@ export class Connection {
     return {}
   }
 
+  /** The savepoint itself is sent afterwards. */
+  async #beginWith(savepoint: string): Promise<void> {
+    await this.#begin({ kind: 'begin', mode: 'write', isDeferred: true })
+    this.#savepoints = [savepoint]
+    if (this.#transaction?.kind === 'open') this.#transaction.isFirstSavepoint = true
+  }
+
   /** As in SQLite, the failure of a deferred `BEGIN` goes to the first statement of its transaction. */
   async #begin({ mode, isDeferred }: ClientSql & { kind: 'begin' }): Promise<StepOutcome> {
+    const { areKeysOff } = this.state
+    this.#savepoints = []
     try {
-      const remote = await this.#database.begin({ areKeysOff: this.#areKeysOff })
+      const remote = await this.#database.begin({ areKeysOff, isReadOnly: mode === 'read' })
       this.#transaction = { kind: 'open', mode, remote, hasWritten: false }
       return {}
     } catch (cause) {
       if (!(cause instanceof SqlFailure)) throw cause
-      const error = { code: cause.code, message: cause.message }
+      const { error } = cause
       await this.#fail(error, isDeferred ? 'rollback' : 'reply')
       return isDeferred ? {} : error
     }
   }
 
-  async #send(
-    steps: readonly Step[],
-    { hasWrites }: { readonly hasWrites: boolean },
-  ): Promise<readonly StepOutcome[]> {
+  async #send(steps: readonly Step[], all: readonly ClientSql[]): Promise<readonly StepOutcome[]> {
     const transaction = this.#transaction
     if (transaction?.kind === 'failed') throw new SqlFailure(transaction.error)
-    const list = { steps, mode: this.mode, ...(this.#areKeysOff && { areKeysOff: true }) }
+    const hasWrites = all.some(({ kind }) => kind === 'write')
+    const list = this.#listOf(steps, all)
     if (transaction !== null) {
-      transaction.hasWritten ||= hasWrites
-      const { outcomes, wasRolledBack } = await transaction.remote.run(list)
-      if (wasRolledBack) await this.#control({ kind: 'rollback' })
-      return outcomes
+      transaction.hasWritten ||= hasWrites && transaction.mode === 'write'
+      const reply = await transaction.remote.run(list)
+      this.#learn(all, reply)
+      if (this.#savepoints.length > 0 && !isStepError(reply.outcomes[0]))
+        this.#followSavepoint(transaction, all[0] ?? nothing)
+      if (reply.wasRolledBack) await this.#control({ kind: 'rollback' })
+      return reply.outcomes
     }
-    const { outcomes, wasLeftOpen } = await (hasWrites
-      ? this.#write(list)
-      : this.#database.query(list))
-    if (wasLeftOpen) await this.#fail(leftOpen, 'rollback')
-    return outcomes
+    const reply = await (hasWrites ? this.#database.write(list) : this.#database.query(list))
+    this.#learn(all, reply)
+    if (reply.wasLeftOpen) {
+      this.#savepoints = []
+      await this.#fail(leftOpen, 'rollback')
+    }
+    return reply.outcomes
   }
 
-  /** Foreign keys can be turned off only for a transaction that no other call shares. */
-  async #write(list: StepList): Promise<StepOutcomes> {
-    if (!this.#areKeysOff) return this.#database.write(list)
-    const remote = await this.#database.begin({ areKeysOff: true })
-    try {
-      const result = await remote.run(list)
-      await remote.commit().catch((error: unknown) => {
-        // A rebuild that has stopped halfway leaves orphans, and the statement that stopped it says more than they do.
-        const cause = result.outcomes.find(isStepError)
-        const isViolation = error instanceof SqlFailure && error.code === 'SQLITE_CONSTRAINT'
-        throw isViolation && cause !== undefined ? new SqlFailure(cause) : error
-      })
-      return result
-    } catch (error) {
-      await remote.abandon()
-      throw error
-    }
+  #listOf(steps: readonly Step[], all: readonly ClientSql[]): StepList {
+    const { mode, state } = this
+    const { areKeysOff, switches, counters } = state
+    const list: { -readonly [Field in keyof StepList]: StepList[Field] } = { steps, mode }
+    if (areKeysOff) list.areKeysOff = true
+    if (switches !== undefined || all.some(setsSwitch)) list.switches = switches ?? {}
+    if ((mode !== 'autocommit' || state !== newSession) && all.some(needsCounters))
+      list.counters = counters
+    if (requestHeapBytes < resultHeapBytesMax) list.heapBytesMax = requestHeapBytes
+    return list
+  }
+
+  /** Takes the state that the steps have left. */
+  #learn(all: readonly ClientSql[], reply: StepOutcomes): void {
+    let { switches, counters } = this.state
+    const isAutocommit = this.#transaction === null
+    reply.outcomes.forEach((outcome, at) => {
+      const sql = all[at] ?? nothing
+      if (outcome === null) return
+      if (isAutocommit && usesDatabase(sql)) switches = afterTransaction(switches)
+      if (isStepError(outcome)) return
+      switches = switchesAfter(switches, sql)
+      counters = countersAfter(counters, sql, outcome)
+    })
+    this.#update(switches, reply.counters ?? counters)
+  }
+
+  #update(switches: SessionState['switches'], counters: SessionState['counters']): void {
+    const { state } = this
+    if (switches !== state.switches || counters !== state.counters)
+      this.state = { areKeysOff: state.areKeysOff, switches, counters }
+  }
+
+  #followSavepoint(transaction: OpenTransaction, sql: ClientSql): void {
+    if (sql.kind !== 'savepoint') return
+    const names = this.#savepoints
+    if (transaction.isFirstSavepoint === true) transaction.isFirstSavepoint = false
+    else if (sql.action === 'open') names.push(sql.name)
+    else names.length = Math.max(1, names.lastIndexOf(sql.name) + (sql.action === 'undo' ? 1 : 0))
   }
 
   async #fail(error: StepError, until: FailedTransaction['until']): Promise<void> {
@@ -233,24 +295,27 @@ export class Connection {
   }
 }
 
-type Kinds = readonly ClientSql['kind'][]
+const opensSavepoint = (sql: ClientSql): sql is ClientSql & { kind: 'savepoint' } =>
+  sql.kind === 'savepoint' && sql.action === 'open'
 
-/** Outside a transaction, a request ends before a change of `foreign_keys`, and before a `BEGIN` that nothing ends. */
-function endOfBatch(kinds: Kinds, start: number): number {
+const setsSwitch = ({ kind }: ClientSql): boolean => kind === 'set-switch'
+
+const needsCounters = (sql: ClientSql): boolean =>
+  sql.kind === 'write' || (sql.kind === 'read' && sql.readsCounters)
+
+const usesDatabase = (sql: ClientSql): boolean =>
+  sql.kind === 'write' || (sql.kind === 'read' && sql.pragma === undefined)
+
+/** Outside a transaction, a request ends before a change of `foreign_keys`, before a savepoint, and before a `BEGIN` that nothing ends. */
+function endOfBatch(all: readonly ClientSql[], start: number): number {
   let begin: number | null = null
-  for (let at = start; at < kinds.length; at++) {
-    if (kinds[at] === 'set-keys' && begin === null) return at
-    if (kinds[at] === 'begin') begin ??= at
-    if (kinds[at] === 'commit' || kinds[at] === 'rollback') begin = null
+  for (let at = start; at < all.length; at++) {
+    const sql = all[at] ?? nothing
+    if ((sql.kind === 'set-keys' || opensSavepoint(sql)) && begin === null) return at
+    if (sql.kind === 'begin') begin ??= at
+    if (sql.kind === 'commit' || sql.kind === 'rollback') begin = null
   }
-  return begin ?? kinds.length
-}
-
-/** Within a transaction, a request ends before `COMMIT` or `ROLLBACK`. */
-function endOfRun(kinds: Kinds, start: number): number {
-  let end = start
-  while (end < kinds.length && kinds[end] !== 'commit' && kinds[end] !== 'rollback') end += 1
-  return end
+  return begin ?? all.length
 }
 
 const stepAfter = (step: Step, outcomes: readonly StepOutcome[]): Step =>

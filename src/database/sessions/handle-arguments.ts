@@ -1,4 +1,6 @@
 /** The arguments that `libsql` and `sqlClient` have in common. */
+import { hostname } from 'node:os'
+
 import { invalidArgument } from '../../base/values.js'
 import { sqlPartition } from '../../machine/entries/sql-partition.js'
 import type { SqlPartition } from '../../machine/entries/sql-partition.js'
@@ -9,6 +11,9 @@ export interface SqlReadOptions {
    *  written within this many milliseconds, but never a write of the calling thread. Default: 0, which makes every read linearizable. */
   readonly staleMs?: number | undefined
 }
+
+/** How operators see the transactions of this process. */
+export const processName = (): string => `process ${process.pid} on ${hostname()}`
 
 /** @throws ERR_INVALID_ARGUMENT */
 export function partitionOfHandle(handle: unknown): SqlPartition {

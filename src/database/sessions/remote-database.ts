@@ -13,8 +13,9 @@ import type {
   SqlCallOptions,
   SqlPartition,
   StatementsRequest,
+  TransactionWish,
 } from '../../machine/entries/sql-partition.js'
-import { transactionWaitMs } from '../statements/steps.js'
+import { isStepError, transactionWaitMs } from '../statements/steps.js'
 import type { StepError, StepList, StepOutcomes } from '../statements/steps.js'
 import type { PageTransaction } from '../turns/page-transaction.js'
 
@@ -30,12 +31,15 @@ export interface SessionTransaction {
   finishReading(): Promise<void>
 }
 
-export class SqlFailure extends Error implements StepError {
-  readonly code: string
+/** A transaction on this node's replica, with the turn to write or on a snapshot. */
+type ReplicaTransaction = Pick<PageTransaction, 'run' | 'commit' | 'rollback' | 'abort'>
 
-  constructor({ code, message }: StepError) {
-    super(message)
-    this.code = code
+export class SqlFailure extends Error {
+  readonly error: StepError
+
+  constructor(error: StepError) {
+    super(error.message)
+    this.error = error
   }
 }
 
@@ -63,9 +67,11 @@ const sqliteCodes: Partial<Record<ErrorCode, string>> = {
 export class RemoteDatabase {
   readonly #partition: SqlPartition
   readonly #staleMs: number
+  readonly #client: string | undefined
 
-  /** @param staleMs how old the state of a query may be; with 0 it is linearizable. */
-  constructor(partition: SqlPartition, staleMs = 0) {
+  /** @param staleMs how old the state of a query may be; with 0 it is linearizable. @param client see TransactionWish. */
+  constructor(partition: SqlPartition, staleMs = 0, client?: string) {
+    this.#client = client
     this.#partition = partition
     this.#staleMs = staleMs
   }
@@ -85,39 +91,52 @@ export class RemoteDatabase {
     return (await ask(partition, { step: 'query', data: packSteps(list) }, options)) as StepOutcomes
   }
 
-  /** One log entry, which is applied exactly once. */
+  /** Applies the steps exactly once, and together. */
   async write(list: StepList): Promise<StepOutcomes> {
+    // Foreign keys can be turned off only for a transaction that no other call shares.
+    if (list.areKeysOff === true) return this.#writeInTurn(list)
     try {
       const { result } = await this.#partition.propose(encodeStatements(list), {})
       noteOwnWrite(this.#partition.partition)
       return decodeReply(result, 'SQL') as StepOutcomes
     } catch (error) {
-      const isTooLarge = error instanceof ClustorError && error.code === 'ERR_TOO_LARGE'
-      const here = isTooLarge ? await this.#beginHere({ areKeysOff: false }) : null
-      if (here === null) throw writeFailure(error)
-      const outcomes = await here.run(list)
-      await here.commit()
-      return outcomes
+      // The statements and results of a transaction need not fit into a proposal.
+      if (error instanceof ClustorError && error.code === 'ERR_TOO_LARGE')
+        return this.#writeInTurn(list)
+      throw writeFailure(error)
     }
   }
 
   /** Resolves when it is the transaction's turn. */
-  async begin({ areKeysOff }: { readonly areKeysOff: boolean }): Promise<SessionTransaction> {
-    const here = await this.#beginHere({ areKeysOff })
-    if (here !== null) return here
+  async begin(options: Omit<TransactionWish, 'client'>): Promise<SessionTransaction> {
+    const partition = this.#partition
+    const wish = this.#client === undefined ? options : { ...options, client: this.#client }
+    try {
+      const here = (await partition.beginHere?.(wish)) as ReplicaTransaction | null | undefined
+      if (here) return new LocalTransaction(partition.partition, here)
+    } catch (error) {
+      throw error instanceof ClustorError ? failureOf(error) : error
+    }
     const id = randomUUID()
-    const request = { step: 'begin', id, areKeysOff } as const
-    const base = await ask(this.#partition, request, { timeoutMs: beginTimeoutMs })
-    return new RemoteTransaction(this.#partition, id, base as number)
+    const base = await ask(partition, { step: 'begin', id, ...wish }, { timeoutMs: beginTimeoutMs })
+    return new RemoteTransaction(partition, id, base as number)
   }
 
-  async #beginHere(options: { readonly areKeysOff: boolean }): Promise<LocalTransaction | null> {
-    const partition = this.#partition
+  async #writeInTurn(list: StepList): Promise<StepOutcomes> {
+    const transaction = await this.begin({ areKeysOff: list.areKeysOff === true })
     try {
-      const transaction = (await partition.beginHere?.(options)) as PageTransaction | undefined
-      return transaction ? new LocalTransaction(partition.partition, transaction) : null
+      const result = await transaction.run(list)
+      await transaction.commit().catch((thrown: unknown) => {
+        // A rebuild that has stopped halfway leaves orphans, and the statement that stopped it says more than they do.
+        const cause = result.outcomes.find(isStepError)
+        const isViolation =
+          thrown instanceof SqlFailure && thrown.error.code === 'SQLITE_CONSTRAINT'
+        throw isViolation && cause !== undefined ? new SqlFailure(cause) : thrown
+      })
+      return result
     } catch (error) {
-      throw writeFailure(error)
+      await transaction.abandon()
+      throw error
     }
   }
 }
@@ -125,10 +144,10 @@ export class RemoteDatabase {
 /** It runs on this node's replica. */
 class LocalTransaction implements SessionTransaction {
   readonly #partition: string
-  readonly #transaction: PageTransaction
+  readonly #transaction: ReplicaTransaction
   #busySinceMs = performance.now()
 
-  constructor(partition: string, transaction: PageTransaction) {
+  constructor(partition: string, transaction: ReplicaTransaction) {
     this.#partition = partition
     this.#transaction = transaction
   }

@@ -1,12 +1,17 @@
 import { classify, splitScript } from '../statements/client-sql.js'
-import type { Step } from '../statements/steps.js'
+import { beyondHeap, heapCosts, requestHeapBytes, tokensFit } from '../statements/memory.js'
+import type { Step, StepError } from '../statements/steps.js'
 
 /** A script stops at its first error. Prisma's scripts defer foreign keys just before they turn them off, which makes the first
  *  pragma needless. */
-export function scriptSteps(script: string): Step[] {
-  const texts = splitScript(script).map(({ text }) => text)
+export function scriptSteps(script: string): Step[] | StepError {
+  const tooLarge = beyondHeap('the script', 'send it in parts')
+  if (!tokensFit(script)) return tooLarge
+  const texts: string[] = []
+  for (const { text } of splitScript(script))
+    if (texts.push(text) * heapCosts.step > requestHeapBytes) return tooLarge
   const isNeedless = (sql: string, at: number): boolean => {
-    if (classify(sql).kind !== 'defer-keys') return false
+    if (!/defer_foreign_keys/i.test(sql) || classify(sql).kind !== 'set-switch') return false
     const next = classify(texts[at + 1] ?? '')
     return next.kind === 'set-keys' && next.areOff
   }

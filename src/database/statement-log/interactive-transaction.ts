@@ -12,7 +12,7 @@ import type { OpenTrial } from '../../machine/state/machine-state.js'
 import { runSteps, stepErrorOf } from '../statements/run-steps.js'
 import { transactionIdleMs, transactionMsMax, transactionWaitMs } from '../statements/steps.js'
 import type { StepError, StepList, StepOutcomes } from '../statements/steps.js'
-import { StorageFault } from '../../machine/storage/storage.js'
+import { CallStopped, StorageFault } from '../../machine/storage/storage.js'
 import type { WriteScope } from '../../machine/storage/storage.js'
 import { sqliteStoreOf } from '../../sqlite/store.js'
 import { replayWrite } from './logged-writes.js'
@@ -184,6 +184,8 @@ export const transactionTooLarge = (): ClustorError =>
 
 export function asEnding(cause: unknown): ClustorError {
   if (cause instanceof ClustorError) return cause
+  if (cause instanceof CallStopped && cause.code === 'ERR_TOO_LARGE')
+    return new ClustorError(cause.code, cause.sentenceFor('the transaction'))
   const code =
     cause instanceof StorageFault && cause.kind === 'full' ? 'ERR_DISK_FULL' : 'ERR_ABORTED'
   const message = `the leader has rolled the transaction back, because ${messageOf(cause)}; run clustor why if that happens again`

@@ -1,40 +1,94 @@
 /** Classifies a statement that a library has sent, and rewrites what the engine cannot run as it is. */
-import { mayWrite } from '../../sqlite/driver/compiled-statement.js'
+import { nameOfStatement } from '../../base/sql-values.js'
+import { changesRows, mayWrite } from '../../sqlite/driver/compiled-statement.js'
 import { Parameters } from '../../sqlite/driver/parameters.js'
 import { controlOf } from '../../sqlite/driver/savepoints.js'
-import {
-  pragmaOf,
-  statementsOf,
-  tuningPragmas,
-  unquoteName,
-  wordsOf,
-} from '../../sqlite/driver/sql-statements.js'
+import type { TransactionControl } from '../../sqlite/driver/savepoints.js'
+import { statementsOf, unquoteName, wordsOf } from '../../sqlite/driver/sql-statements.js'
 import type { Statement } from '../../sqlite/driver/sql-statements.js'
 import { newestRules } from '../../machine/storage/rules.js'
+import { beyondHeap, requestHeapBytes, tokensFit } from './memory.js'
+import { meaningOfPragma } from './pragmas.js'
+import type { PragmaEffect, PragmaQuery } from './pragmas.js'
+import type { Counters } from './steps.js'
 
 export type ClientSql =
-  | {
-      readonly kind: 'read' | 'write'
-      readonly statement: Statement
-      readonly parameters: Parameters
-    }
+  | RunnableSql
+  | PragmaEffect
   | {
       readonly kind: 'begin'
       readonly mode: 'write' | 'read'
       /** In SQLite such a `BEGIN` takes no lock, and so never fails. */
       readonly isDeferred: boolean
     }
-  | { readonly kind: 'savepoint'; readonly sql: string }
-  | { readonly kind: 'set-keys'; readonly areOff: boolean }
-  | { readonly kind: 'commit' | 'rollback' | 'get-keys' | 'defer-keys' | 'nothing' }
-  | { readonly kind: 'refused'; readonly reason: string }
+  | {
+      readonly kind: 'savepoint'
+      readonly sql: string
+      readonly action: TransactionControl['action']
+      readonly name: string
+    }
+  | { readonly kind: 'commit' | 'rollback' }
+
+/** A statement that SQLite runs. It keeps no tokens, which take much more memory than their text. */
+export class RunnableSql {
+  readonly kind: 'read' | 'write'
+  readonly parameters: Parameters
+  /** An INSERT, UPDATE or DELETE. */
+  readonly countsRows: boolean
+  /** Its first keyword, such as `EXPLAIN`. */
+  readonly verb: string | undefined
+  /** Whether it calls `changes()` or `last_insert_rowid()` when it runs. */
+  readonly readsCounters: boolean
+  /** Null unless it begins with DROP. */
+  readonly drop: Statement | null
+  /** The pragma that it stands for. */
+  readonly pragma: PragmaQuery | undefined
+  readonly #text: string
+  #name: string | undefined
+
+  constructor(statement: Statement, pragma?: PragmaQuery) {
+    const first = statement.tokens[0]?.word
+    this.kind = mayWrite(statement) ? 'write' : 'read'
+    const isRead = this.kind === 'read'
+    this.parameters = new Parameters(isRead ? hidingEngineTables(statement) : statement.text)
+    this.countsRows = changesRows(statement)
+    this.verb = first
+    this.readsCounters = (isRead || this.countsRows) && callsOf(statement, counterNames).length > 0
+    this.drop = first === 'DROP' ? statement : null
+    this.pragma = pragma
+    this.#text = statement.text
+  }
+
+  /** Under which it is counted. */
+  get name(): string {
+    return (this.#name ??= nameOfStatement(this.#text))
+  }
+
+  /** Its SQL with the values of the counters, since SQLite cannot set `changes()`. A write keeps `last_insert_rowid()`, which may
+   *  change while it runs. */
+  sqlWith([lastRowId, changes]: Counters): string {
+    let sql = this.parameters.portableSql
+    const [statement] = splitScript(sql)
+    const calls = statement === undefined ? [] : callsOf(statement, counterNames)
+    for (const { word, start, end } of calls.toReversed()) {
+      if (word !== 'CHANGES' && this.kind === 'write') continue
+      // ORDER BY would take a plain number for the position of a column.
+      sql = `${sql.slice(0, start)}(${word === 'CHANGES' ? changes : lastRowId} + 0)${sql.slice(end)}`
+    }
+    return sql
+  }
+}
 
 const cachedCountMax = 1_000
 const cachedLengthMax = 4_096
+const cachedTotalMax = requestHeapBytes / 128
 const cache = new Map<string, ClientSql>()
+let cachedTotal = 0
 
-/** These have a table-valued function, which a command or query may use. */
-const schemaPragma = /^(TABLE_(X?INFO|LIST)|INDEX_(X?INFO|LIST)|FOREIGN_KEY_(LIST|CHECK))$/
+const counterNames = ['CHANGES', 'LAST_INSERT_ROWID']
+/** SQLite ignores the name of a transaction. */
+const namedTransaction =
+  /^(BEGIN( DEFERRED| IMMEDIATE| EXCLUSIVE)?|COMMIT|END|ROLLBACK) TRANSACTION (?!TO\b)\S+( ["']\S*)*$/
 /** The tables that list the engine's own, each with its column that names a table. */
 const catalogs = new Map([
   ['sqlite_master', 'tbl_name'],
@@ -48,6 +102,10 @@ export function classify(sql: string): ClientSql {
   // SQLite would stop there, and run a shorter statement than the one that is checked.
   if (sql.includes('\0'))
     return { kind: 'refused', reason: 'the SQL has a NUL character; pass such text as a parameter' }
+  if (!tokensFit(sql)) {
+    const { code, message } = beyondHeap('the statement', 'send its values in several statements')
+    return { kind: 'refused', reason: message, code }
+  }
   const [statement, another] = splitScript(sql)
   const result: ClientSql =
     another !== undefined
@@ -58,51 +116,64 @@ export function classify(sql: string): ClientSql {
       : statement === undefined
         ? { kind: 'nothing' }
         : classifyOne(statement)
-  if (cache.size === cachedCountMax) cache.clear()
-  if (sql.length <= cachedLengthMax) cache.set(sql, result)
+  if (sql.length > cachedLengthMax) return result
+  if (cache.size === cachedCountMax || cachedTotal > cachedTotalMax) {
+    cache.clear()
+    cachedTotal = 0
+  }
+  cache.set(sql, result)
+  cachedTotal += sql.length
   return result
 }
 
-export const splitScript = (sql: string): Statement[] =>
-  [...statementsOf(sql, newestRules)].filter(({ tokens }) => tokens.length > 0)
-
-function classifyOne(statement: Statement): ClientSql {
-  const control = controlOf(statement)
-  if (control !== null && control.name !== null) return { kind: 'savepoint', sql: statement.text }
-  if (control?.action === 'open') {
-    const isDeferred = !/ (IMMEDIATE|EXCLUSIVE)\b/.test(wordsOf(statement))
-    return { kind: 'begin', mode: 'write', isDeferred }
-  }
-  if (control !== null) return { kind: control.action === 'release' ? 'commit' : 'rollback' }
-  const first = statement.tokens[0]?.word
-  // This form is libSQL's own.
-  if (first === 'BEGIN' && /^BEGIN( TRANSACTION)? READONLY$/.test(wordsOf(statement)))
-    return { kind: 'begin', mode: 'read', isDeferred: true }
-  if (first === 'PRAGMA') return classifyPragma(statement)
-  if (mayWrite(statement))
-    return { kind: 'write', statement, parameters: new Parameters(statement.text) }
-  return { kind: 'read', statement, parameters: new Parameters(hidingEngineTables(statement)) }
+export function* splitScript(sql: string): Generator<Statement, void> {
+  for (const statement of statementsOf(sql, newestRules))
+    if (statement.tokens.length > 0) yield statement
 }
 
-function classifyPragma(statement: Statement): ClientSql {
-  const { name = '', value = '' } = pragmaOf(statement) ?? {}
-  if (name === 'FOREIGN_KEYS') {
-    if (value === '') return { kind: 'get-keys' }
-    return { kind: 'set-keys', areOff: ['OFF', '0', 'NO', 'FALSE'].includes(value) }
-  }
-  if (name === 'DEFER_FOREIGN_KEYS' && value !== '')
-    return { kind: ['OFF', '0', 'NO', 'FALSE'].includes(value) ? 'nothing' : 'defer-keys' }
-  if (tuningPragmas.has(name)) return { kind: 'nothing' }
-  if (!schemaPragma.test(name)) {
-    const reason = `PRAGMA ${name.toLowerCase().slice(0, 100)} is not available in a replicated database; docs/reference/sql-access.md lists those that are`
+function classifyOne(statement: Statement): ClientSql {
+  const first = statement.tokens[0]?.word ?? ''
+  if (/^(BEGIN|COMMIT|END|ROLLBACK|SAVEPOINT|RELEASE)$/.test(first))
+    return classifyControl(statement) ?? new RunnableSql(statement)
+  if (callsOf(statement, ['TOTAL_CHANGES']).length > 0) {
+    const reason =
+      'a replicated database cannot use total_changes(): callers share its connections; add up the row counts of your statements'
     return { kind: 'refused', reason }
   }
-  // A name with a doubled quote is several tokens.
-  const nameAt = statement.tokens.findIndex(({ text }) => unquoteName(text).toUpperCase() === name)
-  const pieces = statement.tokens.slice(nameAt + 1).filter(({ word }) => word !== '(')
-  const argument = unquoteName(pieces.map(({ text }) => text).join(''))
-  const call = pieces.length === 0 ? '' : `('${argument.replaceAll("'", "''")}')`
-  return classify(`SELECT * FROM pragma_${name.toLowerCase()}${call}`)
+  const pragma = first === 'PRAGMA' ? meaningOfPragma(statement) : 'write'
+  if (pragma === 'write') return new RunnableSql(statement)
+  if (pragma.kind !== 'query') return pragma
+  const [query = statement] = splitScript(pragma.sql)
+  return new RunnableSql(query, pragma)
+}
+
+function classifyControl(statement: Statement): ClientSql | null {
+  const words = wordsOf(statement)
+  // This form is libSQL's own.
+  if (/^BEGIN( TRANSACTION)? READONLY$/.test(words))
+    return { kind: 'begin', mode: 'read', isDeferred: true }
+  const unnamed = namedTransaction.exec(words)?.[1]
+  if (unnamed !== undefined) return classify(unnamed)
+  const control = controlOf(statement)
+  if (control === null) return null
+  const { action, name } = control
+  if (name !== null) return { kind: 'savepoint', sql: statement.text, action, name }
+  if (action !== 'open') return { kind: action === 'release' ? 'commit' : 'rollback' }
+  return { kind: 'begin', mode: 'write', isDeferred: !/ (IMMEDIATE|EXCLUSIVE)\b/.test(words) }
+}
+
+/** Where a statement calls these functions without arguments. */
+function callsOf(
+  { text, tokens }: Statement,
+  names: readonly string[],
+): { readonly word: string; readonly start: number; readonly end: number }[] {
+  const noArguments = /\s*\(\s*\)/y
+  return tokens
+    .filter(({ word }) => names.includes(word))
+    .flatMap(({ word, offset }) => {
+      noArguments.lastIndex = offset + word.length
+      return noArguments.test(text) ? { word, start: offset, end: noArguments.lastIndex } : []
+    })
 }
 
 /** A tool that compares schemas would try to drop the engine's tables. So a common table expression without them shadows each

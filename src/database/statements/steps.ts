@@ -1,4 +1,5 @@
 /** The SQL that a library sends to a database, and what it gets back: docs/reference/sql-access.md. */
+import type { Switches } from './pragmas.js'
 
 export type SqlValue = null | number | bigint | string | Uint8Array
 
@@ -32,6 +33,8 @@ export interface StepResult {
 export interface StepError {
   /** The name of a primary result code of SQLite, or `OUTCOME_UNKNOWN`. */
   readonly code: string
+  /** Such as `SQLITE_CONSTRAINT_UNIQUE`, if SQLite has given one. */
+  readonly extendedCode?: string
   readonly message: string
 }
 
@@ -41,13 +44,22 @@ export type StepOutcome = StepResult | StepError | null
 /** Outside a transaction, or within one that may write or only read. */
 export type TransactionMode = 'autocommit' | 'write' | 'read'
 
-/** Steps that run without a pause, and commit together. */
+/** What `last_insert_rowid()` and `changes()` return. */
+export type Counters = readonly [lastRowId: bigint, changes: number]
+
+/** Steps that run without a pause, and commit together. Nodes of 0.4.0 ignore the fields after `areKeysOff`. */
 export interface StepList {
   readonly steps: readonly Step[]
   /** The mode before the first step. */
   readonly mode: TransactionMode
   /** What `PRAGMA foreign_keys` reports. */
   readonly areKeysOff?: boolean
+  /** Also present, if empty, when a step sets one: it says that the sender will keep it. */
+  readonly switches?: Switches
+  /** Without them, a request outside a transaction begins with zeros. */
+  readonly counters?: Counters
+  /** What the result may take of the sender's heap, if that is small. */
+  readonly heapBytesMax?: number
 }
 
 export interface StepOutcomes {
@@ -56,6 +68,8 @@ export interface StepOutcomes {
   readonly wasLeftOpen?: true
   /** Set if SQLite has rolled back the transaction that was open before them. The steps after the failed one have no outcome. */
   readonly wasRolledBack?: true
+  /** Set after a failed write. Otherwise they follow from the outcomes. */
+  readonly counters?: Counters
 }
 
 /** The limits of docs/reference/sql-access.md that the leader enforces. */
@@ -63,6 +77,8 @@ export const resultBytesMax = 32 * 1024 * 1024
 export const transactionWaitMs = 10_000
 export const transactionIdleMs = 5_000
 export const transactionMsMax = 30_000
+export const snapshotIdleMs = 60_000
+export const snapshotMsMax = 10 * 60_000
 
 export const isStepError = (outcome: StepOutcome | undefined): outcome is StepError =>
   outcome !== null && outcome !== undefined && 'code' in outcome

@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
 import { decodeReply } from '../../machine/codec/replies.js'
+import type { TransactionWish } from '../../machine/entries/sql-partition.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
 import type { PageLog } from '../../sqlite/page-log/page-log.js'
 import type { Lease } from '../../sqlite/page-log/page-writer.js'
@@ -82,7 +83,7 @@ export class HeldTurn implements TransactionTurn {
   }
 
   /** @throws StorageFault; ERR_ABORTED */
-  begin({ areKeysOff }: { readonly areKeysOff: boolean }): PageTransaction {
+  begin({ areKeysOff, client }: TransactionWish): PageTransaction {
     if (!this.#isValid) throw transactionLost()
     const nowMs = this.#turn.grant.nowMs + Math.floor(performance.now() - this.#startMs)
     const { key } = this.#use
@@ -93,6 +94,7 @@ export class HeldTurn implements TransactionTurn {
       this.#open = new PageTransaction(this, write, {
         nowMs,
         areKeysOff,
+        client,
         isConfirmed: key !== undefined,
       })
       return this.#open

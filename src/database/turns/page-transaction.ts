@@ -1,6 +1,7 @@
 import { timeCall } from '../../apply/call-table.js'
 import { ClustorError } from '../../base/errors.js'
 import { encodeResult } from '../../machine/codec/replies.js'
+import type { TransactionWish } from '../../machine/entries/sql-partition.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
 import { StorageFault } from '../../machine/storage/storage.js'
 import { lacksFiles } from '../../sqlite/driver/sql-errors.js'
@@ -15,6 +16,8 @@ import {
   transactionLost,
   transactionName,
 } from '../statement-log/interactive-transaction.js'
+import { writerWatchOf } from '../runtime/writer-watch.js'
+import type { Hold } from '../runtime/writer-watch.js'
 import { runSteps, stepErrorOf } from '../statements/run-steps.js'
 import { transactionIdleMs, transactionMsMax } from '../statements/steps.js'
 import type { StepError, StepList, StepOutcomes } from '../statements/steps.js'
@@ -33,9 +36,8 @@ export interface TransactionTurn {
   onEnd(): void
 }
 
-export interface TransactionSettings {
+export interface TransactionSettings extends TransactionWish {
   readonly nowMs: number
-  readonly areKeysOff: boolean
   /** Whether its state is known to be committed and current. Otherwise only an entry of its turn can show that. */
   readonly isConfirmed: boolean
 }
@@ -50,6 +52,7 @@ export class PageTransaction {
   readonly #write: WriteCall
   readonly #settings: TransactionSettings
   readonly #note: NoteTaker
+  readonly #hold: Hold
   readonly #hasGrownTooLarge: () => boolean
   readonly #deadlineMs = performance.now() + transactionMsMax
   #activeMs = performance.now()
@@ -67,6 +70,7 @@ export class PageTransaction {
     this.#note = new NoteTaker(turn.noteBytesMax)
     this.#hasGrownTooLarge = watchSize(write.connection, turn.machine.state.disk.bytesMax)
     if (lackingFiles.delete(turn.machine)) write.connection.workInMemory()
+    this.#hold = writerWatchOf(turn.machine).begin(settings.client)
   }
 
   get isOverdue(): boolean {
@@ -79,6 +83,7 @@ export class PageTransaction {
     this.#hasRead = true
     const { machine } = this.#turn
     let outcomes: StepOutcomes
+    this.#hold.note(list)
     try {
       outcomes = timeCall(machine, 'command', transactionName, () => this.#run(list))
       if (this.#note.hasWritten && this.#hasGrownTooLarge()) {
@@ -141,7 +146,7 @@ export class PageTransaction {
     if (list.mode === 'autocommit' && !connection.isInTransaction)
       return runStatements(connection, list, { ...scope, ownsTransactions: false })
     if (!connection.isInTransaction) connection.begin()
-    return connection.call((database) => runSteps(database, list, connection), scope)
+    return connection.call((database) => runSteps(database, list, 'sqlite', connection), scope)
   }
 
   /** @returns the payload of its entry. */
@@ -181,6 +186,8 @@ export class PageTransaction {
   #end(state: 'lost' | 'ended'): void {
     const wasOpen = this.#state === 'open'
     this.#state = state
-    if (wasOpen) this.#turn.onEnd()
+    if (!wasOpen) return
+    this.#hold.end({ hasExpired: state === 'lost' && this.isOverdue })
+    this.#turn.onEnd()
   }
 }

@@ -1,5 +1,6 @@
 import { ClustorError } from '../../base/errors.js'
 import { encodeFailure, encodeRejection, encodeResult } from '../../machine/codec/replies.js'
+import type { TransactionWish } from '../../machine/entries/sql-partition.js'
 import { sqliteStoreOf } from '../../sqlite/store.js'
 import { asEnding, transactionLost } from '../statement-log/interactive-transaction.js'
 import { encodeOutcomes } from '../statements/statements-entry.js'
@@ -20,7 +21,7 @@ export class ServedTransaction {
   #committed: Promise<Uint8Array | null> | null = null
   #last: { readonly sequence: number; readonly reply: Uint8Array } | null = null
 
-  constructor(host: QueueHost, id: string, options: { readonly areKeysOff: boolean }) {
+  constructor(host: QueueHost, id: string, options: TransactionWish) {
     let onEnd = (): void => undefined
     const hasEnded = new Promise<void>((resolve) => (onEnd = resolve))
     this.begun = host.lender.request({ borrower: null, readsCommitted: true }).then(
@@ -66,7 +67,7 @@ export class ServedTransaction {
   #begin(
     turn: Turn,
     use: QueueHost & { readonly key: string },
-    options: { readonly areKeysOff: boolean },
+    options: TransactionWish,
     onEnd: () => void,
   ): Uint8Array {
     const store = sqliteStoreOf(use.machine.state)

@@ -1,5 +1,6 @@
 import { ClustorError } from '../../base/errors.js'
 import { Fifo } from '../../base/fifo.js'
+import type { TransactionWish } from '../../machine/entries/sql-partition.js'
 import type { PageLog } from '../../sqlite/page-log/page-log.js'
 import { sqliteStoreOf } from '../../sqlite/store.js'
 import { asEnding, transactionLocked } from '../statement-log/interactive-transaction.js'
@@ -17,8 +18,7 @@ export interface QueueHost extends Omit<TurnUse, 'key'> {
   isAvailable(): boolean
 }
 
-interface Waiter {
-  readonly areKeysOff: boolean
+interface Waiter extends TransactionWish {
   readonly untilMs: number
   readonly resolve: (transaction: PageTransaction | null) => void
   readonly reject: (error: unknown) => void
@@ -41,14 +41,24 @@ export class TransactionQueue {
   }
 
   /** @returns null if it must run on the leader instead. @throws (by rejection) ERR_ABORTED after a long wait; as `asEnding`. */
-  begin({ areKeysOff }: { readonly areKeysOff: boolean }): Promise<PageTransaction | null> {
+  begin({ areKeysOff, client }: TransactionWish): Promise<PageTransaction | null> {
     const nowMs = performance.now()
     const isLagging = nowMs < this.#laggingUntilMs && this.#host.ports.leadingTerm() === 0
     if (isLagging || this.#log === null) return Promise.resolve(null)
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ areKeysOff, untilMs: nowMs + transactionWaitMs, resolve, reject })
+      this.#waiting.push({
+        areKeysOff,
+        client,
+        untilMs: nowMs + transactionWaitMs,
+        resolve,
+        reject,
+      })
       if (!this.#isServing) void this.#serve()
     })
+  }
+
+  get waitingCount(): number {
+    return this.#waiting.length
   }
 
   /** Null unless transactions can run here. */

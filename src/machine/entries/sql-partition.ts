@@ -1,10 +1,19 @@
 import type { CallOptions } from '../../transport/wire/call-options.js'
 
+/** How an interactive transaction begins. Nodes of 0.4.0 know only `areKeysOff`. */
+export interface TransactionWish {
+  readonly areKeysOff: boolean
+  /** Lets it read a snapshot instead of taking the turn to write. */
+  readonly isReadOnly?: boolean
+  /** What the caller says about itself, for operators. */
+  readonly client?: string | undefined
+}
+
 /** The operation `statements`. Every request is safe to repeat. `data` is a packed `StepList`. */
 export type StatementsRequest =
   | { readonly step: 'query'; readonly data: Uint8Array }
   | { readonly step: 'page'; readonly id: string; readonly offset: number }
-  | { readonly step: 'begin'; readonly id: string; readonly areKeysOff: boolean }
+  | ({ readonly step: 'begin'; readonly id: string } & TransactionWish)
   | {
       readonly step: 'run'
       readonly id: string
@@ -45,7 +54,7 @@ export interface SqlPartition {
   /** The step `query` without its encoding, for a caller on the node's thread. @returns null if this node's replica cannot answer. */
   readonly queryHere?: (list: object, options: SqlCallOptions) => Promise<object | null>
   /** Begins a transaction on this node's replica, for a caller on the node's thread. @returns null if it must run on the leader. */
-  readonly beginHere?: (options: { readonly areKeysOff: boolean }) => Promise<object | null>
+  readonly beginHere?: (wish: TransactionWish) => Promise<object | null>
 }
 
 /** The key under which the handle of a database has its `SqlPartition`. */

@@ -82,6 +82,7 @@ export class Databases {
     database.attach({
       turns: this.#turnPorts(replica, machine),
       takesNotes: config.options.logStatements,
+      guardsLog: config.options.subscribeNeedsGrant,
       firstLog: this.#logs.add(replica, machine, database),
       isApplying: () => !replica.isStopped && replica.applyError === null,
       noteDuration: (durationMs, hasTimer) => this.#announceStall(replica, durationMs, hasTimer),

@@ -59,9 +59,19 @@ export function localAccess(
         },
         elsewhere: () => null,
       }),
-    beginHere: (options) =>
-      databaseOf(typedMachineOf(replicaOf()))?.writer?.queue.begin(options) ??
-      Promise.resolve(null),
+    beginHere: (wish) => {
+      const replica = replicaOf()
+      if (wish.isReadOnly === true)
+        return read<object | null>(
+          replica,
+          {},
+          {
+            here: (machine) => statementsOf(machine).snapshots.open(),
+            elsewhere: () => null,
+          },
+        )
+      return databaseOf(typedMachineOf(replica))?.writer?.queue.begin(wish) ?? Promise.resolve(null)
+    },
   }
 }
 

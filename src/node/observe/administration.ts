@@ -38,7 +38,7 @@ import { factsOf } from './facts.js'
 import type { Finding } from '../replicas/findings.js'
 import type { NodeRepairs } from '../replicas/repairs.js'
 import { replicaOperations } from '../partitions/client-service.js'
-import { callsOf, machineDetails, machineSamples } from './machine-facts.js'
+import { callsOf, holdersOf, machineDetails, machineSamples } from './machine-facts.js'
 import { BusiestPartitions, nodeSamples } from './node-metrics.js'
 import { findUnsafeMounts } from './mounts.js'
 import { partitionMoves } from './partition-moves.js'
@@ -327,6 +327,7 @@ export class Administration {
         this.#lags,
       ),
       calls: this.#replicasOf(status.partitions).flatMap(callsOf),
+      holders: this.#replicasOf(status.partitions).flatMap(holdersOf),
       syncMs: this.#syncs.medianMs,
       ...standing,
       readGate: this.#view.options.readGate,

@@ -4,10 +4,13 @@ import path from 'node:path'
 
 import { callTableOf } from '../../apply/call-table.js'
 import type { DatabaseFacts, PartitionFacts } from '../../console/facts.js'
+import { databaseOf } from '../../database/runtime/database.js'
+import { writerWatchOf } from '../../database/runtime/writer-watch.js'
+import type { WriterWatch } from '../../database/runtime/writer-watch.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import type { ReadonlySqlDatabase } from '../../machine/storage/sql-database.js'
 import type { Replica } from '../../replica/replica.js'
-import type { CallFacts } from '../../telemetry/facts.js'
+import type { CallFacts, HolderFacts } from '../../telemetry/facts.js'
 import type { Sample, Samples } from '../../telemetry/metrics.js'
 import { typedMachineOf } from '../partitions/typed-replica.js'
 
@@ -26,6 +29,12 @@ export function callsOf(replica: Replica): CallFacts[] {
   return summaries.map((summary) => ({ partition: replica.name, ...summary }))
 }
 
+export function holdersOf(replica: Replica): HolderFacts[] {
+  const machine = typedMachineOf(replica)
+  const holder = machine && writerWatchOf(machine).report()
+  return holder ? [{ partition: replica.name, ...holder }] : []
+}
+
 export function machineSamples(replicas: readonly Replica[]): Samples {
   const calls = replicas.flatMap(callsOf)
   const ofCalls = (valueOf: (call: CallFacts) => number): Sample[] =>
@@ -37,7 +46,18 @@ export function machineSamples(replicas: readonly Replica[]): Samples {
     const machine = typedMachineOf(replica)
     return machine === undefined ? [] : { partition: replica.name, machine }
   })
+  const ofWriters = (valueOf: (watch: WriterWatch, ownWaiting: number) => number): Sample[] =>
+    typed.flatMap(({ partition, machine }) => {
+      const queue = databaseOf(machine)?.writer?.queue
+      if (queue === undefined) return []
+      return { labels: { partition }, value: valueOf(writerWatchOf(machine), queue.waitingCount) }
+    })
   return {
+    clustor_transactions_total: ofWriters(({ totals }) => totals.count),
+    clustor_transactions_expired_total: ofWriters(({ totals }) => totals.expiredCount),
+    clustor_transaction_time_ms_total: ofWriters(({ totals }) => Math.round(totals.heldMs)),
+    clustor_transaction_open_ms: ofWriters(({ openMs }) => openMs),
+    clustor_transactions_waiting: ofWriters(({ waitingCount }, own) => waitingCount + own),
     clustor_calls_total: ofCalls(({ count }) => count),
     clustor_call_errors_total: ofCalls(({ errorCount }) => errorCount),
     clustor_call_time_ms_total: ofCalls(({ totalMs }) => totalMs),
@@ -55,15 +75,17 @@ export function machineSamples(replicas: readonly Replica[]): Samples {
 export function machineDetails(replica: Replica | undefined): MachineDetails {
   const machine = typedMachineOf(replica)
   if (replica === undefined || machine === undefined) return {}
+  // A call that fails at once takes little time, and must still be shown.
   const calls = callTableOf(machine)
     .summaries()
+    .sort((a, b) => Number(b.fault !== null) - Number(a.fault !== null))
     .slice(0, shownMax.calls)
     .map(({ recentShare: _share, fault, ...call }) => ({ ...call, fault: fault?.message ?? null }))
   const isDescribed = replica.activity.leads && machine.state.isOnDisk
-  return { calls, ...(isDescribed && { database: databaseOf(machine) }) }
+  return { calls, ...(isDescribed && { database: describeDatabase(machine) }) }
 }
 
-function databaseOf(machine: TypedMachine): DatabaseFacts {
+function describeDatabase(machine: TypedMachine): DatabaseFacts {
   const migrations = [...machine.metadata.migrations.records.keys()]
   const tables = tablesOf(machine)
   return {

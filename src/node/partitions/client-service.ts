@@ -3,6 +3,7 @@ import { ClustorError } from '../../base/errors.js'
 import { areDifferentHistories, historyMismatch } from '../../base/history.js'
 import type { PartitionHistory } from '../../base/history.js'
 import type { LogIndex } from '../../base/ids.js'
+import { databaseOf } from '../../database/runtime/database.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import type { Replica } from '../../replica/replica.js'
 import type {
@@ -103,8 +104,9 @@ export class ReplicaService implements PartitionService {
     fromIndex: LogIndex,
     signal: AbortSignal,
     pace: () => Promise<void>,
-    { knowsHistories, history }: Subscriber,
+    { knowsHistories, history, checkRole }: Subscriber,
   ): AsyncGenerator<readonly SubscriptionEntry[], void> {
+    if (checkRole !== undefined) databaseOf(this.#typed)?.assertMaySubscribe(checkRole)
     if (!knowsHistories) await this.#cursors.assertWithinLog(fromIndex, signal)
     const start = { from: fromIndex, history: history ?? undefined, signal }
     yield* this.#replica.subscriptions.remote(start, pace)

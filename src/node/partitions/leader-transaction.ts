@@ -2,6 +2,9 @@ import { ClustorError } from '../../base/errors.js'
 import { encodeFailure, encodeResult } from '../../machine/codec/replies.js'
 import { encodeOutcomes } from '../../database/statements/statements-entry.js'
 import type { Database } from '../../database/runtime/database.js'
+import { writerWatchOf } from '../../database/runtime/writer-watch.js'
+import type { Hold } from '../../database/runtime/writer-watch.js'
+import type { TransactionWish } from '../../machine/entries/sql-partition.js'
 import {
   InteractiveTransaction,
   transactionLocked,
@@ -35,6 +38,7 @@ export class LeaderTransaction {
   readonly #transaction: InteractiveTransaction
   readonly #withdrawal = new AbortController()
   #timer: NodeJS.Timeout | undefined
+  #hold: Hold | undefined
   #deadlineMs = Infinity
   #hasBegunCommit = false
   #last: { readonly sequence: number; readonly reply: Uint8Array } | null = null
@@ -42,13 +46,14 @@ export class LeaderTransaction {
   constructor(
     { replica, machine, database }: TransactionParts,
     id: string,
-    options: { readonly areKeysOff: boolean },
+    { areKeysOff, client }: TransactionWish,
   ) {
     let announce: (reply: Uint8Array) => void = () => undefined
     const turn = new Promise<Uint8Array>((resolve) => (announce = resolve))
     const onChange = (): void => {
       if (this.#transaction.phase === 'open') {
         this.#deadlineMs = performance.now() + transactionMsMax
+        this.#hold = writerWatchOf(machine).begin(client)
         this.#expireAfter(transactionIdleMs)
         announce(encodeResult(machine.metadata.database.lastIndex))
       } else {
@@ -56,7 +61,7 @@ export class LeaderTransaction {
         this.#withdrawal.abort()
       }
     }
-    this.#transaction = new InteractiveTransaction(machine, { ...options, onChange })
+    this.#transaction = new InteractiveTransaction(machine, { areKeysOff, onChange })
     database.transactions.set(id, this.#transaction)
     this.#expireAfter(transactionWaitMs)
     const call = { timeoutMs: proposalTimeoutMs, signal: this.#withdrawal.signal }
@@ -66,6 +71,7 @@ export class LeaderTransaction {
     this.begun = Promise.race([turn, proposed])
     this.ended = proposed.catch(replyToFailure).finally(() => {
       clearTimeout(this.#timer)
+      this.#hold?.end({ hasExpired: false })
       this.#transaction.abort()
       database.transactions.delete(id)
     })
@@ -74,6 +80,7 @@ export class LeaderTransaction {
   run(sequence: number, list: StepList): Uint8Array {
     if (sequence === this.#last?.sequence) return this.#last.reply
     if (!this.#isOpenAfter(sequence - 1)) return failureReply(transactionLost())
+    this.#hold?.note(list)
     try {
       this.#last = { sequence, reply: encodeOutcomes(this.#transaction.run(list)) }
       this.#expireAfter(transactionIdleMs)
@@ -109,7 +116,11 @@ export class LeaderTransaction {
   #expireAfter(delayMs: number): void {
     clearTimeout(this.#timer)
     const leftMs = Math.max(0, this.#deadlineMs - performance.now())
-    this.#timer = setTimeout(() => this.rollback(), Math.min(delayMs, leftMs)).unref()
+    const expire = (): void => {
+      this.#hold?.end({ hasExpired: true })
+      this.rollback()
+    }
+    this.#timer = setTimeout(expire, Math.min(delayMs, leftMs)).unref()
   }
 }
 

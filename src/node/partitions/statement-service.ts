@@ -1,4 +1,6 @@
 import { databaseOf } from '../../database/runtime/database.js'
+import { ServedSnapshot } from '../../database/runtime/snapshots.js'
+import { writerWatchOf } from '../../database/runtime/writer-watch.js'
 import { ClustorError } from '../../base/errors.js'
 import { invalidArgument, isBytes } from '../../base/values.js'
 import { encodeResult } from '../../machine/codec/replies.js'
@@ -21,12 +23,13 @@ import { typedMachineOf } from './typed-replica.js'
 /** Those that are open or wait for their turn. */
 const transactionsMax = 1_024
 const idLengthMax = 64
+const clientLengthMax = 200
 
 /** Serves the operation `statements` of one replica: the reads and the interactive transactions of libraries. */
 export class StatementService {
   readonly #replica: Replica
   readonly #pages = new ReplyPages()
-  readonly #transactions = new Map<string, LeaderTransaction | ServedTransaction>()
+  readonly #transactions = new Map<string, LeaderTransaction | ServedTransaction | ServedSnapshot>()
 
   constructor(replica: Replica) {
     this.#replica = replica
@@ -86,15 +89,24 @@ export class StatementService {
   /** The read keeps a deposed leader from showing old rows to a transaction that never commits. */
   async #begin(id: string, request: ControlMap, checkRole: RoleCheck): Promise<Uint8Array> {
     const parts = await this.#replica.read(() => this.#parts())
-    parts.database.statements.assertAllowed('write', checkRole)
+    const { statements, logsPages, writer } = parts.database
+    const isReadOnly = request['isReadOnly'] === true && logsPages
+    statements.assertAllowed(isReadOnly ? 'read' : 'write', checkRole)
     const known = this.#transactions.get(id)
     if (known !== undefined) return known.begun
-    if (this.#transactions.size === transactionsMax) {
+    const snapshot = isReadOnly ? statements.snapshots.open() : null
+    if (snapshot !== null) {
+      const served = new ServedSnapshot(snapshot)
+      this.#transactions.set(id, served)
+      void snapshot.ended.then(() => this.#transactions.delete(id))
+      return served.begun
+    }
+    if (isReadOnly) statements.assertAllowed('write', checkRole)
+    if (this.#transactions.size >= transactionsMax) {
       const message = `${transactionsMax} transactions are waiting for ${this.#replica.name}; start fewer at a time`
       return failureReply(new ClustorError('ERR_BUSY', message))
     }
-    const { logsPages, writer } = parts.database
-    const options = { areKeysOff: request['areKeysOff'] === true }
+    const options = { areKeysOff: request['areKeysOff'] === true, client: clientOf(request) }
     const transaction =
       logsPages && writer !== null
         ? new ServedTransaction(writer, id, options)
@@ -102,7 +114,10 @@ export class StatementService {
     this.#transactions.set(id, transaction)
     const forget = (): boolean => this.#transactions.delete(id)
     const forgotten = transaction.ended.then(forget, forget)
+    const watch = writerWatchOf(parts.machine)
+    watch.waitingCount += 1
     const [begun] = await Promise.allSettled([transaction.begun])
+    watch.waitingCount -= 1
     if (logsPages === parts.database.logsPages) return transaction.begun
     // The log was switched while the transaction waited.
     if (begun.status === 'fulfilled') transaction.rollback()
@@ -139,6 +154,11 @@ function idOf(request: ControlMap): string {
   if (id.length <= idLengthMax) return id
   throw invalidArgument('id', id, `at most ${idLengthMax} characters`)
 }
+
+const clientOf = ({ client }: ControlMap): string =>
+  typeof client === 'string'
+    ? client.slice(0, clientLengthMax).replace(/\p{C}/gu, '?')
+    : 'a remote client'
 
 function stepsOf({ data }: ControlMap): StepList {
   if (isBytes(data)) return unpackData(data) as StepList

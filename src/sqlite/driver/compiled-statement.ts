@@ -148,7 +148,7 @@ export const isStatisticsChange = (statement: Statement): boolean =>
     changesRows(statement))
 
 /** These keywords are reserved, so in a statement that begins with WITH they can be nothing else. */
-function changesRows(statement: Statement): boolean {
+export function changesRows(statement: Statement): boolean {
   const first = statement.tokens[0]?.word ?? ''
   if (first !== 'WITH') return ['INSERT', 'UPDATE', 'DELETE', 'REPLACE'].includes(first)
   return / (INSERT|UPDATE|DELETE|INTO) /.test(wordsOf(statement))

@@ -65,6 +65,23 @@ export function resultCodeOf(error: unknown): string {
   return `SQLITE_${resultCodes.find(([, number]) => number === (errcode & 0xff))?.[0] ?? 'ERROR'}`
 }
 
+/** The extended codes of SQLITE_CONSTRAINT, in the order of their numbers. */
+const constraintKinds = [
+  ...['CHECK', 'COMMITHOOK', 'FOREIGNKEY', 'FUNCTION', 'NOTNULL', 'PRIMARYKEY', 'TRIGGER'],
+  ...['UNIQUE', 'VTAB', 'ROWID', 'PINNED', 'DATATYPE'],
+].map((kind, at) => [`SQLITE_CONSTRAINT_${kind}`, 19 + 256 * (at + 1)] as const)
+
+/** The name of a violated constraint's extended code, such as `SQLITE_CONSTRAINT_UNIQUE`. */
+export function extendedCodeOf(error: unknown): string | undefined {
+  const { code, errcode } = (error ?? {}) as { code?: unknown; errcode?: unknown }
+  return constraintKinds.find(([name, number]) => code === name || errcode === number)?.[0]
+}
+
+/** SQLite's number for a name from `resultCodeOf` or `extendedCodeOf`. */
+export const numberOfCode = (code: string): number | undefined =>
+  (constraintKinds.find(([name]) => name === code) ??
+    resultCodes.find(([name]) => `SQLITE_${name}` === code))?.[1]
+
 /** Whether SQLite has already undone the failed statement, or kept its first rows because of `OR FAIL`. That holds for every
  *  violated constraint but the column types of a STRICT table. */
 export function followsConflictClause(error: unknown): boolean {

@@ -1,6 +1,7 @@
 import { noteStatement, statementStartMs } from '../../apply/call-table.js'
 import { messageOf } from '../../base/errors.js'
 import { isBytes } from '../../base/values.js'
+import { heapUse } from '../../os/heap-use.js'
 import { newestRules } from '../../machine/storage/rules.js'
 import type { StorageFault } from '../../machine/storage/storage.js'
 import { allRows } from '../driver/bounded-rows.js'
@@ -58,6 +59,8 @@ interface GuardParts {
 }
 
 const statementsMax = 500
+/** Of the cached statements together. A token takes about 100 bytes. */
+const tokensMax = heapUse().limit / 2048
 
 /** Gives the user's code a connection that follows the rules of a state machine, and behaves alike with both drivers. */
 export class GuardedDatabase implements StatementRunner {
@@ -68,6 +71,7 @@ export class GuardedDatabase implements StatementRunner {
   readonly #authorizer: Authorizer | null
   readonly #statements = new Map<string, CompiledStatement>()
   readonly #database = userDatabase(this)
+  #tokenCount = 0
   #use: Use | null = null
   /** The previous part of a write in several parts. */
   #paused: Use | null = null
@@ -160,7 +164,11 @@ export class GuardedDatabase implements StatementRunner {
     })
     // A pragma may do its work while it is compiled, and an unusual BEGIN is not allowed everywhere.
     if (this.#authorizer !== null && isSingleUse(statement)) return statement
-    if (this.#statements.size >= statementsMax) this.#statements.clear()
+    const tokenCount = parsed[0]?.tokens.length ?? 0
+    if (tokenCount > tokensMax) return statement
+    if (this.#statements.size >= statementsMax || this.#tokenCount > tokensMax)
+      this.#statements.clear()
+    this.#tokenCount = tokenCount + (this.#statements.size === 0 ? 0 : this.#tokenCount)
     this.#statements.set(sql, statement)
     return statement
   }
@@ -280,7 +288,11 @@ export class GuardedDatabase implements StatementRunner {
     return scope === null || scope?.observer !== undefined || scope?.runsOnce === true
   }
 
-  #control({ sql: own }: CompiledStatement, control: TransactionControl, method: Method): RunResult {
+  #control(
+    { sql: own }: CompiledStatement,
+    control: TransactionControl,
+    method: Method,
+  ): RunResult {
     const use = this.#current()
     if (method !== 'run') throw new TypeError('this statement returns no rows; use run()')
     const isOwn = use.scope?.ownsTransactions === true
@@ -342,11 +354,20 @@ export class GuardedDatabase implements StatementRunner {
     let durationMs = 0
     const source = { rows: statement.iterate(...given)[Symbol.iterator](), statement }
     const iterators = (this.#current().iterators ??= new Set()).add(source)
+    const step = (): IteratorResult<unknown> => {
+      try {
+        return source.rows.next()
+      } catch (error) {
+        // With `node:sqlite`, the next write would read its remaining rows, and fail with this error. Old logs replay that.
+        if (this.#isLocal) rows.return?.()
+        throw error
+      }
+    }
     const rows: IterableIterator<unknown> = {
       [Symbol.iterator]: () => rows,
       next: () => {
         const startMs = statementStartMs()
-        const next = this.#guard(() => source.rows.next())
+        const next = this.#guard(step)
         durationMs = noteStatement(compiled.sql, startMs, durationMs)
         if (next.done !== true) return { done: false, value: plainRow(next.value, mode) }
         // The driver's iterator could still step or reset the statement, which the next one may have by then.
@@ -407,7 +428,8 @@ export class GuardedDatabase implements StatementRunner {
 }
 
 const isSingleUse = ({ parsed, control }: CompiledStatement): boolean =>
-  control === null && /^(PRAGMA|BEGIN|COMMIT|END|ROLLBACK|SAVEPOINT|RELEASE)$/.test(parsed[0]?.tokens[0]?.word ?? '')
+  control === null &&
+  /^(PRAGMA|BEGIN|COMMIT|END|ROLLBACK|SAVEPOINT|RELEASE)$/.test(parsed[0]?.tokens[0]?.word ?? '')
 
 function closeIterators({ iterators }: Use): void {
   if (iterators !== null) for (const { rows } of iterators) rows.return?.()

@@ -7,6 +7,7 @@ import type { SqlDatabase } from '../../machine/storage/sql-database.js'
 import type { DriverStatement } from '../driver/compiled-statement.js'
 import type { SqliteConnection } from '../driver/connection.js'
 import { handleOf } from '../driver/extension.js'
+import { setSwitch } from '../driver/switches.js'
 import { liftSizeLimit } from '../driver/size-limit.js'
 import { asFault, outcomeOf, own, resultCodeOf } from '../driver/sql-errors.js'
 import { ThreadConnection } from '../driver/thread-connection.js'
@@ -87,6 +88,15 @@ export class WritingConnection {
     this.#nowMs = nowMs
     this.#native.setLastRowId(this.#handle, 0n)
     this.#setKeys(!areKeysOff)
+  }
+
+  setLastRowId(id: bigint): void {
+    this.#native.setLastRowId(this.#handle, id)
+  }
+
+  /** Sets a pragma of a caller until the call ends. */
+  setSwitch(name: string, isOn: boolean): void {
+    if (this.#asEngine(() => setSwitch(this.#connection, name, isOn))) this.isSpent = true
   }
 
   /** @returns whether the call may have changed the schema. */

@@ -98,7 +98,8 @@ function restrictPartition(
       else reply.fail(refusal)
     },
     query: (requests, consistency, replies) => partition.query(requests, consistency, replies),
-    subscribe: (...start) => partition.subscribe(...start),
+    subscribe: (fromIndex, signal, pace, subscriber) =>
+      partition.subscribe(fromIndex, signal, pace, { ...subscriber, checkRole }),
     status: (replica) => partition.status(replica),
     operate,
   }

@@ -57,6 +57,7 @@ export interface Subscriber {
   readonly knowsHistories: boolean
   /** The history of its cursor, if it has named one. */
   readonly history: PartitionHistory | null
+  readonly checkRole?: RoleCheck
 }
 
 /** Something that an operator asks of one node: its name, and what else it needs. */

@@ -1,0 +1,101 @@
+/** Tells operators which interactive transaction keeps the other writers waiting. Each node watches those that run on its replica. */
+import { nameOfStatement } from '../../base/sql-values.js'
+import type { StepList } from '../statements/steps.js'
+
+/** One transaction, from its turn to its end. */
+export interface Hold {
+  note(request: StepList): void
+  /** Only the first call counts. @param hasExpired whether a time limit has ended it. */
+  end(how: { readonly hasExpired: boolean }): void
+}
+
+/** The transaction that has held the writer for long, or else the last one that has expired. */
+export interface HolderReport {
+  readonly client: string
+  /** Without its values; null before the first. */
+  readonly statement: string | null
+  readonly heldMs: number
+  readonly isOpen: boolean
+  /** Within the last minute. */
+  readonly expiredCount: number
+}
+
+interface Holder {
+  readonly client: string
+  readonly startMs: number
+  sql: string | undefined
+}
+
+interface Expiry {
+  readonly atMs: number
+  readonly report: Pick<HolderReport, 'client' | 'statement' | 'heldMs'>
+}
+
+const reportedMsMin = 1_000
+const memoryMs = 60_000
+const watches = new WeakMap<object, WriterWatch>()
+
+export function writerWatchOf(machine: object): WriterWatch {
+  const known = watches.get(machine)
+  if (known !== undefined) return known
+  const watch = new WriterWatch()
+  watches.set(machine, watch)
+  return watch
+}
+
+export class WriterWatch {
+  /** The transactions of remote clients that wait for their turn. */
+  waitingCount = 0
+  /** Of the transactions that have ended. */
+  readonly totals = { count: 0, expiredCount: 0, heldMs: 0 }
+  #holder: Holder | null = null
+  #expired: Expiry[] = []
+
+  /** 0 while no transaction is open. */
+  get openMs(): number {
+    return this.#holder === null ? 0 : Math.round(performance.now() - this.#holder.startMs)
+  }
+
+  begin(client = "this node's own process"): Hold {
+    const holder: Holder = { client, startMs: performance.now(), sql: undefined }
+    this.#holder = holder
+    return {
+      note: ({ steps }) => {
+        holder.sql = steps.at(-1)?.sql ?? holder.sql
+      },
+      end: ({ hasExpired }) => {
+        if (this.#holder === holder) this.#end(holder, hasExpired)
+      },
+    }
+  }
+
+  report(): HolderReport | null {
+    const expired = this.#recentlyExpired()
+    const [last, expiredCount] = [expired.at(-1), expired.length]
+    const holder = this.#holder
+    if (holder !== null && this.openMs >= reportedMsMin)
+      return { ...describe(holder), heldMs: this.openMs, isOpen: true, expiredCount }
+    return last === undefined ? null : { ...last.report, isOpen: false, expiredCount }
+  }
+
+  #end(holder: Holder, hasExpired: boolean): void {
+    const atMs = performance.now()
+    const heldMs = atMs - holder.startMs
+    this.#holder = null
+    this.totals.count += 1
+    this.totals.heldMs += heldMs
+    if (!hasExpired) return
+    this.totals.expiredCount += 1
+    const report = { ...describe(holder), heldMs: Math.round(heldMs) }
+    this.#expired = [...this.#recentlyExpired(), { atMs, report }]
+  }
+
+  #recentlyExpired(): Expiry[] {
+    return this.#expired.filter(({ atMs }) => performance.now() - atMs < memoryMs)
+  }
+}
+
+const describe = ({ client, sql }: Holder): Pick<HolderReport, 'client' | 'statement'> => ({
+  client,
+  statement: sql === undefined ? null : nameOfStatement(sql),
+})
