@@ -57,7 +57,7 @@ export class TallyClients {
       () => this.#visit(),
       () => this.#followEvents(reader, signal),
       () => this.#followHead(reader, signal),
-      ...(this.#program.becomesDatabase ? writers.map(() => () => this.#useNode()) : []),
+      ...(this.#program.becomesDatabase ? writers.map(() => () => this.#useNodes()) : []),
     ]
     this.#running = Promise.all(
       actions.map((action) => this.#traffic.repeat(`partition ${typedPartition}`, signal, action)),
@@ -153,29 +153,31 @@ export class TallyClients {
     else await Promise.all([send(earlier), send(earlier)])
   }
 
-  /** Transactions that wait on one node share its turn. */
-  async #useNode(): Promise<void> {
+  /** Transactions that wait on one node share its turn. The next node may not have applied them yet. */
+  async #useNodes(): Promise<void> {
     const [traffic, program] = [this.#traffic, this.#program]
-    if (program.databaseNodes.length === 0) return
-    const name = anyOf(traffic.random, program.databaseNodes)
-    const place: Place = (run) =>
-      program.withHandle(name, (handle) => run(partitionOfHandle(handle)))
-    const count = integerBetween(traffic.random, 1, 4)
-    await Promise.all(Array.from({ length: count }, () => this.#transact(place)))
-    await this.#checkRead(() =>
-      program.withHandle(name, (handle) => handle.queries.head(undefined, { timeoutMs })),
-    )
+    for (let left = 3; left > 0 && program.databaseNodes.length > 0; left--) {
+      const name = anyOf(traffic.random, program.databaseNodes)
+      const read = (handle: Handle): Promise<Head> => handle.queries.head(undefined, { timeoutMs })
+      const place: Place = (run) =>
+        program.withHandle(name, (handle) => run(partitionOfHandle(handle)))
+      const count = anyOf(traffic.random, [1, 1, 2, 4])
+      await Promise.all([
+        this.#checkRead(() => program.withHandle(name, read)).catch(ignoreOutage),
+        ...Array.from({ length: count }, () => this.#transact(place)),
+      ])
+    }
   }
 
   async #transact(place: Place): Promise<void> {
     const traffic = this.#traffic
     const text = traffic.drawText(`text ${this.#model.calls.length}`)
-    const input = { text, throws: traffic.chance(25), timer: null, cancels: null }
+    const input = { text, throws: traffic.chance(35), timer: null, cancels: null }
     const call = this.#model.begin(input, { hasKey: false })
     const sentMs = performance.now()
     call.attemptCount += 1
     const style = {
-      pauseMs: integerBetween(traffic.random, 0, anyOf(traffic.random, [0, 5, 5, 50, 500])),
+      pauseMs: integerBetween(traffic.random, 0, anyOf(traffic.random, [0, 0, 5, 5, 5, 50, 50, 500])),
       withdrawal: anyOf(traffic.random, ['rollback', 'read-only'] as const),
     }
     const result = await place((partition) => addInTransaction(partition, call.input, style))
