@@ -65,6 +65,8 @@ export class Applier {
   readonly #groups: GroupBuffer | null
   #appliedIndex: LogIndex
   #appliedTerm = asTerm(0)
+  /** Of the last membership entry that was put in force. One within a group comes again after `rewind`. */
+  #membershipIndex = 0
   #busy = false
   /** The membership entries of the batch that is being applied. */
   readonly #changes: { readonly entry: PlannedEntry; readonly payload: Uint8Array }[] = []
@@ -124,6 +126,13 @@ export class Applier {
     this.#fence = fence
   }
 
+  /** Forgets the incomplete group, whose entries must then be given again. Between two batches only (P5). */
+  rewind(): void {
+    invariant(!this.#busy, 'P5', { appliedIndex: this.#appliedIndex })
+    this.#seenIndex = this.#appliedIndex
+    this.#groups?.clear()
+  }
+
   /** Applies the entries right after `seenIndex`. Returns undefined when the machine answered at once, a promise
    *  otherwise; until that has ended no other batch may come (P5).
    *  @throws ERR_APPLY_FAULT when the machine throws, rejects or returns another number of results;
@@ -173,7 +182,11 @@ export class Applier {
     return plan
   }
 
-  #planOwnEntry(plan: BatchPlan, { kind, term }: Omit<EntryRun, 'count'>, walker: EntryWalker): void {
+  #planOwnEntry(
+    plan: BatchPlan,
+    { kind, term }: Omit<EntryRun, 'count'>,
+    walker: EntryWalker,
+  ): void {
     const { index } = walker
     const entry: PlannedEntry = { index, term, outcome: null }
     if (kind === entryKinds.session)
@@ -299,6 +312,8 @@ export class Applier {
   /** Each proposer hears of the configuration that is in force then, or why the change had no effect. */
   #changeMembership(): void {
     for (const { entry, payload } of this.#changes.splice(0)) {
+      if (entry.index <= this.#membershipIndex) continue
+      this.#membershipIndex = entry.index
       const result = this.#applyMembership?.(payload, entry.index)
       if (result === undefined) continue
       entry.outcome =

@@ -186,9 +186,10 @@ export class Core {
     maybeLeaveJoint(state)
   }
 
-  /** What a snapshot of the state machine as it is stands for. */
-  describeApplied(): AppliedState {
-    return describeApplied(this.#state)
+  /** What a snapshot of the state machine as it is stands for.
+   *  @param indexMax the entries after it have had no effect on the machine yet, even if they are acknowledged. */
+  describeApplied(indexMax: LogIndex): AppliedState {
+    return describeApplied(this.#state, indexMax)
   }
 
   /** A snapshot is complete and durable here: followers that need compacted entries are sent it.

@@ -1,4 +1,4 @@
-import type { ReplicaId } from '../base/ids.js'
+import type { LogIndex, ReplicaId } from '../base/ids.js'
 import { invariant } from '../base/invariant.js'
 import type { Progress } from './progress.js'
 import type { AppliedState } from './core-options.js'
@@ -20,8 +20,11 @@ export function sendSnapshot(state: CoreState, progress: Progress): boolean {
 }
 
 /** What a snapshot of the state machine as it is stands for. */
-export function describeApplied({ applying, log, tracker, former }: CoreState): AppliedState {
-  const index = applying.appliedIndex
+export function describeApplied(
+  { applying, log, tracker, former }: CoreState,
+  indexMax: LogIndex,
+): AppliedState {
+  const index = indexMax < applying.appliedIndex ? indexMax : applying.appliedIndex
   const term = log.termAt(index)
   invariant(term !== undefined, 'R10', { index, firstIndex: log.firstIndex })
   const { configuration } = tracker

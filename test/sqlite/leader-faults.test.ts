@@ -4,6 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
 import { Client } from '../../src/client.js'
+import type { Replica } from '../../src/replica/replica.js'
 import { StorageFault } from '../../src/machine/storage/storage.js'
 import { sqlClient } from '../../src/sqlite.js'
 import { sqliteStoreOf } from '../../src/sqlite/store.js'
@@ -126,4 +127,36 @@ test('the callers of a leader that an I/O error stops go on with the next one', 
   t.deepEqual(reads.at(-1), [1])
   t.is(await added, 1)
   t.deepEqual(await values(), ['kept'])
+})
+
+test('a voter that needs a copy gets one while the rest of a large write waits for that voter', async (t) => {
+  const { cluster, on, leader, follower, other, values, assertEqualReplicas } = await pageCluster(
+    t,
+    {
+      appendBytesMax: 4_096,
+      inflightMessagesMax: 2,
+      segmentBytes: 128 * 1024,
+      logKeepBytes: 0,
+      checkQuorum: false,
+    },
+  )
+  const { commands } = await on(leader)
+  const replica = cluster.node(leader).partition(partition) as Replica
+  const large = "INSERT INTO a (v) VALUES (replace(hex(zeroblob(20000)), '00', uuid()))"
+  await cluster.stop(other)
+  const missedIndex = replica.status().lastIndex + 1
+  await commands.exec(large)
+  await replica.snapshot()
+  await until(() => replica.status().firstIndex > missedIndex)
+
+  const { commitIndex } = replica.status()
+  const written = commands.exec(large, { timeoutMs: 60_000 })
+  while (replica.status().commitIndex < commitIndex + 5) await pause(1)
+  await cluster.stop(follower)
+  await cluster.open(other)
+  await written
+
+  t.is((await values(other)).length, 2)
+  await cluster.open(follower)
+  await assertEqualReplicas()
 })

@@ -107,8 +107,9 @@ export class TransactionQueue {
     const { ports } = this.#host
     try {
       await ports.whenApplied(grant.base, catchUpMs)
-      // Its remaining layers have not reached the log before this turn, and so never will.
-      if (this.#log === log && log.isAhead && ports.leadingTerm() === 0) log.drop()
+      // Its remaining layers have not reached the log before this turn, and so never will, unless its leader was deposed.
+      const hasLostLayers = log.isAhead && !log.isApplyingLayer && ports.leadingTerm() === 0
+      if (this.#log === log && hasLostLayers) log.drop()
     } catch {
       this.#laggingUntilMs = performance.now() + laggingMs
     }

@@ -48,6 +48,8 @@ export interface PumpPorts {
 
 /** Applying that takes this long is worth a message that lets the followers do theirs meanwhile. */
 const longApplyMs = 1
+/** A pause waits this long for the next entry of a group. Its commit may depend on the pause, as when a voter needs a copy. */
+const groupWaitMs = 1_000
 
 /** Feeds the applier with committed entries, from memory when they are there, from disk otherwise. One batch at a time;
  *  one turn of the event loop applies one batch budget, so that a long replay does not silence the replica. Those who read
@@ -68,6 +70,8 @@ export class ApplyPump {
   #idle = Promise.resolve()
   /** How long an entry of the last batch blocked the event loop. */
   #entryMs = 0
+  /** When the last batch was given to the applier. */
+  #fedMs = 0
 
   constructor(parts: PumpParts, ports: PumpPorts) {
     this.#parts = parts
@@ -144,10 +148,15 @@ export class ApplyPump {
     return asIndex(Math.min(this.#committedIndex, this.#mark?.index ?? Infinity))
   }
 
-  /** A snapshot taken now would lack the parts that the machine has staged. */
+  /** A pause now could discard the parts that the machine has staged. */
   get #isWithinGroup(): boolean {
     const { applier } = this.#parts
     return applier.seenIndex > applier.appliedIndex
+  }
+
+  get #isStalled(): boolean {
+    const isWaiting = this.#parts.applier.seenIndex >= this.#committedIndex
+    return isWaiting && this.#ports.nowMs() - this.#fedMs >= groupWaitMs
   }
 
   /** Followers usually learn of a commit from the next append, so they would begin to apply only when the leader has finished.
@@ -186,7 +195,11 @@ export class ApplyPump {
       if (mark.index === this.#parts.applier.appliedIndex) this.#pauses.push(mark.pause)
       this.#mark = null
     }
-    if (this.#pauses.length === 0 || (this.#isWithinGroup && !this.#superseded)) return false
+    if (this.#pauses.length === 0) return false
+    if (this.#isWithinGroup && !this.#superseded) {
+      if (!this.#isStalled) return false
+      this.#parts.applier.rewind()
+    }
     const { appliedIndex } = this.#parts.applier
     const running = this.#pauses.flatMap((pause) => pause.run(appliedIndex) ?? [])
     this.#pauses = []
@@ -205,6 +218,7 @@ export class ApplyPump {
 
   #feed(batch: FrameBatch): Promise<void> | undefined {
     const { applier, proposals } = this.#parts
+    this.#fedMs = this.#ports.nowMs()
     return applier.apply(batch, proposals.expectsAnswers ? proposals : null, this.retry.run)
   }
 

@@ -197,7 +197,7 @@ export class ReplicaLoop {
 
   /** What a snapshot of the state machine as it is stands for. */
   describeApplied(): AppliedState {
-    return this.#core.describeApplied()
+    return this.#core.describeApplied(this.#parts.applier.appliedIndex)
   }
 
   /** A snapshot is complete and durable here. */

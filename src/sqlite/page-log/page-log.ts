@@ -84,6 +84,11 @@ export class PageLog {
     return this.#layers.length > 0 || this.#writer.hasKeptCalls || this.#isSpoiled
   }
 
+  /** Whether the log has brought some pieces of the oldest layer. It must not be dropped then. */
+  get isApplyingLayer(): boolean {
+    return this.isOwn(this.#skippedId)
+  }
+
   /** See PageWriter. */
   lease(): Lease {
     invariant(!this.#isSpoiled, 'P8')
@@ -141,8 +146,8 @@ export class PageLog {
 
   /** Takes a piece of a committed write. No reader sees it before `commit`. It can be repeated after a full disk. */
   receive(id: number, piece: Uint8Array, { isFirst }: { readonly isFirst: boolean }): void {
-    if (this.isOwn(id)) this.#skippedId = id
-    // A layer is dropped in the middle of its pieces only if the log will never get the last one.
+    if (isFirst) this.#skippedId = this.isOwn(id) ? id : -1
+    // A layer is dropped in the middle of its pieces only if the log will never get the last one, or they all come again.
     if (this.#skippedId === id) return
     // The log has gone another way than the layers, and than the open call of a lease.
     if (this.isAhead) this.drop()
