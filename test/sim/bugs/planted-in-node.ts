@@ -25,12 +25,12 @@ export const nodeBugs: readonly NodeBug[] = [
     step: 'storm',
     needsDatabase: true,
     file: 'database/sessions/connection.js',
-    text: 'transaction.hasWritten ||= hasWrites;',
+    text: 'transaction.hasWritten ||=',
     replacement: `if (hasWrites && !transaction.hasWritten) {
       await transaction.remote.rollback();
       transaction.remote = await this.#database.begin({ areKeysOff: false });
     }
-    transaction.hasWritten ||= hasWrites;`,
+    transaction.hasWritten ||=`,
   },
   {
     name: 'the layers of a lost leadership stay under the pages of the next leader',
@@ -73,12 +73,12 @@ export const nodeBugs: readonly NodeBug[] = [
     replacement: 'if (wantedKey !== null) write.keep();',
   },
   {
-    name: 'a follower uses its turn before it has caught up',
+    name: "a query of a node's handle trusts the confirmation of an earlier one",
     step: 'storm',
     needsDatabase: true,
-    file: 'database/turns/transaction-queue.js',
-    text: 'await this.#catchUp(turn, log);',
-    replacement: 'turn.grant.checksum = log.newestChecksum;',
+    file: 'node/machines/local-access.js',
+    text: '< ageMsMax',
+    replacement: '< 2000',
   },
   {
     name: 'a rollback does not confirm what its transaction has read',

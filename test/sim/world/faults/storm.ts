@@ -105,6 +105,9 @@ const databaseFaults = {
     machine.disk.fill(anyOf(step.random, [0, 8_192, 100_000]))
     await hold()
     machine.disk.free()
+    await sleep(exitMs)
+    if (/ENOSPC|disk is full/.test(step.nodes.exitMessageOf(machine.name)))
+      await step.nodes.restart(machine.name)
   },
   snapshot: (target) => takeSnapshot(target, target.machine),
   backup: async ({ step: { nodes }, partition }) => {
