@@ -97,7 +97,7 @@ export const machineReasons = {
     rank: 'warning',
     canWait: true,
     meaning:
-      'The only voter of a database has replayed writes that [another SQLite](../explanation/divergence.md#sqlite-versions) ran, as after a restore. No replica can show whether it has stored the same values.',
+      'The only voter of a database has replayed writes that [another SQLite](../explanation/statement-logs.md#sqlite-versions) ran, as after a restore. No replica can show whether it has stored the same values.',
     check: null,
     errors: [],
     find: problemsOf('other-sqlite'),

@@ -1,4 +1,4 @@
-/** A transaction that stays open on the leader while its client sends statements (docs/explanation/databases.md).
+/** A transaction that stays open on the leader while its client sends statements (docs/explanation/statement-logs.md).
  *
  *  It is a trial that lasts for several turns of the event loop. Its proposal waits at the head of the leader's queue meanwhile, so
  *  nothing is appended before it, and other writers wait behind it. At the commit, that proposal becomes the entry with its writes.
