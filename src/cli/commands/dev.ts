@@ -14,6 +14,7 @@ import { addressesFrom, freeAddresses, wellKnownOrFreeAddresses } from '../dev/f
 import { DevCluster } from '../dev/dev-cluster.js'
 import type { NodeAddresses } from '../dev/dev-cluster.js'
 import type { Output } from '../output.js'
+import { hostedDatabases, hostedMachine } from '../sql/hosted-database.js'
 import { runTour, sampleFile, tourFile } from '../dev/tour.js'
 import { withTimeout } from '../with-timeout.js'
 
@@ -197,13 +198,28 @@ function describe(cluster: DevCluster, directory: string, { output }: CommandCon
   const endpoints = usual ? '' : ` --endpoints ${cluster.endpoints.join(',')}`
   output.line()
   output.line('Try, in another terminal:')
-  for (const words of ['put greeting hello', 'get greeting', 'status --watch', 'tail']) {
-    output.line(`  ${clustor} ${words}${endpoints}`)
+  for (const words of suggestedCommands()) output.line(`  ${clustor} ${words}${endpoints}`)
+  output.line()
+  output.line('Then kill the node that leads, and read again:')
+  for (const { name } of cluster.addresses) {
+    output.line(`  kill -9 ${cluster.pidOf(name)}    # ${name}`)
   }
-  output.line(`  ${clustor} load ${shortest(sampleFile())} --prefix quakes/${endpoints}`)
-  output.line(`  kill -9 ${cluster.pids[0]}`)
   output.line()
   output.line('Ctrl-C stops the cluster.')
+}
+
+/** Without a SQLite driver, the nodes have only the key-value store. */
+function suggestedCommands(): readonly string[] {
+  if (hostedMachine in hostedDatabases()) {
+    return [
+      'sql create shop',
+      `sql shop "CREATE TABLE orders (item TEXT); INSERT INTO orders VALUES ('tea')" --write`,
+      'sql shop "SELECT * FROM orders"',
+      'status --partition shop',
+    ]
+  }
+  const load = `load ${shortest(sampleFile())} --prefix quakes/`
+  return ['put greeting hello', 'get greeting', load, 'status']
 }
 
 /** How the reader would type this command from here. */
