@@ -22,6 +22,7 @@ const nameLengthMax = 200
  *  end of a long statement says more than its middle. */
 export function nameOfStatement(sql: string): string {
   const text = withoutValues(sql.slice(0, 50 * nameLengthMax))
+    .replace(/^(CREATE [^(]*)\(.*/i, '$1…')
     .replace(/\?(, ?\?)+/g, '?, …')
     .replace(/(\([^()]*\))(, ?\1)+/g, '$1')
   if (text.length <= nameLengthMax) return text

@@ -10,10 +10,10 @@ import { served } from './cluster.mjs'
 
 const require = createRequire(import.meta.url)
 
-/** A driver whose connections go to the server, whatever file a library names. */
+/** A driver whose connections go to the server, whatever file a library names. The name in the URL lets each keep its pragmas. */
 const driverFor = ({ url, authToken }) =>
   function connect() {
-    return new Database(url, { authToken })
+    return new Database(`${url}/clients/${crypto.randomUUID()}/`, { authToken })
   }
 
 export function openKnex(t, config) {

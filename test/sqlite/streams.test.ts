@@ -186,19 +186,18 @@ test('a blob is sent without base64 padding', async (t) => {
 
 test('streams share their pragmas only if their path names one client', async (t) => {
   const { server } = (await sqlCluster(t)).open()
-  const once = async (client: string, sql: string, baton: string | null = null) => {
-    const sent = JSON.stringify({ baton, requests: [execute(sql), { type: 'close' }] })
+  const once = async (client: string, sql: string) => {
+    const sent = JSON.stringify({ requests: [execute(sql), { type: 'close' }] })
     return String((await server.answer('POST', `${client}/v2/pipeline`, sent)).body)
   }
   const [get, off, on] = ['PRAGMA foreign_keys', /"value":"0"/, /"value":"1"/]
 
   await once('/clients/one', 'PRAGMA foreign_keys = OFF')
-  const { baton } = JSON.parse(await once('', 'PRAGMA foreign_keys = OFF')) as { baton: string }
+  await once('', 'PRAGMA foreign_keys = OFF')
 
-  t.regex(await once('/clients/one', get), off)
+  t.regex(await once('/clients/one/', get), off)
   t.regex(await once('/clients/two', get), on)
   t.regex(await once('', get), on)
-  t.regex(await once('', get, baton), off)
 })
 
 test('a client of 0.4.0 cannot send a pragma whose effect it would lose', async (t) => {

@@ -33,7 +33,7 @@ const clientsMax = 1_024
 const streamIdleMs = 60_000
 /** A smaller request is admitted at any time, so that a transaction can always end. */
 const largeRequestBytes = 64 * 1024
-const pathPattern = /^(?:\/clients\/([\w.-]{1,64}))?(\/v[23]|\/v[23]\/pipeline|\/v3\/cursor)$/
+const pathPattern = /^(?:\/clients\/([\w.-]{1,64})\/?)?(\/v[23]|\/v[23]\/pipeline|\/v3\/cursor)$/
 
 const expired: StepError = {
   code: 'STREAM_EXPIRED',
@@ -48,7 +48,7 @@ const responseFull: StepError = {
 const keyWarnings = {
   lasts:
     'PRAGMA foreign_keys=OFF has outlasted its request. As on a file, no key is checked for this client until it sends PRAGMA foreign_keys=ON',
-  ends: 'a client has closed its stream after PRAGMA foreign_keys=OFF. Unless it keeps its baton, as the package libsql does, its next statements run with foreign keys on; add /clients/NAME/ to its URL (docs/guide/sql-libraries.md#migrate)',
+  ends: 'a client has closed its stream after PRAGMA foreign_keys=OFF, so its next statements run with foreign keys on; to keep the pragma, add /clients/NAME/ to its URL (docs/guide/sql-libraries.md#migrate)',
 }
 
 export class HranaServer {
@@ -213,18 +213,19 @@ export class HranaServer {
     return stream
   }
 
-  /** @returns the baton as JSON. A closed stream gets one too if it has any state: libSQL's native client closes its stream after
-   *  each statement, and sends that baton with the next. */
+  /** @returns the baton as JSON. */
   #keep(stream: Stream): string {
-    const { connection, isClosed } = stream
+    if (stream.isClosed) return 'null'
+    const { connection } = stream
     connection.noteReply()
-    const session = connection.state
-    if (isClosed && session === newSession) return 'null'
-    const baton = newBaton({ session, hasTransaction: connection.mode !== 'autocommit' })
+    const baton = newBaton({
+      session: connection.state,
+      hasTransaction: connection.mode !== 'autocommit',
+    })
     // Its client is told to store them again.
     if (heapCosts.character * (this.#storedLength + stream.storedLength) > requestHeapBytes / 4)
       stream.forgetTexts()
-    if (!isClosed && stream.needsKeeping) {
+    if (stream.needsKeeping) {
       this.#idle.set(baton, { stream, sinceMs: performance.now() })
       this.#storedLength += stream.storedLength
     }
