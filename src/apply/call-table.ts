@@ -41,8 +41,9 @@ export interface StatementFailure {
 /** What the running call has reported about itself. */
 interface Trace {
   readonly machine: object | undefined
+  readonly startMs: number
   /** Set if its statements are counted in its place. */
-  statements?: StatementCounter
+  statements: StatementCounter | undefined
   violation?: string | undefined
   hasFailed: boolean
   error: unknown
@@ -81,8 +82,8 @@ export function timeCall<Value>(
   run: () => Value,
 ): Value {
   const outer = running
-  const trace = (running = newTrace(machine))
   const startMs = performance.now()
+  const trace = (running = newTrace(machine, startMs))
   try {
     return run()
   } catch (error) {
@@ -90,8 +91,8 @@ export function timeCall<Value>(
     throw error
   } finally {
     running = outer
-    const table = callTableOf(machine)
-    if (trace.statements === undefined) table.record(kind, name, performance.now() - startMs, trace)
+    if (trace.statements === undefined)
+      callTableOf(machine).record(kind, name, performance.now() - startMs, trace)
     else trace.statements.finish(name, startMs)
   }
 }
@@ -102,17 +103,18 @@ export function countByStatement(): StatementCounter | null {
   if (trace?.machine === undefined) return null
   // The statements need not time each row then.
   running = null
-  return (trace.statements = new StatementCounter(callTableOf(trace.machine)))
+  return (trace.statements = new StatementCounter(callTableOf(trace.machine), trace.startMs))
 }
 
 /** Times the statements of one call. Each begins when the one before it has ended. */
 export class StatementCounter {
   readonly #table: CallTable
-  #endMs = performance.now()
+  #endMs: number
   #slowest = ''
   #slowestMs = 0
 
-  constructor(table: CallTable) {
+  constructor(table: CallTable, startMs: number) {
+    this.#endMs = startMs
     this.#table = table
   }
 
@@ -121,7 +123,7 @@ export class StatementCounter {
     const startMs = this.#endMs
     this.#endMs = performance.now()
     const durationMs = this.#endMs - startMs
-    this.#table.recordStatement(name, durationMs, failure)
+    this.#table.recordStatement(name, durationMs, this.#endMs, failure)
     if (durationMs < this.#slowestMs) return
     this.#slowest = name
     this.#slowestMs = durationMs
@@ -184,9 +186,14 @@ export class CallTable {
       this.onSlowCall({ name: `${kind} ${name}`, durationMs: Math.round(durationMs), ...statement })
   }
 
-  recordStatement(name: string, durationMs: number, failure?: StatementFailure): void {
+  recordStatement(
+    name: string,
+    durationMs: number,
+    nowMs: number,
+    failure?: StatementFailure,
+  ): void {
     const row = this.#statements.get(name) ?? this.#newStatementRow(name)
-    row.add(durationMs, failure ? { ...success, ...failure, hasFailed: true } : success)
+    row.add(durationMs, failure ? { ...success, ...failure, hasFailed: true } : success, nowMs)
     if (!callChannel.hasSubscribers) return
     const call = { partition: this.partition, kind: 'statement', name, durationMs, statement: name }
     callChannel.publish(failure ? { ...call, error: failure.error } : call)
@@ -249,8 +256,12 @@ class Row {
   #fault: { readonly message: string; readonly atMs: number } | null = null
   #faultStreak = 0
 
-  add(durationMs: number, { hasFailed, fault, violation, statement, statementMs }: Trace): void {
-    const nowMs = (this.usedMs = performance.now())
+  add(
+    durationMs: number,
+    { hasFailed, fault, violation, statement, statementMs }: Trace,
+    nowMs = performance.now(),
+  ): void {
+    this.usedMs = nowMs
     if (violation !== undefined) this.#violation = violation
     this.#advance(nowMs)
     this.#count += 1
@@ -298,8 +309,10 @@ class Row {
   }
 }
 
-const newTrace = (machine?: object): Trace => ({
+const newTrace = (machine?: object, startMs = 0): Trace => ({
   machine,
+  startMs,
+  statements: undefined,
   hasFailed: false,
   error: undefined,
   fault: null,

@@ -9,7 +9,7 @@ import type { IntMode } from './result-set.js'
 export class ClientTransaction implements SqlTransaction {
   readonly #connection: Connection
   readonly #shared: SharedState
-  readonly #firstState: SessionState
+  #mergedState: SessionState
   readonly #intMode: IntMode
   readonly #onEnd: () => void
   /** A connection runs one request at a time. */
@@ -19,7 +19,7 @@ export class ClientTransaction implements SqlTransaction {
   /** @param connection has begun the transaction. */
   constructor(connection: Connection, shared: SharedState, intMode: IntMode, onEnd: () => void) {
     this.#shared = shared
-    this.#firstState = connection.state
+    this.#mergedState = connection.state
     this.#connection = connection
     this.#intMode = intMode
     this.#onEnd = onEnd
@@ -72,19 +72,22 @@ export class ClientTransaction implements SqlTransaction {
     })
   }
 
-  /** The client gets the state of the connection when the transaction has ended, so its other calls are not affected before. */
-  async #send(steps: readonly Step[] | string): Promise<StepOutcome[]> {
+  #send(steps: readonly Step[] | string): Promise<StepOutcome[]> {
     const connection = this.#connection
-    const outcomes = await (typeof steps === 'string'
-      ? connection.runScript(steps)
-      : connection.run(steps))
-    if (connection.isIdle) this.#shared.merge(this.#firstState, connection.state)
-    return outcomes
+    return typeof steps === 'string' ? connection.runScript(steps) : connection.run(steps)
+  }
+
+  /** The client gets the state of the connection when the transaction has ended, so its other calls are not affected before. */
+  readonly #afterCall = (): void => {
+    const { isIdle, state } = this.#connection
+    if (!isIdle) return
+    this.#shared.merge(this.#mergedState, state)
+    this.#mergedState = state
   }
 
   #inOrder<Value>(work: () => Promise<Value>): Promise<Value> {
     const result = this.#last.then(work)
-    this.#last = result.catch(() => undefined)
+    this.#last = result.then(this.#afterCall, this.#afterCall)
     return result
   }
 }

@@ -42,6 +42,7 @@ export class CompiledStatement {
   #parameters: Parameters | undefined
   #echo: DriverStatement | undefined
   #textHash: number | undefined
+  #hasNoColumns = false
 
   /** @throws what the driver throws. */
   constructor(
@@ -88,8 +89,10 @@ export class CompiledStatement {
 
   /** Empty for a statement that returns no rows. */
   columns(): SqlColumn[] {
-    if (this.needsRun) return []
-    return callDriver(this.#plain, ['columns']) as SqlColumn[]
+    if (this.#hasNoColumns || this.needsRun) return []
+    const columns = callDriver(this.#plain, ['columns']) as SqlColumn[]
+    this.#hasNoColumns = columns.length === 0
+    return columns
   }
 
   shared(mode: RowMode): DriverStatement {

@@ -48,6 +48,7 @@ export class WritingConnection {
   #nowMs = 0
   #isGuarded = false
   #areKeysOn = true
+  #hasLastRowId = false
   #hasDeferredKeys: boolean | null = null
 
   /** @param connection of a page store; it is closed if this throws.
@@ -87,11 +88,14 @@ export class WritingConnection {
   beginCall(nowMs: number, { areKeysOff }: { readonly areKeysOff: boolean }): void {
     this.#nowMs = nowMs
     this.#native.setLastRowId(this.#handle, 0n)
+    this.#hasLastRowId = false
     this.#setKeys(!areKeysOff)
   }
 
+  /** Only the first id of a call counts. SQLite knows the later ones itself. */
   setLastRowId(id: bigint): void {
-    this.#native.setLastRowId(this.#handle, id)
+    if (!this.#hasLastRowId) this.#native.setLastRowId(this.#handle, id)
+    this.#hasLastRowId = true
   }
 
   /** Sets a pragma of a caller until the call ends. */
