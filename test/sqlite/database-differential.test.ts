@@ -148,7 +148,7 @@ test('the manual lists exactly the known differences, and their examples differ'
       for (const sql of example)
         last = await subject.run({
           kind: sql.includes(';') ? 'script' : 'execute',
-          statements: [{ sql }],
+          statements: sql.split('; ').map((each) => ({ sql: each })),
         })
       await subject.run(execute('ROLLBACK'))
       outcomes.push(last)

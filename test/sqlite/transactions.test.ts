@@ -178,7 +178,11 @@ test('the writes of a transaction may exceed an entry', async (t) => {
   const { open, openRemote } = await sqlCluster(t)
 
   for (const [at, stream] of [open(), openRemote()].entries())
-    await stream.runAll('BEGIN', ...['a', 'b'].map((v) => insert(at + v.repeat(60_000))), 'COMMIT')
+    await stream.runAll(
+      'BEGIN',
+      ...['a', 'b'].map((v) => insert(`${at}${v.repeat(60_000)}`)),
+      'COMMIT',
+    )
 
   t.is(await open().run('SELECT sum(length(v)) FROM a'), '240004')
 })

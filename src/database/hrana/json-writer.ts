@@ -28,8 +28,8 @@ export class JsonWriter {
 
   value(value: unknown): void {
     if (typeof value !== 'object' || value === null) this.raw(JSON.stringify(value))
-    else if (value instanceof JsonRow) this.#list(value.values, this.#sqlValue)
-    else if (Array.isArray(value)) this.#list(value, this.value)
+    else if (value instanceof JsonRow) this.#list(value.values, (each) => this.#sqlValue(each))
+    else if (Array.isArray(value)) this.#list(value, (each) => this.value(each))
     else {
       let separator = '{'
       for (const [name, each] of Object.entries(value)) {
@@ -47,11 +47,11 @@ export class JsonWriter {
     return Buffer.concat(this.#pieces)
   }
 
-  #list<Item>(items: readonly Item[], write: (this: this, item: Item) => void): void {
+  #list<Item>(items: readonly Item[], write: (item: Item) => void): void {
     let separator = '['
     for (const item of items) {
       this.raw(separator)
-      write.call(this, item)
+      write(item)
       separator = ','
     }
     this.raw(separator === '[' ? '[]' : ']')

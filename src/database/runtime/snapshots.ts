@@ -52,14 +52,13 @@ export class Snapshots {
       throw new ClustorError('ERR_UNAVAILABLE', message, { cause })
     }
     this.#count += 1
-    void snapshot.ended.then(() => (this.#count -= 1))
+    snapshot.onEnd(() => (this.#count -= 1))
     return snapshot
   }
 }
 
 /** A read-only transaction. It needs no leader once it has begun. */
 export class Snapshot {
-  readonly ended: Promise<unknown>
   readonly #machine: MachineParts
   readonly #read: ReadTransaction
   readonly #connection: ReadingConnection
@@ -75,9 +74,11 @@ export class Snapshot {
     this.#read = read
     this.#connection = connection
     this.#idleTimer = timers[0] as NodeJS.Timeout
-    this.ended = new Promise((resolve) => read.signal.addEventListener('abort', resolve)).then(() =>
-      timers.forEach(clearTimeout),
-    )
+    this.onEnd(() => timers.forEach(clearTimeout))
+  }
+
+  onEnd(listener: () => unknown): void {
+    this.#read.signal.addEventListener('abort', listener)
   }
 
   /** @throws a ClustorError, after which it has ended. */

@@ -98,7 +98,7 @@ export class StatementService {
     if (snapshot !== null) {
       const served = new ServedSnapshot(snapshot)
       this.#transactions.set(id, served)
-      void snapshot.ended.then(() => this.#transactions.delete(id))
+      snapshot.onEnd(() => this.#transactions.delete(id))
       return served.begun
     }
     if (isReadOnly) statements.assertAllowed('write', checkRole)

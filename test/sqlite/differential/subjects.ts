@@ -87,7 +87,7 @@ export class PlainSubject implements Subject {
       if (isWrapped) this.#database.exec('COMMIT')
       return Promise.resolve(call.kind === 'script' ? {} : { results })
     } catch (error) {
-      if (isWrapped && this.isInTransaction) this.#database.exec('ROLLBACK')
+      if (isWrapped) this.#rollBack()
       const { code, errcode, message } = error as Failure & { errcode?: number }
       const extendedCode = errcode === undefined ? code : `SQLITE_${codeNames[errcode]}`
       const primary = /^SQLITE_[A-Z]+/.exec(extendedCode)![0]
@@ -99,6 +99,10 @@ export class PlainSubject implements Subject {
 
   close(): void {
     this.#database.close()
+  }
+
+  #rollBack(): void {
+    if (this.isInTransaction) this.#database.exec('ROLLBACK')
   }
 
   #runOne(given: Sql): Result {
