@@ -177,8 +177,12 @@ export class TallyClients {
     const sentMs = performance.now()
     call.attemptCount += 1
     const style = {
-      pauseMs: integerBetween(traffic.random, 0, anyOf(traffic.random, [0, 0, 5, 5, 5, 50, 50, 500])),
-      withdrawal: anyOf(traffic.random, ['rollback', 'read-only'] as const),
+      pauseMs: integerBetween(
+        traffic.random,
+        0,
+        anyOf(traffic.random, [0, 0, 5, 5, 5, 50, 50, 500]),
+      ),
+      withdrawal: anyOf(traffic.random, ['rollback', 'no write', 'read-only'] as const),
     }
     const result = await place((partition) => addInTransaction(partition, call.input, style))
     if (result === null || sentMs < this.#certainFromMs) return

@@ -14,7 +14,7 @@ export interface TransactionStyle {
   /** Between its reads and its writes. */
   readonly pauseMs: number
   /** What an addition that throws does instead of committing its writes. */
-  readonly withdrawal: 'rollback' | 'read-only'
+  readonly withdrawal: 'rollback' | 'no write' | 'read-only'
 }
 
 export interface TransactionResult {
@@ -45,7 +45,7 @@ export async function addInTransaction(
       errors.push(outcome)
       return []
     })
-  await run({ sql: 'BEGIN' })
+  await run({ sql: throws && withdrawal === 'read-only' ? 'BEGIN TRANSACTION READONLY' : 'BEGIN' })
   // The partition may not be a database yet.
   if (errors.length > 0) return { outcome: 'not-applied', head: null }
   // It goes on after an error, which must not let any statement commit by itself.
