@@ -3,6 +3,7 @@ import type { ExecutionContext } from 'ava'
 
 import { HranaServer } from '../../src/database/hrana/hrana-server.js'
 import { libsql } from '../../src/sqlite.js'
+import { tuningPragmas } from '../../src/sqlite/driver/sql-statements.js'
 import { testNeeding } from '../support/needs.js'
 import { hasDriver, neededDriver } from './fixtures/driver.js'
 import { partitionOf } from './fixtures/hrana.js'
@@ -191,6 +192,17 @@ test("no spelling reaches the engine's tables, or the node's files and memory", 
   }
   t.is(await stream.run('PRAGMA database_list'), '0,main,')
 })
+
+for (const log of ['pages', 'statements'] as const) {
+  test(`every pragma that tunes the file is accepted, in a log of ${log}`, async (t) => {
+    const stream = (await sqlCluster(t, { log })).open()
+    const pragmas = [...tuningPragmas].flatMap((name) => [`PRAGMA ${name}`, `PRAGMA ${name} = 1`])
+
+    await stream.runAll(...pragmas, 'BEGIN', ...pragmas, 'COMMIT')
+
+    t.is(await stream.run('PRAGMA page_size'), '1024')
+  })
+}
 
 test('a database that logs statements keeps its own rules', async (t) => {
   const { open, assertEqualReplicas } = await sqlCluster(t, { log: 'statements' })
