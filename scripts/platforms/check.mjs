@@ -1,10 +1,11 @@
 // Checks the clustor package that this file imports, on the system and runtime that run it: logs, encryption, and a three-node
-// cluster whose leader is killed. It needs no other package, so it can be copied beside an installed clustor.
+// cluster with a database, whose leader is killed. It needs no other package, so it can be copied beside an installed clustor.
 
 import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
+import { isBuiltin } from 'node:module'
 import net from 'node:net'
 import os from 'node:os'
 import path from 'node:path'
@@ -44,6 +45,12 @@ const checks = [
   ['the killed node catches up, and all nodes take a snapshot', rejoin],
   ['all nodes are killed, their logs verify, and every put survives', restartAll],
 ]
+if (isBuiltin('node:sqlite')) {
+  checks.push(
+    ['a database logs pages, and has an encrypted file', createDatabase],
+    ['its rows survive a kill of all nodes, and its replicas agree', reopenDatabase],
+  )
+} else console.log('UNTESTED databases, because this runtime has no node:sqlite')
 
 let passed = 0
 try {
@@ -132,6 +139,39 @@ async function restartAll() {
   for (const { dataDir } of members) await clustor('log', 'verify', dataDir, '--keys', keysFile)
   await Promise.all(members.map(start))
   await assertAllPuts(members)
+}
+
+async function createDatabase() {
+  await sql('create', 'shop')
+  await sql('shop', 'CREATE TABLE files (data BLOB)', '--write')
+  // More than one part of the log.
+  await sql('shop', 'INSERT INTO files VALUES (randomblob(1000000))', '--write')
+  const client = await Client.connect({ endpoints: clientAddresses() })
+  const status = await client.status({ partition: 'shop' }).finally(() => client.close())
+  assert.equal(status.databaseLog.carries, 'pages')
+  assert.equal(status.databaseFile.format, 'encrypted')
+}
+
+async function reopenDatabase() {
+  const select = 'SELECT length(data) AS bytes, hex(substr(data, -8)) AS tail FROM files'
+  const before = await sql('shop', select, '--csv')
+  assert.match(before, /^1000000,/m)
+  await Promise.all(members.map(kill))
+  await Promise.all(members.map(start))
+  assert.equal(await sql('shop', select, '--csv'), before)
+  const endpoints = clientAddresses().join(',')
+  await eventually(() =>
+    clustor('snapshot', 'verify', '--partition=shop', '--endpoints', endpoints),
+  )
+}
+
+/** @param {string[]} words */
+function sql(...words) {
+  return clustor('sql', ...words, '--endpoints', clientAddresses().join(','))
+}
+
+function clientAddresses() {
+  return members.map(({ clientListen }) => clientListen)
 }
 
 /** Resolves when the node answers at its socket file. @param {Member} member */

@@ -2,6 +2,7 @@ import { execFile } from 'node:child_process'
 import { cpSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { promisify } from 'node:util'
+import type { ExecutionContext } from 'ava'
 import { freeAddresses } from '../../src/testing/loopback.js'
 import { blocksOf, isOutput } from '../docs/blocks.js'
 import { asUser, type } from '../docs/typing.js'
@@ -39,6 +40,19 @@ async function packInto(folder: string): Promise<void> {
   rmSync(path.join(folder, 'package'), { recursive: true })
 }
 
+/** @param cwd a new folder beside the tutorial's project. */
+async function typeReadme(t: ExecutionContext, cwd: string): Promise<void> {
+  mkdirSync(cwd)
+  const blocks = blocksOf('README.md').filter(({ language }) => language === 'sh')
+  const { code, report } = await type(t, {
+    script: 'README-tarball',
+    blocks,
+    cwd,
+    isolation: asUser,
+  })
+  t.is(code, 0, report)
+}
+
 /** An ellipsis in the tutorial stands for text that differs from run to run. */
 function patternOf(shown: string): RegExp {
   const literal = shown.replace(/[$()*+.?[\\\]^{|}]/g, '\\$&')
@@ -48,7 +62,7 @@ function patternOf(shown: string): RegExp {
 testNeeding(
   `Node.js 24, ${asUser.needs}`,
   isNode24 && asUser.isPossible,
-  'each step of the tutorial prints what the page shows',
+  "from the tarball, the README's commands work, and the tutorial prints what its page shows",
   async (t) => {
     const timeoutMs = 4 * 60_000
     t.timeout(timeoutMs + 6 * 60_000)
@@ -57,6 +71,7 @@ testNeeding(
     const cwd = temporaryDirectory(t)
     await packInto(cwd)
     await shell(install?.text ?? 'false', cwd)
+    await typeReadme(t, path.join(cwd, 'readme'))
 
     const { code, stdout, report } = await type(t, {
       script: 'tutorial',
