@@ -30,13 +30,13 @@ export const gateTable = {
   'machine-storage':
     'Typed state machines have a `storage`, with timers, events and checks of results, and a snapshot may leave the state in the files of its machine.',
   'machine-rules':
-    'A migration of a typed state machine is a transaction that may be rejected or turn off foreign keys, SQLite replicas compare exact values, and a verdict in the log settles differing results. Commands of a state in memory get real Maps and Sets, and nodes keep copies of the incidents of their peers.',
+    'Typed state machines follow `rules: 2`, a verdict in the log settles differing results, and nodes keep copies of the incidents of their peers.',
   'guarded-rollbacks':
     'A rollback accepts writes only once a majority has it, an offline one first checks its peers for later writes, and backups mark entries whose time is unknown.',
   databases:
     'A partition may run a definition of `defineDatabase`, whose entries hold the SQL statements that its commands wrote.',
   'exact-replays':
-    'A database logs each write in a form that every driver replays alike, checks its row id and returned rows, and accepts no command during an undecided dispute. SQLite partitions compare row ids, and reject the clock in an index. Foreign keys may be deferred, migrations may use more SQL, and an import copies virtual tables as they are. Libraries may send SQL and open transactions. Calls carry their timeouts, and replicas vacuum one at a time.',
+    'SQLite partitions follow `rules: 3`, libraries may send SQL and open transactions, calls carry their timeouts, and an undecided dispute pauses a database.',
   'exact-recovery':
     "`_control` records which history an operator's request is about, so that a repetition on another node has no effect. Backups record when each entry was written.",
   'page-store':
