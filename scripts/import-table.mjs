@@ -291,6 +291,6 @@ export const nativeRooms = {
   sqlite: ['base', 'os', 'pages', 'vendor'],
   binding: ['base', 'os', 'crypto', 'wal', 'rows', 'pages', 'sqlite'],
   simulation: ['base', 'os', 'wal', 'binding'],
-  fuzz: ['base', 'os', 'crypto', 'wal'],
+  fuzz: ['base', 'os', 'crypto', 'wal', 'pages'],
   test: ['base', 'os', 'crypto', 'wal', 'rows', 'pages', 'sqlite'],
 }
