@@ -53,7 +53,7 @@ export class TransactionQueue {
         resolve,
         reject,
       })
-      if (!this.#isServing) void this.#serve()
+      if (!this.#isServing) this.#serve().catch(reject)
     })
   }
 

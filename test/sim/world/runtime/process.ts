@@ -73,16 +73,17 @@ export class SimulatedProcess {
   /** Runs a function in this process, and gives its result to the current one. @returns null if this process ends first. */
   call<Result>(run: () => Promise<Result>): Promise<Result | null> {
     const { scheduler, current: caller } = this.machine.world
+    if (!this.isAlive) return Promise.resolve(null)
     return new Promise((resolve) => {
       const answer = (result: Promise<Result> | null): void => {
         forgetExit()
         scheduler.after(0, caller, () => resolve(result))
       }
       const forgetExit = this.onExit(() => answer(null))
-      if (!this.isAlive) return answer(null)
       scheduler.after(0, this, () => {
         const result = run()
-        void Promise.allSettled([result]).then(() => answer(this.isAlive ? result : null))
+        const onSettled = (): void => answer(this.isAlive ? result : null)
+        result.then(onSettled, onSettled)
       })
     })
   }
