@@ -1,8 +1,8 @@
 import type { Client, PlainPartitionStatus, UpgradeReport } from '../client.js'
 import { formatSize } from './quantities.js'
 
-/** Two cores that carry three replicas are faster. */
-const switchBytesPerSecond = 20 * 1024 * 1024
+/** About half the rate of three replicas that share two slow cores. */
+const switchBytesPerSecond = 10 * 1024 * 1024
 const shownMax = 5
 const statusTimeoutMs = 2_000
 
