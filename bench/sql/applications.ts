@@ -12,10 +12,20 @@ export interface ShopOrder extends Load {
 
 export type ShopResult = Pick<LoopResult, 'operations' | 'seconds' | 'failed' | 'p99Us'>
 
+type ShopRequests = Readonly<Record<ShopLoad, () => Promise<unknown>>>
+
 const idle: ShopResult = { operations: 0, seconds: 1, failed: 0, p99Us: 0 }
 
-export function runShopOrder(
-  requests: Readonly<Record<ShopLoad, () => Promise<unknown>>>,
+/** Sends the `ShopResult` to the parent process. */
+export function answerShopOrder(requests: ShopRequests, order: ShopOrder): void {
+  runShopOrder(requests, order).then(
+    (result) => process.send?.(result),
+    () => process.exit(1),
+  )
+}
+
+function runShopOrder(
+  requests: ShopRequests,
   { load, clients, seconds, warmUpSeconds }: ShopOrder,
 ): Promise<ShopResult> {
   if (clients === 0) return Promise.resolve(idle)

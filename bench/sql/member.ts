@@ -4,7 +4,7 @@ import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { KeyRing, Node } from '../../src/index.js'
 import type { NodeOptions } from '../../src/index.js'
 import { sqlClient } from '../../src/sqlite.js'
-import { runShopOrder } from './applications.js'
+import { answerShopOrder } from './applications.js'
 import type { ShopOrder } from './applications.js'
 import { banks } from './bank.js'
 import type { BankName } from './bank.js'
@@ -60,8 +60,11 @@ function drizzleWith(options: { readonly staleMs?: number }): ShopDatabase {
 let requests: ReturnType<typeof shopRequests> | undefined
 
 process.on('message', (order: ShopOrder | 'read') => {
-  if (order === 'read') return report()
-  requests ??= shopRequests('sqlite', drizzleWith({}), drizzleWith({ staleMs }))
-  void runShopOrder(requests, order).then((result) => process.send?.(result))
+  if (order === 'read') report()
+  else
+    answerShopOrder(
+      (requests ??= shopRequests('sqlite', drizzleWith({}), drizzleWith({ staleMs }))),
+      order,
+    )
 })
 report()

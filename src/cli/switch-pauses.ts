@@ -1,4 +1,4 @@
-import type { Client, PlainPartitionStatus, UpgradeReport } from '../client.js'
+import type { Client, UpgradeReport } from '../client.js'
 import { formatSize } from './quantities.js'
 
 /** About half the rate of three replicas that share two slow cores. */
@@ -12,9 +12,7 @@ export async function describeSwitches(client: Client, report: UpgradeReport): P
   const databases: { readonly partition: string; readonly bytes: number }[] = []
   for (const { partition, machine } of await client.cluster.partitions()) {
     if (machine === null) continue
-    const status = await client
-      .status<PlainPartitionStatus>({ partition, timeoutMs: statusTimeoutMs })
-      .catch(() => null)
+    const status = await client.status({ partition, timeoutMs: statusTimeoutMs }).catch(() => null)
     const log = status?.databaseLog
     if (log?.carries === 'statements') databases.push({ partition, bytes: log.fileBytes })
   }

@@ -48,7 +48,7 @@ export interface CheckedMachine<
 
 /** Runs a scenario on three replicas in memory, and checks after every call that
  *  - they give the same result and have the same state, also the one that is restored from a snapshot each time;
- *  - the machine does not read the clock or `Math.random`;
+ *  - the machine does not read the clock or `Math.random`, unless it is a database, whose commands run only once;
  *  - a query, and a command that throws, leave the state unchanged.
  *  @throws (by rejection) ERR_MACHINE_CHECK naming the call, even if the scenario has caught it; what the scenario throws. */
 export async function checkMachine<Definition extends AnyDefinition>(

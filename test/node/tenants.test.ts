@@ -84,7 +84,7 @@ test('whose proposals they are says the certificate, if it is for a tenant', (t)
 
 test('only a node may send the pages of a database, whatever the role of another caller', async (t) => {
   const partition: Partial<PartitionService> = {
-    operate: (_operation, checkRole) => Promise.resolve(checkRole!('member')),
+    operate: (_operation, checkRole) => Promise.resolve().then(() => checkRole!('member')),
   }
   const service = { partition: () => partition } as unknown as ClientService
   const send = (name: string) =>

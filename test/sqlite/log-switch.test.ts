@@ -18,7 +18,8 @@ const paged = { databaseFormat: 'auto' } as const
 test('a log is switched to statements for a plain file and back, with its keys, timers and events', async (t) => {
   const { cluster, on, leader, follower, restart, logsPages, values, assertEqualReplicas } =
     await pageCluster(t)
-  const { commands, events } = await on(leader)
+  const handle = await on(leader)
+  const { commands } = handle
   const formatOf = (name: string) => machineOn(cluster, name).state.file!.format
   await commands.add('pages', { idempotencyKey: 'one' })
   await commands.addLater(120_000)
@@ -35,7 +36,7 @@ test('a log is switched to statements for a plain file and back, with its keys, 
   await pause(120_000)
 
   const emitted: unknown[] = []
-  for await (const { event } of events({ after: 0 })) if (emitted.push(event) === 3) break
+  for await (const { event } of handle.events({ after: 0 })) if (emitted.push(event) === 3) break
   t.deepEqual(emitted, ['pages', 'statements', 'timer'])
   t.deepEqual(await values(), emitted)
   await assertEqualReplicas()
@@ -66,7 +67,7 @@ test('a leader whose rows differ does not make them those of all', async (t) => 
   await restart('n3', paged)
   await restart('n1', paged)
   alterDatabase(machineOn(cluster, 'n1'), "UPDATE a SET v = 'wrong'")
-  const read = (db: unknown) => (db as SqlDatabase).prepare('SELECT v FROM a').pluck().all()
+  const read = (db: unknown) => (db as SqlDatabase).prepare<string>('SELECT v FROM a').pluck().all()
   t.deepEqual(machineOn(cluster, 'n1').state.disk.read(read), ['wrong'])
   await until(async () => {
     if ((await cluster.leaderOf()) === 'n1') return true

@@ -17,10 +17,14 @@ const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void
 const notes = defineNotes('', [init, { name: 'more', sql: 'CREATE TABLE more (a)' }])
 const legacy = defineNotes('', [{ name: 'upper', sql: 'UPDATE notes SET text = upper(text)' }])
 
-async function start(t: ExecutionContext) {
+async function start(t: ExecutionContext, databaseFormat: 'auto' | 'wal' = 'auto') {
   const { open, issue } = await certifiedShop(t)
   const directory = newDirectory(t)
-  const node = await open({ machines: { notes, legacy }, dataDir: path.join(directory, 'data') })
+  const node = await open({
+    machines: { notes, legacy },
+    databaseFormat,
+    dataDir: path.join(directory, 'data'),
+  })
   t.teardown(() => node.close())
   const handle = await node.replicate('default', notes)
   const as =
@@ -129,7 +133,7 @@ test('an import and an export keep every row, rowid, sequence, trigger and full-
 })
 
 test('a file that cannot be imported whole changes nothing', async (t) => {
-  const { sql, handle, file } = await start(t)
+  const { sql, handle, file } = await start(t, 'wal')
   const damaged = file('damaged.db', 'CREATE TABLE t AS SELECT 1')
   writeFileSync(damaged, readFileSync(damaged).fill(0, 4096))
   const failures: [string, RegExp][] = [
@@ -169,6 +173,26 @@ test('a file that cannot be imported whole changes nothing', async (t) => {
     await handle.queries.column("SELECT name FROM sqlite_schema WHERE name IN ('t', 'notes')"),
     ['notes'],
   )
+})
+
+test('a page log imports any schema, and a row that exceeds a request', async (t) => {
+  const { handle, sql, file } = await start(t)
+  const source = file(
+    'any.db',
+    `CREATE TABLE t (a UNIQUE ON CONFLICT ROLLBACK, at DEFAULT (datetime('now', 'localtime')), v DEFAULT (sqlite_version()));
+     INSERT INTO t (a) VALUES (1), (printf('%.*c', 5000000, 'x') || 'end'), (2)`,
+  )
+
+  const { stdout, stderr } = await sql('import', 'default', source, '--baseline', 'none')
+
+  t.regex(stdout, /rows imported into default: 3/, stderr)
+  t.deepEqual(
+    await until(() =>
+      handle.queries.column('SELECT length(a) || substr(a, -3) FROM t ORDER BY rowid'),
+    ),
+    ['11', '5000003end', '12'],
+  )
+  t.is((await sql('default', 'PRAGMA quick_check', '--csv')).stdout, 'quick_check\nok\n')
 })
 
 test('a migration that needs the imported tables runs after the import', async (t) => {

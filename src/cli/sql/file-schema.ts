@@ -28,6 +28,31 @@ export function readSchema(connection: SqliteConnection): SchemaObject[] {
   const schema = (connection.prepare(schemaQuery).all() as SchemaObject[]).filter(
     ({ name }) => !reservedTables.includes(name),
   )
+  for (const { name, sql } of schema) {
+    const tokens = [...statementsOf(sql, newestRules)].flatMap((statement) => statement.tokens)
+    const reserved = tokens.find(({ word }) => /^"?_CLUSTOR/.test(word))
+    if (reserved === undefined) continue
+    throw new Error(
+      `the definition of ${name} uses ${reserved.text}, and names that begin with _clustor are the engine's`,
+    )
+  }
+  for (const index of schema.filter(hasExternalContent)) assertHidesNoTable(index, schema)
+  // Without its extension, only their names show the shadow tables of a virtual table. An ordinary table is copied correctly as one too.
+  const prefixes = schema
+    .filter(({ type, name }) => type === 'virtual' && !isReadable(connection, name))
+    .map(({ name }) => `${name}_`)
+  return schema.map((each) =>
+    each.type === 'table' && prefixes.some((prefix) => each.name.startsWith(prefix))
+      ? { ...each, type: 'shadow' }
+      : each,
+  )
+}
+
+/** @throws an Error that names the object which a log of statements cannot replicate. */
+export function assertRepeatable(
+  connection: SqliteConnection,
+  schema: readonly SchemaObject[],
+): void {
   // An export comes from a partition, which has worked with its schema.
   const isExport = reservedTables.some((table) => hasTable(connection, table))
   for (const object of schema) {
@@ -40,16 +65,6 @@ export function readSchema(connection: SqliteConnection): SchemaObject[] {
       throw new Error(`in the definition of ${object.name}, ${messageOf(cause)}`, { cause })
     }
   }
-  for (const index of schema.filter(hasExternalContent)) assertHidesNoTable(index, schema)
-  // Without its extension, only their names show the shadow tables of a virtual table. An ordinary table is copied correctly as one too.
-  const prefixes = schema
-    .filter(({ type, name }) => type === 'virtual' && !isReadable(connection, name))
-    .map(({ name }) => `${name}_`)
-  return schema.map((each) =>
-    each.type === 'table' && prefixes.some((prefix) => each.name.startsWith(prefix))
-      ? { ...each, type: 'shadow' }
-      : each,
-  )
 }
 
 /** Whether the object is a full-text index that does not store its text. */

@@ -4,7 +4,7 @@ import { ClustorError, messageOf } from '../../base/errors.js'
 import type { ImportHistories } from '../../database/tasks/sql-operation.js'
 import type { SqliteConnection } from '../../sqlite/driver/connection.js'
 import { readHistories } from './file-history.js'
-import { hasExternalContent, hasOwnRows, readSchema } from './file-schema.js'
+import { assertRepeatable, hasExternalContent, hasOwnRows, readSchema } from './file-schema.js'
 import type { SchemaObject } from './file-schema.js'
 import { refillVirtualTable } from './refill-virtual-table.js'
 import {
@@ -67,6 +67,16 @@ export class ImportSource implements Disposable {
     this.rowCount = ordinaryCount + count(readable)
     this.storedRowCount = ordinaryCount + count(this.#objects('shadow'))
     this.histories = readHistories(connection)
+  }
+
+  /** @throws ERR_INVALID_ARGUMENT */
+  assertFitsStatementLog(): void {
+    try {
+      assertRepeatable(this.#connection, this.#schema)
+    } catch (cause) {
+      const message = `cannot import the file while the partition's log carries statements: ${messageOf(cause)}. Correct the file, or finalize the upgrade, and run no node with the databaseFormat wal`
+      throw new ClustorError('ERR_INVALID_ARGUMENT', message, { cause })
+    }
   }
 
   /** Indexes grow with their rows, so that no single statement takes long. Triggers come last, so that they do not fire.

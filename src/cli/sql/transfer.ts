@@ -5,6 +5,7 @@ import { open, rename, rm } from 'node:fs/promises'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
 import { isBytes } from '../../base/values.js'
+import { heldBytesMax } from '../../database/tasks/held-import.js'
 import { packData } from '../../database/tasks/sql-operation.js'
 import type { ImportPlan, SqlAccess } from '../../database/tasks/sql-operation.js'
 import type { Progress } from '../../index.js'
@@ -26,7 +27,9 @@ interface Batch {
 
 /** A replica applies a batch in a few milliseconds. */
 const batchBytes = 256 * 1024
-const rowBytesMax = 3 * 1024 * 1024
+/** Where the log carries statements, a row must fit into a request. */
+const loggedRowBytesMax = 3 * 1024 * 1024
+const pieceBytes = 1024 * 1024
 
 /** The partition runs no command until it has all of the file. If the import fails, the partition is empty again. */
 export async function importFile(
@@ -36,19 +39,28 @@ export async function importFile(
 ): Promise<ImportPlan> {
   const id = randomUUID()
   const data = packData(source.histories)
-  const { copiesShadowTables = false, ...plan } = await send<ImportPlan>({
+  const {
+    copiesShadowTables = false,
+    logsPages = false,
+    ...plan
+  } = await send<ImportPlan>({
     step: 'begin-import',
     id,
     baseline: baseline ?? null,
     data,
   })
   try {
+    if (!logsPages) source.assertFitsStatementLog()
+    const rowBytesMax = logsPages ? heldBytesMax : loggedRowBytesMax
     const total = copiesShadowTables ? source.storedRowCount : source.rowCount
     let sequence = 0
     let done = 0
-    for (const { steps, rowCount } of batchesOf(source.statements(copiesShadowTables))) {
+    for (const { steps, rowCount } of batchesOf(
+      source.statements(copiesShadowTables),
+      rowBytesMax,
+    )) {
       signal.throwIfAborted()
-      await send({ step: 'import', id, sequence: ++sequence, data: packData(steps) }).catch(
+      await sendPart(send, { id, sequence: ++sequence }, packData(steps), { logsPages }).catch(
         (cause: unknown) => {
           if (!(cause instanceof ClustorError)) throw cause
           const message = `the import failed at "${steps[0]?.sql.slice(0, 80) ?? ''}": ${cause.message}`
@@ -67,8 +79,28 @@ export async function importFile(
   return plan
 }
 
+async function sendPart(
+  send: SqlAccess,
+  part: { readonly id: string; readonly sequence: number },
+  data: Uint8Array,
+  { logsPages }: { readonly logsPages: boolean },
+): Promise<unknown> {
+  if (!logsPages || data.length <= 2 * batchBytes) return send({ step: 'import', ...part, data })
+  for (let offset = 0; offset < data.length; offset += pieceBytes)
+    await send({
+      step: 'hold-import',
+      ...part,
+      offset,
+      data: data.subarray(offset, offset + pieceBytes),
+    })
+  return send({ step: 'held-import', ...part, byteCount: data.length })
+}
+
 /** A batch has rows of one table, or one other statement, so that an error can name it. */
-function* batchesOf(statements: Iterable<SourceStatement>): Generator<Batch, void> {
+function* batchesOf(
+  statements: Iterable<SourceStatement>,
+  rowBytesMax: number,
+): Generator<Batch, void> {
   let batch: Batch | null = null
   let lastTable: string | undefined
   for (const { sql, parameters, table } of statements) {
@@ -76,7 +108,7 @@ function* batchesOf(statements: Iterable<SourceStatement>): Generator<Batch, voi
     if (byteCount > rowBytesMax) {
       throw new ClustorError(
         'ERR_TOO_LARGE',
-        `a row of ${String(table)} has ${byteCount} bytes, which no log entry can hold; split its values`,
+        `a row of ${String(table)} has ${byteCount} bytes, and the limit is ${rowBytesMax}; split its values`,
       )
     }
     if (

@@ -13,6 +13,7 @@ import { sqliteStoreOf } from '../../sqlite/store.js'
 import type { ExecutionHost } from '../statement-log/execution.js'
 import { transactionLost } from '../statement-log/interactive-transaction.js'
 import { decodeAny } from '../statement-log/recorded-entry.js'
+import type { HeldImport } from '../tasks/held-import.js'
 import { isTask } from '../tasks/task-entry.js'
 import type { TaskEntry } from '../tasks/task-entry.js'
 import { CallRunner } from './call-runner.js'
@@ -53,6 +54,7 @@ export interface Turns {
 export interface PageHost
   extends CallHost, Pick<ExecutionHost, 'unavailableError' | 'noteDuration'> {
   readonly tasks: TaskRunner
+  readonly heldImport: HeldImport
   readonly turns: Turns
 }
 
@@ -181,6 +183,10 @@ export class PageExecution implements Execution {
         return this.#calls.script(task, frame)
       case 'find-outcome':
         return this.#calls.findOutcome(task.id, this.#base - task.base, frame)
+      case 'held-import':
+        return this.#alone(batch, () =>
+          tasks.run({ ...task, op: 'import', steps: this.#host.heldImport.stepsOf(task) }, frame),
+        )
       case 'turn':
         return this.#turn(task.id, frame, batch)
       case 'choose-log':

@@ -29,6 +29,7 @@ import { DatabaseExecution } from '../statement-log/execution.js'
 import type { ExecutionHost } from '../statement-log/execution.js'
 import { transactionLost } from '../statement-log/interactive-transaction.js'
 import type { InteractiveTransaction } from '../statement-log/interactive-transaction.js'
+import { HeldImport } from '../tasks/held-import.js'
 import { LongWork } from '../tasks/long-work.js'
 import { SqlApplier } from '../statement-log/sql-applier.js'
 import { StoppedTimers } from '../statement-log/stopped-timers.js'
@@ -101,6 +102,7 @@ export class Database implements DatabasePart, ExecutionHost, PageHost, SwitchHo
   readonly stoppedTimers = new StoppedTimers()
   readonly longWork: LongWork
   readonly tasks: TaskRunner
+  readonly heldImport = new HeldImport()
   /** Null until a node has opened the replica, and in a machine that runs without a node. */
   node: NodePorts | null = null
   /** For interactive transactions where the log carries pages; null without a node. */
@@ -270,5 +272,6 @@ export class Database implements DatabasePart, ExecutionHost, PageHost, SwitchHo
 
   close(): void {
     this.#pages.close()
+    this.heldImport.clear()
   }
 }

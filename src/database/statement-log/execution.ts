@@ -38,6 +38,7 @@ import type { StepList } from '../statements/steps.js'
 import { CallStopped, StorageFault } from '../../machine/storage/storage.js'
 import { transactionLost, transactionName, transactionTooLarge } from './interactive-transaction.js'
 import type { InteractiveTransaction } from './interactive-transaction.js'
+import { heldImportLost } from '../tasks/held-import.js'
 import { runScript } from '../tasks/script.js'
 import { StatementContext, WriteRecorder } from './write-recorder.js'
 
@@ -140,6 +141,7 @@ export class DatabaseExecution implements Execution {
     if (entry.kind === 'task' && entry.task.op === 'find-outcome')
       return this.#findOutcome(entry.task, proposal)
     if (entry.kind === 'task' && entry.task.op === 'turn') throw transactionLost()
+    if (entry.kind === 'task' && entry.task.op === 'held-import') throw heldImportLost()
     // The log carries statements already, or this leader cannot switch it.
     if (entry.kind === 'task' && entry.task.op === 'choose-log')
       return this.#answer('', encodeResult(null), proposal)
@@ -322,7 +324,11 @@ export class DatabaseExecution implements Execution {
         this.isOver = true
         if (cause instanceof CallStopped && call.timer !== undefined) {
           const { timers } = this.#machine.metadata
-          this.#host.stoppedTimers.add(call.timer, cause, (each) => timers.peek(each, Infinity) !== null)
+          this.#host.stoppedTimers.add(
+            call.timer,
+            cause,
+            (each) => timers.peek(each, Infinity) !== null,
+          )
           this.#timerEnd = 'stopped'
         }
         if (cause instanceof CallStopped) return stopped(call, cause)
@@ -412,7 +418,11 @@ export function timeoutOf(proposal: Uint8Array, machine: MachineParts): number {
 }
 
 /** The reply to `find-outcome` for a transaction whose key is unknown. */
-export function missingOutcome({ mayBeForgotten }: { readonly mayBeForgotten: boolean }): Uint8Array {
+export function missingOutcome({
+  mayBeForgotten,
+}: {
+  readonly mayBeForgotten: boolean
+}): Uint8Array {
   if (!mayBeForgotten) return encodeFailure('ERR_ABORTED', transactionLost().message)
   const message = 'the partition has forgotten the keys of that time; raise idempotencyKeysMax'
   return encodeFailure('ERR_RESULT_GONE', message)

@@ -3,7 +3,7 @@ import { callTableOf } from '../../apply/call-table.js'
 import { encodeFailure, encodeRejection, encodeResult } from '../../machine/codec/replies.js'
 import { Semaphore } from '../../os/semaphore.js'
 import { assertAllowed } from '../../sqlite/guard/sql-rules.js'
-import { statementsOf } from '../../sqlite/driver/sql-statements.js'
+import { pragmaOf, statementsOf } from '../../sqlite/driver/sql-statements.js'
 import type { Statement } from '../../sqlite/driver/sql-statements.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
 import { scriptName } from '../../machine/state/run-handler.js'
@@ -14,6 +14,8 @@ import type { ScriptResult } from './script.js'
 
 /** Further reads of a node's databases wait for a thread. */
 const threads = new Semaphore(4)
+/** These read the whole database. */
+const checkPragmas = ['INTEGRITY_CHECK', 'QUICK_CHECK', 'FOREIGN_KEY_CHECK']
 
 /** @returns the reply; null if the SQL has failed there, or may need the user's functions, so that the event loop must run it. */
 export async function readInBackground(
@@ -60,6 +62,7 @@ async function read(
 }
 
 function isPlainRead(statement: Statement): boolean {
+  if (checkPragmas.includes(pragmaOf(statement)?.name ?? '')) return true
   try {
     assertAllowed(statement, newestRules)
     return ['SELECT', 'VALUES', 'WITH'].includes(statement.tokens[0]?.word ?? '')

@@ -77,10 +77,13 @@ export class LongWork {
       if (performance.now() > deadlineMs) throw new CallStopped('ERR_TIMEOUT', 'it is late')
     }
     try {
-      if (this.#machine.metadata.database.logsPages)
-        return await this.#tryOnPages(task, deadlineMs, assertInTime)
+      if (this.#machine.metadata.database.logsPages) {
+        await this.#tryOnPages(task, deadlineMs, assertInTime)
+        return
+      }
       const steps = this.stepsOf(task)
-      const connection = steps && (await this.#migrate('tries', task, steps, this.#open(assertInTime)))
+      const connection =
+        steps && (await this.#migrate('tries', task, steps, this.#open(assertInTime)))
       if (connection !== null) connection.close()
       else {
         this.#machine.state.openTrial?.suspend()
@@ -99,10 +102,12 @@ export class LongWork {
     const steps = this.stepsOf(task)
     if (steps === null) return
     const run = async (): Promise<void> => {
-      const connection = await this.#migrate('runs', task, steps, this.#open()).catch((error: unknown) => {
-        if (error instanceof ClustorError) throw error
-        return null
-      })
+      const connection = await this.#migrate('runs', task, steps, this.#open()).catch(
+        (error: unknown) => {
+          if (error instanceof ClustorError) throw error
+          return null
+        },
+      )
       this.#prepared = { index, connection }
     }
     throw new ApplyPaused(run())
@@ -126,7 +131,10 @@ export class LongWork {
 
   /** Where the log carries pages, runs and commits a task on a thread. @returns false if the event loop must run it.
    *  @throws a violated constraint; why it is not wanted. */
-  async commitOnThread(task: MigrationTask | { readonly op: 'vacuum' }, open: OpenThread): Promise<boolean> {
+  async commitOnThread(
+    task: MigrationTask | { readonly op: 'vacuum' },
+    open: OpenThread,
+  ): Promise<boolean> {
     const thread = open(() => this.#assertRunning())
     if (task.op === 'vacuum') return this.#vacuum(thread)
     const connection = await this.#migrate('runs', task, this.stepsOf(task) ?? [], thread)
@@ -135,7 +143,11 @@ export class LongWork {
   }
 
   /** The store discards what the trial commits. */
-  async #tryOnPages(task: MigrationTask, deadlineMs: number, assertInTime: () => void): Promise<void> {
+  async #tryOnPages(
+    task: MigrationTask,
+    deadlineMs: number,
+    assertInTime: () => void,
+  ): Promise<void> {
     const machine = this.#machine
     const sql = planOf(machine.metadata, task)?.sql
     if (sql === undefined) return
@@ -148,7 +160,8 @@ export class LongWork {
         this.#assertRunning()
         assertInTime()
       }
-      if (steps && (await this.#migrate('tries', task, steps, trial.openThread(assertWanted)))) return
+      if (steps && (await this.#migrate('tries', task, steps, trial.openThread(assertWanted))))
+        return
       timeCall(machine, 'function', trialName, () =>
         trial.migrate(keyModeOf(task), sql, deadlineMs - performance.now()),
       )

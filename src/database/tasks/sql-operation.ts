@@ -33,6 +33,19 @@ export type SqlRequest =
       readonly sequence: number
       readonly data: Uint8Array
     }
+  | {
+      readonly step: 'hold-import'
+      readonly id: string
+      readonly sequence: number
+      readonly offset: number
+      readonly data: Uint8Array
+    }
+  | {
+      readonly step: 'held-import'
+      readonly id: string
+      readonly sequence: number
+      readonly byteCount: number
+    }
   | { readonly step: 'export'; readonly id: string; readonly offset: number }
   | {
       readonly step: 'finish-import' | 'abort-import' | 'begin-export' | 'end-export'
@@ -64,6 +77,8 @@ export interface ImportPlan {
   readonly refusal?: string
   /** Whether the import may write the shadow tables of virtual tables. */
   readonly copiesShadowTables?: boolean
+  /** Whether the log carries pages. The import may then use any SQL, and the steps for large rows. */
+  readonly logsPages?: boolean
 }
 
 export const sqlAccess =

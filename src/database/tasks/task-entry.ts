@@ -49,6 +49,14 @@ export interface TurnRequest {
   readonly id: string
 }
 
+/** Stands for the task `import` whose steps the leader holds in memory. */
+export interface HeldImportRequest {
+  readonly op: 'held-import'
+  readonly id: string
+  readonly sequence: number
+  readonly byteCount: number
+}
+
 /** Switches the log, unless it carries that already. */
 export interface LogRequest {
   readonly op: 'choose-log'
@@ -63,10 +71,25 @@ export interface CallWithoutKeys {
 
 export interface TaskEntry {
   readonly kind: 'task'
-  readonly task: Task | CallWithoutKeys | ScriptRequest | TransactionRequest | TurnRequest | LogRequest
+  readonly task:
+    | Task
+    | CallWithoutKeys
+    | ScriptRequest
+    | TransactionRequest
+    | TurnRequest
+    | HeldImportRequest
+    | LogRequest
 }
 
-const requests = ['without-keys', 'script', 'transaction', 'find-outcome', 'turn', 'choose-log']
+const requests = [
+  'without-keys',
+  'script',
+  'transaction',
+  'find-outcome',
+  'turn',
+  'held-import',
+  'choose-log',
+]
 
 export const isTask = (task: TaskEntry['task']): task is Task => !requests.includes(task.op)
 

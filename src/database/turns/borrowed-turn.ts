@@ -59,7 +59,7 @@ export class BorrowedTurn implements Turn {
 
   end(): void {
     this.#stop()
-    void this.#sent.then(() => this.#giveBack())
+    this.#sent = this.#sent.then(() => this.#giveBack())
   }
 
   /** Resolves when the last piece is on its way. */

@@ -126,7 +126,10 @@ export class TurnLender implements Turns {
     const { turn } = request
     if (this.#requests.get(id) !== request) return
     this.#requests.delete(id)
-    if (turn === null) return request.reject(error ?? transactionLost())
+    if (turn === null) {
+      request.reject(error ?? transactionLost())
+      return
+    }
     const { log, term, borrower } = turn.loan
     const unlogged = turn.flushes.splice(0)
     if (this.#lent === turn) this.#lent = null

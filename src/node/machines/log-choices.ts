@@ -139,7 +139,8 @@ export class LogChoices {
       if (performance.now() < watched.notBeforeMs || (isUnchanged && replica.activity.rests))
         continue
       const at = `${circumstances} ${memberIds(replica.status().configuration).join()}`
-      if (watched.settledAt !== at && this.#surveyCount < surveysMax) void this.#settle(watched, at)
+      if (watched.settledAt !== at && this.#surveyCount < surveysMax)
+        this.#settle(watched, at).catch(() => undefined)
     }
   }
 

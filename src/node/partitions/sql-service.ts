@@ -86,8 +86,25 @@ export class SqlService {
         const steps = dataOf(request) as ImportStep[]
         return propose({ op: step, id: id(), sequence: readInteger(request, 'sequence'), steps })
       }
+      case 'hold-import': {
+        const part = { id: id(), sequence: readInteger(request, 'sequence') }
+        this.#databaseOf(machine).heldImport.add(
+          part,
+          readInteger(request, 'offset'),
+          bytesOf(request),
+        )
+        return encodeResult(null)
+      }
+      case 'held-import': {
+        const [sequence, byteCount] = [
+          readInteger(request, 'sequence'),
+          readInteger(request, 'byteCount'),
+        ]
+        return propose({ op: step, id: id(), sequence, byteCount })
+      }
       case 'finish-import':
       case 'abort-import':
+        this.#databaseOf(machine).heldImport.clear()
         return propose({ op: step, id: id() })
       case 'grant':
         this.#databaseOf(machine).statements.assertSupported()
@@ -205,6 +222,7 @@ export class SqlService {
       ...(skipped.length > 0 && { skipped }),
       ...(refusal !== null && { refusal }),
       ...(machine.metadata.rules.importsShadowTables && { copiesShadowTables: true }),
+      ...(machine.metadata.database.logsPages && { logsPages: true }),
     } satisfies ImportPlan)
   }
 
@@ -291,7 +309,9 @@ function sqlOf({ sql }: ControlMap): string {
   throw invalidArgument('sql', sql, 'text')
 }
 
-function dataOf({ data }: ControlMap): unknown {
-  if (isBytes(data)) return unpackData(data)
+const dataOf = (request: ControlMap): unknown => unpackData(bytesOf(request))
+
+function bytesOf({ data }: ControlMap): Uint8Array {
+  if (isBytes(data)) return data
   throw invalidArgument('data', data, 'bytes')
 }

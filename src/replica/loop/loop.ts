@@ -375,7 +375,10 @@ export class ReplicaLoop {
   #tickCore(nowMs: number, stalledMs: number): void {
     const { loopStallMsMax } = this.#parts.settings
     const { isAppending } = this.#intake
-    if (stalledMs >= loopStallMsMax && !isAppending) return this.#core.surrenderLeadership()
+    if (stalledMs >= loopStallMsMax && !isAppending) {
+      this.#core.surrenderLeadership()
+      return
+    }
     if (stalledMs >= loopStallMsMax) this.#staysUntilMs = nowMs + loopStallMsMax
     if (stalledMs > 0 || (isAppending && nowMs < this.#staysUntilMs))
       this.#core.rearmElectionTimer()
