@@ -36,7 +36,12 @@ export class Authorizer {
     if (first === 'VACUUM') throw refusal(first, 'run clustor sql vacuum instead')
     if (!mayControl && controlWords.has(first))
       throw refusal(`this form of ${first}`, 'each command is a transaction already')
-    const reserved = tokens.find(({ word }) => /^"?_CLUSTOR/.test(word))
+    // SQLite also takes a string for the new name of a table.
+    const isNewName = (at: number): boolean => first === 'ALTER' && tokens[at - 1]?.word === 'TO'
+    const reserved = tokens.find(
+      ({ word, text }, at) =>
+        /^"?_CLUSTOR/.test(word) || (isNewName(at) && /^'_clustor/i.test(text)),
+    )
     if (reserved !== undefined) throw refusal(reserved.text, engineNames)
   }
 
