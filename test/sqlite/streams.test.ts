@@ -218,6 +218,51 @@ test('a client of 0.4.0 cannot send a pragma whose effect it would lose', async 
   t.is(await stream.run('SELECT last_insert_rowid(), changes()'), '7,1')
 })
 
+test('a savepoint that fails leaves no transaction behind', async (t) => {
+  const { open, openRemote } = await sqlCluster(t)
+  const stream = openRemote()
+
+  await t.throwsAsync(stream.run('SAVEPOINT 1st'), { message: /unrecognized token/ })
+  await stream.run(insert('after syntax'))
+  t.is(await open().run(values), 'after syntax')
+
+  await whileLocked(open(), () => t.throwsAsync(stream.run('SAVEPOINT s'), busy))
+  await stream.run(insert('after busy'))
+  t.is(await open().run(values), 'after syntax,after busy')
+})
+
+test('the names of savepoints differ in the case of letters beyond ASCII', async (t) => {
+  const { open } = await sqlCluster(t)
+
+  await open().runAll('SAVEPOINT aé', 'SAVEPOINT aÉ', insert('kept'), 'RELEASE Aé')
+
+  t.is(await open().run(values), 'kept')
+})
+
+test("the pragmas of a transaction do not reach its client's other calls", async (t) => {
+  const { handle, open } = await sqlCluster(t)
+  const server = new HranaServer(partitionOf(handle), { hasOneClient: true })
+  const call = (): TestStream => Object.assign(open(), { server })
+  const transaction = call()
+
+  await transaction.runAll('BEGIN', 'PRAGMA defer_foreign_keys = ON')
+  t.is(await call().run('PRAGMA defer_foreign_keys'), '0')
+
+  await transaction.send({ type: 'close' })
+  t.is(await call().run('PRAGMA defer_foreign_keys'), '0')
+})
+
+test("a table cannot take a name of the engine's that is written as a string", async (t) => {
+  const stream = (await sqlCluster(t)).open()
+  await stream.runAll('BEGIN', 'CREATE TEMP TABLE mine (a)')
+
+  for (const table of ['mine', 'child']) {
+    const renaming = stream.run(`ALTER TABLE ${table} RENAME TO '_Clustor_shadow'`)
+    await t.throwsAsync(renaming, { message: /are the engine's/ })
+  }
+  await stream.run('ROLLBACK')
+})
+
 test('a transaction that a savepoint has begun heals without ROLLBACK', async (t) => {
   const stream = (await sqlCluster(t)).open()
   await stream.runAll('SAVEPOINT s', insert('lost'))

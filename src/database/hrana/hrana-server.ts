@@ -132,7 +132,6 @@ export class HranaServer {
     client: SharedState | undefined,
   ): Promise<string | Buffer> {
     const writer = new JsonWriter()
-    const before = stream.connection.state
     this.#busyCount += 1
     try {
       if (route === '/v3/cursor') await this.#runCursor(stream, request, writer)
@@ -143,10 +142,7 @@ export class HranaServer {
       throw error
     } finally {
       this.#busyCount -= 1
-      const after = stream.connection.state
-      client?.merge(before, after)
-      if (after.areKeysOff && !before.areKeysOff && (client !== undefined || stream.isClosed))
-        warnOnce(keyWarnings[client === undefined ? 'ends' : 'lasts'], 'CLUSTOR_FOREIGN_KEYS')
+      if (stream.connection.mode === 'autocommit') passStateOn(stream, client)
     }
   }
 
@@ -231,6 +227,15 @@ export class HranaServer {
     }
     return `"${baton}"`
   }
+}
+
+/** Call it outside a transaction, whose pragmas and counters must not reach the other calls of its client before it ends. */
+function passStateOn(stream: Stream, client: SharedState | undefined): void {
+  const [before, after] = [stream.settledState, stream.connection.state]
+  stream.settledState = after
+  client?.merge(before, after)
+  if (after.areKeysOff && !before.areKeysOff && (client !== undefined || stream.isClosed))
+    warnOnce(keyWarnings[client === undefined ? 'ends' : 'lasts'], 'CLUSTOR_FOREIGN_KEYS')
 }
 
 export const responseOf = ({ status, code, message }: ProtocolError): HranaResponse => ({

@@ -1,4 +1,5 @@
 import { classify } from '../statements/client-sql.js'
+import type { SessionState } from '../statements/session-state.js'
 import { isStepError } from '../statements/steps.js'
 import type { Step, StepOutcome, StepResult } from '../statements/steps.js'
 import type { Connection } from '../sessions/connection.js'
@@ -24,11 +25,14 @@ export class Stream {
   isClosed = false
   /** Of its SQL texts together. */
   storedLength = 0
+  /** The state of its connection when it was last outside a transaction. */
+  settledState: SessionState
   readonly connection: Connection
   readonly #texts = new Map<number, string>()
 
   constructor(connection: Connection) {
     this.connection = connection
+    this.settledState = connection.state
   }
 
   /** Whether it has more than its baton can say. */

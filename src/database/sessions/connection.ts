@@ -139,8 +139,9 @@ export class Connection {
           outcomes.push(holds(condition, outcomes, this.mode) ? error : null)
         // A violated deferred key leaves SQLite's transaction open, so a client may send more for it.
         const isOver = sql.kind === 'commit' && error.code !== 'SQLITE_CONSTRAINT'
-        if (this.#transaction?.kind === 'open')
-          await this.#fail(error, isOver ? 'statement' : 'rollback')
+        if (this.#transaction?.kind !== 'open') continue
+        const hasBegun = this.#transaction.isFirstSavepoint !== true
+        await this.#fail(error, isOver ? 'statement' : hasBegun ? 'rollback' : 'reply')
       }
     }
     return outcomes
@@ -150,7 +151,9 @@ export class Connection {
   async close(): Promise<void> {
     const transaction = this.#transaction
     this.#transaction = null
-    if (transaction?.kind === 'open') await transaction.remote.abandon()
+    if (transaction?.kind !== 'open') return
+    this.#update(afterTransaction(this.state.switches), this.state.counters)
+    await transaction.remote.abandon()
   }
 
   /** A client whose transaction began with a savepoint sends no `COMMIT` or `ROLLBACK`. */
@@ -202,9 +205,9 @@ export class Connection {
     return {}
   }
 
-  /** The savepoint itself is sent afterwards. */
+  /** The savepoint itself is sent afterwards, and gets the error of a failure. Its client then knows that no transaction is open. */
   async #beginWith(savepoint: string): Promise<void> {
-    await this.#begin({ kind: 'begin', mode: 'write', isDeferred: true })
+    await this.#begin({ kind: 'begin', mode: 'write', isDeferred: false })
     this.#savepoints = [savepoint]
     if (this.#transaction?.kind === 'open') this.#transaction.isFirstSavepoint = true
   }
@@ -236,7 +239,9 @@ export class Connection {
       this.#learn(all, reply)
       if (this.#savepoints.length > 0 && !isStepError(reply.outcomes[0]))
         this.#followSavepoint(transaction, all[0] ?? nothing)
-      if (reply.wasRolledBack) await this.#control({ kind: 'rollback' })
+      // If SQLite has refused the savepoint that was to begin it, the client would never commit.
+      if (reply.wasRolledBack || transaction.isFirstSavepoint === true)
+        await this.#control({ kind: 'rollback' })
       return reply.outcomes
     }
     const reply = await (hasWrites ? this.#database.write(list) : this.#database.query(list))

@@ -157,10 +157,15 @@ function classifyControl(statement: Statement): ClientSql | null {
   const control = controlOf(statement)
   if (control === null) return null
   const { action, name } = control
-  if (name !== null) return { kind: 'savepoint', sql: statement.text, action, name }
+  if (name !== null)
+    return { kind: 'savepoint', sql: statement.text, action, name: savepointNameOf(statement) }
   if (action !== 'open') return { kind: action === 'release' ? 'commit' : 'rollback' }
   return { kind: 'begin', mode: 'write', isDeferred: !/ (IMMEDIATE|EXCLUSIVE)\b/.test(words) }
 }
+
+/** SQLite ignores the case of ASCII letters only. */
+const savepointNameOf = ({ tokens }: Statement): string =>
+  unquoteName(tokens.at(-1)?.text ?? '').replace(/[a-z]+/g, (letters) => letters.toUpperCase())
 
 /** Where a statement calls these functions without arguments. */
 function callsOf(
