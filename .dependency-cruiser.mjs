@@ -34,7 +34,8 @@ export default {
       from: { path: '^(src|bench)/', pathNot: '^src/(services|console)/' },
       to: {
         dependencyTypes: ['npm-dev', 'npm-no-pkg', 'npm-unknown'],
-        pathNot: '@types/|@aws-sdk/',
+        // The SQL benchmark has Drizzle's types, and loads it from the working directory.
+        pathNot: '@types/|@aws-sdk/|drizzle-orm/.*[.]d[.]ts$',
       },
     },
     {

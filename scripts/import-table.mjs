@@ -183,6 +183,8 @@ export const rooms = {
       'src/machine/codec/replies.ts',
       'src/database/tasks/script.ts',
       'src/database/tasks/sql-operation.ts',
+      'src/machine/entries/sql-partition.ts',
+      'src/database/sessions/handle-arguments.ts',
       'src/database/hrana/hrana-server.ts',
       'src/database/migrations/conventions.ts',
       'src/database/migrations/import-history.ts',

@@ -107,7 +107,9 @@ function* placedEntries({ range }: EntryBatch, start: number): Generator<PlacedE
 }
 
 function copyOf(bytes: Uint8Array, entries: readonly PlacedEntry[]): ArrangedBatch {
-  const frames = entries.map(({ offset, frameBytes }) => bytes.subarray(offset, offset + frameBytes))
+  const frames = entries.map(({ offset, frameBytes }) =>
+    bytes.subarray(offset, offset + frameBytes),
+  )
   let end = 0
   return {
     bytes: Buffer.concat(frames),

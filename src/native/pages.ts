@@ -62,7 +62,11 @@ export interface NativePages extends NativePageLogs {
   /** Recovers the file if that is needed. Closing a descriptor drops SQLite's locks, so no connection may be open. */
   inspect(path: string): number
   /** @param mode the format of a new file. A probe is empty, and touches no file. So is a scratch store, which keeps its pages secret. */
-  open(host: NativePageHost, path: string, mode: SealedFormat | 'probe' | 'scratch'): NativePageStore
+  open(
+    host: NativePageHost,
+    path: string,
+    mode: SealedFormat | 'probe' | 'scratch',
+  ): NativePageStore
   status(store: NativePageStore): NativePageStatus
   beginCheckpoint(store: NativePageStore): boolean
   /** Other programs can read again when its work ends, without any help from the event loop. */

@@ -141,3 +141,15 @@ test('a rejected call among others leaves none of its rows, and keeps theirs', a
   t.deepEqual(await values(), ['first', 'second'])
   await t.notThrowsAsync(commands.exec('CREATE TABLE b (v)'))
 })
+
+test('a pragma of a command affects neither its idempotency key nor the next command', async (t) => {
+  const { on, values } = await pageCluster(t, { names: ['n1'] })
+  const { commands } = await on('n1')
+
+  await commands.exec("INSERT INTO a (v) VALUES ('first'); PRAGMA query_only = ON", {
+    idempotencyKey: 'k',
+  })
+  await commands.add('second')
+
+  t.deepEqual(await values(), ['first', 'second'])
+})

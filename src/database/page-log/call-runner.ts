@@ -59,8 +59,10 @@ import type { NoteHead } from './note.js'
 import { runStatements, watchSize } from './run-statements.js'
 import { throughFaults } from './through-faults.js'
 
-export interface CallHost
-  extends Pick<ExecutionHost, 'stoppedTimers' | 'keyedTimeoutMs' | 'noteFault'> {
+export interface CallHost extends Pick<
+  ExecutionHost,
+  'stoppedTimers' | 'keyedTimeoutMs' | 'noteFault'
+> {
   /** Whether the entries of calls hold their statements. */
   readonly takesNotes: boolean
 }
@@ -218,13 +220,16 @@ export class CallRunner {
     const { name, timer } = call
     if (error instanceof DatabaseTooLarge) {
       // A caller gets a reply, because a client would repeat a thrown error, and hold back the commands that could make room.
-      if (timer !== undefined) throw new ClustorError('ERR_DISK_FULL', error.message, { fields: { name } })
+      if (timer !== undefined)
+        throw new ClustorError('ERR_DISK_FULL', error.message, { fields: { name } })
       return this.#answer({ name }, encodeFailure('ERR_DISK_FULL', error.message), frame)
     }
     noteRejection(name, error)
     const isStopped = error instanceof CallStopped
     const keyed = isStopped ? undefined : call.keyed
-    const whole = isStopped ? encodeFailure(error.code, error.sentenceFor(name)) : rejectionOf(error)
+    const whole = isStopped
+      ? encodeFailure(error.code, error.sentenceFor(name))
+      : rejectionOf(error)
     const reply = fits(whole, frame.bytesMax) ? whole : resultTooLarge(name, frame.bytesMax).reply
     if (isStopped && timer !== undefined) {
       this.#host.stoppedTimers.add(timer, error, (each) => this.#isPending(each, frame))

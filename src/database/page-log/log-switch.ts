@@ -46,7 +46,10 @@ export class SwitchingExecution implements Execution {
       return this.#statements.run(proposal, bytesMax)
     }
     if (this.#hasRun) return afterApply
-    this.#parts = this.#switch(log, Math.max(this.#machine.metadata.nowMs, timeOf(proposal.payload)))
+    this.#parts = this.#switch(
+      log,
+      Math.max(this.#machine.metadata.nowMs, timeOf(proposal.payload)),
+    )
     return { payloads: [], staysQueued: true }
   }
 
@@ -78,14 +81,28 @@ export class SwitchingExecution implements Execution {
     const fail = (error: unknown): never => {
       throw asFault(error)
     }
-    throughFaults(() => lease.begin({ nowMs }), (write) => switchToPages(write, metadata), fail, {
-      name: 'the switch to pages',
-      store: sqliteStoreOf(state),
-      onFault: () => this.#host.noteFault(),
-    })
+    throughFaults(
+      () => lease.begin({ nowMs }),
+      (write) => switchToPages(write, metadata),
+      fail,
+      {
+        name: 'the switch to pages',
+        store: sqliteStoreOf(state),
+        onFault: () => this.#host.noteFault(),
+      },
+    )
     const write = log.cut({ isWhole: true })
-    const group = { nowMs, base: metadata.database.lastIndex, callCount: 0, pageBytes: log.pageBytes }
+    const group = {
+      nowMs,
+      base: metadata.database.lastIndex,
+      callCount: 0,
+      pageBytes: log.pageBytes,
+    }
     const ignore = (): void => undefined
-    return new WriteParts(log, { ...write, ...group, switchesTo: 'pages' }, { onLast: ignore, onAbandoned: ignore })
+    return new WriteParts(
+      log,
+      { ...write, ...group, switchesTo: 'pages' },
+      { onLast: ignore, onAbandoned: ignore },
+    )
   }
 }

@@ -57,7 +57,8 @@ export class StoredTimers implements TimerSchedule {
   }
 
   due(nowMs: number, countMax: number, commands?: ReadonlyMap<string, unknown>): TimerId[] {
-    const sql = 'SELECT key, serial, command FROM _clustor_timers WHERE due <= ? ORDER BY due, serial'
+    const sql =
+      'SELECT key, serial, command FROM _clustor_timers WHERE due <= ? ORDER BY due, serial'
     return read(this.#store, sql, (statement) => {
       const due: TimerId[] = []
       for (const row of statement.iterate(nowMs) as Iterable<Row>) {
@@ -97,7 +98,8 @@ export class StoredEvents implements EventFeed {
 
   page(wanted: number | null): EventPage {
     const store = this.#store
-    const range = 'SELECT (SELECT min(id) FROM _clustor_events) AS first, (SELECT max(id) FROM _clustor_events) AS last'
+    const range =
+      'SELECT (SELECT min(id) FROM _clustor_events) AS first, (SELECT max(id) FROM _clustor_events) AS last'
     const { first, last } = rowOf(store, range) ?? {}
     const retained = { droppedIndex: Number(first ?? 1) - 1, lastIndex: Number(last ?? 0) }
     return pageOfEvents(wanted, retained, (id) => {

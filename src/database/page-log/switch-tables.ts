@@ -26,7 +26,11 @@ export function switchToPages(write: WriteCall, metadata: MachineMetadata): void
   )
   for (const [key, record] of timers.table.records)
     insertTimer(write, key, Buffer.from(record, 'latin1'))
-  saveTimerTotals(write, { count: timers.count, bytes: timers.bytes, lastSerial: timers.lastSerial })
+  saveTimerTotals(write, {
+    count: timers.count,
+    bytes: timers.bytes,
+    lastSerial: timers.lastSerial,
+  })
   // The row 2 has the id of the leader's own file.
   connection.exec(`
     DELETE FROM _clustor_records WHERE kind <> 'migrations';

@@ -54,7 +54,10 @@ export class TaskRunner {
   }
 
   run(task: Task, frame: CallFrame): Uint8Array | Hold {
-    const head = { name: task.op === 'migrate' ? `migrate ${task.name}` : task.op, kind: 'task' } as const
+    const head = {
+      name: task.op === 'migrate' ? `migrate ${task.name}` : task.op,
+      kind: 'task',
+    } as const
     const reject = (error: unknown): Uint8Array => {
       noteCallError(error)
       return plainEntry(head, frame.nowMs, taskRejection(task, error))
@@ -87,7 +90,8 @@ export class TaskRunner {
   activate({ from, to }: ActivationChange, frame: CallFrame): Uint8Array {
     const { metadata } = this.#machine
     const isDue = isSameActivation(from, metadata.activation) && isDatabase(to)
-    if (isDue) this.#own('activation', frame, (write) => saveHeader(write, metadata, { activation: to }))
+    if (isDue)
+      this.#own('activation', frame, (write) => saveHeader(write, metadata, { activation: to }))
     const reply = encodeResult(isDue ? to : metadata.activation)
     return plainEntry({ name: 'activation', kind: 'task' }, frame.nowMs, reply)
   }
@@ -107,7 +111,11 @@ export class TaskRunner {
   }
 
   #portsFor(name: string): Parameters<typeof throughFaults>[3] {
-    return { name, store: sqliteStoreOf(this.#machine.state), onFault: () => this.#host.noteFault() }
+    return {
+      name,
+      store: sqliteStoreOf(this.#machine.state),
+      onFault: () => this.#host.noteFault(),
+    }
   }
 
   #record(write: WriteCall, plan: NonNullable<Plan>): void {
@@ -120,14 +128,18 @@ export class TaskRunner {
 
   #suitsThread(task: Task): task is MigrationTask | { op: 'vacuum' } {
     const { longWork } = this.#host
-    return task.op === 'migrate' ? longWork.stepsOf(task) !== null : task.op === 'vacuum' && longWork.isLarge
+    return task.op === 'migrate'
+      ? longWork.stepsOf(task) !== null
+      : task.op === 'vacuum' && longWork.isLarge
   }
 
   async #prepare(task: MigrationTask | { op: 'vacuum' }, nowMs: number): Promise<void> {
     const key = keyOf(task)
     let write: WriteCall | undefined
     try {
-      const call = (write = sqliteStoreOf(this.#machine.state).file.openPageLog.lease().begin({ nowMs }))
+      const call = (write = sqliteStoreOf(this.#machine.state)
+        .file.openPageLog.lease()
+        .begin({ nowMs }))
       const isDone = await this.#host.longWork.commitOnThread(task, (assertWanted) =>
         call.connection.openThread(assertWanted),
       )

@@ -1,8 +1,7 @@
 import { ClustorError } from '../../base/errors.js'
-import { unpackData } from './sql-operation.js'
+import { heldBytesMax, unpackData } from './sql-operation.js'
 import type { ImportStep } from './task-entry.js'
 
-export const heldBytesMax = 256 * 1024 * 1024
 const keptMs = 60_000
 
 /** Collects a part of an import that exceeds a request. Where the log carries pages only the leader runs it, so it stays in memory. */

@@ -55,6 +55,9 @@ export type SqlRequest =
   | { readonly step: 'history'; readonly withOrigin?: boolean }
   | { readonly step: 'grant'; readonly observerReads: boolean; readonly clientWrites: boolean }
 
+/** Of all steps `hold-import` for one part. */
+export const heldBytesMax = 256 * 1024 * 1024
+
 /** Sends a step. @returns its result. */
 export type SqlAccess = <Result = unknown>(request: SqlRequest) => Promise<Result>
 

@@ -46,9 +46,7 @@ export function runTask(
     return entry.index
   }
   state.batch(note, (disk) =>
-    prepared === null
-      ? disk.beginMigration(write, keyModeOfTask(task))
-      : disk.adopt(prepared),
+    prepared === null ? disk.beginMigration(write, keyModeOfTask(task)) : disk.adopt(prepared),
   )
   return true
 }

@@ -16,8 +16,8 @@ import {
   transactionLost,
   transactionName,
 } from '../statement-log/interactive-transaction.js'
-import { writerWatchOf } from '../runtime/writer-watch.js'
-import type { Hold } from '../runtime/writer-watch.js'
+import { writerWatchOf } from '../statements/writer-watch.js'
+import type { Hold } from '../statements/writer-watch.js'
 import { runSteps, stepErrorOf } from '../statements/run-steps.js'
 import { transactionIdleMs, transactionMsMax } from '../statements/steps.js'
 import type { StepError, StepList, StepOutcomes } from '../statements/steps.js'

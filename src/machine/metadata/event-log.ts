@@ -38,7 +38,9 @@ export class EventLog {
   page(wanted: number | null): EventPage {
     const lastIndex = this.#lastIndex
     const droppedIndex = lastIndex - this.table.records.size
-    return pageOfEvents(wanted, { droppedIndex, lastIndex }, (index) => this.table.get(String(index)))
+    return pageOfEvents(wanted, { droppedIndex, lastIndex }, (index) =>
+      this.table.get(String(index)),
+    )
   }
 }
 
@@ -48,21 +50,21 @@ export function pageOfEvents(
   { droppedIndex, lastIndex }: { readonly droppedIndex: number; readonly lastIndex: number },
   eventAt: (index: number) => Buffer | undefined,
 ): EventPage {
-    const after = wanted ?? droppedIndex
-    if (after < droppedIndex) {
-      const message = `cannot read the events after ${after}: the oldest one that is retained is ${droppedIndex + 1}; query the state, and read the events again without after`
-      throw new ClustorError('ERR_INDEX_COMPACTED', message)
-    }
-    if (after > lastIndex) {
-      const message = `cannot read the events after ${after}: the newest one is ${lastIndex}, so the partition was rolled back or created again; query the state, and read the events again without after`
-      throw new ClustorError('ERR_HISTORY_CHANGED', message)
-    }
-    const events: Buffer[] = []
-    for (let bytes = 0; bytes < pageBytes;) {
-      const event = eventAt(after + events.length + 1)
-      if (event === undefined) break
-      events.push(event)
-      bytes += event.length
-    }
-    return { after, events }
+  const after = wanted ?? droppedIndex
+  if (after < droppedIndex) {
+    const message = `cannot read the events after ${after}: the oldest one that is retained is ${droppedIndex + 1}; query the state, and read the events again without after`
+    throw new ClustorError('ERR_INDEX_COMPACTED', message)
   }
+  if (after > lastIndex) {
+    const message = `cannot read the events after ${after}: the newest one is ${lastIndex}, so the partition was rolled back or created again; query the state, and read the events again without after`
+    throw new ClustorError('ERR_HISTORY_CHANGED', message)
+  }
+  const events: Buffer[] = []
+  for (let bytes = 0; bytes < pageBytes;) {
+    const event = eventAt(after + events.length + 1)
+    if (event === undefined) break
+    events.push(event)
+    bytes += event.length
+  }
+  return { after, events }
+}

@@ -98,7 +98,9 @@ export class Timers {
 
   /** As `take`, but the timer stays. */
   peek(timer: TimerId, nowMs: number): { name: string; input: unknown } | null {
-    return this.table.records.has(timer.key) ? dueCall(timer, this.#tokensOf(timer.key), nowMs) : null
+    return this.table.records.has(timer.key)
+      ? dueCall(timer, this.#tokensOf(timer.key), nowMs)
+      : null
   }
 
   delete(key: string): void {

@@ -136,7 +136,10 @@ export class MachineState {
   }
 
   /** The pages of the entries up to an index have been committed. @param hasChangedHeader whether the metadata must be read again. */
-  notePages({ index, nowMs, base }: LogPosition, { hasChangedHeader }: { readonly hasChangedHeader: boolean }): void {
+  notePages(
+    { index, nowMs, base }: LogPosition,
+    { hasChangedHeader }: { readonly hasChangedHeader: boolean },
+  ): void {
     this.#savedIndex = index
     this.#metadata.nowMs = nowMs
     this.#metadata.database.lastIndex = base
@@ -319,7 +322,10 @@ const headerOf = (metadata: MachineMetadata, index: number): Uint8Array =>
   packTokens(writeValue([], { ...metadata.header, index }, 'header'))
 
 /** @throws ERR_SNAPSHOT_CORRUPT */
-function headerIn({ header: bytes, position = null }: SavedState): MetadataHeader & { index: number } {
+function headerIn({
+  header: bytes,
+  position = null,
+}: SavedState): MetadataHeader & { index: number } {
   const header = readValue(unpackTokens(bytes), 0, Infinity) as MetadataHeader & { index: number }
   if (header.database?.logsPages !== true) return header
   if (position === null) {

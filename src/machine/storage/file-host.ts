@@ -35,6 +35,8 @@ export interface FileCare {
   readonly format: FileFormat
   /** Of the database, with the pages that the file does not have yet. */
   readonly bytes: number
+  /** On its volume. */
+  readonly freeBytes: number
   /** It stays `wal` for a driver that cannot use the page store, and never is while the log carries pages. */
   readonly wantedFormat: FileFormat
   /** Whether the file has to be of the format `wal`, and so needs a log that carries statements. */

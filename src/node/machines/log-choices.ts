@@ -9,8 +9,6 @@ import { encodeTask } from '../../database/tasks/task-entry.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import { memberIds } from '../../raft/membership.js'
 import type { Replica } from '../../replica/replica.js'
-import { freeBytesBeside } from '../../sqlite/file/checkpoints.js'
-import { sqliteStoreOf } from '../../sqlite/store.js'
 import type { MachineProblemFacts } from '../../telemetry/facts.js'
 import type { PeerStatus } from '../../transport/peer/transport.js'
 import { readText } from '../../transport/wire/control-codec.js'
@@ -116,9 +114,9 @@ export class LogChoices {
   #ownNeeds(partition: string): Needs {
     if (this.#ports.config.options.databaseFormat === 'wal') return { needsStatements: true }
     const { state } = this.#watched.get(partition)?.machine ?? {}
-    if (!this.#isAllowed || state?.isOnDisk !== true) return {}
-    const { file } = sqliteStoreOf(state)
-    const hasRoom = freeBytesBeside(file.path) >= switchRoomFactor * file.bytes
+    const file = state?.isOnDisk === true ? state.file : null
+    if (!this.#isAllowed || file === null) return {}
+    const hasRoom = file.freeBytes >= switchRoomFactor * file.bytes
     return { needsStatements: file.needsStatements, hasRoom }
   }
 

@@ -2,8 +2,8 @@ import { ClustorError } from '../../base/errors.js'
 import { encodeFailure, encodeResult } from '../../machine/codec/replies.js'
 import { encodeOutcomes } from '../../database/statements/statements-entry.js'
 import type { Database } from '../../database/runtime/database.js'
-import { writerWatchOf } from '../../database/runtime/writer-watch.js'
-import type { Hold } from '../../database/runtime/writer-watch.js'
+import { writerWatchOf } from '../../database/statements/writer-watch.js'
+import type { Hold } from '../../database/statements/writer-watch.js'
 import type { TransactionWish } from '../../machine/entries/sql-partition.js'
 import {
   InteractiveTransaction,

@@ -1,6 +1,6 @@
 import { databaseOf } from '../../database/runtime/database.js'
 import { ServedSnapshot } from '../../database/runtime/snapshots.js'
-import { writerWatchOf } from '../../database/runtime/writer-watch.js'
+import { writerWatchOf } from '../../database/statements/writer-watch.js'
 import { ClustorError } from '../../base/errors.js'
 import { invalidArgument, isBytes } from '../../base/values.js'
 import { encodeResult } from '../../machine/codec/replies.js'

@@ -59,10 +59,7 @@ async function replayIfLost(
   if (decodeReplicaState(await snapshot.replicaState()).configuration.incoming.length > 1) return
   const applier = new Applier(machine, { appliedIndex: asIndex(0), durableIndex })
   while (applier.seenIndex < index) {
-    await applier.apply(
-      await log.read(asIndex(applier.seenIndex + 1), index, replayBytesMax),
-      null,
-    )
+    await applier.apply(await log.read(asIndex(applier.seenIndex + 1), index, replayBytesMax), null)
   }
   await machine[syncState]?.({ index, signal: new AbortController().signal })
 }

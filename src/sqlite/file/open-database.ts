@@ -169,7 +169,9 @@ export class OpenDatabase {
     const run = (): Value => {
       this.#guardReader(guardModes.query)
       try {
-        return withWatchdog(this.#reader, timeoutMs, () => this.#queries.withConnection(query, null))
+        return withWatchdog(this.#reader, timeoutMs, () =>
+          this.#queries.withConnection(query, null),
+        )
       } finally {
         this.#guardReader(guardModes.off)
       }
@@ -468,4 +470,3 @@ function engineOf(connection: SqliteConnection): string {
 
 const literalOf = (value: string | Uint8Array): string =>
   typeof value === 'string' ? quoteText(value) : `x'${Buffer.from(value).toString('hex')}'`
-

@@ -87,6 +87,10 @@ export class ReplicaFile implements FileCare {
     return this.#file?.database.size().bytes ?? 0
   }
 
+  get freeBytes(): number {
+    return freeBytesBeside(this.path)
+  }
+
   /** Of the file on the disk; 0 if that cannot be told. */
   get storedBytes(): number {
     try {
@@ -433,7 +437,7 @@ export class ReplicaFile implements FileCare {
 
   #assertRoomToConvert(): void {
     const neededBytes = Math.ceil(conversionHeadroom * this.bytes)
-    if (freeBytesBeside(this.path) >= neededBytes) return
+    if (this.freeBytes >= neededBytes) return
     const message = `converting ${this.path} needs ${neededBytes} bytes of free disk space`
     throw new ClustorError('ERR_DISK_FULL', message, { fields: { path: this.path } })
   }

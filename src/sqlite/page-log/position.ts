@@ -22,7 +22,11 @@ export function encodePosition(position: LogPosition, fileId: string | undefined
 export const decodePosition = (bytes: Buffer): LogPosition | null =>
   bytes.length === 0
     ? null
-    : { index: bytes.readUIntLE(0, 6), nowMs: bytes.readUIntLE(6, 6), base: bytes.readUIntLE(12, 6) }
+    : {
+        index: bytes.readUIntLE(0, 6),
+        nowMs: bytes.readUIntLE(6, 6),
+        base: bytes.readUIntLE(12, 6),
+      }
 
 export const fileIdIn = (bytes: Buffer): string | undefined =>
   bytes.length > idOffset ? bytes.toString('hex', idOffset) : undefined

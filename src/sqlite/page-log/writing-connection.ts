@@ -140,6 +140,8 @@ export class WritingConnection {
       )
     } finally {
       this.#setGuard(false)
+      // The engine's own writes follow.
+      if (this.isSpent) this.#allowWrites()
     }
   }
 
@@ -250,6 +252,14 @@ export class WritingConnection {
     const mode = isOn ? guardModes.write : guardModes.off
     this.#isGuarded = isOn
     if (this.#native.setGuard(this.#handle, mode, isOn ? this.#nowMs : 0)) this.isSpent = true
+  }
+
+  #allowWrites(): void {
+    try {
+      this.#connection.exec('PRAGMA query_only = OFF')
+    } catch {
+      // After an interrupt nothing more is written, and the next statement reports any other fault.
+    }
   }
 
   #setKeys(areOn: boolean): void {

@@ -1,6 +1,6 @@
 /** Tells operators which interactive transaction keeps the other writers waiting. Each node watches those that run on its replica. */
 import { nameOfStatement } from '../../base/sql-values.js'
-import type { StepList } from '../statements/steps.js'
+import type { StepList } from './steps.js'
 
 /** One transaction, from its turn to its end. */
 export interface Hold {
