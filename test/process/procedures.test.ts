@@ -116,7 +116,8 @@ const situations: Readonly<Record<string, Situation>> = {
   },
 }
 
-const [, ...sections] = readProjectFile('docs/specification.md').split('\n### ')
+const [, chapter = ''] = readProjectFile('docs/specification.md').split('\n## Procedures\n')
+const [, ...sections] = chapter.split('\n### ')
 const procedures = new Map(
   sections.map((section) => [
     section.slice(0, section.indexOf('\n')),
