@@ -216,9 +216,10 @@ test('a scrape has every metric of the table with its labels, and no other', asy
     labels.match(/\w+(?==")/g)?.filter((label) => label !== 'le') ?? [],
   ])
 
-  // This one needs a SQLite driver; test/sqlite/calls.test.ts checks it.
-  const { clustor_database_file_bytes: _ofDatabases, ...table } = metricTable
-  const wanted = Object.entries(table).map(([name, { labels }]) => [name, labels])
+  // Those of databases need a SQLite driver; test/sqlite checks them.
+  const wanted = Object.entries(metricTable)
+    .filter(([name]) => !/^clustor_(database|transaction)/.test(name))
+    .map(([name, { labels }]) => [name, labels])
   t.deepEqual(Object.fromEntries(found), Object.fromEntries(wanted))
   t.regex(await call('none', 'get', '/metrics'), /^401 /)
 })
