@@ -68,7 +68,7 @@ browserTest(
     await page.goto(`http://${node.admin?.addresses[0] ?? ''}/console#/partition/default`)
 
     for (const text of [
-      'SELECT count(*) FROM notes WHERE text LIKE ?',
+      'slowest: SELECT count(*) FROM notes WHERE text LIKE ?',
       '✕ no such table: missing',
       '<i>tags</i>',
       '<b>2</b>',
