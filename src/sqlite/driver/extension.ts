@@ -13,6 +13,10 @@ interface Extensible extends SqliteConnection {
 
 type DriverClass = new (path: string, options: object) => Extensible
 
+/** The page store is SQLite's default file system while `connect` runs. Another copy of the addon, on another thread, may change that
+ *  default at the same moment. */
+const connectAttemptsMax = 5
+
 const handles = new WeakMap<SqliteConnection, NativeConnection>()
 
 /** Undefined if the driver cannot load extensions. */
@@ -47,9 +51,11 @@ export class Driver {
 
   /** @throws what `connect` throws; a TypeError if the connection does not use the store. */
   connectPaged(path: string, store: NativePageStore): SqliteConnection {
-    const connection = this.#open(path, store)
-    if (handles.has(connection)) return connection
-    connection.close()
+    for (let attempt = 1; attempt <= connectAttemptsMax; attempt++) {
+      const connection = this.#open(path, store)
+      if (handles.has(connection)) return connection
+      connection.close()
+    }
     throw new TypeError("connect does not open the given path with SQLite's default file system")
   }
 
