@@ -73,15 +73,37 @@ async function runTests() {
 /** @typedef {import('./steps.mjs').Counts & { times: import('./suite/entries.mjs').FileTime[] }} Result */
 
 /**
+ * The simulator has its own copy of the addon. Two copies in one process compete for SQLite's default file system.
  * @param {string[]} threadFiles
  * @returns {Promise<Result[]>}
  */
 async function runThreadFiles(threadFiles) {
+  const isSimulated = (file) =>
+    /\/(virtual-test|runtime\/install)\.js'/.test(
+      readFileSync(path.join(packageRoot, file), 'utf8'),
+    )
+  const simulated = threadFiles.filter(isSimulated)
+  const others = threadFiles.filter((file) => !simulated.includes(file))
+  const atOnce = simulated.length > 0 && others.length > 0 ? workersAtOnce - 1 : workersAtOnce
+  const results = await Promise.all([
+    runInOneProcess(others, 'in worker threads', atOnce),
+    runInOneProcess(simulated, 'in virtual time', atOnce),
+  ])
+  return results.flat()
+}
+
+/**
+ * @param {string[]} threadFiles
+ * @param {string} how completes the name of the step
+ * @param {number} atOnce
+ * @returns {Promise<Result[]>}
+ */
+async function runInOneProcess(threadFiles, how, atOnce) {
   if (threadFiles.length === 0) return []
-  const step = { name: `${threadFiles.length} files in worker threads`, quiet: true }
+  const step = { name: `${threadFiles.length} files ${how}`, quiet: true }
   console.log(`...  ${step.name}`)
   const startMs = performance.now()
-  const { times, ...ended } = await runInWorkers(threadFiles, workersAtOnce)
+  const { times, ...ended } = await runInWorkers(threadFiles, atOnce)
   return [{ ...report(step, ended, (performance.now() - startMs) / 1000), times }]
 }
 
