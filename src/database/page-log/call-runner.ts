@@ -30,15 +30,9 @@ import type { SqlDatabase } from '../../machine/storage/sql-database.js'
 import { CallStopped } from '../../machine/storage/storage.js'
 import type { CallSettings, WriteCall } from '../../sqlite/page-log/page-writer.js'
 import { sqliteStoreOf } from '../../sqlite/store.js'
-import {
-  beyondSizeLimit,
-  keyOfTransaction,
-  missingOutcome,
-  notDeployedReply,
-  timeoutOf,
-} from '../statement-log/execution.js'
+import { beyondSizeLimit, notDeployedReply, timeoutOf } from '../statements/calls.js'
+import { keyOfTransaction, missingOutcome, transactionName } from '../statements/transactions.js'
 import type { ExecutionHost } from '../statement-log/execution.js'
-import { transactionName } from '../statement-log/interactive-transaction.js'
 import { decodeStatements } from '../statements/statements-entry.js'
 import type { StepList } from '../statements/steps.js'
 import { runScript } from '../tasks/script.js'

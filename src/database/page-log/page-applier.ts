@@ -10,7 +10,7 @@ import type { IncomingDatabase } from '../../sqlite/page-log/incoming-database.j
 import type { PageLog } from '../../sqlite/page-log/page-log.js'
 import { changeFlags } from '../../sqlite/page-log/page-writer.js'
 import { sqliteStoreOf } from '../../sqlite/store.js'
-import { staleBaseReply } from '../statement-log/sql-applier.js'
+import { staleBaseReply } from '../statements/calls.js'
 import { callHeadBytes, decodePart, replyEndOf } from './entries.js'
 import type { Part } from './entries.js'
 import { StoredEvents, StoredTimers } from './stored-feeds.js'

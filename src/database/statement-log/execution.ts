@@ -3,7 +3,7 @@ import { timeCall } from '../../apply/call-table.js'
 import type { CommittedEntry } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
 import { encodeFailure, encodeRejection, encodeResult } from '../../machine/codec/replies.js'
-import { deadlineOf, withWholeSeed } from '../../machine/entries/caller-time.js'
+import { withWholeSeed } from '../../machine/entries/caller-time.js'
 import {
   callBytes,
   databaseFormat,
@@ -36,7 +36,14 @@ import {
 import { PartialWrite, runSteps } from '../statements/run-steps.js'
 import type { StepList } from '../statements/steps.js'
 import { CallStopped, StorageFault } from '../../machine/storage/storage.js'
-import { transactionLost, transactionName, transactionTooLarge } from './interactive-transaction.js'
+import { transactionTooLarge } from './interactive-transaction.js'
+import { beyondSizeLimit, notDeployedReply, timeoutOf } from '../statements/calls.js'
+import {
+  keyOfTransaction,
+  missingOutcome,
+  transactionLost,
+  transactionName,
+} from '../statements/transactions.js'
 import type { InteractiveTransaction } from './interactive-transaction.js'
 import { heldImportLost } from '../tasks/held-import.js'
 import { runScript } from '../tasks/script.js'
@@ -70,9 +77,6 @@ interface Call {
 /** A savepoint copies every page that changes under it. So a command normally has none, and ends its batch if it writes and then
  *  throws. After such a failure, this number of commands get one. */
 const savepointsAfterFailure = 256
-
-/** A call whose caller has given up may still be applied, so it gets this much time. */
-const timeoutMsMin = 1_000
 
 type Outcome = Pick<RecordedCall, 'reply' | 'writes' | 'effects'>
 
@@ -410,32 +414,6 @@ export class DatabaseExecution implements Execution {
   }
 }
 
-/** How long the SQL of a proposal may run. */
-export function timeoutOf(proposal: Uint8Array, machine: MachineParts): number {
-  const deadlineMs = deadlineOf(proposal)
-  if (deadlineMs === null) return machine.defaultTimeoutMs()
-  return Math.max(timeoutMsMin, deadlineMs - Date.now())
-}
-
-/** The reply to `find-outcome` for a transaction whose key is unknown. */
-export function missingOutcome({
-  mayBeForgotten,
-}: {
-  readonly mayBeForgotten: boolean
-}): Uint8Array {
-  if (!mayBeForgotten) return encodeFailure('ERR_ABORTED', transactionLost().message)
-  const message = 'the partition has forgotten the keys of that time; raise idempotencyKeysMax'
-  return encodeFailure('ERR_RESULT_GONE', message)
-}
-
-export const beyondSizeLimit = (name: string, bytesMax: number): string =>
-  `${name} would grow the database beyond its max_page_count (${bytesMax} bytes), so nothing was changed; delete rows, or raise that limit in connect`
-
-export const keyOfTransaction = (id: string): NonNullable<RecordedEffects['key']> => ({
-  key: id,
-  digest: digestOfCall(Buffer.from(transactionName)),
-})
-
 const failed = ({ marks }: Pick<Call, 'marks'>, reply: Uint8Array): Outcome => ({
   reply,
   writes: [],
@@ -448,9 +426,3 @@ function stopped({ name, marks }: Call, cause: CallStopped): Outcome {
   const reply = encodeFailure(cause.code, cause.sentenceFor(name))
   return failed({ marks: marks?.fired === undefined ? null : marks }, reply)
 }
-
-export const notDeployedReply = (what: 'command' | 'query', name: string): Uint8Array =>
-  encodeFailure(
-    'ERR_NOT_DEPLOYED',
-    `the node that got the call does not have the ${what} ${name.slice(0, 100)}; retry when it is deployed on every node`,
-  )

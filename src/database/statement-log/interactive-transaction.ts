@@ -4,17 +4,18 @@
  *  nothing is appended before it, and other writers wait behind it. At the commit, that proposal becomes the entry with its writes.
  *  If any entry is applied first, the transaction is lost. */
 import { timeCall } from '../../apply/call-table.js'
-import { ClustorError, messageOf } from '../../base/errors.js'
+import { ClustorError } from '../../base/errors.js'
 import { timeOf } from '../../machine/entries/entries.js'
 import type { SqlDatabase } from '../../machine/storage/sql-database.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
 import type { OpenTrial } from '../../machine/state/machine-state.js'
 import { runSteps, stepErrorOf } from '../statements/run-steps.js'
-import { transactionIdleMs, transactionMsMax, transactionWaitMs } from '../statements/steps.js'
+import { transactionIdleMs, transactionMsMax } from '../statements/steps.js'
 import type { StepError, StepList, StepOutcomes } from '../statements/steps.js'
 import { CallStopped, StorageFault } from '../../machine/storage/storage.js'
 import type { WriteScope } from '../../machine/storage/storage.js'
 import { sqliteStoreOf } from '../../sqlite/store.js'
+import { asEnding, transactionLost, transactionName } from '../statements/transactions.js'
 import { replayWrite } from './logged-writes.js'
 import type { LoggedWrite } from './logged-writes.js'
 import { StatementContext, WriteRecorder } from './write-recorder.js'
@@ -26,8 +27,6 @@ interface Trial {
   /** The size that `max_page_count` allows the database to reach. */
   readonly databaseBytesMax: number
 }
-
-export const transactionName = 'SQL transaction'
 
 export class InteractiveTransaction implements OpenTrial {
   readonly areKeysOff: boolean
@@ -164,33 +163,11 @@ export class InteractiveTransaction implements OpenTrial {
 export const beginWithoutKeys = (disk: MachineParts['state']['disk']): void =>
   disk.beginMigration(() => undefined, 'UNCHECKED')
 
-export const transactionLost = (): ClustorError =>
-  new ClustorError(
-    'ERR_ABORTED',
-    `the transaction was rolled back, because the leader changed, it was idle for ${transactionIdleMs / 1000} s, or it lasted ${transactionMsMax / 1000} s; nothing was changed, so run it again`,
-  )
-
-export const transactionLocked = (): ClustorError =>
-  new ClustorError(
-    'ERR_ABORTED',
-    `the database is locked: other transactions have kept this one waiting for ${transactionWaitMs / 1000} s; make them shorter, or try again`,
-  )
-
 export const transactionTooLarge = (): ClustorError =>
   new ClustorError(
     'ERR_TOO_LARGE',
     'the writes of the transaction exceed proposalBytesMax, so it was rolled back; split the work into several transactions',
   )
-
-export function asEnding(cause: unknown): ClustorError {
-  if (cause instanceof ClustorError) return cause
-  if (cause instanceof CallStopped && cause.code === 'ERR_TOO_LARGE')
-    return new ClustorError(cause.code, cause.sentenceFor('the transaction'))
-  const code =
-    cause instanceof StorageFault && cause.kind === 'full' ? 'ERR_DISK_FULL' : 'ERR_ABORTED'
-  const message = `the leader has rolled the transaction back, because ${messageOf(cause)}; run clustor why if that happens again`
-  return new ClustorError(code, message, { cause })
-}
 
 function assertNoOrphans(database: SqlDatabase): void {
   const orphan = database

@@ -9,7 +9,7 @@ import type { RecordedCall } from './recorded-entry.js'
 import type { CallApplier, CallEntry } from '../../machine/state/call-applier.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
 import { assertDeterministic } from '../../machine/state/run-handler.js'
-import { notDeployedReply } from './execution.js'
+import { notDeployedReply, staleBaseReply } from '../statements/calls.js'
 import { beginWithoutKeys } from './interactive-transaction.js'
 import type { LongWork } from '../tasks/long-work.js'
 import { replayCall } from './replay.js'
@@ -120,10 +120,3 @@ export class SqlApplier implements CallApplier<RecordedCall | TaskEntry> {
     }
   }
 }
-
-/** The reply to an entry that was not computed on the state to which it is applied. */
-export const staleBaseReply = (): Uint8Array =>
-  encodeFailure(
-    'ERR_BUSY',
-    'the database changed before this call reached the log, so it was not applied; call it again',
-  )

@@ -10,12 +10,13 @@ import { sqliteStoreOf } from '../../sqlite/store.js'
 import { markUsed, rememberKey } from '../page-log/engine-tables.js'
 import { NoteTaker } from '../page-log/note.js'
 import { runStatements, watchSize } from '../page-log/run-statements.js'
-import { beyondSizeLimit, keyOfTransaction } from '../statement-log/execution.js'
+import { beyondSizeLimit } from '../statements/calls.js'
 import {
   asEnding,
+  keyOfTransaction,
   transactionLost,
   transactionName,
-} from '../statement-log/interactive-transaction.js'
+} from '../statements/transactions.js'
 import { writerWatchOf } from '../statements/writer-watch.js'
 import type { Hold } from '../statements/writer-watch.js'
 import { runSteps, stepErrorOf } from '../statements/run-steps.js'

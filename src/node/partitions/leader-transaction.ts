@@ -5,11 +5,8 @@ import type { Database } from '../../database/runtime/database.js'
 import { writerWatchOf } from '../../database/statements/writer-watch.js'
 import type { Hold } from '../../database/statements/writer-watch.js'
 import type { TransactionWish } from '../../machine/entries/sql-partition.js'
-import {
-  InteractiveTransaction,
-  transactionLocked,
-  transactionLost,
-} from '../../database/statement-log/interactive-transaction.js'
+import { InteractiveTransaction } from '../../database/statement-log/interactive-transaction.js'
+import { transactionLocked, transactionLost } from '../../database/statements/transactions.js'
 import { encodeTask } from '../../database/tasks/task-entry.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import {
