@@ -47,13 +47,37 @@ export interface WriteCall {
   undo(): void
 }
 
+class Call implements WriteCall {
+  readonly connection: WritingConnection
+  readonly #end: (call: Call, isKept: boolean) => void
+  isOpen = true
+  flags = 0
+
+  constructor(connection: WritingConnection, end: (call: Call, isKept: boolean) => void) {
+    this.connection = connection
+    this.#end = end
+  }
+
+  keep(): void {
+    invariant(this.isOpen && !this.connection.isInTransaction, 'P8')
+    this.isOpen = false
+    this.#end(this, true)
+  }
+
+  undo(): void {
+    if (!this.isOpen) return
+    this.isOpen = false
+    this.#end(this, false)
+  }
+}
+
 export class PageWriter {
   readonly #native = loadAddon().pages
   readonly #log: NativePageLog
   readonly #connect: () => SqliteConnection
   #state: State = 'closed'
   #connection: WritingConnection | null = null
-  #lease: Lease | null = null
+  #lease: { isValid: boolean } | null = null
   #call: WriteCall | null = null
   /** Of the calls that were kept since the last layer; null without any. */
   #keptFlags: number | null = null
@@ -72,13 +96,10 @@ export class PageWriter {
   lease(): Lease {
     this.revoke()
     invariant(!this.hasKeptCalls, 'P8')
-    const isValid = (): boolean => this.#lease === lease
-    const lease: Lease = {
-      get isValid() {
-        return isValid()
-      },
-      begin: (settings) => {
-        invariant(isValid(), 'P8')
+    const lease = {
+      isValid: true,
+      begin: (settings: CallSettings) => {
+        invariant(lease.isValid, 'P8')
         return this.#begin(settings)
       },
     }
@@ -87,6 +108,7 @@ export class PageWriter {
   }
 
   revoke(): void {
+    if (this.#lease !== null) this.#lease.isValid = false
     this.#lease = null
     this.#call?.undo()
   }
@@ -107,18 +129,7 @@ export class PageWriter {
   #begin({ nowMs, areKeysOff = false }: CallSettings): WriteCall {
     const connection = this.#connection ?? this.#open()
     this.#enter('in-call')
-    const isOpen = (): boolean => this.#call === call
-    const call: WriteCall = {
-      get isOpen() {
-        return isOpen()
-      },
-      connection,
-      flags: 0,
-      keep: () => this.#keep(call),
-      undo: () => {
-        if (isOpen()) this.#undo(connection)
-      },
-    }
+    const call = new Call(connection, this.#end)
     this.#call = call
     try {
       connection.beginCall(nowMs, { areKeysOff })
@@ -141,10 +152,13 @@ export class PageWriter {
     return this.#connection
   }
 
-  #keep(call: WriteCall): void {
-    const { connection, flags } = call
-    invariant(this.#call === call && !connection.isInTransaction, 'P8')
+  readonly #end = (call: WriteCall, isKept: boolean): void => {
     this.#call = null
+    if (isKept) this.#keep(call)
+    else this.#undo(call.connection)
+  }
+
+  #keep({ connection, flags }: WriteCall): void {
     this.#native.keepCall(this.#log)
     const schema = connection.endCall() ? changeFlags.schema : 0
     this.#keptFlags = (this.#keptFlags ?? 0) | flags | schema
@@ -153,7 +167,6 @@ export class PageWriter {
   }
 
   #undo(connection: WritingConnection): void {
-    this.#call = null
     // A thread of the connection may still be committing.
     if (connection.endCall() || connection.isSpent || !tryRollback(connection)) this.#close()
     // SQLite would trust its cache of the undone pages if the change counter came back.
