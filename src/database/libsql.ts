@@ -1,6 +1,6 @@
 import { keysOf, warnUnknown } from '../options/check.js'
 import type { AnyDefinition, MachineHandle } from '../machine/handle.js'
-import { partitionOfHandle, processName, staleMsOf } from './sessions/handle-arguments.js'
+import { partitionOfHandle, processName, readSettingsOf } from './sessions/handle-arguments.js'
 import type { SqlReadOptions } from './sessions/handle-arguments.js'
 import { HranaServer } from './hrana/hrana-server.js'
 
@@ -26,9 +26,10 @@ export function libsql(
 ): LibsqlConfig {
   // Programs that predate the options may pass anything there, as `handles.map(libsql)` does.
   const given = Object(options) as SqlReadOptions
-  warnUnknown('libsql', given, keysOf<SqlReadOptions>({ staleMs: 0 }))
+  warnUnknown('libsql', given, keysOf<SqlReadOptions>({ staleMs: 0, localTransactions: 0 }))
   const server = new HranaServer(partitionOfHandle(handle), {
-    staleMs: staleMsOf(given),
+    // Programs that predate that option rely on reading only commits.
+    ...readSettingsOf(given, { localTransactions: false }),
     hasOneClient: true,
   })
   const client = processName()

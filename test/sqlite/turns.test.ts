@@ -3,8 +3,8 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
 import { transactionIdleMs } from '../../src/database/statements/steps.js'
-import { sqlClient } from '../../src/sqlite.js'
-import type { SqlClient } from '../../src/sqlite.js'
+import { libsql, sqlClient } from '../../src/sqlite.js'
+import type { SqlClient, SqlReadOptions } from '../../src/sqlite.js'
 import { testNeeding } from '../support/needs.js'
 import { hasDriver, neededDriver } from './fixtures/driver.js'
 import { pageCluster, partition } from './fixtures/page-cluster.js'
@@ -115,4 +115,30 @@ test('a transaction that has read a lost write cannot end as if nothing had happ
   await t.throwsAsync(reader.rollback(), { code: 'SQLITE_BUSY' })
   await Promise.all([stopped, committed])
   t.deepEqual(await values(), [])
+})
+
+test('a transaction of libsql() reads no uncommitted write, unless it asks for localTransactions', async (t) => {
+  const { cluster, on, leader, follower, other } = await pageCluster(t)
+  const handle = await on(leader)
+  const countThrough = async (options?: SqlReadOptions) => {
+    const { url, fetch } = libsql(handle, options)
+    const texts = ['BEGIN', 'SELECT count(*) FROM a']
+    const requests = texts.map((sql) => ({ type: 'execute', stmt: { sql } }))
+    const body = JSON.stringify({ requests })
+    const response = await fetch(new Request(`${url}/v2/pipeline`, { method: 'POST', body }))
+    const { error, response: reply } = JSON.parse(await response.text()).results[1]
+    return error?.code ?? Number(reply.result.rows[0][0].value)
+  }
+  await handle.commands.add('committed')
+  await Promise.all([cluster.stop(follower), cluster.stop(other)])
+  const write = t.throwsAsync(handle.commands.add('uncommitted', { timeoutMs: 1_000 }))
+  await pause(10)
+
+  const counts = await Promise.all([countThrough(), countThrough({ localTransactions: true })])
+
+  t.deepEqual(counts, ['SQLITE_BUSY', 2])
+  t.throws(() => sqlClient(handle, { localTransactions: 'no' as never }), {
+    code: 'ERR_INVALID_ARGUMENT',
+  })
+  await write
 })

@@ -2,7 +2,7 @@ import { invalidArgument } from '../../base/values.js'
 import type { AnyDefinition, MachineHandle } from '../../machine/handle.js'
 import { keysOf, refuseUnknown } from '../../options/check.js'
 import { Connection } from '../sessions/connection.js'
-import { partitionOfHandle, processName, staleMsOf } from '../sessions/handle-arguments.js'
+import { partitionOfHandle, processName, readSettingsOf } from '../sessions/handle-arguments.js'
 import type { SqlReadOptions } from '../sessions/handle-arguments.js'
 import { RemoteDatabase } from '../sessions/remote-database.js'
 import { SharedState } from '../statements/session-state.js'
@@ -28,7 +28,7 @@ export interface SqlClientOptions extends SqlReadOptions {
   readonly intMode?: 'number' | 'bigint' | 'string' | undefined
 }
 
-const optionNames = keysOf<SqlClientOptions>({ staleMs: 0, intMode: 0 })
+const optionNames = keysOf<SqlClientOptions>({ staleMs: 0, localTransactions: 0, intMode: 0 })
 
 /** A client for Drizzle, Kysely and other libraries that take libSQL's: docs/guide/sql-libraries.md. It needs neither HTTP nor JSON.
  *  @param handle of a `defineDatabase` partition, from `node.replicate` or `client.machine`.
@@ -41,8 +41,9 @@ export function sqlClient(
   const { intMode = 'number' } = options
   if (!['number', 'bigint', 'string'].includes(intMode))
     throw invalidArgument('intMode', intMode, "'number', 'bigint' or 'string'")
+  const settings = readSettingsOf(options, { localTransactions: true })
   return new DirectClient(
-    new RemoteDatabase(partitionOfHandle(handle), staleMsOf(options), processName()),
+    new RemoteDatabase(partitionOfHandle(handle), settings, processName()),
     intMode,
   )
 }

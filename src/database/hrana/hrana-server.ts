@@ -11,6 +11,7 @@ import { JsonWriter } from './json-writer.js'
 import { cursorEntriesOf, ProtocolError, readList, readObject, readText } from './messages.js'
 import type { Json } from './messages.js'
 import { RemoteDatabase } from '../sessions/remote-database.js'
+import type { ReadSettings } from '../sessions/remote-database.js'
 import { Stream } from './stream.js'
 
 export interface HranaResponse {
@@ -19,8 +20,7 @@ export interface HranaResponse {
   readonly body: string | Buffer
 }
 
-export interface HranaOptions {
-  readonly staleMs?: number
+export interface HranaOptions extends Partial<ReadSettings> {
   /** Whether all streams come from one client. Otherwise a path may name theirs. */
   readonly hasOneClient?: boolean
 }
@@ -53,7 +53,7 @@ const keyWarnings = {
 
 export class HranaServer {
   readonly #partition: SqlPartition
-  readonly #staleMs: number
+  readonly #settings: Partial<ReadSettings>
   readonly #onlyClient: SharedState | undefined
   /** By their name in the path, with the one that was used last at the end. */
   readonly #clients = new Map<string, SharedState>()
@@ -65,9 +65,9 @@ export class HranaServer {
   /** Of the SQL that idle streams have stored. */
   #storedLength = 0
 
-  constructor(partition: SqlPartition, { staleMs = 0, hasOneClient = false }: HranaOptions = {}) {
+  constructor(partition: SqlPartition, { hasOneClient = false, ...settings }: HranaOptions = {}) {
     this.#partition = partition
-    this.#staleMs = staleMs
+    this.#settings = settings
     this.#onlyClient = hasOneClient ? new SharedState() : undefined
   }
 
@@ -196,7 +196,7 @@ export class HranaServer {
       const message = `${streamsMax} streams are open; close connections and transactions when they are done`
       throw new ProtocolError(message, { status: 503, code: 'SQLITE_BUSY' })
     }
-    const database = new RemoteDatabase(this.#partition, this.#staleMs, sender)
+    const database = new RemoteDatabase(this.#partition, this.#settings, sender)
     const connection = new Connection(database, state.session)
     if (state.hasTransaction) connection.resumeLostTransaction(expired)
     return new Stream(connection)

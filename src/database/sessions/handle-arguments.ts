@@ -4,12 +4,17 @@ import { hostname } from 'node:os'
 import { invalidArgument } from '../../base/values.js'
 import { sqlPartition } from '../../machine/entries/sql-partition.js'
 import type { SqlPartition } from '../../machine/entries/sql-partition.js'
+import type { ReadSettings } from './remote-database.js'
 
 /** How fresh the reads of a library are. */
 export interface SqlReadOptions {
   /** Lets a node answer reads outside a transaction without asking the leader. They may then miss what other processes or threads have
    *  written within this many milliseconds, but never a write of the calling thread. Default: 0, which makes every read linearizable. */
   readonly staleMs?: number | undefined
+  /** Runs the interactive transactions of a node's own handle on that node, where they share commits. That is several times as fast,
+   *  but one may read writes that are not committed yet. Its `COMMIT` or `ROLLBACK` then fails if they are lost.
+   *  Default: true for `sqlClient`, and false for `libsql`. */
+  readonly localTransactions?: boolean | undefined
 }
 
 /** How operators see the transactions of this process. */
@@ -25,7 +30,14 @@ export function partitionOfHandle(handle: unknown): SqlPartition {
 }
 
 /** @throws ERR_INVALID_ARGUMENT */
-export function staleMsOf({ staleMs = 0 }: SqlReadOptions): number {
-  if (Number.isFinite(staleMs) && staleMs >= 0) return staleMs
-  throw invalidArgument('staleMs', staleMs, 'a finite number of milliseconds from 0')
+export function readSettingsOf(
+  given: SqlReadOptions,
+  defaults: Pick<ReadSettings, 'localTransactions'>,
+): ReadSettings {
+  const { staleMs = 0, localTransactions = defaults.localTransactions } = given
+  if (!Number.isFinite(staleMs) || staleMs < 0)
+    throw invalidArgument('staleMs', staleMs, 'a finite number of milliseconds from 0')
+  if (typeof localTransactions !== 'boolean')
+    throw invalidArgument('localTransactions', localTransactions, 'true or false')
+  return { staleMs, localTransactions }
 }

@@ -34,6 +34,12 @@ export interface SessionTransaction {
 /** A transaction on this node's replica, with the turn to write or on a snapshot. */
 type ReplicaTransaction = Pick<PageTransaction, 'run' | 'commit' | 'rollback' | 'abort'>
 
+/** See SqlReadOptions. */
+export interface ReadSettings {
+  readonly staleMs: number
+  readonly localTransactions: boolean
+}
+
 export class SqlFailure extends Error {
   readonly error: StepError
 
@@ -66,22 +72,24 @@ const sqliteCodes: Partial<Record<ErrorCode, string>> = {
 
 export class RemoteDatabase {
   readonly #partition: SqlPartition
-  readonly #staleMs: number
+  readonly #settings: ReadSettings
   readonly #client: string | undefined
 
-  /** @param staleMs how old the state of a query may be; with 0 it is linearizable. @param client see TransactionWish. */
-  constructor(partition: SqlPartition, staleMs = 0, client?: string) {
+  /** @param client see TransactionWish. */
+  constructor(partition: SqlPartition, settings: Partial<ReadSettings> = {}, client?: string) {
+    const { staleMs = 0, localTransactions = true } = settings
     this.#client = client
     this.#partition = partition
-    this.#staleMs = staleMs
+    this.#settings = { staleMs, localTransactions }
   }
 
   async query(list: StepList): Promise<StepOutcomes> {
     const partition = this.#partition
+    const { staleMs } = this.#settings
     const options =
-      this.#staleMs === 0
+      staleMs === 0
         ? noOptions
-        : { ageMsMax: Math.min(this.#staleMs, msSinceOwnWrite(partition.partition)) }
+        : { ageMsMax: Math.min(staleMs, msSinceOwnWrite(partition.partition)) }
     try {
       const outcomes = await partition.queryHere?.(list, options)
       if (outcomes) return outcomes as StepOutcomes
@@ -108,12 +116,20 @@ export class RemoteDatabase {
   }
 
   /** Resolves when it is the transaction's turn. */
-  async begin(options: Omit<TransactionWish, 'client'>): Promise<SessionTransaction> {
+  begin(options: Omit<TransactionWish, 'client'>): Promise<SessionTransaction> {
+    const mayBeLocal = this.#settings.localTransactions || options.isReadOnly === true
+    return this.#begin(options, { mayBeLocal })
+  }
+
+  async #begin(
+    options: Omit<TransactionWish, 'client'>,
+    { mayBeLocal }: { readonly mayBeLocal: boolean },
+  ): Promise<SessionTransaction> {
     const partition = this.#partition
     const wish = this.#client === undefined ? options : { ...options, client: this.#client }
     try {
-      const here = (await partition.beginHere?.(wish)) as ReplicaTransaction | null | undefined
-      if (here) return new LocalTransaction(partition.partition, here)
+      const here = mayBeLocal ? await partition.beginHere?.(wish) : null
+      if (here) return new LocalTransaction(partition.partition, here as ReplicaTransaction)
     } catch (error) {
       throw error instanceof ClustorError ? failureOf(error) : error
     }
@@ -123,7 +139,11 @@ export class RemoteDatabase {
   }
 
   async #writeInTurn(list: StepList): Promise<StepOutcomes> {
-    const transaction = await this.begin({ areKeysOff: list.areKeysOff === true })
+    // Its caller sees no row before the commit.
+    const transaction = await this.#begin(
+      { areKeysOff: list.areKeysOff === true },
+      { mayBeLocal: true },
+    )
     try {
       const result = await transaction.run(list)
       await transaction.commit().catch((thrown: unknown) => {
