@@ -42,6 +42,9 @@ export const zigTargets = {
   'x86_64-pc-windows-msvc': { triple: 'x86_64-windows-gnu', ...windows },
 }
 
+/** What the build takes from native/clustor.gypi. */
+export const gypSettings = { flags: gypList('cflags'), fastSources: gypList('fast_list') }
+
 /** Ends the process with a remedy unless zig is on the PATH. */
 export function requireZig() {
   if (spawnSync('zig', ['version']).status === 0) return
@@ -68,7 +71,7 @@ export async function buildAddon({ triple, systems, linkFlags }) {
     ),
   )
 
-  const fast = gypList('fast_list')
+  const fast = gypSettings.fastSources
   // Fast files come first in the link, so that the fast copy of a shared inline function is the one kept.
   const sources = [...fast, ...addonSources(systems).filter((file) => !fast.includes(file))]
   const objectOf = (/** @type {string} */ file) => `${file.replaceAll('/', '-')}.o`
@@ -105,9 +108,8 @@ function compileFlags() {
   const addonApi = path.dirname(require.resolve('node-addon-api/package.json'))
   return [
     ...['-std=c++20', '-g0', '-fPIC', '-fno-exceptions', '-fno-rtti', '-fno-strict-aliasing'],
-    ...['-fvisibility-inlines-hidden', ...gypList('cflags')],
+    ...['-fvisibility-inlines-hidden', ...gypSettings.flags],
     ...['-Wall', '-Wextra', '-Werror', '-Wno-missing-designated-field-initializers'],
-    ...gypList('defines').map((name) => `-D${name}`),
     ...['-I', path.join(packageRoot, 'native')],
     ...['-isystem', nodeApi.include_dir, '-isystem', addonApi],
   ]

@@ -106,3 +106,12 @@ test('a binary above 600 KiB is too large, and the complaint says how large', (t
   t.deepEqual(others, [])
   t.regex(complaint ?? '', /^fat\.node has 614401 bytes, 614400 are allowed/)
 })
+
+test('the cross-compilation with zig finds its settings in native/clustor.gypi', async (t) => {
+  const { gypSettings } = (await importScript('zig.mjs')) as {
+    gypSettings: Record<'flags' | 'fastSources', string[]>
+  }
+
+  t.true(gypSettings.flags.includes('-fvisibility=hidden'))
+  t.true(gypSettings.fastSources.includes('native/base/crc32c.cc'))
+})
