@@ -1,6 +1,9 @@
 import { exitCodes } from './exit-codes.js'
 import { Output } from './output.js'
 
+/** npm and npx pass on a signal that the terminal has also sent, so one Ctrl-C arrives twice. */
+const duplicateSignalMs = 500
+
 /** What a command gets from its surroundings: where to print, when to stop, what the environment says. */
 export class CommandContext {
   readonly output: Output
@@ -25,15 +28,20 @@ export class CommandContext {
       context.#end('reader gone')
     })
     for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
+      let endedMs = -Infinity
       process.on(signal, () => {
         if ((context.#inner ?? context).#ignoresSignals) return
         if (signal === 'SIGHUP' && context.#hangUp !== null) {
           context.#hangUp()
           return
         }
-        // The second signal means it: no clean-up can hold the terminal.
-        if (context.#isEnding) process.exit(exitCodes.interrupted)
-        context.#end(signal)
+        if (!context.#isEnding) {
+          endedMs = performance.now()
+          context.#end(signal)
+        } else if (performance.now() - endedMs > duplicateSignalMs) {
+          // No clean-up may hold the terminal after a second signal.
+          process.exit(exitCodes.interrupted)
+        }
       })
     }
     return context
