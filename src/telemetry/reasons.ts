@@ -375,5 +375,5 @@ export function slowSentence({
 function awaited({ stage, isDisk }: Pick<SlowWriteFacts, 'stage' | 'isDisk'>): string {
   if (isDisk) return 'the disk'
   if (stage === 'quorum') return 'the response'
-  return stage === 'queue' ? 'the full queue' : 'the state machine'
+  return stage === 'queue' ? 'the write queue' : 'the state machine'
 }

@@ -44,7 +44,7 @@ export function writerWatchOf(machine: object): WriterWatch {
 }
 
 export class WriterWatch {
-  /** The transactions of remote clients that wait for their turn. */
+  /** The transactions that wait for their turn on the leader, apart from local ones. */
   waitingCount = 0
   /** Of the transactions that have ended. */
   readonly totals = { count: 0, expiredCount: 0, heldMs: 0 }

@@ -16,7 +16,7 @@ export interface TurnUse {
   readonly machine: MachineParts
   readonly ports: TurnPorts
   readonly takesNotes: boolean
-  /** Set for the one transaction of a remote client, which looks for its outcome under this key. Its leader has confirmed its
+  /** Set for a ServedTransaction, whose client looks for its outcome under this key. Its leader has confirmed its
    *  leadership, and applied its whole log. */
   readonly key?: string
 }

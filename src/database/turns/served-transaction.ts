@@ -10,7 +10,7 @@ import type { PageTransaction } from './page-transaction.js'
 import type { QueueHost } from './transaction-queue.js'
 import type { Turn } from './turn.js'
 
-/** The transaction of a remote client, in a turn of its own on the leader. Each method may be called again after a lost reply. */
+/** A transaction that is not local, in a turn of its own on the leader. Each method may be called again after a lost reply. */
 export class ServedTransaction {
   /** The reply to `begin`. It rejects with why the turn was refused. */
   readonly begun: Promise<Uint8Array>
