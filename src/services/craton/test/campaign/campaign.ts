@@ -114,13 +114,15 @@ export class Campaign {
     this.#keep(source, position)
   }
 
-  /** The node is stopped, so that the newest appends are not in a complete segment. */
+  /** The node is stopped, so that the newest appends are not in a complete segment. The rest is shipped. */
   async ship(): Promise<void> {
     await this.#node.client.call('POST', '/v1/log/seal')
     await this.#append()
     await checkOrigin(this.#node, this.#signed)
     await this.#node.stop()
-    const source = await this.#node.ship(`stream-${this.steps.length}`)
+    const name = `stream-${this.steps.length}`
+    const source = path.join(this.#node.folder, name)
+    await assert.rejects(this.#node.ship(name), { code: 'unavailable', message: /backup ends at/ })
     await this.#node.start()
     const text = await readFile(path.join(source, manifestName), 'utf8')
     this.#keep(source, (JSON.parse(text) as BackupManifest).position)
