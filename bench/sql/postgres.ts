@@ -62,6 +62,8 @@ export class Postgres implements SqlSystem {
   readonly #applications: ChildProcess[] = []
   readonly #settings: SystemSettings
   readonly #port: number
+  /** Of one client, in the last run of pgbench. The warm-up replaces this estimate. */
+  #connectMs = 10
 
   static async start(settings: SystemSettings): Promise<Postgres> {
     const postgres = new Postgres(settings, await freePortRange(3))
@@ -95,7 +97,7 @@ export class Postgres implements SqlSystem {
     ]
     writeFileSync(path.join(directory, 'load.sql'), lines.join('\n'))
     // pgbench's time includes that for connecting, and its rate does not.
-    const connectSeconds = Math.floor(clients / 128)
+    const connectSeconds = Math.round((clients * this.#connectMs) / 1000)
     const words = [
       '--no-vacuum',
       '--protocol=prepared',
@@ -103,7 +105,10 @@ export class Postgres implements SqlSystem {
       `--client=${clients}`,
       `--time=${seconds + connectSeconds}`,
     ]
-    const rates = [...(await this.#run('pgbench', words)).matchAll(/^tps = ([\d.]+)/gm)]
+    const output = await this.#run('pgbench', words)
+    const connectMs = /^initial connection time = ([\d.]+)/m.exec(output)?.[1]
+    if (connectMs !== undefined) this.#connectMs = Number(connectMs) / clients
+    const rates = [...output.matchAll(/^tps = ([\d.]+)/gm)]
     if (rates.length > 0) return { perSecond: Number(rates.at(-1)?.[1]) }
     throw new ClustorError(
       'ERR_TIMEOUT',
