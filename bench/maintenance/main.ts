@@ -1,5 +1,5 @@
 /** `npm run bench:maintenance -- [--megabytes N] [--dir DIR]`: the longest stall of an event loop, and the changes of leader, while three
- *  nodes with default timeouts build an index, rebuild a table, answer a report and vacuum. A vacuum transfers the leadership once. */
+ *  nodes with default timeouts build an index, rebuild a table, answer a report and vacuum. */
 import { execFile, fork } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
