@@ -12,6 +12,11 @@ import { pageCluster, partition } from './fixtures/page-cluster.js'
 const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
   testNeeding(neededDriver, hasDriver, title, body, virtualTest)
 
+interface PipelineResult {
+  readonly error?: { readonly code: string }
+  readonly response: { readonly result: { readonly rows: { readonly value: string }[][] } }
+}
+
 const insert = (v: string) => ({ sql: 'INSERT INTO a (v) VALUES (?)', args: [v] })
 
 async function increment(client: SqlClient): Promise<void> {
@@ -126,8 +131,8 @@ test('a transaction of libsql() reads no uncommitted write, unless it asks for l
     const requests = texts.map((sql) => ({ type: 'execute', stmt: { sql } }))
     const body = JSON.stringify({ requests })
     const response = await fetch(new Request(`${url}/v2/pipeline`, { method: 'POST', body }))
-    const { error, response: reply } = JSON.parse(await response.text()).results[1]
-    return error?.code ?? Number(reply.result.rows[0][0].value)
+    const { results } = (await response.json()) as { results: PipelineResult[] }
+    return results[1]!.error?.code ?? Number(results[1]!.response.result.rows[0]![0]!.value)
   }
   await handle.commands.add('committed')
   await Promise.all([cluster.stop(follower), cluster.stop(other)])

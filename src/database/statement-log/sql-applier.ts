@@ -1,6 +1,6 @@
 import { noteCallError, timeCall } from '../../apply/call-table.js'
 import type { CommittedEntry } from '../../apply/state-machine.js'
-import { encodeFailure, encodeResult } from '../../machine/codec/replies.js'
+import { encodeResult } from '../../machine/codec/replies.js'
 import type { AnyEntry } from '../../machine/entries/decode-any.js'
 import { isTask } from '../tasks/task-entry.js'
 import { decodeAny, decodeDatabaseEntry } from './recorded-entry.js'
