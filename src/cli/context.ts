@@ -1,8 +1,6 @@
+import { duplicateSignalMs } from '../toolkit/signals.js'
 import { exitCodes } from './exit-codes.js'
 import { Output } from './output.js'
-
-/** npm and npx pass on a signal that the terminal has also sent, so one Ctrl-C arrives twice. */
-const duplicateSignalMs = 500
 
 /** What a command gets from its surroundings: where to print, when to stop, what the environment says. */
 export class CommandContext {

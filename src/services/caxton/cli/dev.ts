@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Command } from 'commander'
-import { diskTmpdir } from 'clustor/service'
+import { diskTmpdir, onceSignal } from 'clustor/service'
 import { ApiClient } from './api-client.js'
 import { readApp } from './app-files.js'
 import { planCluster, startNodes } from './dev-cluster.js'
@@ -45,8 +45,8 @@ async function dev(flags: DevFlags): Promise<void> {
     electionTimeoutMs: flags.electionTimeout,
   })
   const ended = new Promise<void>((resolve) => {
-    process.once('SIGINT', resolve)
-    process.once('SIGTERM', resolve)
+    onceSignal('SIGINT', resolve)
+    onceSignal('SIGTERM', resolve)
   })
   try {
     await Promise.race([begin(cluster, flags).then(() => ended), ended])

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs'
-import { reloadCertificatesOnHangUp } from 'clustor/service'
+import { onceSignal, reloadCertificatesOnHangUp } from 'clustor/service'
 import path from 'node:path'
 import type { Command } from 'commander'
 import { resolveConfig } from '../config/config.js'
@@ -53,8 +53,8 @@ function whenStopped({ endWithStdin }: StartFlags): Promise<'drain'> {
       ending = true
       resolve('drain')
     }
-    process.on('SIGTERM', end)
-    process.on('SIGINT', end)
+    onceSignal('SIGTERM', end, end)
+    onceSignal('SIGINT', end, end)
     if (endWithStdin === true) process.stdin.resume().on('end', end).on('error', end)
   })
 }

@@ -1,4 +1,4 @@
-import { reloadCertificatesOnHangUp } from 'clustor/service'
+import { onceSignal, reloadCertificatesOnHangUp } from 'clustor/service'
 import { Command, Option } from 'commander'
 import { variables } from '../boot/environment.js'
 import { SystemLog } from '../telemetry/system-log.js'
@@ -34,10 +34,10 @@ export function startCommand(): Command {
     })
 }
 
-/** Resolves at the first signal to end; the same signal again ends the process at once. */
-export const signalled = (signals = ['SIGINT', 'SIGTERM', 'SIGHUP']): Promise<unknown> =>
+/** Resolves at the first signal to end; the same signal half a second later ends the process at once. */
+export const signalled = (signals = ['SIGINT', 'SIGTERM', 'SIGHUP']): Promise<void> =>
   new Promise((resolve) => {
-    for (const signal of signals) process.once(signal, resolve)
+    for (const signal of signals) onceSignal(signal, resolve)
   })
 
 /** Resolves when the parent process is gone. */

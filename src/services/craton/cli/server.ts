@@ -1,6 +1,6 @@
 import path from 'node:path'
 import type { StopMode } from 'clustor'
-import { escapeConsole, reloadCertificatesOnHangUp } from 'clustor/service'
+import { escapeConsole, onceSignal, reloadCertificatesOnHangUp } from 'clustor/service'
 import { Command, Option } from 'commander'
 import { version } from '../core/version.js'
 import { ConfigError, configKeys } from '../server/config/config-keys.js'
@@ -104,7 +104,8 @@ async function serve(config: Config, isForced: boolean): Promise<void> {
     onServing: (services, addresses) => {
       if (hasServed) return
       hasServed = true
-      process.once('SIGINT', drain).once('SIGTERM', drain)
+      onceSignal('SIGINT', drain)
+      onceSignal('SIGTERM', drain)
       printAddresses(services, addresses)
     },
     onFault: (error) => {
