@@ -11,7 +11,7 @@ export interface SqlReadOptions {
   /** Lets a node answer reads outside a transaction without asking the leader. They may then miss what other processes or threads have
    *  written within this many milliseconds, but never a write of the calling thread. Default: 0, which makes every read linearizable. */
   readonly staleMs?: number | undefined
-  /** Runs the interactive transactions of a node's own handle on that node, where they share commits. That is several times as fast,
+  /** Runs the interactive transactions of a node's own handle on that node, where they share commits. That is far faster under load,
    *  but one may read writes that are not committed yet. Its `COMMIT` or `ROLLBACK` then fails if they are lost.
    *  Default: true for `sqlClient`, and false for `libsql`. */
   readonly localTransactions?: boolean | undefined
