@@ -170,6 +170,7 @@ export const rooms = {
       'src/toolkit/probe-ports.ts',
       'src/toolkit/read-lines.ts',
       'src/toolkit/run-program.ts',
+      'src/toolkit/signals.ts',
       'src/toolkit/table.ts',
       'src/telemetry/explanations.ts',
       'src/telemetry/incidents.ts',
