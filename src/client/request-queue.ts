@@ -31,7 +31,7 @@ export interface RepeatableRequest {
   readonly isOnce?: boolean
   /** The node itself tries until the deadline: what it refuses for a while is told, under the node's own code. */
   readonly isRetriedByNode?: boolean
-  /** It is about the node that it reaches: whatever that one says is the answer. */
+  /** It is about the node that it reaches: whatever that one says is the answer, and a silent node is awaited. */
   readonly isForOneNode?: boolean
   /** Present if it runs the user's code, which may block or end a node. It names the request for an error. */
   readonly userCode?: (() => string) | undefined
@@ -283,7 +283,7 @@ class Request implements PendingRequest {
   }
 
   waitsUntilMs(silentAtMs: number): number {
-    if (this.#repeatable.waitsForSilentNode === true) return Infinity
+    if (this.#repeatable.waitsForSilentNode === true || this.isForOneNode) return Infinity
     if (this.#repeatable.userCode === undefined) return silentAtMs
     if (this.#lostNodes !== null || !this.#queue.hasAlternativeTo(this.#connection)) return Infinity
     return silentAtMs + waitingShare * (this.deadlineMs - silentAtMs)

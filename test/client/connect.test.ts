@@ -129,6 +129,25 @@ test('a node that hangs is left long before connectTimeoutMs, although its conne
   await cluster.stop()
 })
 
+test('an operation for one node waits while that node is silent', async (t) => {
+  const cluster = await FakeCluster.start(1)
+  const wire = await Wire.open(cluster.endpoints[0] ?? '')
+  const endpoints = [wire.address]
+  await using client = await Client.connect({ endpoints, requestTimeoutMs: 50_000 })
+  await client.status()
+  wire.freeze()
+
+  const snapshot = client.operate('orders', { operation: 'snapshot' })
+  // This is answered over a new connection, so the client has noticed the silence.
+  await client.status()
+  wire.thaw()
+
+  t.like(await snapshot, { operation: 'snapshot' })
+  await client.close()
+  await wire.close()
+  await cluster.stop()
+})
+
 test('a connection that never says hello makes room, too', async (t) => {
   const cluster = await FakeCluster.start(1, { clientConnectionsMax: 1, connectTimeoutMs: 30_000 })
   t.teardown(() => cluster.stop())

@@ -3,7 +3,8 @@ import net from 'node:net'
 /** A way to a node that can freeze, as the node would: connections stand, and nothing comes back. */
 export class Wire {
   readonly #server: net.Server
-  readonly #sockets = new Set<net.Socket>()
+  /** Each socket, and the one that gets its bytes. */
+  readonly #sockets = new Map<net.Socket, net.Socket>()
 
   static async open(address: string): Promise<Wire> {
     const wire = new Wire(Number(address.split(':').at(-1)))
@@ -14,10 +15,8 @@ export class Wire {
   private constructor(port: number) {
     this.#server = net.createServer((near) => {
       const far = net.connect(port, '127.0.0.1')
-      for (const socket of [near, far]) {
-        this.#sockets.add(socket)
-        socket.on('error', () => socket.destroy())
-      }
+      this.#sockets.set(near, far).set(far, near)
+      for (const socket of [near, far]) socket.on('error', () => socket.destroy())
       near.pipe(far).pipe(near)
     })
   }
@@ -27,11 +26,15 @@ export class Wire {
   }
 
   freeze(): void {
-    for (const socket of this.#sockets) socket.unpipe().pause()
+    for (const socket of this.#sockets.keys()) socket.unpipe().pause()
+  }
+
+  thaw(): void {
+    for (const [from, to] of this.#sockets) if (from.readableFlowing === false) from.pipe(to)
   }
 
   async close(): Promise<void> {
-    for (const socket of this.#sockets) socket.destroy()
+    for (const socket of this.#sockets.keys()) socket.destroy()
     await new Promise((resolve) => this.#server.close(resolve))
   }
 }
