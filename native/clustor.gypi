@@ -71,6 +71,11 @@
       ['OS=="linux"', {
         'ldflags': ['-Wl,--gc-sections', '-Wl,--exclude-libs,ALL', '-Wl,-z,relro', '-Wl,-z,now'],
       }],
+      ['OS=="linux" and target_arch=="arm64"', {
+        # There gcc also writes synchronous unwind tables by default, which take 85 KB.
+        'cflags': ['-fno-unwind-tables'],
+        'ldflags': ['-fno-unwind-tables'],
+      }],
       ['OS=="mac"', {
         'xcode_settings': {
           'CLANG_CXX_LANGUAGE_STANDARD': 'c++20',
