@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
 import { test } from '../sim/world/virtual-test.js'
+import { KeyValueMachine } from '../../src/key-value/machine.js'
 import { forceNodeRecovery } from '../../src/node/recovery/force-node.js'
 import { until } from '../../src/testing/until.js'
 import { OperatedCluster } from '../cluster/operated-cluster.js'
@@ -84,6 +85,26 @@ test('a rollback that is refused changes nothing', async (t) => {
 
   await cluster.run('n2')
   t.is(await cluster.count('default'), 70)
+})
+
+test('a rollback waits for a replica that is opening', async (t) => {
+  const { cluster, request } = await backedUp(t)
+  await cluster.node('n2').partition('default')!.snapshot()
+  await Promise.all([cluster.stop('n2'), cluster.stop('n3')])
+  let isHeld = true
+  class SlowMachine extends KeyValueMachine {
+    override async restore(...given: Parameters<KeyValueMachine['restore']>): Promise<void> {
+      await until(() => !isHeld)
+      await super.restore(...given)
+    }
+  }
+  await cluster.run('n2', undefined, { machines: { 'key-value': () => new SlowMachine() } })
+  await cluster.node('n1').cluster.resumeNode({ node: 'n1' })
+
+  const rollback = cluster.node('n1').cluster.rollBackPartition(request)
+  await Promise.all([t.notThrowsAsync(rollback), sleep(2_000).then(() => (isHeld = false))])
+
+  t.is(await cluster.count('default'), 50)
 })
 
 test('of two rollbacks at once at most one succeeds, and a repetition completes any other outcome', async (t) => {

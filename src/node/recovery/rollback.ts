@@ -85,6 +85,8 @@ const askTimeoutMs = 10_000
 /** Together, these leave a leader time to answer. */
 const electionMs = 3_000
 const uploadTimeoutMs = 6_000
+/** How long a holder waits for its replica to open, before it refuses to answer. */
+const openingMs = 5_000
 const lookMs = 50
 /** A rollback that has its majority waits for the other connected holders for as long again, and this much more. */
 const stragglerMs = 30_000
@@ -108,12 +110,14 @@ export class Rollbacks {
       ...offlineRollbackHandlers(this.#ports.host, this.#ports.config.dataDir),
       epoch: async (request) => {
         const { atMs } = request
+        await this.#whileOpening(readText(request, 'partition'))
         const cut = typeof atMs === 'number' ? await this.#cutAt(replicaOf(request), atMs) : null
         return { ...this.#positionOf(replicaOf(request)), ...(cut && { cut }) }
       },
-      'leave-epoch': async (request) => ({
-        ...(await this.#leave(replicaOf(request), readInteger(request, 'epoch'))),
-      }),
+      'leave-epoch': async (request) => {
+        await this.#whileOpening(readText(request, 'partition'))
+        return { ...(await this.#leave(replicaOf(request), readInteger(request, 'epoch'))) }
+      },
     }
   }
 
@@ -374,6 +378,14 @@ export class Rollbacks {
       lastIndex: status?.lastIndex ?? 0,
       voterSets: halves.filter((ids) => ids.length > 0),
     }
+  }
+
+  /** A replica also reopens by itself, for example to rebuild a state that the deployed code disputes. */
+  async #whileOpening(name: string): Promise<void> {
+    const { host, signal } = this.#ports
+    const endMs = performance.now() + openingMs
+    const isOpening = (): boolean => host.lifecycleOf(name)?.state.kind === 'opening'
+    while (isOpening() && !signal.aborted && performance.now() < endMs) await pause(lookMs)
   }
 
   /** One that is being opened does not know its epoch yet. */
