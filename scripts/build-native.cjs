@@ -222,7 +222,10 @@ async function compile() {
     console.log(`clustor: compiling file ${started} of ${total}`)
   }, 1_000)
   const words = gyp('build', '--jobs', String(os.availableParallelism()))
-  return runLogged(process.execPath, words, { CXXFLAGS }).finally(() => clearInterval(progress))
+  const isBuilt = await runLogged(process.execPath, words, { CXXFLAGS }).finally(() => clearInterval(progress))
+  // If an edit did not affect this platform, make leaves the binary alone, and it would look outdated for good.
+  if (isBuilt) fs.utimesSync(addonPath, new Date(), new Date())
+  return isBuilt
 }
 
 /**
