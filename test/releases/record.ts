@@ -17,6 +17,7 @@ import { cratonScenario } from './scenarios/craton.js'
 import { databaseScenario } from './scenarios/database.js'
 import { logScenario } from './scenarios/log.js'
 import { machinesScenario } from './scenarios/machines.js'
+import { pageLogScenario } from './scenarios/page-log.js'
 import { memoryScenario, sqliteScenario } from './scenarios/storages.js'
 import { stopDatabase, stoppedDatabaseName } from './scenarios/stopped-database.js'
 
@@ -50,6 +51,7 @@ const engineScenarios = [
   memoryScenario,
   sqliteScenario,
   databaseScenario,
+  pageLogScenario,
 ]
 for (const each of [...engineScenarios, cratonScenario, ceptraScenario, caxtonScenario]) {
   if (isWanted(each.name) && each.isIn(build)) await recordScenario(each)

@@ -2,6 +2,7 @@ import test from 'ava'
 
 import { declareScenario, openFixture } from '../releases/declare.js'
 import { databaseScenario } from '../releases/scenarios/database.js'
+import { pageLogScenario } from '../releases/scenarios/page-log.js'
 import {
   addExpired,
   deleteExpired,
@@ -12,7 +13,7 @@ import { sqliteScenario } from '../releases/scenarios/storages.js'
 import { testNeeding } from '../support/needs.js'
 import { hasDriver, hasStat4, neededDriver, neededForStat4 } from './fixtures/driver.js'
 
-for (const scenario of [sqliteScenario, databaseScenario]) {
+for (const scenario of [sqliteScenario, databaseScenario, pageLogScenario]) {
   declareScenario(scenario, (title, run) =>
     testNeeding(neededDriver, hasDriver, title, run, test.serial),
   )

@@ -85,6 +85,7 @@ export async function openShopNodes(
   place: Place,
   source: Source,
   shop: Shop,
+  optionsOf: (nodeId: string) => Partial<Engine.NodeOptions> = () => ({}),
 ): Promise<Engine.Node[]> {
   const { build, directory, host } = place
   const { Node } = await build.import<typeof Engine>('dist/src/index.js')
@@ -112,6 +113,7 @@ export async function openShopNodes(
         databaseFormat: formats[nodeId]!,
       }),
       ...(source === 'data' && { backupTo: path.join(directory, 'backup') }),
+      ...optionsOf(nodeId),
     })
   return Promise.all(Object.keys(members).map(open))
 }

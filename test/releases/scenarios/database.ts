@@ -18,19 +18,7 @@ export const databaseScenario: Scenario = {
   endsWithKill: true,
   isIn: (build) => build.has('src/machine/database') || build.has('src/database'),
 
-  async create({ build, directory, host }) {
-    const clock = `--import=${import.meta.resolve('../shifted-clock.js')}`
-    const program = fileURLToPath(import.meta.resolve('./database-writer.js'))
-    const CLOCK_SHIFT_MS = String(Date.now() - new Date().getTime())
-    const writer = TestProcess.start(
-      [process.execPath, clock, program, build.root, directory, host],
-      {
-        env: { ...process.env, CLOCK_SHIFT_MS },
-      },
-    )
-    const { stderr } = await writer.finish()
-    assert.equal(writer.child.signalCode, 'SIGKILL', stderr)
-  },
+  create: (site) => runUntilKilled(site, './database-writer.js'),
 
   async restore(site) {
     const keys = hasKeys(site) ? ' --keys=keys.json' : ''
@@ -40,7 +28,9 @@ export const databaseScenario: Scenario = {
   start: () => Promise.resolve(),
 
   read: (site, source) =>
-    withReplicas(site, source, (replicas) => Promise.all(replicas.map((each) => read(site, each)))),
+    withReplicas(site, source, (replicas) =>
+      Promise.all(replicas.map((each) => readShop(site, each))),
+    ),
 
   write: (site, source) =>
     withReplicas(site, source, async ([first]) => {
@@ -49,7 +39,25 @@ export const databaseScenario: Scenario = {
     }),
 }
 
-async function read(site: Site, replica: Orders): Promise<object> {
+/** Runs a program that fills the site and then kills itself. */
+export async function runUntilKilled(
+  { build, directory, host }: Site,
+  file: string,
+): Promise<void> {
+  const clock = `--import=${import.meta.resolve('../shifted-clock.js')}`
+  const program = fileURLToPath(import.meta.resolve(file))
+  const CLOCK_SHIFT_MS = String(Date.now() - new Date().getTime())
+  const writer = TestProcess.start(
+    [process.execPath, clock, program, build.root, directory, host],
+    {
+      env: { ...process.env, CLOCK_SHIFT_MS },
+    },
+  )
+  const { stderr } = await writer.finish()
+  assert.equal(writer.child.signalCode, 'SIGKILL', stderr)
+}
+
+export async function readShop(site: Site, replica: Orders): Promise<object> {
   const orders = await readOrders(replica)
   if (!hasKeys(site)) return orders
   return { ...orders, notes: await readNotes(await connectLibrary(site, replica)) }
