@@ -46,6 +46,17 @@ target_precompile_headers(clustor_core PRIVATE base/precompiled.h)
 # It stands in for what those headers declare.
 set_source_files_properties(base/compat.cc PROPERTIES SKIP_PRECOMPILE_HEADERS ON)
 
+# The files of a folder are one translation unit, as in scripts/build-native.cjs. base and os have the files that must stay alone.
+set_target_properties(clustor_core PROPERTIES UNITY_BUILD ON UNITY_BUILD_MODE GROUP)
+target_compile_options(clustor_core PUBLIC $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
+foreach(source ${CLUSTOR_SOURCES})
+  cmake_path(GET source PARENT_PATH folder)
+  cmake_path(GET folder FILENAME group)
+  if(NOT group MATCHES "^(base|os)$")
+    set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${group})
+  endif()
+endforeach()
+
 if(CLUSTOR_SANITIZE)
   target_compile_options(clustor_core PUBLIC -fsanitize=${CLUSTOR_SANITIZE}
     -fno-omit-frame-pointer -fno-sanitize-recover=all)

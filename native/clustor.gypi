@@ -1,7 +1,7 @@
 # The release build of the addon. CMakeLists.txt builds the same sources with warnings as errors, sanitizers and tests.
-# The source list comes from scripts/build-native.cjs: native/sources.txt and every file of native/binding.
+# scripts/build-native.cjs groups the files of native/sources.txt and native/binding into translation units.
 #
-# Two targets, because gyp has no flags for single files: the files that every append, every put or every byte of a recovery goes
+# Several targets, because gyp has no flags for single files: the files that every append, every put or every byte of a recovery goes
 # through are compiled for speed, the rest for size (docs/guide/packaging.md, "Size").
 {
   'variables': {
@@ -63,10 +63,12 @@
     'cflags_cc': ['-std=c++20', '-fno-exceptions', '-fno-rtti', '-fvisibility-inlines-hidden'],
     'conditions': [
       ['OS=="linux" and link_time_optimisation=="yes"', {
-        # Fat objects: an ar without gcc's plugin can list them as well.
-        'cflags': ['-flto', '-ffat-lto-objects'],
-        # One partition: the .symver lines of os/posix_thread.cc and os/posix_library.cc must stay beside what they rename.
-        'ldflags': ['-flto', '-flto-partition=one'],
+        'cflags': ['-flto'],
+        # gcc takes a file that a unit includes for a header, in which a member's type should not be private to the file.
+        'cflags_cc': ['-Wno-subobject-linkage'],
+        # Whole archives need no index, which an ar without gcc's plugin cannot write for these objects.
+        'ldflags': ['-flto=auto', '-Wl,--whole-archive'],
+        'libraries': ['-Wl,--no-whole-archive'],
       }],
       ['OS=="linux"', {
         'ldflags': ['-Wl,--gc-sections', '-Wl,--exclude-libs,ALL', '-Wl,-z,relro', '-Wl,-z,now'],
@@ -92,21 +94,36 @@
     {
       'target_name': 'clustor',
       # First in the link, so that of an inline function of both targets the fast copy stays.
-      'sources': ['<@(fast_list)'],
+      'sources': ['<!@(node scripts/build-native.cjs --units clustor)'],
       'dependencies': ['clustor_small'],
       'cflags_cc': ['-O3'],
       'xcode_settings': { 'GCC_OPTIMIZATION_LEVEL': '3' },
+      'conditions': [['OS!="win"', { 'dependencies': ['clustor_versioned'] }]],
     },
     {
       'target_name': 'clustor_small',
       'type': 'static_library',
       'product_prefix': 'lib',
       'product_extension': 'a',
-      'sources': ['<!@(node scripts/build-native.cjs --list-sources)'],
-      'sources!': ['<@(fast_list)'],
+      'sources': ['<!@(node scripts/build-native.cjs --units clustor_small)'],
       'cflags_cc': ['-Os'],
       'xcode_settings': { 'GCC_OPTIMIZATION_LEVEL': 's' },
       'conditions': [['OS=="win"', { 'product_prefix': '', 'product_extension': 'lib' }]],
     },
+  ],
+  'conditions': [
+    ['OS!="win"', {
+      'targets': [
+        {
+          # The files that ask for old versions of glibc's symbols.
+          'target_name': 'clustor_versioned',
+          'type': 'static_library',
+          'product_prefix': 'lib',
+          'product_extension': 'a',
+          'sources': ['<!@(node scripts/build-native.cjs --units clustor_versioned)'],
+          'cflags_cc': ['-Os', '-fno-lto'],
+        },
+      ],
+    }],
   ],
 }

@@ -6,7 +6,7 @@
 //   node scripts/build-native.cjs                 compile if the binary is missing or older than its sources
 //   node scripts/build-native.cjs --force         compile from scratch
 //   node scripts/build-native.cjs --check-tools   only fail if a program for compiling is missing
-//   node scripts/build-native.cjs --list-sources  print the C++ sources, one a line (native/clustor.gypi reads this)
+//   node scripts/build-native.cjs --units TARGET  write and print the translation units of a target (native/clustor.gypi reads this)
 //   node scripts/build-native.cjs --has-gcc       print whether the compiler is gcc (so does this)
 //
 // It never calls `node-gyp rebuild`: that removes build/, where the compiled tests stand as well.
@@ -20,18 +20,24 @@ const path = require('node:path')
 const packageRoot = path.resolve(__dirname, '..')
 const addonPath = path.join(packageRoot, 'build', 'Release', 'clustor.node')
 const logPath = path.join(packageRoot, 'build', 'native.log')
-/** What make prints for each source file. */
+const unitsFolder = 'build/units'
+/** What make prints for each translation unit. */
 const compileLine = /^ +CXX\(target\) .*\n/gm
 const addonRooms = ['base', 'os', 'crypto', 'wal', 'rows', 'pages', 'sqlite', 'binding']
 const gypText = "{ 'includes': ['native/clustor.gypi'] }\n"
+/** Their .symver lines must stay beside the calls that they rename, which a parallel link-time optimization does not ensure. */
+const versionedFiles = ['native/os/posix_library.cc', 'native/os/posix_thread.cc']
+/** compat.cc redefines names of the standard headers, windows.h defines common words as macros, and scripts/build-world.mjs
+ *  replaces the others. */
+const compiledAlone = /\/(compat|windows_\w+|posix_env|posix_thread|addon|committer_pools|executor)\.cc$/
 
 main()
 
 async function main() {
   if (process.argv.includes('--check-tools')) return requireTools()
   copySqliteHeaders()
-  if (process.argv.includes('--list-sources')) {
-    process.stdout.write(addonSources().join('\n') + '\n')
+  if (process.argv[2] === '--units') {
+    process.stdout.write(writeUnits(process.argv[3]).join('\n') + '\n')
     return
   }
   if (process.argv.includes('--has-gcc')) {
@@ -132,6 +138,47 @@ function isAlive(processId) {
   }
 }
 
+/**
+ * The files of one folder and target are compiled as one translation unit, because most of a file's time goes into the headers
+ * and templates that it shares with the others. Their private names must therefore differ.
+ * @returns {Map<string, string[]>} the sources of each unit, by its path from the package root
+ */
+function translationUnits() {
+  const gypi = fs.readFileSync(path.join(packageRoot, 'native', 'clustor.gypi'), 'utf8')
+  const [fastList] = /'fast_list': \[[^\]]+/.exec(gypi)
+  const targetOf = (/** @type {string} */ file) => {
+    if (versionedFiles.includes(file)) return 'clustor_versioned'
+    return fastList.includes(`'${file}'`) ? 'clustor' : 'clustor_small'
+  }
+  const units = new Map()
+  for (const file of addonSources()) {
+    const name = compiledAlone.test(file) ? path.basename(file, '.cc') : path.basename(path.dirname(file))
+    const unit = `${unitsFolder}/${targetOf(file)}/${name}.cc`
+    units.set(unit, [...(units.get(unit) ?? []), file])
+  }
+  return units
+}
+
+/**
+ * A unit that has not changed keeps its modification time, so that make does not compile it again.
+ * @param {string} target of native/clustor.gypi
+ * @returns {string[]} its units, relative to the package root
+ */
+function writeUnits(target) {
+  const folder = `${unitsFolder}/${target}`
+  const units = new Map([...translationUnits()].filter(([unit]) => path.dirname(unit) === folder))
+  fs.mkdirSync(path.join(packageRoot, folder), { recursive: true })
+  for (const name of fs.readdirSync(path.join(packageRoot, folder))) {
+    if (!units.has(`${folder}/${name}`)) fs.rmSync(path.join(packageRoot, folder, name))
+  }
+  for (const [unit, sources] of units) {
+    const file = path.join(packageRoot, unit)
+    const text = sources.map((source) => `#include "${path.posix.relative('native', source)}"\n`).join('')
+    if (!fs.existsSync(file) || fs.readFileSync(file, 'utf8') !== text) fs.writeFileSync(file, text)
+  }
+  return [...units.keys()]
+}
+
 /** The C++ files of the addon, relative to the package root: native/sources.txt, which CMake reads too, and the binding. */
 function addonSources() {
   const listed = fs.readFileSync(path.join(packageRoot, 'native', 'sources.txt'), 'utf8')
@@ -197,7 +244,7 @@ async function build(force) {
   if (!fs.existsSync(gypPath)) fs.writeFileSync(gypPath, gypText)
   if (force) fs.rmSync(outputFolder, { recursive: true, force: true })
   const isIncremental = fs.existsSync(outputFolder)
-  console.log('clustor: compiling the addon; the first time takes a few minutes')
+  console.log('clustor: compiling the addon; the first time takes a minute or two')
   if (await compile()) return
   // A header that was renamed breaks an incremental make for good; only a build from scratch tells whether the code is wrong.
   if (isIncremental) fs.rmSync(outputFolder, { recursive: true, force: true })
@@ -213,13 +260,13 @@ async function compile() {
   const gyp = (...words) => [nodeGypPath(), ...words, '--loglevel', 'warn', ...headerOptions()]
   if (!(await runLogged(process.execPath, gyp('configure')))) return false
   const CXXFLAGS = [process.env.CXXFLAGS, await precompileHeader()].join(' ')
-  const total = addonSources().length
+  const total = translationUnits().size
   let quarters = 0
   const progress = setInterval(() => {
     const started = fs.readFileSync(logPath, 'utf8').match(compileLine)?.length ?? 0
     if (Math.floor((4 * started) / total) === quarters) return
     quarters = Math.floor((4 * started) / total)
-    console.log(`clustor: compiling file ${started} of ${total}`)
+    console.log(`clustor: compiling part ${started} of ${total} of the addon`)
   }, 1_000)
   const words = gyp('build', '--jobs', String(os.availableParallelism()))
   const isBuilt = await runLogged(process.execPath, words, { CXXFLAGS }).finally(() => clearInterval(progress))
@@ -234,7 +281,7 @@ async function compile() {
  * @returns {Promise<string>} the flags that make the compiler use it
  */
 async function precompileHeader() {
-  // With ccache, the release binary reuses these object files, and it is built without the header.
+  // With its default settings, ccache stores nothing that was compiled with such a header.
   if (process.platform !== 'linux' || !hasGcc() || process.env.CXX?.includes('ccache')) return ''
   const header = 'Release/precompiled.h'
   fs.mkdirSync(path.join(packageRoot, 'build', `${header}.gch`), { recursive: true })

@@ -2,9 +2,10 @@
 //   node scripts/build-prebuilds.mjs [--force] [--all | --arch arm64 | --release | --target TRIPLE]
 // `--all` builds for every processor that this machine has a compiler for; without it and without `--arch`, for its own.
 // `--release` builds every entry of "napi.targets" on Linux x64, and `--target` one of them: glibc with gcc, the others with zig.
-// prebuildify removes build/ before it compiles, so it works on a copy of the sources in a temporary folder.
+// This machine's binary is the checkout's addon, stripped. prebuildify compiles for other processors.
+// It removes build/ before it compiles, so it works on a copy of the sources in a temporary folder.
 
-import { spawnSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import {
   copyFileSync,
   cpSync,
@@ -22,7 +23,7 @@ import os from 'node:os'
 import path from 'node:path'
 import { prebuildOf } from './prebuilds.mjs'
 import { packageRoot } from './steps.mjs'
-import { stop } from './toolchain.mjs'
+import { run, stop } from './toolchain.mjs'
 
 const require = createRequire(import.meta.url)
 /** What compiles for a processor that is not that of this machine: the packages of Debian and Ubuntu. */
@@ -43,7 +44,23 @@ else for (const arch of wantedArches()) buildIfStale(arch)
 
 /** @param {string} arch */
 function buildIfStale(arch) {
-  if (process.argv.includes('--force') || !isUpToDate(arch)) build(arch)
+  if (!process.argv.includes('--force') && isUpToDate(arch)) return
+  if (arch === process.arch) stripAddon()
+  else build(arch)
+}
+
+function stripAddon() {
+  const flags = process.argv.filter((word) => word === '--force')
+  run(process.execPath, ['scripts/build-native.cjs', ...flags])
+  const copy = path.join(packageRoot, 'build', `stripped.${process.pid}.node`)
+  try {
+    copyFileSync(path.join(packageRoot, 'build/Release/clustor.node'), copy)
+    const stripFlag = process.platform === 'darwin' ? '-Sx' : '--strip-all'
+    if (process.platform !== 'win32') execFileSync(process.env.STRIP ?? 'strip', [stripFlag, copy])
+    install(copy, path.join(packageRoot, binaryOf(process.arch)))
+  } finally {
+    rmSync(copy, { force: true })
+  }
 }
 
 async function buildTargets() {
@@ -144,7 +161,7 @@ function runPrebuildify(stage, arch) {
   const prefix = path.resolve(process.execPath, '..', '..')
   const hasHeaders = existsSync(path.join(prefix, 'include', 'node', 'node_api.h'))
   const binaries = path.join(packageRoot, 'node_modules', '.bin')
-  const run = spawnSync(
+  const result = spawnSync(
     process.execPath,
     [
       path.join(packageFolder('prebuildify'), 'bin.js'),
@@ -164,9 +181,9 @@ function runPrebuildify(stage, arch) {
       },
     },
   )
-  if (run.status !== 0) {
-    console.error(run.stdout, run.stderr)
-    throw new Error(`prebuildify ended with ${String(run.status)}`)
+  if (result.status !== 0) {
+    console.error(result.stdout, result.stderr)
+    throw new Error(`prebuildify ended with ${String(result.status)}`)
   }
 }
 

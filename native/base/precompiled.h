@@ -1,5 +1,5 @@
 // The standard headers that most files use; reading them again for each file took half of a build.
-// The release binary is built without this header, so a missing #include is found there.
+// CI builds the addon without this header, so a missing #include is found there.
 #pragma once
 
 #include <algorithm>

@@ -46,10 +46,6 @@ Napi::Value NewTypedArray(Napi::Env env, napi_typedarray_type type,
   return status == napi_ok ? Napi::Value(env, array) : env.Undefined();
 }
 
-void SetCount(Napi::Object object, const char* name, uint64_t value) {
-  object.Set(name, static_cast<double>(value));
-}
-
 // The smallest bound that a share of the samples does not exceed, nanoseconds; 0 without samples.
 uint64_t PercentileNs(const HistogramSnapshot& histogram, double share) {
   if (histogram.count == 0) return 0;

@@ -54,4 +54,8 @@ Napi::Value FromDoubles(Napi::Env env, std::span<const double> values);
 // A Buffer with a copy of the bytes.
 Napi::Value FromBytes(Napi::Env env, std::span<const std::byte> bytes);
 
+inline void SetCount(Napi::Object object, const char* name, uint64_t value) {
+  object.Set(name, static_cast<double>(value));
+}
+
 }  // namespace clustor

@@ -25,11 +25,6 @@ namespace {
 using Keys = std::shared_ptr<const KeyRing>;
 using SharedIterator = std::shared_ptr<DumpIterator>;
 
-Napi::Value Throw(Napi::Env env, const Status& status) {
-  ThrowStatus(env, status);
-  return env.Undefined();
-}
-
 std::string TextArgument(const Napi::CallbackInfo& info, size_t position) {
   const Napi::Value value = info[position];
   return value.IsString() ? value.As<Napi::String>().Utf8Value() : std::string();

@@ -15,4 +15,10 @@ Napi::Value ToJsError(Napi::Env env, const Status& status);
 // !status.ok().
 void ThrowStatus(Napi::Env env, const Status& status);
 
+// The same, for a function that must return a value.
+inline Napi::Value Throw(Napi::Env env, const Status& status) {
+  ThrowStatus(env, status);
+  return env.Undefined();
+}
+
 }  // namespace clustor

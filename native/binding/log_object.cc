@@ -30,11 +30,6 @@ struct Nothing {};
 
 Status ArgumentError(const char* message) { return Status(StatusCode::kInvalidArgument, message); }
 
-Napi::Value Throw(Napi::Env env, const Status& status) {
-  ThrowStatus(env, status);
-  return env.Undefined();
-}
-
 // Entries of one `append` call, walked write by write.
 struct AppendCursor {
   std::span<const std::byte> bytes;

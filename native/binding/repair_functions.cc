@@ -15,10 +15,6 @@
 namespace clustor {
 namespace {
 
-void SetCount(Napi::Object object, const char* name, uint64_t value) {
-  object.Set(name, static_cast<double>(value));
-}
-
 Napi::Value FromRewrite(Napi::Env env, RewriteReport& report) {
   Napi::Object object = Napi::Object::New(env);
   SetCount(object, "firstIndex", report.first_index);
@@ -68,11 +64,6 @@ Napi::Value FromSalvage(Napi::Env env, SalvageReport& report) {
   object.Set("strays", FromStrays(env, report.strays));
   SetCount(object, "strayEntries", report.stray_entries);
   return object;
-}
-
-Napi::Value Throw(Napi::Env env, const Status& status) {
-  ThrowStatus(env, status);
-  return env.Undefined();
 }
 
 }  // namespace

@@ -26,7 +26,7 @@ void Disarm(const Napi::CallbackInfo& info) {
   Watchdog::Instance().Disarm(FromHandle<DriverConnection>(info[0]).get());
 }
 
-Napi::Value Open(const Napi::CallbackInfo& info) {
+Napi::Value OpenThread(const Napi::CallbackInfo& info) {
   const auto connection = FromHandle<DriverConnection>(info[0]);
   if (connection == nullptr) return ThrowUsage(info, "open takes a connection");
   const auto thread = std::make_shared<SqlThread>(connection->library->api);
@@ -94,11 +94,11 @@ Napi::Value Poll(const Napi::CallbackInfo& info) {
   return thread == nullptr ? info.Env().Null() : FromOutcome(info.Env(), thread->Take());
 }
 
-void Close(const Napi::CallbackInfo& info) {
+void CloseThread(const Napi::CallbackInfo& info) {
   if (const auto thread = FromHandle<SqlThread>(info[0])) thread->Close();
 }
 
-void ReserveRoomForSeals(const Napi::CallbackInfo& info) {
+void ReserveRoomInThread(const Napi::CallbackInfo& info) {
   if (SqlThread* const thread = Idle(info)) thread->ReserveRoomForSeals();
 }
 
@@ -106,15 +106,15 @@ void ReserveRoomForSeals(const Napi::CallbackInfo& info) {
 
 Napi::Object SqlFunctions(Napi::Env env) {
   Napi::Object functions = Napi::Object::New(env);
-  functions.Set("reserveRoomForSeals", Napi::Function::New<&ReserveRoomForSeals>(env));
+  functions.Set("reserveRoomForSeals", Napi::Function::New<&ReserveRoomInThread>(env));
   functions.Set("arm", Napi::Function::New<&Arm>(env));
   functions.Set("disarm", Napi::Function::New<&Disarm>(env));
-  functions.Set("open", Napi::Function::New<&Open>(env));
+  functions.Set("open", Napi::Function::New<&OpenThread>(env));
   functions.Set("refuse", Napi::Function::New<&Refuse>(env));
   functions.Set("exec", Napi::Function::New<&Exec>(env));
   functions.Set("start", Napi::Function::New<&Start>(env));
   functions.Set("poll", Napi::Function::New<&Poll>(env));
-  functions.Set("close", Napi::Function::New<&Close>(env));
+  functions.Set("close", Napi::Function::New<&CloseThread>(env));
   return functions;
 }
 

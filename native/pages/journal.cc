@@ -17,7 +17,7 @@ constexpr uint64_t kReservedByte = kLockByteOffset + 1;
 constexpr uint64_t kSharedFirst = kLockByteOffset + 2;
 constexpr uint64_t kSharedBytes = 510;
 
-constexpr uint32_t kMagic[] = {0xd9d505f9, 0x20a163d7};
+constexpr uint32_t kJournalMagic[] = {0xd9d505f9, 0x20a163d7};
 // The header has a sector of its own, so that writing it cannot tear a record.
 constexpr uint32_t kSectorBytes = 4096;
 // A record is a page between its number and its checksum.
@@ -59,7 +59,7 @@ StatusOr<std::optional<Header>> ReadHeader(File* journal, uint64_t offset) {
   const auto is_size = [](uint32_t value, uint32_t min) {
     return value >= min && value <= kPageBytesMax && std::has_single_bit(value);
   };
-  const bool is_valid = word(0) == kMagic[0] && word(1) == kMagic[1] &&
+  const bool is_valid = word(0) == kJournalMagic[0] && word(1) == kJournalMagic[1] &&
                         is_size(header.sector_bytes, 32) && is_size(header.page_bytes, 512);
   return is_valid ? std::optional(header) : std::nullopt;
 }
@@ -183,8 +183,8 @@ Status JournalWriter::Sync() {
 }
 
 Status JournalWriter::Activate() {
-  const uint32_t words[] = {kMagic[0],   kMagic[1],    record_count_, nonce_,
-                            page_count_, kSectorBytes, page_bytes_};
+  const uint32_t words[] = {kJournalMagic[0], kJournalMagic[1], record_count_, nonce_,
+                            page_count_,      kSectorBytes,     page_bytes_};
   std::array<std::byte, sizeof(words)> header;
   for (size_t i = 0; i < std::size(words); ++i) StoreBig32(&header[4 * i], words[i]);
   RETURN_IF_ERROR(file_->WriteAt(0, header));

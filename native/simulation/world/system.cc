@@ -1,4 +1,4 @@
-// Replaces the operating system at link time. With these definitions the linker leaves
+// Replaces the operating system at link time. For these definitions, build-world.mjs leaves
 // os/posix_env.cc, os/posix_thread.cc and binding/committer_pools.cc out of the addon.
 #include <cerrno>
 

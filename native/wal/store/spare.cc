@@ -17,7 +17,7 @@ namespace {
 constexpr uint64_t kHeadroomRetryNs = 1'000'000'000;
 constexpr uint64_t kSpareMagic = 0x5250535254534c43;  // "CLSTRSPR"
 constexpr uint32_t kSpareVersion = 1;
-constexpr size_t kCrcOffset = kSpareMarkerBytes - 4;
+constexpr size_t kMarkerCrcOffset = kSpareMarkerBytes - 4;
 
 // What a segment leaves behind, and the file it stands in: nothing unless it is whole.
 struct Remains {
@@ -61,13 +61,13 @@ void EncodeSpareMarker(const SpareMarker& marker, std::span<std::byte> into) {
   Store32(to + 20, marker.cipher);
   Store32(to + 24, marker.dek_epoch);
   Store64(to + 32, marker.file_bytes);
-  Store32(to + kCrcOffset, Crc32c(into.first(kCrcOffset)));
+  Store32(to + kMarkerCrcOffset, Crc32c(into.first(kMarkerCrcOffset)));
 }
 
 std::optional<SpareMarker> DecodeSpareMarker(std::span<const std::byte> bytes) {
   const std::byte* from = bytes.data();
   if (Load64(from) != kSpareMagic || Load32(from + 8) != kSpareVersion ||
-      Load32(from + kCrcOffset) != Crc32c(bytes.first(kCrcOffset))) {
+      Load32(from + kMarkerCrcOffset) != Crc32c(bytes.first(kMarkerCrcOffset))) {
     return std::nullopt;
   }
   SpareMarker marker;
