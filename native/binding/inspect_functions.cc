@@ -15,6 +15,7 @@
 #include "wal/offline/inspect.h"
 #include "wal/read/prove.h"
 #include "wal/recover/recovery.h"
+#include "wal/recover/rewrite_flip.h"
 #include "wal/recover/scan.h"
 #include "wal/store/catalog.h"
 #include "wal/store/identity.h"
@@ -60,9 +61,13 @@ Napi::Value NextFunction(Napi::Env env, SharedIterator& iterator) {
 
 // What Log::Prove gives, of a log that nobody opens: nothing is changed and no lock is taken.
 StatusOr<EntryProof> ProveOffline(const std::string& directory, const std::string& wal_directory,
-                                  const Keys& keys, uint64_t index) {
-  Env* const env = PosixEnv();
+                                  const Keys& keys, uint64_t index,
+                                  std::optional<uint64_t> leaf_count) {
   const LogPaths paths = PathsOf(directory, wal_directory);
+  std::unique_ptr<Env> view;
+  const StatusOr<Env*> finished = ViewFinished(PosixEnv(), paths, &view);
+  if (!finished.ok()) return finished.status();
+  Env* const env = *finished;
   const StatusOr<LogIdentity> identity = ReadIdentity(env, paths);
   if (!identity.ok()) return identity.status();
   ScanOptions options;
@@ -77,7 +82,7 @@ StatusOr<EntryProof> ProveOffline(const std::string& directory, const std::strin
   Catalog catalog;
   catalog.Reset(std::move(scan->segments), report.entries.first_index, report.entries.last_index);
   const KeyHolder holder(keys);
-  return ProveEntry(env, paths, catalog, &holder, index);
+  return ProveEntry(env, paths, catalog, &holder, index, leaf_count);
 }
 
 RawBenchMethod ToMethod(std::string_view name) {
@@ -129,8 +134,9 @@ Napi::Value ProveDirectoryJs(const Napi::CallbackInfo& info) {
   return AsyncTask<EntryProof>::Run(
       info.Env(), "clustor.prove",
       [directory = TextArgument(info, 0), wal_directory = TextArgument(info, 1),
-       keys = std::move(keys.value()), index = ToPosition(info[3]).value_or(0)] {
-        return ProveOffline(directory, wal_directory, keys, index);
+       keys = std::move(keys.value()), index = ToPosition(info[3]).value_or(0),
+       count = ToPosition(info[4])] {
+        return ProveOffline(directory, wal_directory, keys, index, count);
       },
       [](Napi::Env env, EntryProof& proof) -> Napi::Value { return FromProof(env, proof); });
 }

@@ -155,6 +155,7 @@ Napi::Function LogObject::Class(Napi::Env env, std::vector<PropertyDescriptor> m
                      InstanceMethod<&LogObject::AppendPayloads>("appendPayloads"),
                      InstanceMethod<&LogObject::AppendPayloadsQuietly>("appendPayloadsQuietly"),
                      InstanceMethod<&LogObject::Submit>("submit"),
+                     InstanceMethod<&LogObject::SubmitReset>("submitReset"),
                      InstanceMethod<&LogObject::CommitThrough>("commitThrough"),
                      InstanceMethod<&LogObject::Read>("read"),
                      InstanceMethod<&LogObject::TruncatePrefix>("truncatePrefix"),
@@ -313,6 +314,14 @@ Napi::Value LogObject::Submit(const Napi::CallbackInfo& info) {
   return Submitted(env, handle_->log().Submit(std::move(write)));
 }
 
+Napi::Value LogObject::SubmitReset(const Napi::CallbackInfo& info) {
+  Write write;
+  write.shortages_heard = handle_->completions().shortages_heard();
+  write.reset_to = ToPosition(info[0]);
+  if (!write.reset_to) return Throw(info.Env(), ArgumentError("submitReset(startIndex)"));
+  return Submitted(info.Env(), handle_->log().Submit(std::move(write)));
+}
+
 Napi::Value LogObject::Submitted(Napi::Env env, uint64_t sequence) {
   if (sequence != 0) handle_->completions().Submitted(sequence);
   return Napi::Number::New(env, static_cast<double>(sequence));
@@ -354,8 +363,9 @@ Napi::Value LogObject::Prove(const Napi::CallbackInfo& info) {
   if (!index) return Throw(env, ArgumentError("prove(index)"));
   return AsyncTask<EntryProof>::Run(
       env, "clustor.prove",
-      [handle = handle_, index = *index] {
-        return ReadTwice<EntryProof>(&handle->log(), [&] { return handle->log().Prove(index); });
+      [handle = handle_, index = *index, count = ToPosition(info[1])] {
+        return ReadTwice<EntryProof>(&handle->log(),
+                                     [&] { return handle->log().Prove(index, count); });
       },
       [](Napi::Env task_env, EntryProof& proof) -> Napi::Value {
         return FromProof(task_env, proof);
@@ -368,9 +378,9 @@ Napi::Value LogObject::MerkleRoot(const Napi::CallbackInfo& info) {
   if (!segment) return Throw(env, ArgumentError("merkleRoot(segment)"));
   return AsyncTask<SegmentRoot>::Run(
       env, "clustor.merkleRoot",
-      [handle = handle_, segment = *segment] {
+      [handle = handle_, segment = *segment, count = ToPosition(info[1])] {
         return ReadTwice<SegmentRoot>(&handle->log(),
-                                      [&] { return handle->log().MerkleRoot(segment); });
+                                      [&] { return handle->log().MerkleRoot(segment, count); });
       },
       [](Napi::Env task_env, SegmentRoot& of) {
         return FromBytes(task_env, std::as_bytes(std::span(of.root)));

@@ -8,8 +8,8 @@ namespace clustor::test {
 namespace {
 
 bool SameFrame(const FoundLog& found, uint64_t index, const LogState& state) {
-  return found.frames[static_cast<size_t>(index - found.first_index)] ==
-         *state.frames[static_cast<size_t>(index - 1)];
+  const std::string* frame = state.frames[static_cast<size_t>(index - 1)];
+  return frame != nullptr && found.frames[static_cast<size_t>(index - found.first_index)] == *frame;
 }
 
 }  // namespace
@@ -35,6 +35,7 @@ StatusOr<FoundLog> ReadFound(Log* log) {
 
 bool IsState(const FoundLog& found, const LogState& state) {
   if (!(found.hard_state == state.hard_state)) return false;
+  if (state.exact_first_index && found.first_index != *state.exact_first_index) return false;
   if (found.last_index != state.frames.size()) return false;
   for (uint64_t index = found.first_index; index <= found.last_index; ++index) {
     if (!SameFrame(found, index, state)) return false;

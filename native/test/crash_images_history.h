@@ -18,8 +18,11 @@ namespace clustor::test {
 // The log after a write.
 struct LogState {
   HardState hard_state;
-  std::vector<const std::string*> frames;  // frames[i] is entry i + 1, as EncodeFrame made it.
-  uint64_t block = 0;                      // The block that made it durable; 0 until then.
+  // frames[i] is entry i + 1, as EncodeFrame made it; null before the start index of a reset.
+  std::vector<const std::string*> frames;
+  // Where the log must begin, in workloads that cut no prefix.
+  std::optional<uint64_t> exact_first_index;
+  uint64_t block = 0;  // The block that made it durable; 0 until then.
   // The number of points taken before the write was refused: at later ones it must be gone.
   size_t refused_at = SIZE_MAX;
 };

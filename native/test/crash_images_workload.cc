@@ -26,7 +26,8 @@ constexpr const char* kNames[kWorkloads] = {"first open",
                                             "crashes in recovery",
                                             "rewrite",
                                             "a bit of all",
-                                            "mixed"};
+                                            "mixed",
+                                            "reset"};
 
 // So much of the ledger is left when the workload that switches it is looked at.
 constexpr uint64_t kLedgerBytesLeft = 8 * 2 * 192;
@@ -225,6 +226,22 @@ void CrashRun::CutPrefix() {
   first_index_min_ = first_index_max_ = log_->Stats().first_index;
 }
 
+// The log restarts behind its end, among its entries, or before them.
+void CrashRun::Reset() {
+  LogState next = last_state();
+  const uint64_t start_index = 1 + random_() % (next.frames.size() + 12);
+  next.frames.assign(static_cast<size_t>(start_index - 1), nullptr);
+  next.exact_first_index = start_index;
+  first_index_min_ = std::min(first_index_min_, start_index);
+  first_index_max_ = std::max(first_index_max_, start_index);
+  Write write;
+  write.reset_to = start_index;
+  Submit(std::move(write), std::move(next));
+  if (random_() % 2 == 0) Append(2, 300);
+  Commit();
+  first_index_min_ = first_index_max_ = start_index;
+}
+
 // Not so far that the newest block is confirmed: Idle does that.
 void CrashRun::Commit() {
   while (log_->Stats().queued_writes > 0) log_->Pump();
@@ -367,6 +384,25 @@ void CrashRun::RunRewrite() {
   if (Open()) Fill(2, 300);
 }
 
+void CrashRun::RunHardStates() {
+  for (int i = 0; i < 8; ++i) {
+    Vote();
+    if (i % 3 == 0) Append(1, 100);
+    Commit();
+  }
+}
+
+void CrashRun::RunResets() {
+  history_.states.back().exact_first_index = 1;
+  for (int i = 0; i < 4; ++i) {
+    Fill(random_() % 5, 20'000);
+    if (random_() % 2 == 0) Vote();
+    if (random_() % 2 == 0) Append(1, 300);
+    Reset();
+    if (random_() % 3 == 0) Idle();
+  }
+}
+
 void CrashRun::RunWhole() {
   Fill(2, 300);
   Vote();
@@ -396,11 +432,7 @@ void CrashRun::Run(Workload workload) {
       }
       break;
     case Workload::kHardStates:
-      for (int i = 0; i < 8; ++i) {
-        Vote();
-        if (i % 3 == 0) Append(1, 100);
-        Commit();
-      }
+      RunHardStates();
       break;
     case Workload::kTruncateSuffix:
       for (int i = 0; i < 8; ++i) {
@@ -436,6 +468,9 @@ void CrashRun::Run(Workload workload) {
       break;
     case Workload::kRewrite:
       RunRewrite();
+      break;
+    case Workload::kReset:
+      RunResets();
       break;
     case Workload::kWhole:
       RunWhole();

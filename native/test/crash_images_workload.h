@@ -45,8 +45,9 @@ enum class Workload : uint8_t {
   kRewrite,
   kWhole,
   kMixed,
+  kReset,
 };
-inline constexpr size_t kWorkloads = 14;
+inline constexpr size_t kWorkloads = 15;
 const char* NameOf(Workload workload);
 
 // A log at work over a FaultEnv. Before every call that changes the disk a crash point is taken.
@@ -81,6 +82,7 @@ class CrashRun {
   void Vote();
   void TruncateSuffix(bool replace);
   void CutPrefix();
+  void Reset();
   void Commit();
   // Lets the log idle, as long as it waits before it confirms its newest block.
   void Idle();
@@ -91,6 +93,8 @@ class CrashRun {
   void CrashInRecovery();
   void RunLedgerSwitch();
   void RunRewrite();
+  void RunHardStates();
+  void RunResets();
   void RunWhole();
   // What the next write stands on: everything before it that was not refused.
   const LogState& last_state() const;

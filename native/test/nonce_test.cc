@@ -42,7 +42,8 @@ class BlocksSeen {
 
 void BlocksSeen::Look(const FaultEnv& env) {
   for (const std::string& name : env.Names()) {
-    if (name.find("/segment-") == std::string::npos && name.find("/spare-") == std::string::npos) {
+    if (name.find("/segment-") == std::string::npos && name.find("/spare-") == std::string::npos &&
+        name.find("/rewrite-") == std::string::npos) {
       continue;
     }
     const std::vector<std::byte> bytes = env.Bytes(name);
@@ -107,6 +108,7 @@ class Life {
   void Append();
   void Shortage(BlocksSeen* seen);
   bool Crash(BlocksSeen* seen);
+  bool Reset(BlocksSeen* seen);
 
   std::mt19937_64 random_;
   LogFixture log_;
@@ -139,6 +141,18 @@ bool Life::Crash(BlocksSeen* seen) {
   return log_.Restart(std::move(image));
 }
 
+// Every second reset is interrupted, so that the number of its segment may be given again.
+bool Life::Reset(BlocksSeen* seen) {
+  seen->Look(*log_.env);
+  const bool crashes = Draw(2) == 0;
+  if (crashes) log_.env->PowerOffAfter(1 + Draw(20));
+  Write write;
+  write.reset_to = 1 + Draw(1'000);
+  const Status reset = log_.Apply(std::move(write));
+  seen->Look(*log_.env);
+  return crashes ? log_.Restart(log_.env->CrashImage(&random_, {})) : reset.ok();
+}
+
 void Life::Run(int steps, BlocksSeen* seen) {
   for (int step = 0; step < steps && !CurrentTestFailed(); ++step) {
     const uint64_t event = Draw(100);
@@ -146,6 +160,7 @@ void Life::Run(int steps, BlocksSeen* seen) {
     if (event < 4) open = Crash(seen);
     if (event >= 4 && event < 6) open = log_.Reopen();
     if (event >= 6 && event < 9) Shortage(seen);
+    if (event >= 98) open = Reset(seen);
     if (event == 9) {
       const Status cut = log_.log->TruncatePrefix(log_.log->Stats().last_index);
       if (!cut.ok()) Fail(__FILE__, __LINE__, Describe(cut));

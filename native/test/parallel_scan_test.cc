@@ -145,7 +145,7 @@ TEST(ParallelScan, CountsItsProgressUpToTheBytesOfAllSegments) {
   CHECK_EQ(progress.bytes_done.load(), progress.bytes_total.load());
 }
 
-TEST(ParallelScan, LeavesTheEntriesOutWhenNobodyWantsThem) {
+TEST(ParallelScan, LeavesTheLengthsOutWhenNobodyWantsThem) {
   LogFixture log;
   FillWithTruncations(&log);
   log.options.recover_entries = false;
@@ -153,7 +153,8 @@ TEST(ParallelScan, LeavesTheEntriesOutWhenNobodyWantsThem) {
   CHECK(log.Open());
 
   const FrameRange& entries = log.log->recovery().entries;
-  CHECK(entries.byte_lengths.empty() && entries.runs.empty());
+  CHECK(entries.byte_lengths.empty());
+  CHECK_EQ(entries.runs.back().term, log.log->Stats().durable_term);
   CHECK_EQ(entries.last_index, log.log->Stats().last_index);
   CHECK_EQ(log.ReadAll().size(), entries.last_index);
   ++log.term;

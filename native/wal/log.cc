@@ -54,8 +54,8 @@ class Log::Impl {
   uint64_t SubmitQuietly(Write write);
   void CommitThrough(uint64_t sequence);
   StatusOr<FrameRead> Read(uint64_t first_index, uint64_t last_index, uint64_t bytes_max) const;
-  StatusOr<EntryProof> Prove(uint64_t index) const;
-  StatusOr<SegmentRoot> MerkleRoot(uint64_t segment_seq) const;
+  StatusOr<EntryProof> Prove(uint64_t index, std::optional<uint64_t> leaf_count) const;
+  StatusOr<SegmentRoot> MerkleRoot(uint64_t segment_seq, std::optional<uint64_t> leaf_count) const;
   Status TruncatePrefix(uint64_t before) EXCLUDES(close_mutex_);
   StatusOr<ScrubStep> Scrub(ScrubCursor* cursor, uint64_t bytes_max);
   void Quarantine(const Status& damage) EXCLUDES(close_mutex_);
@@ -222,18 +222,20 @@ StatusOr<FrameRead> Log::Impl::Read(uint64_t first_index, uint64_t last_index,
                      last_index, bytes_max);
 }
 
-StatusOr<EntryProof> Log::Impl::Prove(uint64_t index) const {
+StatusOr<EntryProof> Log::Impl::Prove(uint64_t index, std::optional<uint64_t> leaf_count) const {
   if (!open_.load(std::memory_order_acquire)) {
     return Status(StatusCode::kClosed, "the log is closed");
   }
-  return ProveEntry(env_, paths_, *committer_->catalog(), committer_->keys(), index);
+  return ProveEntry(env_, paths_, *committer_->catalog(), committer_->keys(), index, leaf_count);
 }
 
-StatusOr<SegmentRoot> Log::Impl::MerkleRoot(uint64_t segment_seq) const {
+StatusOr<SegmentRoot> Log::Impl::MerkleRoot(uint64_t segment_seq,
+                                            std::optional<uint64_t> leaf_count) const {
   if (!open_.load(std::memory_order_acquire)) {
     return Status(StatusCode::kClosed, "the log is closed");
   }
-  return RootOfSegment(env_, paths_, *committer_->catalog(), committer_->keys(), segment_seq);
+  return RootOfSegment(env_, paths_, *committer_->catalog(), committer_->keys(), segment_seq,
+                       leaf_count);
 }
 
 Status Log::Impl::TruncatePrefix(uint64_t before) {
@@ -344,10 +346,12 @@ StatusOr<FrameRead> Log::Read(uint64_t first_index, uint64_t last_index, uint64_
   return impl_->Read(first_index, last_index, bytes_max);
 }
 
-StatusOr<EntryProof> Log::Prove(uint64_t index) { return impl_->Prove(index); }
+StatusOr<EntryProof> Log::Prove(uint64_t index, std::optional<uint64_t> leaf_count) {
+  return impl_->Prove(index, leaf_count);
+}
 
-StatusOr<SegmentRoot> Log::MerkleRoot(uint64_t segment_seq) {
-  return impl_->MerkleRoot(segment_seq);
+StatusOr<SegmentRoot> Log::MerkleRoot(uint64_t segment_seq, std::optional<uint64_t> leaf_count) {
+  return impl_->MerkleRoot(segment_seq, leaf_count);
 }
 
 Status Log::TruncatePrefix(uint64_t before) { return impl_->TruncatePrefix(before); }

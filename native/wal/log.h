@@ -73,12 +73,13 @@ class Log {
 
   // Proves that the entry is part of its segment: with the leaf, path and root of the tree over the
   // entries of that segment that are live and durable at this moment. Reads the whole segment.
+  // With leaf_count, the tree covers only so many of them, from the first on.
   // Errors: as Read, and kCryptoUnavailable.
-  StatusOr<EntryProof> Prove(uint64_t index);
+  StatusOr<EntryProof> Prove(uint64_t index, std::optional<uint64_t> leaf_count = {});
   // The root of that tree for any segment; that of a sealed segment only changes when a truncation
   // reaches into it. Errors: kIndexOutOfRange when the log has no such segment, kLogCorrupt,
   // kCryptoUnavailable.
-  StatusOr<SegmentRoot> MerkleRoot(uint64_t segment_seq);
+  StatusOr<SegmentRoot> MerkleRoot(uint64_t segment_seq, std::optional<uint64_t> leaf_count = {});
 
   // Removes whole segments whose entries all lie below `before`; durable on return. Entries of a
   // segment that is only partly below stay readable.

@@ -84,7 +84,7 @@ struct LogOptions {
   std::optional<LogAnchor> anchor;
   LogStart start;
   uint32_t verify_threads = 2;  // That read and verify segments in Open.
-  // Whether the recovery report lists the entries (terms, kinds, lengths): 4 bytes an entry.
+  // Whether the recovery report lists the lengths of the entries: 4 bytes an entry.
   bool recover_entries = true;
   OpenProgress* progress = nullptr;  // Outlives Open.
   // Opens a log on a file system of a network or of memory, where a sync promises little.

@@ -52,6 +52,9 @@ struct Write {
       truncate_from;                 // Entries at and above go (truncateSuffix). Must lie above
                                      // the durable commit index and not above last index + 1.
   std::optional<FrameBatch> frames;  // First index = last index + 1 after the truncation.
+  // Drops all entries and keeps the hard state; the next entry gets this index, which must lie
+  // above the commit index. Such a write has no other part.
+  std::optional<uint64_t> reset_to;
   // Completion::shortages of the newest completion that the submitter had heard of. One that is
   // on its way is about a write that this one was built on: then this one fails with it.
   uint64_t shortages_heard = UINT64_MAX;
@@ -79,7 +82,7 @@ class CompletionSink {
 struct RecoveryReport {
   HardState hard_state;
   // All readable entries; first_index > last_index when none. Without LogOptions::recover_entries
-  // only the two indexes.
+  // it has no lengths.
   FrameRange entries;
   uint64_t valid_block = 0;         // v: number of the last block of the valid chain.
   uint64_t proven_block = 0;        // d: number of the newest block that the ledger proves.

@@ -46,7 +46,7 @@ export interface NativeLogOptions {
   readonly verifyThreads: number
   readonly sparesMax: number
   readonly headroomBytes: number
-  /** Whether the recovery report lists terms, kinds and lengths of entries. */
+  /** Whether the recovery report lists the lengths of entries. */
   readonly recoverEntries: boolean
   readonly unsafeFileSystem: boolean
   readonly committerThreads: number
@@ -138,6 +138,9 @@ export interface NativeLog {
     firstIndex: number,
     lastTerm: number,
   ): number
+  /** Submits a write that drops all entries and continues at `startIndex`.
+   *  @returns its sequence number; 0 when the log was closed. */
+  submitReset(startIndex: number): number
   read(
     firstIndex: number,
     lastIndex: number,
@@ -150,9 +153,9 @@ export interface NativeLog {
   setStrict(isStrict: boolean): void
   /** A scrub from the beginning: each call verifies the next piece; one call at a time. */
   newScrub(): (bytesMax: number) => Promise<{ readonly bytes: number; readonly passDone: boolean }>
-  prove(index: number): Promise<NativeProof>
+  prove(index: number, count?: number): Promise<NativeProof>
   /** The root of a segment's Merkle tree, 32 bytes. */
-  merkleRoot(segment: number): Promise<Uint8Array>
+  merkleRoot(segment: number, count?: number): Promise<Uint8Array>
   /** Writes the counters of the log into `numbers`; `readStats` (log-stats.ts) knows their order. */
   stats(numbers: Float64Array): void
   /** Writes how long syncs of segments took into `numbers`; `readSyncTimes` (log-stats.ts) knows their order. */
@@ -329,6 +332,7 @@ export interface NativeAddon {
     walDirectory: string,
     keys: NativeKeys | null,
     index: number,
+    count?: number,
   ): Promise<NativeProof>
   /** Resolves to a function that gives the next items, an empty list at the end; one call at a time. */
   dumpDirectory(
@@ -350,7 +354,7 @@ export interface NativeAddon {
 }
 
 /** Must equal kInterfaceVersion of native/binding/addon.cc. */
-const interfaceVersion = 13
+const interfaceVersion = 14
 
 let loaded: NativeAddon | null = null
 

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <vector>
 
 #include "base/status.h"
@@ -34,8 +35,10 @@ struct EntryProof {
 
 // See Log::Prove and Log::MerkleRoot. Need no lock against the committer, as ReadEntries.
 StatusOr<EntryProof> ProveEntry(Env* env, const LogPaths& paths, const Catalog& catalog,
-                                const KeyHolder* keys, uint64_t index);
+                                const KeyHolder* keys, uint64_t index,
+                                std::optional<uint64_t> leaf_count);
 StatusOr<SegmentRoot> RootOfSegment(Env* env, const LogPaths& paths, const Catalog& catalog,
-                                    const KeyHolder* keys, uint64_t segment_seq);
+                                    const KeyHolder* keys, uint64_t segment_seq,
+                                    std::optional<uint64_t> leaf_count);
 
 }  // namespace clustor

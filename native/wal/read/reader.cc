@@ -93,8 +93,9 @@ StatusOr<FrameRead> ReadEntries(Env* env, const LogPaths& paths, const Catalog& 
   if (read.ok()) return reader.Take();
   // The segment was removed after planning; its file is gone, or another segment by now.
   if (catalog.first_index() > first_index) {
-    return catalog.Plan(first_index, last_index, bytes_max).status();
+    RETURN_IF_ERROR(catalog.Plan(first_index, last_index, bytes_max).status());
   }
+  RETURN_IF_ERROR(catalog.CheckRetained(steps->front().segment_seq));
   return read;
 }
 

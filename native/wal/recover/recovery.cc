@@ -236,10 +236,8 @@ void FillReport(DirectoryScan* scan, RecoveryReport* report) {
   report->hard_state = scan->log.hard_state.value_or(HardState());
   report->entries.first_index = scan->log.first_index;
   report->entries.last_index = scan->log.last_index;
-  if (scan->log.keep_lengths) {
-    report->entries.runs = std::move(scan->log.runs);
-    report->entries.byte_lengths = std::move(scan->log.byte_lengths);
-  }
+  report->entries.runs = std::move(scan->log.runs);
+  if (scan->log.keep_lengths) report->entries.byte_lengths = std::move(scan->log.byte_lengths);
   if (!scan->segments.empty()) {
     report->segments = scan->segments.size();
     report->tail_segment = scan->tail_header.segment_seq;

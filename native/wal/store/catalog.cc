@@ -26,6 +26,11 @@ std::vector<BlockSpan>::const_iterator SpanOf(const std::vector<BlockSpan>& bloc
   return above - 1;
 }
 
+SegmentSpans EmptySpansOf(const SegmentHeader& header) {
+  return {header.segment_seq, header.segment_bytes, header.form(),
+          header.dek_epoch,   header.mac_epoch,     {}};
+}
+
 }  // namespace
 
 void Catalog::Reset(std::deque<SegmentSpans> segments, uint64_t first_index, uint64_t last_index) {
@@ -37,12 +42,24 @@ void Catalog::Reset(std::deque<SegmentSpans> segments, uint64_t first_index, uin
 
 void Catalog::AddSegment(const SegmentHeader& header) {
   const MutexLock lock(&mutex_);
-  segments_.push_back({header.segment_seq,
-                       header.segment_bytes,
-                       header.form(),
-                       header.dek_epoch,
-                       header.mac_epoch,
-                       {}});
+  segments_.push_back(EmptySpansOf(header));
+}
+
+std::vector<uint64_t> Catalog::ReplaceAll(const SegmentHeader& header) {
+  const MutexLock lock(&mutex_);
+  std::vector<uint64_t> replaced;
+  for (const SegmentSpans& segment : segments_) replaced.push_back(segment.segment_seq);
+  segments_.clear();
+  segments_.push_back(EmptySpansOf(header));
+  first_index_ = header.base_index;
+  last_index_ = header.base_index - 1;
+  return replaced;
+}
+
+Status Catalog::CheckRetained(uint64_t segment_seq) const {
+  if (SegmentFrom(segment_seq) == segment_seq) return Status::Ok();
+  return Status(StatusCode::kIndexCompacted,
+                "segment " + std::to_string(segment_seq) + " was removed while it was being read");
 }
 
 void Catalog::AddBlock(const BlockSpan& block, uint64_t last_index) {

@@ -68,6 +68,11 @@ class Catalog {
   // The state after recovery.
   void Reset(std::deque<SegmentSpans> segments, uint64_t first_index, uint64_t last_index)
       EXCLUDES(mutex_);
+  // Makes an empty segment the whole log, and returns the numbers of the segments that it replaces.
+  std::vector<uint64_t> ReplaceAll(const SegmentHeader& header) EXCLUDES(mutex_);
+  // Fails with kIndexCompacted if the segment was removed. Its file may then be gone or reused, so
+  // a failed read of it is no sign of damage.
+  Status CheckRetained(uint64_t segment_seq) const EXCLUDES(mutex_);
 
   void AddSegment(const SegmentHeader& header) EXCLUDES(mutex_);
   // Publishes entries of the tail segment. REQUIRES: first_index is last_index() + 1 or below (a

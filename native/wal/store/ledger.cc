@@ -317,6 +317,22 @@ Status Ledger::RecordSettings() {
   return Status::Ok();
 }
 
+Status Ledger::EnsureNext() {
+  StatusOr<std::unique_ptr<File>> next = TakeNext();
+  const MutexLock lock(&next_mutex_);
+  next_state_.store(next.ok() ? kReady : kNone, std::memory_order_relaxed);
+  if (!next.ok()) return next.status();
+  next_ = std::move(*next);
+  return Status::Ok();
+}
+
+Status Ledger::Restart(const LogPrefix& prefix, const Proof& proof) {
+  prefix_ = prefix;
+  newest_entry_.reset();
+  NoteDurable(proof);
+  return Switch();
+}
+
 bool Ledger::WantsNext() const {
   return offset_ > file_bytes_ / 2 && next_state_.load(std::memory_order_relaxed) == kNone;
 }

@@ -81,6 +81,12 @@ class Ledger {
   // Writes and syncs a transition record, unless the newest one says the same.
   Status RecordSettings();
 
+  // Makes the next file unless it is ready, so that Restart needs no space.
+  Status EnsureNext() EXCLUDES(next_mutex_);
+  // Atomically replaces the ledger by one whose log begins at `prefix` and ends with the proven
+  // block. Nonce reservations carry over. After a failure the ledger must not be written again.
+  Status Restart(const LogPrefix& prefix, const Proof& proof);
+
   // True when PrepareNext should run in the background.
   bool WantsNext() const;
   // Makes and zeroes the next file. Any one thread at a time.

@@ -106,7 +106,7 @@ std::optional<Completion> Committer::CommitGroup(Group* group) {
   if (plan.writes < group->size()) queue_.PutBack(group, plan.writes);
   // Making room syncs as well, now and then.
   sync_watch_.Begin(times.start);
-  Status done = Execute(group, &plan, &times);
+  Status done = plan.reset_to ? ExecuteReset(plan, &times) : Execute(group, &plan, &times);
   sync_watch_.End();
   if (done.ok()) {
     Count(*group, plan, built_, times);
@@ -133,19 +133,27 @@ Status Committer::Execute(Group* group, GroupPlan* plan, StageTimes* times) {
     room = EnsureRoom(plan);
   }
   RETURN_IF_ERROR(room);
+  RETURN_IF_ERROR(BuildBlock(*plan, times));
+  RETURN_IF_ERROR(writer_.Write(&built_, ProofOf(*plan), times));
+  Publish(*plan, built_);
+  return Status::Ok();
+}
+
+Status Committer::BuildBlock(const GroupPlan& plan, StageTimes* times) {
   StatusOr<BuiltBlock> built =
-      builder_.Build(*plan,
+      builder_.Build(plan,
                      {tail_.segment_seq(), tail_.block_alignment(), tail_.form(), tail_.salt(),
                       chain_, tail_.offset(), tail_.mac()},
                      sealer_.is_on() ? &sealer_ : nullptr);
   if (!built.ok()) return built.status();
   built_ = std::move(*built);
   times->encoded = env_->MonotonicNs();
-  const Proof proof = {chain_.block + 1, tail_.segment_seq(), plan->last_index, plan->last_term,
-                       plan->entry_count > 0};
-  RETURN_IF_ERROR(writer_.Write(&built_, proof, times));
-  Publish(*plan, built_);
   return Status::Ok();
+}
+
+Proof Committer::ProofOf(const GroupPlan& plan) const {
+  return {chain_.block + 1, tail_.segment_seq(), plan.last_index, plan.last_term,
+          plan.entry_count > 0};
 }
 
 // Everything that may need space from the file system happens here, before a byte is written.
@@ -178,25 +186,37 @@ bool Committer::TailHasRoom(uint64_t block_bytes, RoomFor what) const {
 Status Committer::Rotate(RoomFor what) {
   const bool is_first = !tail_.HasRoom(0);
   const uint64_t sealed = tail_.segment_seq();
+  RETURN_IF_ERROR(RotateTail(what, {chain_, end_.last_index + 1, SegmentName::kFinal}));
+  spares_.GrowTo(2 * tail_.segment_bytes());
+  catalog_.AddSegment(tail_.header());
+  RETURN_IF_ERROR(ProtectTail());
+  if (!is_first) indexer_.Add(sealed);
+  return Status::Ok();
+}
+
+// Makes a spare, or else the headroom, the tail. On failure the old tail stays.
+Status Committer::RotateTail(RoomFor what, const SegmentStart& start) {
+  const bool is_first = !tail_.HasRoom(0);
   bool late = false;
-  Status rotated = tail_.Rotate(chain_, end_.last_index + 1, &late);
+  Status rotated = tail_.Rotate(start, &late);
   if (rotated.IsShortage() && what == RoomFor::kState) {
-    Status helped = tail_.RotateIntoHeadroom(chain_, end_.last_index + 1);
+    Status helped = tail_.RotateIntoHeadroom(start);
     // Without headroom the first failure says more.
     if (helped.ok() || !helped.IsShortage()) rotated = std::move(helped);
   }
-  RETURN_IF_ERROR(rotated);
-  spares_.GrowTo(2 * tail_.segment_bytes());
-  catalog_.AddSegment(tail_.header());
+  if (!rotated.ok() || is_first) return rotated;
+  const MutexLock lock(&stats_mutex_);
+  ++stats_.rotations;
+  if (late) ++stats_.late_spares;
+  return Status::Ok();
+}
+
+// Sets up the cipher and the MAC of a new tail.
+Status Committer::ProtectTail() {
   RETURN_IF_ERROR(sealer_.UseSegment(tail_.header(), 0));
   StatusOr<std::unique_ptr<SegmentMac>> mac = SegmentMac::Create(tail_.header(), keys_.Get().get());
   if (!mac.ok()) return mac.status();
   tail_.UseMac(std::move(*mac));
-  if (is_first) return Status::Ok();
-  indexer_.Add(sealed);
-  const MutexLock lock(&stats_mutex_);
-  ++stats_.rotations;
-  if (late) ++stats_.late_spares;
   return Status::Ok();
 }
 

@@ -1,7 +1,7 @@
 // Committer: the commit step of one log. Plans a group, writes its block, syncs, writes the proof,
 // syncs, publishes, completes. It owns no thread: a pool, a pump or a fuzzer calls Step.
-// committer.cc has that step, committer_maintenance.cc the work between steps, and
-// committer_stats.cc the counters.
+// committer.cc has that step, committer_maintenance.cc the work between steps,
+// committer_reset.cc the step of a reset, and committer_stats.cc the counters.
 //
 // Lock order: commit_mutex_, then any one of: the queue's, the catalog's, the spare store's, the
 // ledger's, the key holder's, stats_mutex_.
@@ -85,12 +85,18 @@ class Committer final : public CommitTask {
   std::optional<Completion> RefuseFirst(Group* group, Status why) REQUIRES(commit_mutex_);
   Completion FailAll(const Group& group, Status why) REQUIRES(commit_mutex_);
   Status Execute(Group* group, GroupPlan* plan, StageTimes* times) REQUIRES(commit_mutex_);
+  Status ExecuteReset(const GroupPlan& plan, StageTimes* times) REQUIRES(commit_mutex_);
+  Status CommitReset(const GroupPlan& plan, StageTimes* times) REQUIRES(commit_mutex_);
+  Status BuildBlock(const GroupPlan& plan, StageTimes* times) REQUIRES(commit_mutex_);
+  Proof ProofOf(const GroupPlan& plan) const REQUIRES(commit_mutex_);
   bool KeepStateWrites(Group* group) REQUIRES(commit_mutex_);
   Status EnsureRoom(GroupPlan* plan) REQUIRES(commit_mutex_);
   bool ConfirmDueBy(uint64_t now_ns) EXCLUDES(commit_mutex_);
   Status Confirm() REQUIRES(commit_mutex_);
   bool TailHasRoom(uint64_t block_bytes, RoomFor what) const REQUIRES(commit_mutex_);
   Status Rotate(RoomFor what) REQUIRES(commit_mutex_);
+  Status RotateTail(RoomFor what, const SegmentStart& start) REQUIRES(commit_mutex_);
+  Status ProtectTail() REQUIRES(commit_mutex_);
   Status ReserveAhead() REQUIRES(commit_mutex_);
   Status EnsureNonces(const GroupPlan& plan, RoomFor what) REQUIRES(commit_mutex_);
   void Publish(const GroupPlan& plan, const BuiltBlock& block) REQUIRES(commit_mutex_);

@@ -147,8 +147,28 @@ Status CheckHardState(const Write& write, const HardState& before, uint64_t last
                 commit_index);
 }
 
+// REQUIRES: the write is alone in its group.
+Status AddReset(const Write& write, const LogEnd& end, GroupPlan* plan) {
+  const uint64_t start_index = *write.reset_to;
+  if (write.hard_state || write.truncate_from || write.frames) {
+    return Refuse(StatusCode::kInvalidArgument, "a reset must be a write of its own", start_index);
+  }
+  if (start_index <= end.hard_state.commit_index || start_index > kPositionMax) {
+    return Refuse(StatusCode::kInvalidArgument,
+                  "the log cannot restart at index " + std::to_string(start_index) +
+                      "; its commit index is " + std::to_string(end.hard_state.commit_index),
+                  start_index);
+  }
+  plan->reset_to = start_index;
+  plan->hard_state = end.hard_state;
+  plan->last_index = start_index - 1;
+  plan->last_term = 0;
+  return Status::Ok();
+}
+
 // Applies a write to the plan. On failure the plan is as it was.
 Status AddWrite(const Write& write, const LogEnd& end, const PlanLimits& limits, GroupPlan* plan) {
+  if (write.reset_to) return AddReset(write, end, plan);
   const uint64_t last_index = plan->last_index;
   const uint64_t last_term = plan->last_term;
   const HardState& before = plan->hard_state ? *plan->hard_state : end.hard_state;

@@ -42,6 +42,7 @@ struct GroupPlan {
   size_t writes = 0;  // How many writes of the group are in it.
   Status refused;     // Why the write behind them is not; OK when all are in.
   std::optional<HardState> hard_state;
+  std::optional<uint64_t> reset_to;
   std::optional<uint64_t> truncate_from;
   std::vector<const FrameBatch*> batches;
   std::vector<TermRuns::Run> terms;  // Runs that the batches add.

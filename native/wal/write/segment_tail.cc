@@ -57,33 +57,33 @@ void SegmentTail::ChangeKeys(const SegmentHeader& pattern) {
   pattern_.mac_check = pattern.mac_check;
 }
 
-Status SegmentTail::Rotate(const ChainEnd& end, uint64_t base_index, bool* late) {
+Status SegmentTail::Rotate(const SegmentStart& start, bool* late) {
   StatusOr<Spare> spare = spares_->Take(late);
   if (!spare.ok()) return spare.status();
-  return Become(std::move(*spare), end, base_index);
+  return Become(std::move(*spare), start);
 }
 
-Status SegmentTail::RotateIntoHeadroom(const ChainEnd& end, uint64_t base_index) {
+Status SegmentTail::RotateIntoHeadroom(const SegmentStart& start) {
   Spare headroom = spares_->TakeHeadroom();
   if (headroom.file == nullptr) {
     return Status(StatusCode::kDiskFull, "the headroom of the log is used up as well");
   }
-  return Become(std::move(headroom), end, base_index);
+  return Become(std::move(headroom), start);
 }
 
-Status SegmentTail::Become(Spare spare, const ChainEnd& end, uint64_t base_index) {
+Status SegmentTail::Become(Spare spare, const SegmentStart& start) {
   SegmentHeader header = pattern_;
   header.segment_seq = header_.segment_seq + 1;
-  header.base_index = base_index;
-  header.first_block = end.block + 1;
-  header.previous_checksum = end.checksum;
+  header.base_index = start.base_index;
+  header.first_block = start.after.block + 1;
+  header.previous_checksum = start.after.checksum;
   header.created_ms = env_->WallClockMs();
   header.segment_bytes = spare.marker.file_bytes;
   header.recycled = spare.marker.recycled;
   header.headroom = spare.path == paths_.Headroom();
   Status installed = Seal();
   if (installed.ok()) installed = env_->RandomBytes(header.salt);
-  if (installed.ok()) installed = Install(&spare, header);
+  if (installed.ok()) installed = Install(&spare, header, start.name);
   if (!installed.ok()) {
     if (spare.file != nullptr) spares_->Return(std::move(spare));
     return installed;
@@ -107,11 +107,12 @@ Status SegmentTail::Seal() {
   return synced.ok() ? synced : Poisoned(synced);
 }
 
-Status SegmentTail::Install(Spare* spare, const SegmentHeader& header) {
+Status SegmentTail::Install(Spare* spare, const SegmentHeader& header, SegmentName name) {
   std::array<std::byte, kSegmentHeaderBytes> bytes;
   EncodeSegmentHeader(header, bytes);
   RETURN_IF_ERROR(spare->file->WriteAt(0, bytes));
-  const std::string path = paths_.Segment(header.segment_seq);
+  const std::string path = name == SegmentName::kStaged ? paths_.Rewrite(header.segment_seq)
+                                                        : paths_.Segment(header.segment_seq);
   RETURN_IF_ERROR(env_->RenameFile(spare->path, path));
   if (IsPlanted(PlantedBug::kSkipDirectorySync)) return Status::Ok();
   const Status synced = env_->SyncDirectory(paths_.wal);

@@ -19,6 +19,16 @@ namespace clustor {
 
 struct BuiltBlock;
 
+// A staged segment has a `rewrite-` name: it is no part of the log until a ledger begins with it.
+enum class SegmentName : uint8_t { kFinal, kStaged };
+
+// Where a new segment begins.
+struct SegmentStart {
+  ChainEnd after;
+  uint64_t base_index = 0;
+  SegmentName name = SegmentName::kFinal;
+};
+
 class SegmentTail {
  public:
   // `pattern` holds the header fields that all segments of this log share.
@@ -44,9 +54,9 @@ class SegmentTail {
   // Seals the tail, when its header has a mac_epoch, and makes a new segment the tail; its name is
   // durable on OK, its header with the first block's sync. On failure the old tail stays: a
   // shortage can be tried again, anything else is final.
-  Status Rotate(const ChainEnd& end, uint64_t base_index, bool* late);
+  Status Rotate(const SegmentStart& start, bool* late);
   // The same with the headroom as the new segment. Errors: kDiskFull when it is not there.
-  Status RotateIntoHeadroom(const ChainEnd& end, uint64_t base_index);
+  Status RotateIntoHeadroom(const SegmentStart& start);
 
   // Completes the block and writes it at offset(). Not durable before Sync, not part of the log
   // before Advance.
@@ -71,9 +81,9 @@ class SegmentTail {
   bool IsEmpty() const { return offset_ == kSegmentHeaderBytes; }
 
  private:
-  Status Become(Spare spare, const ChainEnd& end, uint64_t base_index);
+  Status Become(Spare spare, const SegmentStart& start);
   Status Seal();
-  Status Install(Spare* spare, const SegmentHeader& header);
+  Status Install(Spare* spare, const SegmentHeader& header, SegmentName name);
 
   // Constant after construction.
   Env* const env_;

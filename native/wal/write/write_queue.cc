@@ -21,6 +21,7 @@ std::vector<QueuedWrite> WriteQueue::TakeGroup(const GroupLimits& limits) {
     const uint64_t next_bytes = next.frame_bytes();
     const bool first = group.empty();
     if (!first && (next.write.truncate_from || bytes + next_bytes > limits.bytes_max)) break;
+    if (!first && (next.write.reset_to || group.front().write.reset_to)) break;
     bytes += next_bytes;
     group.push_back(std::move(next));
     writes_.pop_front();
