@@ -1,11 +1,7 @@
 /** `clustor/log`: the durable log alone. */
 export { ClustorError, errorCodes, type ErrorCode, type Outcome } from './base/errors.js'
-export {
-  DurableLog,
-  type Appended,
-  type AppendedRange,
-  type ReadOptions,
-} from './wal/durable-log.js'
+export { DurableLog, type Appended, type AppendedRange } from './wal/durable-log.js'
+export type { TermEntry } from './wal/history-reader.js'
 export {
   dumpDirectory,
   proveEntry,
@@ -20,6 +16,8 @@ export {
 export { createKeyFile, rotateKeyFile, type KeyFileSummary } from './wal/key-file.js'
 export { KeyRing, type KeyRingOptions } from './wal/key-ring.js'
 export type { KeyRingKeys } from './wal/keys.js'
+export type { AppendOptions, ProofOptions, ReadOptions } from './wal/log-arguments.js'
+export type { LogHardState } from './wal/log-state.js'
 export type { LogEntry } from './wal/log-reader.js'
 export type {
   LogStatus,

@@ -70,6 +70,7 @@ export const errorCodes = {
     'the directory belongs to another cluster, partition or replica',
   ),
   ERR_INDEX_COMPACTED: row('refused', 'the entries have been compacted'),
+  ERR_INDEX_MISMATCH: row('refused', 'the append would not get the index that it expects'),
   ERR_INDEX_OUT_OF_RANGE: row('refused', 'there is no entry at that index'),
   ERR_IO: row('fault', 'a system call failed'),
   ERR_KEY_UNKNOWN_EPOCH: row(
@@ -82,6 +83,7 @@ export const errorCodes = {
   ERR_LOG_POISONED: row('fault', 'an earlier write or sync failed; the log rejects writes'),
   ERR_LOG_QUARANTINED: row('fault', 'corruption was found in an open log; it rejects writes'),
   ERR_LOG_ROLLED_BACK: row('fault', 'the log was rolled back to before its anchor'),
+  ERR_LOG_TRUNCATED: row('refused', "entries before a reader's position were dropped"),
   ERR_LOG_UNPROTECTED: row(
     'refused',
     'a segment lacks the encryption or MAC that the keys require',

@@ -2,7 +2,7 @@
  *
  *  V8 keeps a typed array of up to 64 bytes on its heap, and moves it into memory of its own when an addon looks at it. That costs more
  *  than the rest of the call, so the values are copied into arrays that have such memory already. */
-import type { HardState } from '../raft/ready.js'
+import type { LogHardState } from './log-state.js'
 
 const onHeapBytesMax = 64
 const { BYTES_PER_ELEMENT: lengthBytes } = Uint32Array
@@ -14,7 +14,7 @@ const lengthsByCount = Array.from(
   (_, count) => new Uint32Array(lengthsMemory, 0, count),
 )
 
-export function lendHardState({ term, vote, commitIndex }: HardState): Float64Array {
+export function lendHardState({ term, vote, commitIndex }: LogHardState): Float64Array {
   state[0] = term
   state[1] = vote
   state[2] = commitIndex

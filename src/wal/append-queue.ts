@@ -3,8 +3,11 @@ import type { NativeLog } from '../native/addon.js'
 import { toClustorError } from '../native/native-error.js'
 import { AppendBuffer } from './append-buffer.js'
 import { frameOverheadBytes } from './frames.js'
-import { closedError, type LogDriver } from './log-driver.js'
+import { invalid, type AppendOptions } from './log-arguments.js'
+import { checkChange, pendingChange, submitChange } from './log-change.js'
+import { closedError, type LogDriver, type PendingWrite } from './log-driver.js'
 import { writeBytesMax, type LogSettings } from './log-settings.js'
+import type { LogChange, LogHardState, LogState } from './log-state.js'
 import { StagedWrite, type Appended, type AppendedRange } from './staged-write.js'
 
 /** The native calls of an append: those after which a thread commits, or those of a caller who commits himself. */
@@ -24,44 +27,66 @@ const directPayloadBytesMin = 8 * 1024
 export class AppendQueue {
   readonly #driver: LogDriver
   readonly #settings: LogSettings
-  readonly #term: number
   readonly #buffer = new AppendBuffer()
   #staged: StagedWrite[] = []
   #flushScheduled = false
   readonly #writeBytesMax: number
-  #nextIndex: number
+  /** The log after the writes that have succeeded. */
+  readonly #durable: LogState
+  /** The log after the writes that were submitted, if they all succeed. */
+  #expected: LogState
+  /** The term of all staged entries, and the default for the next. */
+  #term: number
+  /** The first failure among the writes that the driver still settles. */
+  #failure: ClustorError | null = null
   /** Frame bytes of appends that are not settled. */
   #queuedBytes = 0
 
-  constructor(driver: LogDriver, settings: LogSettings, term: number) {
+  constructor(driver: LogDriver, settings: LogSettings, recovered: LogState) {
     this.#driver = driver
     this.#settings = settings
-    this.#term = term
+    this.#durable = recovered
+    this.#expected = recovered.copy()
+    this.#term = recovered.lastTerm
     this.#writeBytesMax = writeBytesMax(settings)
-    this.#nextIndex = driver.durableIndex + 1
     driver.attach({
-      failed: (durableIndex) => {
-        this.#nextIndex = durableIndex + 1
+      failed: (_durableIndex, error) => {
+        this.#failure ??= error
+        this.#rollBack()
       },
       resumed: () => {
-        this.flush()
+        this.#resume()
       },
     })
   }
 
-  /** The index after the last entry that was submitted. */
+  /** The index of the last entry that was submitted. */
+  get submittedIndex(): number {
+    return this.#expected.nextIndex - 1
+  }
+
+  /** The index of the next append, if all queued writes succeed. */
   get nextIndex(): number {
-    return this.#nextIndex
+    return this.#expected.nextIndex + this.#buffer.entryCount
+  }
+
+  get hardState(): LogHardState {
+    return this.#expected.hardState
   }
 
   get queuedBytes(): number {
     return this.#queuedBytes
   }
 
+  /** The term of a stored or queued entry. */
+  termAt(index: number): number {
+    return index > this.submittedIndex ? this.#term : this.#expected.termAt(index)
+  }
+
   /** Copies a payload and queues it. The caller may re-use its memory at once. */
-  add(payload: Uint8Array): Promise<Appended> {
+  add(payload: Uint8Array, options?: AppendOptions): Promise<Appended> {
     const bytes = payload.length + frameOverheadBytes
-    const refusal = this.#refusal(payload.length, bytes)
+    const refusal = this.#refusal(payload.length, bytes) ?? this.#place(bytes, options)
     if (refusal !== null) return Promise.reject(refusal)
     const { native } = this.#driver
     if (this.#goesDirectly(bytes, 1, native)) {
@@ -70,21 +95,21 @@ export class AppendQueue {
       this.#submitDirectly(write, [payload], native)
       return appended
     }
-    const appended = this.#writeFor(bytes, 1).promiseEntry()
+    const appended = this.#writeFor(bytes, 1, options).promiseEntry()
     this.#buffer.push(payload)
     this.#scheduleFlush()
     return appended
   }
 
   /** The same for payloads that are one unit; at least one. */
-  addBatch(payloads: readonly Uint8Array[]): Promise<AppendedRange> {
+  addBatch(payloads: readonly Uint8Array[], options?: AppendOptions): Promise<AppendedRange> {
     let bytes = 0
     let largestBytes = 0
     for (const { length } of payloads) {
       bytes += length + frameOverheadBytes
       largestBytes = Math.max(largestBytes, length)
     }
-    const refusal = this.#refusal(largestBytes, bytes)
+    const refusal = this.#refusal(largestBytes, bytes) ?? this.#place(bytes, options)
     if (refusal !== null) return Promise.reject(refusal)
     const { native } = this.#driver
     if (this.#goesDirectly(bytes, payloads.length, native)) {
@@ -93,7 +118,7 @@ export class AppendQueue {
       this.#submitDirectly(write, payloads, native)
       return appended
     }
-    const appended = this.#writeFor(bytes, payloads.length).promiseRange(payloads.length)
+    const appended = this.#writeFor(bytes, payloads.length, options).promiseRange(payloads.length)
     for (const payload of payloads) this.#buffer.push(payload)
     this.#scheduleFlush()
     return appended
@@ -101,21 +126,42 @@ export class AppendQueue {
 
   /** Appends on the calling thread; what was queued before goes along.
    *  @throws what `append` would reject with. */
-  addNow(payload: Uint8Array): Appended {
+  addNow(payload: Uint8Array, options?: AppendOptions): Appended {
     // The news of an earlier failure may be under way: afterwards appends go on.
     if (!this.#driver.closed && !this.#driver.ready) this.#driver.commitAll()
     const bytes = payload.length + frameOverheadBytes
-    const refusal = this.#refusal(payload.length, bytes)
+    const refusal = this.#refusal(payload.length, bytes) ?? this.#place(bytes, options)
     if (refusal !== null) throw refusal
     const appends = quietly(this.#driver.native)
     const isDirect = this.#goesDirectly(bytes, 1, appends)
-    const write = isDirect ? this.#ownWrite(bytes, 1) : this.#writeFor(bytes, 1)
+    const write = isDirect ? this.#ownWrite(bytes, 1) : this.#writeFor(bytes, 1, options)
     write.isClosed = true
     if (isDirect) this.#submitDirectly(write, [payload], appends)
     else this.#buffer.push(payload)
     this.#submit(appends)
     this.#driver.commitAll()
     return write.lastEntry()
+  }
+
+  /** Submits a write without entries behind everything that is queued.
+   *  @throws if it is refused at once; `settle` is not called then. */
+  change(change: LogChange, settle: PendingWrite['settle']): void {
+    const driver = this.#driver
+    if (driver.closed) throw closedError()
+    if (driver.shortage !== null) throw driver.shortage
+    // Staged appends wait until a failure is settled, and the change must not overtake them.
+    if (!driver.ready) driver.commitAll()
+    this.flush()
+    checkChange(change, this.#expected)
+    const sequence = submitChange(driver.native, change)
+    if (sequence === 0) throw closedError()
+    this.#expected.apply(change)
+    this.#term = this.#expected.lastTerm
+    const pending = pendingChange((error) => {
+      if (error === null) this.#durable.apply(change)
+      settle(error)
+    })
+    driver.submitted(pending, sequence)
   }
 
   /** Submits what is queued, unless the log still clears up after a failure. */
@@ -136,7 +182,7 @@ export class AppendQueue {
   /** @returns the sequence number of the last write; null: nothing was submitted, and everybody knows why. */
   #handOver(appends: NativeAppends): number | null {
     try {
-      return this.#buffer.submit(appends, this.#nextIndex, this.#term)
+      return this.#buffer.submit(appends, this.#expected.nextIndex, this.#term)
     } catch (error) {
       this.rejectStaged(toClustorError(error))
       return null
@@ -144,8 +190,9 @@ export class AppendQueue {
   }
 
   #submitted(write: StagedWrite, sequence: number): void {
-    write.firstIndex = this.#nextIndex
-    this.#nextIndex += write.entries
+    write.firstIndex = this.#expected.nextIndex
+    write.term = this.#term
+    this.#expected.append(write.entries, this.#term)
     this.#driver.submitted(write, sequence)
   }
 
@@ -162,15 +209,27 @@ export class AppendQueue {
     appends: NativeAppends,
   ): void {
     try {
-      this.#submitted(write, appends.appendPayloads(payloads, this.#nextIndex, this.#term))
+      this.#submitted(write, appends.appendPayloads(payloads, this.#expected.nextIndex, this.#term))
     } catch (error) {
+      this.#term = this.#expected.lastTerm
       write.settle(toClustorError(error))
     }
   }
 
-  /** Appends go on at `index`: entries from there on were dropped. */
-  continueFrom(index: number): void {
-    this.#nextIndex = index
+  #rollBack(): void {
+    this.#expected = this.#durable.copy()
+    this.#term = this.#expected.lastTerm
+  }
+
+  /** Staged appends move to the durable end of the log, unless one of them has named its place. */
+  #resume(): void {
+    const failure = this.#failure
+    this.#failure = null
+    this.#rollBack()
+    if (failure !== null && this.#staged.some((write) => write.isConditional)) {
+      this.rejectStaged(failure)
+    }
+    this.flush()
   }
 
   /** Rejects what was not submitted. */
@@ -178,11 +237,14 @@ export class AppendQueue {
     const staged = this.#staged
     this.#staged = []
     this.#buffer.clear()
+    this.#term = this.#expected.lastTerm
     for (const write of staged) write.settle(error)
+    this.#driver.wakeWaiters()
   }
 
-  readonly #release = (bytes: number): void => {
-    this.#queuedBytes -= bytes
+  readonly #release = (write: StagedWrite, error: ClustorError | null): void => {
+    this.#queuedBytes -= write.bytes
+    if (error === null) this.#durable.append(write.entries, write.term)
   }
 
   #refusal(largestBytes: number, bytes: number): ClustorError | null {
@@ -203,8 +265,26 @@ export class AppendQueue {
     )
   }
 
+  /** Checks the index and the term that an append names, and makes that term the current one.
+   *  @returns why the append is refused, or null. */
+  #place(bytes: number, options: AppendOptions | undefined): ClustorError | null {
+    if (options === undefined) return null
+    // One native call has one term. A flush can fail and move the end of the log, so it comes before the checks.
+    if ((options.term ?? this.#term) !== this.#term || bytes >= directBytesMin) this.flush()
+    const { nextIndex } = this
+    const { expectedIndex = nextIndex, term = this.#term } = options
+    if (expectedIndex !== nextIndex) return indexMismatch(expectedIndex, nextIndex)
+    if (term < this.#term) {
+      return invalid(
+        `entry ${nextIndex} cannot have term ${term} after an entry of term ${this.#term}; truncate the conflicting entries first`,
+      )
+    }
+    this.#term = term
+    return null
+  }
+
   /** Counts an append into the write that it becomes part of. The buffer has room for it afterwards. */
-  #writeFor(bytes: number, entries: number): StagedWrite {
+  #writeFor(bytes: number, entries: number, options: AppendOptions | undefined): StagedWrite {
     this.#buffer.reserve(bytes)
     const open = this.#staged.at(-1)
     const { durability, groupBytesMax, groupEntriesMax } = this.#settings
@@ -213,9 +293,14 @@ export class AppendQueue {
       durability !== 'strict' &&
       open.bytes + bytes <= groupBytesMax &&
       open.entries + entries <= groupEntriesMax
-    if (joins) return this.#count(open, bytes, entries)
+    const write = joins ? open : this.#stageWrite()
+    if (options !== undefined) write.isConditional = true
+    return this.#count(write, bytes, entries)
+  }
+
+  #stageWrite(): StagedWrite {
     this.#buffer.beginWrite()
-    const write = this.#ownWrite(bytes, entries)
+    const write = new StagedWrite(this.#release)
     this.#staged.push(write)
     return write
   }
@@ -253,6 +338,13 @@ const quietly = (native: NativeLog): NativeAppends => ({
   append: (...args) => native.appendQuietly(...args),
   appendPayloads: (...args) => native.appendPayloadsQuietly(...args),
 })
+
+const indexMismatch = (expectedIndex: number, nextIndex: number): ClustorError =>
+  new ClustorError(
+    'ERR_INDEX_MISMATCH',
+    `the append expects index ${expectedIndex}, but the log continues at ${nextIndex}; nothing was stored`,
+    { fields: { expectedIndex, nextIndex } },
+  )
 
 const tooLarge = (what: string, bytes: number, limit: string, bytesMax: number): ClustorError =>
   new ClustorError('ERR_TOO_LARGE', `${what} of ${bytes} bytes; ${limit} allows ${bytesMax}`, {

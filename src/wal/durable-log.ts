@@ -1,48 +1,61 @@
-import { ClustorError } from '../base/errors.js'
-import { keysOf, warnUnknown } from '../options/check.js'
+import { warnUnknown } from '../options/check.js'
 import { AppendQueue } from './append-queue.js'
+import { AppendRoom } from './append-room.js'
+import { frameOverheadBytes } from './frames.js'
+import { HistoryReader, type ReaderPorts, type TermEntry } from './history-reader.js'
 import { KeyRing } from './key-ring.js'
-import { closedError, LogDriver, type PendingWrite } from './log-driver.js'
-import { readEntries, type LogEntry } from './log-reader.js'
+import {
+  checkedAppendOptions,
+  checkedLeafCount,
+  checkedPayload,
+  checkedPositive,
+  checkIndex,
+  checkReadOptions,
+  checkSignal,
+  compacted,
+  invalid,
+  mergedHardState,
+  outOfRange,
+  type AppendOptions,
+  type ProofOptions,
+  type ReadOptions,
+} from './log-arguments.js'
+import { closedError, LogDriver } from './log-driver.js'
+import type { LogEntry } from './log-reader.js'
 import type { LogStatus, RecoveryReport } from './log-report.js'
 import { readLogSettings, type LogSettings, type OpenLogOptions } from './log-settings.js'
+import { LogState, type LogHardState } from './log-state.js'
 import { readStatus } from './log-status.js'
 import { toEntryProof, type EntryProof } from './proof.js'
 import { toReport } from './recovered.js'
 import type { ScrubReport } from './scrubber.js'
 import type { Appended, AppendedRange } from './staged-write.js'
+import { Truncations } from './truncations.js'
+import { Waiters } from './waiters.js'
 
 export type { Appended, AppendedRange }
-
-/** What to read; both ends are included. */
-export interface ReadOptions {
-  /** Default: the first entry that is there. */
-  readonly from?: number | undefined
-  /** Default: the last entry that is durable at the call. */
-  readonly to?: number | undefined
-}
-
-const readKeys = keysOf<ReadOptions>({ from: 0, to: 0 })
-/** Where no Raft runs there is one term. */
-const onlyTerm = 1
-/** Looking up the global would cost each append as much as its copy. */
-const Bytes = Uint8Array
 
 /** A durable log of one directory. What `append` resolved survives crashes: its block was synced in a segment, then
  *  recorded and synced in the durability ledger (docs/reference/wal-ledger.md).
  *
  *  Entries are numbered 1, 2, 3, … in the order of the calls, and resolve in that order. Small appends of one turn of
- *  the event loop travel in one native call. Close it: an open log holds the lock of its directory. */
+ *  the event loop travel in one native call. Truncations, resets and hard states take their place in the same order.
+ *  Close it: an open log holds the lock of its directory. */
 export class DurableLog {
   readonly #driver: LogDriver
   readonly #appends: AppendQueue
+  readonly #room: AppendRoom
+  readonly #readers: ReaderPorts
+  /** The start indexes of the resets that are queued. */
+  readonly #pendingStarts: number[] = []
   #closing: Promise<void> | null = null
 
-  private constructor(driver: LogDriver, settings: LogSettings) {
+  private constructor(driver: LogDriver, settings: LogSettings, recovered: LogState) {
     this.#driver = driver
-    // A log that a replica wrote goes on in its last term.
-    const term = Math.max(onlyTerm, driver.stats().durableTerm)
-    this.#appends = new AppendQueue(driver, settings, term)
+    this.#appends = new AppendQueue(driver, settings, recovered)
+    this.#room = new AppendRoom(driver, this.#appends, settings.appendQueueBytesMax)
+    this.#readers = { driver, truncations: new Truncations(), followers: new Waiters() }
+    driver.wakeOnProgress(this.#readers.followers)
   }
 
   /** Opens the log of a directory, or creates it, and recovers what a crash left behind.
@@ -56,17 +69,43 @@ export class DurableLog {
   ): Promise<{ readonly log: DurableLog; readonly recovery: RecoveryReport }> {
     const settings = readLogSettings(options, 'DurableLog.open')
     const { driver, recovery } = await LogDriver.open(settings, { recoverEntries: false })
-    return { log: new DurableLog(driver, settings), recovery: toReport(recovery) }
+    const log = new DurableLog(driver, settings, LogState.recovered(recovery))
+    return { log, recovery: toReport(recovery) }
+  }
+
+  /** The index of the oldest entry; `nextIndex` if the log is empty. It includes the effect of queued writes. */
+  get firstIndex(): number {
+    return this.#pendingStarts.at(-1) ?? this.#driver.stats().firstIndex
+  }
+
+  /** The index that the next append gets. It includes the effect of queued writes, and moves back if one fails. */
+  get nextIndex(): number {
+    return this.#appends.nextIndex
+  }
+
+  /** The term, vote and commit index. It includes the effect of queued writes: await `saveHardState` before telling another node. */
+  get hardState(): LogHardState {
+    return { ...this.#appends.hardState }
+  }
+
+  /** The term of a stored or queued entry, from memory.
+   *  @throws ERR_INDEX_COMPACTED below `firstIndex`; ERR_INDEX_OUT_OF_RANGE from `nextIndex` on; ERR_CLOSED. */
+  termAt(index: number): number {
+    checkIndex('index', index)
+    this.#checkRetained(index)
+    if (index >= this.nextIndex) throw outOfRange(index, this.nextIndex - 1)
+    return this.#appends.termAt(index)
   }
 
   /** Appends one entry and resolves when it is durable. The payload is copied before the call returns.
    *  @param payload 0 to payloadBytesMax bytes.
    *  @throws (rejects) ERR_TOO_LARGE; ERR_BUSY when appendQueueBytesMax bytes wait already, nothing was appended;
+   *  ERR_INDEX_MISMATCH when `expectedIndex` is not `nextIndex`; ERR_INVALID_ARGUMENT when `term` decreases;
    *  ERR_DISK_FULL, nothing was appended and later appends may succeed; ERR_LOG_POISONED after a failed sync, the entry
    *  may or may not be found when the log is opened again (`outcome` says which errors leave that open); ERR_CLOSED. */
-  append(payload: Uint8Array): Promise<Appended> {
+  append(payload: Uint8Array, options?: AppendOptions): Promise<Appended> {
     try {
-      return this.#appends.add(checkedPayload(payload))
+      return this.#appends.add(checkedPayload(payload), checkedAppendOptions('append', options))
     } catch (error) {
       return rejected(error)
     }
@@ -76,33 +115,70 @@ export class DurableLog {
    *  and start-up, where blocking is harmless. It saves the two wake-ups of other threads that a promise takes. What
    *  was appended before is durable first, and its promises resolve after the call returns.
    *  @throws what `append` rejects with. */
-  appendSync(payload: Uint8Array): Appended {
-    return this.#appends.addNow(checkedPayload(payload))
+  appendSync(payload: Uint8Array, options?: AppendOptions): Appended {
+    return this.#appends.addNow(
+      checkedPayload(payload),
+      checkedAppendOptions('appendSync', options),
+    )
   }
 
   /** Appends entries as one unit: they become durable together, or none of them does. Otherwise as `append`.
    *  @param payloads at least one; their frames (33 bytes more each) must fit into one segment. */
-  appendBatch(payloads: readonly Uint8Array[]): Promise<AppendedRange> {
+  appendBatch(payloads: readonly Uint8Array[], options?: AppendOptions): Promise<AppendedRange> {
     try {
       if (payloads.length === 0) throw invalid('a batch needs at least one payload')
-      return this.#appends.addBatch(payloads.map(checkedPayload))
+      return this.#appends.addBatch(
+        payloads.map(checkedPayload),
+        checkedAppendOptions('appendBatch', options),
+      )
     } catch (error) {
       return rejected(error)
     }
   }
 
-  /** Walks through durable entries in order, verified, at most about 1 MiB in memory.
-   *  @throws (while iterating) ERR_INDEX_COMPACTED below the first entry; ERR_INDEX_OUT_OF_RANGE above the last durable
-   *  one; ERR_LOG_CORRUPT; ERR_CLOSED when the log is closed meanwhile. */
+  /** Resolves when the queue has room for a payload or a batch; callers take turns. Append it before awaiting anything else.
+   *  If all writers do so, none gets ERR_BUSY.
+   *  @throws (rejects) ERR_ABORTED; ERR_CLOSED. */
+  async waitForRoom(
+    payloads: Uint8Array | readonly Uint8Array[],
+    options?: { readonly signal?: AbortSignal | undefined },
+  ): Promise<void> {
+    warnUnknown('waitForRoom', options, ['signal'])
+    checkSignal(options?.signal)
+    let bytes = 0
+    for (const payload of [payloads].flat())
+      bytes += checkedPayload(payload).length + frameOverheadBytes
+    await this.#room.wait(bytes, options?.signal)
+  }
+
+  /** Stores the term, vote and commit index atomically, and resolves when they are durable. An omitted field keeps its value, except
+   *  that a new term begins without a vote.
+   *  @throws (rejects) ERR_INVALID_ARGUMENT when the term or the commit index decreases; ERR_INDEX_OUT_OF_RANGE for a commit index
+   *  beyond the last entry; and as `append`. */
+  saveHardState(state: Partial<LogHardState>): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const hardState = mergedHardState(this.#appends.hardState, state)
+      this.#appends.change({ kind: 'hard-state', hardState }, (error) => {
+        if (error === null) resolve()
+        else reject(error)
+      })
+    })
+  }
+
+  /** Walks through durable entries in order, verified, one batch in memory. The entries of one reader are always a sequence that
+   *  the log held at one moment.
+   *  @throws (while iterating) ERR_LOG_TRUNCATED when it would continue after entries that `truncateSuffix` or `reset` has dropped;
+   *  ERR_INDEX_COMPACTED below the first entry; ERR_INDEX_OUT_OF_RANGE above the last durable one; ERR_LOG_CORRUPT; ERR_ABORTED;
+   *  ERR_CLOSED when the log is closed meanwhile; with `follow`, ERR_LOG_POISONED or ERR_LOG_QUARANTINED after the last entry. */
   read(options: ReadOptions = {}): AsyncGenerator<LogEntry, void, undefined> {
-    warnUnknown('read', options, readKeys)
-    const { firstIndex, durableIndex } = this.#driver.closed
-      ? { firstIndex: 1, durableIndex: 1 } // The walk itself refuses.
-      : this.#driver.stats()
-    const { from = firstIndex, to = durableIndex } = options
-    checkIndex('from', from)
-    checkIndex('to', to)
-    return readEntries(this.#driver, { from, to })
+    checkReadOptions('read', options)
+    return new HistoryReader(this.#readers, options).entries()
+  }
+
+  /** As `read`, but yields non-empty batches of entries with their terms, such as a leader sends to a follower. */
+  readBatches(options: ReadOptions = {}): AsyncGenerator<TermEntry[], void, undefined> {
+    checkReadOptions('readBatches', options)
+    return new HistoryReader(this.#readers, options).batches()
   }
 
   /** Lets go of entries below `before`. Whole segments are removed, so some of them may stay readable.
@@ -118,32 +194,38 @@ export class DurableLog {
 
   /** Drops the entries from an index on, appends under way included; resolves when that is durable. The next append
    *  takes that index.
-   *  @throws (rejects) ERR_INDEX_COMPACTED; ERR_INDEX_OUT_OF_RANGE; ERR_CLOSED; and as `append`. */
+   *  @throws (rejects) ERR_INDEX_COMPACTED; ERR_INDEX_OUT_OF_RANGE; ERR_INVALID_ARGUMENT for committed entries; ERR_CLOSED; and as `append`. */
   async truncateSuffix({ from }: { readonly from: number }): Promise<void> {
     checkIndex('from', from)
-    this.#appends.flush()
-    this.#checkTruncation(from)
-    const sequence = this.#driver.native.submit(null, from, null, null, 0, 0)
-    if (sequence === 0) throw closedError()
-    this.#appends.continueFrom(from)
-    await new Promise<void>((resolve, reject) => {
-      this.#driver.submitted(new PendingTruncation(resolve, reject), sequence)
-    })
+    this.#checkRetained(from)
+    await this.#dropEntries('truncate-suffix', from)
+  }
+
+  /** Drops all entries and continues at `startIndex`, as after installing a snapshot; resolves when that is durable. The hard state and
+   *  the keys stay. A crash leaves either the whole old log or the new one.
+   *  @throws (rejects) ERR_INVALID_ARGUMENT unless `startIndex` is above the commit index; and as `append`. */
+  async reset(options: { readonly startIndex: number }): Promise<void> {
+    warnUnknown('reset', options, ['startIndex'])
+    const { startIndex } = { ...options }
+    await this.#dropEntries('reset', checkedPositive('startIndex', startIndex))
   }
 
   /** Proves that an entry is part of its segment, to a verifier that trusts the segment's root. Reads the whole segment.
-   *  @throws (rejects) as `read`. */
-  async prove(index: number): Promise<EntryProof> {
+   *  @param options with the `count` of a published root, the proof fits that root, whatever was appended since.
+   *  @throws (rejects) ERR_INDEX_OUT_OF_RANGE when `count` excludes the entry or exceeds the segment; as `read`. */
+  async prove(index: number, options?: ProofOptions): Promise<EntryProof> {
     checkIndex('index', index)
-    return toEntryProof(await this.#driver.ask((native) => native.prove(index)))
+    const count = checkedLeafCount('prove', options)
+    return toEntryProof(await this.#driver.ask((native) => native.prove(index, count)))
   }
 
   /** The root of a segment's Merkle tree, 32 bytes; `prove` names the segment of an entry. That of a segment that is not
-   *  the last one changes only when a truncation reaches into it.
-   *  @throws (rejects) ERR_INDEX_OUT_OF_RANGE when there is no such segment; as `read`. */
-  async merkleRoot(segment: number): Promise<Uint8Array> {
+   *  the last one, or of a given `count`, changes only when a truncation reaches into it.
+   *  @throws (rejects) ERR_INDEX_OUT_OF_RANGE when there is no such segment, or it has fewer than `count` entries; as `read`. */
+  async merkleRoot(segment: number, options?: ProofOptions): Promise<Uint8Array> {
     checkIndex('segment', segment)
-    return await this.#driver.ask((native) => native.merkleRoot(segment))
+    const count = checkedLeafCount('merkleRoot', options)
+    return await this.#driver.ask((native) => native.merkleRoot(segment, count))
   }
 
   /** Takes other keys while the log runs: the next write begins a segment under the active epochs of the ring. Segments
@@ -175,7 +257,7 @@ export class DurableLog {
 
   /** Counters and the time each stage of an append takes. Also answers after `close`. */
   stats(): LogStatus {
-    const lastIndex = this.#appends.nextIndex - 1
+    const lastIndex = this.#appends.submittedIndex
     return readStatus(this.#driver, { lastIndex, cachedBytes: 0 })
   }
 
@@ -198,73 +280,25 @@ export class DurableLog {
     await closing
   }
 
-  #checkTruncation(from: number): void {
+  #checkRetained(index: number): void {
     if (this.#driver.closed) throw closedError()
-    if (this.#driver.shortage !== null) throw this.#driver.shortage
-    const { firstIndex } = this.#driver.stats()
-    if (from < firstIndex) {
-      throw new ClustorError(
-        'ERR_INDEX_COMPACTED',
-        `index ${from}; the log begins at ${firstIndex}`,
-        {
-          fields: { index: from, firstIndex },
-        },
-      )
-    }
-    if (from > this.#appends.nextIndex) throw outOfRange(from, this.#appends.nextIndex - 1)
-  }
-}
-
-/** A truncation that waits to be durable. */
-class PendingTruncation implements PendingWrite {
-  readonly #resolve: () => void
-  readonly #reject: (error: ClustorError) => void
-  readonly entries = 0
-  readonly bytes = 0
-  sequence = 0
-
-  constructor(resolve: () => void, reject: (error: ClustorError) => void) {
-    this.#resolve = resolve
-    this.#reject = reject
+    const { firstIndex } = this
+    if (index < firstIndex) throw compacted(index, firstIndex)
   }
 
-  settle(error: ClustorError | null): void {
-    if (error === null) this.#resolve()
-    else this.#reject(error)
+  #dropEntries(kind: 'truncate-suffix' | 'reset', nextIndex: number): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.#appends.change({ kind, nextIndex }, (error) => {
+        if (kind === 'reset') this.#pendingStarts.shift()
+        tellReaders(error)
+        if (error === null) resolve()
+        else reject(error)
+      })
+      if (kind === 'reset') this.#pendingStarts.push(nextIndex)
+      const tellReaders = this.#readers.truncations.begin(kind === 'reset' ? 0 : nextIndex)
+    })
   }
 }
 
 const rejected = (error: unknown): Promise<never> =>
   Promise.reject(error instanceof Error ? error : new Error(String(error)))
-
-function checkedPayload(payload: Uint8Array): Uint8Array {
-  if (!(payload instanceof Bytes)) throw invalid('a payload must be a Uint8Array')
-  if (payload.length === 0 && hasLostMemory(payload)) {
-    throw invalid(
-      'the ArrayBuffer of a payload was transferred or shrunk; append the payload before that',
-    )
-  }
-  return payload
-}
-
-/** Such a view looks empty, but cannot be copied. */
-function hasLostMemory(view: Uint8Array): boolean {
-  try {
-    view.at(0)
-    return false
-  } catch {
-    return true
-  }
-}
-
-function checkIndex(name: string, index: number): void {
-  if (Number.isSafeInteger(index) && index >= 0) return
-  throw invalid(`${name} must be an index, not ${String(index)}`)
-}
-
-const invalid = (message: string): ClustorError => new ClustorError('ERR_INVALID_ARGUMENT', message)
-
-const outOfRange = (index: number, lastIndex: number): ClustorError =>
-  new ClustorError('ERR_INDEX_OUT_OF_RANGE', `index ${index}; the log ends at ${lastIndex}`, {
-    fields: { index, lastIndex },
-  })

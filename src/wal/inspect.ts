@@ -4,6 +4,7 @@ import { toClustorError } from '../native/native-error.js'
 import { keysOf, warnUnknown } from '../options/check.js'
 import { currentLogDirectory } from './current-log.js'
 import { withKeys, type KeyRing } from './key-ring.js'
+import { checkedLeafCount, type ProofOptions } from './log-arguments.js'
 import type { RecoveryReport } from './log-report.js'
 import { toEntryProof, type EntryProof } from './proof.js'
 import { toRecoveredLog, toReport } from './recovered.js'
@@ -146,9 +147,10 @@ export async function* dumpDirectory(
 export async function proveEntry(
   directory: string,
   index: number,
-  options: InspectOptions = {},
+  options: InspectOptions & ProofOptions = {},
 ): Promise<EntryProof> {
-  warnUnknown('proveEntry', options, inspectKeys)
+  warnUnknown('proveEntry', options, [...inspectKeys, 'count'])
+  const count = checkedLeafCount('proveEntry', { count: options.count })
   const { walDirectory, keys: ring } = options
   try {
     const proof = await withKeys(ring, (keys) =>
@@ -157,6 +159,7 @@ export async function proveEntry(
         walDirectory ?? currentLogDirectory(directory),
         keys,
         index,
+        count,
       ),
     )
     return toEntryProof(proof)

@@ -16,6 +16,7 @@ import { withNativeOptions, type LogSettings } from './log-settings.js'
 import { reportProgress } from './open-progress.js'
 import { Scrubber, type ScrubReport } from './scrubber.js'
 import { StallWatch, type Stall } from './stall-watch.js'
+import type { Waiters } from './waiters.js'
 
 /** Something that waits for a write. */
 export interface PendingWrite {
@@ -31,7 +32,7 @@ export interface PendingWrite {
 /** What the owner of a driver does when a write failed. */
 export interface DriverOwner {
   /** A write failed; the log ends at durableIndex. Called before the write is settled. */
-  failed(durableIndex: number): void
+  failed(durableIndex: number, error: ClustorError): void
   /** Everything that was submitted before the failure has been settled: submitting may go on. */
   resumed(): void
 }
@@ -58,6 +59,7 @@ export class LogDriver {
   readonly #scrubber: Scrubber
   #owner: DriverOwner | null = null
   readonly #listeners: LogListener[] = []
+  readonly #waiters: Waiters[] = []
   #durableIndex: number
   #submittedSequence = 0
   /** After a failure: settled up to here, submitting may go on. */
@@ -85,7 +87,7 @@ export class LogDriver {
   }
 
   /** Opens the log; `attach` must be called before anything is submitted.
-   *  @param recoverEntries whether the report lists terms, kinds and lengths of entries: 4 bytes of memory for each.
+   *  @param recoverEntries whether the report lists the lengths of entries: 4 bytes of memory for each.
    *  @throws ERR_LOCKED, ERR_IDENTITY_MISMATCH, ERR_NOT_WRITABLE, ERR_UNSAFE_FILE_SYSTEM, ERR_LOG_CORRUPT,
    *  ERR_FORMAT_NEWER, ERR_CODEC_MISMATCH, ERR_DISK_FULL, ERR_IO; fields say where. */
   static async open(
@@ -127,6 +129,11 @@ export class LogDriver {
   /** Adds somebody who hears what happens to the log. */
   listen(listener: LogListener): void {
     this.#listeners.push(listener)
+  }
+
+  /** Wakes these waiters whenever writes complete, and when the log is closed or quarantined. */
+  wakeOnProgress(waiters: Waiters): void {
+    this.#waiters.push(waiters)
   }
 
   /** The present stall and how many there were. */
@@ -225,6 +232,7 @@ export class LogDriver {
   close(): Promise<void> {
     this.#scrubber.stop()
     this.#closing ??= this.#close()
+    this.wakeWaiters()
     return this.#closing
   }
 
@@ -266,6 +274,7 @@ export class LogDriver {
     if (quarantine === null || this.#quarantine !== null) return
     const error = toClustorError(quarantine)
     this.#quarantine = error
+    this.wakeWaiters()
     this.#scrubber.stop()
     this.#tell(
       (listener) => listener.quarantined(error),
@@ -288,8 +297,14 @@ export class LogDriver {
       this.#fail(throughSequence, error)
     }
     if (!this.#drained && throughSequence >= this.#drainSequence) this.#resume()
+    this.wakeWaiters()
     // Last: what listeners do may bring the next completion before this returns.
     if (error?.code === 'ERR_LOG_QUARANTINED') this.#lookForQuarantine()
+  }
+
+  /** Lets waiters check their condition again. */
+  wakeWaiters(): void {
+    for (const waiters of this.#waiters) if (!waiters.isEmpty) waiters.wake()
   }
 
   #resume(): void {
@@ -303,7 +318,7 @@ export class LogDriver {
     if (error.effect === 'later') this.#shortage ??= error
     this.#drained = false
     this.#drainSequence = this.#submittedSequence
-    this.#owner?.failed(this.#durableIndex)
+    this.#owner?.failed(this.#durableIndex, error)
     this.#settleThrough(throughSequence, follows ? this.#shortage : error)
   }
 

@@ -31,7 +31,7 @@ export interface OpenLogOptions extends LogOptions {
   readonly directory: string
   /** Where segments and ledger live; by default where `current.json` says, else `wal` inside the directory. */
   readonly walDirectory?: string | undefined
-  /** The index of the first entry, when the log is made: behind a snapshot. Default 1. */
+  /** The index of the first entry, when the log is made: behind a snapshot. Default 1. An existing log needs `reset`. */
   readonly startIndex?: number | undefined
   /** Tells this log from earlier ones of its replica. A new log gets it, and an existing one must have it. Default: the time of creation. */
   readonly incarnation?: number | undefined

@@ -18,7 +18,7 @@ export interface EntryProof {
   readonly index: number
   /** Of the first live entry of the segment. */
   readonly firstIndex: number
-  /** Live entries of the segment. */
+  /** The number of the segment's entries that the tree covers. */
   readonly count: number
   /** What the leaf is the hash of: the frame of the entry, base64. */
   readonly frame: string

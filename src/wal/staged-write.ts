@@ -15,6 +15,8 @@ export interface AppendedRange {
   readonly lastIndex: number
 }
 
+type Release = (write: StagedWrite, error: ClustorError | null) => void
+
 /** The appends of one write, between their calls and its durability.
  *
  *  The promise of each append is derived from one promise of the write, which costs far less than a promise with its own resolving
@@ -22,11 +24,14 @@ export interface AppendedRange {
 export class StagedWrite implements PendingWrite {
   sequence = 0
   firstIndex = 0
+  term = 0
   bytes = 0
   entries = 0
   /** Whether it ends with the entry of a caller who blocks. That entry has no reaction to take its index, so none may follow it. */
   isClosed = false
-  readonly #release: (bytes: number) => void
+  /** Whether one of its appends named an index or a term, which holds only if all earlier writes succeed. */
+  isConditional = false
+  readonly #release: Release
   #durable: Promise<void> | null = null
   #resolve: (() => void) | null = null
   #reject: ((error: ClustorError) => void) | null = null
@@ -34,8 +39,8 @@ export class StagedWrite implements PendingWrite {
   /** Undefined until it is settled. */
   #error: ClustorError | null | undefined
 
-  /** @param release is told the bytes of the write when it is settled. */
-  constructor(release: (bytes: number) => void) {
+  /** @param release is called when the write is settled. */
+  constructor(release: Release) {
     this.#release = release
   }
 
@@ -61,7 +66,7 @@ export class StagedWrite implements PendingWrite {
 
   settle(error: ClustorError | null): void {
     this.#error = error
-    this.#release(this.bytes)
+    this.#release(this, error)
     if (error === null) this.#resolve?.()
     else this.#reject?.(error)
   }

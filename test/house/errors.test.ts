@@ -61,7 +61,7 @@ test('docs/reference/errors.md says of every code what the table says', (t) => {
 
 test('the native status codes are the codes of the table that C++ can return', (t) => {
   const native = nativeCodes()
-  const onlyInJavaScript = ['ERR_NATIVE_UNAVAILABLE']
+  const onlyInJavaScript = ['ERR_NATIVE_UNAVAILABLE', 'ERR_INDEX_MISMATCH', 'ERR_LOG_TRUNCATED']
 
   t.deepEqual(missingFrom(native, codes), [], 'native codes that errors.ts lacks')
   t.deepEqual(

@@ -3,6 +3,9 @@ import type { NativeLog } from '../../src/native/addon.js'
 import { AppendQueue } from '../../src/wal/append-queue.js'
 import type { LogDriver, PendingWrite } from '../../src/wal/log-driver.js'
 import { readLogSettings } from '../../src/wal/log-settings.js'
+import { LogState } from '../../src/wal/log-state.js'
+
+const emptyLog = (): LogState => new LogState(1, { term: 0, vote: 0, commitIndex: 0 })
 
 test('what the addon refuses to take rejects the appends that were collected, and nobody else hears of it', async (t) => {
   const refusal = Object.assign(new Error('4096 bytes of memory cannot be had'), {
@@ -13,9 +16,15 @@ test('what the addon refuses to take rejects the appends that were collected, an
       throw refusal
     },
   }
-  const driver = { native, ready: true, closed: false, durableIndex: 0, attach: () => undefined }
+  const driver = {
+    native,
+    ready: true,
+    closed: false,
+    attach: () => undefined,
+    wakeWaiters: () => undefined,
+  }
   const settings = readLogSettings({ directory: 'none' }, 'a test')
-  const queue = new AppendQueue(driver as unknown as LogDriver, settings, 1)
+  const queue = new AppendQueue(driver as unknown as LogDriver, settings, emptyLog())
 
   const appended = queue.add(new Uint8Array(4096))
 
@@ -55,7 +64,7 @@ function notedQueue(): {
     ...{ attach: () => undefined, submitted: settle },
   }
   const settings = readLogSettings({ directory: 'none', durability: 'group' }, 'a test')
-  const queue = new AppendQueue(driver as unknown as LogDriver, settings, 1)
+  const queue = new AppendQueue(driver as unknown as LogDriver, settings, emptyLog())
   const append = (bytes: number): Promise<unknown> => queue.add(new Uint8Array(bytes))
   return { queue, driver, calls, append }
 }

@@ -1,0 +1,141 @@
+import { ClustorError } from '../base/errors.js'
+import { toClustorError } from '../native/native-error.js'
+import { PayloadCursor } from './frames.js'
+import type { ReadOptions } from './log-arguments.js'
+import { closedError, type LogDriver } from './log-driver.js'
+import { readBatch, readChunkBytes, type LogEntry } from './log-reader.js'
+import type { FrameBatch } from './replica-log.js'
+import type { Truncations } from './truncations.js'
+import { throwIfAborted, type Waiters } from './waiters.js'
+
+/** An entry with the term that it was appended in. */
+export interface TermEntry extends LogEntry {
+  /** The `term` of its append. */
+  readonly term: number
+}
+
+/** What the readers of one log share. */
+export interface ReaderPorts {
+  readonly driver: LogDriver
+  readonly truncations: Truncations
+  /** Woken when a write completes, and when the log is closed or quarantined. */
+  readonly followers: Waiters
+}
+
+/** Reads a sequence of entries that the log held at one moment.
+ *
+ *  The addon reads each batch from one version of the log. A batch continues the earlier ones unless one of their entries was dropped
+ *  in between. The addon applies a truncation before it reports it, so a batch is judged only after the truncations that could
+ *  have preceded it have settled. */
+export class HistoryReader {
+  readonly #ports: ReaderPorts
+  readonly #options: ReadOptions
+  readonly #takeLowestDropped: () => number
+  readonly #lastIndex: number
+  #nextIndex: number
+  /** Whether the caller relies on the entries before `#nextIndex`. One who follows the log does so from the start. */
+  #hasPrefix: boolean
+
+  constructor(ports: ReaderPorts, options: ReadOptions) {
+    const { firstIndex, durableIndex } = ports.driver.closed
+      ? { firstIndex: 1, durableIndex: 1 } // The first batch fails.
+      : ports.driver.stats()
+    const { follow = false, from = firstIndex, to = follow ? Infinity : durableIndex } = options
+    this.#ports = ports
+    this.#options = { ...options }
+    this.#takeLowestDropped = ports.truncations.watch()
+    this.#lastIndex = to
+    this.#nextIndex = from
+    this.#hasPrefix = follow
+  }
+
+  async *entries(): AsyncGenerator<LogEntry, void, undefined> {
+    const cursor = new PayloadCursor()
+    for await (const batch of this.#frames()) {
+      const { firstIndex, lastIndex } = batch.range
+      for (let index: number = firstIndex; index <= lastIndex; index++) {
+        yield { index, payload: cursor.payload(batch, index - firstIndex) }
+      }
+    }
+  }
+
+  async *batches(): AsyncGenerator<TermEntry[], void, undefined> {
+    for await (const batch of this.#frames()) yield termEntriesOf(batch)
+  }
+
+  async *#frames(): AsyncGenerator<FrameBatch, void, undefined> {
+    const { driver } = this.#ports
+    const { follow = false, signal } = this.#options
+    while (this.#nextIndex <= this.#lastIndex) {
+      if (driver.closed) throw closedError()
+      throwIfAborted(signal)
+      if (follow && this.#nextIndex > driver.durableIndex) {
+        await this.#waitForProgress()
+        continue
+      }
+      const batch = await this.#read(
+        Math.min(this.#lastIndex, follow ? driver.durableIndex : Infinity),
+      )
+      if (batch === null) continue
+      this.#nextIndex = batch.range.lastIndex + 1
+      this.#hasPrefix = true
+      yield batch
+    }
+  }
+
+  async #waitForProgress(): Promise<void> {
+    const { driver, followers } = this.#ports
+    this.#checkPrefix()
+    const { poison, quarantine } = driver.native.failures()
+    const failure = poison ?? quarantine
+    if (failure !== null) throw toClustorError(failure)
+    await followers.wait(this.#options.signal)
+  }
+
+  /** @returns null if a truncation overlapped the read, which must then be repeated. */
+  async #read(lastIndex: number): Promise<FrameBatch | null> {
+    const { batchBytesMax = readChunkBytes } = this.#options
+    this.#checkPrefix()
+    let batch: FrameBatch
+    try {
+      batch = await readBatch(this.#ports.driver, this.#nextIndex, lastIndex, batchBytesMax)
+    } catch (error) {
+      if (await this.#wasDropped(lastIndex)) return null
+      throw error
+    }
+    return (await this.#wasDropped(batch.range.lastIndex)) ? null : batch
+  }
+
+  async #wasDropped(index: number): Promise<boolean> {
+    await this.#ports.truncations.settle(index)
+    return this.#checkPrefix() <= index
+  }
+
+  /** @returns the lowest index that was dropped since the last check. */
+  #checkPrefix(): number {
+    const from = this.#takeLowestDropped()
+    if (this.#hasPrefix && from < this.#nextIndex) throw truncatedError(from, this.#nextIndex)
+    return from
+  }
+}
+
+function termEntriesOf(batch: FrameBatch): TermEntry[] {
+  const cursor = new PayloadCursor()
+  const entries: TermEntry[] = []
+  for (const { term, count } of batch.range.runs) {
+    for (let remaining = count; remaining > 0; remaining--) {
+      const index = batch.range.firstIndex + entries.length
+      entries.push({ index, term, payload: cursor.payload(batch, entries.length) })
+    }
+  }
+  return entries
+}
+
+function truncatedError(truncatedFrom: number, nextIndex: number): ClustorError {
+  const cause = truncatedFrom === 0 ? 'reset' : `truncated from index ${truncatedFrom}`
+  return new ClustorError(
+    'ERR_LOG_TRUNCATED',
+    `the log was ${cause} while a reader was at index ${nextIndex}; discard the dropped entries and read again`,
+    { fields: { truncatedFrom, nextIndex } },
+  )
+}
