@@ -24,6 +24,7 @@ export function statusRoutes(subject: AdminSubject): readonly Route[] {
       partitionOf(subject, parameter(request, 'partition')),
     ),
     readRoute('/v1/why', "This node's current problems, with remedies.", why),
+    readRoute('/why', 'The same as `/v1/why`.', why),
     readRoute(
       '/v1/why/:subject',
       'Current problems, filtered by partition, node or reason code.',

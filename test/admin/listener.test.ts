@@ -77,6 +77,7 @@ test('a product adds routes, checks, explanations and metrics of its own', async
   const ready = await ask(address, '/readyz')
   t.is(ready.status, 503)
   t.like(ready.json, { checks: { shelves: { status: 'unhealthy', message: 'they are empty' } } })
+  t.regex((await ask(address, '/why')).text, /It is empty/)
   t.like((await ask(address, '/clustor/v1/why/shelves')).json, { reasons: [reason] })
 })
 

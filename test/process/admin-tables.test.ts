@@ -77,6 +77,7 @@ const answers: Readonly<Record<string, RegExp>> = {
   '/v1/partitions/:partition': /"machine":"key-value"/,
   '/v1/partitions/:partition/members': /"node":"n1","replica":1,"role":"leader"/,
   '/v1/why': /The certificate of n1 expires/,
+  '/why': /The certificate of n1 expires/,
   '/v1/why/:subject': /The certificate of n1 expires/,
   '/v1/incidents': /"unheard":\[\]/,
   '/v1/nodes': /"node":"n1".*"active"/,
