@@ -213,7 +213,7 @@ export class Node {
     this.#parts.base.credentials?.addNode(name)
   }
 
-  /** The key-value store of a partition, as `Client.keyValue`. It works on any node, whichever leads or holds the partition. */
+  /** The key-value store of a partition that runs `KeyValueMachine`, as `Client.keyValue`. It works on any node, whichever leads or holds the partition. */
   keyValue(partition: string): KeyValueClient {
     return this.#parts.forwarder.client.keyValue(partition)
   }

@@ -134,7 +134,7 @@ test('a client that speaks to another machine is refused, and the partition goes
   const client = await connect(t, cluster)
   const store = client.keyValue('orders')
 
-  const refused = { code: 'ERR_MACHINE_MISMATCH' }
+  const refused = { code: 'ERR_MACHINE_MISMATCH', message: /KeyValueMachine/ }
   await t.throwsAsync(store.put('a', 'one'), refused)
   await t.throwsAsync(store.get('a'), refused)
   await t.throwsAsync(store.get('a', { consistency: 'local' }), refused)

@@ -339,8 +339,9 @@ export class ServerConnection {
       return null
     }
     if (partition === null) {
-      const message = `node ${this.#service.node} holds no partition ${name}`
       const leaderHint = this.#service.holderOf?.(name) ?? null
+      const remedy = leaderHint === null ? remedyFor(machine) : ''
+      const message = `node ${this.#service.node} holds no partition ${name}${remedy}`
       const fields = { name, leaderHint }
       replies.failAll(new ClustorError('ERR_PARTITION_UNKNOWN', message, { fields }))
     } else if (machine !== null && machine !== partition.machine) {
@@ -406,9 +407,15 @@ const withHistory = (reply: Reply, partition: PartitionService): Reply => ({
 
 function machineMismatch(name: string, runs: string | null, wanted: string): ClustorError {
   const machine = runs === null ? 'a state machine of its own' : `the state machine ${runs}`
-  const message = `partition ${name} runs ${machine}, not ${wanted}; nothing was proposed`
+  const message = `partition ${name} runs ${machine}, not ${wanted}; nothing was proposed${remedyFor(wanted)}`
   return new ClustorError('ERR_MACHINE_MISMATCH', message, { fields: { name, runs, wanted } })
 }
+
+/** A program that embeds a node has a key-value store only if it sets one up. */
+const remedyFor = (machine: string | null): string =>
+  machine === 'key-value'
+    ? '; name a partition that runs KeyValueMachine, or create one (docs/guide/key-value.md#embed-the-store)'
+    : ''
 
 function hasMoved(name: string, observed: number, expected: number): ClustorError {
   const message = `partition ${name} is at routing epoch ${expected}, the request at ${observed}: refresh the routing table`
