@@ -40,7 +40,6 @@
       'native/wal/write/block_builder.cc',
       'native/wal/write/block_sealer.cc',
       'native/wal/write/committer.cc',
-      'native/wal/write/committer_reset.cc',
       'native/wal/write/committer_stats.cc',
       'native/wal/write/durable_writer.cc',
       'native/wal/write/group_plan.cc',
