@@ -84,8 +84,14 @@ export async function replaceFromBackup(options: ReplaceOptions): Promise<Replac
     dataDir: to,
     partition,
     keys,
+    // The node's data is on this file system already, and the node checks it at every start.
     stage: (place, ledgerCodec) =>
-      restoreTo(options, place, { cluster, partition, replica }, { found, ledgerCodec }),
+      restoreTo(
+        options,
+        place,
+        { cluster, partition, replica },
+        { found, ledgerCodec, unsafeFileSystem: true },
+      ),
     end: async () => {
       // The node may have been started meanwhile.
       for (const other of (await inspectMember(options)).others) {

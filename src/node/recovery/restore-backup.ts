@@ -126,11 +126,11 @@ export async function restoreTo(
   source: RestoreSource,
   directory: string,
   identity: LogIdentity,
-  { found, ledgerCodec }: { readonly found?: FoundBackup; readonly ledgerCodec?: LedgerCodec } = {},
+  { found, ...logOptions }: { readonly found?: FoundBackup } & RestoredLogOptions = {},
 ): Promise<RestoredPartition> {
   const { plan, retained, backup, lastIndexOfBackup, warnings } = found ?? (await findClone(source))
   await prepareDataDirectory(directory)
-  const place = { directory, identity, source, ledgerCodec }
+  const place = { directory, identity, source, ...logOptions }
   if (plan.snapshot !== null) await restoreSnapshot(plan.snapshot, backup, place)
   await restoreLog({ ...plan, retained }, backup, place)
   return {
@@ -180,11 +180,15 @@ export function assertMissing(directory: string): void {
   throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { path: directory } })
 }
 
-interface Place {
+interface RestoredLogOptions {
+  readonly ledgerCodec?: LedgerCodec | undefined
+  readonly unsafeFileSystem?: boolean
+}
+
+interface Place extends RestoredLogOptions {
   readonly directory: string
   readonly identity: LogIdentity
   readonly source: RestoreSource
-  readonly ledgerCodec?: LedgerCodec | undefined
 }
 
 /** The snapshot is written anew, as one of the cluster that it comes to: nobody takes a foreign one. */
@@ -235,8 +239,9 @@ async function fetchSnapshot(
 async function restoreLog(
   { snapshot, pieces, index, retained }: RestorePlan & Pick<FoundBackup, 'retained'>,
   backup: PartitionBackup,
-  { directory, identity, ledgerCodec, source: { keys, onProgress, index: wanted } }: Place,
+  { directory, identity, ledgerCodec, unsafeFileSystem = false, source }: Place,
 ): Promise<void> {
+  const { keys, onProgress, index: wanted } = source
   const startIndex = retained[0]?.firstIndex ?? (snapshot?.index ?? 0) + 1
   const log = await openReplicaLog({
     directory,
@@ -244,6 +249,7 @@ async function restoreLog(
     keys,
     startIndex,
     durability: 'group',
+    unsafeFileSystem,
     ...(ledgerCodec && { ledgerCodec }),
   })
   try {

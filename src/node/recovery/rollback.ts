@@ -280,7 +280,7 @@ export class Rollbacks {
           source,
           directory,
           { cluster, partition, replica: members.self },
-          { found, ledgerCodec },
+          { found, ledgerCodec, unsafeFileSystem: config.options.unsafeFileSystem },
         ),
       check: async (staged) => {
         // A program's own factory may not expect a second machine beside the running one.
