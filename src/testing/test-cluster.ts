@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import path from 'node:path'
 
-import { diskTmpdir } from '../os/disk-tmpdir.js'
+import { diskTmpdir, fileSystemKindOf } from '../os/disk-tmpdir.js'
 import { ClustorError } from '../base/errors.js'
 import type { NodeOptions } from '../node/node-options.js'
 import { Node } from '../node/node.js'
@@ -16,7 +16,7 @@ export interface TestClusterOptions extends Partial<
 > {
   /** Default: `n1`, `n2`, `n3`. */
   readonly names?: readonly string[]
-  /** Where the cluster makes its temporary directory; it must be on a disk. Default: `diskTmpdir()` of `clustor/service`. */
+  /** Where the cluster makes its temporary directory, on any file system. Default: `diskTmpdir()` of `clustor/service`. */
   readonly parentDirectory?: string
 }
 
@@ -48,7 +48,8 @@ export class TestCluster extends Layout {
     const { names = ['n1', 'n2', 'n3'], parentDirectory = diskTmpdir(), ...common } = options
     const hosts = await Loopback.open(names.length)
     const directory = await mkdtemp(path.join(parentDirectory, 'clustor-test-'))
-    const cluster = new TestCluster(directory, names, hosts, common)
+    const place = fileSystemKindOf(directory) === 'local' ? {} : { unsafeFileSystem: true }
+    const cluster = new TestCluster(directory, names, hosts, { ...place, ...common })
     try {
       for (const name of names) await cluster.open(name)
       await Promise.all(names.map((name) => cluster.node(name).ready()))

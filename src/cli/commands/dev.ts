@@ -3,7 +3,7 @@ import { basename, join, relative } from 'node:path'
 import type { Command } from 'commander'
 import { Option } from 'commander'
 import { ClustorError } from '../../base/errors.js'
-import { diskTmpdir, isInMemory } from '../../os/disk-tmpdir.js'
+import { diskTmpdir, fileSystemKindOf } from '../../os/disk-tmpdir.js'
 import { waitForLeader } from '../cluster-view.js'
 import type { CommandContext } from '../context.js'
 import type { EncryptionFlags } from '../encryption-flags.js'
@@ -31,6 +31,11 @@ interface DevFlags extends EncryptionFlags {
 
 const partition = 'default'
 const readyTimeoutMs = 60_000
+const unsafePlaces = {
+  memory: 'in memory: fast, and lost with the machine',
+  network: 'on a network file system, where a sync may not be durable',
+  fuse: 'on a FUSE file system, where a sync may not be durable',
+}
 
 /** `clustor dev`: a cluster of real processes on loopback. */
 export function addDev(program: Command, context: CommandContext): void {
@@ -253,10 +258,18 @@ async function makeDirectory(given: string | undefined): Promise<string> {
   return given
 }
 
-/** Flags that a temporary directory needs: its data is to be thrown away, so it may be in memory. */
+/** Flags that a temporary directory needs: its data is to be thrown away, so it may be on any file system. */
 function placeFlags(flags: DevFlags, directory: string, output: Output): readonly string[] {
-  if (flags.data !== undefined || !isInMemory(directory)) return []
-  output.note(`${directory} is in memory: fast, and lost with the machine; --data DIR uses a disk`)
+  const kind = fileSystemKindOf(directory)
+  if (kind === 'local') return []
+  const place = unsafePlaces[kind]
+  if (flags.data !== undefined || (flags.keep && kind !== 'memory')) {
+    // The nodes refuse it, and name an option that this command does not have.
+    const remedy = 'give --data a directory on a local disk, or leave out --data and --keep'
+    output.note(`${directory} is ${place}; ${remedy}`)
+    return []
+  }
+  output.note(`${directory} is ${place}; --data DIR uses a disk`)
   return ['--unsafe-file-system=true']
 }
 
