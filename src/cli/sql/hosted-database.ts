@@ -6,7 +6,7 @@ import type { Client } from '../../client.js'
 import type { NodeOptions } from '../../index.js'
 import { defineDatabase } from '../../sqlite.js'
 import type { SqliteConnection } from '../../sqlite.js'
-import { loadDriver } from './sqlite-file.js'
+import { hasCompleteNodeSqlite, loadDriver } from './sqlite-file.js'
 import type { Driver } from './sqlite-file.js'
 
 /** Its name in `machines`. */
@@ -17,8 +17,8 @@ const driverAdvice =
 
 /** Empty without a driver. The driver is loaded with the first database. */
 export function hostedDatabases(): NonNullable<NodeOptions['machines']> {
-  if (isBuiltin('node:sqlite')) return { [hostedMachine]: defineDatabase({}) }
-  if (!isInstalled('better-sqlite3')) return {}
+  if (hasCompleteNodeSqlite()) return { [hostedMachine]: defineDatabase({}) }
+  if (!isInstalled('better-sqlite3') && !isBuiltin('node:sqlite')) return {}
   let Database: Driver | undefined
   const connect = (path: string): SqliteConnection => new (Database ??= loadDriver().Database)(path)
   return { [hostedMachine]: defineDatabase({ connect }) }

@@ -1,5 +1,5 @@
 /** A SQLite file on the machine that runs the command. */
-import { createRequire } from 'node:module'
+import { createRequire, isBuiltin } from 'node:module'
 import path from 'node:path'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
@@ -9,6 +9,13 @@ import type { SqliteConnection } from '../../sqlite/driver/connection.js'
 import { quoteName } from '../../sqlite/driver/sql-statements.js'
 
 export type Driver = new (path: string, options?: object) => SqliteConnection
+
+/** Whether this Node.js has a `node:sqlite` that can return rows as arrays, and name their columns. The version tells, because
+ *  loading the module prints a warning. */
+export function hasCompleteNodeSqlite(): boolean {
+  const [major = 0, minor = 0] = process.versions.node.split('.').map(Number)
+  return isBuiltin('node:sqlite') && (major >= 24 || (major === 22 && minor >= 16))
+}
 
 /** The project's better-sqlite3, or else `node:sqlite`. @throws ERR_INVALID_ARGUMENT */
 export function loadDriver(): { readonly Database: Driver; readonly readOnly: object } {
