@@ -1,78 +1,84 @@
 // Installs and compiles what a checkout lacks, so that `npm start` and `npm test` each work as its first command.
 // It runs before any package is installed, and so imports none.
+//   node scripts/bootstrap.mjs start       the engine, with only the packages that it needs
+//   node scripts/bootstrap.mjs test        also the products, the tests and the addon of the world simulator
+//   node scripts/bootstrap.mjs packages    only adds the packages that `start` has left out
 
-import { spawnSync } from 'node:child_process'
-import { existsSync, readFileSync } from 'node:fs'
-import { isBuiltin } from 'node:module'
+import { spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import os from 'node:os'
 import path from 'node:path'
+import {
+  hasAllPackages,
+  hasStartPackages,
+  installAllPackages,
+  installStartPackages,
+} from './packages.mjs'
 import { packageRoot } from './steps.mjs'
-import { stop } from './toolchain.mjs'
+import { run, stop } from './toolchain.mjs'
 
-const lockFile = path.join(packageRoot, 'package-lock.json')
-/** npm writes this list of the installed packages when an installation has ended. */
-const installedFile = path.join(packageRoot, 'node_modules', '.package-lock.json')
+const [goal = 'test'] = process.argv.slice(2)
 
-if (!hasPackages()) installPackages()
-runScript('build-native.cjs')
-if (!hasSqliteDriver()) compileSqliteDriver()
-
-/** @returns {boolean} whether the versions of the lock file are installed */
-function hasPackages() {
-  if (!existsSync(installedFile)) return false
-  const installed = packagesOf(installedFile)
-  return Object.entries(packagesOf(lockFile)).every(
-    ([place, { version, optional, devOptional }]) =>
-      !place.includes('node_modules/') ||
-      // Packages for other platforms are not installed.
-      (place in installed ? installed[place].version === version : optional || devOptional),
-  )
+if (goal === 'packages') {
+  if (hasStartPackages() && !hasAllPackages()) installAllPackages()
+} else if (process.platform === 'win32') {
+  stop(`npm ${goal} does not run on Windows itself; use a checkout inside WSL 2 (wsl --install)`)
+} else if (goal === 'start') {
+  if (!hasStartPackages()) install(installStartPackages)
+  await compile([['build-native.cjs'], [`compile.mjs ${hasAllPackages() ? '.' : '--unchecked'}`]])
+} else {
+  if (!hasAllPackages()) install(installAllPackages)
+  await compile([['build-native.cjs', 'build-world.mjs'], ['compile.mjs']])
 }
 
-/**
- * @param {string} file
- * @returns {Record<string, { version?: string, optional?: boolean, devOptional?: boolean }>}
- */
-function packagesOf(file) {
-  return JSON.parse(readFileSync(file, 'utf8')).packages
+/** @param {() => void} installPackages */
+function install(installPackages) {
+  // A missing compiler is reported before any time goes into the download.
+  requireTools()
+  installPackages()
 }
 
-function installPackages() {
-  // A missing compiler is reported before minutes go into the download.
-  runScript('build-native.cjs', '--check-tools')
-  console.log('clustor: installing the packages of package-lock.json')
-  // `npm ci` would delete a compiled better-sqlite3.
-  const verb = existsSync(installedFile) ? ['install', '--no-save'] : ['ci']
-  const flags = ['--ignore-scripts', '--include=dev', '--include=optional', '--loglevel=error']
-  const { status } = spawnSync('npm', [...verb, ...flags], {
-    cwd: packageRoot,
-    stdio: 'inherit',
-    shell: process.platform === 'win32',
-  })
-  if (status !== 0) stop(`npm ${verb[0]} has failed; see above, and then repeat your command`)
+function requireTools() {
+  run(process.execPath, ['scripts/build-native.cjs', '--check-tools'])
 }
 
-/** @returns {boolean} */
+/** @param {string[][]} chains each is a list of scripts that run in order; chains do not depend on each other */
+async function compile(chains) {
+  const needsDriver = !hasSqliteDriver()
+  if (needsDriver) {
+    requireTools()
+    console.log(
+      `clustor: compiling better-sqlite3, because databases need it on Node.js ${process.versions.node}; that takes two or three minutes, once`,
+    )
+  }
+  const driver = needsDriver ? ['build-sqlite.mjs'] : []
+  // A single core gains nothing from several compilers, and such a machine has little memory.
+  if (os.availableParallelism() === 1) return runChain([...chains.flat(), ...driver])
+  const driverEnded = runChain(driver)
+  // SQLite is one file, and takes longest. The other compilers inherit this priority, so that it has a core to itself.
+  if (needsDriver) os.setPriority(Math.min(os.getPriority() + 10, 19))
+  await Promise.all([driverEnded, ...chains.map(runChain)])
+}
+
+/** @returns {boolean} `node:sqlite` counts from Node.js 22.16 on, as in src/cli/sql/sqlite-file.ts */
 function hasSqliteDriver() {
-  if (isBuiltin('node:sqlite')) return true
-  const open = "new (require('better-sqlite3'))(':memory:').close()"
-  return spawnSync(process.execPath, ['--eval', open], { cwd: packageRoot }).status === 0
-}
-
-function compileSqliteDriver() {
-  runScript('build-native.cjs', '--check-tools')
-  console.log(
-    `clustor: compiling better-sqlite3, because databases need it on Node.js ${process.versions.node}; that takes a few minutes, once`,
-  )
-  runScript('build-sqlite.mjs')
+  const check = `if (!process.getBuiltinModule('node:sqlite')?.StatementSync.prototype.setReturnArrays)
+    new (require('better-sqlite3'))(':memory:').close()`
+  return spawnSync(process.execPath, ['--eval', check], { cwd: packageRoot }).status === 0
 }
 
 /**
- * Runs another script of this folder, and exits if it fails.
- * @param {string} name
- * @param {string[]} scriptArguments
+ * Stops at the first failure, which becomes the exit code of this process.
+ * @param {string[]} commands scripts of this folder, each with its arguments
  */
-function runScript(name, ...scriptArguments) {
-  const script = path.join(packageRoot, 'scripts', name)
-  const { status } = spawnSync(process.execPath, [script, ...scriptArguments], { stdio: 'inherit' })
-  if (status !== 0) process.exit(status ?? 1)
+async function runChain(commands) {
+  for (const command of commands) {
+    const [name, ...words] = command.split(' ')
+    const script = path.join(packageRoot, 'scripts', name)
+    const child = spawn(process.execPath, [script, ...words], { stdio: 'inherit' })
+    const [exitCode] = await once(child, 'exit')
+    if (exitCode === 0) continue
+    process.exitCode = exitCode ?? 1
+    return
+  }
 }

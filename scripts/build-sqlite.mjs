@@ -10,7 +10,9 @@ import { packageRoot } from './steps.mjs'
 const modules = path.join(packageRoot, 'node_modules')
 const prefix = path.resolve(process.execPath, '../..')
 const hasHeaders = existsSync(path.join(prefix, 'include/node/node.h'))
-const flags = process.argv.includes('--quick') ? { CFLAGS: '-O0', CXXFLAGS: '-O0' } : {}
+// SQLite's own build uses -O2, which compiles much sooner than the -O3 of better-sqlite3.
+const optimized = { CFLAGS: `-O2 ${process.env.CFLAGS ?? ''}` }
+const flags = process.argv.includes('--quick') ? { CFLAGS: '-O0', CXXFLAGS: '-O0' } : optimized
 const words = ['rebuild', '--release', '--jobs=max', '--loglevel=error']
 
 const run = spawnSync(

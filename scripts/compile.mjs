@@ -1,6 +1,6 @@
 // Compiles TypeScript into the `dist` folder of each package: `node scripts/compile.mjs` all of them, `node scripts/compile.mjs .`
 // the package clustor alone. What has not changed is not compiled again. Outputs whose source is gone are removed, so that a
-// renamed test does not run twice.
+// renamed test does not run twice. `--unchecked` compiles the engine without its tests and its types, whose packages `npm start` leaves out.
 
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, rmSync } from 'node:fs'
@@ -8,7 +8,8 @@ import path from 'node:path'
 import { packageRoot, workspaces } from './steps.mjs'
 
 const bundleFolders = ['lib', 'console'].map((name) => path.join(packageRoot, 'dist', name))
-const wanted = process.argv.slice(2)
+const isUnchecked = process.argv.includes('--unchecked')
+const wanted = isUnchecked ? ['.'] : process.argv.slice(2)
 const projects = wanted.length > 0 ? wanted : ['.', ...workspaces()]
 for (const project of projects) {
   const folder = path.join(packageRoot, project)
@@ -16,7 +17,10 @@ for (const project of projects) {
 }
 if (!existsSync(path.join(packageRoot, 'dist'))) console.log('clustor: compiling TypeScript')
 const compiler = path.join(packageRoot, 'node_modules', 'typescript-7', 'bin', 'tsc')
-const run = spawnSync(process.execPath, [compiler, '-b', ...projects], {
+// The next checked build must not take these outputs for its own.
+if (isUnchecked) rmSync(path.join(packageRoot, 'dist', 'tsconfig.tsbuildinfo'), { force: true })
+const words = isUnchecked ? ['-p', 'scripts/tsconfig.unchecked.json'] : ['-b', ...projects]
+const run = spawnSync(process.execPath, [compiler, ...words], {
   cwd: packageRoot,
   stdio: 'inherit',
 })

@@ -23,8 +23,8 @@ const files = chosenFiles(positionals)
 // Node.js 22 and later then compile the engine once for all the processes that tests start.
 process.env.NODE_COMPILE_CACHE ??= path.join(packageRoot, 'build', 'compile-cache')
 
-const builds = values['no-build'] ? [] : await build()
-printTotal(builds.some(({ failed }) => failed > 0) ? builds : await runTests())
+const isBuilt = values['no-build'] || (await build())
+printTotal(isBuilt ? await runTests() : [{ passed: 0, failed: 1, skipped: 0 }])
 
 /**
  * @param {string[]} prefixes
@@ -42,21 +42,16 @@ function chosenFiles(prefixes) {
   return [...new Set(matches)]
 }
 
-/** @returns {Promise<import('./steps.mjs').Counts[]>} */
+/** @returns {Promise<boolean>} whether it succeeded */
 async function build() {
-  const step = (name, script) =>
-    runStep({ name, command: ['node', script], single: true, quiet: true })
   // The first time takes minutes, so it says what it does.
-  const { exitCode } = await runCommand({ command: ['node', 'scripts/bootstrap.mjs'] })
-  if (exitCode !== 0) return [{ passed: 0, failed: 1, skipped: 0 }]
-  return [
-    await step('link the addon of the world simulator', 'scripts/build-world.mjs'),
-    await step('compile TypeScript', 'scripts/compile.mjs'),
-  ]
+  const { exitCode } = await runCommand({ command: ['node', 'scripts/bootstrap.mjs', 'test'] })
+  return exitCode === 0
 }
 
 /** @returns {Promise<import('./steps.mjs').Counts[]>} */
 async function runTests() {
+  await allowUnsafeTmpdir()
   const results = [
     ...(await runThreadFiles(files.filter((file) => !startsProcesses(file)))),
     ...(await runProcessFiles(files.filter(startsProcesses))),
@@ -68,6 +63,15 @@ async function runTests() {
   }
   console.log(`\nnote: ${files.length} files in ${Math.round(process.uptime())} s${cpuTime()}`)
   return results
+}
+
+async function allowUnsafeTmpdir() {
+  const source = new URL('../dist/src/os/disk-tmpdir.js', import.meta.url)
+  const { diskTmpdir, fileSystemKindOf } = await import(source.href)
+  if (fileSystemKindOf(diskTmpdir()) === 'local') return
+  console.log(`note: ${diskTmpdir()} is on no local disk, so the tests use unsafeFileSystem`)
+  const preload = JSON.stringify(path.join(packageRoot, 'scripts/suite/any-file-system.cjs'))
+  process.env.NODE_OPTIONS = `${process.env.NODE_OPTIONS ?? ''} --require ${preload}`
 }
 
 /** @typedef {import('./steps.mjs').Counts & { times: import('./suite/entries.mjs').FileTime[] }} Result */
