@@ -15,6 +15,9 @@ const git = (...words) => execFileSync('git', words, { cwd: packageRoot, encodin
 /** Standard output is for the folder alone. */
 const run = (cwd, program, ...words) => execFileSync(program, words, { cwd, stdio: ['ignore', 2, 2] })
 
+// The whole build is kept, so ccache would save nothing, and it would switch off the precompiled header.
+if (process.env.CXX !== undefined) process.env.CXX = process.env.CXX.replace(/^ccache /, '')
+
 const wanted = process.argv[2] ?? readJson(packageRoot, 'test/releases/releases.json').at(-1)
 const commit = git('rev-parse', '--short=10', `${wanted}^{commit}`)
 const folder = path.join(cache, commit)

@@ -1,22 +1,27 @@
 // npm run ci: what .ci/run runs after its installs. It stops only if the static checks fail. See docs/contributing.md.
-//   npm run ci -- --all             also the jobs that it usually skips
+//   npm run ci -- --all             also the jobs that it usually skips; it continues an earlier run on the same files
 //   npm run ci -- 2 4               the stages with these numbers
 //   npm run ci -- sim:rot tamper    the jobs with these names, also skipped ones; the beginning of a path selects test files
 //   npm run ci -- --list            prints the jobs, and runs nothing
 //   npm run ci -- --seed N          begins the simulations at another seed than 1
-//   npm run ci -- --jobs N          runs N jobs at the same time in stages 3 and 4
+//   npm run ci -- --jobs N          runs N jobs at the same time in stages 3, 4 and 6
 
 import path from 'node:path'
 import { readArguments } from './arguments.mjs'
 import { inMinutes, JobRunner } from './ci/jobs.mjs'
 import { changedFiles } from './ci/changed-files.mjs'
 import { stagesOf } from './ci/plan.mjs'
+import { SavedResults, treeHash } from './ci/saved-results.mjs'
 import { packageRoot, printTotal } from './steps.mjs'
 import { stop } from './toolchain.mjs'
 
-/** Even if every job hangs, a run without `--all` ends with its verdict after so long, its installs included. */
-const runSecondsMax = 88 * 60
 const installSeconds = Number(process.env.CI_SETUP_SECONDS ?? 0)
+/** Without `--all`, the first two keep a run under 70 minutes, its installs included. The third ends one whose jobs hang. */
+const deadlines = {
+  lastStart: 60 * 60 - installSeconds,
+  cutOff: 65 * 60 - installSeconds,
+  end: 88 * 60 - installSeconds,
+}
 
 const { values, positionals } = readArguments(import.meta.url, {
   all: { type: 'boolean', default: false },
@@ -32,7 +37,7 @@ if (values.list) list()
 else await run()
 
 async function run() {
-  const runner = new JobRunner(values.all ? Infinity : runSecondsMax - installSeconds)
+  const runner = new JobRunner(values.all ? { saved: savedResults() } : { deadlines })
   const times = installSeconds > 0 ? [{ title: 'installs', seconds: installSeconds }] : []
   for (const stage of stages) {
     console.log(`\n> ${stage.title}`)
@@ -58,6 +63,18 @@ async function run() {
   printTotal(runner.results)
 }
 
+/** @returns {SavedResults | undefined} */
+function savedResults() {
+  const hash = treeHash(packageRoot)
+  if (hash === null) {
+    console.log('This is no git checkout, so an interrupted run cannot be continued.')
+    return undefined
+  }
+  const file = path.join('build', 'ci-results', `${hash}-${process.version}-seed${seed}.json`)
+  console.log(`Jobs whose results are in ${file} do not run again.`)
+  return new SavedResults(path.join(packageRoot, file))
+}
+
 function list() {
   for (const { title, jobs } of stages) {
     console.log(title)
@@ -72,7 +89,7 @@ function list() {
  */
 function chosenStages(words) {
   const namesJobs = words.some((word) => !/^\d$/.test(word))
-  const scope = { seed, runsAll: values.all || namesJobs, changedFiles: changedFiles() ?? [] }
+  const scope = { seed, runsAll: values.all || namesJobs, changedFiles: changedFiles() }
   const all = stagesOf(scope).map((stage, position) => ({ ...stage, number: String(position + 1) }))
   const selects = (word, { number }, { name }) =>
     word === number || word === name || (word.includes('/') && name.startsWith(word))
@@ -88,7 +105,7 @@ function chosenStages(words) {
       ...stage,
       title: `stage ${stage.number} (${stage.name})`,
       jobs: stage.jobs.filter((job) => isChosen(stage, job)),
-      ...(atOnce !== undefined && ['3', '4'].includes(stage.number) && { atOnce }),
+      ...(atOnce !== undefined && ['3', '4', '6'].includes(stage.number) && { atOnce }),
     }))
     .filter(({ jobs }) => jobs.length > 0)
 }

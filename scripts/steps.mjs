@@ -38,11 +38,12 @@ const closingLines = [
  * @property {string} [after] name of an earlier step that has to end first, when several run at once
  * @property {Record<string, string | undefined>} [environment] undefined removes a variable
  * @property {number} [secondsMax] after so long the command and its children are killed, and the step has failed
+ * @property {string} [skipAtLimit] the reason with which a step that is killed at `secondsMax` is skipped, unless a test in it has failed
  * @property {number} [silenceSecondsMax] the command is killed when it has printed nothing for so long
  */
 
 /** @typedef {{ passed: number, failed: number, skipped: number, failure?: string }} Counts `failure` is what a quiet step has printed about it */
-/** @typedef {{ exitCode: number, text: string, cpuSeconds?: number }} Ended how a command ended, and all that it printed */
+/** @typedef {{ exitCode: number, text: string, cpuSeconds?: number, isCutOff?: true }} Ended how a command ended, and all that it printed */
 
 /**
  * Runs all steps, also after a failure, and sets the exit code.
@@ -94,12 +95,23 @@ export async function runStep(step) {
   const command = step.quiet ? timed(step.command) : step.command
   const ended = splitCpuTime(await runCommand({ ...step, command }))
   const seconds = (performance.now() - startedAtMs) / 1000
+  const isSkipped = ended.isCutOff && step.skipAtLimit !== undefined && !ended.text.includes('✘')
   return {
-    ...report(step, ended, seconds),
+    ...(isSkipped ? reportSkip(step.name, step.skipAtLimit) : report(step, ended, seconds)),
     name: step.name,
     seconds,
     cpuSeconds: ended.cpuSeconds ?? 0,
   }
+}
+
+/**
+ * @param {string} name
+ * @param {string} reason
+ * @returns {Counts}
+ */
+export function reportSkip(name, reason) {
+  console.log(`- [skip] ${name} (${reason})`)
+  return { passed: 0, failed: 0, skipped: 1 }
 }
 
 /**
@@ -124,12 +136,13 @@ function timed(command) {
  * @param {Ended} ended of a `timed` command
  * @returns {Ended}
  */
-function splitCpuTime({ exitCode, text }) {
+function splitCpuTime(ended) {
+  const { text } = ended
   const [lines, ...fields] = /CPU time:\n.*\n(\d+)m(\S+)s (\d+)m(\S+)s\n/.exec(text) ?? []
-  if (lines === undefined) return { exitCode, text }
+  if (lines === undefined) return ended
   const [userMinutes, userSeconds, systemMinutes, systemSeconds] = fields.map(parseFloat)
   const cpuSeconds = 60 * (userMinutes + systemMinutes) + userSeconds + systemSeconds
-  return { exitCode, text: text.replace(lines, ''), cpuSeconds }
+  return { ...ended, text: text.replace(lines, ''), cpuSeconds }
 }
 
 /**
@@ -192,6 +205,7 @@ export function runCommand({
     detached: secondsMax !== undefined,
   })
   const chunks = []
+  let isCutOff = false
   const collect = (stream) => (chunk) => {
     chunks.push(chunk)
     if (!quiet) stream.write(chunk)
@@ -200,7 +214,10 @@ export function runCommand({
   child.stderr.on('data', collect(process.stderr))
   if (secondsMax !== undefined && child.pid !== undefined) {
     const notice = `\nKilled at its time limit of ${Math.round(secondsMax)} s.\n`
-    limitGroup(child, secondsMax, () => collect(process.stderr)(Buffer.from(notice)))
+    limitGroup(child, secondsMax, () => {
+      isCutOff = child.exitCode === null
+      collect(process.stderr)(Buffer.from(notice))
+    })
   }
   if (silenceSecondsMax !== undefined) {
     const notice = `\nKilled after ${silenceSecondsMax} s without output.\n`
@@ -209,7 +226,8 @@ export function runCommand({
   return new Promise((resolve) => {
     child.on('error', (error) => resolve({ exitCode: 1, text: String(error) }))
     child.on('close', (exitCode) => {
-      resolve({ exitCode: exitCode ?? 1, text: Buffer.concat(chunks).toString() })
+      const text = Buffer.concat(chunks).toString()
+      resolve({ exitCode: exitCode ?? 1, text, ...(isCutOff && { isCutOff }) })
     })
   })
 }

@@ -1,11 +1,12 @@
 // Runs the jobs of CI and of the release tests: what they need is built once, and each job has a time limit.
 
-import { runCommand, runPool, runStep } from '../steps.mjs'
+import { reportSkip, runCommand, runPool, runStep } from '../steps.mjs'
 
 /**
  * @typedef {object} JobParts
  * @property {(keyof typeof builds)[]} [needs] what must be built before it, besides the addons and the TypeScript
  * @property {string} [skip] why the job does not run
+ * @property {boolean} [ifTimeAllows] the job is skipped once the run is short of time
  * @typedef {import('../steps.mjs').Step & JobParts} Job
  */
 
@@ -16,6 +17,17 @@ import { runCommand, runPool, runStep } from '../steps.mjs'
  * @property {boolean} [buildsItself] its jobs build what they need, so that they can begin at once
  * @property {number} atOnce how many of them run at the same time
  */
+
+/**
+ * @typedef {object} Deadlines in seconds since the start of this process
+ * @property {number} lastStart a job with `ifTimeAllows` is skipped from then on
+ * @property {number} cutOff such a job is killed then, and counts as skipped
+ * @property {number} end any other job is killed then, and fails
+ */
+
+/** @type {Deadlines} */
+const noDeadlines = { lastStart: Infinity, cutOff: Infinity, end: Infinity }
+const noTimeLeft = 'the run has no time left for it; --all runs it'
 
 const builds = {
   addon: { name: 'build the addon', command: ['node', 'scripts/build-native.cjs'] },
@@ -55,11 +67,13 @@ export class JobRunner {
   results = []
   #built = new Set()
   #environment = {}
-  #runSecondsMax
+  #deadlines
+  #saved
 
-  /** @param {number} runSecondsMax a job that is still running so long after the start of this process fails */
-  constructor(runSecondsMax = Infinity) {
-    this.#runSecondsMax = runSecondsMax
+  /** @param {{ deadlines?: Deadlines, saved?: import('./saved-results.mjs').SavedResults }} options */
+  constructor({ deadlines = noDeadlines, saved } = {}) {
+    this.#deadlines = deadlines
+    this.#saved = saved
   }
 
   /**
@@ -69,10 +83,12 @@ export class JobRunner {
    */
   async runStage({ jobs, atOnce, buildsItself = false }) {
     const first = this.results.length
-    const needs = jobs.flatMap((job) => (job.skip === undefined ? (job.needs ?? []) : []))
-    if (!buildsItself && !(await this.#build(['addon', 'world', 'typescript', ...needs])))
-      return false
-    await runPool(jobs, atOnce, (job) => this.#run(job))
+    const pending = jobs.filter(
+      (job) => this.#skipOf(job) === undefined && this.#saved?.find(job.name) === undefined,
+    )
+    const needs = ['addon', 'world', 'typescript', ...pending.flatMap((job) => job.needs ?? [])]
+    if (!buildsItself && pending.length > 0 && !(await this.#build(needs))) return false
+    await runPool(jobs, atOnce, async (job) => this.results.push(await this.#resultOf(job)))
     return this.results.slice(first).every(({ failed }) => failed === 0)
   }
 
@@ -83,7 +99,7 @@ export class JobRunner {
   async #build(names) {
     for (const name of names) {
       if (this.#built.has(name)) continue
-      await this.#run({ ...builds[name], single: true })
+      this.results.push(await this.#run({ ...builds[name], single: true }))
       if (this.results.at(-1).failed > 0) return false
       this.#built.add(name)
       if (name === 'release') this.#environment.RELEASE_CHECKOUT = await releaseFolder()
@@ -91,20 +107,50 @@ export class JobRunner {
     return true
   }
 
-  /** @param {Job} job */
-  async #run(job) {
-    const leftSeconds = this.#runSecondsMax - process.uptime()
-    if (job.skip !== undefined) {
-      console.log(`- [skip] ${job.name} (${job.skip})`)
-      this.results.push({ passed: 0, failed: 0, skipped: 1 })
-    } else if (leftSeconds <= 0) {
-      console.log(`FAIL ${job.name} (the run has reached its time limit)`)
-      this.results.push({ passed: 0, failed: 1, skipped: 0 })
-    } else {
-      const secondsMax = Math.min(job.secondsMax ?? jobSecondsMax, leftSeconds)
-      const environment = { ...this.#environment, ...job.environment }
-      this.results.push(await runStep({ ...job, quiet: true, secondsMax, environment }))
+  /**
+   * @param {Job} job
+   * @returns {string | undefined} why it does not run
+   */
+  #skipOf({ skip, ifTimeAllows }) {
+    const isLate = ifTimeAllows && process.uptime() >= this.#deadlines.lastStart
+    return skip ?? (isLate ? noTimeLeft : undefined)
+  }
+
+  /**
+   * @param {Job} job
+   * @returns {Promise<import('../steps.mjs').Counts>}
+   */
+  async #resultOf(job) {
+    const skip = this.#skipOf(job)
+    if (skip !== undefined) return reportSkip(job.name, skip)
+    const earlier = this.#saved?.find(job.name)
+    if (earlier !== undefined) {
+      console.log(`${earlier.failed === 0 ? 'ok  ' : 'FAIL'} ${job.name} (in an earlier run)`)
+      return earlier
     }
+    const result = await this.#run(job)
+    this.#saved?.add(result)
+    return result
+  }
+
+  /**
+   * @param {Job} job
+   * @returns {Promise<import('./saved-results.mjs').Result>}
+   */
+  async #run(job) {
+    const { name, ifTimeAllows, secondsMax = jobSecondsMax } = job
+    const leftSeconds = this.#deadlines[ifTimeAllows ? 'cutOff' : 'end'] - process.uptime()
+    if (leftSeconds <= 0 && !ifTimeAllows) {
+      console.log(`FAIL ${name} (the run has reached its time limit)`)
+      return { name, passed: 0, failed: 1, skipped: 0, seconds: 0, cpuSeconds: 0 }
+    }
+    return runStep({
+      ...job,
+      quiet: true,
+      secondsMax: Math.min(secondsMax, leftSeconds),
+      ...(ifTimeAllows && leftSeconds < secondsMax && { skipAtLimit: noTimeLeft }),
+      environment: { ...this.#environment, ...job.environment },
+    })
   }
 }
 

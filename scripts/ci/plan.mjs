@@ -7,6 +7,7 @@ import { packageRoot } from '../steps.mjs'
 import { filesOf, processStep } from '../suite/files.mjs'
 import { lastRelease } from './changed-files.mjs'
 import { lateOptimizer } from './late-optimizer.mjs'
+import { releaseParts } from './release-plan.mjs'
 
 /** @typedef {import('./jobs.mjs').Job} Job */
 
@@ -14,7 +15,7 @@ import { lateOptimizer } from './late-optimizer.mjs'
  * @typedef {object} Scope
  * @property {number} seed the first seed of every random campaign
  * @property {boolean} runsAll
- * @property {string[]} changedFiles those that differ from the last release
+ * @property {string[] | null} changedFiles those that differ from the last release; null if that is unknown
  */
 
 const cores = os.availableParallelism()
@@ -48,12 +49,21 @@ const needsSyncs = /kill|history|full-|disks|storage|stall|bench|sync-mode|tour|
 /** Process tests that download a package from npm. */
 const usesRegistry = /\/mcp\.test/
 
-/** Process tests of the products and of the console. They take 55 CPU minutes, so a run has only those that have changed. */
+/** Process tests of the products and of the console. They take 55 CPU minutes, so a run has only those whose subject has changed. */
 const extendedProcessFiles =
   /^src\/services\/|^test\/process\/(browser-.*|console-proxy|dashboard|input-commands)\.test/
 
 /** One failover under load runs all the same. safety-lifecycle upgrades, kills and recovers each product. */
 const productFailoverTest = 'src/services/craton/test/process/cluster.test.ts'
+
+/** @param {string} file a process test */
+const isExtended = (file) => extendedProcessFiles.test(file) && file !== productFailoverTest
+
+/** Pages do not change a program, and manifests and deployment files change with every version number. */
+const notSource = /\.md$|\/package\.json$|\/deploy\//
+
+/** @param {string} file */
+const isOfSqliteCluster = (file) => file.startsWith('test/sqlite/cluster')
 
 /** The tests that need better-sqlite3, or that check its files. The others would only repeat what has run with node:sqlite. */
 const ofBetterSqlite = /^examples\/|\/(kills|planned-time|releases)\.test/
@@ -72,6 +82,9 @@ export function stagesOf(scope) {
     { name: 'processes', jobs: processes(scope), atOnce: 2 * cores },
     // The README's examples have fixed ports, so they cannot run on Node.js 24 while the stage before runs them.
     { name: 'package and SQLite drivers', jobs: packageAndDrivers(scope), atOnce: 2 },
+    // This stage gets the time that the others have left. Its jobs wait less than the engine's.
+    { name: 'products and console', jobs: extendedProcesses(scope), atOnce: cores + 1 },
+    { name: 'left to the release tests', jobs: releaseOnly(), atOnce: 1 },
   ]
   // test/support/needs.ts reads this, for the files of which a run skips only some tests.
   const CLUSTOR_TEST_ALL = String(scope.runsAll)
@@ -111,7 +124,7 @@ function tests(scope) {
     { name: 'test', command: ['bash', 'scripts/ci/as-user.sh', 'npm', 'test'], needs: ['sqlite'] },
     { ...nodeJob('test:native', 'scripts/test-native.mjs'), needs: ['native'] },
     nodeJob('conformance', 'dist/test/conformance/main.js', '--mode', 'exact'),
-    { ...processJob(scope, timedFailoverTest), environment: lateOptimizer },
+    { ...extendedJob(scope, timedFailoverTest), environment: lateOptimizer },
   ]
 }
 
@@ -133,6 +146,7 @@ function simulations(scope) {
       'it tests the simulators',
       preferringNode24(nodeJob('sim:bugs', 'dist/test/sim/bugs/main.js')),
     ),
+    nodeSqlite('node-sqlite', (file) => !isOfSqliteCluster(file)),
     testJob('product-tests', filesOf('products')),
     testJob('node-safety', filesOf('slow').filter(isOfNode)),
     testJob(
@@ -183,12 +197,11 @@ function seededTests(seed) {
  * @returns {Job[]}
  */
 function processes(scope) {
-  const files = filesOf('process').filter((file) => file !== timedFailoverTest)
-  const jobOf = (file) => processJob(scope, file)
+  const files = filesOf('process').filter((file) => !isExtended(file))
   const jobs = [
     nodeJob('campaign', 'dist/test/campaign/main.js', '--seeds', 1, '--first-seed', 5_739_715),
-    ...files.filter((file) => longProcessFiles.test(file)).map(jobOf),
-    ...files.filter((file) => !longProcessFiles.test(file)).map(jobOf),
+    ...files.filter((file) => longProcessFiles.test(file)).map(processStep),
+    ...files.filter((file) => !longProcessFiles.test(file)).map(processStep),
     ...filesOf('tools').map((file) =>
       optional(
         scope,
@@ -197,10 +210,18 @@ function processes(scope) {
       ),
     ),
   ]
+  return jobs.map(withProcessSettings)
+}
+
+/**
+ * @param {Job} job
+ * @returns {Job}
+ */
+function withProcessSettings(job) {
   // Node.js parses these certificates at every start, which takes a fifth of the time of a short command.
   const offline = { NODE_EXTRA_CA_CERTS: undefined }
   const withoutSyncs = existsSync('/usr/bin/eatmydata') ? ['/usr/bin/eatmydata'] : []
-  return jobs.map((job) => ({
+  return {
     ...job,
     command: needsSyncs.test(job.name) ? job.command : [...withoutSyncs, ...job.command],
     needs: usesRelease.test(job.name) ? ['release', 'sqlite'] : ['sqlite'],
@@ -209,7 +230,24 @@ function processes(scope) {
       ...lateOptimizer,
       ...(!usesRegistry.test(job.name) && offline),
     },
-  }))
+  }
+}
+
+/**
+ * A run may end before all of these have started. So changed test files come first, and then the subjects take turns.
+ * @param {Scope} scope
+ * @returns {Job[]}
+ */
+function extendedProcesses(scope) {
+  const files = filesOf('process').filter((file) => isExtended(file) && file !== timedFailoverTest)
+  const turnOf = (/** @type {string} */ file) =>
+    scope.changedFiles?.includes(file)
+      ? -1
+      : files.filter((other) => path.dirname(other) === path.dirname(file)).indexOf(file)
+  return files
+    .toSorted((left, right) => turnOf(left) - turnOf(right))
+    .map((file) => ({ ...extendedJob(scope, file), ifTimeAllows: !scope.runsAll }))
+    .map(withProcessSettings)
 }
 
 /**
@@ -217,11 +255,54 @@ function processes(scope) {
  * @param {string} file
  * @returns {Job}
  */
-function processJob(scope, file) {
+function extendedJob(scope, file) {
   const job = processStep(file)
-  const isExtended = extendedProcessFiles.test(file) && file !== productFailoverTest
-  if (!isExtended || scope.changedFiles.includes(file)) return job
-  return optional(scope, `the file has not changed since ${lastRelease()}`, job)
+  if (scope.changedFiles?.some((changed) => affects(changed, file)) ?? true) return job
+  return optional(scope, `its subject has not changed since ${lastRelease()}`, job)
+}
+
+/**
+ * @param {string} changed any file
+ * @param {string} testFile a process test of a product or of the console
+ * @returns {boolean}
+ */
+function affects(changed, testFile) {
+  if (changed.endsWith('.test.ts')) return changed === testFile
+  return !notSource.test(changed) && subjectOf(testFile).some((each) => changed.startsWith(each))
+}
+
+/**
+ * @param {string} testFile a process test of a product or of the console
+ * @returns {string[]} how the paths of the sources that it tests begin
+ */
+function subjectOf(testFile) {
+  const [product] = /^src\/services\/\w+\//.exec(testFile) ?? []
+  if (product !== undefined) return [product, 'src/toolkit/']
+  if (testFile.includes('/input-commands.')) return ['src/services/', 'src/toolkit/']
+  if (testFile.includes('/dashboard.')) return ['deploy/grafana/', 'deploy/prometheus/']
+  return ['src/console/']
+}
+
+/** @returns {Job[]} the jobs of `npm run test:release` that CI never runs, so that they are counted */
+function releaseOnly() {
+  return Object.entries(releaseParts).flatMap(([part, { jobs }]) =>
+    jobs.map(({ name, command }) => ({
+      name: `${part}: ${name.replace(/ --first-seed \d+/, '')}`,
+      command,
+      skip: `too long for CI, or needs further programs; npm run test:release -- ${part} runs it`,
+    })),
+  )
+}
+
+/**
+ * @param {string} name
+ * @param {(file: string) => boolean} isChosen
+ * @returns {Job} SQLite tests with node:sqlite
+ */
+function nodeSqlite(name, isChosen) {
+  const files = [...filesOf('database'), ...filesOf('sqlite')]
+  const chosen = files.filter((file) => file.startsWith('test/') && isChosen(file))
+  return onNode24(testJob(name, chosen))
 }
 
 /**
@@ -230,12 +311,8 @@ function processJob(scope, file) {
  */
 function packageAndDrivers(scope) {
   const sqliteFiles = filesOf('sqlite')
-  const withNodeSqlite = [
-    ...filesOf('database'),
-    ...sqliteFiles.filter((file) => file.startsWith('test/')),
-  ]
   // Clusters run only with node:sqlite, and the example only with better-sqlite3.
-  const withBetterSqlite = sqliteFiles.filter((file) => !file.startsWith('test/sqlite/cluster'))
+  const withBetterSqlite = sqliteFiles.filter((file) => !isOfSqliteCluster(file))
   const betterSqlite = (name, isOwn) => ({
     ...testJob(
       name,
@@ -245,7 +322,8 @@ function packageAndDrivers(scope) {
   })
   const repeated = testJob('node-24', ['test/process/readme.test.ts', ...logTests()])
   return [
-    onNode24(testJob('node-sqlite', withNodeSqlite)),
+    nodeSqlite('node-sqlite-clusters', isOfSqliteCluster),
+    withLibraries('test/libraries'),
     onNode24(testJob('product-clients', productClientTests)),
     ...packaging(scope),
     betterSqlite('better-sqlite3', true),
@@ -254,8 +332,12 @@ function packageAndDrivers(scope) {
       'it repeats node-sqlite with the other driver',
       betterSqlite('better-sqlite3-more', false),
     ),
-    optional(scope, 'it installs large libraries', withLibraries('test/libraries')),
+    {
+      ...testJob('better-sqlite3-clusters', sqliteFiles.filter(isOfSqliteCluster)),
+      skip: 'it repeats node-sqlite-clusters with the other driver; on Node.js 20, npm test -- test/sqlite/cluster runs it',
+    },
     withLibraries('examples/accounts'),
+    onNode24({ name: 'first-start', command: ['bash', 'scripts/ci/first-start.sh'] }),
     optional(scope, 'it repeats the tests of the log and the README', onNode24(repeated)),
   ]
 }

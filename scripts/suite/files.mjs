@@ -23,8 +23,8 @@ const patternsBySet = {
   database: [/^test\/sqlite\/(database(?!-model|-disputes|-formats)|drizzle)/],
   /** `npm run ci -- --all`: the tests of benchmarks, of the simulators, and of the console's layout. */
   tools: [
-    /^test\/bench\//,
-    /^test\/process\/(cli-bench.*|browser-checks)\./,
+    /^test\/bench\/(?!fsync\.)/,
+    /^test\/process\/(cli-bench-.*|browser-checks)\./,
     /^test\/sim\/(run-seed|world\/run-world)\./,
     /^test\/sqlite\/cluster-bench\./,
     /^test\/wal\/bench-append\./,
@@ -40,6 +40,7 @@ const patternsBySet = {
   /** CI: tests in worker threads that need external programs or much processor time. */
   slow: [
     /^test\/admin\/seed-admin-routes\./,
+    /^test\/bench\/fsync\./,
     /^test\/cli\/completion\./,
     /^test\/deploy\//,
     /^test\/machine\/(cluster|transactions)\./,

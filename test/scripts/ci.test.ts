@@ -10,12 +10,13 @@ interface Job {
   readonly command: readonly string[]
   readonly environment?: Readonly<Record<string, string>>
   readonly skip?: string
+  readonly ifTimeAllows?: boolean
 }
 
 interface Scope {
   readonly seed: number
   readonly runsAll: boolean
-  readonly changedFiles: readonly string[]
+  readonly changedFiles: readonly string[] | null
 }
 
 interface Plan {
@@ -58,7 +59,7 @@ function filesIn(groups: readonly { readonly jobs: readonly Job[] }[]): string[]
   const words = new Set(
     groups
       .flatMap(({ jobs }) => jobs)
-      .flatMap(({ command, skip }) => (skip?.includes('--all') === true ? [] : command)),
+      .flatMap(({ command, skip }) => (skip?.includes(' runs it') === true ? [] : command)),
   )
   return testFiles().filter((file) => words.has(file) || words.has(compiled(file)))
 }
@@ -86,25 +87,52 @@ test("every run of CI has the engine's safety tests, drills and upgrade, and the
   )
 })
 
-test("of the products' process tests, a run has one failover and those that have changed", (t) => {
-  const changed = ['ceptra/test/process/failover.test.ts', 'craton/test/process/sql.test.ts']
-  const run = (...files: string[]): string[] =>
-    filesIn(stagesOf({ ...usual, changedFiles: files.map((file) => `src/services/${file}`) }))
-      .filter((file) => /^src\/services\/.*\/process\//.test(file))
-      .map((file) => file.replace('src/services/', ''))
-
-  t.deepEqual(run('craton/index.ts'), ['craton/test/process/cluster.test.ts'])
-  t.deepEqual(run(...changed), [...changed, 'craton/test/process/cluster.test.ts'].sort())
-})
-
 const jobsOf = (scope: Scope): Job[] => stagesOf(scope).flatMap(({ jobs }) => jobs)
 
-test('whatever a run leaves out is a skipped job with a reason, and --all leaves nothing out', (t) => {
+test("a product's process tests run if its source has changed, or if nobody can tell", (t) => {
+  const all = filesOf('process').filter((file) => file.startsWith('src/services/'))
+  const run = (changed: string[] | null): string[] =>
+    filesIn(stagesOf({ ...usual, changedFiles: changed })).filter((file) => all.includes(file))
+  const failover = 'src/services/craton/test/process/cluster.test.ts'
+  const sql = 'src/services/craton/test/process/sql.test.ts'
+  const ofCeptra = all.filter((file) => file.includes('/ceptra/'))
+
+  t.deepEqual(run(['src/services/craton/README.md', 'src/index.ts']), [failover])
+  t.deepEqual(run([sql]), [failover, sql])
+  t.deepEqual(run(['src/services/ceptra/index.ts']), [...ofCeptra, failover])
+  t.deepEqual(run(['src/toolkit/index.ts']), all)
+  t.deepEqual(run(null), all)
+})
+
+test('jobs that need spare time come last, changed files first, and --all has none', (t) => {
+  const sql = 'src/services/craton/test/process/sql.test.ts'
+  const scope = { ...usual, changedFiles: ['src/toolkit/index.ts', sql] }
+  const jobs = jobsOf(scope).filter(({ skip }) => skip === undefined)
+
+  const last = jobs.slice(jobs.findIndex(({ ifTimeAllows }) => ifTimeAllows))
+
+  t.true(last.every(({ ifTimeAllows }) => ifTimeAllows))
+  t.is(last[0]?.name, sql)
+  t.deepEqual(
+    last.slice(1, 4).map(({ name }) => name.split('/')[2]),
+    ['caxton', 'ceptra', 'craton'],
+  )
+  t.false(jobsOf({ ...scope, runsAll: true }).some(({ ifTimeAllows }) => ifTimeAllows))
+})
+
+test('no two jobs have the same name, under which their results are saved', (t) => {
+  const names = jobsOf({ ...usual, runsAll: true }).map(({ name }) => name)
+
+  t.deepEqual([...new Set(names)], names)
+})
+
+test('whatever a run leaves out is a skipped job with a reason, the release tests too', (t) => {
   const [usualJobs, allJobs] = [jobsOf(usual), jobsOf({ ...usual, runsAll: true })]
   const listed = [{ jobs: usualJobs.map(({ name, command }) => ({ name, command })) }]
   const names = usualJobs.map(({ name }) => name)
 
-  t.deepEqual(filesIn(listed), filesIn([{ jobs: allJobs }]))
+  const ofNpmScripts = ['unit', 'database', 'smoke', 'house'].flatMap(filesOf)
+  t.deepEqual([...new Set([...ofNpmScripts, ...filesIn(listed)])].sort(), testFiles())
   t.deepEqual(
     allJobs.filter(({ name, skip }) => !names.includes(name) || skip?.includes('--all') === true),
     [],
