@@ -1,4 +1,5 @@
 import { setTimeout } from 'node:timers/promises'
+import { install } from '@sinonjs/fake-timers'
 import test from 'ava'
 import { findInvocation } from '../state/invocations.js'
 import { indexOf } from '../state/journal.js'
@@ -147,28 +148,33 @@ const deadlines = {
 }
 
 for (const [form, request] of Object.entries(deadlines)) {
-  test(`a replay gives a request that timed out its whole time again: ${form}`, async (t) => {
-    const name = `patient-${form}`
-    let isRepaired = false
-    const seen = await node.deploy(
-      name,
-      `await Promise.all([post('/quick'), ${request}])`,
-      ({ path }) =>
-        path === '/quick' ? 'ok' : isRepaired ? setTimeout(100, 'ok') : newGate().opened,
-    )
-    await node.send(`${name}@m`)
-    t.is(await node.statusAtEnd(`${name}@m`), 'failed')
-    isRepaired = true
+  // Serial, because it stops the clock of the whole node.
+  test.serial(
+    `a replay gives a request that timed out its whole time again: ${form}`,
+    async (t) => {
+      const name = `patient-${form}`
+      let isRepaired = false
+      const timesLeftMs: number[] = []
+      const answerSlow = (): string => {
+        timesLeftMs.push(...[1, 2].map((step) => dueOf(name, step) - Date.now()))
+        return 'ok'
+      }
+      const seen = await node.deploy(
+        name,
+        `await Promise.all([post('/quick'), ${request}])`,
+        ({ path }) => (path === '/quick' ? 'ok' : isRepaired ? answerSlow() : hang()),
+      )
+      await node.send(`${name}@m`)
+      t.is(await node.statusAtEnd(`${name}@m`), 'failed')
+      isRepaired = true
+      const clock = install({ now: Date.now(), toFake: ['Date'] })
+      t.teardown(() => clock.uninstall())
 
-    // On a busy machine the deadline may pass again.
-    for (
-      let tries = 0;
-      tries < 20 && (await node.statusAtEnd(`${name}@m`)) === 'failed';
-      tries += 1
-    )
       await node.http('/v1/queues/replay', { app: name })
 
-    t.is(await node.statusAtEnd(`${name}@m`), 'completed')
-    t.is(new Set(seen.map(({ key }) => key)).size, 2)
-  })
+      t.is(await node.statusAtEnd(`${name}@m`), 'completed')
+      t.true(timesLeftMs.includes(1000))
+      t.is(new Set(seen.map(({ key }) => key)).size, 2)
+    },
+  )
 }
