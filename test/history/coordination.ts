@@ -6,6 +6,7 @@ import type { Random } from '../../src/base/random.js'
 import { Client } from '../../src/client.js'
 import type { KeyValueClient, Lock, Transaction } from '../../src/client.js'
 import { until } from '../../src/testing.js'
+import { untilAccepted } from '../support/until-accepted.js'
 import { guardedName } from './check-coordination.js'
 import type { Change, Coordination, Hold, Transacted } from './check-coordination.js'
 import { wasNotApplied } from './recorder.js'
@@ -50,7 +51,7 @@ export class CoordinationRecorder {
 
   /** The first transaction needs every node, so it comes before the first fault. */
   async prepare(): Promise<void> {
-    const { version } = await this.#withStore((store) => until(() => store.transaction({})))
+    const { version } = await this.#withStore((store) => untilAccepted(() => store.transaction({})))
     this.#startVersion = version
   }
 

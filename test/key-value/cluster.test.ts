@@ -10,6 +10,7 @@ import type { NodeOptions } from '../../src/index.js'
 import { callsOf } from '../../src/key-value/client.js'
 import { until } from '../../src/testing.js'
 import { LoopbackCluster, machines } from '../cluster/loopback-cluster.js'
+import { untilAccepted } from '../support/until-accepted.js'
 
 async function start(t: ExecutionContext, options: Partial<NodeOptions>, names?: string[]) {
   const cluster = await LoopbackCluster.create(names)
@@ -52,7 +53,7 @@ test('a watch, a lease and a lock go on through a snapshot install and a failove
   for (const name of [leader, other]) await cluster.partition(name).snapshot()
   const installed = await cluster.start(behind, options)
   await until(() => (installed.status().snapshots?.index ?? 0) > late.version)
-  await until(async () => {
+  await untilAccepted(async () => {
     await cluster.node(other).cluster.transferLeadership({ partition: 'default', to: behind })
     return installed.status().role === 'leader'
   })
@@ -74,7 +75,7 @@ test('a watch, a lease and a lock go on through a snapshot install and a failove
 
 test('keys expire no sooner than their TTL, also after a restart from a snapshot, without a control plane', async (t) => {
   const { cluster, store } = await start(t, {})
-  await until(() => store.transaction({}).catch(() => false))
+  await untilAccepted(() => store.transaction({}))
   const kept = await store.lease({ ttlMs: 60_000 })
   await store.put('kept', 'x', { lease: kept })
   const startMs = performance.now()

@@ -33,7 +33,9 @@ test('connections heal after a leader kill and an idle minute', async (t) => {
   })
   await assert.rejects(lost)
   await pause(idleMs)
-  await until(() => client.execute("INSERT INTO note (text) VALUES ('outside')"))
+  // A read waits for the new leader. The write must then succeed at its first try.
+  await until(() => client.execute('SELECT count(*) FROM note'))
+  await client.execute("INSERT INTO note (text) VALUES ('outside')")
 
   await t.test('Knex', () => knex.transaction((tx) => tx('note').insert({ text: 'knex' })))
   await t.test('TypeORM, also after a transaction that was idle for too long', async () => {

@@ -11,6 +11,7 @@ import type { NodeOptions, StopMode } from '../../src/index.js'
 import { readAnyNodeFile } from '../../src/node/members/node-file.js'
 import { until } from '../../src/testing/until.js'
 import { LoopbackCluster, machines, partitionName } from '../cluster/loopback-cluster.js'
+import { untilAccepted } from '../support/until-accepted.js'
 
 const upgraded: Partial<NodeOptions> = { machines, adopt: true, gates: ['shop-1'] }
 const timeoutMs = 60_000
@@ -114,7 +115,7 @@ test('_control begins with the current members, also when most founders were rep
 
   // Of finalizes at the same time, at most one chooses the voters.
   await Promise.allSettled(nodes.map((node) => node.cluster.finalizeUpgrade()))
-  await until(() => cluster.node('n2').cluster.finalizeUpgrade())
+  await untilAccepted(() => cluster.node('n2').cluster.finalizeUpgrade(), 'ERR_GATE_CLOSED')
   await untilAdopted(cluster)
   await untilAllVote(cluster, '_control')
   t.is((await cluster.node('n1').cluster.nodes()).length, 3)
@@ -147,7 +148,7 @@ for (const [step, isReached] of Object.entries(steps)) {
     await Promise.all(['n2', 'n3'].map((name) => cluster.start(name, upgraded)))
     await put(cluster, 'n2', 'between')
     await cluster.start('n1', upgraded)
-    await until(() => cluster.node('n3').cluster.finalizeUpgrade())
+    await untilAccepted(() => cluster.node('n3').cluster.finalizeUpgrade(), 'ERR_GATE_CLOSED')
     await untilAdopted(cluster)
     await untilAllVote(cluster, '_control')
     t.true((await has(cluster, 'n1', 'old')) && (await has(cluster, 'n1', 'between')))

@@ -30,6 +30,7 @@ import { TestCluster, until } from '../../src/testing.js'
 import { told } from '../support/told.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { putCommand } from '../cluster/loopback-cluster.js'
+import { untilAccepted } from '../support/until-accepted.js'
 
 const small = { segmentBytes: 64 * 1024, payloadBytesMax: 16 * 1024, ledgerBytesMax: 64 * 1024 }
 
@@ -226,7 +227,7 @@ test('a former leader does not take the uploads of its successor for those of a 
   const cluster = await TestCluster.start({ machines, backupTo, backupLagMs: 3_600_000 })
   t.teardown(() => cluster.remove())
   const on = (name: string) => cluster.node(name).partition('default') as Partition<KeyValueMachine>
-  await until(() =>
+  await untilAccepted(() =>
     cluster.node('n1').cluster.transferLeadership({ partition: 'default', to: 'n1' }),
   )
   await until(() => on('n1').snapshots.backUp())

@@ -10,6 +10,7 @@ import { TypedMachine } from '../../src/machine/runtime/typed-machine.js'
 import type { Replica } from '../../src/replica/replica.js'
 import { TestCluster, until } from '../../src/testing.js'
 import { over, told } from '../support/told.js'
+import { untilAccepted } from '../support/until-accepted.js'
 
 interface State {
   items: string[]
@@ -32,7 +33,7 @@ const partition = 'default'
 async function start(machine = original, names = ['n1', 'n2', 'n3'], options = {}) {
   const cluster = await TestCluster.start({ names, machines: { machine }, ...options })
   const handle = await cluster.node('n1').replicate(partition, machine)
-  await until(() => cluster.node('n1').cluster.transferLeadership({ partition, to: 'n1' }))
+  await untilAccepted(() => cluster.node('n1').cluster.transferLeadership({ partition, to: 'n1' }))
   const machineOf = (name: string): TypedMachine => {
     const { value } = cluster
       .node(name)

@@ -4,8 +4,9 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
 import { defineMachine, memory, replaceFromBackup, restoreCluster } from '../../src/index.js'
-import { TestCluster, until } from '../../src/testing.js'
+import { TestCluster } from '../../src/testing.js'
 import { OperatedCluster } from '../cluster/operated-cluster.js'
+import { untilAccepted } from '../support/until-accepted.js'
 
 const partition = 'default'
 
@@ -18,7 +19,7 @@ async function withSeparateBackups(t: ExecutionContext) {
   )
   await cluster.untilVoters(partition, 3)
   for (const [to, count] of Object.entries({ n1: 10, n2: 100 })) {
-    await until(() => cluster.node(to).cluster.transferLeadership({ partition, to }))
+    await untilAccepted(() => cluster.node(to).cluster.transferLeadership({ partition, to }))
     await cluster.fill(partition, to, count)
     await cluster.node(to).partition(partition)!.snapshots.backUp()
   }

@@ -8,6 +8,7 @@ import { KeyValueMachine } from '../../src/key-value/machine.js'
 import { forceNodeRecovery } from '../../src/node/recovery/force-node.js'
 import { until } from '../../src/testing/until.js'
 import { OperatedCluster } from '../cluster/operated-cluster.js'
+import { untilAccepted } from '../support/until-accepted.js'
 
 /** 50 keys up to `index`, and 20 after it, all in the backup. */
 async function backedUp(t: ExecutionContext, partition = 'default', names = ['n1', 'n2', 'n3']) {
@@ -146,7 +147,9 @@ test('lock tokens and terms keep growing across forced recoveries and rollbacks'
   await cluster.stop('n3')
   await cluster.fill('default', 'lost', 100)
   for (const to of ['n1', 'n2', 'n1', 'n2'])
-    await until(() => cluster.node('n1').cluster.transferLeadership({ partition: 'default', to }))
+    await untilAccepted(() =>
+      cluster.node('n1').cluster.transferLeadership({ partition: 'default', to }),
+    )
   const [tokens, terms] = [[await lockToken(cluster)], [termOf('n1')]]
   const note = async (): Promise<void> => {
     tokens.push(await lockToken(cluster))

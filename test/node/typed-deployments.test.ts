@@ -3,6 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 
 import { defineMachine, memory } from '../../src/index.js'
 import { TestCluster, until } from '../../src/testing.js'
+import { untilAccepted } from '../support/until-accepted.js'
 
 interface State {
   items: string[]
@@ -71,7 +72,7 @@ test('a migration that throws only after its rehearsal is rejected, and can be c
       resolve(handle.commands.add('late'))
     }
   })
-  await until(() =>
+  await untilAccepted(() =>
     cluster.node('n1').cluster.transferLeadership({ partition: 'default', to: 'n1' }),
   )
 
@@ -116,11 +117,13 @@ test('a migration runs once the dead replica that held it back is removed', asyn
   const handle = await cluster.node('n1').replicate('wide', second)
   t.is(await handle.version(), 1)
 
-  await until(() =>
-    cluster
-      .node('n1')
-      .cluster.removeNode({ node: 'n4' })
-      .then(() => true),
+  await untilAccepted(
+    () =>
+      cluster
+        .node('n1')
+        .cluster.removeNode({ node: 'n4' })
+        .then(() => true),
+    'ERR_MEMBERSHIP_REFUSED',
   )
 
   await until(async () => (await handle.version()) === 2)

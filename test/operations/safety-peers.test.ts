@@ -3,10 +3,11 @@ import { test } from '../sim/world/virtual-test.js'
 import { until } from '../../src/testing.js'
 import { LoopbackCluster, putCommand } from '../cluster/loopback-cluster.js'
 import { OperatedCluster } from '../cluster/operated-cluster.js'
+import { untilAccepted } from '../support/until-accepted.js'
 
 async function lead(cluster: OperatedCluster, to: string): Promise<void> {
   for (const partition of ['_control', 'default']) {
-    await until(() => cluster.node(to).cluster.transferLeadership({ partition, to }))
+    await untilAccepted(() => cluster.node(to).cluster.transferLeadership({ partition, to }))
   }
 }
 
@@ -61,10 +62,10 @@ test('without a control plane, too, a node follows a leader that joined while it
     members: { n4: own! },
     join: [cluster.listenOf('n1')],
   })
-  await until(() =>
+  await untilAccepted(() =>
     cluster.node('n1').cluster.transferLeadership({ partition: 'default', to: 'n4' }),
   )
-  const { index } = await until(() => newcomer.propose(putCommand('a', 'one')))
+  const { index } = await untilAccepted(() => newcomer.propose(putCommand('a', 'one')))
 
   const back = await cluster.start('n3', { members })
 

@@ -4,6 +4,7 @@ import test from 'ava'
 
 import { until } from '../../src/testing.js'
 import { OperatedCluster } from '../cluster/operated-cluster.js'
+import { untilAccepted } from '../support/until-accepted.js'
 import { fixturePath, releases, unpack } from './fixtures.js'
 import { declareScenario } from './declare.js'
 import { clusterScenario } from './scenarios/cluster.js'
@@ -21,7 +22,7 @@ test.serial(
     await Promise.all(three.map((name) => cluster.run(name, { table: three })))
     await cluster.untilVoters('default', 3)
     const count = await cluster.count('default')
-    await until(() => cluster.node('n1').cluster.finalizeUpgrade())
+    await untilAccepted(() => cluster.node('n1').cluster.finalizeUpgrade(), 'ERR_GATE_CLOSED')
 
     for (const name of three) {
       await cluster.stop(name)

@@ -17,6 +17,7 @@ import { connect, connectWithoutAddon, hasDriver, neededDriver } from '../sqlite
 import { defineNotes, newDirectory } from '../sqlite/fixtures/notes.js'
 import { testNeeding } from '../support/needs.js'
 import { told } from '../support/told.js'
+import { untilAccepted } from '../support/until-accepted.js'
 
 const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
   testNeeding(neededDriver, hasDriver, title, body, ava.serial)
@@ -92,7 +93,7 @@ test('a sole voter finishes a command with an idempotency key within sqlTimeoutM
 
   await commands.work(1_200, briefly).catch(() => undefined)
 
-  t.is(await until(() => commands.work(1_200, briefly)), 'finished')
+  t.is(await untilAccepted(() => commands.work(1_200, briefly)), 'finished')
   await cluster.stop('n1')
   await cluster.open('n1', { sqlTimeoutMs: 1 })
   const limited = await on()

@@ -9,6 +9,7 @@ import type { SqliteConnection } from '../../src/sqlite.js'
 import { TestCluster, until } from '../../src/testing.js'
 import { testNeeding } from '../support/needs.js'
 import { told } from '../support/told.js'
+import { untilAccepted } from '../support/until-accepted.js'
 import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
 import { defineNotes, init, notes, texts } from './fixtures/notes.js'
 import { defineShop, shop } from './fixtures/shop.js'
@@ -29,7 +30,7 @@ async function start<Definition extends AnyDefinition>(
     return (await cluster.open(name, { machines: { app: next } })).replicate(partition, next)
   }
   const lead = (to: string) =>
-    until(() => cluster.node(to).cluster.transferLeadership({ partition, to }))
+    untilAccepted(() => cluster.node(to).cluster.transferLeadership({ partition, to }))
   return { cluster, deploy, lead, ...(await cluster.node('n1').replicate(partition, app)) }
 }
 

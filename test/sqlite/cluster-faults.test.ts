@@ -11,6 +11,7 @@ import { clustor } from '../cluster/command.js'
 import { testNeeding } from '../support/needs.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { over, told } from '../support/told.js'
+import { untilAccepted } from '../support/until-accepted.js'
 import { databaseIn, start } from './fixtures/cluster.js'
 import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
 import { defineShop, shop } from './fixtures/shop.js'
@@ -103,7 +104,7 @@ test('a query that meets a damaged page is answered by another replica, and the 
   zeroNote(cluster.dataDir('n1'))
   const node = await cluster.open('n1')
   const { queries } = await on('n1')
-  await until(() => node.cluster.transferLeadership({ partition: 'default', to: 'n1' }))
+  await untilAccepted(() => node.cluster.transferLeadership({ partition: 'default', to: 'n1' }))
 
   t.deepEqual(await queries.select('SELECT text FROM notes'), { text: 'the note' })
 
@@ -285,7 +286,7 @@ test('a leader with a changed value is outvoted, and gets the right state while 
   writeFileSync(file, readFileSync(file, 'latin1').replace('the note', 'the nose'), 'latin1')
   const node = await cluster.open('n1')
   const { queries } = await on('n1')
-  await until(() => node.cluster.transferLeadership({ partition: 'default', to: 'n1' }))
+  await untilAccepted(() => node.cluster.transferLeadership({ partition: 'default', to: 'n1' }))
 
   t.like(await node.cluster.compareReplicas({ partition: 'default' }), { differing: ['n1'] })
   await cluster.stop('n3')

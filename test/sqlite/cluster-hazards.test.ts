@@ -1,8 +1,9 @@
 import { fileURLToPath } from 'node:url'
 
 import { Client } from '../../src/client.js'
-import { ProcessCluster, until } from '../../src/testing.js'
+import { ProcessCluster } from '../../src/testing.js'
 import { testNeeding } from '../support/needs.js'
+import { untilAccepted } from '../support/until-accepted.js'
 import { hasDriver, neededDriver } from './fixtures/driver.js'
 import { hazards } from './fixtures/hazards.js'
 
@@ -39,7 +40,7 @@ testNeeding(
     const { commands } = await client.machine('default', hazards)
 
     await commands.block(1_000)
-    await until(() => client.cluster.transferLeadership({ partition: 'default', to: 'n1' }))
+    await untilAccepted(() => client.cluster.transferLeadership({ partition: 'default', to: 'n1' }))
     await commands.crashOn(cluster.process('n1').child.pid!)
 
     await cluster.kill('n1')

@@ -11,6 +11,7 @@ import { TestCluster, until } from '../../src/testing.js'
 import { connectSimulated } from '../sim/world/runtime/sqlite.js'
 import { testNeeding } from '../support/needs.js'
 import { over, toldAs } from '../support/told.js'
+import { untilAccepted } from '../support/until-accepted.js'
 import { hasDriver, neededDriver } from './fixtures/driver.js'
 
 const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
@@ -65,7 +66,7 @@ async function start(t: ExecutionContext, machine = define('1'), names = ['n1', 
     replicaOf,
     compare,
     lead: async (to: string) => {
-      await until(() => cluster.node(to).cluster.transferLeadership({ partition, to }))
+      await untilAccepted(() => cluster.node(to).cluster.transferLeadership({ partition, to }))
       return (await cluster.node(to).replicate(partition, definitions.get(to)!)).commands
     },
     deploy: async (next: typeof machine, ...on: string[]) => {

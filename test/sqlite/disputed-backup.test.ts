@@ -7,6 +7,7 @@ import { defineDatabase } from '../../src/sqlite.js'
 import { TestCluster, until } from '../../src/testing.js'
 import { connectSimulated } from '../sim/world/runtime/sqlite.js'
 import { testNeeding } from '../support/needs.js'
+import { untilAccepted } from '../support/until-accepted.js'
 import { alterDatabase, machineOn } from './fixtures/alter.js'
 import { hasDriver, neededDriver } from './fixtures/driver.js'
 
@@ -38,7 +39,7 @@ async function withDamagedLeader(t: ExecutionContext) {
   })
   t.teardown(() => cluster.remove())
   await cluster.node('n1').replicate(partition, bank)
-  await until(() => cluster.node('n1').cluster.transferLeadership({ partition, to: 'n1' }))
+  await untilAccepted(() => cluster.node('n1').cluster.transferLeadership({ partition, to: 'n1' }))
   await pause(2_000)
   alterDatabase(machineOn(cluster, 'n1'), 'UPDATE account SET balance = 17384')
   const { commands, queries } = await cluster.node('n2').replicate(partition, bank)

@@ -13,6 +13,7 @@ import type { TestClusterOptions } from '../../src/testing.js'
 import type { SimulatedProcess } from '../sim/world/runtime/process.js'
 import { currentWorld } from '../sim/world/runtime/world.js'
 import { testNeeding } from '../support/needs.js'
+import { untilAccepted } from '../support/until-accepted.js'
 import { machineOn } from './fixtures/alter.js'
 import { hasDriver, neededDriver } from './fixtures/driver.js'
 import { ledger, pageCluster, partition } from './fixtures/page-cluster.js'
@@ -38,7 +39,9 @@ async function withDistantLeader(t: ExecutionContext, options: TestClusterOption
   await process.call(() => cluster.open(leader))
   t.teardown(() => process.call(() => cluster.stop(leader)))
   const handle = (await process.call(() => on(leader)))!
-  await until(() => cluster.node(follower).cluster.transferLeadership({ partition, to: leader }))
+  await untilAccepted(() =>
+    cluster.node(follower).cluster.transferLeadership({ partition, to: leader }),
+  )
   await process.call(() => handle.commands.add('first'))
   const cutOff = (): void => {
     network.cut(process.machine, main.machine)

@@ -5,6 +5,7 @@ import type { ExecutionContext } from 'ava'
 import type { SqlDatabase } from '../../src/sqlite.js'
 import { until } from '../../src/testing.js'
 import { testNeeding } from '../support/needs.js'
+import { untilAccepted } from '../support/until-accepted.js'
 import { alterDatabase, machineOn } from './fixtures/alter.js'
 import { hasDriver, neededDriver } from './fixtures/driver.js'
 import { pageCluster } from './fixtures/page-cluster.js'
@@ -69,7 +70,7 @@ test('a leader whose rows differ does not make them those of all', async (t) => 
   alterDatabase(machineOn(cluster, 'n1'), "UPDATE a SET v = 'wrong'")
   const read = (db: unknown) => (db as SqlDatabase).prepare<string>('SELECT v FROM a').pluck().all()
   t.deepEqual(machineOn(cluster, 'n1').state.disk.read(read), ['wrong'])
-  await until(async () => {
+  await untilAccepted(async () => {
     if ((await cluster.leaderOf()) === 'n1') return true
     return cluster.node('n1').cluster.transferLeadership({ partition: 'default', to: 'n1' })
   })

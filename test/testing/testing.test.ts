@@ -42,6 +42,18 @@ test('a process gets its input and is read to the end', async (t) => {
   t.deepEqual(await shell('cat; exit 2').finish(stdout), { code: 2, stdout, stderr: '' })
 })
 
+test('until rejects with the first error that retryIf does not expect', async (t) => {
+  const [expected, other] = [new Error('expected'), new Error('other')]
+  const errors = [expected, expected, other, expected]
+
+  const waited = until(() => Promise.reject(errors.shift()!), {
+    retryIf: (error) => error === expected,
+  })
+
+  await t.throwsAsync(waited, { is: other })
+  t.is(errors.length, 1)
+})
+
 test('until resolves with the first value, and a timeout has the last error as its cause', async (t) => {
   const seen = [false, null, undefined, 0]
   const cause = new Error('refused')
