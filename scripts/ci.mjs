@@ -9,7 +9,7 @@
 import path from 'node:path'
 import { readArguments } from './arguments.mjs'
 import { inMinutes, JobRunner } from './ci/jobs.mjs'
-import { changedFiles } from './ci/changed-files.mjs'
+import { changedBeyondVersion } from './ci/changed-files.mjs'
 import { stagesOf } from './ci/plan.mjs'
 import { SavedResults, treeHash } from './ci/saved-results.mjs'
 import { packageRoot, printTotal } from './steps.mjs'
@@ -89,7 +89,7 @@ function list() {
  */
 function chosenStages(words) {
   const namesJobs = words.some((word) => !/^\d$/.test(word))
-  const scope = { seed, runsAll: values.all || namesJobs, changedFiles: changedFiles() }
+  const scope = { seed, runsAll: values.all || namesJobs, changedFiles: changedBeyondVersion() }
   const all = stagesOf(scope).map((stage, position) => ({ ...stage, number: String(position + 1) }))
   const selects = (word, { number }, { name }) =>
     word === number || word === name || (word.includes('/') && name.startsWith(word))

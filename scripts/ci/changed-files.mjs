@@ -1,7 +1,7 @@
 // Which files differ from the last recorded release. CI does some of its work only for those.
 
 import { spawnSync } from 'node:child_process'
-import { readFileSync } from 'node:fs'
+import { lstatSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { packageRoot } from '../steps.mjs'
 
@@ -23,4 +23,26 @@ export function changedFiles(commit = lastRelease(), folder = packageRoot) {
   ].map((words) => spawnSync('git', words, { cwd: folder, encoding: 'utf8', maxBuffer: 2 ** 30 }))
   if (lists.some(({ status }) => status !== 0)) return null
   return lists.flatMap(({ stdout }) => stdout.split('\0').filter(Boolean))
+}
+
+/**
+ * The version is raised right after each release, which must not count as a change to every product.
+ * @param {string} commit
+ * @param {string} folder the root of a git repository
+ * @returns {string[] | null} as `changedFiles`, without those in which only the version number differs
+ */
+export function changedBeyondVersion(commit = lastRelease(), folder = packageRoot) {
+  const changed = changedFiles(commit, folder)
+  if (changed === null) return null
+  const now = (/** @type {string} */ file) => readFileSync(path.join(folder, file), 'utf8')
+  const before = (/** @type {string} */ file) =>
+    spawnSync('git', ['show', `${commit}:${file}`], { cwd: folder, encoding: 'utf8' }).stdout
+  const [oldVersion, version] = [before, now].map(
+    (read) => JSON.parse(read('package.json')).version,
+  )
+  const isOnlyRaised = (/** @type {string} */ file) =>
+    lstatSync(path.join(folder, file)).isFile() &&
+    now(file).includes(version) &&
+    now(file).replaceAll(version, oldVersion) === before(file).replaceAll(version, oldVersion)
+  return changed.filter((file) => !isOnlyRaised(file))
 }

@@ -59,9 +59,6 @@ const productFailoverTest = 'src/services/craton/test/process/cluster.test.ts'
 /** @param {string} file a process test */
 const isExtended = (file) => extendedProcessFiles.test(file) && file !== productFailoverTest
 
-/** Pages do not change a program, and manifests and deployment files change with every version number. */
-const notSource = /\.md$|\/package\.json$|\/deploy\//
-
 /** @param {string} file */
 const isOfSqliteCluster = (file) => file.startsWith('test/sqlite/cluster')
 
@@ -268,7 +265,7 @@ function extendedJob(scope, file) {
  */
 function affects(changed, testFile) {
   if (changed.endsWith('.test.ts')) return changed === testFile
-  return !notSource.test(changed) && subjectOf(testFile).some((each) => changed.startsWith(each))
+  return !changed.endsWith('.md') && subjectOf(testFile).some((each) => changed.startsWith(each))
 }
 
 /**

@@ -43,9 +43,12 @@ interface Steps {
 }
 
 const { stagesOf } = (await importScript('ci/plan.mjs')) as Plan
-const { changedFiles } = (await importScript('ci/changed-files.mjs')) as {
-  changedFiles: (commit: string, folder: string) => string[] | null
-}
+const { changedFiles, changedBeyondVersion } = (await importScript(
+  'ci/changed-files.mjs',
+)) as Record<
+  'changedFiles' | 'changedBeyondVersion',
+  (commit: string, folder: string) => string[] | null
+>
 const { styleChecks } = (await importScript('suite/style-checks.mjs')) as {
   styleChecks: (changed: string[] | null) => Job[]
 }
@@ -155,16 +158,19 @@ test('edited, moved and new files have changed, and deleted ones are not listed'
   const git = (words: string): Buffer => execFileSync('git', words.split(' '), { cwd: folder })
   const write = (name: string, text = name): void => writeFileSync(join(folder, name), text)
   for (const name of ['kept', 'edited', 'before', 'deleted']) write(name)
+  write('package.json', '{ "version": "1.0.0" }')
   git('init -q')
   git('add .')
   git('-c user.name=a -c user.email=a@example.com -c commit.gpgSign=false commit -qm first')
-  write('edited', 'again')
+  write('edited', 'again in 1.1.0')
+  write('package.json', '{ "version": "1.1.0" }')
   renameSync(join(folder, 'before'), join(folder, 'moved'))
   rmSync(join(folder, 'deleted'))
   git('add .')
   write('new ä')
 
-  t.deepEqual(changedFiles('HEAD', folder), ['edited', 'moved', 'new ä'])
+  t.deepEqual(changedFiles('HEAD', folder), ['edited', 'moved', 'package.json', 'new ä'])
+  t.deepEqual(changedBeyondVersion('HEAD', folder), ['edited', 'moved', 'new ä'])
   t.is(changedFiles('unknown', folder), null)
 })
 
