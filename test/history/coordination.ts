@@ -51,7 +51,9 @@ export class CoordinationRecorder {
 
   /** The first transaction needs every node, so it comes before the first fault. */
   async prepare(): Promise<void> {
-    const { version } = await this.#withStore((store) => untilAccepted(() => store.transaction({})))
+    const { version } = await this.#withStore((store) =>
+      untilAccepted(() => store.transaction({}), 'ERR_GATE_CLOSED'),
+    )
     this.#startVersion = version
   }
 

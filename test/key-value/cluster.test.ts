@@ -75,7 +75,7 @@ test('a watch, a lease and a lock go on through a snapshot install and a failove
 
 test('keys expire no sooner than their TTL, also after a restart from a snapshot, without a control plane', async (t) => {
   const { cluster, store } = await start(t, {})
-  await untilAccepted(() => store.transaction({}))
+  await untilAccepted(() => store.transaction({}), 'ERR_GATE_CLOSED')
   const kept = await store.lease({ ttlMs: 60_000 })
   await store.put('kept', 'x', { lease: kept })
   const startMs = performance.now()

@@ -62,8 +62,10 @@ test('without a control plane, too, a node follows a leader that joined while it
     members: { n4: own! },
     join: [cluster.listenOf('n1')],
   })
-  await untilAccepted(() =>
-    cluster.node('n1').cluster.transferLeadership({ partition: 'default', to: 'n4' }),
+  // n1 does not know the name until n4 has joined.
+  await untilAccepted(
+    () => cluster.node('n1').cluster.transferLeadership({ partition: 'default', to: 'n4' }),
+    'ERR_INVALID_ARGUMENT',
   )
   const { index } = await untilAccepted(() => newcomer.propose(putCommand('a', 'one')))
 
