@@ -82,10 +82,22 @@ export class LogMarks {
 
   /** The last mark that is not beyond an entry. */
   #at(index: LogIndex): Mark {
-    return this.#marks.findLast((mark) => mark.index <= index) ?? (this.#marks[0] as Mark)
+    return this.#lastUpTo('index', index)
   }
 
   #before(bytes: number): Mark {
-    return this.#marks.findLast((mark) => mark.bytes <= bytes) ?? (this.#marks[0] as Mark)
+    return this.#lastUpTo('bytes', bytes)
+  }
+
+  /** A binary search, since every status of a partition needs one. @returns the first mark if all are beyond the limit. */
+  #lastUpTo(field: 'index' | 'bytes', limit: number): Mark {
+    let low = 0
+    let high = this.#marks.length - 1
+    while (low < high) {
+      const middle = Math.ceil((low + high) / 2)
+      if ((this.#marks[middle] as Mark)[field] <= limit) low = middle
+      else high = middle - 1
+    }
+    return this.#marks[low] as Mark
   }
 }
