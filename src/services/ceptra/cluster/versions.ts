@@ -4,6 +4,7 @@ import type { Version } from '../engine/installed.js'
 import {
   boundedGate,
   compileVersion,
+  editsGate,
   flagsOf,
   fleetGate,
   isolationGate,
@@ -142,6 +143,7 @@ export class Versions {
       partitioned,
       isolated,
       runs,
+      edits: runs && node.usesGate(editsGate),
     }
     return flagsOf((name) => flags[name])
   }

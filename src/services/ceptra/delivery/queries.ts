@@ -65,12 +65,18 @@ export const deliveryQueries = {
     const { ledger } = outbox
     const { channel, sequence } = derived
     const failed = ledger.list().filter((each) => each.derived.sequence === sequence)
+    const isCarried = (key: string): boolean =>
+      outbox.carriedFor(key).some((each) => each.sequence === sequence)
     const others = sinks
-      .filter(({ key, sink }) => sink.channel === channel && !failed.some((f) => f.sink === key))
+      .filter(
+        ({ key, sink }) =>
+          (sink.channel === channel || isCarried(key)) && !failed.some((f) => f.sink === key),
+      )
       .flatMap(({ key }): Delivery[] => {
         const { startSequence = Infinity, problem = null } = ledger.records.get(key) ?? {}
         if (sequence > (ledger.draining.get(key)?.lastSequence ?? Infinity)) return []
-        if (sequence > outbox.cursor(key)) return [{ sink: key, state: 'waiting', reason: problem }]
+        if (sequence > outbox.cursor(key) || isCarried(key))
+          return [{ sink: key, state: 'waiting', reason: problem }]
         const isKnown = sequence > Math.max(startSequence, ledger.forgottenSequence)
         return isKnown ? [{ sink: key, state: 'delivered', reason: null }] : []
       })

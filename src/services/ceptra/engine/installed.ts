@@ -29,6 +29,9 @@ export const isolationGate = 'ceptra-isolation'
 /** Behind this gate new versions have the flag `runs` (format 8), stale markers are stored, and a batch from the future is shifted. */
 export const runsGate = 'ceptra-runs'
 
+/** Behind this gate new versions have the flag `edits` (format 9). */
+export const editsGate = 'ceptra-rule-edits'
+
 /** A version of a bundle. Its proposer sets the flags, so that all replicas treat it alike. */
 export interface Version {
   readonly text: string
@@ -43,6 +46,8 @@ export interface Version {
   readonly isolated?: true
   /** See `Dialect.runs`. Only set beside `isolated`. */
   readonly runs?: true
+  /** See `Dialect.edits`. Only set beside `runs`. */
+  readonly edits?: true
 }
 
 /** The flags that a version can have. */
@@ -53,6 +58,7 @@ export const versionFlags = [
   'partitioned',
   'isolated',
   'runs',
+  'edits',
 ] as const
 
 /** The flags of a version that is defined with all gates open. */
@@ -62,6 +68,7 @@ export const currentFlags = {
   fleet: true,
   isolated: true,
   runs: true,
+  edits: true,
 } as const
 
 /** Picks the flags that are set, always in the same order. */
@@ -71,12 +78,13 @@ export const flagsOf = (
   Object.fromEntries(versionFlags.filter(isSet).map((name) => [name, true]))
 
 /** @throws BundleError */
-export const compileVersion = ({ text, ordered, fleet, isolated, runs }: Version): Bundle =>
+export const compileVersion = ({ text, ordered, fleet, isolated, runs, edits }: Version): Bundle =>
   compileBundle(text, {
     legacy: ordered !== true,
     fleet: fleet === true,
     isolated: isolated === true,
     runs: runs === true,
+    edits: edits === true,
   })
 
 interface InstalledPorts {

@@ -14,7 +14,12 @@ import type { ExportHistoryState } from './export-history.js'
 import type { FieldTypesState } from './field-types.js'
 import type { FleetState, SenderStatus } from './fleet-clock.js'
 import { FleetClock } from './fleet-clock.js'
-import { adoptAnnouncements, takeOverAlerts } from './handover.js'
+import {
+  adoptAnnouncements,
+  fireOverdueMatches,
+  predecessorOf,
+  takeOverAlerts,
+} from './handover.js'
 import type { HealthState } from './health.js'
 import { correctRule } from './late-events.js'
 import { LateSamples } from './late-samples.js'
@@ -216,12 +221,12 @@ export class OrderedPipeline implements Pipeline {
     const positions = this.bundle.labels.map((label) => former.bundle.labels.indexOf(label))
     const valuesOf = (values: readonly string[]): string[] =>
       positions.map((at) => values[at] ?? '')
-    const identityOf = ({ evaluator: { rule } }: RuleRunner): string => [rule.name, rule.by].join()
     if (this.#sequence === 0) Object.assign(this.#progress, former.#progress)
     if (former.#progress.sawDisorder && !this.#progress.sawDisorder) this.#noteDisorder()
     for (const rule of this.#rules) {
-      const same = former.#rules.find((each) => identityOf(each) === identityOf(rule))
+      const same = predecessorOf(rule, former.#rules)
       if (same === undefined) continue
+      if (this.bundle.dialect.edits === true) fireOverdueMatches(rule, same)
       rule.adopt?.(same, { from, valuesOf })
       if (rule.evaluator.rule.resolves) continue
       const announced = { runner: same, arrivals: former.#buffer.all }

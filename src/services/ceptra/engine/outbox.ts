@@ -97,6 +97,25 @@ export class Outbox {
     this.#cursors.set(sink, Math.max(this.cursor(sink), sequence))
   }
 
+  carriedFor(sink: string): readonly Derived[] {
+    return this.ledger.carried.get(sink) ?? []
+  }
+
+  /** Makes these events, oldest first, the whole backlog of a sink. It goes on with what its channel gets from now on. */
+  replaceBacklog(sink: string, events: readonly Derived[]): void {
+    for (const derived of events.slice(0, -channelMax)) {
+      this.dropped++
+      this.ledger.note({ sink, state: 'dropped', reason: channelFull, derived })
+    }
+    this.carry(sink, events.slice(-channelMax))
+    this.deliveredUpTo(sink, this.#sequence)
+  }
+
+  carry(sink: string, events: readonly Derived[]): void {
+    if (events.length === 0) this.ledger.carried.delete(sink)
+    else this.ledger.carried.set(sink, events)
+  }
+
   /** Applies an entry `delivered`. A receipt that comes twice has no second effect. */
   acknowledge(receipts: readonly Receipt[]): void {
     for (const [sink, sequence, report] of receipts) {
@@ -105,11 +124,16 @@ export class Outbox {
         record.problem = report?.problem ?? null
         record.isBlocked = report !== undefined && report.isRefusal !== true
       }
-      if (report?.isRefusal && sequence > this.cursor(sink)) {
-        const [derived] = this.after(sequence - 1, { limit: 1 })
+      const carried = this.carriedFor(sink)
+      if (report?.isRefusal) {
+        const derived =
+          sequence > this.cursor(sink)
+            ? this.after(sequence - 1, { limit: 1 })[0]
+            : carried[firstAfter(carried, sequence - 1)]
         if (derived?.sequence === sequence)
           this.ledger.note({ sink, state: 'refused', reason: report.problem, derived })
       }
+      this.carry(sink, carried.slice(firstAfter(carried, sequence)))
       this.deliveredUpTo(sink, sequence)
       this.endIfDrained(sink)
     }
@@ -117,22 +141,21 @@ export class Outbox {
 
   /** The next events of a channel that a sink does not have yet. */
   pending(sink: string, channel: string, limit: number): Derived[] {
-    return this.after(this.cursor(sink), {
-      channel,
-      limit: Math.min(limit, this.backlog(sink, channel)),
-    })
+    const carried = this.carriedFor(sink).slice(0, limit)
+    const count = Math.min(limit, this.backlog(sink, channel)) - carried.length
+    return [...carried, ...this.after(this.cursor(sink), { channel, limit: count })]
   }
 
   /** How many events of a channel a sink does not have yet. */
   backlog(sink: string, channel: string): number {
     const events = this.#channels.get(channel) ?? []
     const end = firstAfter(events, this.#lastSequenceOf(sink))
-    return Math.max(0, end - firstAfter(events, this.cursor(sink)))
+    return this.carriedFor(sink).length + Math.max(0, end - firstAfter(events, this.cursor(sink)))
   }
 
   /** Counts the backlog of a sink as dropped, and forgets the sink. */
   abandon(sink: string, channel: string, reason: string): void {
-    for (const derived of this.pending(sink, channel, channelMax)) {
+    for (const derived of this.pending(sink, channel, Infinity)) {
       this.dropped++
       this.ledger.note({ sink, state: 'dropped', reason, derived })
     }
@@ -149,6 +172,7 @@ export class Outbox {
     this.#cursors.delete(sink)
     this.ledger.records.delete(sink)
     this.ledger.draining.delete(sink)
+    this.ledger.carried.delete(sink)
   }
 
   save(): OutboxState {
@@ -200,6 +224,12 @@ export interface OutboxState {
   readonly channels: readonly (readonly [string, readonly Derived[]])[]
   readonly ledger?: LedgerState
 }
+
+/** Merges lists of events into one in their order, without repetitions. */
+export const mergeEvents = (lists: readonly (readonly Derived[])[]): Derived[] =>
+  [...new Map(lists.flat().map((each) => [each.sequence, each])).values()].sort(
+    (a, b) => a.sequence - b.sequence,
+  )
 
 /** The position of the first event after a sequence number. */
 function firstAfter(events: readonly Derived[], sequence: number): number {

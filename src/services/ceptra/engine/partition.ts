@@ -1,6 +1,7 @@
 import { CeptraError } from '../errors.js'
 import { bundleId } from '../language/bundle.js'
 import type { Bundle } from '../language/bundle.js'
+import { ChannelMoves, identityOf } from './channel-moves.js'
 import type { ClockState } from './clock.js'
 import { unsetClock } from './clock.js'
 import { describe } from './describe.js'
@@ -330,21 +331,38 @@ export class Partition {
     if (!staged.live) throw new Error(`${name} is activated before it has read the log`)
     this.#derived = []
     const before = this.active.get(name)?.pipeline
-    const isGated = !staged.installed.bundle.dialect.legacy
-    startSinks(this.outbox, staged.installed.bundle, { before: before?.bundle, isGated })
-    const { pipeline } = staged.installed
+    const { bundle, pipeline } = staged.installed
+    const moves =
+      before !== undefined && bundle.dialect.edits === true
+        ? new ChannelMoves(this.outbox, { before: before.bundle, after: bundle, sinks: this.sinks })
+        : undefined
+    startSinks(this.outbox, bundle, { before: before?.bundle, isGated: !bundle.dialect.legacy })
     if (before !== undefined && pipeline instanceof OrderedPipeline)
       pipeline.succeed(before, staged.from)
     const saved = staged.installed.save()
     const installed = this.#install(saved)
     installed.load(saved)
     this.staged.delete(name)
-    const known = new Set(before?.ongoing().map(alertKey))
-    const now = installed.pipeline.ongoing()
-    for (const firing of now.filter((each) => !known.has(alertKey(each))))
-      this.#emit(installed.bundle, { ...firing, id: this.#texts.freshId(name, firing.id) })
-    if (before !== undefined) this.#endAlerts(before, new Set(now.map(alertKey)), installed.bundle)
+    const { sequence } = this.outbox
+    this.#emitDifference(before, installed.pipeline)
+    moves?.finish(this.sinks, this.outbox.after(sequence, { limit: Infinity }))
     return null
+  }
+
+  /** Begins the alerts that only the new version has, and ends those that only the former one has. */
+  #emitDifference(before: Pipeline | undefined, after: Pipeline): void {
+    const { name, dialect } = after.bundle
+    const keyOf = ({ bundle }: Pipeline, firing: Firing): string =>
+      dialect.edits === true
+        ? `${firing.rule.channel}\0${identityOf(describe(this.name, bundle, firing))}`
+        : alertKey(firing)
+    const onlyIn = (own: Pipeline, other: Pipeline | undefined): Firing[] => {
+      const shared = new Set(other?.ongoing().map((firing) => keyOf(other, firing)))
+      return own.ongoing().filter((firing) => !shared.has(keyOf(own, firing)))
+    }
+    for (const firing of onlyIn(after, before))
+      this.#emit(after.bundle, { ...firing, id: this.#texts.freshId(name, firing.id) })
+    if (before !== undefined) this.#endAlerts(before, onlyIn(before, after), after.bundle)
   }
 
   /** Resolves the alerts of a bundle and frees its state. Its sinks stay until they have everything. */
@@ -352,7 +370,12 @@ export class Partition {
     const installed = this.active.get(name)
     this.staged.delete(name)
     if (installed !== undefined) {
-      this.#endAlerts(installed.pipeline, new Set(), installed.bundle, `removed at ${index}`)
+      this.#endAlerts(
+        installed.pipeline,
+        installed.pipeline.ongoing(),
+        installed.bundle,
+        `removed at ${index}`,
+      )
       this.active.delete(name)
       drainSinks(this.outbox, installed.bundle)
       this.#texts.retire(name, this.outbox.sequence)
@@ -364,11 +387,11 @@ export class Partition {
   /** Ends the alerts of a version that its successor does not have, under the labels that they were told with. */
   #endAlerts(
     before: Pipeline,
-    kept: ReadonlySet<string>,
+    alerts: readonly Firing[],
     { version }: Bundle,
     cause = 'ended by',
   ): void {
-    for (const firing of before.ongoing().filter((each) => !kept.has(alertKey(each)))) {
+    for (const firing of alerts) {
       // An alert is told once and ended once, so its end needs an id of its own.
       const id = this.#texts.freshId(before.bundle.name, derivedId([firing.id, cause, version]))
       const time = Math.max(firing.time, before.clock.watermark)
@@ -417,6 +440,6 @@ export function assertNewer({ name, version }: Bundle, inForce: number): void {
   throw new CeptraError('ERR_BUNDLE_VERSION', message)
 }
 
-/** An alert whose `labels` change is another alert to its receivers. */
+/** Identifies an alert for a version without the flag `edits`. */
 const alertKey = ({ rule, lane, labels }: Firing): string =>
   `${rule.name}\0${lane}\0${JSON.stringify(labels ?? {})}`

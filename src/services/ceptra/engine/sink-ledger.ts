@@ -33,6 +33,8 @@ export interface DrainingSink {
 export interface LedgerState {
   readonly records: readonly (readonly [string, SinkRecord])[]
   readonly draining: readonly (readonly [string, DrainingSink])[]
+  /** Since format 9, and only while there are any. */
+  readonly carried?: readonly (readonly [string, readonly Derived[]])[]
   readonly kept: Readonly<Record<Undelivered['state'], readonly Undelivered[]>>
   readonly refused: number
   readonly forgottenSequence: number
@@ -46,6 +48,8 @@ export class SinkLedger {
   /** By key, for the sinks of versions that were defined behind the gate. */
   records = new Map<string, SinkRecord>()
   draining = new Map<string, DrainingSink>()
+  /** By key, the events that a sink gets before those behind its cursor, oldest first. They may be of a former channel. */
+  carried = new Map<string, readonly Derived[]>()
   /** Of all sinks, also of those that are gone. */
   refused = 0
   /** The newest event that `list` had and no longer has. */
@@ -73,14 +77,23 @@ export class SinkLedger {
   /** @returns null while it is empty, so that a snapshot is that of a node without a ledger. */
   save(): LedgerState | null {
     const { records, draining, refused, forgottenSequence } = this
-    if (records.size + draining.size + this.list().length === 0) return null
+    if (records.size + draining.size + this.carried.size + this.list().length === 0) return null
     const kept = this.#kept
-    return { records: [...records], draining: [...draining], kept, refused, forgottenSequence }
+    const carried = this.carried.size > 0 && { carried: [...this.carried] }
+    return {
+      records: [...records],
+      draining: [...draining],
+      kept,
+      refused,
+      forgottenSequence,
+      ...carried,
+    }
   }
 
-  load({ records, draining, kept, refused, forgottenSequence }: LedgerState): void {
+  load({ records, draining, carried, kept, refused, forgottenSequence }: LedgerState): void {
     this.records = new Map(records.map(([key, record]) => [key, { ...record }]))
     this.draining = new Map(draining)
+    this.carried = new Map(carried)
     this.#kept = { refused: [...kept.refused], dropped: [...kept.dropped] }
     this.refused = refused
     this.forgottenSequence = forgottenSequence

@@ -1,6 +1,7 @@
 /** What becomes of the sinks of a bundle when a version is activated or the bundle is removed. */
 import type { Bundle } from '../language/bundle.js'
 import type { Sink } from '../language/sink.js'
+import { mergeEvents } from './outbox.js'
 import type { Outbox } from './outbox.js'
 
 /** A sink under its key, `bundle/phase`. */
@@ -16,7 +17,7 @@ export interface Removal {
   readonly discard?: true
 }
 
-const keyed = ({ name, sinks }: Bundle): KeyedSink[] =>
+export const keyed = ({ name, sinks }: Bundle): KeyedSink[] =>
   sinks.map((sink) => ({ key: `${name}/${sink.name}`, sink }))
 
 /** The sinks of the bundles in force, and those of removed bundles that still have events to get. */
@@ -43,7 +44,8 @@ export function startSinks(
     const same = alike.filter((each) => each.key === key)
     const sources = same.length > 0 ? same : alike
     const sequence = Math.min(outbox.sequence, ...sources.map((each) => outbox.cursor(each.key)))
-    return { key, sources, sequence }
+    const carried = mergeEvents(sources.map((each) => outbox.carriedFor(each.key)))
+    return { key, sources, sequence, carried }
   })
   for (const each of isGated || before === undefined ? former : []) {
     const heirs = starts.filter(({ sources }) => sources.includes(each))
@@ -53,7 +55,11 @@ export function startSinks(
     outbox.ledger.draining.delete(each.key)
   }
   const { records } = outbox.ledger
-  for (const { key, sequence } of starts) {
+  for (const { key, sequence, carried } of starts) {
+    outbox.carry(
+      key,
+      carried.filter((each) => each.sequence <= sequence),
+    )
     outbox.deliveredUpTo(key, sequence)
     if (!isGated) continue
     const record = records.get(key) ?? { startSequence: sequence, refused: 0, dropped: 0 }

@@ -9,7 +9,16 @@ export interface Dialect {
   /** Defined after the gate `ceptra-runs` opened: OTLP series have runs and can end, a wrong clock holds others for `idle` at most,
    *  and the bundle has a minimum share of the memory. */
   readonly runs?: boolean
+  /** Defined after the gate `ceptra-rule-edits` opened: at its activation, alerts follow a change of a rule's channel, name, `by` or
+   *  deadline. */
+  readonly edits?: boolean
 }
 
 /** The dialect of a version that is defined with all gates open. */
-export const currentDialect: Dialect = { legacy: false, fleet: true, isolated: true, runs: true }
+export const currentDialect: Dialect = {
+  legacy: false,
+  fleet: true,
+  isolated: true,
+  runs: true,
+  edits: true,
+}

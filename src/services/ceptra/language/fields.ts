@@ -1,5 +1,5 @@
 import type { Node, Scalar } from 'yaml'
-import { LineCounter, isMap, isScalar, isSeq, parseDocument } from 'yaml'
+import { LineCounter, isAlias, isMap, isScalar, isSeq, parseDocument } from 'yaml'
 import { parseDuration } from './duration.js'
 
 /** A bundle that cannot be used: what is wrong, and on which line. */
@@ -112,7 +112,11 @@ export class Field {
 
   /** @param offset a place within the text of this field. */
   fail(message: string, offset = 0): never {
-    throw new BundleError(message, this.#lineOf(offset))
+    const isReference = isAlias(this.#node) || this.name === '<<'
+    const remedy = isReference
+      ? '; a bundle cannot use YAML aliases or merge keys, so write the value out'
+      : ''
+    throw new BundleError(message + remedy, this.#lineOf(offset))
   }
 
   #lineOf(offset: number): number {

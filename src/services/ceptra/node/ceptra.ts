@@ -16,6 +16,7 @@ import { SecretFiles } from '../delivery/secret-files.js'
 import { CeptraError } from '../errors.js'
 import {
   boundedGate,
+  editsGate,
   fleetGate,
   isolationGate,
   lifecycleGate,
@@ -74,7 +75,7 @@ export class Ceptra {
       retainLogMs: bootSettings.values.log_retention_ms,
       retainLogBytes: Math.floor(bootSettings.values.log_retention_bytes / partitionCount),
       ...options.node,
-      gates: [boundedGate, lifecycleGate, fleetGate, isolationGate, runsGate],
+      gates: [boundedGate, lifecycleGate, fleetGate, isolationGate, runsGate, editsGate],
       machines: { ceptra: partitions.makeMachine },
       partitions: partitions.names,
       admin: { listen: adminBind, routes: [(app) => routes(services)(app as never)] },

@@ -1,4 +1,5 @@
 import type { Arrival, KeptEvent } from '../arrivals.js'
+import { lanesToAdopt } from '../handover.js'
 import type { LabelValues } from '../lanes.js'
 import type { Match } from '../pipeline.js'
 import type { Evaluator, Handover, RuleRunner } from './evaluator.js'
@@ -100,9 +101,15 @@ export class AbsentRule implements RuleRunner {
     }
   }
 
-  adopt(former: RuleRunner, { from, valuesOf }: Handover): void {
+  adopt(former: RuleRunner, handover: Handover): void {
     if (!(former instanceof AbsentRule)) return
-    for (const { key, state } of former.#lanes.slots) {
+    const { from, valuesOf } = handover
+    const lanes = lanesToAdopt(
+      { runner: this, table: this.#lanes },
+      { runner: former, table: former.#lanes },
+      handover,
+    )
+    for (const { key, state } of lanes) {
       if (state.last.index >= from || this.#lanes.get(key) !== undefined) continue
       this.#schedule(this.#add(key, valuesOf(state.values), state.last))
     }

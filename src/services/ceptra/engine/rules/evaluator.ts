@@ -88,6 +88,8 @@ export interface RuleRunner {
   rewind(nowMs: number): void
   /** Takes over what the same rule of the former version knew from before the log that this version has read. */
   adopt?(former: RuleRunner, handover: Handover): void
+  /** Fires the pending matches that have waited for longer than this. It is called only on a version that is being replaced. */
+  fireOlderThan?(withinMs: number): void
   /** The former version has announced what a waiting event may fire, so this one must not fire it again. */
   takeOver?(arrival: Arrival): void
   ongoing(): Match[]

@@ -1,5 +1,6 @@
 import type { Arrival } from '../arrivals.js'
 import { flag } from '../arrivals.js'
+import { lanesToAdopt } from '../handover.js'
 import type { LabelValues } from '../lanes.js'
 import type { Match } from '../pipeline.js'
 import type { Evaluator, Handover, RuleRunner } from './evaluator.js'
@@ -97,11 +98,17 @@ export class ForRule implements RuleRunner {
     }
   }
 
-  adopt(former: RuleRunner, { from, valuesOf }: Handover): void {
+  adopt(former: RuleRunner, handover: Handover): void {
     if (!(former instanceof ForRule)) return
+    const { from, valuesOf } = handover
+    const lanes = lanesToAdopt(
+      { runner: this, table: this.#lanes },
+      { runner: former, table: former.#lanes },
+      handover,
+    )
     const { watermark } = this.evaluator.context.clock
     const isSame = former.evaluator.rule.when.source === this.evaluator.rule.when.source
-    for (const { key, state } of former.#lanes.slots) {
+    for (const { key, state } of lanes) {
       let slot = this.#lanes.get(key)
       // `hold` can keep an alert whose pending phase lies before the log that this version has read.
       const isFiring = isSame && state.alert !== null && this.#forMs <= former.#forMs

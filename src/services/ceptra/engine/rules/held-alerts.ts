@@ -61,6 +61,11 @@ export class HeldAlerts {
     this.#keep(this.#evaluator.fire(draft, kind), draft.windowEnd)
   }
 
+  /** Begins or extends the alert of a match that has waited until a deadline. */
+  fireAt(draft: Draft, at: number): void {
+    if (!this.extend(draft.lane, at)) this.begin({ ...draft, windowEnd: at, since: at, time: at })
+  }
+
   rewind(nowMs: number): void {
     for (const slot of this.table.slots) {
       if ((slot.state.last ?? nowMs) <= nowMs) continue

@@ -84,6 +84,15 @@ export class PatternRule implements RuleRunner {
     for (const slot of this.#lanes.slots) if (slot.state.lastAt > nowMs) this.#lanes.delete(slot)
   }
 
+  fireOlderThan(withinMs: number): void {
+    const { watermark } = this.evaluator.context.clock
+    for (const { state } of this.#lanes.slots) {
+      for (const { run, draft } of state.complete) {
+        if (this.#firesAt(run, withinMs) < watermark) this.#alerts.fireAt(draft, watermark)
+      }
+    }
+  }
+
   ongoing(): Match[] {
     return this.#alerts.ongoing()
   }
@@ -181,10 +190,7 @@ export class PatternRule implements RuleRunner {
     lane.complete = lane.complete.filter((each) => !due.includes(each))
     lane.runs = lane.runs.filter((run) => this.#endOf(run) > at)
     this.#store(slot)
-    for (const { draft } of due) {
-      if (this.#alerts.extend(slot.key, at)) continue
-      this.#alerts.begin({ ...draft, windowEnd: at, since: at, time: at })
-    }
+    for (const { draft } of due) this.#alerts.fireAt(draft, at)
   }
 
   #endOf([first]: Run): number {
@@ -192,8 +198,8 @@ export class PatternRule implements RuleRunner {
   }
 
   /** A forbidden event may have been lost in an outage, so the outage does not count. */
-  #firesAt([first]: Run): number {
-    return this.evaluator.context.outages.after((first as KeptEvent).time, this.#withinMs)
+  #firesAt([first]: Run, withinMs = this.#withinMs): number {
+    return this.evaluator.context.outages.after((first as KeptEvent).time, withinMs)
   }
 
   #keep({ time, index, offset, line }: Arrival, step: number): KeptEvent {

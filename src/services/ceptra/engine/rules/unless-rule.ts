@@ -93,6 +93,16 @@ export class UnlessRule implements RuleRunner {
     }
   }
 
+  fireOlderThan(withinMs: number): void {
+    const { outages, clock } = this.evaluator.context
+    for (const { state } of this.#lanes.slots) {
+      for (const draft of state.pending) {
+        if (outages.after(draft.time, withinMs) < clock.watermark)
+          this.#alerts.fireAt(draft, clock.watermark)
+      }
+    }
+  }
+
   ongoing(): Match[] {
     return this.#alerts.ongoing()
   }
@@ -152,7 +162,6 @@ export class UnlessRule implements RuleRunner {
     if (this.#forgetAt(state) <= at) state.preventedAt = null
     if (draft !== undefined) this.#lanes.charge(slot, -matchBytes(draft))
     this.#schedule(slot)
-    if (draft === undefined || this.#alerts.extend(slot.key, at)) return
-    this.#alerts.begin({ ...draft, windowEnd: at, since: at, time: at })
+    if (draft !== undefined) this.#alerts.fireAt(draft, at)
   }
 }
