@@ -1,9 +1,10 @@
 import { readFile, stat } from 'node:fs/promises'
 import path from 'node:path'
-import { parse } from 'yaml'
 import type { GivenAgent } from '../agents/deploy.js'
 import { ConfigError } from '../config/config.js'
 import { substitute } from '../config/variables.js'
+import { decodeYaml, parseYaml, valueOf } from '../config/yaml-file.js'
+import type { UsageOf } from '../config/yaml-file.js'
 import { bundle } from './bundle.js'
 import { isRemote, readRemote } from './remote-agent.js'
 
@@ -55,7 +56,7 @@ async function readAgents(source: string, flags: DeployFlags): Promise<GivenAgen
   if (found === null) throw new ConfigError(`there is no file or folder ${source}`)
   if (!found.isDirectory()) return [await readSingle(source, flags)]
   const file = path.join(source, 'app.yaml')
-  const text = await readFile(file, 'utf8').catch(() => {
+  const bytes = await readFile(file).catch(() => {
     throw new ConfigError(`${source} has no app.yaml`)
   })
   const {
@@ -63,8 +64,9 @@ async function readAgents(source: string, flags: DeployFlags): Promise<GivenAgen
     restart = 'one-for-one',
     agents,
     ...others
-  } = (parse(text) ?? {}) as AppFile
-  const [unknown] = Object.keys(others)
+  } = parseAppFile(file, decodeYaml(bytes))
+  // As in a Compose file, a key that begins with `x-` is a place for anchors.
+  const unknown = Object.keys(others).find((key) => !key.startsWith('x-'))
   if (unknown !== undefined)
     throw new ConfigError(`${file}: there is no key ${unknown}; known are app, restart and agents`)
   const strategy = strategies.get(restart)
@@ -81,6 +83,23 @@ async function readAgents(source: string, flags: DeployFlags): Promise<GivenAgen
       }
     }),
   )
+}
+
+function parseAppFile(file: string, text: string): AppFile {
+  try {
+    return valueOf(parseYaml(text), file, usageOf) ?? {}
+  } catch (error) {
+    throw new ConfigError(`${file} is not valid YAML: ${(error as Error).message}`)
+  }
+}
+
+/** These settings take any value as text. The node refuses a wrong type in the others. */
+const usageOf: UsageOf = ([section, , setting, ...keys], value) => {
+  if (section !== 'agents') return 'other'
+  if (setting === 'secrets') return keys.length === 2 ? 'secret' : 'other'
+  const isText =
+    (setting === 'env' && keys.length === 1) || (setting === 'hosts' && !Array.isArray(value))
+  return isText || typeof value === 'string' ? 'text' : 'other'
 }
 
 /** The other agents that restart when the one at a position fails. */

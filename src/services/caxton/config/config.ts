@@ -1,10 +1,11 @@
 import { readFileSync } from 'node:fs'
 import { didYouMeanKey, parseDuration } from 'clustor/service'
-import { parse } from 'yaml'
 import { electionTimeoutRange, isElectionTimeout } from './elections.js'
 import { settings } from './settings.js'
 import type { SettingName, Settings, Source } from './settings.js'
 import { parseWithVariables, substitute } from './variables.js'
+import { decodeYaml, parseYaml, valueOf } from './yaml-file.js'
+import type { UsageOf } from './yaml-file.js'
 
 /** A configuration in force, and where each value came from. */
 export interface Config {
@@ -55,7 +56,7 @@ export function readConfigFile(
 }
 
 function parseFile(file: string, environment: NodeJS.ProcessEnv): unknown {
-  const text = readFileSync(file, 'utf8')
+  const text = decodeYaml(readFileSync(file))
   const expand = (part: string): string =>
     substitute(part, environment, (variable) => {
       throw new ConfigError(
@@ -67,15 +68,21 @@ function parseFile(file: string, environment: NodeJS.ProcessEnv): unknown {
     names.some((name) =>
       name === key ? settings[name].kind !== 'text' : name.startsWith(`${key}.`),
     )
-  const tree = parseWithVariables(text, { expand, isTyped })
-  if (tree !== undefined) return tree
   // Earlier releases substituted before parsing, so a variable may stand for whole lines.
-  const expanded = expand(text)
+  const document = parseWithVariables(text, { expand, isTyped }) ?? parseYaml(expand(text))
   try {
-    return parse(expanded)
+    return valueOf(document, file, usageOf)
   } catch (error) {
     throw new ConfigError(`${file} is not valid YAML: ${(error as Error).message}`)
   }
+}
+
+/** Any text may be a credential, and a node's warnings go to its log. An empty setting has its default. */
+const usageOf: UsageOf = (path, value) => {
+  const key = `${path.join('.')}.`
+  const name = names.find((each) => key.startsWith(`${each}.`))
+  const isText = name !== undefined && ['text', 'list', 'map'].includes(settings[name].kind)
+  return isText && typeof value !== 'object' ? 'secret' : 'other'
 }
 
 function flatten(tree: unknown, prefix: string, add: (key: string, value: unknown) => void): void {

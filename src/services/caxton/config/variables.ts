@@ -1,6 +1,8 @@
 /** `${NAME}` and `${NAME:-default}` in the configuration and in app.yaml. */
 import { randomUUID } from 'node:crypto'
-import { isPair, isScalar, isSeq, parse, parseDocument, Scalar, visit } from 'yaml'
+import { isPair, isScalar, isSeq, parse, Scalar, visit } from 'yaml'
+import type { Document } from 'yaml'
+import { isMergeKey, parseYaml } from './yaml-file.js'
 
 const reference = /\$\{(\w+)(?::-([^}\n]*))?\}/g
 
@@ -25,11 +27,14 @@ interface Substitution {
 
 /** Parses YAML and then substitutes, so that comments are ignored and a value cannot change the structure of the file.
  *  @returns undefined when the file is not YAML before substitution. */
-export function parseWithVariables(text: string, { expand, isTyped }: Substitution): unknown {
+export function parseWithVariables(
+  text: string,
+  { expand, isTyped }: Substitution,
+): Document | undefined {
   // The braces of an unquoted reference are YAML syntax inside [ ] and { }, so a plain word stands in for it.
   const mark = `v${randomUUID().replaceAll('-', '')}`
   const references: string[] = []
-  const document = parseDocument(
+  const document = parseYaml(
     text.replace(reference, (found) => `${mark}${references.push(found) - 1}_`),
   )
   if (document.errors.length > 0) return undefined
@@ -43,9 +48,13 @@ export function parseWithVariables(text: string, { expand, isTyped }: Substituti
       )
       const parent = ancestors.at(-1)
       scalar.value = value
+      scalar.source = value
       if (scalar.type !== Scalar.PLAIN || position === 'key') return
       if (!isSeq(parent)) {
-        const keys = ancestors.filter(isPair).map(({ key }) => String(key))
+        const keys = ancestors
+          .filter(isPair)
+          .filter(({ key }) => !isMergeKey(key))
+          .map(({ key }) => String(key))
         if (value === '' || isTyped(keys.join('.'))) scalar.value = parseOrKeep(value)
       } else if (parent.flow === true) {
         // `[${SEEDS}]` is a list of as many items as the variable has between commas.
@@ -59,7 +68,7 @@ export function parseWithVariables(text: string, { expand, isTyped }: Substituti
     },
   })
   for (const replace of replaced) replace()
-  return document.toJS() ?? null
+  return document
 }
 
 function parseOrKeep(text: string): unknown {
