@@ -240,3 +240,12 @@ test('a request while the module loads is refused at deployment', async (t) => {
     message: /not while the module loads/,
   })
 })
+
+test('locale methods without a locale use en-US', async (t) => {
+  const source = `export default () => [['adam', 'Zoe', 'Émile'].sort((a, b) => a.localeCompare(b)).join(),
+    (1234567.5).toLocaleString(), [1000, 2000n].toLocaleString(), new Date(2030, 2, 1).toLocaleDateString(), 'I'.toLocaleLowerCase()]`
+
+  const { reply } = await playTurn(pool, await deployScript(pool, source))
+
+  t.deepEqual(reply, ['adam,Émile,Zoe', '1,234,567.5', '1,000,2,000', '3/1/2030', 'i'])
+})

@@ -1,3 +1,4 @@
+import { compareAscii } from './collation.js'
 import { bridge, install } from './install.js'
 
 type Options = Readonly<Record<string, unknown>> | undefined
@@ -57,17 +58,14 @@ function constructorOf(type: keyof typeof methods): unknown {
   }
 }
 
-/** QuickJS ignores the locale and the options of these methods. Without arguments they stay as they are. */
+/** QuickJS ignores the locale and the options of these methods. */
 function localize(
   prototype: object,
   name: string,
-  leadingCount: number,
   format: (value: unknown, given: unknown[]) => unknown,
 ): void {
-  const plain = Reflect.get(prototype, name) as (...given: unknown[]) => unknown
   Reflect.set(prototype, name, function (this: { valueOf(): unknown }, ...given: unknown[]) {
-    const isPlain = given.slice(leadingCount).every((each) => each === undefined)
-    return isPlain ? plain.apply(this, given) : format(this.valueOf(), given)
+    return format(this.valueOf(), given)
   })
 }
 
@@ -82,7 +80,7 @@ for (const [name, fields, defaults] of [
   ['toLocaleDateString', dateFields, date],
   ['toLocaleTimeString', timeFields, time],
 ] as const) {
-  localize(Date.prototype, name, 0, (value, [locales, given]) => {
+  localize(Date.prototype, name, (value, [locales, given]) => {
     if (Number.isNaN(value)) return 'Invalid Date'
     const options = given as Options
     const isChosen = [...fields, 'dateStyle', 'timeStyle'].some(
@@ -93,13 +91,21 @@ for (const [name, fields, defaults] of [
   })
 }
 for (const { prototype } of [Number, BigInt])
-  localize(prototype, 'toLocaleString', 0, (value, given) =>
+  localize(prototype, 'toLocaleString', (value, given) =>
     call('NumberFormat', given, 'format', [value]),
   )
-localize(String.prototype, 'localeCompare', 1, (value, [other, ...settings]) =>
-  call('Collator', settings, 'compare', [value, String(other)]),
-)
-localize(Array.prototype, 'toLocaleString', 0, (value, given) =>
+String.prototype.localeCompare = function (
+  this: unknown,
+  other: unknown,
+  locales?: unknown,
+  options?: unknown,
+): number {
+  const left = String(this)
+  const right = String(other)
+  const order = locales === undefined && options === undefined ? compareAscii(left, right) : null
+  return order ?? (call('Collator', [locales, options], 'compare', [left, right]) as number)
+}
+localize(Array.prototype, 'toLocaleString', (value, given) =>
   (value as ({ toLocaleString(...given: unknown[]): string } | null)[])
     .map((each) => each?.toLocaleString(...given))
     .join(),
@@ -108,7 +114,7 @@ for (const [name, plain] of [
   ['toLocaleLowerCase', (text: string) => text.toLowerCase()],
   ['toLocaleUpperCase', (text: string) => text.toUpperCase()],
 ] as const) {
-  localize(String.prototype, name, 0, (value, [locales]) => {
+  localize(String.prototype, name, (value, [locales]) => {
     // Only these languages have case rules of their own.
     if (!/^(az|el|hy|lt|tr)\b/i.test(String(locales))) return plain(value as string)
     throw new RangeError(`${name} does not support the locale ${String(locales)}`)
