@@ -14,8 +14,9 @@ import type { AgentKind, AgentPlan, Limits } from '../state/types.js'
 import { defaultConcurrency, priorities } from '../state/types.js'
 import { limitMemory } from '../sandbox/memory-limit.js'
 import { polyfillsFor } from '../sandbox/polyfills.js'
-import { packScript, unpackScript } from '../sandbox/script-format.js'
+import { appendSourceMap, packScript, unpackScript } from '../sandbox/script-format.js'
 import type { WorkerPool } from '../sandbox/pool.js'
+import { publishTools } from './published-tools.js'
 
 const MiB = 1024 * 1024
 
@@ -55,11 +56,13 @@ export interface GivenAgent {
 export interface CheckedAgent {
   readonly plan: AgentPlan
   readonly code: Buffer
+  /** What was accepted, but may not do what its author expects. */
+  readonly warnings: readonly string[]
 }
 
 const namePattern = /^[a-zA-Z0-9][a-zA-Z0-9._-]{0,62}$/
 /** By format. */
-const scriptVersions = { 2: 1, 3: 2, 4: 3, 5: 3, 6: 3 } as const
+const scriptVersions = { 2: 1, 3: 2, 4: 3, 5: 3, 6: 3, 7: 3 } as const
 const codeBytesMax = 100 * MiB
 
 /** Checks an agent as far as that is possible without a message: it must load, and say what it can do.
@@ -68,7 +71,7 @@ const codeBytesMax = 100 * MiB
 export async function checkAgent(
   pool: WorkerPool,
   given: GivenAgent,
-  { format }: { readonly format: Format } = { format: 6 },
+  { format }: { readonly format: Format } = { format: 7 },
 ): Promise<CheckedAgent> {
   checkFields(given)
   checkGate(given, format)
@@ -77,19 +80,22 @@ export async function checkAgent(
   if (source.length === 0) throw invalid(name, 'it has no code')
   if (source.length > codeBytesMax) throw invalid(name, `its code has ${source.length} bytes`)
   const kind = await kindOf(name, source)
-  const isScript = kind === 'javascript'
-  const script =
-    isScript && format !== undefined ? await withPolyfills(source, scriptVersions[format]) : source
+  const script = kind === 'javascript' ? await storedScriptOf(source, format) : undefined
   const limits = {
     ...defaultLimits,
-    ...(isScript && script.length >= libraryBytesMin ? libraryLimits : {}),
+    ...(script?.hasLibraries === true ? libraryLimits : {}),
     ...given.limits,
     ...(fast ? { stateBytes: 0 } : {}),
   }
-  const code = isScript ? script : limitedModule(name, source, limits)
+  const code = script?.code ?? limitedModule(name, source, limits)
   // In a worker: what an agent does while it loads is bounded there, and holds up nobody.
   const offers = await pool.describe({ name, app, kind, code, limits, env, state: [] })
   if (typeof offers === 'string') throw invalid(name, offers)
+  const { tools, warnings } = await publishTools(offers.tools, {
+    agent: name,
+    format,
+    compiles: (schema) => pool.compiles(app, schema),
+  })
   const plan: AgentPlan = {
     name,
     app,
@@ -105,10 +111,11 @@ export async function checkAgent(
     ...(isAtLeast(format, 3) ? format3Of(given) : {}),
     ...(isAtLeast(format, 5) ? { cancelWithCaller: given.cancelWithCaller ?? false } : {}),
     ...offers,
+    tools,
     description: given.description ?? '',
     capabilities: given.capabilities ?? [],
   }
-  return { plan, code }
+  return { plan, code, warnings }
 }
 
 const format3Of = ({
@@ -120,9 +127,20 @@ const format3Of = ({
   loading: { at: Date.now(), seed: randomBytes(16).toString('hex') },
 })
 
-async function withPolyfills(code: Buffer, version: 1 | 2 | 3): Promise<Buffer> {
-  const { source } = unpackScript(code)
-  return packScript(await polyfillsFor(source), source, version)
+async function storedScriptOf(
+  uploaded: Buffer,
+  format: Format,
+): Promise<{ code: Buffer; hasLibraries: boolean }> {
+  const { source, sourceMap } = unpackScript(uploaded)
+  const script =
+    format === undefined
+      ? Buffer.from(source)
+      : packScript(await polyfillsFor(source), source, scriptVersions[format])
+  // A node of an earlier release would load the source map into the agent's memory.
+  const code = isAtLeast(format, 7)
+    ? Buffer.from(appendSourceMap(script.toString(), sourceMap))
+    : script
+  return { code, hasLibraries: script.length >= libraryBytesMin }
 }
 
 type Check = (value: unknown) => boolean

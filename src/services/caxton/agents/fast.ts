@@ -115,7 +115,7 @@ export class FastLane {
 
   #finish(message: Message, ended: Ended, at: number): void {
     if (ended.kind === 'failed') {
-      this.#fail(message, ended.error)
+      this.#fail(message, ended.error, ended.trace)
       return
     }
     if (ended.cancels !== undefined) {
@@ -138,8 +138,8 @@ export class FastLane {
     if (others.length > 0) this.#forwarding.push(this.#ports.forward(others))
   }
 
-  #fail(message: Message, reason: string): void {
-    this.#ports.log(this.#resident.agent.name, `message ${message.message_id} failed: ${reason}`)
+  #fail(message: Message, reason: string, trace = reason): void {
+    this.#ports.log(this.#resident.agent.name, `message ${message.message_id} failed: ${trace}`)
     this.#ports.answer(failureOf(message, reason))
   }
 }

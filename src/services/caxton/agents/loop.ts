@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto'
 import type { InvocationRun } from '../invocations/run.js'
 import { TurnLog } from '../invocations/turn-log.js'
 import type { Ran } from '../sandbox/protocol.js'
+import { isForeignTimeZone } from '../sandbox/time-zone.js'
 import { addressOf } from '../state/address.js'
 import { brokenMs } from '../state/agents.js'
 import { isAtLeast } from '../state/commands.js'
@@ -233,8 +234,11 @@ export class AgentLoop {
     this.#hasRun = true
     const { pool } = this.#ports
     const first = batch[0] as Waiting
-    // A turn that has made calls comes alone, and must not meet the code or the variables of another.
-    const isResumed = first.journal !== undefined || first.deployment !== undefined
+    // A turn that has made calls comes alone, and must not meet the code, the variables or the time zone of another.
+    const isResumed =
+      first.journal !== undefined ||
+      first.deployment !== undefined ||
+      isForeignTimeZone(originOf(first.answers)?.timeZone)
     const mayRun = !isResumed || !pool.has(this.#address)
     const keepsSandbox = mayRun && (await this.#runBatch(instance, batch)) && !isResumed
     if (!keepsSandbox) pool.drop(this.#address)
@@ -246,11 +250,13 @@ export class AgentLoop {
     const { pool, machine, measures } = this.#ports
     const first = batch[0] as Waiting
     const deployment = deploymentOf(instance.agent, first)
-    const plan = pool.has(this.#address) ? null : sandboxPlanOf(machine, instance, deployment)
     const messages = batch.map(({ message }) => message)
     const [at, format] = [Date.now(), this.#ports.format()]
     const starts = startsOf(batch, machine.post.records, { at, format })
     const [clock, seeds] = [starts[0]?.at ?? at, starts.map(({ seed }) => seed)]
+    const plan = pool.has(this.#address)
+      ? null
+      : { ...sandboxPlanOf(machine, instance, deployment), timeZone: starts[0]?.timeZone }
     const policy = policyOf(deployment, first)
     measures.begun(this.#name)
     const results = await pool.run(this.#address, { messages, at: clock, seeds, plan })
@@ -299,7 +305,11 @@ export class AgentLoop {
     this.#commit(turnOf(this.#placeOfNext(), message, outcome, stamp))
     measures.ended(this.#name, outcome, stamp.startup)
     if (outcome.kind === 'failed')
-      logs.add(this.#name, [`message ${message.message_id} failed: ${outcome.error}`], this.#key)
+      logs.add(
+        this.#name,
+        [`message ${message.message_id} failed: ${outcome.trace ?? outcome.error}`],
+        this.#key,
+      )
     return error === null
   }
 

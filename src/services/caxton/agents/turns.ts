@@ -2,6 +2,8 @@
 import { weightOf } from '../base/json.js'
 import { defaultRetry } from '../invocations/retries.js'
 import { EffectNames, randomSeedOf, seedOf } from '../invocations/seeds.js'
+import { intlVersion } from '../sandbox/intl.js'
+import { processTimeZone } from '../sandbox/time-zone.js'
 import { addressOf } from '../state/address.js'
 import { originOf } from '../state/call-answers.js'
 import type { Origin } from '../state/call-answers.js'
@@ -15,7 +17,7 @@ import type { Served } from './calls.js'
 import { messagesOf, newSeeds } from './effects.js'
 
 /** What a run begins with. */
-export type Start = Origin & Pick<StartEntry, 'keySeed' | 'masksDerivedTimes'>
+export type Start = Origin & Pick<StartEntry, 'keySeed' | 'masksDerivedTimes' | 'intlVersion'>
 
 export interface Stamp {
   /** The real time at which the run began. */
@@ -73,6 +75,7 @@ export function turnOf(place: Place, message: Message, ended: Served, stamp: Sta
     cancels: isDone ? ended.cancels : undefined,
     result: isDone && isAtLeast(format, 4) ? ended.result : undefined,
     startedAt: keySeed !== undefined && journal !== undefined ? start.at : undefined,
+    timeZone: start.timeZone,
   }
 }
 
@@ -85,17 +88,18 @@ export function policyOf(
   return journal === undefined ? retry : (retry ?? defaultRetry)
 }
 
-/** The clock and the seeds of each turn. One that has made calls comes alone, and begins as it did before. */
+/** The clock, the time zone and the seeds of each turn. One that has made calls comes alone, and begins as it did before. */
 export function startsOf(
   batch: readonly Waiting[],
   records: InvocationRecords | undefined,
   { at, format }: Pick<Stamp, 'at' | 'format'>,
 ): Start[] {
   const drawn = records === undefined && format !== undefined ? newSeeds(batch.length) : []
+  const ofNode = isAtLeast(format, 7) && { timeZone: processTimeZone(), intlVersion }
   return batch.map(({ message, tries, answers, journal }, position) => {
     if (journal !== undefined) {
-      const { times, seed, keySeed, masksDerivedTimes } = indexOf(journal)
-      return { at: times.get(0) ?? 0, seed, keySeed, masksDerivedTimes }
+      const { times, seed, keySeed, masksDerivedTimes, timeZone, intlVersion } = indexOf(journal)
+      return { at: times.get(0) ?? 0, seed, keySeed, masksDerivedTimes, timeZone, intlVersion }
     }
     const keySeed = records && seedOf(records, message)
     const seed = keySeed === undefined ? drawn[position] : randomSeedOf(keySeed, tries)
@@ -104,6 +108,7 @@ export function startsOf(
       seed,
       keySeed,
       masksDerivedTimes: isAtLeast(format, 5) || undefined,
+      ...ofNode,
       ...originOf(answers),
     }
   })

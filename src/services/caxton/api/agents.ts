@@ -21,11 +21,14 @@ export function agentRoutes(host: Host, app: FastifyInstance): void {
     async ({ body }, reply) => {
       if (!isRecord(body) || !isListOf(body.agents, isRecord) || body.agents.length === 0)
         throw new CaxtonError('ERR_INVALID_AGENT', 400, 'the request names no agents')
-      const agents = await deploy(host, body.agents, { takeOver: body.take_over === true })
+      const warnings: string[] = []
+      const agents = await deploy(host, body.agents, {
+        takeOver: body.take_over === true,
+        warn: (warning) => warnings.push(warning),
+      })
       const unlisted = unlistedBeside(host, body.agents)
-      const warnings = body.agents.flatMap(({ name }) =>
-        withdrawnHostWarnings(residentOf(host, name)),
-      )
+      for (const { name } of body.agents)
+        warnings.push(...withdrawnHostWarnings(residentOf(host, name)))
       return reply.status(201).send({
         agents,
         ...(unlisted.length > 0 && { unlisted }),
@@ -101,7 +104,7 @@ export function residentOf(host: Pick<Host, 'machine'>, name: string): Resident 
 export async function deploy(
   host: Pick<Host, 'pool' | 'machine' | 'proposals' | 'format'>,
   given: readonly GivenAgent[],
-  { takeOver = false } = {},
+  { takeOver = false, warn }: { takeOver?: boolean; warn?: (warning: string) => void } = {},
 ): Promise<unknown[]> {
   const checked = await Promise.all(given.map((agent) => checkAgent(host.pool, agent, host)))
   const plans = checked.map(({ plan }) => plan)
@@ -115,6 +118,7 @@ export async function deploy(
     ...(takeOver && host.format !== undefined ? { takeOver } : {}),
   })
   if (answer.kind === 'done' && answer.count < 0) throw owned(host, plans)
+  for (const warning of checked.flatMap(({ warnings }) => warnings)) warn?.(warning)
   return agents.map(({ name }) => describeAgent(residentOf(host, name)))
 }
 

@@ -26,6 +26,7 @@ import {
   invocationsGate,
   isAtLeast,
   outcomesGate,
+  portableTurnsGate,
   recordsGate,
 } from '../state/commands.js'
 import type { Format } from '../state/commands.js'
@@ -148,7 +149,15 @@ export class Host {
       clientListen: 'none',
       machines: { [partitionName]: () => this.#newMachine() },
       partitions: [partitionName],
-      gates: [emergencyGate, instancesGate, invocationsGate, recordsGate, outcomesGate, causesGate],
+      gates: [
+        emergencyGate,
+        instancesGate,
+        invocationsGate,
+        recordsGate,
+        outcomesGate,
+        causesGate,
+        portableTurnsGate,
+      ],
       adopt: true,
       rejoinWhenStale: true,
       votersMax: everyNode,
@@ -203,7 +212,7 @@ export class Host {
 
   /** The newest format of entries that every node can apply. */
   get format(): Format {
-    if (this.#format === 6) return 6
+    if (this.#format === 7) return 7
     // Unlike `node.usesGate`, `features` holds right after a restart, while `_control` is still replayed.
     const features = this.node.hasControl ? this.node.control.features() : []
     const isOpen = (name: string): boolean =>
@@ -215,7 +224,8 @@ export class Host {
     if (!has(3, invocationsGate)) this.#format = 2
     else if (!has(4, recordsGate)) this.#format = 3
     else if (!has(5, outcomesGate)) this.#format = 4
-    else this.#format = has(6, causesGate) ? 6 : 5
+    else if (!has(6, causesGate)) this.#format = 5
+    else this.#format = has(7, portableTurnsGate) ? 7 : 6
     return this.#format
   }
 

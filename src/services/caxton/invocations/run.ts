@@ -7,6 +7,7 @@ import {
 } from '../agents/calls.js'
 import type { CallPorts } from '../agents/calls.js'
 import { weightOf } from '../base/json.js'
+import { intlVersion } from '../sandbox/intl.js'
 import { callsMax, errorCharactersMax, thrownNameOf } from '../sandbox/protocol.js'
 import type { Call, Ended, Ran } from '../sandbox/protocol.js'
 import { invocationId } from '../state/invocations.js'
@@ -163,7 +164,12 @@ export class InvocationRun {
     if (!(await log.record([entry]).catch(() => false))) return 'lost'
     const id = invocationId({ address, message: message.message_id })
     const error = `it departs from its journal at step ${entry.step}, and made no further call; \`caxton invocation show\` has the difference for ${id}`
-    return final({ kind: 'failed', error, tookMs: 0 })
+    const { intlVersion: recorded = intlVersion } = log.start
+    const hint =
+      recorded === intlVersion
+        ? ''
+        : `; it began with ${recorded} and this node has ${intlVersion}, which may format dates and numbers differently`
+    return final({ kind: 'failed', error: error + hint, tookMs: 0 })
   }
 }
 

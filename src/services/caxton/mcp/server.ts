@@ -55,11 +55,16 @@ export function createServer(
 
 function addLists(server: AgentServer, { machine }: Host): void {
   server.setRequestHandler('tools/list', () => ({
-    tools: offeredTools(machine.agents()).map(({ name, description, inputSchema }) => ({
-      name,
-      description,
-      inputSchema: { ...inputSchema, type: 'object' as const },
-    })),
+    tools: offeredTools(machine.agents()).map(
+      ({ name, title, description, inputSchema, outputSchema, annotations }) => ({
+        name,
+        title,
+        description,
+        inputSchema: { ...inputSchema, type: 'object' as const },
+        outputSchema,
+        annotations,
+      }),
+    ),
   }))
   server.setRequestHandler('prompts/list', () => ({
     prompts: offeredPrompts(machine.agents()).map(({ id, offer }) => ({ ...offer, name: id })),

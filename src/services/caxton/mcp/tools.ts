@@ -7,14 +7,13 @@ import type {
 } from '@modelcontextprotocol/server'
 import { CaxtonError } from '../base/errors.js'
 import { isRecord, isText } from '../base/json.js'
-import type { Agent } from '../state/types.js'
+import type { Agent, Tool } from '../state/types.js'
 import { askAgent } from './exchange.js'
 import type { Visit } from './exchange.js'
 import { publicNames } from './names.js'
 
 /** A tool as MCP clients see it, and what the agent gets when it is called. */
-interface OfferedTool {
-  readonly name: string
+interface OfferedTool extends Tool {
   readonly agent: string
   readonly description: string
   readonly inputSchema: Readonly<Record<string, unknown>>
@@ -40,6 +39,7 @@ export function offeredTools(agents: readonly Agent[]): OfferedTool[] {
       contentOf: ({ message }) => message,
     },
     ...tools.map((tool) => ({
+      ...tool,
       name: publicName(agent, tool.name),
       agent,
       description: tool.description ?? `${tool.name} of the agent ${agent}`,
@@ -63,7 +63,7 @@ export async function callTool(
   const { pool, machine } = visit.host
   const issues = await pool.validate(
     machine.residents.get(tool.agent)?.agent.app ?? '',
-    tool.inputSchema,
+    tool.hasLibrarySchema === true ? anySchema : tool.inputSchema,
     given,
   )
   if (issues !== '') return refusal(`the arguments of ${name} are not valid: ${issues}`)
@@ -73,7 +73,7 @@ export async function callTool(
       { receiver: tool.agent, content: tool.contentOf(given) },
       ({ content, performative }) => ({
         content: partsOf(content),
-        ...structuredOf(content),
+        ...(performative === 'failure' ? structuredOf(content) : outputOf(tool, content)),
         isError: performative === 'failure' || (isRecord(content) && content.isError === true),
       }),
     )
@@ -81,6 +81,16 @@ export async function callTool(
     if (error instanceof CaxtonError) return refusal(`${error.code}: ${error.message}`)
     throw error
   }
+}
+
+/** A client requires structured content from a tool with an output schema, so a plain object is sent as that too. */
+function outputOf(tool: Tool, answer: unknown): Pick<CallToolResult, 'structuredContent'> {
+  const isPlainOutput =
+    tool.outputSchema !== undefined &&
+    isRecord(answer) &&
+    answer.isError !== true &&
+    !isParts(answer.content)
+  return { ...(isPlainOutput && { structuredContent: answer }), ...structuredOf(answer) }
 }
 
 const structuredOf = (answer: unknown): Pick<CallToolResult, 'structuredContent'> =>
@@ -104,10 +114,10 @@ const partTypes: ReadonlySet<unknown> = new Set([
 /** What an agent answered, as parts that MCP knows. One that has pictures or sounds answers `{ content: [parts] }`; all else is text. */
 function partsOf(answer: unknown): ContentBlock[] {
   const { content } = (answer ?? {}) as { readonly content?: unknown }
-  const isParts =
-    Array.isArray(content) &&
-    content.length > 0 &&
-    content.every((part: { readonly type?: unknown } | null) => partTypes.has(part?.type))
-  if (isParts) return content as ContentBlock[]
-  return [{ type: 'text', text: textOf(answer) }]
+  return isParts(content) ? content : [{ type: 'text', text: textOf(answer) }]
 }
+
+const isParts = (content: unknown): content is ContentBlock[] =>
+  Array.isArray(content) &&
+  content.length > 0 &&
+  content.every((part: { readonly type?: unknown } | null) => partTypes.has(part?.type))

@@ -138,7 +138,7 @@ async function runAgain(
     messages: [message],
     at,
     seeds: [seed],
-    plan,
+    plan: { ...plan, timeZone: turn.timeZone },
   })
   if (traced.journal !== undefined)
     return followJournal(pool, plan.name, ran, new Cursor(at, () => traced.journal))

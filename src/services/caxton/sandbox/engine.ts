@@ -14,6 +14,7 @@ import type {
   QuickJSHandle,
   QuickJSSyncVariant,
   QuickJSWASMModule,
+  SuccessOrFail,
 } from 'quickjs-emscripten-core'
 import { EngineMemory, stackBytes } from './engine-memory.js'
 import type { GuestEntry } from './guest/bridge.js'
@@ -31,6 +32,9 @@ export interface Occupant {
   readonly isStreaming: boolean
 }
 
+/** For an error that a module or a synchronous handler has thrown: its description with stack and causes. */
+export const traces = new WeakMap<Error, string>()
+
 const entries = [
   'prepare',
   'adopt',
@@ -42,6 +46,7 @@ const entries = [
   'runDeferred',
   'take',
   'track',
+  'describeError',
 ]
 /** `JSRuntime` is smaller than this. */
 const runtimeWordsMax = 256
@@ -115,7 +120,12 @@ export class Engine {
     const result = ffi.QTS_Call(context, callee, this.#vm.undefined.value, given.length, list)
     for (const value of given) ffi.QTS_FreeValuePointer(context, value)
     const thrown = ffi.QTS_ResolveException(context, result)
-    if (thrown !== 0) this.#vm.unwrapResult({ error: this.#vm['memory'].heapValueHandle(thrown) })
+    if (thrown !== 0) {
+      const error = this.#vm['memory'].heapValueHandle(thrown)
+      // The guest itself describes what an asynchronous handler throws.
+      if (entry === 'begin') this.#unwrapWithTrace({ error })
+      else this.#vm.unwrapResult({ error })
+    }
     const start = ffi.QTS_GetString(context, result)
     if (start === 0) throw new Error('out of memory')
     const text = bytes.toString('utf8', start, bytes.indexOf(0, start))
@@ -137,7 +147,7 @@ export class Engine {
     if (state.type === 'pending') throw new Error('its top-level await stays pending for ever')
     const adopt = this.#guest.get('adopt') as QuickJSHandle
     this.#vm.unwrapResult(
-      this.#vm.callFunction(adopt, this.#vm.undefined, this.#vm.unwrapResult(state)),
+      this.#vm.callFunction(adopt, this.#vm.undefined, this.#unwrapWithTrace(state)),
     )
   }
 
@@ -151,7 +161,27 @@ export class Engine {
 
   #evaluate(source: string, file: string, type: 'global' | 'module'): QuickJSHandle {
     this.#assertRoom(source)
-    return this.#vm.unwrapResult(this.#vm.evalCode(source, file, { type }))
+    return this.#unwrapWithTrace(this.#vm.evalCode(source, file, { type }))
+  }
+
+  #unwrapWithTrace(result: SuccessOrFail<QuickJSHandle, QuickJSHandle>): QuickJSHandle {
+    const trace = result.error && this.#describe(result.error)
+    try {
+      return this.#vm.unwrapResult(result)
+    } catch (error) {
+      if (trace === undefined || !(error instanceof errors.QuickJSUnwrapError)) throw error
+      if (error.message === '[object Object]') error.message = trace
+      traces.set(error, trace)
+      throw error
+    }
+  }
+
+  /** @returns undefined if the guest cannot run any more, or the value cannot be described. */
+  #describe(thrown: QuickJSHandle): string | undefined {
+    const describe = this.#guest.get('describeError')
+    if (describe === undefined || this.memory.isExhausted) return undefined
+    const result = this.#vm.callFunction(describe, this.#vm.undefined, thrown)
+    return result.error === undefined ? this.#vm.getString(result.value) : undefined
   }
 
   #newValue(text: string): JSValuePointer {

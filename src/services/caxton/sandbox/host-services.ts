@@ -49,7 +49,7 @@ export class HostServices {
     return [{ offset, text: output.text.slice(offset - output.offset) }]
   }
 
-  serve(request: HostRequest): unknown {
+  serve(request: HostRequest, timeZone: string | undefined): unknown {
     switch (request.op) {
       case 'log':
         return this.#notify(structuredClone(request.text.slice(0, noticeCharactersMax)))
@@ -71,7 +71,7 @@ export class HostServices {
         return made.update(data, 'base64').digest('base64')
       }
       case 'intl':
-        return callIntl(request)
+        return callIntl(request, timeZone)
     }
   }
 

@@ -11,15 +11,14 @@ import {
 import { isRemoteCall } from '../remote/step.js'
 import type { StateChange } from '../state/commands.js'
 import { contentBytesMax, isPerformative } from '../state/types.js'
-import type { Offers } from '../state/types.js'
 import { noticesMax } from './host-services.js'
-import type { Progress, SandboxPlan } from './protocol.js'
+import type { DeclaredOffers, Progress, SandboxPlan } from './protocol.js'
 
 /** The largest content, and room for the state. */
 const turnBytesMax = contentBytesMax + 2 * 1024 * 1024
 const sendsMax = 1_000
 const timerCharactersMax = 256
-const offersCharactersMax = 256 * 1024
+export const offersCharactersMax = 256 * 1024
 
 /** Checks what leaves a sandbox. An agent can replace whatever runs beside it, `JSON.stringify` included, so nothing in a result is
  *  trusted: a malformed one would stop every replica that applies it. */
@@ -79,12 +78,18 @@ export class Inspection {
 }
 
 /** @throws when MCP clients could not read what a script offers; one bad entry would spoil their list of all agents. */
-export function checkOffers(offers: Offers): Offers {
+export function checkOffers(offers: DeclaredOffers): DeclaredOffers {
   const { tools, prompts, resources } = offers
   if (![tools, prompts, resources].every((list) => isListOf(list, isOffer)) || isTooDeep(offers)) {
     throw new Error('its tools, prompts or resources are malformed; see docs/mcp.md')
   }
-  if (JSON.stringify(offers).length > offersCharactersMax) {
+  // The optional fields of tools have a limit of their own, above which they are left out.
+  const essentials = tools.map(({ name, description, inputSchema }) => ({
+    name,
+    description,
+    inputSchema,
+  }))
+  if (JSON.stringify({ ...offers, tools: essentials }).length > offersCharactersMax) {
     throw new Error(`the descriptions of what it offers exceed ${offersCharactersMax} characters`)
   }
   return { tools, prompts: prompts ?? [], resources: resources ?? [] }
@@ -98,6 +103,7 @@ function isOffer(offer: unknown): boolean {
     isText(description) &&
     isText(mimeType) &&
     isRecord(inputSchema) &&
+    isListOf(offer.warnings ?? [], isText) &&
     isListOf(given, isOffer)
   )
 }

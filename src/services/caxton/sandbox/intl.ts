@@ -9,13 +9,21 @@ const methods = /^(compare|format(Range)?(ToParts)?|of|resolvedOptions|select)$/
 const defaultLocale = 'en-US'
 const cachedMax = 100
 
+/** The versions of the data behind `Intl` and local times, which come with Node.js. */
+export const intlVersion = `ICU ${process.versions.icu} (tzdata ${process.versions.tz})`
+
 /** Making a formatter costs a hundred times as much as using it. */
 const cached = new Map<string, Formatter>()
 
 /** Serves the agent's `Intl` with the ICU data of Node.js, which is too large for a sandbox. */
-export function callIntl({ type, locales, options, method, values }: IntlRequest): unknown {
+export function callIntl(request: IntlRequest, timeZone: string | undefined): unknown {
+  const { type, locales, method, values } = request
   if (!types.test(type) || !methods.test(method))
     throw new TypeError(`Intl.${type}.${method} is not available`)
+  const options =
+    type === 'DateTimeFormat' && request.options !== null
+      ? { timeZone, ...(request.options as object | undefined) }
+      : request.options
   const key = JSON.stringify([type, locales, options])
   let formatter = cached.get(key)
   if (formatter === undefined) {

@@ -3,15 +3,17 @@ import { isDeepStrictEqual } from 'node:util'
 import { hashOf } from '../base/hash.js'
 import { addressOf } from '../state/address.js'
 import type { Parts } from '../state/journal.js'
-import type { Limits, Offers } from '../state/types.js'
+import type { Limits } from '../state/types.js'
 import { snapshotBytes } from './engine-memory.js'
 import type { Snapshot } from './engine-memory.js'
+import { traces } from './engine.js'
 import type { Engine, Occupant } from './engine.js'
 import type { Engines } from './engines.js'
 import type { FetchAnswer, HostRequest } from './guest/bridge.js'
 import { HostServices } from './host-services.js'
 import { loadMsOf } from './protocol.js'
 import type {
+  DeclaredOffers,
   Notice,
   Piece,
   Progress,
@@ -21,6 +23,8 @@ import type {
   TurnInput,
 } from './protocol.js'
 import { unpackScript } from './script-format.js'
+import { StackMapper } from './stack-mapper.js'
+import { inTimeZone } from './time-zone.js'
 
 /** A script whose module has been evaluated. Each of its instances begins as this snapshot. */
 export interface LoadedScript {
@@ -29,6 +33,14 @@ export interface LoadedScript {
   readonly bytes: number
   /** What the module logged while it loaded; the first instance reports it. */
   readonly notices: Notice[]
+  readonly stacks: StackMapper
+}
+
+/** What stays the same for the life of a sandbox. */
+interface Settings {
+  readonly limits: Limits
+  readonly timeZone: string | undefined
+  readonly stacks: StackMapper
 }
 
 /** A copy of a sandbox that reads a response while it arrives. */
@@ -47,7 +59,7 @@ const sharedBaseBytesMax = 64 * 1024
 export class JavaScriptSandbox implements Sandbox, Occupant {
   isStreaming = false
   readonly #engines: Engines
-  readonly #limits: Limits
+  readonly #settings: Settings
   /** Out of date while the sandbox is in an engine. */
   #snapshot: Snapshot
   #engine: Engine | null = null
@@ -64,12 +76,17 @@ export class JavaScriptSandbox implements Sandbox, Occupant {
   #preview: Preview | null = null
 
   /** Evaluates the module. `engines` must be prepared for the plan's limit, here and before each step. */
-  static load(engines: Engines, { name, code, limits, loading }: SandboxPlan): LoadedScript {
-    const { version, polyfills, source } = unpackScript(code)
+  static load(
+    engines: Engines,
+    { name, code, limits, loading, timeZone }: SandboxPlan,
+  ): LoadedScript {
+    const { version, polyfills, source, sourceMap } = unpackScript(code)
+    const stacks = new StackMapper(`${name}.js`, sourceMap)
     const turnMs = loadMsOf({ code, limits })
     const { at = Date.now(), seed = randomBytes(16).toString('hex') } = loading ?? {}
     const services = new HostServices(at, seed)
-    const loader = new JavaScriptSandbox(engines, { ...limits, turnMs }, engines.empty, services)
+    const settings = { limits: { ...limits, turnMs }, timeZone, stacks }
+    const loader = new JavaScriptSandbox(engines, settings, engines.empty, services)
     try {
       return loader.#run((engine) => {
         const { memory } = engine
@@ -80,7 +97,12 @@ export class JavaScriptSandbox implements Sandbox, Occupant {
         const isLarge = memory.heapBytes - emptyBytes > sharedBaseBytesMax
         const snapshot = isLarge ? memory.captureBase() : memory.capture(engines.empty)
         const bytes = isLarge ? memory.heapBytes : snapshotBytes(snapshot)
-        return { snapshot, bytes, notices: services.takeNotices() }
+        return {
+          snapshot,
+          bytes: bytes + sourceMap.length,
+          notices: services.takeNotices(),
+          stacks,
+        }
       })
     } finally {
       loader.dispose()
@@ -89,11 +111,11 @@ export class JavaScriptSandbox implements Sandbox, Occupant {
 
   static start(
     engines: Engines,
-    { snapshot, notices }: LoadedScript,
-    { name, key, limits, env, state }: SandboxPlan,
+    { snapshot, notices, stacks }: LoadedScript,
+    { name, key, limits, env, state, timeZone }: SandboxPlan,
   ): JavaScriptSandbox {
     const services = new HostServices(0, '', notices.splice(0))
-    const sandbox = new JavaScriptSandbox(engines, limits, snapshot, services)
+    const sandbox = new JavaScriptSandbox(engines, { limits, timeZone, stacks }, snapshot, services)
     try {
       const given = [env, state, addressOf(name, key)].map((value) => JSON.stringify(value))
       sandbox.#run((engine) => engine.call('start', ...given))
@@ -106,12 +128,12 @@ export class JavaScriptSandbox implements Sandbox, Occupant {
 
   private constructor(
     engines: Engines,
-    limits: Limits,
+    settings: Settings,
     snapshot: Snapshot,
     services: HostServices,
   ) {
     this.#engines = engines
-    this.#limits = limits
+    this.#settings = settings
     this.#snapshot = snapshot
     this.#services = services
   }
@@ -121,7 +143,7 @@ export class JavaScriptSandbox implements Sandbox, Occupant {
     this.#startedAt = at
     this.#isSeeded = seed !== undefined
     this.#endPreview()
-    this.#services = new HostServices(at, seed ?? message.message_id, this.takeNotices())
+    this.#services = new HostServices(at, seed ?? message.message_id, this.#services.takeNotices())
     return this.#run((engine) => {
       const result = engine.call('begin', text, seed ?? String(hashOf(message.message_id)))
       // A handler that is not async may still have started promises.
@@ -174,12 +196,15 @@ export class JavaScriptSandbox implements Sandbox, Occupant {
   }
 
   takeNotices(): Notice[] {
-    return this.#services.takeNotices()
+    const { stacks } = this.#settings
+    return this.#services
+      .takeNotices()
+      .map((notice) => (typeof notice === 'string' ? stacks.map(notice) : notice))
   }
 
   /** What the agent exports for MCP clients; refuses a file without a handler. */
-  offers(): Offers {
-    return JSON.parse(this.#run((engine) => engine.call('offers'))) as Offers
+  offers(): DeclaredOffers {
+    return JSON.parse(this.#run((engine) => engine.call('offers'))) as DeclaredOffers
   }
 
   memoryBytes(): number {
@@ -208,7 +233,10 @@ export class JavaScriptSandbox implements Sandbox, Occupant {
   }
 
   serve(request: string): string {
-    return JSON.stringify(this.#services.serve(JSON.parse(request) as HostRequest) ?? null)
+    const { timeZone } = this.#settings
+    return JSON.stringify(
+      this.#services.serve(JSON.parse(request) as HostRequest, timeZone) ?? null,
+    )
   }
 
   isOverdue(): boolean {
@@ -220,7 +248,7 @@ export class JavaScriptSandbox implements Sandbox, Occupant {
     const engine = this.#engine
     if (engine !== null) this.leave(engine)
     const services = this.#services.fork()
-    const copy = new JavaScriptSandbox(this.#engines, this.#limits, this.#snapshot, services)
+    const copy = new JavaScriptSandbox(this.#engines, this.#settings, this.#snapshot, services)
     copy.isStreaming = true
     copy.#startedAt = this.#startedAt
     copy.#computedMs = this.#computedMs
@@ -263,21 +291,33 @@ export class JavaScriptSandbox implements Sandbox, Occupant {
   }
 
   #progress(text: string): Progress {
-    return Object.assign(JSON.parse(text) as Progress, { notices: this.takeNotices() })
+    const progress = Object.assign(JSON.parse(text) as Progress, { notices: this.takeNotices() })
+    if (progress.kind !== 'waiting' || typeof progress.failure !== 'string') return progress
+    return { ...progress, failure: this.#settings.stacks.map(progress.failure) }
   }
 
-  /** Runs the guest within its limits, and on the clock of its turn. */
+  /** Makes an error of the guest name the author's files. */
+  #mapStacks(error: unknown): unknown {
+    if (!(error instanceof Error)) return error
+    const { stacks } = this.#settings
+    const trace = traces.get(error)
+    if (trace === undefined) error.message = stacks.map(error.message)
+    else traces.set(error, stacks.map(trace))
+    return error
+  }
+
+  /** Runs the guest within its limits, and with the clock and the time zone of its turn. */
   #run<Value>(step: (engine: Engine) => Value): Value {
-    const { memoryBytes, turnMs } = this.#limits
+    const { memoryBytes, turnMs } = this.#settings.limits
     const engine = (this.#engine ??= this.#engines.take(memoryBytes, this, this.#snapshot))
     const [start, realNow] = [performance.now(), Date.now]
     this.#deadline = start + turnMs - this.#computedMs
     Date.now = () => this.#services.now
     try {
-      return engine.guard(() => step(engine))
+      return inTimeZone(this.#settings.timeZone, () => engine.guard(() => step(engine)))
     } catch (cause) {
       if (this.isOverdue()) throw new Error(`it computed for more than ${turnMs} ms`, { cause })
-      if (!engine.memory.isExhausted) throw cause
+      if (!engine.memory.isExhausted) throw this.#mapStacks(cause)
       const remedy = 'raise --memory, or limits.memoryBytes in app.yaml'
       throw new Error(`it ran out of memory: it may use ${memoryBytes} bytes; ${remedy}`, { cause })
     } finally {

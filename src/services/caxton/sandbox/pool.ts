@@ -1,8 +1,9 @@
 import { createHash } from 'node:crypto'
 import { Worker } from 'node:worker_threads'
-import type { Message, Offers } from '../state/types.js'
+import type { Message } from '../state/types.js'
 import { loadMsOf, watchSlots } from './protocol.js'
 import type {
+  DeclaredOffers,
   FromWorker,
   Notice,
   Outcome,
@@ -133,7 +134,7 @@ export class WorkerPool {
   }
 
   /** What an agent offers that does not run yet, or why it does not load. */
-  async describe(plan: SandboxPlan): Promise<Offers | string> {
+  async describe(plan: SandboxPlan): Promise<DeclaredOffers | string> {
     const { offers, failure } = await this.#ask(
       this.#memberFor(plan.app),
       { op: 'describe', plan },
@@ -151,6 +152,12 @@ export class WorkerPool {
     } as const
     const { issues, failure } = await this.#ask(this.#memberFor(app), task, validationMs)
     return issues ?? `the check failed: ${failure?.error ?? 'its worker was lost; try again'}`
+  }
+
+  /** Whether a validator can be made from a JSON Schema of an app. */
+  async compiles(app: string, schema: object): Promise<boolean> {
+    const task = { op: 'validate', schema: JSON.stringify(schema), value: 'null' } as const
+    return (await this.#ask(this.#memberFor(app), task, validationMs)).issues !== undefined
   }
 
   drop(sandbox: string): void {
@@ -228,7 +235,7 @@ export class WorkerPool {
   #settle(sandbox: string, plan: SandboxPlan): SandboxPlan & { program: string } {
     this.drop(sandbox)
     const member = plan.key === undefined ? this.#memberFor(plan.app) : this.#memberForKey(plan.app)
-    const id = `${plan.app} ${plan.name} ${plan.limits.memoryBytes} ${digestOf(plan.code)} ${plan.loading?.seed}`
+    const id = `${plan.app} ${plan.name} ${plan.limits.memoryBytes} ${digestOf(plan.code)} ${plan.loading?.seed} ${plan.timeZone}`
     const program = member.programs.get(id) ?? this.#addProgram(member, id, plan.app)
     program.sandboxes += 1
     this.#residency.use(program)

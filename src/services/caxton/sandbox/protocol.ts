@@ -8,6 +8,7 @@ import type {
   Message,
   Offers,
   Performative,
+  Tool,
 } from '../state/types.js'
 
 /** What a sandbox is made from. */
@@ -22,6 +23,21 @@ export interface SandboxPlan {
   readonly env: Readonly<Record<string, string>>
   readonly state: readonly (readonly [string, string])[]
   readonly loading?: Deployment['loading']
+  /** The time zone of the module's top-level code and of all its turns; by default that of the process. */
+  readonly timeZone?: string | undefined
+}
+
+/** A tool as its script declares it. The fields of type `unknown` are not checked yet. */
+export interface DeclaredTool extends Omit<Tool, 'title' | 'annotations' | 'outputSchema'> {
+  readonly title?: unknown
+  readonly annotations?: unknown
+  readonly outputSchema?: unknown
+  readonly validateInput?: unknown
+  readonly warnings?: readonly string[]
+}
+
+export interface DeclaredOffers extends Omit<Offers, 'tools'> {
+  readonly tools: readonly DeclaredTool[]
 }
 
 /** What an agent sends, before it has an id. */
@@ -135,6 +151,8 @@ export type Ran = (
   | {
       readonly kind: 'failed'
       readonly error: string
+      /** The error with its stack and causes, for the log, where `error` has only its message. */
+      readonly trace?: string | undefined
       readonly notices?: readonly Notice[]
       /** The name of the error, if the script threw it. A limit or a lost worker has none. */
       readonly thrown?: string | undefined
@@ -234,7 +252,7 @@ export interface Outcome {
   /** The sandbox should be dropped. */
   readonly isWorn?: boolean
   readonly notices?: readonly Notice[]
-  readonly offers?: Offers
+  readonly offers?: DeclaredOffers
   readonly profile?: string
   /** Empty for a valid value. */
   readonly issues?: string

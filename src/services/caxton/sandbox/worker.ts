@@ -3,6 +3,7 @@ import { Session } from 'node:inspector/promises'
 import { parentPort, workerData } from 'node:worker_threads'
 import { errors } from 'quickjs-emscripten-core'
 import type { Message } from '../state/types.js'
+import { traces } from './engine.js'
 import { Engines } from './engines.js'
 import { Inspection, checkOffers, isNotice } from './inspection.js'
 import { JavaScriptSandbox } from './javascript.js'
@@ -10,6 +11,7 @@ import { loadProgram } from './loading.js'
 import type { Program } from './loading.js'
 import { errorCharactersMax, thrownNameOf, watchSlots } from './protocol.js'
 import type { Notice, Outcome, Progress, Sandbox, SandboxPlan, Task, ToWorker } from './protocol.js'
+import { processTimeZone } from './time-zone.js'
 
 interface Held {
   readonly sandbox: Sandbox
@@ -30,6 +32,8 @@ const names = new WeakMap<object, string>()
 const programs = new Map<string, Program>()
 const engines = new Engines()
 let queue = Promise.resolve()
+// Loading ICU's time zones must not count against the time limit of the first turn.
+processTimeZone()
 
 port.on('message', (request: ToWorker) => {
   queue = queue.then(() => handle(request))
@@ -49,7 +53,7 @@ async function handle(request: ToWorker): Promise<void> {
   }
   const answer = (outcome: Outcome): void => port?.postMessage({ id: request.id, ...outcome })
   const fail = (error: unknown): void =>
-    answer({ failure: { error: describe(error), position: 0 } })
+    answer({ failure: { error: traceOf(error) ?? describe(error), position: 0 } })
   if (request.op === 'profile') profile(request.durationMs).then(answer, fail)
   else await (request.op === 'validate' ? check(request) : perform(request)).then(answer, fail)
 }
@@ -177,7 +181,13 @@ function attempt(found: Held, step: () => Progress): { kind: string; text: strin
     found.sandbox.dispose()
     const thrown =
       error instanceof errors.QuickJSUnwrapError ? thrownNameOf(describe(error)) : undefined
-    const failed = { kind: 'failed', error: describe(error), notices, thrown }
+    const failed = {
+      kind: 'failed',
+      error: describe(error),
+      trace: traceOf(error),
+      notices,
+      thrown,
+    }
     return { kind: 'failed', text: JSON.stringify(failed) }
   }
 }
@@ -191,6 +201,9 @@ function describe(error: unknown): string {
   const isPlain = error instanceof Error && ['Error', 'QuickJSUnwrapError'].includes(error.name)
   return (isPlain ? error.message : String(error)).slice(0, errorCharactersMax)
 }
+
+const traceOf = (error: unknown): string | undefined =>
+  error instanceof Error ? traces.get(error)?.slice(0, errorCharactersMax).trimEnd() : undefined
 
 /** Samples this thread; the turns go on meanwhile. */
 async function profile(durationMs: number): Promise<Outcome> {

@@ -33,8 +33,16 @@ export type Agent<Content = unknown, Reply = unknown> = (
 /** A value of the export `tools`. MCP clients can call it, and so can a message `{ tool, arguments }`. */
 export interface Tool<Arguments = Record<string, unknown>> {
   readonly description?: string
-  /** A JSON Schema. The arguments of MCP clients are validated against it. */
+  /** The name that MCP clients show to people. */
+  readonly title?: string
+  /** A JSON Schema, against which the arguments of MCP clients are validated; or a zod schema, which `validateInput` enforces. */
   readonly inputSchema?: object
+  /** Parses the arguments of every caller with the zod schema, and passes the result to `run`. */
+  readonly validateInput?: boolean
+  /** A JSON Schema or zod schema of the object that `run` returns. MCP clients check the result against it. */
+  readonly outputSchema?: object
+  /** MCP's hints about the tool, such as `destructiveHint`. */
+  readonly annotations?: object
   readonly run: (given: Arguments, ctx: Context) => unknown
 }
 

@@ -9,6 +9,8 @@ export const askPrefix = 'ask-'
 export interface Origin {
   readonly at: number
   readonly seed: string | undefined
+  /** Since format 7. Without it, each run has the time zone of its node. */
+  readonly timeZone?: string | undefined
 }
 
 /** Before its first call a turn commits its origin, since a request may contain the time and random numbers. */
@@ -22,16 +24,16 @@ export const isStep = (key: string): boolean => key !== originKey && !clockKeys.
 export function originOf(answers: CallAnswers | undefined): Origin | undefined {
   for (const key in answers) {
     if (isStep(key)) continue
-    const [at, seed] = (answers[key] ?? '').split(' ')
-    return { at: Number(at), seed }
+    const [at, seed, timeZone] = (answers[key] ?? '').split(' ')
+    return { at: Number(at), seed, timeZone }
   }
   return undefined
 }
 
-export function originEntries({ at, seed }: Origin): [key: string, value: string][] {
+export function originEntries({ at, seed, timeZone }: Origin): [key: string, value: string][] {
   return seed === undefined
     ? clockKeys.map((key) => [key, String(at)])
-    : [[originKey, `${at} ${seed}`]]
+    : [[originKey, timeZone === undefined ? `${at} ${seed}` : `${at} ${seed} ${timeZone}`]]
 }
 
 /** Keeps an answer with the message whose turn asked. The first one counts. */

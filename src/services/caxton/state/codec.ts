@@ -31,7 +31,7 @@ export type PackedTurn = [
   error: string | null,
   format?: NonNullable<Format>,
   seed?: string | null,
-  rare?: Pick<Turn, 'key' | 'forget' | 'cancels' | 'isFinal' | 'result' | 'startedAt'>,
+  rare?: Pick<Turn, 'key' | 'forget' | 'cancels' | 'isFinal' | 'result' | 'startedAt' | 'timeZone'>,
 ]
 
 type PackedCommand =
@@ -132,7 +132,7 @@ export function unpackMessage(packed: PackedMessage): Message {
 }
 
 export function packTurn(turn: Turn): PackedTurn {
-  const { format, seed = null, key, forget, cancels, isFinal, result, startedAt } = turn
+  const { format, seed = null, key, forget, cancels, isFinal, result, startedAt, timeZone } = turn
   const packed: PackedTurn = [
     'turn',
     turn.at,
@@ -150,8 +150,8 @@ export function packTurn(turn: Turn): PackedTurn {
   ]
   if (format === undefined) return packed
   packed.push(format, seed)
-  if ((key ?? forget ?? cancels ?? isFinal ?? result ?? startedAt) !== undefined)
-    packed.push({ key, forget, cancels, isFinal, result, startedAt })
+  if ((key ?? forget ?? cancels ?? isFinal ?? result ?? startedAt ?? timeZone) !== undefined)
+    packed.push({ key, forget, cancels, isFinal, result, startedAt, timeZone })
   return packed
 }
 
@@ -177,4 +177,5 @@ export const unpackTurn = (packed: PackedTurn): Turn => ({
   isFinal: packed[15]?.isFinal,
   result: packed[15]?.result,
   startedAt: packed[15]?.startedAt,
+  timeZone: packed[15]?.timeZone,
 })

@@ -20,14 +20,17 @@ export const recordsGate = 'caxton-records'
 export const outcomesGate = 'caxton-outcomes'
 /** The feature gate of format 6. */
 export const causesGate = 'caxton-causes'
+/** The feature gate of format 7. */
+export const portableTurnsGate = 'caxton-portable-turns'
 
 /** The rules under which a command is applied; entries without it keep the rules under which they were written. Format 2 has keys,
  *  ids per receiver, the table of timers, journals that outlast a failure, and refuses ask cycles and the agents of other apps.
  *  Format 3 has journals that only grow, signals and cancellation, and keeps the deployment of a running turn.
  *  Format 4 has a record for each invocation, derived seeds, and interruptions. Its rules hold from the command `start-records` on.
  *  Format 5 keeps cancelled turns that had an effect, limits dead letters by key, and lets those of a `FinalError` expire.
- *  Format 6 notes the key that has caused an invocation, and charges it for the dead letter. */
-export type Format = 2 | 3 | 4 | 5 | 6 | undefined
+ *  Format 6 notes the key that has caused an invocation, and charges it for the dead letter.
+ *  Format 7 records the time zone of a turn, the source map of a script, and the whole declaration of a tool. */
+export type Format = 2 | 3 | 4 | 5 | 6 | 7 | undefined
 
 export const isAtLeast = (format: Format, wanted: NonNullable<Format>): boolean =>
   format !== undefined && format >= wanted
@@ -79,6 +82,8 @@ export interface Turn {
   readonly result?: unknown
   /** The clock with which a turn with a journal began. Since format 4, where all runs have the same seed. */
   readonly startedAt?: number | undefined
+  /** The time zone in which the turn ran, for `replay`. Since format 7. */
+  readonly timeZone?: string | undefined
 }
 
 /** A command about one invocation. */

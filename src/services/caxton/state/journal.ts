@@ -50,6 +50,10 @@ export interface StartEntry {
   readonly keySeed?: string | undefined
   /** See `TimeMask`. Since format 5. */
   readonly masksDerivedTimes?: true | undefined
+  /** The time zone of the node on which the turn began. Since format 7. */
+  readonly timeZone?: string | undefined
+  /** The versions of that node's locale and time zone data, which can explain a divergence. Since format 7. */
+  readonly intlVersion?: string | undefined
 }
 
 /** An attempt that failed and that the agent does not see. */
@@ -114,6 +118,8 @@ export class JournalIndex {
   seed: string | undefined
   keySeed: string | undefined
   masksDerivedTimes: true | undefined
+  timeZone: string | undefined
+  intlVersion: string | undefined
   bytes = 0
   /** The position of the last answer on which a recorded call may depend. */
   actedOn = -1
@@ -159,6 +165,8 @@ export class JournalIndex {
       this.seed = entry.seed
       this.keySeed = entry.keySeed
       this.masksDerivedTimes = entry.masksDerivedTimes
+      this.timeZone = entry.timeZone
+      this.intlVersion = entry.intlVersion
       this.times.set(position, entry.at)
     } else if (entry.kind === 'replay') {
       this.#reopen(entry.at)

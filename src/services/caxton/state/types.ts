@@ -98,6 +98,12 @@ export interface Tool {
   readonly name: string
   readonly description?: string
   readonly inputSchema?: Readonly<Record<string, unknown>>
+  /** `inputSchema` only approximates a schema of zod or a similar library, so the node does not enforce it. This field and the
+   *  following ones exist since format 7. */
+  readonly hasLibrarySchema?: boolean
+  readonly title?: string
+  readonly outputSchema?: Readonly<Record<string, unknown>>
+  readonly annotations?: Readonly<Record<string, unknown>>
 }
 
 /** A template of messages for a model. */

@@ -12,6 +12,7 @@ export type GuestEntry =
   | 'runDeferred'
   | 'take'
   | 'track'
+  | 'describeError'
 
 /** A synchronous request to the worker thread. */
 export type HostRequest =

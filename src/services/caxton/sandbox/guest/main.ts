@@ -11,6 +11,7 @@ import type { AgentModule } from './offers.js'
 import { fetchDeadline } from './options.js'
 import { watchPromises } from './races.js'
 import { random, reseed } from './random.js'
+import { declarationOf, withValidatedTools } from './tools.js'
 import { current, openCalls, turn } from './turn.js'
 import { mode, resultJson } from './values.js'
 
@@ -54,11 +55,9 @@ export function prepare(seed: string, scriptVersion: string): void {
 }
 
 export function adopt(exports: AgentModule): void {
-  agent = exports
+  agent = withValidatedTools(exports)
   reportRejections()
 }
-
-export const offers = (): string => JSON.stringify(offersOf(agent))
 
 /** @returns what came of the turn, or '' if promise jobs must run before `take`. */
 export function begin(messageText: string, seed: string): string {
@@ -138,6 +137,10 @@ export function track(promise: unknown, reason: unknown, isHandled: boolean): vo
   if (isHandled) rejections.delete(promise)
   else rejections.set(promise, reason)
 }
+
+export const offers = (): string => JSON.stringify(offersOf(agent, declarationOf))
+
+export { describeError }
 
 function finish(value: unknown): void {
   const own = turn()

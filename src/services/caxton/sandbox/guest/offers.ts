@@ -1,7 +1,7 @@
 import type { Message } from '../../state/types.js'
 
-type Handler = (given: unknown, ctx: object) => unknown
-type Offer = Readonly<Record<string, unknown>>
+export type Handler = (given: unknown, ctx: object) => unknown
+export type Offer = Readonly<Record<string, unknown>>
 type Offered = Readonly<Record<string, Offer | undefined>>
 
 /** The exports of an agent's module. */
@@ -69,11 +69,11 @@ function variablesOf(template: string, path: string): Record<string, string> | n
 }
 
 /** What the agent exports for MCP clients. @throws for a module without a handler. */
-export function offersOf(agent: AgentModule): object {
+export function offersOf(agent: AgentModule, describeTool: (tool: Offer) => object): object {
   if (typeof agent.default !== 'function')
     throw new Error('it has no "export default (message, ctx) => …"')
   return {
-    tools: listOf(agent.tools, null, ({ inputSchema }) => ({ inputSchema })),
+    tools: listOf(agent.tools, null, describeTool),
     prompts: listOf(agent.prompts, 'get', (prompt) => ({
       arguments: listOf(prompt.arguments, null, ({ required }) => ({
         required: required === true,
