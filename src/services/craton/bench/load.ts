@@ -31,7 +31,7 @@ export interface Store {
 }
 
 /** Runs work on a store in a directory of its own, and removes both. */
-export async function withStore<Started extends Store, Value>(
+export async function withStore<Started extends Pick<Store, 'stop'>, Value>(
   start: (directory: string) => Promise<Started>,
   work: (store: Started, directory: string) => Promise<Value>,
 ): Promise<Value> {

@@ -1,4 +1,4 @@
-import type { Command, CommandPart, Outcome, Refusal, SealedEvent } from './command.js'
+import type { Command, CommandPart, Outcome, Refusal, SealedEvent, Stored } from './command.js'
 import { CratonError } from './errors.js'
 import { formatHead, textHash } from './record.js'
 import type { KnownEvent, Log, State, StreamHead } from './state.js'
@@ -6,6 +6,8 @@ import {
   dayOf,
   erasedMark,
   erasureKey,
+  formatKnownEvent,
+  formatStreamHead,
   isTenantErased,
   journalKey,
   keys,
@@ -51,9 +53,11 @@ export function applyCommand(command: Command, state: State, log: Log): Outcome 
   const time = command.time > log.lastTime ? command.time : log.lastTime
   const tenantRefusal = refuseTenant(command, state)
   if (tenantRefusal !== null) return tenantRefusal
-  const known = findKnown(command, state, time)
+  const day = dayOf(time)
+  const known = findKnown(command, state, day)
   if (known !== null) return known
-  const refusal = refuseStreams(command, state) ?? refuseCursor(command, state)
+  const heads = readHeads(command, state)
+  const refusal = refuseStreams(command, state, heads) ?? refuseCursor(command, state)
   if (refusal !== null) return refusal
 
   found(command, state, log.size)
@@ -61,7 +65,7 @@ export function applyCommand(command: Command, state: State, log: Log): Outcome 
   rewrap(command, state)
   keepKeys(command, state)
   keepJournal(command, state, log.size)
-  const versions = storeAll({ command, state, log, time })
+  const versions = storeAll({ command, state, log, time, day }, heads)
   if (command.cursor !== undefined) {
     state.put(keys.cursor(command.tenant, command.cursor.name), String(command.cursor.to))
   }
@@ -86,44 +90,61 @@ function refuseTenant({ tenant, newTenant, limits }: Command, state: State): Ref
 
 /** A repeated append hears what the first one was told. It comes before every other check: the versions that it expects
  *  have moved by its own first time. */
-function findKnown({ events, tenant }: Command, state: State, time: string): Outcome | null {
+function findKnown({ events, tenant }: Command, state: State, day: number): Outcome | null {
   const known = events.map(({ id }) =>
-    id === undefined ? null : findEvent(state, tenant, id, time),
+    id === undefined ? null : findEvent(state, tenant, id, day),
   )
   const first = known.find((event) => event !== null)
   if (first === undefined) return null
-  const versions: Record<string, number> = {}
+  const versions = new Map<string, number>()
   const positions: number[] = []
   for (const [order, event] of events.entries()) {
     const place = known[order] ?? null
     if (place === null) return { kind: 'id-conflict', position: first.position }
-    versions[event.stream] = place.version
+    versions.set(event.stream, place.version)
     positions.push(place.position)
   }
-  return { kind: 'stored', position: Math.max(...positions), versions, duplicate: true, positions }
+  return {
+    kind: 'stored',
+    position: Math.max(...positions),
+    versions: [...versions],
+    duplicate: true,
+    positions,
+  }
 }
 
-function findEvent(state: State, tenant: number, id: string, time: string): KnownEvent | null {
-  const day = dayOf(time)
+function findEvent(state: State, tenant: number, id: string, day: number): KnownEvent | null {
   return (
     readKnownEvent(state, keys.event(day, tenant, id)) ??
     readKnownEvent(state, keys.event(day - 1, tenant, id))
   )
 }
 
-function refuseStreams(command: Command, state: State): Refusal | null {
-  const { tenant, events, expect = {}, erase, limits } = command
+/** The last record of each stream that a command appends to; null for a new stream. */
+type Heads = Map<string, StreamHead | null>
+
+function readHeads({ tenant, events }: Command, state: State): Heads {
+  const heads: Heads = new Map()
+  for (const { stream } of events)
+    if (!heads.has(stream)) heads.set(stream, readHead(state, tenant, stream))
+  return heads
+}
+
+function refuseStreams(command: Command, state: State, heads: Heads): Refusal | null {
+  const { tenant, expect = {}, erase, limits } = command
   for (const [stream, expected] of Object.entries(expect)) {
     const actual = readHead(state, tenant, stream)?.version ?? 0
     const holds = expected === 'exists' ? actual > 0 : actual === expected
     if (!holds) return { kind: 'version-conflict', stream, expected, actual }
   }
-  const written = new Set(events.map(({ stream }) => stream))
-  if (erase !== undefined && erase.isMarked !== true) written.add(erase.stream)
+  const written =
+    erase === undefined || erase.isMarked === true
+      ? heads
+      : new Map(heads).set(erase.stream, readHead(state, tenant, erase.stream))
   let streamCount = Number(state.get(keys.streamCount(tenant)) ?? 0)
-  for (const stream of written) {
+  for (const [stream, head] of written) {
     if (state.get(keys.streamKeys(tenant, stream)) === erasedMark) return { kind: 'erased', stream }
-    if (state.get(keys.head(tenant, stream)) === undefined) streamCount += 1
+    if (head === null) streamCount += 1
   }
   const max = limits?.streamsMax ?? Infinity
   return streamCount > max ? { kind: 'limit', limit: 'max_streams_per_tenant', max } : null
@@ -214,23 +235,24 @@ interface Place {
   readonly state: State
   readonly log: Log
   readonly time: string
+  readonly day: number
 }
 
 /** @returns the new versions of the streams. */
-function storeAll(place: Place): Record<string, number> {
+function storeAll(place: Place, former: Heads): Stored['versions'] {
   const {
     command: { tenant, events },
     state,
   } = place
   const heads = new Map<string, StreamHead>()
   for (const event of events) {
-    const before = heads.get(event.stream) ?? readHead(state, tenant, event.stream)
+    const before = heads.get(event.stream) ?? former.get(event.stream) ?? null
     heads.set(event.stream, store(event, before, place))
   }
-  const versions: Record<string, number> = {}
+  const versions: [string, number][] = []
   for (const [stream, head] of heads) {
-    state.put(keys.head(tenant, stream), JSON.stringify(head))
-    versions[stream] = head.version
+    state.put(keys.head(tenant, stream), formatStreamHead(head))
+    versions.push([stream, head.version])
   }
   return versions
 }
@@ -238,7 +260,7 @@ function storeAll(place: Place): Record<string, number> {
 function store(
   event: SealedEvent,
   before: StreamHead | null,
-  { command, state, log, time }: Place,
+  { command, state, log, time, day }: Place,
 ): StreamHead {
   const { tenant } = command
   const { stream, stored, content, id, typeTag } = event
@@ -256,7 +278,7 @@ function store(
     content,
   }
   const label = { position, tenant, stream, typeTag }
-  const leaf = log.append(formatHead(head), stored, time, label).toString('base64')
+  const leaf = log.append(formatHead(head), stored, time, label)
 
   state.put(keys.version(tenant, stream, version), String(position))
   if (before === null) {
@@ -264,7 +286,7 @@ function store(
     state.put(keys.streamCount(tenant), String(streamCount))
   }
   if (id !== undefined) {
-    state.put(keys.event(dayOf(time), tenant, id), JSON.stringify({ position, version }))
+    state.put(keys.event(day, tenant, id), formatKnownEvent({ position, version }))
   }
   return { version, position, leaf }
 }

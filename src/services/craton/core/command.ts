@@ -6,9 +6,9 @@ export interface SealedEvent {
   readonly stored: string
   readonly content: string
   /** Hash of `source` and `id`, by which a repeated append is known; absent when the server made the id itself. */
-  readonly id?: string
+  readonly id?: string | undefined
   /** The event's type behind the tenant's key, so that replicas can index it without decrypting it. It is not part of the record. */
-  readonly typeTag?: string
+  readonly typeTag?: string | undefined
 }
 
 /** What a stream must be like before anything is written: at this version, or there at all. */
@@ -89,7 +89,7 @@ export interface Stored {
   /** The position of the last event; -1 when only a cursor moved and nothing was ever written. */
   readonly position: number
   /** Versions that the written streams have now. */
-  readonly versions: Readonly<Record<string, number>>
+  readonly versions: readonly (readonly [stream: string, version: number])[]
   /** Every event was there before, by its source and id. */
   readonly duplicate: boolean
   /** For a duplicate: where each of its events is. */

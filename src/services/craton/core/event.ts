@@ -19,7 +19,7 @@ const nameBytesMax = 1024
 
 /** What is missing in an event gets its value here. */
 export interface EventDefaults {
-  readonly id: string
+  readonly newId: () => string
   readonly source: string
   readonly time: string
 }
@@ -29,7 +29,8 @@ export function completeEvent(given: unknown, order: number, defaults: EventDefa
   if (typeof given !== 'object' || given === null || Array.isArray(given)) {
     throw invalid(order, 'is not an object')
   }
-  const { id, source, time } = defaults
+  const { newId, source, time } = defaults
+  const id = 'id' in given ? given.id : newId()
   const event: Record<string, unknown> = { specversion: '1.0', id, source, time, ...given }
   for (const name of ['type', 'subject', 'id', 'source', 'time']) {
     const value = event[name]

@@ -18,6 +18,17 @@ const depthMax = 130
 const escapeChars = 6
 const shownCharsMax = 60
 const numberPattern = /[\d.eE+-]*/y
+const codes = {
+  space: 32,
+  quote: 34,
+  zero: 48,
+  nine: 57,
+  colon: 58,
+  openBracket: 91,
+  closeBracket: 93,
+  openBrace: 123,
+  closeBrace: 125,
+} as const
 
 /** Parses JSON, and refuses what would be read back differently. @throws invalid_request; what `limits.refuse` returns. */
 export function parseJson(text: string, limits?: JsonLimits): unknown {
@@ -73,14 +84,14 @@ class Scanner {
   scan(): string | null {
     const text = this.#text
     for (let at = 0; at < text.length; at++) {
-      const character = text.charAt(at)
-      if (character <= ' ') continue
+      const code = text.charCodeAt(at)
+      if (code <= codes.space) continue
       this.#bytes += 1
-      if (character === '"') at = this.#string(at)
-      else if (character === ':') this.#key()
-      else if (character === '{' || character === '[') this.#open()
-      else if (character === '}' || character === ']') this.#keys.pop()
-      else if (character >= '0' && character <= '9') at = this.#number(at)
+      if (code === codes.quote) at = this.#string(at)
+      else if (code === codes.colon) this.#key()
+      else if (code === codes.openBrace || code === codes.openBracket) this.#open()
+      else if (code === codes.closeBrace || code === codes.closeBracket) this.#keys.pop()
+      else if (code >= codes.zero && code <= codes.nine) at = this.#number(at)
       this.#checkSize()
     }
     return this.#problem

@@ -22,6 +22,12 @@ export class Recent<Key, Value> {
     return value
   }
 
+  /** Changes the value of a key, if it is cached. */
+  replace(key: Key, value: Value): void {
+    if (this.#newer.has(key)) this.#newer.set(key, value)
+    else if (this.#older.has(key)) this.#older.set(key, value)
+  }
+
   clear(): void {
     this.#newer.clear()
     this.#older.clear()

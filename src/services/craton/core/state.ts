@@ -17,8 +17,8 @@ export interface Log {
   readonly size: number
   /** The time of the last record, '' before the first. */
   readonly lastTime: string
-  /** @returns the record's leaf hash. */
-  append(head: string, stored: string, time: string, label: RecordLabel): Buffer
+  /** @returns the record's leaf hash, in base64. */
+  append(head: string, stored: string, time: string, label: RecordLabel): string
   /** Ends a segment, unless that has happened. */
   seal(segment: number): void
 }
@@ -106,6 +106,14 @@ const dayMs = 86_400_000
 
 /** Days of log time since 1970, as ids are kept by: an id is known for at least 24 hours and at most 48. */
 export const dayOf = (time: string): number => Math.floor(Date.parse(time) / dayMs)
+
+/** Equal to `JSON.stringify`, at a fraction of its cost. */
+export const formatStreamHead = ({ version, position, leaf }: StreamHead): string =>
+  `{"version":${version},"position":${position},"leaf":"${leaf}"}`
+
+/** Equal to `JSON.stringify`, at a fraction of its cost. */
+export const formatKnownEvent = ({ position, version }: KnownEvent): string =>
+  `{"position":${position},"version":${version}}`
 
 export const readHead = (state: State, tenant: number, stream: string): StreamHead | null =>
   read(state, keys.head(tenant, stream)) as StreamHead | null

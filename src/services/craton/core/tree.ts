@@ -6,6 +6,8 @@ export type HashAt = (level: number, index: number) => Buffer
 
 const leafPrefix = Buffer.of(0)
 const nodePrefix = Buffer.of(1)
+const hashBytes = 32
+const nodeInput = Buffer.concat([nodePrefix], 1 + 2 * hashBytes)
 
 /** By way of a string, since a digest that comes as a Buffer has memory of its own, which costs more than the hash. */
 const sha256 = (data: Buffer | string): Buffer =>
@@ -17,6 +19,16 @@ export const leafHash = (data: Uint8Array | string): Buffer =>
 
 export const nodeHash = (left: Uint8Array, right: Uint8Array): Buffer =>
   sha256(Buffer.concat([nodePrefix, left, right]))
+
+/** `leafHash` in base64. Appends keep hashes as text, because a Buffer for each costs as much as computing it. */
+export const leafHashText = (data: string): string => hash('sha256', `\0${data}`, 'base64')
+
+/** `nodeHash` of two hashes in base64. */
+export function nodeHashText(left: string, right: string): string {
+  nodeInput.write(left, 1, 'base64')
+  nodeInput.write(right, 1 + hashBytes, 'base64')
+  return hash('sha256', nodeInput, 'base64')
+}
 
 /** The root of the first `size` leaves. */
 export const rootHash = (size: number, at: HashAt): Buffer =>

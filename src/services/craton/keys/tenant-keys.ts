@@ -1,7 +1,8 @@
-import { createHmac, randomBytes } from 'node:crypto'
+import { createHmac, createSecretKey, randomBytes } from 'node:crypto'
+import type { KeyObject } from 'node:crypto'
 import { erasedMark } from '../core/state.js'
 import { decrypt, encrypt } from './cipher.js'
-import { randomBytesOf } from './random.js'
+import { fillRandom } from './random.js'
 import { Recent } from '../core/recent.js'
 
 /** An event as it was before it was sealed. */
@@ -13,7 +14,8 @@ export interface OpenedEvent {
 
 interface StreamKey {
   readonly id: Buffer
-  readonly key: Buffer
+  /** A cipher is cheaper to make from a KeyObject than from bytes. */
+  readonly key: KeyObject
   /** The id, and the key behind the tenant's: as it stands in the replicated state. */
   readonly wrapped: string
 }
@@ -23,6 +25,7 @@ const keyBytes = 32
 const saltBytes = 16
 const typeTagCharacters = 8
 const streamsKept = 10_000
+const typesKept = 1_000
 
 /** What the key of one tenant is used for: names of streams, and the keys of their events. */
 export class TenantKeys {
@@ -30,6 +33,7 @@ export class TenantKeys {
   readonly #nameKey: Buffer
   readonly #opened = new Recent<string, StreamKey>(streamsKept)
   readonly #ids = new Recent<string, string>(streamsKept)
+  readonly #typeTags = new Recent<string, string>(typesKept)
 
   constructor(key: Buffer) {
     this.#key = key
@@ -49,14 +53,17 @@ export class TenantKeys {
 
   /** An event type as the index knows it. Two types may share a tag, so readers still compare the type. */
   typeTag(type: string): string {
-    return this.streamId(`$type/${type}`).slice(0, typeTagCharacters)
+    return (
+      this.#typeTags.get(type) ??
+      this.#typeTags.set(type, this.streamId(`$type/${type}`).slice(0, typeTagCharacters))
+    )
   }
 
   createStreamKey(): string {
     const id = randomBytes(idBytes)
     const key = randomBytes(keyBytes)
-    const wrapped = Buffer.concat([id, encrypt(this.#key, key)]).toString('base64url')
-    this.#remember({ id, key, wrapped })
+    const wrapped = encrypt(this.#key, key, id).toString('base64url')
+    this.#remember({ id, key: createSecretKey(key), wrapped })
     return wrapped
   }
 
@@ -64,7 +71,7 @@ export class TenantKeys {
   seal(wrapped: string | null, plain: Buffer): string {
     if (wrapped === null) return plain.toString('base64')
     const { id, key } = this.#open(wrapped)
-    return Buffer.concat([id, encrypt(key, plain)]).toString('base64')
+    return encrypt(key, plain, id).toString('base64')
   }
 
   /** Opens what `seal` made. @param streamKeys the stream's keys in the replicated state, apart by spaces.
@@ -106,7 +113,7 @@ export class TenantKeys {
     const known = this.#opened.get(wrapped)
     if (known !== undefined) return known
     const bytes = Buffer.from(wrapped, 'base64url')
-    const key = decrypt(this.#key, bytes.subarray(idBytes))
+    const key = createSecretKey(decrypt(this.#key, bytes.subarray(idBytes)))
     return this.#remember({ id: bytes.subarray(0, idBytes), key, wrapped })
   }
 
@@ -116,9 +123,9 @@ export class TenantKeys {
 }
 
 /** An event behind a fresh salt: what is hashed and sealed. */
-export function withSalt(text: string): Buffer {
-  const salted = Buffer.allocUnsafe(saltBytes + Buffer.byteLength(text))
-  salted.set(randomBytesOf(saltBytes))
+export function withSalt(text: string, textBytes = Buffer.byteLength(text)): Buffer {
+  const salted = Buffer.allocUnsafe(saltBytes + textBytes)
+  fillRandom(salted, saltBytes)
   salted.write(text, saltBytes)
   return salted
 }

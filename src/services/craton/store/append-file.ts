@@ -11,6 +11,8 @@ import { promisify } from 'node:util'
 import { CratonError } from '../core/errors.js'
 
 const syncData = promisify(fdatasync)
+/** A larger buffer is released once it is written. */
+const keptBytesMax = 1024 * 1024
 
 /** A file that only grows. Appended bytes are gathered, and written at once by `write`. */
 export class AppendFile {
@@ -18,7 +20,7 @@ export class AppendFile {
   /** null: the file is made by the first `write`. */
   #fd: number | null
   #bytes: number
-  #gathered: Buffer[] = []
+  #gathered = Buffer.alloc(0)
   #gatheredBytes = 0
 
   /** Opens a file that holds `bytes` bytes that count; what a crash left behind them is cut off. One without any is made anew by `write`, so that
@@ -36,20 +38,27 @@ export class AppendFile {
   }
 
   append(data: Buffer): void {
-    this.#gathered.push(data)
+    this.#reserve(data.length)
+    this.#gathered.set(data, this.#gatheredBytes)
     this.#gatheredBytes += data.length
+  }
+
+  appendText(text: string, encoding: 'utf8' | 'base64'): void {
+    // A UTF-16 code unit takes at most three bytes.
+    this.#reserve(3 * text.length)
+    this.#gatheredBytes += this.#gathered.write(text, this.#gatheredBytes, encoding)
   }
 
   /** After a failure it can be called again. */
   write(): void {
     const fd = (this.#fd ??= openSync(this.path, 'w+'))
     if (this.#gatheredBytes === 0) return
-    const data = Buffer.concat(this.#gathered)
+    const data = this.#gathered.subarray(0, this.#gatheredBytes)
     for (let done = 0; done < data.length;) {
       done += writeSync(fd, data, done, data.length - done, this.#bytes + done)
     }
     this.#bytes += data.length
-    this.#gathered = []
+    if (this.#gathered.length > keptBytesMax) this.#gathered = Buffer.alloc(0)
     this.#gatheredBytes = 0
   }
 
@@ -60,8 +69,7 @@ export class AppendFile {
     const first =
       this.#fd === null ? data : data.subarray(0, readSync(this.#fd, data, 0, written, offset))
     if (written === bytes || this.#gatheredBytes === 0) return first
-    const gathered = Buffer.concat(this.#gathered)
-    this.#gathered = [gathered]
+    const gathered = this.#gathered.subarray(0, this.#gatheredBytes)
     const start = Math.max(0, offset - this.#bytes)
     return Buffer.concat([first, gathered.subarray(start, start + bytes - written)])
   }
@@ -72,6 +80,14 @@ export class AppendFile {
 
   close(): void {
     if (this.#fd !== null) closeSync(this.#fd)
+  }
+
+  #reserve(bytes: number): void {
+    const neededBytes = this.#gatheredBytes + bytes
+    if (neededBytes <= this.#gathered.length) return
+    const grown = Buffer.allocUnsafeSlow(Math.max(neededBytes, 2 * this.#gathered.length))
+    this.#gathered.copy(grown, 0, 0, this.#gatheredBytes)
+    this.#gathered = grown
   }
 }
 

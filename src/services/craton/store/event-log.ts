@@ -5,7 +5,7 @@ import { applyCommand, joinParts } from '../core/apply.js'
 import type { Outcome } from '../core/command.js'
 import { decodeCommand } from '../core/command.js'
 import { CratonError } from '../core/errors.js'
-import { leafHash, rootHash } from '../core/tree.js'
+import { leafHashText, rootHash } from '../core/tree.js'
 import type { Entry, Log } from '../core/state.js'
 import { dayOf, keys, read, restoredKey } from '../core/state.js'
 import { areIndexesWhole, rebuildIndexes } from './indexes.js'
@@ -103,6 +103,7 @@ export class EventLog implements StateMachine, Log {
     const { segments, tree } = openFiles(this.#directory, this.#synced)
     this.#segments = segments
     this.#tree = tree
+    this.#filterIds()
   }
 
   get size(): number {
@@ -195,9 +196,9 @@ export class EventLog implements StateMachine, Log {
     return this.#synced.index as LogIndex
   }
 
-  append(head: string, stored: string, time: string, label: RecordLabel): Buffer {
+  append(head: string, stored: string, time: string, label: RecordLabel): string {
     this.labels.add(label)
-    const hash = leafHash(head)
+    const hash = leafHashText(head)
     this.#tree.append(hash)
     this.#segments.append(head, stored)
     this.#bytesAppended += head.length + stored.length + 2
@@ -378,6 +379,12 @@ export class EventLog implements StateMachine, Log {
   async #forgetIds(before: string, now: string): Promise<void> {
     if (before === '' || dayOf(before) === dayOf(now)) return
     for (const range of keys.before(dayOf(now) - 1)) await this.state.purge(range)
+    this.#filterIds()
+  }
+
+  /** Nearly every id of an append is new. If the filter cannot be built, lookups read the database, and report its errors. */
+  #filterIds(): void {
+    this.state.filterAbsentKeys('id').catch(() => undefined)
   }
 
   /** A full disk stops nothing here: what is applied stays in memory, and is written when there is space. */

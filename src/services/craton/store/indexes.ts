@@ -38,7 +38,7 @@ export async function rebuildIndexes(directory: string, { size }: LogEnd): Promi
       for (const { head, offset } of scanSegment(directory, name)) {
         if (tree.size === size) return
         places.append(placeOf(segment, offset))
-        tree.append(leafHash(head))
+        tree.append(leafHash(head).toString('base64'))
         if (tree.size % recordsAtOnce !== 0) continue
         write()
         await setImmediate()

@@ -89,7 +89,7 @@ export class Segments {
 
   append(head: string, stored: string): void {
     this.#places.append(placeOf(this.#segment, this.#current.bytes))
-    this.#current.append(Buffer.from(`${head}\n${stored}\n`))
+    this.#current.appendText(`${head}\n${stored}\n`, 'utf8')
     this.#size += 1
   }
 

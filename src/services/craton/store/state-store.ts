@@ -1,6 +1,8 @@
 import { ClassicLevel } from 'classic-level'
 import type { Entry, State } from '../core/state.js'
+import { keysBelow } from '../core/state.js'
 import { Recent } from '../core/recent.js'
+import { KeyFilter } from './key-filter.js'
 import { Signal } from './signal.js'
 
 const readsKept = 10_000
@@ -25,8 +27,10 @@ export class StateStore implements State {
   #changed = new Map<string, string | null>()
   /** What is being written. */
   #writing = new Map<string, string | null>()
-  /** What was read from the database since it last changed. */
-  readonly #read = new Recent<string, string>(readsKept)
+  /** What was read from the database, with the changes that were written since. */
+  readonly #read = new Recent<string, string | null>(readsKept)
+  /** See `filterAbsentKeys`. It has every key below `name` once it is complete. */
+  #filter: { readonly name: string; readonly keys: KeyFilter; isComplete: boolean } | undefined
   /** The open passes, and when each was last read. */
   readonly #passes = new Set<{ readMs: number; close(): Promise<void> }>()
   readonly #passEnded = new Signal()
@@ -60,20 +64,44 @@ export class StateStore implements State {
   }
 
   get(key: string): string | undefined {
-    const changed = (this.#changed.has(key) ? this.#changed : this.#writing).get(key)
-    if (changed !== undefined) return changed ?? undefined
-    const known = this.#read.get(key)
-    if (known !== undefined) return known
+    const filter = this.#filter
+    if (filter?.isComplete === true && isBelow(key, filter.name) && !filter.keys.mayHave(key))
+      return undefined
+    let known = this.#changed.get(key)
+    if (known === undefined) known = this.#writing.get(key)
+    if (known === undefined) known = this.#read.get(key)
+    if (known !== undefined) return known ?? undefined
     const value = this.#database.getSync(key)
-    return value === undefined ? undefined : this.#read.set(key, value)
+    if (value !== undefined) this.#read.set(key, value)
+    return value
   }
 
   put(key: string, value: string): void {
+    if (this.#filter !== undefined && isBelow(key, this.#filter.name)) this.#filter.keys.add(key)
     this.#changed.set(key, value)
   }
 
   remove(key: string): void {
     this.#changed.set(key, null)
+  }
+
+  /** Lets `get` answer from memory that a key below `name/` is absent. The store can be used while this reads the existing keys. A
+   *  filter cannot forget, so call this again after many keys were removed. */
+  async filterAbsentKeys(name: string): Promise<void> {
+    const filter = { name, keys: new KeyFilter(), isComplete: false }
+    this.#filter = filter
+    for (const key of [...this.#writing.keys(), ...this.#changed.keys()])
+      if (isBelow(key, name)) filter.keys.add(key)
+    const { from, to } = keysBelow(name)
+    // Each pass is short, because an erasure waits for the open ones.
+    for (let next = from; this.#filter === filter && !filter.isComplete;) {
+      const found: Entry[] = []
+      for await (const batch of this.batches({ from: next, to, limit: batchEntriesMax }))
+        found.push(...batch)
+      for (const [key] of found) filter.keys.add(key)
+      next = `${found.at(-1)?.[0]}\0`
+      filter.isComplete = found.length < batchEntriesMax
+    }
   }
 
   /** Writes and syncs all changes made before the call, at once or not at all, after `first` has ended well. One call at a
@@ -180,12 +208,16 @@ export class StateStore implements State {
       if (value === null) batch.del(key)
       else batch.put(key, value)
     }
-    await this.#change(() => batch.write({ sync: true }))
+    await this.#change(() => batch.write({ sync: true }), changes)
   }
 
   /** At a start LevelDB reads its log up to the first record that a full disk cut short, and what it took after that is forgotten. So a
-   *  failed change is followed by a compaction, which begins another log. */
-  async #change(work: () => Promise<void>): Promise<void> {
+   *  failed change is followed by a compaction, which begins another log.
+   *  @param changes all that `work` writes, if that is known: the cache then stays valid. */
+  async #change(
+    work: () => Promise<void>,
+    changes?: ReadonlyMap<string, string | null>,
+  ): Promise<void> {
     try {
       if (this.#fault !== null) await this.#database.compactRange('', '')
       await work()
@@ -193,9 +225,13 @@ export class StateStore implements State {
     } catch (error) {
       const { cause } = error as Error
       this.#fault = cause instanceof Error ? cause : (error as Error)
-      throw error
-    } finally {
       this.#read.clear()
+      throw error
     }
+    if (changes === undefined) this.#read.clear()
+    else for (const [key, value] of changes) this.#read.replace(key, value)
   }
 }
+
+const isBelow = (key: string, name: string): boolean =>
+  key.charAt(name.length) === '/' && key.startsWith(name)

@@ -2,7 +2,7 @@ import { mkdirSync } from 'node:fs'
 import { open } from 'node:fs/promises'
 import path from 'node:path'
 import { GrowingTree } from '../core/growing-tree.js'
-import { nodeHash } from '../core/tree.js'
+import { nodeHash, nodeHashText } from '../core/tree.js'
 import { AppendFile } from './append-file.js'
 import { Recent } from '../core/recent.js'
 
@@ -39,9 +39,9 @@ export async function readTree(directory: string, size: number): Promise<Growing
 export class TreeFiles {
   readonly #directory: string
   readonly #files: AppendFile[] = []
-  readonly #nodes = new Recent<number, Buffer>(nodesKept)
+  readonly #nodes = new Recent<number, string>(nodesKept)
   /** The newest left child of each level: the root is made of these, however old they are. */
-  readonly #edge: { readonly index: number; readonly hash: Buffer }[] = []
+  readonly #edge: { readonly index: number; readonly hash: string }[] = []
   #size: number
 
   constructor(directory: string, size: number) {
@@ -55,13 +55,14 @@ export class TreeFiles {
     return this.#size
   }
 
-  append(leaf: Buffer): void {
+  /** @param leaf its hash in base64. */
+  append(leaf: string): void {
     let level = 0
     let index = this.#size
     let hash = leaf
     this.#keep(level, index, hash)
     while (index % 2 === 1) {
-      hash = nodeHash(this.at(level, index - 1), hash)
+      hash = nodeHashText(this.#textAt(level, index - 1), hash)
       level += 1
       index = (index - 1) / 2
       this.#keep(level, index, hash)
@@ -70,18 +71,8 @@ export class TreeFiles {
   }
 
   /** The hash of a complete subtree. */
-  readonly at = (level: number, index: number): Buffer => {
-    const name = nameOf(level, index)
-    const edge = this.#edge[level]
-    if (edge?.index === index) return edge.hash
-    const known = this.#nodes.get(name)
-    if (known !== undefined) return known
-    const hash =
-      level % levelsPerFile === 0
-        ? this.readTile(level / levelsPerFile, index, 1)
-        : nodeHash(this.at(level - 1, index * 2), this.at(level - 1, index * 2 + 1))
-    return this.#nodes.set(name, hash)
-  }
+  readonly at = (level: number, index: number): Buffer =>
+    Buffer.from(this.#textAt(level, index), 'base64')
 
   /** Hashes of file `file` as they stand there. */
   readTile(file: number, first: number, count: number): Buffer {
@@ -100,12 +91,25 @@ export class TreeFiles {
     for (const file of this.#files) file.close()
   }
 
-  #keep(level: number, index: number, hash: Buffer): void {
+  #textAt(level: number, index: number): string {
+    const name = nameOf(level, index)
+    const edge = this.#edge[level]
+    if (edge?.index === index) return edge.hash
+    const known = this.#nodes.get(name)
+    if (known !== undefined) return known
+    const hash =
+      level % levelsPerFile === 0
+        ? this.readTile(level / levelsPerFile, index, 1)
+        : nodeHash(this.at(level - 1, index * 2), this.at(level - 1, index * 2 + 1))
+    return this.#nodes.set(name, hash.toString('base64'))
+  }
+
+  #keep(level: number, index: number, hash: string): void {
     this.#nodes.set(nameOf(level, index), hash)
     if (index % 2 === 0) this.#edge[level] = { index, hash }
     if (level % levelsPerFile !== 0) return
     const file = this.#files[level / levelsPerFile] ?? this.#openFile(0)
-    file.append(hash)
+    file.appendText(hash, 'base64')
   }
 
   #openFile(bytes: number): AppendFile {

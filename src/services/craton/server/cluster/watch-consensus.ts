@@ -1,5 +1,9 @@
+import { setTimeout } from 'node:timers/promises'
 import { Logger } from '../telemetry/log.js'
 import type { Services } from '../services.js'
+
+/** Every write is a change, so this limits how often a status is made. It is much shorter than an election timeout. */
+const pauseMs = 50
 
 /** Logs who leads whenever that changes, for as long as the replica runs. */
 export async function watchConsensus({ replica, members, config }: Services): Promise<void> {
@@ -15,6 +19,6 @@ export async function watchConsensus({ replica, members, config }: Services): Pr
       else if (leader === null) logger.warn(fields, 'No leader is known')
       else logger.info({ ...fields, leader: members.byName(leader)?.id ?? 0 }, 'Follows a leader')
     }
-    await replica.changed(1000)
+    await Promise.all([replica.changed(1000), setTimeout(pauseMs, undefined, { ref: false })])
   }
 }

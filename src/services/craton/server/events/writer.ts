@@ -89,9 +89,8 @@ export class Writer {
     refuseUnknownFields(request)
     const time = new Date().toISOString()
     const given = readEvents(request.events)
-    const events = given.map((event, order) =>
-      completeEvent(event, order, { id: randomUUID(), source: `/tenants/${tenant}`, time }),
-    )
+    const defaults = { newId: randomUUID, source: `/tenants/${tenant}`, time }
+    const events = given.map((event, order) => completeEvent(event, order, defaults))
     const cursor = readCursorMove(request.cursor)
     if (cursor !== undefined) {
       const { origin } = request.cursor as { readonly origin?: unknown }
@@ -231,7 +230,7 @@ export class Writer {
     const { max_record_size: recordMax, max_batch_size: batchMax } = this.#config.limits
     const newKeys: Record<string, string> = {}
     const streamKeys = new Map<string, string | null>()
-    let lastSalt: Buffer = Buffer.alloc(0)
+    let lastSalted: Buffer = Buffer.alloc(0)
     let bytes = 0
     const hasTags = this.#replica.usesGate(typeTagsGate)
     const sealed = events.map((event, order) => {
@@ -241,8 +240,8 @@ export class Writer {
       if (textBytes > recordMax) throw tooLarge(`event ${order + 1}`, 'max_record_size', recordMax)
       if (bytes > batchMax) throw tooLarge('the append', 'max_batch_size', batchMax)
       const stream = idOf(event.subject)
-      const salted = withSalt(text)
-      lastSalt = saltOf(salted)
+      const salted = withSalt(text, textBytes)
+      lastSalted = salted
       const key =
         streamKeys.get(stream) ??
         this.#keyOf(tenant, { name: event.subject, stream }, tenantKeys, newKeys)
@@ -254,12 +253,12 @@ export class Writer {
         stream,
         stored: retained === null ? stored : tenantKeys.retain(stored, canonicalText(retained)),
         content: textHash(salted),
-        ...(hasId[order] === true ? { id: idHash(event) } : {}),
-        ...(hasTags && { typeTag: tenantKeys.typeTag(event.type) }),
+        id: hasId[order] === true ? idHash(event) : undefined,
+        typeTag: hasTags ? tenantKeys.typeTag(event.type) : undefined,
       }
     })
     refuseRepeatedIds(sealed)
-    return { events: sealed, newKeys, lastSalt }
+    return { events: sealed, newKeys, lastSalt: saltOf(lastSalted) }
   }
 
   /** The newest key of a stream; one that has none gets it with this command. */
@@ -272,7 +271,8 @@ export class Writer {
     if (!this.#config.encryption.enabled) return null
     const known = this.#replica.log.state.get(keys.streamKeys(tenant, stream))
     if (known === erasedMark) throw refuse({ kind: 'erased', stream }, new Map([[stream, name]]))
-    if (known !== undefined) return known.split(' ').at(-1) ?? null
+    if (known !== undefined)
+      return known.includes(' ') ? known.slice(known.lastIndexOf(' ') + 1) : known
     const key = this.#newKeys.get(`${tenant}/${stream}`) ?? tenantKeys.createStreamKey()
     newKeys[stream] = key
     return key
@@ -295,9 +295,9 @@ export class Writer {
   ): Promise<AppendAnswer> {
     if (outcome.kind !== 'stored') throw refuse(outcome, names)
     const { position, duplicate } = outcome
-    const versions = Object.fromEntries(
-      Object.entries(outcome.versions).map(([id, version]) => [names.get(id) ?? id, version]),
-    )
+    // A stream may have any name, `__proto__` included.
+    const versions = Object.create(null) as Record<string, number>
+    for (const [id, version] of outcome.versions) versions[names.get(id) ?? id] = version
     const answer = { position: String(position), versions }
     const isAsync = this.#config.storage.sync_mode === 'async'
     if (duplicate && isAsync) return { ...answer, duplicate }

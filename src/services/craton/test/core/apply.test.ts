@@ -27,10 +27,10 @@ class Memory implements State, Log {
     this.#values.delete(key)
   }
 
-  append(head: string, _stored: string, time: string): Buffer {
+  append(head: string, _stored: string, time: string): string {
     this.heads.push(head)
     this.lastTime = time
-    return leafHash(head)
+    return leafHash(head).toString('base64')
   }
 
   seal(): void {
@@ -56,7 +56,7 @@ const cases: readonly {
     name: 'an append with the right version is stored',
     given: [append(['a'])],
     when: append(['a', 'b'], { expect: { a: 1, b: 0 } }),
-    expected: { kind: 'stored', position: 2, versions: { a: 2, b: 1 } },
+    expected: { kind: 'stored', position: 2, versions: Object.entries({ a: 2, b: 1 }) },
   },
   {
     name: 'one wrong version refuses all of it',
@@ -68,13 +68,13 @@ const cases: readonly {
     name: 'a stream that is only read may be expected, too',
     given: [append(['a'])],
     when: append(['b'], { expect: { a: 'exists' } }),
-    expected: { kind: 'stored', versions: { b: 1 } },
+    expected: { kind: 'stored', versions: Object.entries({ b: 1 }) },
   },
   {
     name: 'a cursor moves from where it is',
     given: [append([], { cursor: { name: 'c', from: -1, to: 4 } })],
     when: append(['a'], { cursor: { name: 'c', from: 4, to: 5 } }),
-    expected: { kind: 'stored', versions: { a: 1 } },
+    expected: { kind: 'stored', versions: Object.entries({ a: 1 }) },
   },
   {
     name: 'and from nowhere else, nor is anything written then',
@@ -86,7 +86,7 @@ const cases: readonly {
     name: 'a repeated append hears what the first one heard, though versions have moved',
     given: [append([], { events: [event('a', '1'), event('a', '2')] }), append(['a'])],
     when: append([], { events: [event('a', '1'), event('a', '2')], expect: { a: 0 } }),
-    expected: { kind: 'stored', position: 1, versions: { a: 2 }, duplicate: true },
+    expected: { kind: 'stored', position: 1, versions: Object.entries({ a: 2 }), duplicate: true },
   },
   {
     name: 'an append that repeats half of another is refused',

@@ -28,3 +28,16 @@ test('what would not be read back as it was sent is refused', (t) => {
     t.throws(() => canonicalJson(parseJson(text)), { code: 'invalid_request' }, text)
   }
 })
+
+test('objects that share some of their names each keep their own members', (t) => {
+  const objects = [
+    { b: 1, z: 2 },
+    { a: 3, z: { c: 4, z: 5 } },
+    { z: 6 },
+    { b: 7, z: 8 },
+    { '': 9 },
+    {},
+  ]
+
+  t.is(canonicalJson(objects), JSON.stringify(objects))
+})

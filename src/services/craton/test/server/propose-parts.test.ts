@@ -51,7 +51,7 @@ test('an append of several parts is refused as a whole or takes effect, whicheve
   t.deepEqual([first.calls, log.size], [1, 0])
   for (const [order, refused] of [[2], [3], [4], [2, 3, 4, 5, 6]].entries()) {
     const { propose } = leader(new Set(refused))
-    t.like(await large.propose(payloads, propose), { kind: 'stored', versions: { a: order + 1 } })
+    t.like(await large.propose(payloads, propose), { kind: 'stored', versions: [['a', order + 1]] })
   }
 })
 

@@ -88,7 +88,7 @@ test('a snapshot makes the same log elsewhere, and fetches only what is missing 
   t.deepEqual(fetched, [2, 3, 4])
   t.deepEqual(target.root(), source.root(100))
   t.deepEqual(await target.apply(entries([append(['later'])], commands.length + 1)), [
-    { kind: 'stored', position: 100, versions: { later: 1 }, duplicate: false },
+    { kind: 'stored', position: 100, versions: [['later', 1]], duplicate: false },
   ])
   t.deepEqual(target.root(), source.root())
   await Promise.all([source.close(), target.close()])

@@ -3,6 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import test from 'ava'
+import type { ExecutionContext } from 'ava'
 import { StateStore } from '../../store/state-store.js'
 import { filesWith } from '../campaign/disk.js'
 
@@ -28,4 +29,57 @@ test('a compaction removes a value that a snapshot was still reading', async (t)
 
   t.deepEqual((await first).value, [['key/ann', secret]])
   t.deepEqual(filesWith(directory, [secret]), [])
+})
+
+async function openState(t: ExecutionContext): Promise<StateStore> {
+  const directory = await mkdtemp(path.join(tmpdir(), 'craton-'))
+  const state = await StateStore.open(directory)
+  t.teardown(() => state.close().then(() => rm(directory, { recursive: true })))
+  return state
+}
+
+test('the filter of absent keys hides no key, whether it was written before, during or after its start', async (t) => {
+  const state = await openState(t)
+  const written: string[] = []
+  const put = (name: string, count: number): void => {
+    for (let number = 0; number < count; number++) {
+      written.push(`id/${name}/${number}`)
+      state.put(`id/${name}/${number}`, 'known')
+    }
+  }
+  put('stored', 20_000)
+  state.put('idle', 'beside the range')
+  await state.flush()
+  put('being-written', 10)
+
+  await state.flush(() => {
+    put('changed', 10)
+    const built = state.filterAbsentKeys('id')
+    put('during', 10)
+    t.is(state.get('id/stored/7'), 'known')
+    return built
+  })
+  put('after', 10)
+  await state.flush()
+
+  t.deepEqual(
+    written.filter((key) => state.get(key) !== 'known'),
+    [],
+  )
+  t.deepEqual([state.get('id/absent'), state.get('idle')], [undefined, 'beside the range'])
+})
+
+test('a value that was read follows later writes, removals and purges', async (t) => {
+  const state = await openState(t)
+
+  for (const value of ['first', 'second', undefined, 'third']) {
+    if (value === undefined) state.remove('key/a')
+    else state.put('key/a', value)
+    t.is(state.get('key/a'), value)
+    await state.flush()
+    t.is(state.get('key/a'), value)
+  }
+  await state.purge({ from: 'key/', to: 'key0' })
+
+  t.is(state.get('key/a'), undefined)
 })
