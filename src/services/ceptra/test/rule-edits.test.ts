@@ -71,7 +71,7 @@ class Site {
   deliver(): void {
     const { sinks, outbox } = this.engine.partition
     for (const { key, sink } of sinks) {
-      const receiver = new URL(sink.url as string).hostname.replace('.example', '')
+      const receiver = /(\w+)\.example/.exec(JSON.stringify(sink.url))?.[1] ?? ''
       for (let left = outbox.backlog(key, sink.channel); left > 0; left -= 2) {
         const events = outbox.pending(key, sink.channel, 2)
         this.received.set(receiver, [...(this.received.get(receiver) ?? []), ...events])

@@ -54,7 +54,7 @@ test('a waiting turn and a replay keep their time zone on a node that restarts w
 
   t.like(await call('invocations/result', { id }), {
     status: 'completed',
-    result: `${inBerlin} 01:00:00`,
+    reply: { content: `${inBerlin} 01:00:00` },
   })
   t.like(await call('ask', { receiver: 'a' }), { content: '2030-03-01T09:00:00.000Z 00:00:00' })
   t.like(await call('replay', { conversation_id: 'c' }), {
