@@ -1,4 +1,4 @@
-import { bench, folders, publicEntries, rooms } from './scripts/import-table.mjs'
+import { bench, folders, leaves, publicEntries, rooms } from './scripts/import-table.mjs'
 
 const publicPattern = `^(${publicEntries.map(escapeDots).join('|')})$`
 
@@ -79,6 +79,13 @@ export default {
     },
     ...Object.entries(rooms).flatMap(([name, room]) => rulesOf(name, room)),
     ...Object.entries(folders).flatMap(([parent, table]) => folderRules(parent, table)),
+    ...Object.entries(leaves).map(([folder, importer]) => ({
+      name: `${folder}-is-a-leaf`,
+      severity: 'error',
+      comment: 'See scripts/import-table.mjs.',
+      from: { path: '^(src|bench)/', pathNot: [`^${folder}/`, `^${escapeDots(importer)}$`] },
+      to: { path: `^${folder}/` },
+    })),
   ],
   options: {
     doNotFollow: { path: 'node_modules' },

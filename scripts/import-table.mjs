@@ -220,9 +220,10 @@ export const folders = {
       'migrations',
       'statements',
       'tasks',
-      'statement-log',
+      'entries',
       'page-log',
       'turns',
+      'statement-log',
       'runtime',
       'sessions',
       'hrana',
@@ -245,6 +246,12 @@ export const folders = {
 function layered(names) {
   return Object.fromEntries(names.map((name, position) => [name, names.slice(0, position)]))
 }
+
+/**
+ * Folders that only one file may import. The statement log serves old and plain databases, and nothing new builds on it.
+ * @type {Record<string, string>}
+ */
+export const leaves = { 'src/database/statement-log': 'src/database/runtime/database.ts' }
 
 /** The public entry points: they export and do nothing else, so they may import every room but the command. */
 export const publicEntries = [

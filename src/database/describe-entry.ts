@@ -8,8 +8,8 @@ import { callFormat, databaseFormat, decodeEntry, timeOf } from '../machine/entr
 import type { Entry } from '../machine/entries/entries.js'
 import { decodeCall } from './page-log/note.js'
 import type { Note } from './page-log/note.js'
-import { decodeDatabaseEntry } from './statement-log/recorded-entry.js'
-import type { RecordedCall } from './statement-log/recorded-entry.js'
+import { decodeDatabaseEntry } from './entries/recorded-entry.js'
+import type { RecordedCall } from './entries/recorded-entry.js'
 import type { TaskEntry } from './tasks/task-entry.js'
 
 /** @returns null for the payload of another kind of machine. */

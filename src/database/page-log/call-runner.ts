@@ -32,7 +32,7 @@ import type { CallSettings, WriteCall } from '../../sqlite/page-log/page-writer.
 import { sqliteStoreOf } from '../../sqlite/store.js'
 import { beyondSizeLimit, notDeployedReply, timeoutOf } from '../statements/calls.js'
 import { keyOfTransaction, missingOutcome, transactionName } from '../statements/transactions.js'
-import type { ExecutionHost } from '../statement-log/execution.js'
+import type { ExecutionHost } from '../statements/execution-host.js'
 import { decodeStatements } from '../statements/statements-entry.js'
 import type { StepList } from '../statements/steps.js'
 import { runScript } from '../tasks/script.js'

@@ -8,8 +8,8 @@ import type { Token } from '../../machine/codec/tokens.js'
 import type { Rules } from '../../machine/storage/rules.js'
 import { failedOutcome } from '../../sqlite/driver/sql-errors.js'
 import type { Runner, WriteCall, WriteInterceptor } from '../../sqlite/guard/write-scope.js'
-import { loggedForm } from '../statement-log/logged-writes.js'
-import { fromToken, toToken } from '../statement-log/recorded-entry.js'
+import { loggedForm } from '../entries/logged-write.js'
+import { fromToken, toToken } from '../entries/recorded-entry.js'
 import { callHeadBytes, encodeCall, replyEndOf } from './entries.js'
 
 export interface NoteHead {

@@ -8,7 +8,7 @@ import { encodeOutcomes } from '../statements/statements-entry.js'
 import { needsOwnConnection, runSteps } from '../statements/run-steps.js'
 import type { StepList, StepOutcomes } from '../statements/steps.js'
 import { CallStopped, StorageFault } from '../../machine/storage/storage.js'
-import type { ExecutionHost } from '../statement-log/execution.js'
+import type { ExecutionHost } from '../statements/execution-host.js'
 import { readAlone, Snapshots } from './snapshots.js'
 
 /** Decides whether a database takes SQL from a caller, and answers its reads. */

@@ -2,6 +2,7 @@ import type { Execution } from '../../apply/execution.js'
 import type { PackedEntries, PackedResults } from '../../apply/packed-batch.js'
 import type { DatabaseLogStatus } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
+import type { TransactionWish } from '../../machine/entries/sql-partition.js'
 import { isDatabase } from '../../machine/metadata/machine-code.js'
 import type { MachineCode, MachineVersion } from '../../machine/metadata/machine-code.js'
 import { databaseParts } from '../../machine/runtime/database-part.js'
@@ -26,15 +27,18 @@ import type { SwitchHost } from '../page-log/log-switch.js'
 import { PageApplier } from '../page-log/page-applier.js'
 import { TaskRunner } from '../page-log/task-runner.js'
 import { DatabaseExecution } from '../statement-log/execution.js'
-import type { ExecutionHost } from '../statement-log/execution.js'
+import type { StatementLogHost } from '../statement-log/execution.js'
 import { transactionLost } from '../statements/transactions.js'
 import type { InteractiveTransaction } from '../statement-log/interactive-transaction.js'
+import { LeaderTransaction } from '../statement-log/leader-transaction.js'
+import type { RemoteWriter } from '../statements/transactions.js'
 import { HeldImport } from '../tasks/held-import.js'
 import { LongWork } from '../tasks/long-work.js'
 import { SqlApplier } from '../statement-log/sql-applier.js'
-import { StoppedTimers } from '../statement-log/stopped-timers.js'
+import { StoppedTimers } from '../statements/stopped-timers.js'
 import { importInProgressError } from '../tasks/tasks.js'
 import { TurnLender } from '../turns/lender.js'
+import { ServedTransaction } from '../turns/served-transaction.js'
 import { TransactionQueue } from '../turns/transaction-queue.js'
 import type { QueueHost } from '../turns/transaction-queue.js'
 import type { TurnPorts } from '../turns/turn.js'
@@ -94,7 +98,7 @@ export interface NodePorts extends Pick<SwitchHost, 'firstLog'> {
 }
 
 /** The part of a typed machine that runs a definition of `defineDatabase` (docs/explanation/databases.md). */
-export class Database implements DatabasePart, ExecutionHost, PageHost, SwitchHost {
+export class Database implements DatabasePart, StatementLogHost, PageHost, SwitchHost {
   readonly migrations: MigrationSet
   readonly applier: SqlApplier
   readonly statements: ClientStatements
@@ -248,6 +252,16 @@ export class Database implements DatabasePart, ExecutionHost, PageHost, SwitchHo
     const host = { machine, ports, takesNotes, lender: new TurnLender(ports), isAvailable }
     this.node = node
     this.writer = { ...host, queue: new TransactionQueue(host) }
+  }
+
+  /** Begins a remote caller's transaction, of the kind that the log needs. Call it on the leader. @throws ERR_UNAVAILABLE */
+  beginRemote(id: string, options: TransactionWish): RemoteWriter {
+    const { writer, transactions } = this
+    if (writer === null) throw new ClustorError('ERR_UNAVAILABLE', 'the database is not open yet')
+    if (this.logsPages) return new ServedTransaction(writer, id, options)
+    const { machine, ports } = writer
+    const propose = ports.proposeTurn.bind(ports)
+    return new LeaderTransaction({ machine, transactions, propose }, id, options)
   }
 
   applyPages(entries: PackedEntries, results: PackedResults): boolean {

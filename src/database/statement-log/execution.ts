@@ -12,12 +12,12 @@ import {
 } from '../../machine/entries/entries.js'
 import type { CommandEntry } from '../../machine/entries/entries.js'
 import { decodeStatements } from '../statements/statements-entry.js'
-import { decodeAny, encodeRecorded, encodeWithoutKeys } from './recorded-entry.js'
-import type { RecordedCall, RecordedEffects } from './recorded-entry.js'
+import { decodeAny, encodeRecorded, encodeWithoutKeys } from '../entries/recorded-entry.js'
+import type { RecordedCall, RecordedEffects } from '../entries/recorded-entry.js'
 import type { ScriptRequest } from '../tasks/task-entry.js'
 import { sqliteStoreOf } from '../../sqlite/store.js'
 import { statementTableOf } from './statement-table.js'
-import type { StoppedTimers } from './stopped-timers.js'
+import type { ExecutionHost } from '../statements/execution-host.js'
 import { digestOfCall, keyReused, replyTo } from '../../machine/metadata/idempotency-keys.js'
 import type { KeyedReply } from '../../machine/metadata/idempotency-keys.js'
 import type { Handler } from '../../machine/metadata/machine-code.js'
@@ -49,20 +49,12 @@ import { heldImportLost } from '../tasks/held-import.js'
 import { runScript } from '../tasks/script.js'
 import { StatementContext, WriteRecorder } from './write-recorder.js'
 
-/** What an execution needs from its database. */
-export interface ExecutionHost {
-  readonly isActive: boolean
-  /** Why no command may run now. */
-  readonly unavailableError: ClustorError | null
+/** What a statement log needs from its database. */
+export interface StatementLogHost extends ExecutionHost {
   /** How many more commands run within a savepoint of their own. */
   savepointsLeft: number
   /** The interactive transactions that are open or wait for their turn, by id. */
   readonly transactions: ReadonlyMap<string, InteractiveTransaction>
-  readonly stoppedTimers: StoppedTimers
-  /** The least time that a command with an idempotency key gets. */
-  readonly keyedTimeoutMs: number
-  noteFault(): void
-  noteDuration(durationMs: number, hasTimer: boolean): void
 }
 
 interface Call {
@@ -85,7 +77,7 @@ export class DatabaseExecution implements Execution {
   isOver = false
   readonly mayRunAhead = false
   readonly #machine: MachineParts
-  readonly #host: ExecutionHost
+  readonly #host: StatementLogHost
   readonly #startMs = performance.now()
   readonly #encodeStatement: (text: string) => string | number
   /** The idempotency keys of this batch. */
@@ -101,7 +93,7 @@ export class DatabaseExecution implements Execution {
   /** How the last timer of this batch has ended. */
   #timerEnd: 'finished' | 'stopped' | null = null
 
-  constructor(machine: MachineParts, host: ExecutionHost) {
+  constructor(machine: MachineParts, host: StatementLogHost) {
     const { metadata } = machine
     this.#machine = machine
     this.#host = host

@@ -17,7 +17,7 @@ import type { WriteScope } from '../../machine/storage/storage.js'
 import { sqliteStoreOf } from '../../sqlite/store.js'
 import { asEnding, transactionLost, transactionName } from '../statements/transactions.js'
 import { replayWrite } from './logged-writes.js'
-import type { LoggedWrite } from './logged-writes.js'
+import type { LoggedWrite } from '../entries/logged-write.js'
 import { StatementContext, WriteRecorder } from './write-recorder.js'
 
 /** What a transaction has from the moment of its turn. */

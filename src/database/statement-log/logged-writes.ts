@@ -5,11 +5,12 @@ import type { Rules } from '../../machine/storage/rules.js'
 import { databaseFailed, StorageFault } from '../../machine/storage/storage.js'
 import { defaultMode } from '../../sqlite/driver/compiled-statement.js'
 import type { RowMode } from '../../sqlite/driver/compiled-statement.js'
-import { copyArguments, Parameters } from '../../sqlite/driver/parameters.js'
-import type { BoundStatement } from '../../sqlite/driver/parameters.js'
+import { Parameters } from '../../sqlite/driver/parameters.js'
 import { failedOutcome, isUnsupported } from '../../sqlite/driver/sql-errors.js'
 import { statementsOf } from '../../sqlite/driver/sql-statements.js'
 import type { Runner, WriteCall } from '../../sqlite/guard/write-scope.js'
+import { loggedForm } from '../entries/logged-write.js'
+import type { LoggedWrite } from '../entries/logged-write.js'
 
 /** Receives each SQL statement that may write. */
 interface WriteObserver {
@@ -17,19 +18,6 @@ interface WriteObserver {
   before(values: readonly unknown[]): void
   /** @param write null if the statement has not begun. */
   after(write: LoggedWrite | null): void
-}
-
-/** One writing statement in the log of a database. */
-export interface LoggedWrite {
-  /** Its text, or its number in the `StatementTable`. */
-  statement: string | number
-  /** Its row count, null if it has none, or its negated error code. */
-  readonly outcome: number | null
-  /** A hash of its last row id and of the rows that it returned; null if none was recorded. */
-  readonly check: number | null
-  /** Whether `values` has one SQL value for each parameter. Otherwise it has the arguments that the leader's driver got. */
-  readonly isPortable: boolean
-  readonly values: readonly unknown[]
 }
 
 interface Counters {
@@ -142,15 +130,6 @@ function replayArguments(runner: Runner, rules: Rules, sql: string, write: Logge
   const parameters = new Parameters(first?.text ?? sql)
   const values = parameters.lenientValues(write.values)
   return replayValues(runner, parameters.portableSql, { ...write, values })
-}
-
-/** The driver itself interprets unusual arguments, so a program gets the values and the errors that its driver gives. */
-export function loggedForm({ statement, given }: WriteCall, rules: Rules): BoundStatement {
-  const { parameters, sql } = statement
-  if (!rules.checksWrites) return { sql, values: copyArguments(sql, given) }
-  const values = parameters.plainValues(given)
-  if (values !== null) return { sql: parameters.portableSql, values }
-  return parameters.fromEcho(statement.echo().all(...copyArguments(sql, given)))
 }
 
 function outcomeOfError(

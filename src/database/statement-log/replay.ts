@@ -1,6 +1,6 @@
 /** Applies what a call did on the leader. No command runs here. */
 import type { CommittedEntry } from '../../apply/state-machine.js'
-import type { RecordedCall, RecordedEffects } from './recorded-entry.js'
+import type { RecordedCall, RecordedEffects } from '../entries/recorded-entry.js'
 import type { MachineState } from '../../machine/state/machine-state.js'
 import { sqliteStoreOf } from '../../sqlite/store.js'
 import { replayWrite } from './logged-writes.js'

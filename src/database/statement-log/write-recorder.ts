@@ -6,7 +6,7 @@ import { textLengthMax } from './statement-table.js'
 import type { Rules } from '../../machine/storage/rules.js'
 import type { Runner, WriteCall, WriteInterceptor } from '../../sqlite/guard/write-scope.js'
 import { recordWrite } from './logged-writes.js'
-import type { LoggedWrite } from './logged-writes.js'
+import type { LoggedWrite } from '../entries/logged-write.js'
 
 /** The time and the random values of SQL in one call. Reads are not replayed, so each write has a random source of its own. */
 export class StatementContext {

@@ -4,6 +4,19 @@ import { encodeFailure } from '../../machine/codec/replies.js'
 import { digestOfCall } from '../../machine/metadata/idempotency-keys.js'
 import { CallStopped, StorageFault } from '../../machine/storage/storage.js'
 import { transactionIdleMs, transactionMsMax, transactionWaitMs } from './steps.js'
+import type { StepList } from './steps.js'
+
+/** The leader's side of a remote caller's transaction. Each method may be called again after a lost reply. */
+export interface RemoteWriter {
+  /** The reply to `begin`. */
+  readonly begun: Promise<Uint8Array>
+  /** Resolves when the transaction can be forgotten. */
+  readonly ended: Promise<unknown>
+  run(sequence: number, list: StepList): Uint8Array
+  /** @returns null if only the log knows the outcome. */
+  commit(sequence: number): Promise<Uint8Array | null>
+  rollback(): void
+}
 
 export const transactionName = 'SQL transaction'
 
@@ -25,6 +38,9 @@ export const transactionLocked = (): ClustorError =>
     'ERR_ABORTED',
     `the database is locked: other transactions have kept this one waiting for ${transactionWaitMs / 1000} s; make them shorter, or try again`,
   )
+
+export const failureReply = ({ code, message }: ClustorError): Uint8Array =>
+  encodeFailure(code, message)
 
 export function asEnding(cause: unknown): ClustorError {
   if (cause instanceof ClustorError) return cause

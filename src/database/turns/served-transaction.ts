@@ -3,6 +3,7 @@ import { encodeFailure, encodeRejection, encodeResult } from '../../machine/code
 import type { TransactionWish } from '../../machine/entries/sql-partition.js'
 import { sqliteStoreOf } from '../../sqlite/store.js'
 import { asEnding, transactionLost } from '../statements/transactions.js'
+import type { RemoteWriter } from '../statements/transactions.js'
 import { encodeOutcomes } from '../statements/statements-entry.js'
 import type { StepList } from '../statements/steps.js'
 import { HeldTurn } from './held-turn.js'
@@ -11,7 +12,7 @@ import type { QueueHost } from './transaction-queue.js'
 import type { Turn } from './turn.js'
 
 /** A transaction that is not local, in a turn of its own on the leader. Each method may be called again after a lost reply. */
-export class ServedTransaction {
+export class ServedTransaction implements RemoteWriter {
   /** The reply to `begin`. It rejects with why the turn was refused. */
   readonly begun: Promise<Uint8Array>
   /** Resolves when it can be forgotten. */

@@ -23,7 +23,7 @@ export interface TurnPorts {
   leadingTerm(): number
   isReachable(replica: ReplicaId): boolean
   /** Proposes the entry that stands for a turn in the leader's queue. */
-  proposeTurn(payload: Uint8Array, options: CallOptions): Promise<unknown>
+  proposeTurn(payload: Uint8Array, options: CallOptions): Promise<{ readonly result: unknown }>
   whenApplied(index: number, timeoutMs: number): Promise<unknown>
   /** Tells the followers the commit index now. */
   announceCommit(): void

@@ -1,21 +1,21 @@
 import { databaseOf } from '../../database/runtime/database.js'
+import type { Database } from '../../database/runtime/database.js'
 import { ServedSnapshot } from '../../database/runtime/snapshots.js'
 import { writerWatchOf } from '../../database/statements/writer-watch.js'
 import { ClustorError } from '../../base/errors.js'
 import { invalidArgument, isBytes } from '../../base/values.js'
 import { encodeResult } from '../../machine/codec/replies.js'
-import { transactionLost } from '../../database/statements/transactions.js'
+import { failureReply, transactionLost } from '../../database/statements/transactions.js'
+import type { RemoteWriter } from '../../database/statements/transactions.js'
 import { unpackData } from '../../database/tasks/sql-operation.js'
 import { encodeTask } from '../../database/tasks/task-entry.js'
-import { ServedTransaction } from '../../database/turns/served-transaction.js'
+import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import type { ReplyPage, StatementsRequest } from '../../machine/entries/sql-partition.js'
 import type { StepList } from '../../database/statements/steps.js'
 import type { Replica } from '../../replica/replica.js'
 import type { RoleCheck } from '../../transport/wire/client-service.js'
 import { readInteger, readText } from '../../transport/wire/control-codec.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
-import { failureReply, LeaderTransaction } from './leader-transaction.js'
-import type { TransactionParts } from './leader-transaction.js'
 import { ReplyPages } from './reply-pages.js'
 import { turnSteps } from './turn-service.js'
 import { typedMachineOf } from './typed-replica.js'
@@ -29,7 +29,7 @@ const clientLengthMax = 200
 export class StatementService {
   readonly #replica: Replica
   readonly #pages = new ReplyPages()
-  readonly #transactions = new Map<string, LeaderTransaction | ServedTransaction | ServedSnapshot>()
+  readonly #transactions = new Map<string, RemoteWriter | ServedSnapshot>()
 
   constructor(replica: Replica) {
     this.#replica = replica
@@ -89,7 +89,7 @@ export class StatementService {
   /** The read keeps a deposed leader from showing old rows to a transaction that never commits. */
   async #begin(id: string, request: ControlMap, checkRole: RoleCheck): Promise<Uint8Array> {
     const parts = await this.#replica.read(() => this.#parts())
-    const { statements, logsPages, writer } = parts.database
+    const { statements, logsPages } = parts.database
     const isReadOnly = request['isReadOnly'] === true && logsPages
     statements.assertAllowed(isReadOnly ? 'read' : 'write', checkRole)
     const known = this.#transactions.get(id)
@@ -107,10 +107,7 @@ export class StatementService {
       return failureReply(new ClustorError('ERR_BUSY', message))
     }
     const options = { areKeysOff: request['areKeysOff'] === true, client: clientOf(request) }
-    const transaction =
-      logsPages && writer !== null
-        ? new ServedTransaction(writer, id, options)
-        : new LeaderTransaction(parts, id, options)
+    const transaction = parts.database.beginRemote(id, options)
     this.#transactions.set(id, transaction)
     const forget = (): boolean => this.#transactions.delete(id)
     const forgotten = transaction.ended.then(forget, forget)
@@ -139,11 +136,11 @@ export class StatementService {
     if (this.#replica.leadingTerm === 0) throw this.#replica.notLeader()
   }
 
-  #parts(): TransactionParts {
+  #parts(): { readonly machine: TypedMachine; readonly database: Database } {
     const replica = this.#replica
     const machine = typedMachineOf(replica)
     const database = databaseOf(machine)
-    if (machine !== undefined && database !== null) return { replica, machine, database }
+    if (machine !== undefined && database !== null) return { machine, database }
     const message = `partition ${replica.name} is not a database; create one with defineDatabase or clustor sql create`
     throw new ClustorError('ERR_MACHINE_MISMATCH', message, { fields: { partition: replica.name } })
   }

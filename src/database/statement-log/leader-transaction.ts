@@ -1,33 +1,33 @@
 import { ClustorError } from '../../base/errors.js'
-import { encodeFailure, encodeResult } from '../../machine/codec/replies.js'
-import { encodeOutcomes } from '../../database/statements/statements-entry.js'
-import type { Database } from '../../database/runtime/database.js'
-import { writerWatchOf } from '../../database/statements/writer-watch.js'
-import type { Hold } from '../../database/statements/writer-watch.js'
+import { encodeResult } from '../../machine/codec/replies.js'
+import { encodeOutcomes } from '../statements/statements-entry.js'
+import { writerWatchOf } from '../statements/writer-watch.js'
+import type { Hold } from '../statements/writer-watch.js'
 import type { TransactionWish } from '../../machine/entries/sql-partition.js'
-import { InteractiveTransaction } from '../../database/statement-log/interactive-transaction.js'
-import { transactionLocked, transactionLost } from '../../database/statements/transactions.js'
-import { encodeTask } from '../../database/tasks/task-entry.js'
-import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
-import {
-  transactionIdleMs,
-  transactionMsMax,
-  transactionWaitMs,
-} from '../../database/statements/steps.js'
-import type { StepList } from '../../database/statements/steps.js'
-import type { Replica } from '../../replica/replica.js'
+import { InteractiveTransaction } from './interactive-transaction.js'
+import { failureReply, transactionLocked, transactionLost } from '../statements/transactions.js'
+import type { RemoteWriter } from '../statements/transactions.js'
+import { encodeTask } from '../tasks/task-entry.js'
+import type { MachineParts } from '../../machine/state/machine-parts.js'
+import { transactionIdleMs, transactionMsMax, transactionWaitMs } from '../statements/steps.js'
+import type { StepList } from '../statements/steps.js'
+import type { CallOptions } from '../../transport/wire/call-options.js'
 
-export interface TransactionParts {
-  readonly replica: Replica
-  readonly machine: TypedMachine
-  readonly database: Database
+export interface LeaderTransactionPorts {
+  readonly machine: MachineParts
+  /** Where the execution finds the transaction when its proposal reaches the head of the queue. */
+  readonly transactions: Map<string, InteractiveTransaction>
+  readonly propose: (
+    payload: Uint8Array,
+    options: CallOptions,
+  ) => Promise<{ readonly result: unknown }>
 }
 
 /** The deadline of its proposal. The transaction's own limits come first. */
 const proposalTimeoutMs = 2 * (transactionWaitMs + transactionMsMax)
 
 /** An interactive transaction with its proposal and its time limits. Each method may be called again after a lost reply. */
-export class LeaderTransaction {
+export class LeaderTransaction implements RemoteWriter {
   /** The reply to `begin`. It rejects with why the proposal was refused. */
   readonly begun: Promise<Uint8Array>
   /** The reply to `commit`, or null if its outcome is unknown here. */
@@ -41,7 +41,7 @@ export class LeaderTransaction {
   #last: { readonly sequence: number; readonly reply: Uint8Array } | null = null
 
   constructor(
-    { replica, machine, database }: TransactionParts,
+    { machine, transactions, propose }: LeaderTransactionPorts,
     id: string,
     { areKeysOff, client }: TransactionWish,
   ) {
@@ -59,18 +59,18 @@ export class LeaderTransaction {
       }
     }
     this.#transaction = new InteractiveTransaction(machine, { areKeysOff, onChange })
-    database.transactions.set(id, this.#transaction)
+    transactions.set(id, this.#transaction)
     this.#expireAfter(transactionWaitMs)
     const call = { timeoutMs: proposalTimeoutMs, signal: this.#withdrawal.signal }
-    const proposed = machine
-      .privileged('transaction', () => replica.propose(encodeTask({ op: 'transaction', id }), call))
-      .then(({ result }) => result as Uint8Array)
+    const proposed = propose(encodeTask({ op: 'transaction', id }), call).then(
+      ({ result }) => result as Uint8Array,
+    )
     this.begun = Promise.race([turn, proposed])
     this.ended = proposed.catch(replyToFailure).finally(() => {
       clearTimeout(this.#timer)
       this.#hold?.end({ hasExpired: false })
       this.#transaction.abort()
-      database.transactions.delete(id)
+      transactions.delete(id)
     })
   }
 
@@ -120,9 +120,6 @@ export class LeaderTransaction {
     this.#timer = setTimeout(expire, Math.min(delayMs, leftMs)).unref()
   }
 }
-
-export const failureReply = ({ code, message }: ClustorError): Uint8Array =>
-  encodeFailure(code, message)
 
 function replyToFailure(error: unknown): Uint8Array | null {
   if (!(error instanceof ClustorError) || error.outcome === 'unknown') return null
