@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "base/planted_bug.h"
+#include "pages/invariant.h"
 
 namespace clustor {
 namespace {
@@ -50,6 +51,11 @@ Status Checkpoint::Begin() {
   numbers_.reserve(plan_.pages.size());
   for (const auto& [number, image] : plan_.pages) numbers_.push_back(number);
   std::ranges::sort(numbers_);
+  INVARIANT(P14, numbers_.front() == 0);
+  INVARIANT(P14, numbers_.back() < plan_.page_count);
+  for (uint32_t number = plan_.old_page_count; number < plan_.page_count; ++number) {
+    INVARIANT(P14, plan_.pages.contains(number) || IsLockPage(number, plan_.page_bytes));
+  }
   step_ = Step::kSaveOldPages;
 
   const uint32_t epoch = sealer_.epoch();

@@ -31,6 +31,8 @@ struct Layer {
   // Of the database afterwards. Known once its changes have been encoded or decoded.
   std::optional<uint64_t> checksum = std::nullopt;
   bool is_encoded = false;
+  // The checksum of the pages that its changes were encoded against.
+  uint64_t base_checksum = 0;
 };
 
 class LayerStack {

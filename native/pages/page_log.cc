@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "pages/invariant.h"
+
 namespace clustor {
 namespace {
 
@@ -41,6 +43,7 @@ Status PageLog::Promote(ConstPage position) {
     return Misuse("no layer has been encoded");
   }
   layer = ahead.layers().front();
+  INVARIANT(P13, layer->is_whole || layer->base_checksum == store_->position_.checksum);
   ahead.PopOldest();
   CommitLayer(layer.get(), position);
   return Status::Ok();

@@ -3,6 +3,7 @@
 #include <functional>
 
 #include "base/coding.h"
+#include "pages/invariant.h"
 #include "pages/page_diff.h"
 #include "pages/page_log.h"
 
@@ -39,6 +40,8 @@ StatusOr<PageLog::Piece> PageLog::Encode(Page into) {
   std::copy_n(output.begin(), count, into.begin());
   output.erase(output.begin(), output.begin() + static_cast<std::ptrdiff_t>(count));
   if (!encoding.has_ended || !output.empty()) return Piece{count, false};
+  // A layer from another node has been decoded before.
+  INVARIANT(P13, encoding.layer->checksum.value_or(encoding.checksum) == encoding.checksum);
   encoding.layer->checksum = encoding.checksum;
   encoding.layer->is_encoded = true;
   encoding_.reset();
@@ -63,8 +66,10 @@ Status PageLog::PrepareEncoding() {
       encoding_ = {layer, store_->extent_.page_count, store_->position_.checksum};
     } else {
       const Layer& below = *layers[depth - 1];
-      encoding_ = {layer, below.extent.page_count, below.checksum.value_or(0)};
+      INVARIANT(P13, below.checksum.has_value());
+      encoding_ = {layer, below.extent.page_count, *below.checksum};
     }
+    layer->base_checksum = encoding_->checksum;
   }
   encoding_->depth = depth;
   return Status::Ok();

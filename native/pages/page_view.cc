@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "pages/checkpoint.h"
+#include "pages/invariant.h"
 #include "pages/page_store.h"
 
 namespace clustor {
@@ -83,6 +84,7 @@ bool PageStore::View::BeginWrite() {
 }
 
 Status PageStore::View::WriteAt(uint64_t offset, ConstPage page) {
+  INVARIANT(P8, is_writing());
   Extent& extent = transaction_->extent;
   const size_t page_bytes = extent.page_bytes == 0 ? page.size() : extent.page_bytes;
   const bool is_page = page.size() == page_bytes && page_bytes > 0 && offset % page_bytes == 0;

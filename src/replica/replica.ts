@@ -8,6 +8,7 @@ import { ClustorError } from '../base/errors.js'
 import type { PartitionHistory } from '../base/history.js'
 import type { LogIndex, ReplicaId } from '../base/ids.js'
 import { asIndex } from '../base/ids.js'
+import { InvariantError } from '../base/invariant.js'
 import type { Payload } from '../base/values.js'
 import type { MembershipChange, MembershipConfiguration } from '../raft/membership.js'
 import { warnUnknown } from '../options/check.js'
@@ -27,7 +28,7 @@ import type { PartitionStatus } from './status/partition-status.js'
 import { Session } from './sessions/session.js'
 import type { SessionAccess } from './sessions/session-access.js'
 import { SessionCommands } from './sessions/session-commands.js'
-import { asError } from './stop-errors.js'
+import { asClustorError, asError } from './stop-errors.js'
 import { notLeader } from './not-leader.js'
 import type {
   ForwardedResult,
@@ -402,6 +403,11 @@ export class Replica<Machine extends StateMachine = StateMachine> {
   /** See ReplicaLoop.announceCommit. */
   announceCommit(): void {
     this.#loop.announceCommit()
+  }
+
+  /** Stops the replica if the error is a violated invariant, which code outside its loop has met. */
+  stopIfInvariant(error: unknown): void {
+    if (error instanceof InvariantError) this.#loop.stop(asClustorError(error))
   }
 
   /** Changes run-time settings. */

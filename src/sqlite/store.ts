@@ -113,7 +113,7 @@ export class SqliteStore implements DiskStore {
   }
 
   begin(): void {
-    this.#dropSwitch()
+    this.file.pageLog?.report('statement-write')
     this.freeSpace()
     this.#own((database) => database.begin())
   }
@@ -176,7 +176,7 @@ export class SqliteStore implements DiskStore {
     this.file.assertIntact()
     if (this.file.logsPages) this.file.pageLog?.moveTo(index)
     else {
-      this.#dropSwitch()
+      this.file.pageLog?.report('statement-write')
       this.#own((database) => database.sync(header))
     }
     this.file.noteCommit()
@@ -245,11 +245,6 @@ export class SqliteStore implements DiskStore {
     } catch (error) {
       throw this.#noted(asFault(error))
     }
-  }
-
-  /** A switch to pages has copied the database as it was, so it cannot go on beside another writer. */
-  #dropSwitch(): void {
-    if (this.file.pageLog?.isAhead === true) this.file.pageLog.drop()
   }
 
   #noted(error: unknown): unknown {

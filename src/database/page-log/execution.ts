@@ -4,6 +4,7 @@ import { afterApply } from '../../apply/execution.js'
 import type { Execution, ExecutionResult, Hold, Parts } from '../../apply/execution.js'
 import type { CommittedEntry } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
+import { invariant } from '../../base/invariant.js'
 import { encodeFailure, encodeResult } from '../../machine/codec/replies.js'
 import { statementsFormat, timeOf } from '../../machine/entries/entries.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
@@ -49,6 +50,8 @@ export interface Turns {
     leader: { readonly log: PageLog; readonly isAhead: boolean; grant(): Grant },
   ): Hold | typeof afterApply | { readonly flush: Flush | undefined; readonly isLast: boolean }
   noteWrite(id: number, hasTakenEffect: boolean): void
+  /** Ends the turn that is lent, whose proposal is being refused. */
+  recall(): void
 }
 
 export interface PageHost
@@ -86,10 +89,9 @@ export class PageExecution implements Execution {
   /** The whole log is applied, so whatever is still ahead of it will never be committed. */
   constructor(machine: MachineParts, host: PageHost) {
     const log = sqliteStoreOf(machine.state).file.pageLog
-    if (log !== null && !host.turns.isLent) {
-      log.discardStaged()
-      if (log.isAhead) log.drop()
-      else if (!host.tasks.hasOpenCall) log.revoke()
+    if (!host.turns.isLent) {
+      log?.report(host.tasks.hasOpenCall ? 'log-applied-during-task' : 'log-applied')
+      invariant(log?.isAhead !== true, 'P8')
     }
     this.#machine = machine
     this.#host = host
@@ -106,7 +108,7 @@ export class PageExecution implements Execution {
 
   get #isIntact(): boolean {
     const log = this.#log
-    return log !== null && log.generation === this.#generation && !log.isSpoiled
+    return log !== null && log.generation === this.#generation && !log.isInvalidated
   }
 
   run(proposal: CommittedEntry, bytesMax: number): ExecutionResult {
@@ -114,6 +116,7 @@ export class PageExecution implements Execution {
     const { state, isConverting } = this.#machine
     if (state.isStale || isConverting || !this.#isIntact) {
       if (!isConverting) this.#host.noteFault()
+      this.#host.turns.recall()
       throw new ClustorError('ERR_UNAVAILABLE', 'the leader cannot write to its database')
     }
     this.#nowMs = Math.max(this.#nowMs, timeOf(proposal.payload))
@@ -147,6 +150,7 @@ export class PageExecution implements Execution {
 
   readonly #begin = (settings: CallSettings): WriteCall => {
     const batch = this.#batch as Batch
+    invariant(!this.#host.turns.isLent, 'P10')
     batch.lease ??= (this.#log as PageLog).lease()
     return batch.lease.begin(settings)
   }
@@ -216,7 +220,7 @@ export class PageExecution implements Execution {
     if (!turns.isLent) this.#available()
     this.#nowMs = Math.max(this.#nowMs, Date.now())
     const grant = (): Grant => {
-      log.revoke()
+      log.report('lock-passed')
       return { base: this.#base, checksum: log.newestChecksum, nowMs: this.#nowMs, bytesMax }
     }
     const step = turns.next(id, { log, isAhead: this.#isAhead || batch.callCount > 0, grant })

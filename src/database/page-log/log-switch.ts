@@ -76,7 +76,7 @@ export class SwitchingExecution implements Execution {
   #switch(log: PageLog, nowMs: number): Parts {
     const { state, metadata } = this.#machine
     state.openTrial?.abort()
-    log.drop()
+    log.report('log-switch')
     const lease = log.lease()
     const fail = (error: unknown): never => {
       throw asFault(error)

@@ -87,7 +87,7 @@ export class PageApplier {
       // Sessions have skipped a call against the leader's forecast.
       (!last.isLast || last.callCount === callCount)
     if (!isDue) {
-      sqliteStoreOf(state).file.pageLog?.spoil()
+      sqliteStoreOf(state).file.pageLog?.report('write-abandoned')
       this.#onWrite(last.id, false)
       return false
     }

@@ -39,7 +39,7 @@ export class WriteParts implements Parts {
   }
 
   abandon(): void {
-    if (this.#log.generation === this.#generation) this.#log.spoil()
+    if (this.#log.generation === this.#generation) this.#log.report('write-abandoned')
     this.#ports.onAbandoned()
   }
 

@@ -52,6 +52,7 @@ const noTurns: Turns = {
     throw transactionLost()
   },
   noteWrite: () => undefined,
+  recall: () => undefined,
 }
 
 const migrationReaders = new WeakMap<MachineVersion, () => MigrationSet>()

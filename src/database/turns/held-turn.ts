@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
+import { invariant } from '../../base/invariant.js'
 import { decodeReply } from '../../machine/codec/replies.js'
 import type { TransactionWish } from '../../machine/entries/sql-partition.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
@@ -55,6 +56,9 @@ export class HeldTurn implements TransactionTurn {
 
   /** @param log must be in the state of the grant. @param onIdle is called when a transaction has ended. */
   constructor(turn: Turn, log: PageLog, use: TurnUse, onIdle: () => void) {
+    const { base, checksum } = turn.grant
+    invariant(log.newestChecksum === checksum, 'P11', { base })
+    invariant(use.key === undefined || !log.isAhead, 'P12', { base })
     this.machine = use.machine
     this.bytesMax = Math.min(turn.grant.bytesMax, noteBytesMax)
     this.noteBytesMax = use.takesNotes ? this.bytesMax : 0
@@ -84,6 +88,7 @@ export class HeldTurn implements TransactionTurn {
 
   /** @throws StorageFault; ERR_ABORTED */
   begin({ areKeysOff, client }: TransactionWish): PageTransaction {
+    invariant(this.#open === null, 'P8')
     if (!this.#isValid) throw transactionLost()
     const nowMs = this.#turn.grant.nowMs + Math.floor(performance.now() - this.#startMs)
     const { key } = this.#use
@@ -122,9 +127,10 @@ export class HeldTurn implements TransactionTurn {
 
   /** Call it while no transaction is open. */
   close(): void {
+    invariant(this.#open === null, 'P8')
     clearInterval(this.#watch)
     if (!this.#submit({ isLast: true })) this.#turn.end()
-    if (this.#lease.isValid) this.#log.revoke()
+    if (this.#lease.isValid) this.#log.report('lock-passed')
   }
 
   #check(): void {

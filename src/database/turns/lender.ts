@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto'
 
 import { afterApply } from '../../apply/execution.js'
 import type { ReplicaId } from '../../base/ids.js'
+import { invariant } from '../../base/invariant.js'
 import type { Turns } from '../page-log/execution.js'
 import { transactionLocked, transactionLost } from '../statements/transactions.js'
 import { transactionIdleMs, transactionWaitMs } from '../statements/steps.js'
@@ -103,13 +104,19 @@ export class TurnLender implements Turns {
     this.#awaited.delete(id)
   }
 
+  recall(): void {
+    for (const [id, request] of this.#requests)
+      if (request.turn !== null) this.#close(id, request, null)
+  }
+
   #lend(request: Request, leader: Parameters<Turns['next']>[1]): LentTurn {
     const ports = this.#ports
     const { borrower } = request
+    invariant(this.#lent === null, 'P10', { borrower, holder: this.#lent?.loan.borrower })
     const [grant, term] = [leader.grant(), ports.leadingTerm()]
     const outcomeOf = (writeId: number): Promise<FlushOutcome> =>
       new Promise((resolve) => this.#awaited.set(writeId, { term, resolve }))
-    const turn = new LentTurn({ log: leader.log, grant, term, borrower, outcomeOf })
+    const turn = new LentTurn({ log: leader.log, grant, term, borrower, outcomeOf }, ports)
     this.#lent = request.turn = turn
     request.resolve(turn)
     // The borrower may need the entries before its turn, and no later append would tell it that they are committed.
@@ -137,9 +144,8 @@ export class TurnLender implements Turns {
     for (const { write } of unlogged) this.noteWrite(write.id, false)
     // A replica that no longer leads may be staging the pieces of its successor, or using a turn of that one.
     if (!turn.isIntact || term !== this.#ports.leadingTerm()) return
-    if (unlogged.length > 0) log.spoil()
-    else log.revoke()
-    if (borrower !== null) log.discardStaged()
+    if (unlogged.length > 0) log.report('write-abandoned')
+    log.report(borrower === null ? 'lock-passed' : 'remote-lock-ended')
   }
 
   #startWatch(): void {

@@ -1,11 +1,12 @@
 import { randomUUID } from 'node:crypto'
 
 import type { ReplicaId } from '../../base/ids.js'
+import { invariant } from '../../base/invariant.js'
 import type { PageLog } from '../../sqlite/page-log/page-log.js'
 import { changeFlags } from '../../sqlite/page-log/page-writer.js'
 import type { Flush, Grant } from '../page-log/execution.js'
 import { transactionIdleMs, transactionMsMax } from '../statements/steps.js'
-import type { FlushOutcome, Turn } from './turn.js'
+import type { FlushOutcome, Turn, TurnPorts } from './turn.js'
 import type { SentPiece } from './turn-messages.js'
 
 export interface Loan {
@@ -28,14 +29,16 @@ export class LentTurn implements Turn {
   readonly loan: Loan
   readonly flushes: Flush[] = []
   isOpen = true
+  readonly #ports: Pick<TurnPorts, 'leadingTerm'>
   readonly #generation: number
   #heardMs = performance.now()
   #deadlineMs = this.#heardMs + turnMsMax
   #pieceCount = 0
   #wake: () => void = () => undefined
 
-  constructor(loan: Loan) {
+  constructor(loan: Loan, ports: Pick<TurnPorts, 'leadingTerm'>) {
     this.loan = loan
+    this.#ports = ports
     this.#generation = loan.log.generation
   }
 
@@ -80,7 +83,8 @@ export class LentTurn implements Turn {
    *  @returns null if more pieces may follow. @throws StorageFault */
   receive(sent: SentPiece): Promise<FlushOutcome> | FlushOutcome | null {
     const { write, entries, piece, isFirst } = sent
-    const { log } = this.loan
+    const { log, term } = this.loan
+    invariant(term === this.#ports.leadingTerm(), 'P10', { term })
     // It may be the repetition of a piece that has been logged.
     if (!this.isOpen || !this.isIntact || sent.sequence !== this.#pieceCount++) return 'unknown'
     this.keep()

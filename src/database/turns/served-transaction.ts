@@ -80,12 +80,14 @@ export class ServedTransaction implements RemoteWriter {
       onEnd()
     }
     try {
-      const isUsable = turn.isOpen && log !== null && !log.isSpoiled
+      const isUsable =
+        turn.isOpen && log?.isInvalidated === false && log.newestChecksum === turn.grant.checksum
       if (this.#isWithdrawn || !isUsable) throw transactionLost()
       held = new HeldTurn(turn, log, use, end)
       this.#transaction = held.begin(options)
       return encodeResult(turn.grant.base)
     } catch (error) {
+      use.ports.stopIfInvariant(error)
       end()
       return replyTo(asEnding(store.callerError(error)))
     }

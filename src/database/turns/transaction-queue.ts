@@ -72,9 +72,10 @@ export class TransactionQueue {
     this.#isServing = true
     this.#expireWaiters()
     while (this.#waiting.length > 0) {
-      const isUsed = await this.#useTurn().catch(
-        (error: unknown) => error instanceof ClustorError && error.code === 'ERR_ABORTED',
-      )
+      const isUsed = await this.#useTurn().catch((error: unknown) => {
+        this.#host.ports.stopIfInvariant(error)
+        return error instanceof ClustorError && error.code === 'ERR_ABORTED'
+      })
       if (!isUsed) while (this.#waiting.length > 0) this.#waiting.shift()?.resolve(null)
     }
     clearTimeout(this.#waitTimer)
@@ -94,7 +95,7 @@ export class TransactionQueue {
     const isUsable =
       turn.isOpen &&
       this.#log === log &&
-      !log.isSpoiled &&
+      !log.isInvalidated &&
       turn.grant.checksum === log.newestChecksum &&
       // A replica that has been elected meanwhile uses its writer for other calls.
       leads === (ports.leadingTerm() !== 0)
@@ -107,9 +108,7 @@ export class TransactionQueue {
     const { ports } = this.#host
     try {
       await ports.whenApplied(grant.base, catchUpMs)
-      // Its remaining layers have not reached the log before this turn, and so never will, unless its leader was deposed.
-      const hasLostLayers = log.isAhead && !log.isApplyingLayer && ports.leadingTerm() === 0
-      if (this.#log === log && hasLostLayers) log.drop()
+      if (this.#log === log && ports.leadingTerm() === 0) log.report('caught-up')
     } catch {
       this.#laggingUntilMs = performance.now() + laggingMs
     }
@@ -125,6 +124,7 @@ export class TransactionQueue {
         waiter.resolve(held.begin(waiter))
         await new Promise<void>((resolve) => (onIdle = resolve))
       } catch (error) {
+        this.#host.ports.stopIfInvariant(error)
         waiter.reject(asEnding(sqliteStoreOf(this.#host.machine.state).callerError(error)))
       }
     } while (held.hasRoom)

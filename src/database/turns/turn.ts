@@ -27,6 +27,8 @@ export interface TurnPorts {
   whenApplied(index: number, timeoutMs: number): Promise<unknown>
   /** Tells the followers the commit index now. */
   announceCommit(): void
+  /** Stops the replica for an InvariantError. Turns run outside its loop, which would do that by itself. */
+  stopIfInvariant(error: unknown): void
   /** Sends a request to the leader, wherever that is. */
   readonly statements: SqlPartition['statements']
 }

@@ -128,6 +128,7 @@ export class Databases {
         machine.privileged('transaction', () => replica.propose(payload, options)),
       whenApplied: (index, timeoutMs) => replica.readAt(asIndex(index), () => null, { timeoutMs }),
       announceCommit: () => replica.announceCommit(),
+      stopIfInvariant: (error) => replica.stopIfInvariant(error),
       statements: async (request, options) => {
         statements ??= machineAccessOf(forwarder.client, replica.name).statements
         return statements(request, options)

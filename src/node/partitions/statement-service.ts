@@ -18,6 +18,7 @@ import { readInteger, readText } from '../../transport/wire/control-codec.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import { ReplyPages } from './reply-pages.js'
 import { turnSteps } from './turn-service.js'
+import type { TurnStep } from './turn-service.js'
 import { typedMachineOf } from './typed-replica.js'
 
 /** Those that are open or wait for their turn. */
@@ -58,9 +59,7 @@ export class StatementService {
     const turnStep = turnSteps.get(step)
     if (turnStep !== undefined) {
       checkRole('member')
-      const { writer } = this.#parts().database
-      if (writer !== null) return turnStep(writer.lender, id, request)
-      throw new ClustorError('ERR_UNAVAILABLE', `${this.#replica.name} is not open yet`)
+      return this.#runTurnStep(turnStep, id, request)
     }
     // Only its caller knows the id of an open transaction, so the steps after `begin` need no role.
     const known = this.#transactions.get(id)
@@ -83,6 +82,18 @@ export class StatementService {
         return encodeResult(null)
       default:
         throw invalidArgument('step', step, 'a step of the operation statements')
+    }
+  }
+
+  async #runTurnStep(step: TurnStep, id: string, request: ControlMap): Promise<Uint8Array> {
+    const { writer } = this.#parts().database
+    if (writer === null)
+      throw new ClustorError('ERR_UNAVAILABLE', `${this.#replica.name} is not open yet`)
+    try {
+      return await step(writer.lender, id, request)
+    } catch (error) {
+      this.#replica.stopIfInvariant(error)
+      throw error
     }
   }
 

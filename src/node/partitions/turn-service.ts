@@ -8,7 +8,7 @@ import { StorageFault } from '../../machine/storage/storage.js'
 import { readInteger } from '../../transport/wire/control-codec.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 
-type TurnStep = (
+export type TurnStep = (
   lender: TurnLender,
   id: string,
   request: ControlMap,

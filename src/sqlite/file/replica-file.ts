@@ -244,7 +244,7 @@ export class ReplicaFile implements FileCare {
   reconnect(): void {
     const file = this.open
     this.endReads()
-    this.pageLog?.drop()
+    this.pageLog?.report('log-switch')
     file.database = file.database.reopen()
     this.#assertOwnId(file)
   }

@@ -10,13 +10,15 @@ import type { NativePageLog, NativePageStore } from '../../native/pages.js'
 import { databaseFailed, StorageFault } from '../../machine/storage/storage.js'
 import type { FaultKind, LogPosition } from '../../machine/storage/storage.js'
 import type { SqliteConnection } from '../driver/connection.js'
+import { discardRules } from './discard-rules.js'
+import type { DiscardRule, PageEvent } from './discard-rules.js'
 import { PageWriter } from './page-writer.js'
 import type { Lease } from './page-writer.js'
 import { decodePosition, encodePosition, fileIdIn } from './position.js'
 
 /** What some calls have changed. It takes effect as a whole. */
 export interface Write {
-  /** Tells a node its own write when the log applies it. */
+  /** Identifies the write, so that the node that ran it can skip decoding it. */
   readonly id: number
   /** See `changeFlags`. */
   readonly flags: number
@@ -42,7 +44,7 @@ const faultKinds: Readonly<Record<string, FaultKind>> = {
 export class PageLog {
   /** Null while the log carries statements. */
   position: LogPosition | null
-  /** Changes when layers are dropped or spoiled. */
+  /** Changes when layers are dropped or invalidated. */
   generation = 0
   readonly #native = loadAddon().pages
   readonly #store: NativePageStore
@@ -52,7 +54,7 @@ export class PageLog {
   readonly #layers = new Fifo<number>()
   #fileId: string | undefined
   #lastId = randomBytes(6).readUIntLE(0, 6)
-  #isSpoiled = false
+  #isInvalidated = false
   /** The last write whose pieces were not decoded, because they are a layer. */
   #skippedId = -1
 
@@ -71,58 +73,38 @@ export class PageLog {
 
   /** Of the newest layer, or else of the committed pages. Null if further writes cannot build on them. */
   get newestChecksum(): bigint | null {
-    return this.#isSpoiled ? null : this.#native.newestChecksum(this.#log)
+    return this.#isInvalidated ? null : this.#native.newestChecksum(this.#log)
   }
 
-  /** Whether some of its changes will never be in the log. Only `drop` ends that. */
-  get isSpoiled(): boolean {
-    return this.#isSpoiled
+  /** Whether some of its changes will never be in the log. That lasts until they are dropped. */
+  get isInvalidated(): boolean {
+    return this.#isInvalidated
   }
 
   /** Whether the writer sees anything that is not committed, apart from its open call. */
   get isAhead(): boolean {
-    return this.#layers.length > 0 || this.#writer.hasKeptCalls || this.#isSpoiled
-  }
-
-  /** Whether the log has brought some pieces of the oldest layer. It must not be dropped then. */
-  get isApplyingLayer(): boolean {
-    return this.isOwn(this.#skippedId)
+    return this.#layers.length > 0 || this.#writer.hasKeptCalls || this.#isInvalidated
   }
 
   /** See PageWriter. */
   lease(): Lease {
-    invariant(!this.#isSpoiled, 'P8')
+    invariant(!this.#isInvalidated, 'P8')
     return this.#writer.lease()
   }
 
-  /** Ends the current lease. */
-  revoke(): void {
-    this.#writer.revoke()
-    if (this.#writer.hasKeptCalls) this.spoil()
-  }
-
-  /** The layers stay, because the log may be applying one of them. */
-  spoil(): void {
-    this.#writer.revoke()
-    this.#isSpoiled = true
-    this.generation += 1
-  }
-
-  /** Forgets all that its writer has done ahead of the log. That must not be in the middle of applying a complete layer. */
-  drop(): void {
-    this.#writer.revoke()
-    this.#writer.disconnect()
-    this.#writer.takeKept()
-    this.#native.dropLayers(this.#log)
-    this.#layers.clear()
-    this.#isSpoiled = false
-    this.generation += 1
+  /** Discards the uncommitted pages that an event has made useless. */
+  report(event: PageEvent): void {
+    const { own, endsLease, dropsStaged } = discardRules[event]
+    if (dropsStaged) this.#native.discardStaged(this.#log)
+    if (endsLease) this.#writer.revoke()
+    if (this.#mustDrop(own)) this.#drop()
+    // Only the lease that has kept a call can make a layer of it.
+    else if (own === 'invalidate' || (endsLease && this.#writer.hasKeptCalls)) this.#invalidate()
   }
 
   /** Call it before the store is closed. */
   close(): void {
-    this.drop()
-    this.discardStaged()
+    this.report('closed')
   }
 
   /** Another connection has changed the schema. */
@@ -132,6 +114,7 @@ export class PageLog {
 
   /** Makes a layer of the calls that were kept. @param isWhole whether its changes hold the whole database. */
   cut({ isWhole } = { isWhole: false }): Write {
+    invariant(!this.#isInvalidated, 'P8')
     const id = (this.#lastId = (this.#lastId + 1) % idCount)
     const hasPages = this.#native.cutLayer(this.#log, isWhole)
     if (hasPages) this.#layers.push(id)
@@ -149,9 +132,7 @@ export class PageLog {
     if (isFirst) this.#skippedId = this.isOwn(id) ? id : -1
     // A layer is dropped in the middle of its pieces only if the log will never get the last one, or they all come again.
     if (this.#skippedId === id) return
-    // The log has gone another way than the layers, and than the open call of a lease.
-    if (this.isAhead) this.drop()
-    else this.#writer.revoke()
+    this.report('other-write')
     this.#checked(() => this.#native.stage(this.#log, piece, isFirst))
   }
 
@@ -159,6 +140,7 @@ export class PageLog {
   commit({ id, hasPages }: Omit<Write, 'flags'>, position: LogPosition | null): void {
     const bytes = position === null ? noPosition : encodePosition(position, this.#fileId)
     const isOwn = this.isOwn(id)
+    invariant(!hasPages || isOwn === (this.#skippedId === id), 'P9', { id, isOwn })
     this.#checked(() => {
       if (!hasPages) this.#native.movePosition(this.#log, bytes)
       else if (isOwn) this.#native.promoteLayer(this.#log, bytes)
@@ -180,6 +162,8 @@ export class PageLog {
     piece: Uint8Array,
     { isFirst, isLast }: { readonly isFirst: boolean; readonly isLast: boolean },
   ): boolean {
+    invariant(!this.#isInvalidated, 'P8', { id })
+    invariant(!this.#writer.isLeased, 'P10', { id })
     try {
       this.#native.stage(this.#log, piece, isFirst)
       if (isLast) this.#native.adoptStaged(this.#log)
@@ -189,11 +173,6 @@ export class PageLog {
     }
     if (isLast) this.#layers.push(id)
     return true
-  }
-
-  /** Frees the pieces of a write that will not be completed. */
-  discardStaged(): void {
-    this.#native.discardStaged(this.#log)
   }
 
   /** Records that the entries up to an index have changed nothing more. */
@@ -209,6 +188,26 @@ export class PageLog {
   writeId(id: string): void {
     this.#fileId = id
     this.moveTo(this.position?.index ?? 0)
+  }
+
+  #mustDrop(own: DiscardRule['own']): boolean {
+    if (own === 'drop-unless-applying') return this.isAhead && !this.isOwn(this.#skippedId)
+    return own === 'reset' || (own === 'drop' && this.isAhead)
+  }
+
+  #invalidate(): void {
+    this.#isInvalidated = true
+    this.generation += 1
+  }
+
+  #drop(): void {
+    this.#writer.revoke()
+    this.#writer.disconnect()
+    this.#writer.takeKept()
+    this.#native.dropLayers(this.#log)
+    this.#layers.clear()
+    this.#isInvalidated = false
+    this.generation += 1
   }
 
   #checked<Value>(call: () => Value): Value {

@@ -92,6 +92,10 @@ export class PageWriter {
     return this.#keptFlags !== null
   }
 
+  get isLeased(): boolean {
+    return this.#lease !== null
+  }
+
   /** No calls of an earlier lease may have been kept. */
   lease(): Lease {
     this.revoke()

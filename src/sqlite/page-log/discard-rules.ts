@@ -1,0 +1,42 @@
+/** When a replica discards uncommitted pages. Other code only reports events to `PageLog`, which follows this table.
+ *
+ *  Pages that the log will never get are first invalidated, so that nothing builds on them. They are dropped later, because the log
+ *  may be in the middle of applying the oldest layer, whose chunks this replica does not decode. */
+
+export interface DiscardRule {
+  /** What happens to the pages that this replica has written ahead of the log:
+   *  - `keep`: they stay;
+   *  - `invalidate`: they stay, and no call runs on them;
+   *  - `drop`: they are freed, if there are any;
+   *  - `drop-unless-applying`: the same, unless the log has begun to apply the oldest layer;
+   *  - `reset`: they are freed, and the writing connection is closed even if there are none. */
+  readonly own: 'keep' | 'invalidate' | 'drop' | 'drop-unless-applying' | 'reset'
+  /** Whether the current lease ends even if no page is discarded. That undoes its open call. */
+  readonly endsLease: boolean
+  /** Whether the chunks of another node's incomplete write are freed. */
+  readonly dropsStaged: boolean
+}
+
+export const discardRules = {
+  /** The leader has granted the write lock, or its holder has released it. */
+  'lock-passed': { own: 'keep', endsLease: true, dropsStaged: false },
+  /** The write lock has returned from another node, which may have sent only some chunks of a write. */
+  'remote-lock-ended': { own: 'keep', endsLease: true, dropsStaged: true },
+  /** A write will not take effect, for example because the leadership was lost before its last part. */
+  'write-abandoned': { own: 'invalidate', endsLease: true, dropsStaged: false },
+  /** The leader has applied its whole log, so nothing that is still uncommitted can commit. */
+  'log-applied': { own: 'drop', endsLease: true, dropsStaged: true },
+  /** The same, while a task that has run on a thread waits to be logged. */
+  'log-applied-during-task': { own: 'drop', endsLease: false, dropsStaged: true },
+  /** A follower has applied all entries before its write lock. Its layers commit only if a deposed leader has granted that. */
+  'caught-up': { own: 'drop-unless-applying', endsLease: false, dropsStaged: false },
+  /** The log has brought a write that is not the oldest layer. */
+  'other-write': { own: 'drop', endsLease: true, dropsStaged: false },
+  /** A statement log is about to write, which outdates the copy that a switch to pages has made. */
+  'statement-write': { own: 'drop', endsLease: false, dropsStaged: false },
+  /** A switch between pages and statements begins, or has taken effect. */
+  'log-switch': { own: 'reset', endsLease: true, dropsStaged: false },
+  closed: { own: 'reset', endsLease: true, dropsStaged: true },
+} as const satisfies Record<string, DiscardRule>
+
+export type PageEvent = keyof typeof discardRules
