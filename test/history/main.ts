@@ -1,5 +1,5 @@
 /** npm run history -- --nodes 3 --seconds N --nemesis kill,pause,partition,disk-full --out FILE [--seed S]
- *  [--network namespaces|proxies]: what clients of a real cluster saw, an operation a line, and whether it is linearizable. */
+ *  [--network namespaces|proxies] [--database]: what clients of a real cluster saw, an operation a line, and whether it is linearizable. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { parseArgs } from 'node:util'
@@ -17,6 +17,7 @@ const { values } = parseArgs({
     out: { type: 'string' },
     seed: { type: 'string', default: '1' },
     network: { type: 'string' },
+    database: { type: 'boolean', default: false },
   },
 })
 const kinds = values.nemesis.split(',').filter((name) => name !== '')
@@ -44,6 +45,7 @@ try {
     seed,
     directory,
     kinds: kinds.filter(isNemesis),
+    usesDatabase: values.database,
     signal: interruption.signal,
     ...(network && { network }),
   })

@@ -6,7 +6,8 @@ import { Client } from '../../src/client.js'
 import type { KeyValueClient, KeyValueResult } from '../../src/client.js'
 import type { Operation } from '../sim/history.js'
 
-type Call = Pick<Operation, 'op' | 'key' | 'value' | 'expected'>
+export type Result = NonNullable<Operation['result']>
+export type Call = Pick<Operation, 'op' | 'key' | 'value' | 'expected'>
 
 const timeoutMs = 2_000
 const keyCount = 4
@@ -43,9 +44,20 @@ export class Recorder {
     }
   }
 
+  /** Works on another store until told to stop. */
+  async runWith(perform: (call: Call) => Promise<Result>, isOver: () => boolean): Promise<void> {
+    while (!isOver()) {
+      await this.#record(this.#draw(''), perform)
+      await sleep(this.#between(1, 4))
+    }
+  }
+
   /** Performs and records one operation on a key that starts with `prefix`. Never rejects. */
-  async operate(keyValue: KeyValueClient, prefix = ''): Promise<void> {
-    const call = this.#draw(prefix)
+  operate(keyValue: KeyValueClient, prefix = ''): Promise<void> {
+    return this.#record(this.#draw(prefix), (call) => this.#perform(keyValue, call))
+  }
+
+  async #record(call: Call, perform: (call: Call) => Promise<Result>): Promise<void> {
     const callNs = this.#nowNs()
     const position = this.history.length
     const record = (outcome: Operation['outcome'], result: Operation['result'] = null): void => {
@@ -54,7 +66,9 @@ export class Recorder {
     }
     record('unknown')
     try {
-      record('ok', await this.#perform(keyValue, call))
+      const result = await perform(call)
+      this.#versions.set(call.key, result.version)
+      record('ok', result)
     } catch (error) {
       record(wasNotApplied(error) ? 'fail' : 'unknown')
     }
@@ -69,19 +83,14 @@ export class Recorder {
     return { op, key, value, expected: op === 'cas' ? (this.#versions.get(key) ?? 0) : null }
   }
 
-  async #perform(
-    keyValue: KeyValueClient,
-    { op, key, value, expected }: Call,
-  ): Promise<NonNullable<Operation['result']>> {
+  async #perform(keyValue: KeyValueClient, { op, key, value, expected }: Call): Promise<Result> {
     if (op === 'get') {
       const row = await keyValue.get(key, { timeoutMs })
       const version = row?.version ?? 0
-      this.#versions.set(key, version)
       return { value: row === null ? null : Buffer.from(row.value).toString(), version }
     }
     const answer = await this.#write(keyValue, { op, key, value, expected })
     const { outcome, previousVersion, version } = answer
-    this.#versions.set(key, version)
     return { done: outcome === 'done', previousVersion, version }
   }
 

@@ -1,4 +1,7 @@
 import { SeededRandom } from '../../src/base/random.js'
+import { Client } from '../../src/client.js'
+import { sqlClient } from '../../src/sqlite.js'
+import { until } from '../../src/testing.js'
 import { checkLinearizability } from '../sim/checkers/linearizability.js'
 import type { Verdict } from '../sim/checkers/linearizability.js'
 import type { Operation } from '../sim/history.js'
@@ -11,6 +14,7 @@ import type { NemesisName, Victims } from './nemesis.js'
 import { openNetwork } from '../cluster/network/open-network.js'
 import type { NetworkName } from '../cluster/network/network.js'
 import { Recorder } from './recorder.js'
+import { performInSql, rowsDatabase, rowsPartition } from './sql-rows.js'
 import { SmallDisk } from '../cluster/small-disk.js'
 
 export interface HistoryOptions {
@@ -23,6 +27,8 @@ export interface HistoryOptions {
   readonly directory: string
   /** Default: namespaces where they can be had, else proxies. */
   readonly network?: NetworkName
+  /** Whether the recorded clients use a database instead of the key-value store. */
+  readonly usesDatabase?: boolean
   /** Ends the run early, whole. */
   readonly signal?: AbortSignal
 }
@@ -64,7 +70,8 @@ export async function runHistory(options: HistoryOptions): Promise<HistoryReport
   try {
     const network = await openNetwork(nodeCount, options.network)
     try {
-      const plan = { founderCount: nodeCount, hosts: network }
+      const program = options.usesDatabase === true ? 'database-child.js' : 'cluster-node.js'
+      const plan = { founderCount: nodeCount, hosts: network, program }
       const cluster = await ClusterProcesses.start(directory, settings, plan)
       try {
         return { ...(await record({ cluster, network, disks }, options)), network: network.name }
@@ -81,13 +88,15 @@ export async function runHistory(options: HistoryOptions): Promise<HistoryReport
 
 async function record(
   victims: Victims,
-  { seconds, kinds, seed, signal }: HistoryOptions,
+  { seconds, kinds, seed, signal, usesDatabase = false }: HistoryOptions,
 ): Promise<Omit<HistoryReport, 'network'>> {
   const random = new SeededRandom(seed)
   const nemesis = new Nemesis(victims, { random, kinds })
   const { endpoints } = victims.cluster
   const coordinator = new CoordinationRecorder(endpoints, new SeededRandom(random.nextUint32()))
   await coordinator.prepare()
+  await using client = usesDatabase ? await Client.connect({ endpoints }) : null
+  const sql = client && sqlClient(await until(() => client.machine(rowsPartition, rowsDatabase)))
   const startedNs = process.hrtime.bigint()
   const recorders = Array.from({ length: clientCount }, (_, at) => {
     const own = new SeededRandom(random.nextUint32())
@@ -107,7 +116,11 @@ async function record(
   const healed = nemesis.run(isOver)
   const [coordination] = await Promise.all([
     coordinator.run(isOver, healed),
-    ...recorders.map((recorder) => recorder.run(endpoints, isOver)),
+    ...recorders.map((recorder) =>
+      sql
+        ? recorder.runWith((call) => performInSql(sql, call), isOver)
+        : recorder.run(endpoints, isOver),
+    ),
   ])
   const history = recorders.flatMap((recorder) => recorder.history)
   const verdict = checkLinearizability(history)

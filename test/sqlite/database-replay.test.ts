@@ -32,7 +32,7 @@ function open(
     },
     queries: { all: (db, sql: string) => db.prepare<unknown>(sql).pluck().all() },
   })
-  const replica = loneReplica(definition, directory)
+  const replica = loneReplica(definition, directory, undefined, 'statements')
   t.teardown(() => replica.machine.close())
   return { ...replica, directory }
 }

@@ -64,7 +64,7 @@ const define = (open: typeof connect, twice = (n: number): number => 2 * n) =>
   })
 
 function open(t: ExecutionContext, definition: ReturnType<typeof define>) {
-  const replica = loneReplica(definition, temporaryDirectory(t))
+  const replica = loneReplica(definition, temporaryDirectory(t), undefined, 'statements')
   t.teardown(() => replica.machine.close())
   return replica
 }

@@ -6,29 +6,18 @@ import { z } from 'zod'
 import { encodeTask } from '../../src/database/tasks/task-entry.js'
 import { checkedCode } from '../../src/machine/definition.js'
 import { describeEntry } from '../../src/database/describe-entry.js'
-import type { AnyDefinition } from '../../src/machine/handle.js'
 import { TypedMachine } from '../../src/machine/runtime/typed-machine.js'
 import { defineDatabase } from '../../src/sqlite.js'
 import type { SqlDatabase } from '../../src/sqlite.js'
 import { checkMachine } from '../../src/testing.js'
-import { loneReplica } from '../machine/fixtures/replica.js'
 import { testNeeding } from '../support/needs.js'
 import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
+import { openDatabase as open, testOnBothLogs, testOnStatements } from './fixtures/lone-database.js'
 import { defineNotes, init, newDirectory, notes, texts } from './fixtures/notes.js'
 import { shop } from './fixtures/shop.js'
 
 const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
   testNeeding(neededDriver, hasDriver, title, body)
-
-function open<Definition extends AnyDefinition>(
-  t: ExecutionContext,
-  definition: Definition,
-  directory = newDirectory(t),
-) {
-  const replica = loneReplica(definition, directory)
-  t.teardown(() => replica.machine.close())
-  return { ...replica, directory }
-}
 
 const withCommand = (run: (db: SqlDatabase) => unknown) =>
   defineDatabase({
@@ -71,7 +60,7 @@ test('a timer waits for its command to be deployed again', async (t) => {
   })
 })
 
-test('a state machine becomes a database with its keys and timers', async (t) => {
+testOnBothLogs('a state machine becomes a database with its keys and timers', async (t) => {
   const migrations = [
     { name: 'orders', sql: 'CREATE TABLE orders (id INTEGER PRIMARY KEY, item TEXT UNIQUE)' },
     { name: 'upper', sql: 'UPDATE orders SET item = upper(item)' },
@@ -98,31 +87,34 @@ test('a state machine becomes a database with its keys and timers', async (t) =>
   t.is(await open(t, converted).commands.order('in a new partition'), 1)
 })
 
-test('a folder of migrations runs in numeric order, and only a real edit is refused', async (t) => {
-  const folder = newDirectory(t)
-  const write = (name: string, text: string | Buffer) =>
-    writeFileSync(path.join(folder, name), text)
-  for (const name of ['meta', '10_b']) mkdirSync(path.join(folder, name))
-  write('9_a.sql', init.sql)
-  write('10_b/migration.sql', "BEGIN; INSERT INTO notes VALUES (1, 'seed'); COMMIT;")
-  const { machine, directory } = open(t, defineNotes('', folder))
-  machine.close()
+testOnBothLogs(
+  'a folder of migrations runs in numeric order, and only a real edit is refused',
+  async (t) => {
+    const folder = newDirectory(t)
+    const write = (name: string, text: string | Buffer) =>
+      writeFileSync(path.join(folder, name), text)
+    for (const name of ['meta', '10_b']) mkdirSync(path.join(folder, name))
+    write('9_a.sql', init.sql)
+    write('10_b/migration.sql', "BEGIN; INSERT INTO notes VALUES (1, 'seed'); COMMIT;")
+    const { machine, directory } = open(t, defineNotes('', folder))
+    await machine.close()
 
-  write('9_a.sql', `\ufeff${init.sql.replaceAll('\n', '\r\n')}\r\n`)
-  t.deepEqual(await open(t, defineNotes('', folder), directory).queries.column(texts), ['seed'])
-  write('11_c.sql', Buffer.from('SELECT 1', 'utf16le'))
-  t.throws(() => open(t, defineNotes('', folder)), { message: /11_c .*UTF-8/ })
-  t.throws(() => open(t, defineNotes('', `${folder}/missing`)), {
-    message: /cannot read the migrations/,
-  })
-  const edited = defineNotes('', [{ name: 'init', sql: 'SELECT 1' }])
-  await t.throwsAsync(
-    checkMachine(notes, (before) => before.upgrade(edited)),
-    { message: /init .*was edited/ },
-  )
-})
+    write('9_a.sql', `\ufeff${init.sql.replaceAll('\n', '\r\n')}\r\n`)
+    t.deepEqual(await open(t, defineNotes('', folder), directory).queries.column(texts), ['seed'])
+    write('11_c.sql', Buffer.from('SELECT 1', 'utf16le'))
+    t.throws(() => open(t, defineNotes('', folder)), { message: /11_c .*UTF-8/ })
+    t.throws(() => open(t, defineNotes('', `${folder}/missing`)), {
+      message: /cannot read the migrations/,
+    })
+    const edited = defineNotes('', [{ name: 'init', sql: 'SELECT 1' }])
+    await t.throwsAsync(
+      checkMachine(notes, (before) => before.upgrade(edited)),
+      { message: /init .*was edited/ },
+    )
+  },
+)
 
-test('a rejection keeps its issues, its cause and the place of the throw', async (t) => {
+testOnBothLogs('a rejection keeps its issues, its cause and the place of the throw', async (t) => {
   const { commands } = open(
     t,
     withCommand(function validate() {
@@ -136,54 +128,69 @@ test('a rejection keeps its issues, its cause and the place of the throw', async
   t.deepEqual(((cause as Error).cause as z.ZodError).issues[0]?.path, ['n'])
 })
 
-test('a command that is asynchronous, recurses or writes too much changes nothing', async (t) => {
-  const insert = (db: SqlDatabase, text: unknown) =>
-    db.prepare('INSERT INTO notes VALUES (1, ?)').run(text)
-  const recurse = (): number => recurse() + 1
-  const failures: [(db: SqlDatabase) => unknown, RegExp][] = [
-    [() => Promise.resolve(), /synchronous/],
-    [recurse, /call stack/],
-    [(db) => insert(db, new Date()), /can bind only/],
-    [(db) => insert(db, 'x'.repeat(200_000)), /split the work/],
-    [(db) => insert(db, '€'.repeat(50_000)), /split the work/],
-  ]
+testOnBothLogs(
+  'a command that is asynchronous, recurses or writes too much changes nothing',
+  async (t, log) => {
+    const insert = (db: SqlDatabase, text: unknown) =>
+      db.prepare('INSERT INTO notes VALUES (1, ?)').run(text)
+    const recurse = (): number => recurse() + 1
+    const failures: [(db: SqlDatabase) => unknown, RegExp][] = [
+      [() => Promise.resolve(), /synchronous/],
+      [recurse, /call stack/],
+      [(db) => insert(db, new Date()), /can bind only/],
+    ]
+    for (const text of ['x'.repeat(200_000), '€'.repeat(50_000)]) {
+      // A page log limits only the result.
+      failures.push(
+        log === 'pages'
+          ? [() => text, /return less/]
+          : [(db) => insert(db, text), /split the work/],
+      )
+    }
 
-  for (const [fail, message] of failures) {
-    const { commands, queries } = open(
+    for (const [fail, message] of failures) {
+      const { commands, queries } = open(
+        t,
+        withCommand((db) => [insert(db, 'a'), fail(db)][1]),
+      )
+      await t.throwsAsync(commands.run(), { message })
+      t.deepEqual(await queries.column(texts), [])
+    }
+    const commands = { run: async () => await Promise.resolve() }
+    // @ts-expect-error -- It is a type error too.
+    t.throws(() => defineDatabase({ connect, commands }), {
+      message: /defineDatabase needs commands.run to be synchronous.* use libsql\(\)/,
+    })
+  },
+)
+
+testOnBothLogs(
+  'an entry has copies of the named parameters, and a text only once in a statement log',
+  async (t, kind) => {
+    const sql = 'INSERT INTO notes (id) VALUES (:id)'
+    const { commands, log } = open(
       t,
-      withCommand((db) => [insert(db, 'a'), fail(db)][1]),
+      withCommand((db) => {
+        const id = Buffer.from('a')
+        db.prepare(sql).run({ id })
+        id.fill(0)
+      }),
     )
-    await t.throwsAsync(commands.run(), { message })
-    t.deepEqual(await queries.column(texts), [])
-  }
-  const commands = { run: async () => await Promise.resolve() }
-  // @ts-expect-error -- It is a type error too.
-  t.throws(() => defineDatabase({ connect, commands }), {
-    message: /defineDatabase needs commands.run to be synchronous.* use libsql\(\)/,
-  })
-})
 
-test('an entry has copies of the named parameters, and a text only once', async (t) => {
-  const sql = 'INSERT INTO notes (id) VALUES (:id)'
-  const { commands, log } = open(
-    t,
-    withCommand((db) => {
-      const id = Buffer.from('a')
-      db.prepare(sql).run({ id })
-      id.fill(0)
-    }),
-  )
+    for (let count = 0; count < 2; count++) await commands.run()
 
-  for (let count = 0; count < 2; count++) await commands.run()
+    const write = { parameters: [{ base64: 'YQ==' }], changes: 1 }
+    t.deepEqual(
+      log
+        .map(({ payload }) => describeEntry(payload)?.['writes'])
+        .filter(Boolean)
+        .slice(-2),
+      [[{ statement: sql, ...write }], [{ statement: kind === 'pages' ? sql : 0, ...write }]],
+    )
+  },
+)
 
-  const write = { parameters: [{ base64: 'YQ==' }], changes: 1 }
-  t.deepEqual(
-    log.slice(-2).map(({ payload }) => describeEntry(payload)?.['writes']),
-    [[{ statement: sql, ...write }], [{ statement: 0, ...write }]],
-  )
-})
-
-test('more texts than the table of statements holds survive a restart', async (t) => {
+testOnStatements('more texts than the table of statements holds survive a restart', async (t) => {
   const inserts = (from: number) =>
     Array.from({ length: 700 }, (_, at) => `INSERT INTO notes (id) VALUES (${from + at})`).join(';')
   const first = open(t, notes)
@@ -196,17 +203,20 @@ test('more texts than the table of statements holds survive a restart', async (t
   t.deepEqual(await queries.column('SELECT sum(id) FROM notes'), [3 * 244_650 + 700 * 1_500])
 })
 
-test('an entry without its predecessor has no effect, and another row count is a dispute', async (t) => {
-  const [leader, skipping, differing] = [open(t, notes), open(t, notes), open(t, notes)]
-  await leader.commands.add('a')
-  await leader.commands.add('b')
-  await differing.commands.add('b')
+testOnStatements(
+  'an entry without its predecessor has no effect, and another row count is a dispute',
+  async (t) => {
+    const [leader, skipping, differing] = [open(t, notes), open(t, notes), open(t, notes)]
+    await leader.commands.add('a')
+    await leader.commands.add('b')
+    await differing.commands.add('b')
 
-  for (const { machine } of [skipping, differing]) machine.apply(leader.log.slice(-1))
+    for (const { machine } of [skipping, differing]) machine.apply(leader.log.slice(-1))
 
-  t.deepEqual(await skipping.queries.column(texts), [])
-  t.true(differing.machine.checks.isDisputed)
-})
+    t.deepEqual(await skipping.queries.column(texts), [])
+    t.true(differing.machine.checks.isDisputed)
+  },
+)
 
 const withFunction = defineDatabase({
   connect(file) {
@@ -219,44 +229,50 @@ const withFunction = defineDatabase({
   queries: notes.queries,
 })
 
-test('a replica that lacks a SQL function stops, and applies the write once it has it', async (t) => {
-  const [leader, follower] = [open(t, withFunction), open(t, notes)]
-  await leader.commands.exec('INSERT INTO notes (text) VALUES (greeting())')
+testOnStatements(
+  'a replica that lacks a SQL function stops, and applies the write once it has it',
+  async (t) => {
+    const [leader, follower] = [open(t, withFunction), open(t, notes)]
+    await leader.commands.exec('INSERT INTO notes (text) VALUES (greeting())')
 
-  t.throws(() => follower.machine.apply(leader.log.slice(-1)), {
-    message: /cannot run \(no such function: greeting\)/,
-  })
-  follower.machine.close()
-  const restarted = new TypedMachine(checkedCode(withFunction), follower.machine.context)
-  restarted.apply(leader.log.slice(-1))
-  restarted.close()
+    t.throws(() => follower.machine.apply(leader.log.slice(-1)), {
+      message: /cannot run \(no such function: greeting\)/,
+    })
+    follower.machine.close()
+    const restarted = new TypedMachine(checkedCode(withFunction), follower.machine.context)
+    restarted.apply(leader.log.slice(-1))
+    restarted.close()
 
-  t.deepEqual(await open(t, notes, follower.directory).queries.column(texts), ['hello'])
-})
+    t.deepEqual(await open(t, notes, follower.directory).queries.column(texts), ['hello'])
+  },
+)
 
-test('no write is skipped after a migration that only some replicas have rejected', async (t) => {
-  const task = {
-    op: 'migrate',
-    name: 'greet',
-    sql: 'SELECT greeting()',
-    checksum: '',
-    isBaseline: false,
-  } as const
-  const pairs = [
-    [open(t, withFunction), open(t, notes)],
-    [open(t, notes), open(t, withFunction)],
-  ] as const
+testOnStatements(
+  'no write is skipped after a migration that only some replicas have rejected',
+  async (t) => {
+    const task = {
+      op: 'migrate',
+      name: 'greet',
+      sql: 'SELECT greeting()',
+      checksum: '',
+      isBaseline: false,
+    } as const
+    const pairs = [
+      [open(t, withFunction), open(t, notes)],
+      [open(t, notes), open(t, withFunction)],
+    ] as const
 
-  for (const [leader, follower] of pairs) {
-    leader.machine.privileged('task', () => leader.apply(encodeTask(task)))
-    await leader.commands.add('a')
-    follower.machine.apply(leader.log.slice(-2))
+    for (const [leader, follower] of pairs) {
+      leader.machine.privileged('task', () => leader.apply(encodeTask(task)))
+      await leader.commands.add('a')
+      follower.machine.apply(leader.log.slice(-2))
 
-    t.deepEqual(await follower.queries.column(texts), ['a'])
-  }
-})
+      t.deepEqual(await follower.queries.column(texts), ['a'])
+    }
+  },
+)
 
-test('the statements that undo a migration never run', async (t) => {
+testOnBothLogs('the statements that undo a migration never run', async (t) => {
   const folder = newDirectory(t)
   const ups = ['1-up.sql', '2.do.a.sql', '3/up.sql', '4_scale_down.sql']
   mkdirSync(path.join(folder, '3'))
@@ -267,16 +283,21 @@ test('the statements that undo a migration never run', async (t) => {
   t.deepEqual(await open(t, defineNotes('', folder)).queries.column(texts), ups)
 })
 
-test('replicas that differ in their migrations count as running different code', async (t) => {
-  const replicas = [
-    notes,
-    defineNotes('!'),
-    defineNotes('', [init, { name: 'more', sql: 'SELECT 1' }]),
-  ].map((each) => open(t, each))
-  for (const { commands } of replicas) await commands.add('a')
+testOnStatements(
+  'replicas that differ in their migrations count as running different code',
+  async (t) => {
+    const replicas = [
+      notes,
+      defineNotes('!'),
+      defineNotes('', [init, { name: 'more', sql: 'SELECT 1' }]),
+    ].map((each) => open(t, each))
+    for (const { commands } of replicas) await commands.add('a')
 
-  const [original, edited, migrated] = replicas.map(({ machine }) => machine.checks.report()?.code)
+    const [original, edited, migrated] = replicas.map(
+      ({ machine }) => machine.checks.report()?.code,
+    )
 
-  t.is(edited, original)
-  t.not(migrated, original)
-})
+    t.is(edited, original)
+    t.not(migrated, original)
+  },
+)

@@ -6,9 +6,10 @@ import { defineDatabase } from '../../src/sqlite.js'
 import type { ReadonlySqlDatabase } from '../../src/sqlite.js'
 import { checkMachine } from '../../src/testing.js'
 import { folderWith } from '../machine/fixtures/migration-folder.js'
-import { loneReplica } from '../machine/fixtures/replica.js'
 import { testNeeding } from '../support/needs.js'
 import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
+import { openDatabase, testOnBothLogs, testOnStatements } from './fixtures/lone-database.js'
+import type { WithRules } from './fixtures/lone-database.js'
 import { defineNotes, newDirectory } from './fixtures/notes.js'
 
 const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
@@ -26,13 +27,13 @@ const deferred = 'DEFERRABLE INITIALLY DEFERRED'
 const orphan = 'INSERT INTO books VALUES (9)'
 const books = 'SELECT author FROM books'
 
-function open(t: ExecutionContext, first: string, withRules?: Parameters<typeof loneReplica>[2]) {
-  const replica = loneReplica(
+function open(t: ExecutionContext, first: string, withRules?: WithRules) {
+  const replica = openDatabase(
+    t,
     defineNotes('', [{ name: 'first', sql: first }]),
     newDirectory(t),
     withRules,
   )
-  t.teardown(() => replica.machine.close())
   const migrate = (sql: string, appliedCount?: number): unknown => {
     const task = encodeTask({
       op: 'migrate',
@@ -50,7 +51,7 @@ function open(t: ExecutionContext, first: string, withRules?: Parameters<typeof 
   return { ...replica, migrate, exec: replica.commands.exec, column: replica.queries.column }
 }
 
-test('a table is rebuilt as Prisma, wrangler, Diesel and sqlx write it', async (t) => {
+testOnBothLogs('a table is rebuilt as Prisma, wrangler, Diesel and sqlx write it', async (t) => {
   const forms = [
     [
       'ON DELETE CASCADE',
@@ -74,28 +75,31 @@ test('a table is rebuilt as Prisma, wrangler, Diesel and sqlx write it', async (
   }
 })
 
-test('a migration that leaves an orphan is rejected, however it has put off the check', async (t) => {
-  for (const key of ['', deferred]) {
-    const { migrate, column } = open(t, library(key))
-    const deferring = `PRAGMA defer_foreign_keys=ON; ${orphan}`
+testOnBothLogs(
+  'a migration that leaves an orphan is rejected, however it has put off the check',
+  async (t) => {
+    for (const key of ['', deferred]) {
+      const { migrate, column } = open(t, library(key))
+      const deferring = `PRAGMA defer_foreign_keys=ON; ${orphan}`
 
-    for (const sql of [
-      orphan,
-      deferring,
-      `${deferring}; PRAGMA defer_foreign_keys=OFF`,
-      'DROP TABLE authors',
-    ])
-      t.throws(() => migrate(sql), {
-        code: 'ERR_MIGRATION_FAILED',
-        message: /FOREIGN KEY|missing row/,
-      })
-    migrate(`${deferring}; INSERT INTO authors VALUES (9)`)
+      for (const sql of [
+        orphan,
+        deferring,
+        `${deferring}; PRAGMA defer_foreign_keys=OFF`,
+        'DROP TABLE authors',
+      ])
+        t.throws(() => migrate(sql), {
+          code: 'ERR_MIGRATION_FAILED',
+          message: /FOREIGN KEY|missing row/,
+        })
+      migrate(`${deferring}; INSERT INTO authors VALUES (9)`)
 
-    t.deepEqual(await column(books), [1, 9])
-  }
-})
+      t.deepEqual(await column(books), [1, 9])
+    }
+  },
+)
 
-test('temporary objects and pragmas end with their migration', async (t) => {
+testOnBothLogs('temporary objects and pragmas end with their migration', async (t, log) => {
   const { migrate, exec, column } = open(t, `${library()} CREATE VIEW shelf AS ${books}`)
   const sql = `
     PRAGMA legacy_alter_table = ON; PRAGMA user_version = 4;
@@ -105,29 +109,42 @@ test('temporary objects and pragmas end with their migration', async (t) => {
 
   t.throws(() => migrate(`${sql} DROP TABLE missing`), { message: /no such table: missing/ })
   t.throws(() => migrate('CREATE TEMP TABLE _clustor_header (a)'), { message: /the engine's/ })
-  t.throws(() => migrate('CREATE TEMP TABLE t (a INTEGER PRIMARY KEY AUTOINCREMENT)'), {
-    message: /cannot use AUTOINCREMENT/,
-  })
   migrate(sql)
   await exec('INSERT INTO authors VALUES (3); ALTER TABLE books RENAME TO works')
 
   t.deepEqual(await column('SELECT author FROM shelf'), [1, 2])
   await t.throwsAsync(exec('DELETE FROM kept'), { message: /no such table/ })
-  await t.throwsAsync(exec('CREATE TEMP TABLE t (a)'), { message: /cannot use TEMP/ })
+  if (log === 'statements')
+    await t.throwsAsync(exec('CREATE TEMP TABLE t (a)'), { message: /cannot use TEMP/ })
 })
 
-test('the clock stays out of an index after a migration with a temporary table', async (t) => {
-  const { migrate, exec } = open(
-    t,
-    'CREATE TABLE visits (at); CREATE INDEX days ON visits (date(at))',
-  )
+testOnBothLogs('a temporary table does not hide the sequences of the database', async (t, log) => {
+  const counted = '(a INTEGER PRIMARY KEY AUTOINCREMENT)'
+  const { migrate, exec, column } = open(t, `CREATE TABLE t ${counted}; INSERT INTO t VALUES (7)`)
 
-  migrate("CREATE TEMP TABLE old AS SELECT '2020-01-01'; INSERT INTO visits SELECT * FROM old")
+  const addTemporary = () => migrate(`CREATE TEMP TABLE scratch ${counted}`)
+  if (log === 'pages') addTemporary()
+  else t.throws(addTemporary, { message: /cannot use AUTOINCREMENT/ })
 
-  await t.throwsAsync(exec("INSERT INTO visits VALUES ('now')"), { code: 'ERR_REJECTED' })
+  await exec('INSERT INTO t SELECT seq + 10 FROM sqlite_sequence')
+  t.deepEqual(await column('SELECT a FROM t'), [7, 17])
 })
 
-test('deferred keys are checked at the end of each command', async (t) => {
+testOnBothLogs(
+  'the clock stays out of an index after a migration with a temporary table',
+  async (t) => {
+    const { migrate, exec } = open(
+      t,
+      'CREATE TABLE visits (at); CREATE INDEX days ON visits (date(at))',
+    )
+
+    migrate("CREATE TEMP TABLE old AS SELECT '2020-01-01'; INSERT INTO visits SELECT * FROM old")
+
+    await t.throwsAsync(exec("INSERT INTO visits VALUES ('now')"), { code: 'ERR_REJECTED' })
+  },
+)
+
+testOnBothLogs('deferred keys are checked at the end of each command', async (t) => {
   const { exec, column } = open(t, library(deferred))
   const plain = open(t, 'SELECT 1')
   const violation = { code: 'ERR_REJECTED', message: /FOREIGN KEY/ }
@@ -175,7 +192,7 @@ test('a double-quoted word that names nothing is a string only in a Prisma folde
   )
 })
 
-test('a migration that was planned for another history does not run', async (t) => {
+testOnBothLogs('a migration that was planned for another history does not run', async (t) => {
   const { migrate, column } = open(t, library())
 
   migrate('DELETE FROM books', 0)
@@ -183,7 +200,7 @@ test('a migration that was planned for another history does not run', async (t) 
   t.deepEqual(await column(books), [1])
 })
 
-test('under the rules of version 2, a migration is refused as it was', async (t) => {
+testOnStatements('under the rules of version 2, a migration is refused as it was', async (t) => {
   const { migrate, column } = open(t, library(), (activation) => ({ ...activation, rules: 2 }))
   const refusals = [
     [
@@ -206,14 +223,13 @@ test('under the rules of version 2, a migration is refused as it was', async (t)
   t.deepEqual(await column(books), [1])
 })
 
-test('a db that is kept between calls says so', async (t) => {
+testOnBothLogs('a db that is kept between calls says so', async (t) => {
   let kept: ReadonlySqlDatabase | undefined
   const read = (db: ReadonlySqlDatabase): unknown => (kept ??= db).prepare('SELECT 1').get()
-  const { commands, queries, machine } = loneReplica(
+  const { commands, queries } = openDatabase(
+    t,
     defineDatabase({ connect, commands: { read }, queries: { read } }),
-    newDirectory(t),
   )
-  t.teardown(() => machine.close())
 
   await commands.read()
 

@@ -23,7 +23,7 @@ const sessions = `CREATE TABLE sessions (expires); CREATE INDEX by_expiry ON ses
 const deleteExpired = "DELETE FROM sessions WHERE expires < datetime('now')"
 
 function open(t: ExecutionContext, directory = newDirectory(t)) {
-  const replica = loneReplica(app, directory)
+  const replica = loneReplica(app, directory, undefined, 'statements')
   t.teardown(() => replica.machine.close())
   return replica
 }
@@ -66,7 +66,7 @@ for (const now of ["datetime('now')", 'CURRENT_TIMESTAMP']) {
       ${numbers(2_000)} INSERT INTO jobs SELECT i, i % 20, datetime('now', '1 hour'), NULL FROM n;
       ANALYZE`)
     await leader.commands.exec(claim)
-    const stopped = loneReplica(app, directory)
+    const stopped = loneReplica(app, directory, undefined, 'statements')
     stopped.machine.apply(leader.log.slice(start))
     await stopped.machine.close()
     const realNow = Date.now

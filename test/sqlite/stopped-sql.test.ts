@@ -9,14 +9,17 @@ import { encodeCommand, seedOf } from '../../src/machine/entries/entries.js'
 import { TestCluster, until } from '../../src/testing.js'
 import type { TestClusterOptions } from '../../src/testing.js'
 import { runInProcess } from '../cluster/in-process-command.js'
-import { loneReplica } from '../machine/fixtures/replica.js'
 import { testNeeding } from '../support/needs.js'
 import { hasDriver, neededDriver } from './fixtures/driver.js'
+import { openDatabase, testOn } from './fixtures/lone-database.js'
 import { newDirectory, texts } from './fixtures/notes.js'
 import { endless, numbers, slowApp } from './fixtures/slow-sql.js'
 
 const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
   testNeeding(neededDriver, hasDriver, title, body, ava.serial)
+
+const testOnBothLogs = testOn(['pages', 'statements'], ava.serial)
+const testOnStatements = testOn(['statements'], ava.serial)
 
 const app = slowApp()
 const endlessWrite = `${numbers(-1)} INSERT INTO notes (id) SELECT i FROM n WHERE i < 3`
@@ -48,29 +51,30 @@ test('an endless query or command ends with the time of its caller, local or rem
   t.deepEqual(await remote.queries.column(texts), ['after'])
 })
 
-test('a command that catches an interrupt runs no more SQL, and the rest of its batch is applied', async (t) => {
-  const { applyAll, queries, machine } = loneReplica(app, newDirectory(t))
-  t.teardown(() => machine.close())
-  const insert = (text: string): string => `INSERT INTO notes VALUES (0, '${text}')`
-  const call = (input: string[], key: string | null = null): Uint8Array =>
-    encodeCommand({ name: 'tryEach', input, key, fence: 0 })
-  machine.defaultTimeoutMs = () => 200
+testOnBothLogs(
+  'a command that catches an interrupt runs no more SQL, and the rest of its batch is applied',
+  async (t) => {
+    const { applyAll, queries, machine } = openDatabase(t, app)
+    const insert = (text: string): string => `INSERT INTO notes VALUES (0, '${text}')`
+    const call = (input: string[], key: string | null = null): Uint8Array =>
+      encodeCommand({ name: 'tryEach', input, key, fence: 0 })
+    machine.defaultTimeoutMs = () => 200
 
-  const [, stopped] = applyAll([
-    call([insert('before')]),
-    call([insert('lost'), endlessWrite, insert('late')], 'key'),
-    call([insert('after')]),
-  ])
-  machine.defaultTimeoutMs = () => Infinity
-  applyAll([call([insert('same key')], 'key')])
+    const [, stopped] = applyAll([
+      call([insert('before')]),
+      call([insert('lost'), endlessWrite, insert('late')], 'key'),
+      call([insert('after')]),
+    ])
+    machine.defaultTimeoutMs = () => Infinity
+    applyAll([call([insert('same key')], 'key')])
 
-  t.throws(() => decodeReply(stopped!, 'tryEach'), { code: 'ERR_TIMEOUT' })
-  t.deepEqual(await queries.column(texts), ['before', 'after', 'same key'])
-})
+    t.throws(() => decodeReply(stopped!, 'tryEach'), { code: 'ERR_TIMEOUT' })
+    t.deepEqual(await queries.column(texts), ['before', 'after', 'same key'])
+  },
+)
 
-test('a late interrupt reaches no later call', async (t) => {
-  const { queries, commands, machine } = loneReplica(app, newDirectory(t))
-  t.teardown(() => machine.close())
+testOnBothLogs('a late interrupt reaches no later call', async (t) => {
+  const { queries, commands, machine } = openDatabase(t, app)
   const count = `${numbers(20_000)} SELECT count(*) FROM n`
 
   for (let round = 0; round < 20; round++) {
@@ -82,9 +86,8 @@ test('a late interrupt reaches no later call', async (t) => {
   }
 })
 
-test("the caller's time leaves no trace in the seed of an entry", async (t) => {
-  const { commands, log, machine } = loneReplica(app, newDirectory(t))
-  t.teardown(() => machine.close())
+testOnStatements("the caller's time leaves no trace in the seed of an entry", async (t) => {
+  const { commands, log } = openDatabase(t, app)
 
   for (let count = 0; count < 3; count++) await commands.tryEach([])
 
@@ -121,18 +124,21 @@ test("a report that needs the user's function runs it once, and an endless write
   t.deepEqual(await queries.column(texts), [])
 })
 
-test('rows that would exhaust the heap fail, and as many as fit are read', async (t) => {
-  const worker = new Worker(new URL('fixtures/small-heap.js', import.meta.url), {
-    workerData: newDirectory(t),
-    resourceLimits: { maxOldGenerationSizeMb: 64 },
-  })
+testOnBothLogs(
+  'rows that would exhaust the heap fail, and as many as fit are read',
+  async (t, log) => {
+    const worker = new Worker(new URL('fixtures/small-heap.js', import.meta.url), {
+      workerData: { directory: newDirectory(t), log },
+      resourceLimits: { maxOldGenerationSizeMb: 64 },
+    })
 
-  const [outcomes] = (await once(worker, 'message')) as unknown[]
+    const [outcomes] = (await once(worker, 'message')) as unknown[]
 
-  t.deepEqual(outcomes, {
-    fitting: 15_000,
-    query: 'ERR_TOO_LARGE',
-    write: 'ERR_TOO_LARGE',
-    left: 0,
-  })
-})
+    t.deepEqual(outcomes, {
+      fitting: 15_000,
+      query: 'ERR_TOO_LARGE',
+      write: 'ERR_TOO_LARGE',
+      left: 0,
+    })
+  },
+)

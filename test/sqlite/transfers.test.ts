@@ -17,13 +17,10 @@ import { defineDatabase } from '../../src/sqlite.js'
 import type { SqliteConnection } from '../../src/sqlite.js'
 import { folderWith } from '../machine/fixtures/migration-folder.js'
 import type { Files } from '../machine/fixtures/migration-folder.js'
-import { loneReplica } from '../machine/fixtures/replica.js'
-import { testNeeding } from '../support/needs.js'
-import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
+import { connect } from './fixtures/driver.js'
+import { openDatabase, testOnBothLogs, testOnStatements } from './fixtures/lone-database.js'
+import type { WithRules } from './fixtures/lone-database.js'
 import { newDirectory, notes } from './fixtures/notes.js'
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body)
 
 const transfer = { signal: new AbortController().signal, onProgress: () => undefined }
 
@@ -48,7 +45,7 @@ function open(
   t: ExecutionContext,
   files: Files,
   directory = newDirectory(t),
-  withRules?: Parameters<typeof loneReplica>[2],
+  withRules?: WithRules,
 ) {
   const definition = defineDatabase({
     connect: connectWithFold,
@@ -56,8 +53,7 @@ function open(
     commands: notes.commands,
     queries: notes.queries,
   })
-  const { machine, apply, commands, queries } = loneReplica(definition, directory, withRules)
-  t.teardown(() => machine.close())
+  const { machine, apply, commands, queries } = openDatabase(t, definition, directory, withRules)
   const read = (reader: (state: unknown, index: unknown) => unknown) =>
     Promise.resolve(reader(machine, machine.durableIndex?.()))
   const service = new SqlService({
@@ -89,76 +85,86 @@ function open(
   }
 }
 
-test('through random renames, merges, exports and imports, each migration runs once and in order', async (t) => {
-  const first = 'CREATE TABLE runs (id); CREATE TABLE wide (c0)'
-  const contents = "SELECT sql FROM sqlite_schema WHERE name = 'wide' UNION ALL SELECT id FROM runs"
-  for (const seed of [1, 2, 3]) {
-    const random = new SeededRandom(seed)
-    const pick = (count: number): number => integerBetween(random, 0, count - 1)
-    // Every deployment renames the files, often to names that other migrations have had.
-    const named = (texts: readonly string[]): Files => {
-      const [start, ending] = [pick(3), ['.sql', '_change.sql', '/migration.sql'][pick(3)]!]
-      return Object.fromEntries(texts.map((text, at) => [`${start + at}${ending}`, text]))
-    }
-    const texts = [first]
-    let live = open(t, named(texts))
-    await live.importFrom(
-      fileWith(
-        t,
-        `${first}; CREATE TABLE __drizzle_migrations AS SELECT '${checksumOf(first)}' AS hash`,
-      ),
-    )
-    for (let round = 1; round <= 10; round++) {
-      const place = `seed ${seed}, round ${round}`
-      const added = `INSERT INTO runs VALUES (${round}); ALTER TABLE wide ADD c${round}`
-      const file = pick(3) === 0 ? await live.exported() : null
-      const { directory } = live
-      live.machine.close()
-      if (pick(2) === 0) {
-        const merged = named(texts.toSpliced(pick(texts.length), 0, added))
-        t.throws(() => open(t, merged, directory), { message: /comes before/ }, place)
+testOnBothLogs(
+  'through random renames, merges, exports and imports, each migration runs once and in order',
+  async (t) => {
+    const first = 'CREATE TABLE runs (id); CREATE TABLE wide (c0)'
+    const contents =
+      "SELECT sql FROM sqlite_schema WHERE name = 'wide' UNION ALL SELECT id FROM runs"
+    for (const seed of [1, 2, 3]) {
+      const random = new SeededRandom(seed)
+      const pick = (count: number): number => integerBetween(random, 0, count - 1)
+      // Every deployment renames the files, often to names that other migrations have had.
+      const named = (texts: readonly string[]): Files => {
+        const [start, ending] = [pick(3), ['.sql', '_change.sql', '/migration.sql'][pick(3)]!]
+        return Object.fromEntries(texts.map((text, at) => [`${start + at}${ending}`, text]))
       }
-      if (pick(3) === 0)
-        open(t, named(texts.slice(0, pick(texts.length))), directory).machine.close()
-      if (pick(4) > 0) texts.push(pick(3) === 0 ? 'INSERT INTO runs VALUES (0)' : added)
+      const texts = [first]
+      let live = open(t, named(texts))
+      await live.importFrom(
+        fileWith(
+          t,
+          `${first}; CREATE TABLE __drizzle_migrations AS SELECT '${checksumOf(first)}' AS hash`,
+        ),
+      )
+      for (let round = 1; round <= 10; round++) {
+        const place = `seed ${seed}, round ${round}`
+        const added = `INSERT INTO runs VALUES (${round}); ALTER TABLE wide ADD c${round}`
+        const file = pick(3) === 0 ? await live.exported() : null
+        const { directory } = live
+        await live.machine.close()
+        if (pick(2) === 0) {
+          const merged = named(texts.toSpliced(pick(texts.length), 0, added))
+          t.throws(() => open(t, merged, directory), { message: /comes before/ }, place)
+        }
+        if (pick(3) === 0)
+          await open(t, named(texts.slice(0, pick(texts.length))), directory).machine.close()
+        if (pick(4) > 0) texts.push(pick(3) === 0 ? 'INSERT INTO runs VALUES (0)' : added)
 
-      live = open(t, named(texts), file === null ? directory : undefined)
-      if (file !== null) await live.importFrom(file)
+        live = open(t, named(texts), file === null ? directory : undefined)
+        if (file !== null) await live.importFrom(file)
 
-      const fresh = connect(':memory:')
-      fresh.exec(texts.join(';'))
-      const expected = fresh
-        .prepare(contents)
-        .all()
-        .map((row) => (row as { sql: unknown }).sql)
-      fresh.close()
-      t.deepEqual(await live.column(contents), expected, place)
+        const fresh = connect(':memory:')
+        fresh.exec(texts.join(';'))
+        const expected = fresh
+          .prepare(contents)
+          .all()
+          .map((row) => (row as { sql: unknown }).sql)
+        fresh.close()
+        t.deepEqual(await live.column(contents), expected, place)
+      }
     }
-  }
-})
+  },
+)
 
-test('the export of a damaged database fails with an error that is not retried', async (t) => {
-  const { directory, exported } = open(t, { '1.sql': 'CREATE TABLE a (v)' })
-  rmSync(path.join(directory, 'state.db'))
+testOnBothLogs(
+  'the export of a damaged database fails with an error that is not retried',
+  async (t) => {
+    const { directory, exported } = open(t, { '1.sql': 'CREATE TABLE a (v)' })
+    rmSync(path.join(directory, 'state.db'))
 
-  await t.throwsAsync(exported(), { code: 'ERR_SNAPSHOT_CORRUPT', message: /state\.db/ })
-})
+    await t.throwsAsync(exported(), { code: 'ERR_SNAPSHOT_CORRUPT', message: /state\.db/ })
+  },
+)
 
-test("a schema with the user's functions and with deferred keys is imported and exported", async (t) => {
-  const [first, second] = [open(t, {}), open(t, {})]
-  const schema = `
+testOnBothLogs(
+  "a schema with the user's functions and with deferred keys is imported and exported",
+  async (t) => {
+    const [first, second] = [open(t, {}), open(t, {})]
+    const schema = `
     CREATE TABLE users (name PRIMARY KEY CHECK (fold(name) <> 'root'), short AS (fold(name)), zone DEFAULT 'UTC');
     CREATE TABLE posts (author REFERENCES users DEFERRABLE INITIALLY DEFERRED);
     CREATE UNIQUE INDEX folded ON posts (fold(author));
     INSERT INTO posts VALUES ('Ann'); INSERT INTO users (name) VALUES ('Ann')`
 
-  await first.importFrom(fileWith(t, schema))
-  await second.importFrom(await first.exported())
+    await first.importFrom(fileWith(t, schema))
+    await second.importFrom(await first.exported())
 
-  t.deepEqual(await second.column('SELECT short FROM users'), ['ann'])
-  await t.throwsAsync(second.exec("INSERT INTO posts VALUES ('ANN')"), { message: /UNIQUE/ })
-  await t.throwsAsync(second.exec('DELETE FROM users'), { message: /FOREIGN KEY/ })
-})
+    t.deepEqual(await second.column('SELECT short FROM users'), ['ann'])
+    await t.throwsAsync(second.exec("INSERT INTO posts VALUES ('ANN')"), { message: /UNIQUE/ })
+    await t.throwsAsync(second.exec('DELETE FROM users'), { message: /FOREIGN KEY/ })
+  },
+)
 
 const search = (condition: string): string => `
   CREATE TABLE pages (body, is_public); INSERT INTO pages VALUES ('launch', 1), ('secret launch', 0);
@@ -167,35 +173,41 @@ const search = (condition: string): string => `
   CREATE VIRTUAL TABLE places USING rtree(id, west, east); INSERT INTO places VALUES (4, 1, 2)`
 const hits = "SELECT rowid FROM search('launch') UNION ALL SELECT id FROM places WHERE west < 5"
 
-test('an import keeps virtual tables as they are, and they can be written afterwards', async (t) => {
-  const { importFrom, exec, column } = open(t, {})
-  const large = "CAST(x'00ff' || zeroblob(3200000) || x'c301' AS BLOB)"
+testOnBothLogs(
+  'an import keeps virtual tables as they are, and they can be written afterwards',
+  async (t) => {
+    const { importFrom, exec, column } = open(t, {})
+    const large = "CAST(x'00ff' || zeroblob(3200000) || x'c301' AS BLOB)"
 
-  await importFrom(
-    fileWith(
-      t,
-      `${search('is_public')};
+    await importFrom(
+      fileWith(
+        t,
+        `${search('is_public')};
     CREATE VIRTUAL TABLE bare USING fts5(body, content=''); INSERT INTO bare (rowid, body) VALUES (8, 'word');
     CREATE VIRTUAL TABLE files USING fts5(data UNINDEXED); INSERT INTO files VALUES (${large})`,
-    ),
-  )
-  await exec(
-    "INSERT INTO search (rowid, body) VALUES (3, 'launch'); INSERT INTO places VALUES (5, 1, 2)",
-  )
+      ),
+    )
+    await exec(
+      "INSERT INTO search (rowid, body) VALUES (3, 'launch'); INSERT INTO places VALUES (5, 1, 2)",
+    )
 
-  t.deepEqual(await column(hits), [1, 3, 4, 5])
-  t.deepEqual(await column("SELECT rowid FROM bare('word')"), [8])
-  t.deepEqual(await column(`SELECT data = ${large} FROM files`), [1])
-})
+    t.deepEqual(await column(hits), [1, 3, 4, 5])
+    t.deepEqual(await column("SELECT rowid FROM bare('word')"), [8])
+    t.deepEqual(await column(`SELECT data = ${large} FROM files`), [1])
+  },
+)
 
-test('under the rules of version 2, an index is rebuilt only if it covers its table', async (t) => {
-  const { importFrom, column } = open(t, {}, undefined, (activation) => ({
-    ...activation,
-    rules: 2,
-  }))
+testOnStatements(
+  'under the rules of version 2, an index is rebuilt only if it covers its table',
+  async (t) => {
+    const { importFrom, column } = open(t, {}, undefined, (activation) => ({
+      ...activation,
+      rules: 2,
+    }))
 
-  await t.throwsAsync(importFrom(fileWith(t, search('is_public'))), { code: 'ERR_GATE_CLOSED' })
-  await importFrom(fileWith(t, search('true')))
+    await t.throwsAsync(importFrom(fileWith(t, search('is_public'))), { code: 'ERR_GATE_CLOSED' })
+    await importFrom(fileWith(t, search('true')))
 
-  t.deepEqual(await column(hits), [1, 2, 4])
-})
+    t.deepEqual(await column(hits), [1, 2, 4])
+  },
+)

@@ -1,4 +1,5 @@
 import type { WorldStep } from '../world/plan.js'
+import { databaseBugs } from './planted-in-database.js'
 import type { PlantedBug } from './planted.js'
 
 /** Bugs of `src/node` and of the fence, which only `npm run sim:world` runs. */
@@ -12,82 +13,7 @@ export interface NodeBug extends PlantedBug {
 }
 
 export const nodeBugs: readonly NodeBug[] = [
-  {
-    name: 'the metadata keeps the changes of a batch that was rolled back',
-    step: 'storm',
-    needsDatabase: true,
-    file: 'machine/state/machine-state.js',
-    text: "if (this.#batch === 'running')",
-    replacement: 'if (false)',
-  },
-  {
-    name: 'a transaction gives up its turn between a read and its first write',
-    step: 'storm',
-    needsDatabase: true,
-    file: 'database/sessions/connection.js',
-    text: 'transaction.hasWritten ||=',
-    replacement: `if (hasWrites && !transaction.hasWritten) {
-      await transaction.remote.rollback();
-      transaction.remote = await this.#database.begin({ areKeysOff: false });
-    }
-    transaction.hasWritten ||=`,
-  },
-  {
-    name: 'the layers of a lost leadership stay under the pages of the next leader',
-    step: 'storm',
-    needsDatabase: true,
-    file: 'sqlite/page-log/page-log.js',
-    text: 'if (this.isAhead)',
-    replacement: 'if (false)',
-  },
-  {
-    name: 'the parts of an abandoned write stay staged',
-    step: 'storm',
-    needsDatabase: true,
-    file: 'sqlite/page-log/page-log.js',
-    text: 'this.#checked(() => this.#native.stage(this.#log, piece, isFirst));',
-    replacement: `this.#checked(() => this.#native.stage(this.#log, piece, isFirst && !this.isStaging));
-      this.isStaging = true;`,
-    also: [
-      {
-        file: 'sqlite/page-log/page-log.js',
-        text: 'const isOwn = this.isOwn(id);',
-        replacement: 'const isOwn = this.isOwn(id); this.isStaging = false;',
-      },
-    ],
-  },
-  {
-    name: 'the switch to statements forgets the idempotency keys',
-    step: 'storm',
-    needsDatabase: true,
-    file: 'database/page-log/switch-tables.js',
-    text: 'FROM _clustor_keys ORDER BY id',
-    replacement: 'FROM _clustor_keys WHERE false',
-  },
-  {
-    name: 'only the first of the transactions that share a commit keeps its update',
-    step: 'storm',
-    needsDatabase: true,
-    file: 'database/turns/page-transaction.js',
-    text: 'write.keep();',
-    replacement: 'if (wantedKey !== null) write.keep();',
-  },
-  {
-    name: "a query of a node's handle trusts the confirmation of an earlier one",
-    step: 'storm',
-    needsDatabase: true,
-    file: 'node/machines/local-access.js',
-    text: '< ageMsMax',
-    replacement: '< 2000',
-  },
-  {
-    name: 'a rollback does not confirm what its transaction has read',
-    step: 'storm',
-    needsDatabase: true,
-    file: 'database/turns/page-transaction.js',
-    text: '!this.#settings.isConfirmed',
-    replacement: 'false',
-  },
+  ...databaseBugs.map((bug) => ({ ...bug, step: 'storm' as const, needsDatabase: true })),
   {
     name: 'a repeated rollback runs again on another node',
     step: 'rollback-at',

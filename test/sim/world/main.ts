@@ -9,6 +9,7 @@ import { describeError } from '../../campaign/violation.js'
 import { hasDriver, neededDriver } from '../../sqlite/fixtures/driver.js'
 import { crashPointPlan, procedures } from './crash-points.js'
 import type { ProcedureName } from './crash-points.js'
+import { databaseCases } from './database-cases.js'
 import { interruptions } from './faults/troubles.js'
 import {
   drawDatabaseStorm,
@@ -18,7 +19,7 @@ import {
   withoutSqlite,
 } from './plan.js'
 import type { FaultKind, WorldPlan } from './plan.js'
-import { Report } from './report.js'
+import { campaignEvents, Report } from './report.js'
 import { WorldThread } from './world-thread.js'
 
 const usage = `npm run sim:world -- [--seed N [--journal FILE] | --seeds COUNT [--first-seed N] [--step KIND] [--database] [--first]] [--repeat FAULT | --database-storms] [--no-sqlite] [--jobs N]
@@ -126,6 +127,13 @@ function parseFlags() {
   }).values
 }
 
+/** Fewer seeds than these may miss a case by chance. */
+function requiredOf(values: ReturnType<typeof parseFlags>, seedCount: number): readonly string[] {
+  if (values['database-storms']) return seedCount >= 7 ? databaseCases : []
+  const isFiltered = values.database || (values.step ?? values.repeat) !== undefined
+  return !isFiltered && seedCount >= 300 ? campaignEvents : []
+}
+
 function parseOptions() {
   const values = parseFlags()
   const count = (name: keyof typeof values, usual: number): number => {
@@ -175,12 +183,7 @@ function parseOptions() {
     seeds: Array.from({ length }, (_, offset) => first + offset)
       .filter(hasStep)
       .filter((seed) => !values.database || hasDatabase(seed)),
-    isCampaign:
-      !values['crash-points'] &&
-      !values.database &&
-      !hasDatabaseStorms &&
-      (step ?? repeat) === undefined &&
-      length >= 300,
+    required: requiredOf(values, length),
     hasDatabaseStorms,
     repeated: repeat as FaultKind | undefined,
     threadCount: count('jobs', availableParallelism()),

@@ -5,7 +5,7 @@ import { faultRules } from './plan.js'
 import type { WorldResult } from './run-world.js'
 
 /** A campaign that never met one of these proves nothing about it. */
-const requiredEvents = [
+export const campaignEvents = [
   ...stepKinds,
   ...Object.keys(faultRules),
   ...[...troubleKinds, ...Object.keys(stormFaults), 'flip', 'remove', 'revert', 'why'].map(
@@ -25,14 +25,14 @@ export class Report {
   failedCount = 0
   #runCount = 0
   #simulatedSeconds = 0
-  readonly #missingEvents = new Set(requiredEvents)
+  readonly #seen = new Set<string>()
 
   /** @param flags those of `npm run sim:world` that repeat the run. */
   add(name: string, flags: string, result: WorldResult): void {
     const { failures, events, simulatedSeconds, traceDigest } = result
     this.#runCount += 1
     this.#simulatedSeconds += simulatedSeconds
-    for (const each of events.flatMap(namesOf)) this.#missingEvents.delete(each)
+    for (const each of [...events.flatMap(namesOf), ...result.reachedCases]) this.#seen.add(each)
     const [failure] = failures
     const outcome = failure === undefined ? 'passed' : 'FAILED'
     console.log(
@@ -44,9 +44,9 @@ export class Report {
     console.error(`  replay: npm run sim:world -- ${flags} --journal journal.txt`)
   }
 
-  /** @returns the exit code. */
-  finish({ isCampaign }: { readonly isCampaign: boolean }): number {
-    const missing = isCampaign && this.failedCount === 0 ? [...this.#missingEvents] : []
+  /** @param required the events and cases that some run must have reached. @returns the exit code. */
+  finish({ required }: { readonly required: readonly string[] }): number {
+    const missing = this.failedCount === 0 ? required.filter((each) => !this.#seen.has(each)) : []
     if (missing.length > 0) console.log(`FAILED: never exercised: ${missing.join(', ')}`)
     const isEmpty = this.#runCount === 0
     if (isEmpty) console.log('FAILED: none of these seeds matches; raise --seeds')

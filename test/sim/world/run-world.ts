@@ -22,6 +22,7 @@ import { WorldOperator } from './operator.js'
 import { faultRules } from './plan.js'
 import type { WorldPlan, WorldStep } from './plan.js'
 import { Program } from './program.js'
+import { casesReachedIn } from './reached.js'
 import { compareWithBackup } from './restored-copy.js'
 import type { Directory } from './runtime/inodes.js'
 import { World } from './runtime/world.js'
@@ -44,6 +45,7 @@ export interface WorldResult {
   readonly seed: number
   readonly failures: readonly Failure[]
   readonly events: readonly string[]
+  readonly reachedCases: readonly string[]
   readonly simulatedSeconds: number
   /** Equal digests mean equal runs. */
   readonly traceDigest: string
@@ -146,6 +148,7 @@ class Run implements SeedState {
       seed: this.#plan.seed,
       failures: this.#failures,
       events: this.events,
+      reachedCases: casesReachedIn(this.#world),
       simulatedSeconds: this.#world.scheduler.nowMs / 1_000,
       traceDigest: this.#world.traceDigest,
       journal: this.#journal,
@@ -220,6 +223,9 @@ class Run implements SeedState {
   /** The cluster repairs a replica that differs, which would hide the bug that made it differ. */
   #record(text: string): void {
     this.#journal += text
+    // A later crash would hide that an assertion has stopped a replica.
+    const [, violation] = /^ *\S+ n\d+ +.*(invariant P\d+ does not hold.*)/m.exec(text) ?? []
+    if (violation !== undefined) this.fail(violation)
     const [, report] =
       /^ *\S+ n\d+ +(.*(?:ERR_REPLICAS_DIFFER|its pages differ|logged pages|changes are incomplete).*)/m.exec(
         text,

@@ -7,6 +7,7 @@ import { anyOf } from '../../../campaign/plan.js'
 import { eventually, expect } from '../../../campaign/violation.js'
 import type { FaultContext } from '../fault-context.js'
 import type { LogState } from '../program.js'
+import { noteReached } from '../reached.js'
 import type { Machine } from '../runtime/machine.js'
 import { check } from '../workload/checks.js'
 import { typedPartition } from '../workload/tally.js'
@@ -113,6 +114,10 @@ const databaseFaults = {
   backup: async ({ step: { nodes }, partition }) => {
     await nodes.command('backup', 'create', `--partition=${partition}`, '--timeout=2s')
   },
+  vacuum: async ({ step: { nodes }, partition }) => {
+    const { code } = await nodes.command('sql', 'vacuum', partition, '--timeout=2s')
+    if (code === 0) noteReached('vacuum')
+  },
   // The leader then switches the log, and another fault hits it meanwhile.
   'other format': async ({ step, machine }) => {
     const { program } = step.operator
@@ -160,6 +165,7 @@ export async function overlapFaults(step: FaultContext, length = stormLength): P
   const all = Object.keys(aimsAtDatabase(step) ? allFaults : stormFaults) as StormFault[]
   const kinds = ['split' as const, ...Array.from({ length: 4 }, () => anyOf(random, all))]
   if (aimsAtDatabase(step) && anyOf(random, [true, false])) kinds.push('other format')
+  if (aimsAtDatabase(step)) kinds.push('vacuum')
   const endMs = performance.now() + length * electionMs
   const injectFaults = async (): Promise<void> => {
     while (performance.now() < endMs) {

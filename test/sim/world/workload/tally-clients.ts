@@ -7,11 +7,12 @@ import type { SqlPartition } from '../../../../src/machine/entries/sql-partition
 import { anyOf } from '../../../campaign/plan.js'
 import { codeOf, describeError, eventually, expect } from '../../../campaign/violation.js'
 import { wasNotApplied } from '../../../history/recorder.js'
+import { noteReached } from '../reached.js'
 import type { Program } from '../program.js'
 import { check, checkEqual, ignoreOutage } from './checks.js'
 import { TallyModel } from './tally-model.js'
 import type { Call } from './tally-model.js'
-import { addInTransaction } from './tally-transaction.js'
+import { addInBatch, addInTransaction, addSingly } from './tally-transaction.js'
 import type { TransactionResult } from './tally-transaction.js'
 import { tally, typedPartition } from './tally.js'
 import type { Head, Receipt, Row } from './tally.js'
@@ -23,6 +24,7 @@ type Place = (
   run: (partition: SqlPartition) => Promise<TransactionResult>,
 ) => Promise<TransactionResult | null>
 
+const libraryCalls = { transaction: addInTransaction, batch: addInBatch, 'single write': addSingly }
 const timeoutMs = 3_000
 const timerKeys = ['a', 'b', 'c']
 
@@ -172,7 +174,11 @@ export class TallyClients {
   async #transact(place: Place): Promise<void> {
     const traffic = this.#traffic
     const text = traffic.drawText(`text ${this.#model.calls.length}`)
-    const input = { text, throws: traffic.chance(35), timer: null, cancels: null }
+    const form = traffic.chance(75)
+      ? 'transaction'
+      : anyOf(traffic.random, ['batch', 'single write'] as const)
+    const throws = form !== 'single write' && traffic.chance(35)
+    const input = { text, throws, timer: null, cancels: null }
     const call = this.#model.begin(input, { hasKey: false })
     const sentMs = performance.now()
     call.attemptCount += 1
@@ -184,12 +190,14 @@ export class TallyClients {
       ),
       withdrawal: anyOf(traffic.random, ['rollback', 'no write', 'read-only'] as const),
     }
-    const result = await place((partition) => addInTransaction(partition, call.input, style))
+    const result = await place((partition) => libraryCalls[form](partition, call.input, style))
     if (result === null || sentMs < this.#certainFromMs) return
     const { outcome, head } = result
     if (head !== null) this.#observe(head, call.countBefore)
     if (outcome === 'not-applied') call.attemptCount -= 1
-    else if (outcome !== 'unknown') this.#model.acknowledge(call, outcome)
+    if (typeof outcome === 'string') return
+    this.#model.acknowledge(call, outcome)
+    noteReached(form)
   }
 
   #drawCall(): Call {

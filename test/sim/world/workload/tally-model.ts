@@ -102,14 +102,15 @@ export class TallyModel {
     const ids = new Set<number>()
     let text = ''
     for (const [position, { kind, id }] of rows.entries()) {
-      if (kind !== 'add' && kind !== 'plain') continue
+      if (kind === 'settle' || kind === 'migrate') continue
       const { input, attemptCount, countBefore, receipt } = this.calls[id]!
       check(!ids.has(id), `call ${id} ran twice`)
       check(!input.throws, `call ${id} left a row although it threw`)
       check(attemptCount > 0, `call ${id} ran although it was refused`)
       check(position >= countBefore, `call ${id} precedes a row that existed before it was sent`)
-      checkEqual(`the text that call ${id} replaced`, receipt?.replaced ?? text, text)
       ids.add(id)
+      if (kind === 'single') continue
+      checkEqual(`the text that call ${id} replaced`, receipt?.replaced ?? text, text)
       text = input.text
     }
     return ids

@@ -1,6 +1,7 @@
-/** An addition as a transaction. It reads the latest text before it replaces it, so a lost update shows in its receipt. */
+/** An addition as a library sends it. It reads the latest text before it replaces it, so a lost update shows in its receipt. */
 import { setTimeout as pause } from 'node:timers/promises'
 
+import { asTransaction } from '../../../../src/database/client/client-steps.js'
 import { Connection } from '../../../../src/database/sessions/connection.js'
 import { RemoteDatabase } from '../../../../src/database/sessions/remote-database.js'
 import type { SqlPartition } from '../../../../src/machine/entries/sql-partition.js'
@@ -25,9 +26,9 @@ export interface TransactionResult {
 
 const selectLastRow =
   'SELECT serial, kind, id, now, token FROM entries ORDER BY serial DESC LIMIT 1'
-const insertRow = `
+const insertRow = (kind: Row['kind']): string => `
   INSERT INTO entries (kind, id, now, token)
-  VALUES ('plain', ?, CAST(round(unixepoch('subsec') * 1000) AS INTEGER), hex(randomblob(4)))
+  VALUES ('${kind}', ?, CAST(round(unixepoch('subsec') * 1000) AS INTEGER), hex(randomblob(4)))
   RETURNING serial, kind, id, now, token`
 const updateLatest = 'UPDATE latest SET text = ?, entry = last_insert_rowid()'
 const refusals = ['SQLITE_BUSY', 'SQLITE_FULL', 'SQLITE_READONLY', 'SQLITE_TOOBIG']
@@ -37,14 +38,7 @@ export async function addInTransaction(
   { id, text, throws }: Addition,
   { pauseMs, withdrawal }: TransactionStyle,
 ): Promise<TransactionResult> {
-  const connection = new Connection(new RemoteDatabase(partition))
-  const errors: StepError[] = []
-  const run = async (...steps: Step[]): Promise<(readonly SqlValue[])[]> =>
-    (await connection.run(steps)).map((outcome) => {
-      if (!isStepError(outcome)) return outcome?.rows?.[0] ?? []
-      errors.push(outcome)
-      return []
-    })
+  const { run, errors } = connect(partition)
   await run({ sql: throws && withdrawal === 'read-only' ? 'BEGIN TRANSACTION READONLY' : 'BEGIN' })
   // The partition may not be a database yet.
   if (errors.length > 0) return { outcome: 'not-applied', head: null }
@@ -56,7 +50,7 @@ export async function addInTransaction(
   await pause(pauseMs)
   let inserted: readonly SqlValue[] = []
   if (!throws || withdrawal === 'rollback') {
-    ;[inserted = []] = await run({ sql: insertRow, values: [BigInt(id)] })
+    ;[inserted = []] = await run({ sql: insertRow('plain'), values: [BigInt(id)] })
     await run({ sql: updateLatest, values: [text] }, ...replaceBallast(id).map((sql) => ({ sql })))
   }
   await run({ sql: throws && withdrawal === 'rollback' ? 'ROLLBACK' : 'COMMIT' })
@@ -64,11 +58,55 @@ export async function addInTransaction(
   if (error !== undefined) return { outcome: outcomeOf(id, error), head: null }
   const head = headAt(last)
   if (throws) return { outcome: 'not-applied', head }
-  const { count, last: row } = headAt(inserted)
-  return {
-    outcome: { position: count - 1, row: row!, replaced: latest[0] as string, noise: 0 },
-    head,
-  }
+  return { outcome: receiptOf(inserted, latest), head }
+}
+
+/** One request that begins and ends its transaction. An addition that throws violates a constraint after its writes. */
+export async function addInBatch(
+  partition: SqlPartition,
+  { id, text, throws }: Addition,
+): Promise<TransactionResult> {
+  const { run, errors } = connect(partition)
+  const steps: Step[] = [
+    { sql: 'SELECT text FROM latest' },
+    { sql: insertRow('plain'), values: [BigInt(id)] },
+    { sql: updateLatest, values: [text] },
+    ...replaceBallast(id).map((sql) => ({ sql })),
+    ...(throws ? [{ sql: 'INSERT INTO draws VALUES (NULL)' }] : []),
+  ]
+  const [, latest = [], inserted = []] = await run(...asTransaction(steps, 'write'))
+  const [error] = errors
+  if (throws && error?.code === 'SQLITE_CONSTRAINT') return { outcome: 'not-applied', head: null }
+  return { outcome: error ? outcomeOf(id, error) : receiptOf(inserted, latest), head: null }
+}
+
+/** One statement outside a transaction. */
+export async function addSingly(
+  partition: SqlPartition,
+  { id }: Addition,
+): Promise<TransactionResult> {
+  const { run, errors } = connect(partition)
+  const [inserted = []] = await run({ sql: insertRow('single'), values: [BigInt(id)] })
+  const [error] = errors
+  return { outcome: error ? outcomeOf(id, error) : receiptOf(inserted, ['']), head: null }
+}
+
+/** `run` returns the first row of each step, and collects the errors. */
+function connect(partition: SqlPartition) {
+  const connection = new Connection(new RemoteDatabase(partition))
+  const errors: StepError[] = []
+  const run = async (...steps: Step[]): Promise<(readonly SqlValue[])[]> =>
+    (await connection.run(steps)).map((outcome) => {
+      if (!isStepError(outcome)) return outcome?.rows?.[0] ?? []
+      errors.push(outcome)
+      return []
+    })
+  return { run, errors }
+}
+
+function receiptOf(inserted: readonly SqlValue[], [replaced]: readonly SqlValue[]): Receipt {
+  const { count, last } = headAt(inserted)
+  return { position: count - 1, row: last!, replaced: replaced as string, noise: 0 }
 }
 
 function outcomeOf(id: number, { code, message }: StepError): 'not-applied' | 'unknown' {

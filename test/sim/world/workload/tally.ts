@@ -25,8 +25,8 @@ export interface Addition {
 }
 
 export interface Row {
-  /** A `plain` addition ran without a storage, and so without timers and events. */
-  readonly kind: 'plain' | 'add' | 'settle' | 'migrate'
+  /** A `plain` addition ran without a storage, and so without timers and events. A `single` one is one statement, which leaves the text. */
+  readonly kind: 'plain' | 'single' | 'add' | 'settle' | 'migrate'
   readonly id: number
   readonly now: number
   readonly token: string

@@ -1,0 +1,138 @@
+import type { PlantedBug } from './planted.js'
+
+/** Bugs that the database storms must find. */
+export const databaseBugs: readonly PlantedBug[] = [
+  {
+    name: 'the metadata keeps the changes of a batch that was rolled back',
+    file: 'machine/state/machine-state.js',
+    text: "if (this.#batch === 'running')",
+    replacement: 'if (false)',
+  },
+  {
+    name: 'a transaction gives up its turn between a read and its first write',
+    file: 'database/sessions/connection.js',
+    text: 'transaction.hasWritten ||=',
+    replacement: `if (hasWrites && !transaction.hasWritten) {
+      await transaction.remote.rollback();
+      transaction.remote = await this.#database.begin({ areKeysOff: false });
+    }
+    transaction.hasWritten ||=`,
+  },
+  {
+    name: 'the layers of a lost leadership stay under the pages of the next leader',
+    file: 'sqlite/page-log/page-log.js',
+    text: "this.report('other-write');",
+    replacement: '',
+  },
+  {
+    name: 'the parts of an abandoned write stay staged',
+    file: 'sqlite/page-log/page-log.js',
+    text: 'this.#checked(() => this.#native.stage(this.#log, piece, isFirst));',
+    replacement: `this.#checked(() => this.#native.stage(this.#log, piece, isFirst && !this.isStaging));
+      this.isStaging = true;`,
+    also: [
+      {
+        file: 'sqlite/page-log/page-log.js',
+        text: 'const isOwn = this.isOwn(id);',
+        replacement: 'const isOwn = this.isOwn(id); this.isStaging = false;',
+      },
+    ],
+  },
+  {
+    name: 'the switch to statements forgets the idempotency keys',
+    file: 'database/page-log/switch-tables.js',
+    text: 'FROM _clustor_keys ORDER BY id',
+    replacement: 'FROM _clustor_keys WHERE false',
+  },
+  {
+    name: 'only the first of the transactions that share a commit keeps its update',
+    file: 'database/turns/page-transaction.js',
+    text: 'write.keep();',
+    replacement: 'if (wantedKey !== null) write.keep();',
+  },
+  {
+    name: "a query of a node's handle trusts the confirmation of an earlier one",
+    file: 'node/machines/local-access.js',
+    text: '< ageMsMax',
+    replacement: '< 2000',
+  },
+  {
+    name: 'a rollback does not confirm what its transaction has read',
+    file: 'database/turns/page-transaction.js',
+    text: '!this.#settings.isConfirmed',
+    replacement: 'false',
+  },
+
+  // What a transaction may read.
+  {
+    name: 'a remote transaction reads uncommitted writes',
+    file: 'database/turns/served-transaction.js',
+    text: 'readsCommitted: true',
+    replacement: 'readsCommitted: false',
+  },
+  {
+    name: 'a read-only transaction begins without a linearizable read',
+    file: 'node/machines/local-access.js',
+    text: 'return read(replica, {}, {',
+    replacement: "return read(replica, { consistency: 'local' }, {",
+  },
+  {
+    name: 'a deposed leader begins a remote transaction',
+    file: 'node/partitions/statement-service.js',
+    text: 'const parts = await this.#replica.read(() => this.#parts());',
+    replacement: 'this.#assertLeader(); const parts = this.#parts();',
+  },
+
+  // What a transaction may build on.
+  {
+    name: 'a follower begins its transactions before it has caught up',
+    file: 'database/turns/transaction-queue.js',
+    text: 'await this.#catchUp(turn, log);',
+    replacement: ';',
+    also: [
+      {
+        file: 'database/turns/transaction-queue.js',
+        text: 'turn.grant.checksum === log.newestChecksum &&',
+        replacement: '',
+      },
+    ],
+  },
+  {
+    name: "a transaction goes on in a turn that has left the leader's queue",
+    file: 'database/page-log/execution.js',
+    text: 'staysQueued: !isLast',
+    replacement: 'staysQueued: false',
+  },
+  {
+    name: 'the next transaction builds on one that was rolled back',
+    file: 'sqlite/page-log/writing-connection.js',
+    text: "this.run('ROLLBACK');",
+    replacement: '{}',
+  },
+
+  // What a transaction may report.
+  {
+    name: 'a transaction without writes does not confirm what it has read',
+    file: 'database/turns/page-transaction.js',
+    text: 'this.#turn.join(entry);',
+    replacement: 'entry && this.#turn.join(entry);',
+  },
+  {
+    name: 'a transaction is acknowledged when the leader has its pages',
+    file: 'database/turns/lent-turn.js',
+    text: 'return this.loan.outcomeOf(flush.write.id);',
+    replacement: "return Promise.resolve('committed');",
+  },
+  {
+    name: 'a transaction with an unknown outcome is reported as rolled back',
+    file: 'database/turns/held-turn.js',
+    text: "outcome === 'lost' || key === null",
+    replacement: 'true',
+  },
+  {
+    name: 'a transaction stores no key by which its outcome is found',
+    file: 'database/turns/page-transaction.js',
+    text: 'if (wantedKey !== null) {',
+    replacement: 'if (false) {',
+  },
+]

@@ -1,0 +1,12 @@
+/** What a run of database storms must reach. A run that misses one of these proves nothing about it. */
+export const databaseCases = [
+  'transaction',
+  'batch',
+  'single write',
+  'vacuum',
+  'lent turn',
+  'dropped layer',
+  'abandoned part',
+] as const
+
+export type DatabaseCase = (typeof databaseCases)[number]
