@@ -14,7 +14,7 @@ namespace clustor {
 namespace {
 
 // Counted up when a function of the addon changes; the loader compares it with its own.
-constexpr int kInterfaceVersion = 14;
+constexpr int kInterfaceVersion = 15;
 
 Napi::Object Initialize(Napi::Env env, Napi::Object exports) {
   // Node deletes it with the environment.

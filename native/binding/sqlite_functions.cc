@@ -5,6 +5,7 @@
 #include "binding/convert.h"
 #include "binding/handles.h"
 #include "binding/page_functions.h"
+#include "sqlite/activity.h"
 #include "sqlite/library.h"
 #include "sqlite/page_vfs.h"
 #include "sqlite/vfs_files.h"
@@ -76,6 +77,27 @@ Napi::Value TakeRefusal(Call info, DriverConnection* connection) {
   return Napi::String::New(info.Env(), std::exchange(connection->guard.refusal, ""));
 }
 
+Napi::Value TakeSchemaChange(Call info, DriverConnection* connection) {
+  CallGuard& guard = connection->guard;
+  guard.refusal.clear();
+  return Napi::Boolean::New(info.Env(), std::exchange(guard.has_changed_schema, false));
+}
+
+Napi::Value TakeConnectionActivity(Call info, DriverConnection* connection) {
+  return Napi::Number::New(info.Env(), TakeActivity(connection));
+}
+
+Napi::Value WatchConnectionWrites(Call info, DriverConnection* connection) {
+  WatchWriteAttempts(connection);
+  return info.Env().Undefined();
+}
+
+Napi::Value RevokeConnection(Call info) {
+  const auto connection = FromHandle<DriverConnection>(info[0]);
+  if (connection != nullptr && connection->database != nullptr) RevokeAccess(connection.get());
+  return info.Env().Undefined();
+}
+
 Napi::Value IsInTransaction(Call info, DriverConnection* connection) {
   const SqliteApi api = connection->library->api;
   return Napi::Boolean::New(info.Env(), api->get_autocommit(connection->database) == 0);
@@ -107,6 +129,10 @@ Napi::Object SqliteFunctions(Napi::Env env) {
       {"isGuarded", OfConnection<IsGuarded>},
       {"setGuard", OfConnection<SetGuard>},
       {"takeRefusal", OfConnection<TakeRefusal>},
+      {"takeSchemaChange", OfConnection<TakeSchemaChange>},
+      {"takeActivity", OfConnection<TakeConnectionActivity>},
+      {"watchWriteAttempts", OfConnection<WatchConnectionWrites>},
+      {"revoke", RevokeConnection},
       {"isInTransaction", OfConnection<IsInTransaction>},
       {"setLastRowId", OfConnection<SetLastRowId>},
   };

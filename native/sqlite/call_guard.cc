@@ -55,8 +55,10 @@ std::string RefusalOf(CallGuard* guard, int action, const char* first, const cha
     case SQLITE_RECURSIVE:
     case SQLITE_TRANSACTION:
     case SQLITE_SAVEPOINT:
-    case SQLITE_ANALYZE:
     case SQLITE_REINDEX:
+      return "";
+    case SQLITE_ANALYZE:
+      guard->has_changed_schema = true;
       return "";
     case SQLITE_ATTACH:
       return "ATTACH";
@@ -73,10 +75,13 @@ std::string RefusalOf(CallGuard* guard, int action, const char* first, const cha
     case SQLITE_DELETE:
       guard->has_changed_connection |= name == "sqlite_temp_master";
       [[fallthrough]];
-    case SQLITE_READ:
     case SQLITE_UPDATE:
+      guard->has_changed_schema |= name.starts_with("sqlite_stat");
+      [[fallthrough]];
+    case SQLITE_READ:
       return IsReserved(name) || IsListed(kHiddenTables, name) ? name : "";
     default: {
+      guard->has_changed_schema = true;
       // A change of the schema names its object, and its table or its module.
       const std::string other = Lowercase(second);
       if (IsReserved(other) || IsListed(kHiddenTables, other)) return other;
@@ -85,15 +90,28 @@ std::string RefusalOf(CallGuard* guard, int action, const char* first, const cha
   }
 }
 
+// Whether a function or a virtual table is compiling SQL of its own.
+bool IsWithinStatement(const DriverConnection& connection) {
+  const SqliteApi api = connection.library->api;
+  sqlite3_stmt* statement = nullptr;
+  while ((statement = api->next_stmt(connection.database, statement)) != nullptr) {
+    if (api->stmt_busy(statement) != 0) return true;
+  }
+  return false;
+}
+
 }  // namespace
 
 int Authorize(void* data, int action, const char* first, const char* second, const char*,
               const char*) {
-  auto* const guard = static_cast<CallGuard*>(data);
+  auto* const connection = static_cast<DriverConnection*>(data);
+  CallGuard* const guard = &connection->guard;
   guard->was_asked = true;
   if (guard->mode == CallGuard::Mode::kOff) return SQLITE_OK;
   std::string refusal = RefusalOf(guard, action, first, second);
   if (refusal.empty()) return SQLITE_OK;
+  // Extensions use this to find their schema. A caller would need the table, which stays hidden.
+  if (refusal == "PRAGMA database_list" && IsWithinStatement(*connection)) return SQLITE_OK;
   guard->refusal = std::move(refusal);
   return SQLITE_DENY;
 }

@@ -94,7 +94,7 @@ int NoteConnection(sqlite3* database, char**, SqliteApi api) {
     ReserveSealBytes(api, database);
   }
   // Before the program's `connect` goes on, which may set an authorizer of its own.
-  api->set_authorizer(database, Authorize, &connection->guard);
+  api->set_authorizer(database, Authorize, connection.get());
   auto* identity = new Identity{connection, static_cast<int>(scope->connections_.size())};
   scope->connections_.push_back(connection);
   return api->create_function_v2(database, "_clustor_connection", 0,

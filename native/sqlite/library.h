@@ -4,6 +4,7 @@
 
 // Declares the table without redirecting the names of SQLite's functions to a global one.
 #define SQLITE_CORE
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <string>
@@ -43,6 +44,8 @@ struct DriverConnection {
   // Null once it is closed. Only the driver's thread changes it, and not while it is armed.
   sqlite3* database = nullptr;
   CallGuard guard;
+  // Bits of Activity. The watchdog's thread sets one.
+  mutable std::atomic<uint32_t> activity{0};
   // See ReadAhead.
   bool is_ahead = false;
   // What SQL took for the current time in its last call; 0 for the system's clock.

@@ -79,16 +79,17 @@ void InitializeVfs(SqliteLibrary* library) {
   vfs.xCurrentTimeInt64 = CurrentTime;
 }
 
-bool IsPaged(SqliteApi api, sqlite3* database) {
+sqlite3_file* PagedFileOf(SqliteApi api, sqlite3* database) {
   sqlite3_file* file = nullptr;
-  api->file_control(database, "main", SQLITE_FCNTL_FILE_POINTER, &file);
-  return IsPagedFile(file);
+  api->file_control(database, nullptr, SQLITE_FCNTL_FILE_POINTER, &file);
+  return IsPagedFile(file) ? file : nullptr;
 }
 
+bool IsPaged(SqliteApi api, sqlite3* database) { return PagedFileOf(api, database) != nullptr; }
+
 bool ReadAhead(SqliteApi api, sqlite3* database) {
-  sqlite3_file* file = nullptr;
-  api->file_control(database, "main", SQLITE_FCNTL_FILE_POINTER, &file);
-  return IsPagedFile(file) && MarkFileAhead(file);
+  sqlite3_file* const file = PagedFileOf(api, database);
+  return file != nullptr && MarkFileAhead(file);
 }
 
 void SetSqlClock(int64_t now_ms) { stopped_clock_ms = now_ms; }

@@ -11,6 +11,8 @@ namespace clustor {
 // Fills in `library->vfs`. REQUIRES: the other fields are set.
 void InitializeVfs(SqliteLibrary* library);
 
+// The main database of a connection; null unless it is a PageStore.
+sqlite3_file* PagedFileOf(SqliteApi api, sqlite3* database);
 // Whether the main database of a connection is a PageStore.
 bool IsPaged(SqliteApi api, sqlite3* database);
 

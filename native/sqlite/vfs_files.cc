@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "pages/scratch_file.h"
+#include "sqlite/activity.h"
 
 namespace clustor {
 namespace {
@@ -51,6 +52,9 @@ struct PagedFile {
   PageStore::View::Kind view_kind = PageStore::View::Kind::kCommitted;
   // Present while SQLite holds a lock.
   std::optional<PageStore::View> view;
+  // Bits of Activity.
+  uint32_t activity = 0;
+  bool is_revoked = false;
 };
 
 // What SQLite allocates for a file.
@@ -107,6 +111,7 @@ int Write(Target* target, const void* from, int count, sqlite3_int64 offset) {
 template <typename Use>
 int WithView(sqlite3_file* file, Use use) {
   PagedFile& paged = StateOf<PagedFile>(file);
+  if (paged.is_revoked) return SQLITE_IOERR_READ;
   if (paged.view) return use(&*paged.view);
   PageStore::View view(paged.store, paged.view_kind);
   return use(&view);
@@ -117,8 +122,18 @@ PageStore::View* WriterOf(sqlite3_file* file) {
   return view && view->is_writing() ? &*view : nullptr;
 }
 
+// sqlite.org/fileformat2.html, section 1.3.
+bool HasOtherSchemaCookie(PageStore::View* view, const std::byte* first_page) {
+  constexpr size_t kCookieOffset = 40;
+  std::byte cookie[4];
+  return !view->ReadAt(kCookieOffset, cookie).ok() ||
+         std::memcmp(cookie, first_page + kCookieOffset, sizeof(cookie)) != 0;
+}
+
 int Lock(sqlite3_file* file, int level) {
   PagedFile& paged = StateOf<PagedFile>(file);
+  if (paged.is_revoked) return SQLITE_IOERR_LOCK;
+  if (level != SQLITE_LOCK_SHARED) paged.activity |= kWrote;
   if (!paged.view) paged.view.emplace(paged.store, paged.view_kind);
   const bool is_granted =
       level == SQLITE_LOCK_SHARED || paged.view->is_writing() || paged.view->BeginWrite();
@@ -174,7 +189,11 @@ constexpr sqlite3_io_methods kPagedMethods = [] {
   };
   methods.xWrite = [](sqlite3_file* file, const void* from, int count, sqlite3_int64 offset) {
     PageStore::View* const writer = WriterOf(file);
-    return writer == nullptr ? SQLITE_IOERR_WRITE : Write(writer, from, count, offset);
+    if (writer == nullptr) return SQLITE_IOERR_WRITE;
+    if (offset == 0 && HasOtherSchemaCookie(writer, static_cast<const std::byte*>(from))) {
+      StateOf<PagedFile>(file).activity |= kChangedSchemaCookie;
+    }
+    return Write(writer, from, count, offset);
   };
   methods.xTruncate = [](sqlite3_file* file, sqlite3_int64 bytes) {
     PageStore::View* const writer = WriterOf(file);
@@ -282,6 +301,16 @@ bool MarkFileAhead(sqlite3_file* file) {
   PagedFile& paged = StateOf<PagedFile>(file);
   if (!paged.view) paged.view_kind = PageStore::View::Kind::kAhead;
   return !paged.view;
+}
+
+uint32_t TakeFileActivity(sqlite3_file* file) {
+  return std::exchange(StateOf<PagedFile>(file).activity, 0);
+}
+
+void RevokeFile(sqlite3_file* file) {
+  PagedFile& paged = StateOf<PagedFile>(file);
+  paged.is_revoked = true;
+  paged.view.reset();
 }
 
 bool IsHiddenName(const char* name) {

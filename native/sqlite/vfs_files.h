@@ -22,6 +22,9 @@ int OpenSecretFile(sqlite3_vfs* system, sqlite3_file* file, int flags);
 bool IsPagedFile(const sqlite3_file* file);
 // See ReadAhead. REQUIRES: IsPagedFile(file).
 bool MarkFileAhead(sqlite3_file* file);
+// See activity.h. REQUIRES for both: IsPagedFile(file).
+uint32_t TakeFileActivity(sqlite3_file* file);
+void RevokeFile(sqlite3_file* file);
 // Whether it is the journal or the write-ahead log of a paged file that is open.
 bool IsHiddenName(const char* name);
 // SQLite does not say which database a temporary file is for.

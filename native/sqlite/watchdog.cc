@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "sqlite/activity.h"
+
 namespace clustor {
 namespace {
 
@@ -44,7 +46,10 @@ void Watchdog::Run() {
     // this thread once for each timeout, and not once for each call.
     if (wake_ns_ <= now_ns) wake_ns_ = UINT64_MAX;
     for (const auto& [connection, deadline_ns] : armed_) {
-      if (deadline_ns <= now_ns) connection->library->api->interruptx(connection->database);
+      if (deadline_ns <= now_ns) {
+        connection->activity |= kWasInterrupted;
+        connection->library->api->interruptx(connection->database);
+      }
       wake_ns_ = std::min(wake_ns_, deadline_ns <= now_ns ? now_ns + kRepeatNs : deadline_ns);
     }
     if (wake_ns_ == UINT64_MAX) {

@@ -45,6 +45,8 @@ export const gateTable = {
     "A migration follows its tool's foreign keys without a final check, and an import records which files that tool ignores. A database file has an id. A backup names its state machine, and records a second cluster that writes to it.",
   'page-log':
     'The log of a database carries the bytes that each write has changed, and a node may run its transactions itself. Each existing database passes through its log once, and its writes wait meanwhile.',
+  'function-writes':
+    'A leader tells a library that a statement has written through a function or a virtual table, so that it commits.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type Gate = keyof typeof gateTable

@@ -354,7 +354,7 @@ export interface NativeAddon {
 }
 
 /** Must equal kInterfaceVersion of native/binding/addon.cc. */
-const interfaceVersion = 14
+const interfaceVersion = 15
 
 let loaded: NativeAddon | null = null
 

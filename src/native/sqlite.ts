@@ -9,6 +9,20 @@ export type NativeConnection = Handle<'connection'>
 /** See native/sqlite/call_guard.h. */
 export const guardModes = { off: 0, query: 1, write: 2 } as const
 
+/** See native/sqlite/activity.h. */
+export const activities = {
+  wrote: 1,
+  changedSchemaCookie: 2,
+  triedToWrite: 4,
+  wasInterrupted: 8,
+  leftReading: 16,
+  leftWriting: 32,
+} as const
+
+/** A connection must be replaced after any of these: an open statement keeps its snapshot, and keeps an interrupt in force. */
+export const uncleanActivities =
+  activities.wasInterrupted | activities.leftReading | activities.leftWriting
+
 /** See native/sqlite/library.h. */
 export interface NativeSqlite {
   /** The file that a connection must load. The loader of the addon adds this function. */
@@ -36,6 +50,13 @@ export interface NativeSqlite {
   setGuard(connection: NativeConnection, mode: number, nowMs: number): boolean
   /** What the guard has refused since the last call; empty for nothing. */
   takeRefusal(connection: NativeConnection): string
+  /** Whether guarded SQL since the last call changes the schema or the statistics. Also forgets a refusal that a function has hidden. */
+  takeSchemaChange(connection: NativeConnection): boolean
+  /** @returns bits of `activities`. */
+  takeActivity(connection: NativeConnection): number
+  watchWriteAttempts(connection: NativeConnection): void
+  /** Ends the connection's access to its page store. Does nothing if it is closed. */
+  revoke(connection: NativeConnection): void
   isInTransaction(connection: NativeConnection): boolean
   setLastRowId(connection: NativeConnection, id: bigint): void
 }

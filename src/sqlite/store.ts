@@ -73,6 +73,11 @@ export class SqliteStore implements DiskStore {
     }
   }
 
+  /** Whether a statement of the last `read` has tried to write. */
+  get hasQueryTriedToWrite(): boolean {
+    return this.#open.hasQueryTriedToWrite
+  }
+
   /** Runs a query of the engine on the last commit. @throws StorageFault */
   readOwn<Value>(sql: string, use: (statement: DriverStatement) => Value): Value {
     return this.#own((database) => use(database.ownQuery(sql)))

@@ -201,10 +201,10 @@ export class CallRunner {
     if (call.timer !== undefined) changeTimers(write, [], call.timer.key)
     const reply = call.run(write, note)
     if (!fits(reply, bytesMax)) throw resultTooLarge(call.name, bytesMax)
-    if (note.hasWritten && hasGrownTooLarge())
+    if (connection.hasWritten && hasGrownTooLarge())
       throw new DatabaseTooLarge(beyondSizeLimit(call.name, sizeMax))
     this.#remember(write, call.keyed, reply)
-    if (note.hasWritten || write.flags !== 0) markUsed(write, this.#machine.metadata)
+    if (connection.hasWritten || write.flags !== 0) markUsed(write, this.#machine.metadata)
     if (connection.isInTransaction) connection.commit()
     return note.entry(call, nowMs, reply, bytesMax)
   }

@@ -28,10 +28,11 @@ export interface TimerTotals {
   lastSerial: number
 }
 
-const queueSql = (table: string): Record<'last' | 'first' | 'trim', string> => ({
+/** The user's `ANALYZE` may record that a table is tiny, and SQLite would then scan it for a range. So these read only an end or an id. */
+const queueSql = (table: string): Record<'last' | 'first' | 'remove', string> => ({
   last: `SELECT id, total FROM ${table} ORDER BY id DESC LIMIT 1`,
-  first: `SELECT total - length(value) AS total FROM ${table} ORDER BY id LIMIT 1`,
-  trim: `DELETE FROM ${table} WHERE id < (SELECT id FROM ${table} WHERE id > ? AND total - length(value) >= ? ORDER BY id LIMIT 1)`,
+  first: `SELECT id, total - length(value) AS total, total AS next FROM ${table} ORDER BY id LIMIT 1`,
+  remove: `DELETE FROM ${table} WHERE id = ?`,
 })
 const [keyQueue, eventQueue] = [queueSql('_clustor_keys'), queueSql('_clustor_events')]
 
@@ -51,8 +52,7 @@ export function rememberKey(
   const { id, total } = nextInQueue(write, keyQueue, value)
   const insert = 'INSERT INTO _clustor_keys VALUES (?, ?, ?, ?)'
   write.connection.run(insert, id, total, Buffer.from(key), value)
-  if (id > countMax || total > keyBytesMax)
-    write.connection.run(keyQueue.trim, id - countMax, total - keyBytesMax)
+  trimQueue(write, keyQueue, { id, total }, { countMax, bytesMax: keyBytesMax })
 }
 
 export function storedKeyBytes({ connection }: WriteCall): number {
@@ -61,11 +61,9 @@ export function storedKeyBytes({ connection }: WriteCall): number {
 }
 
 export function addEvent(write: WriteCall, event: Uint8Array): void {
-  const { countMax, bytesMax } = eventLimits
   const { id, total } = nextInQueue(write, eventQueue, event)
   write.connection.run('INSERT INTO _clustor_events VALUES (?, ?, ?)', id, total, event)
-  if (id > countMax || total > bytesMax)
-    write.connection.run(eventQueue.trim, id - countMax, total - bytesMax)
+  trimQueue(write, eventQueue, { id, total }, eventLimits)
   write.flags |= changeFlags.events
 }
 
@@ -76,6 +74,23 @@ function nextInQueue(
 ): { id: number; total: number } {
   const { id = 0, total = 0 } = connection.get(queue.last) ?? {}
   return { id: Number(id) + 1, total: Number(total) + value.length }
+}
+
+/** Removes the oldest rows until the queue is within its limits. The last row stays. */
+function trimQueue(
+  { connection }: WriteCall,
+  queue: typeof keyQueue,
+  last: { readonly id: number; readonly total: number },
+  { countMax, bytesMax }: { readonly countMax: number; readonly bytesMax: number },
+): void {
+  const isExcess = (id: number, totalBefore: number): boolean =>
+    id < last.id && (id <= last.id - countMax || totalBefore < last.total - bytesMax)
+  for (let mayBeExcess = isExcess(1, 0); mayBeExcess;) {
+    const { id, total, next } = connection.get(queue.first) ?? {}
+    if (!isExcess(Number(id), Number(total))) return
+    connection.run(queue.remove, id)
+    mayBeExcess = isExcess(Number(id) + 1, Number(next))
+  }
 }
 
 export const timerTotalsIn = (row: unknown): TimerTotals =>

@@ -41,7 +41,7 @@ const nameLengthMax = 100
 
 /** Runs the writing statements of one call, and notes them for as long as they fit. */
 export class NoteTaker implements WriteInterceptor {
-  hasWritten = false
+  #hasStatements = false
   /** Null once they are left out. */
   #tokens: Token[] | null
   readonly #texts: string[] = []
@@ -58,7 +58,7 @@ export class NoteTaker implements WriteInterceptor {
     const { sql, values } = loggedForm(call, rules)
     const statement = sql === call.statement.sql ? call.statement : runner.compile(sql)
     const given = statement.parameters.argumentsFor(values)
-    this.hasWritten ||= statement.control === null
+    this.#hasStatements ||= statement.control === null
     let result: unknown
     try {
       // A statement may fail after its last row, so all of them are read.
@@ -75,7 +75,7 @@ export class NoteTaker implements WriteInterceptor {
 
   /** Notes SQL that ran without this. */
   addText(sql: string): void {
-    this.hasWritten = true
+    this.#hasStatements = true
     this.#add(sql, null, [])
   }
 
@@ -85,7 +85,7 @@ export class NoteTaker implements WriteInterceptor {
       const payload = encodeCall(nowMs, reply, headTokens(head, 0).concat(this.#tokens))
       if (payload.length <= bytesMax) return payload
     }
-    return encodeCall(nowMs, reply, headTokens(head, this.hasWritten ? flags.omitted : 0))
+    return encodeCall(nowMs, reply, headTokens(head, this.#hasStatements ? flags.omitted : 0))
   }
 
   #add(sql: string, outcome: number | null, values: readonly unknown[]): void {

@@ -9,6 +9,9 @@ import { selectTimerTotals, timerTotalsIn } from './engine-tables.js'
 
 type Row = Record<string, unknown>
 
+/** Names its index, so that the user's statistics cannot choose another plan. */
+const timersInOrder = '_clustor_timers INDEXED BY _clustor_timers_due ORDER BY due, serial'
+
 /** Reads one number again after it may have changed. While the database cannot be read, the last one stands. */
 class StoredNumber {
   readonly #read: () => unknown
@@ -42,7 +45,7 @@ export class StoredTimers implements TimerSchedule {
   readonly #count: StoredNumber
 
   constructor(store: SqliteStore) {
-    const firstDue = 'SELECT min(due) AS due FROM _clustor_timers'
+    const firstDue = `SELECT due FROM ${timersInOrder} LIMIT 1`
     this.#store = store
     this.#nextDueMs = new StoredNumber(Infinity, () => rowOf(store, firstDue)?.['due'] ?? Infinity)
     this.#count = new StoredNumber(0, () => timerTotalsIn(rowOf(store, selectTimerTotals)).count)
@@ -57,12 +60,11 @@ export class StoredTimers implements TimerSchedule {
   }
 
   due(nowMs: number, countMax: number, commands?: ReadonlyMap<string, unknown>): TimerId[] {
-    const sql =
-      'SELECT key, serial, command FROM _clustor_timers WHERE due <= ? ORDER BY due, serial'
+    const sql = `SELECT key, due, serial, command FROM ${timersInOrder}`
     return read(this.#store, sql, (statement) => {
       const due: TimerId[] = []
-      for (const row of statement.iterate(nowMs) as Iterable<Row>) {
-        if (due.length === countMax) break
+      for (const row of statement.iterate() as Iterable<Row>) {
+        if (due.length === countMax || Number(row['due']) > nowMs) break
         const command = textOf(row['command'])
         if (commands?.has(command) !== false)
           due.push({ key: textOf(row['key']), serial: Number(row['serial']), command })

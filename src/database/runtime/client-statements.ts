@@ -4,6 +4,7 @@ import type { RoleCheck } from '../../transport/wire/client-service.js'
 import { encodeFailure } from '../../machine/codec/replies.js'
 import type { SqlDatabase } from '../../machine/storage/sql-database.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
+import { sqliteStoreOf } from '../../sqlite/store.js'
 import { encodeOutcomes } from '../statements/statements-entry.js'
 import { needsOwnConnection, runSteps } from '../statements/run-steps.js'
 import type { StepList, StepOutcomes } from '../statements/steps.js'
@@ -11,13 +12,17 @@ import { CallStopped, StorageFault } from '../../machine/storage/storage.js'
 import type { ExecutionHost } from '../statements/execution-host.js'
 import { readAlone, Snapshots } from './snapshots.js'
 
+interface Host extends Pick<ExecutionHost, 'isActive' | 'unavailableError'> {
+  readonly node: { reportsWrites(): boolean } | null
+}
+
 /** Decides whether a database takes SQL from a caller, and answers its reads. */
 export class ClientStatements {
   readonly snapshots: Snapshots
   readonly #machine: MachineParts
-  readonly #host: Pick<ExecutionHost, 'isActive' | 'unavailableError'>
+  readonly #host: Host
 
-  constructor(machine: MachineParts, host: Pick<ExecutionHost, 'isActive' | 'unavailableError'>) {
+  constructor(machine: MachineParts, host: Host) {
     this.#machine = machine
     this.#host = host
     this.snapshots = new Snapshots(machine, host)
@@ -51,7 +56,13 @@ export class ClientStatements {
     const outcomes = this.queryUnencoded(list, timeoutMs)
     return outcomes instanceof ClustorError
       ? encodeFailure(outcomes.code, outcomes.message)
-      : encodeOutcomes(outcomes)
+      : this.encode(outcomes)
+  }
+
+  /** The reply has only the fields that the cluster's gates allow. */
+  encode(outcomes: StepOutcomes): Uint8Array {
+    const { writes, ...ungated } = outcomes
+    return encodeOutcomes(writes && this.#host.node?.reportsWrites() === true ? outcomes : ungated)
   }
 
   /** @returns an error if the query was stopped. @throws as `query`. */
@@ -61,14 +72,8 @@ export class ClientStatements {
   ): StepOutcomes | ClustorError {
     const { unavailableError } = this.#host
     if (unavailableError !== null) throw unavailableError
-    const machine = this.#machine
-    const run = (database: unknown): StepOutcomes => runSteps(database as SqlDatabase, list)
     try {
-      return timeCall(machine, 'query', 'SQL query', () =>
-        needsOwnConnection(list) && machine.metadata.database.logsPages === true
-          ? readAlone(machine, list, timeoutMs)
-          : machine.state.disk.read(run, timeoutMs),
-      )
+      return timeCall(this.#machine, 'query', 'SQL query', () => this.#read(list, timeoutMs))
     } catch (cause) {
       if (cause instanceof CallStopped)
         return new ClustorError(cause.code, cause.sentenceFor('the query'))
@@ -76,5 +81,15 @@ export class ClientStatements {
       const message = `this replica cannot run the query: ${cause.message}`
       throw new ClustorError('ERR_UNAVAILABLE', message, { cause })
     }
+  }
+
+  #read(list: StepList, timeoutMs: number): StepOutcomes {
+    const machine = this.#machine
+    const logsPages = machine.metadata.database.logsPages === true
+    if (logsPages && needsOwnConnection(list)) return readAlone(machine, list, timeoutMs)
+    const store = sqliteStoreOf(machine.state)
+    const outcomes = store.read((database) => runSteps(database as SqlDatabase, list), timeoutMs)
+    // A statement log could not record what a function writes.
+    return logsPages && store.hasQueryTriedToWrite ? { ...outcomes, writes: true } : outcomes
   }
 }

@@ -92,6 +92,8 @@ export interface NodePorts extends Pick<SwitchHost, 'firstLog'> {
   keyedTimeoutMs(): number
   /** Whether the gate `data-origins` is open. */
   recordsOrigins(): boolean
+  /** Whether the gate `function-writes` is open. */
+  reportsWrites(): boolean
   /** Tries a migration for a node that has no replica. */
   tryMigration(task: MigrationTask): Promise<void>
   /** Vacuums every replica. */
@@ -259,7 +261,10 @@ export class Database implements DatabasePart, StatementLogHost, PageHost, Switc
   beginRemote(id: string, options: TransactionWish): RemoteWriter {
     const { writer, transactions } = this
     if (writer === null) throw new ClustorError('ERR_UNAVAILABLE', 'the database is not open yet')
-    if (this.logsPages) return new ServedTransaction(writer, id, options)
+    if (this.logsPages)
+      return new ServedTransaction(writer, id, options, (outcomes) =>
+        this.statements.encode(outcomes),
+      )
     const { machine, ports } = writer
     const propose = ports.proposeTurn.bind(ports)
     return new LeaderTransaction({ machine, transactions, propose }, id, options)

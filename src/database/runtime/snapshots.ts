@@ -24,7 +24,8 @@ export function readAlone(machine: MachineParts, list: StepList, timeoutMs: numb
   const { read, connection } = connect(machine)
   using _ = read
   own(() => read.reader.exec('ROLLBACK'))
-  return runOn(connection, machine, list, timeoutMs)
+  const outcomes = runOn(connection, machine, list, timeoutMs)
+  return connection.takeWriteAttempt() ? { ...outcomes, writes: true } : outcomes
 }
 
 /** The open read-only transactions of one replica. */

@@ -234,8 +234,9 @@ export class Connection {
     const hasWrites = all.some(({ kind }) => kind === 'write')
     const list = this.#listOf(steps, all)
     if (transaction !== null) {
-      transaction.hasWritten ||= hasWrites && transaction.mode === 'write'
       const reply = await transaction.remote.run(list)
+      // A leader says whether it has written only on a page log, and with the gate `function-writes`.
+      transaction.hasWritten ||= (reply.writes ?? hasWrites) && transaction.mode === 'write'
       this.#learn(all, reply)
       if (this.#savepoints.length > 0 && !isStepError(reply.outcomes[0]))
         this.#followSavepoint(transaction, all[0] ?? nothing)
@@ -244,13 +245,27 @@ export class Connection {
         await this.#control({ kind: 'rollback' })
       return reply.outcomes
     }
-    const reply = await (hasWrites ? this.#database.write(list) : this.#database.query(list))
+    const reply = await (hasWrites ? this.#database.write(list) : this.#query(list))
     this.#learn(all, reply)
     if (reply.wasLeftOpen) {
       this.#savepoints = []
       await this.#fail(leftOpen, 'rollback')
     }
     return reply.outcomes
+  }
+
+  /** Steps that look like reads run again as a write if a function of theirs has tried to write. */
+  async #query(list: StepList): Promise<StepOutcomes> {
+    const reply = await this.#database.query(list)
+    if (reply.writes !== true) return reply
+    try {
+      return await this.#database.write(list)
+    } catch (error) {
+      // A caller that may not write gets what a read-only file would answer.
+      const code = error instanceof SqlFailure ? error.error.code : null
+      if (code === 'SQLITE_AUTH' || code === 'SQLITE_READONLY') return reply
+      throw error
+    }
   }
 
   #listOf(steps: readonly Step[], all: readonly ClientSql[]): StepList {

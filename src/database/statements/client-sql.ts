@@ -48,10 +48,12 @@ export class RunnableSql {
 
   constructor(statement: Statement, pragma?: PragmaQuery) {
     const first = statement.tokens[0]?.word
-    this.kind = mayWrite(statement) ? 'write' : 'read'
+    this.kind = pragma === undefined && mayWrite(statement) ? 'write' : 'read'
     const isRead = this.kind === 'read'
-    this.parameters = new Parameters(isRead ? hidingEngineTables(statement) : statement.text)
     this.countsRows = changesRows(statement)
+    const hasQuery =
+      isRead || (this.countsRows && statement.tokens.some(({ word }) => word === 'SELECT'))
+    this.parameters = new Parameters(hasQuery ? hidingEngineTables(statement) : statement.text)
     this.verb = first
     this.readsCounters = (isRead || this.countsRows) && callsOf(statement, counterNames).length > 0
     this.drop = first === 'DROP' ? statement : null
@@ -94,6 +96,8 @@ const catalogs = new Map([
   ['sqlite_master', 'tbl_name'],
   ['sqlite_schema', 'tbl_name'],
   ['pragma_table_list', 'name'],
+  ['sqlite_stat1', 'tbl'],
+  ['sqlite_stat4', 'tbl'],
 ])
 
 export function classify(sql: string): ClientSql {

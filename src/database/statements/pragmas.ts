@@ -67,6 +67,9 @@ export function meaningOfPragma(statement: Statement): PragmaEffect | PragmaQuer
     return isIgnored ? { kind: 'nothing' } : { kind: 'query', sql: call, isOptional: true }
   }
   if (stored.test(name) && argument !== null && schema === 'main') return 'write'
+  // The table-valued function would take a limit for the name of a table.
+  if (/^(quick|integrity)_check$/.test(name) && /^\d+$/.test(statement.tokens.at(-1)?.text ?? ''))
+    return { kind: 'query', sql: statement.text }
   if (describing.test(name)) {
     const given = argument === null ? '' : `(${quoteText(argument)})`
     const filter = schema === 'main' ? '' : ` WHERE schema = ${quoteText(schema)}`

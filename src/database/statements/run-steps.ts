@@ -4,6 +4,7 @@ import type { StatementFailure } from '../../apply/call-table.js'
 import { messageOf } from '../../base/errors.js'
 import { nameOfStatement } from '../../base/sql-values.js'
 import type { SqlDatabase, SqlStatement } from '../../machine/storage/sql-database.js'
+import { namesIntegrityCheck } from '../../sqlite/driver/compiled-statement.js'
 import { childLostByDrop } from '../../sqlite/guard/foreign-keys.js'
 import {
   extendedCodeOf,
@@ -50,6 +51,8 @@ interface OwnConnection {
   readonly isInTransaction: boolean
   setSwitch(name: string, isOn: boolean): void
   setLastRowId?(id: bigint): void
+  /** Absent if it can never write. */
+  withoutWrites?<Value>(read: () => Value): Value
 }
 
 /** @throws StorageFault; PartialWrite */
@@ -92,6 +95,7 @@ export function runSteps(
 export function needsOwnConnection({ steps, switches }: StepList): boolean {
   if (switches !== undefined && readSwitches.some((name) => name in switches)) return true
   return steps.some(({ sql }) => {
+    if (switches?.ignore_check_constraints !== undefined && namesIntegrityCheck(sql)) return true
     const { kind } = classify(sql)
     return kind === 'set-switch' || kind === 'savepoint'
   })
@@ -244,10 +248,8 @@ class StepRunner {
     const given = parameters.argumentsFor(parameters.valuesOf(values, named))
     statement.safeIntegers()
     if (sql.kind === 'read') {
-      const source = statement.raw().iterate(...given)
-      if (wants !== 'counts') return { columns, rows: this.budget.collect(source) }
-      while (source.next().done !== true) continue
-      return { columns, rows: [] }
+      const read = (): StepResult => ({ columns, rows: this.#read(statement, given, wants) })
+      return (this.#isReadOnly ? this.#connection?.withoutWrites?.(read) : undefined) ?? read()
     }
     return this.#write(sql, () => {
       if (columns.length > 0) return { columns, ...this.#writeReturning(statement, given, wants) }
@@ -256,10 +258,25 @@ class StepRunner {
     })
   }
 
+  get #isReadOnly(): boolean {
+    return this.mode === 'read' || this.#switches?.query_only === true
+  }
+
+  #read(
+    statement: SqlStatement<SqlValue[]>,
+    given: readonly unknown[],
+    wants: Step['wants'],
+  ): SqlValue[][] {
+    const source = statement.raw().iterate(...given)
+    if (wants !== 'counts') return this.budget.collect(source)
+    while (source.next().done !== true) continue
+    return []
+  }
+
   #write(sql: RunnableSql, write: () => StepResult): StepResult {
     // Such a client does not take a pragma for a write, and would roll back instead of committing.
     if (sql.verb === 'PRAGMA' && this.#counters === undefined) throw oldClient('with a value')
-    const isReadOnly = this.mode === 'read' || this.#switches?.query_only === true
+    const isReadOnly = this.#isReadOnly
     if (!isReadOnly) this.#assertKeepsChildren(sql)
     const sharesTransaction = this.mode === 'autocommit' && this.#undo !== 'sqlite'
     try {

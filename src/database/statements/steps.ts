@@ -68,6 +68,8 @@ export interface StepOutcomes {
   readonly wasLeftOpen?: true
   /** Set if SQLite has rolled back the transaction that was open before them. The steps after the failed one have no outcome. */
   readonly wasRolledBack?: true
+  /** In a transaction: SQLite has written, so it needs a commit. In a query: a function has tried to, so the steps need the leader. */
+  readonly writes?: true
   /** Set after a failed write. Otherwise they follow from the outcomes. */
   readonly counters?: Counters
 }

@@ -30,6 +30,9 @@ export function runScript(database: SqlDatabase, sql: string): ScriptResult {
     if (statement.reader) {
       const columns = statement.columns().map(({ name }) => name)
       result = { ...result, columns, rows: readRows(statement.raw().safeIntegers().iterate()) }
+    } else if (tokens[0]?.word === 'PRAGMA') {
+      // A pragma may work in steps although it has no columns.
+      database.exec(text)
     } else {
       result = { ...result, changes: result.changes + statement.run().changes }
     }

@@ -9,6 +9,7 @@ import type { Task } from './task-entry.js'
 import type { DatabaseHeader, MachineMetadata } from '../../machine/metadata/machine-metadata.js'
 import type { AppliedMigration, MigrationTask } from '../migrations/migration.js'
 import type { SqlDatabase } from '../../machine/storage/sql-database.js'
+import { withObjectRows } from '../../sqlite/driver/own-statement.js'
 import { quoteName } from '../../sqlite/driver/sql-statements.js'
 import { EntryContext } from '../../machine/state/command-context.js'
 import type { MachineState } from '../../machine/state/machine-state.js'
@@ -162,7 +163,7 @@ function dropEverything(database: SqlDatabase): void {
     SELECT name, type FROM pragma_table_list
     WHERE schema = 'main' AND type <> 'shadow' AND name NOT GLOB 'sqlite_*' AND name NOT GLOB '[_]clustor*'
     ORDER BY name`)
-  for (const { name, type } of objects.all()) {
+  for (const { name, type } of withObjectRows(objects).all()) {
     database.exec(`DROP ${type === 'view' ? 'VIEW' : 'TABLE'} IF EXISTS ${quoteName(name)}`)
   }
 }

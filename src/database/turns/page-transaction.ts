@@ -87,7 +87,7 @@ export class PageTransaction {
     this.#hold.note(list)
     try {
       outcomes = timeCall(machine, 'command', transactionName, () => this.#run(list))
-      if (this.#note.hasWritten && this.#hasGrownTooLarge()) {
+      if (this.#write.connection.hasWritten && this.#hasGrownTooLarge()) {
         const message = beyondSizeLimit('the transaction', machine.state.disk.bytesMax)
         throw new ClustorError('ERR_DISK_FULL', message)
       }
@@ -97,8 +97,9 @@ export class PageTransaction {
       throw new ClustorError('ERR_REJECTED', stepErrorOf(error).message, { cause: error })
     }
     this.#activeMs = performance.now()
+    const { hasWritten } = this.#write.connection
     if (outcomes.wasRolledBack) this.#undo('ended')
-    return outcomes
+    return hasWritten ? { ...outcomes, writes: true } : outcomes
   }
 
   /** @returns the violated constraint, if it was rolled back for one. @throws a ClustorError, whose outcome may be unknown. */
@@ -107,7 +108,7 @@ export class PageTransaction {
     let entry: Uint8Array | null = null
     let violation: StepError | null = null
     try {
-      if (this.#note.hasWritten) entry = this.#keep()
+      if (this.#write.connection.hasWritten) entry = this.#keep()
     } catch (thrown) {
       const error = sqliteStoreOf(this.#turn.machine.state).callerError(thrown)
       if (error instanceof StorageFault) throw this.#fail(error)

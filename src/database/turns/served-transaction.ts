@@ -4,8 +4,7 @@ import type { TransactionWish } from '../../machine/entries/sql-partition.js'
 import { sqliteStoreOf } from '../../sqlite/store.js'
 import { asEnding, transactionLost } from '../statements/transactions.js'
 import type { RemoteWriter } from '../statements/transactions.js'
-import { encodeOutcomes } from '../statements/statements-entry.js'
-import type { StepList } from '../statements/steps.js'
+import type { StepList, StepOutcomes } from '../statements/steps.js'
 import { HeldTurn } from './held-turn.js'
 import type { PageTransaction } from './page-transaction.js'
 import type { QueueHost } from './transaction-queue.js'
@@ -17,12 +16,19 @@ export class ServedTransaction implements RemoteWriter {
   readonly begun: Promise<Uint8Array>
   /** Resolves when it can be forgotten. */
   readonly ended: Promise<unknown>
+  readonly #encode: (outcomes: StepOutcomes) => Uint8Array
   #transaction: PageTransaction | null = null
   #isWithdrawn = false
   #committed: Promise<Uint8Array | null> | null = null
   #last: { readonly sequence: number; readonly reply: Uint8Array } | null = null
 
-  constructor(host: QueueHost, id: string, options: TransactionWish) {
+  constructor(
+    host: QueueHost,
+    id: string,
+    options: TransactionWish,
+    encode: (outcomes: StepOutcomes) => Uint8Array,
+  ) {
+    this.#encode = encode
     let onEnd = (): void => undefined
     const hasEnded = new Promise<void>((resolve) => (onEnd = resolve))
     this.begun = host.lender.request({ borrower: null, readsCommitted: true }).then(
@@ -41,7 +47,7 @@ export class ServedTransaction implements RemoteWriter {
     const transaction = this.#openAfter(sequence - 1)
     if (transaction === null) return replyTo(transactionLost())
     try {
-      this.#last = { sequence, reply: encodeOutcomes(transaction.run(list)) }
+      this.#last = { sequence, reply: this.#encode(transaction.run(list)) }
       return this.#last.reply
     } catch (error) {
       this.rollback()

@@ -90,6 +90,7 @@ export class Databases {
       // A sole voter keeps its leadership meanwhile, and the caller's next attempt gets the result.
       keyedTimeoutMs: () => (hasOtherVoters() ? 0 : sqlTimeoutMs || Infinity),
       recordsOrigins: () => this.#recordsOrigins,
+      reportsWrites: () => this.#ports.authority.mayUse('function-writes'),
       tryMigration: (task) => trials.forOtherNode(task),
       vacuum: (id) => vacuums.all(id),
     })

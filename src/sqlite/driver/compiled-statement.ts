@@ -3,6 +3,7 @@ import { isBytes } from '../../base/values.js'
 import { Fingerprint } from '../../machine/codec/fingerprint.js'
 import type { SqlColumn } from '../../machine/storage/sql-database.js'
 import type { SqliteConnection } from './connection.js'
+import { prepareOwn, withObjectRows } from './own-statement.js'
 import { Parameters } from './parameters.js'
 import type { TransactionControl } from './savepoints.js'
 import { isBlank, wordsOf } from './sql-statements.js'
@@ -19,9 +20,14 @@ export interface RowMode {
   readonly shape: 'object' | 'raw' | 'pluck' | 'expand'
   /** Undefined for the default of the connection. */
   readonly bigInts: boolean | undefined
+  /** Overrides a connection whose rows are arrays by default. */
+  readonly hasObjectRows?: boolean
 }
 
 export const defaultMode: RowMode = { shape: 'object', bigInts: undefined }
+
+/** With the method `run`, the statement goes on after its first row, as in the driver's `exec`. */
+export const runToEndMode: RowMode = { ...defaultMode }
 
 export class CompiledStatement {
   readonly sql: string
@@ -34,6 +40,7 @@ export class CompiledStatement {
   readonly isPlainWrite: boolean
   readonly changesSchema: boolean
   readonly changesStatistics: boolean
+  readonly checksIntegrity: boolean
   readonly #connection: SqliteConnection
   readonly #plain: DriverStatement
   #variants: Map<string, DriverStatement> | undefined
@@ -62,6 +69,7 @@ export class CompiledStatement {
     this.isPlainWrite = /^\s*(INSERT|UPDATE|DELETE|REPLACE)\b/i.test(sql)
     this.changesSchema = parsed.some(isSchemaChange)
     this.changesStatistics = parsed.some(isStatisticsChange)
+    this.checksIntegrity = namesIntegrityCheck(sql)
   }
 
   get textHash(): number {
@@ -82,7 +90,7 @@ export class CompiledStatement {
   /** The prepared `Parameters.echoSql`. */
   echo(): DriverStatement {
     if (this.#echo !== undefined) return this.#echo
-    this.#echo = this.#connection.prepare(this.parameters.echoSql)
+    this.#echo = prepareOwn(this.#connection, this.parameters.echoSql)
     callDriver(this.#echo, ['safeIntegers', 'setReadBigInts'], true)
     return this.#echo
   }
@@ -104,10 +112,11 @@ export class CompiledStatement {
   }
 
   /** Prepares a separate statement. An iterator needs one, because the shared statement may run meanwhile. */
-  unshared({ shape, bigInts }: RowMode): DriverStatement {
+  unshared({ shape, bigInts, hasObjectRows }: RowMode): DriverStatement {
     const statement = this.#prepare()
     if (shape === 'expand') callDriver(statement, ['expand'], true)
     else if (shape !== 'object') callDriver(statement, ['raw', 'setReturnArrays'], true)
+    else if (hasObjectRows === true) withObjectRows(statement)
     if (bigInts !== undefined) callDriver(statement, ['safeIntegers', 'setReadBigInts'], bigInts)
     return statement
   }
@@ -131,8 +140,10 @@ export class CompiledStatement {
   }
 }
 
-const keyOf = ({ shape, bigInts }: RowMode): string =>
-  bigInts === undefined ? shape : `${shape} ${bigInts}`
+function keyOf({ shape, bigInts, hasObjectRows }: RowMode): string {
+  const form = shape === 'object' && hasObjectRows === true ? 'named' : shape
+  return bigInts === undefined ? form : `${form} ${bigInts}`
+}
 
 /** Hashes SQL text, ignoring indentation and line ends. */
 export function hashOfText(sql: string): number {
@@ -140,6 +151,8 @@ export function hashOfText(sql: string): number {
   fingerprint.addWrite(sql.replace(/\s+/g, ' ').trim(), null)
   return fingerprint.value
 }
+
+export const namesIntegrityCheck = (sql: string): boolean => /(integrity|quick)_check/i.test(sql)
 
 export const isSchemaChange = ({ tokens }: Statement): boolean =>
   /^\ufeff?(CREATE|ALTER|DROP)$/.test(tokens[0]?.word ?? '')

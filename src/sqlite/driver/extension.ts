@@ -4,6 +4,7 @@ import { loadAddon } from '../../native/addon.js'
 import type { NativePageStore } from '../../native/pages.js'
 import type { NativeConnection, NativeLibrary } from '../../native/sqlite.js'
 import type { SqliteConnection } from './connection.js'
+import { prepareOwn } from './own-statement.js'
 
 export type Connect = (path: string) => SqliteConnection
 
@@ -22,6 +23,13 @@ const handles = new WeakMap<SqliteConnection, NativeConnection>()
 /** Undefined if the driver cannot load extensions. */
 export const handleOf = (connection: SqliteConnection): NativeConnection | undefined =>
   handles.get(connection)
+
+/** Closes a connection, and releases its lock even if an extension still holds one of its statements. */
+export function closeConnection(connection: SqliteConnection): void {
+  const handle = handles.get(connection)
+  if (handle !== undefined) loadAddon().sqlite.revoke(handle)
+  connection.close()
+}
 
 /** The user's `connect`, and the SQLite behind it. */
 export class Driver {
@@ -98,7 +106,7 @@ function driverClassOf({ constructor }: SqliteConnection): DriverClass {
 
 function positionOf(connection: SqliteConnection): number | null {
   try {
-    const row = connection.prepare('SELECT _clustor_connection() AS position').get()
+    const row = prepareOwn(connection, 'SELECT _clustor_connection() AS position').get()
     return Number((row as { position: unknown }).position)
   } catch {
     // It belongs to another SQLite.

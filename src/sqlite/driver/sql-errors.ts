@@ -17,6 +17,7 @@ const resultCodes: readonly (readonly [name: string, number: number, outcome: Ou
   ['LOCKED', 6, 'rejection'],
   // A full-text index does not match its content table.
   ['CORRUPT_VTAB', 267, 'rejection'],
+  ['READONLY', 8, 'failure'],
   ['INTERRUPT', 9, 'stopped'],
   ['BUSY', 5, 'locked'],
   ['PROTOCOL', 15, 'locked'],

@@ -1,4 +1,5 @@
 import type { SqliteConnection } from './connection.js'
+import { prepareOwn } from './own-statement.js'
 import { quoteName } from './sql-statements.js'
 
 /** How to read a table's own rows, in the order of their keys. */
@@ -28,6 +29,6 @@ export function namesIn(
   source: string,
   ...parameters: string[]
 ): string[] {
-  const rows = reader.prepare(`SELECT name FROM ${source}`).all(...parameters)
+  const rows = prepareOwn(reader, `SELECT name FROM ${source}`).all(...parameters)
   return rows.map((row) => (row as { name: string }).name)
 }

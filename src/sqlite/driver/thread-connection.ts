@@ -10,6 +10,7 @@ import type {
   BackgroundRows,
 } from '../../machine/storage/background.js'
 import type { SqliteConnection } from './connection.js'
+import { prepareOwn } from './own-statement.js'
 import { handleOf } from './extension.js'
 
 /** The settings of a connection that can change what a statement does. */
@@ -105,8 +106,8 @@ export class ThreadConnection implements BackgroundConnection {
 
   #imitate(model: SqliteConnection, access: BackgroundOptions['access']): boolean {
     for (const sql of [temporaryObjectSql, replacedIcuFunctionSql])
-      if (model.prepare(sql).get() !== undefined) return false
-    const defined = model.prepare(definedFunctionsSql).all() as {
+      if (prepareOwn(model, sql).get() !== undefined) return false
+    const defined = prepareOwn(model, definedFunctionsSql).all() as {
       name: string
       isDeterministic: number | bigint
     }[]
@@ -115,7 +116,9 @@ export class ThreadConnection implements BackgroundConnection {
     for (const { name, isDeterministic } of refused)
       if (!native.refuse(this.#thread, name, Boolean(isDeterministic))) return false
     for (const name of copiedPragmas) {
-      const [value] = Object.values(model.prepare(`PRAGMA ${name}`).get() as object) as unknown[]
+      const [value] = Object.values(
+        prepareOwn(model, `PRAGMA ${name}`).get() as object,
+      ) as unknown[]
       this.exec(`PRAGMA ${name} = ${Number(value)}`)
     }
     this.exec(setUp[access])

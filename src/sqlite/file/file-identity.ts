@@ -6,6 +6,7 @@ import { dirname, join } from 'node:path'
 
 import { ClustorError, foreignFile } from '../../base/errors.js'
 import type { SqliteConnection } from '../driver/connection.js'
+import { prepareOwn } from '../driver/own-statement.js'
 
 /** The id within a database. */
 export interface IdRow {
@@ -24,7 +25,7 @@ export const isNewFile = (path: string): boolean =>
 export function assertEngineTables(connection: SqliteConnection, path: string): void {
   const tables =
     "SELECT name FROM sqlite_schema WHERE type = 'table' ORDER BY name <> '_clustor_header'"
-  const first = connection.prepare(tables).get() as { name: string } | undefined
+  const first = prepareOwn(connection, tables).get() as { name: string } | undefined
   if (first !== undefined && first.name !== '_clustor_header')
     throw foreignError(path, 'it is an export, or the database of another program')
 }

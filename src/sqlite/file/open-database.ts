@@ -5,19 +5,18 @@ import type { Rules } from '../../machine/storage/rules.js'
 import { StorageFault } from '../../machine/storage/storage.js'
 import type { SavedState } from '../../machine/storage/storage.js'
 import { loadAddon } from '../../native/addon.js'
-import { guardModes } from '../../native/sqlite.js'
-import type { NativeConnection } from '../../native/sqlite.js'
 import { freeBytesBeside } from './checkpoints.js'
 import type { SqliteConnection } from '../driver/connection.js'
+import { prepareOwn } from '../driver/own-statement.js'
 import { assertEngineTables, isNewFile } from './file-identity.js'
-import { Authorizer } from '../guard/authorizer.js'
+import { QueryConnection, readSchema } from './query-connection.js'
 import { deferredKeyError, DeferredKeys } from '../guard/deferred-keys.js'
 import type { KeyMode } from '../guard/foreign-keys.js'
 import { GuardedDatabase } from '../guard/guarded-database.js'
 import { MigrationSession } from '../guard/migration-session.js'
 import type { Runner, SqlWriteScope } from '../guard/write-scope.js'
 import type { DriverStatement } from '../driver/compiled-statement.js'
-import { handleOf } from '../driver/extension.js'
+import { closeConnection } from '../driver/extension.js'
 import { defaultPageCountMax, liftSizeLimit, numericPragma } from '../driver/size-limit.js'
 import { asFault, idsExhausted, lacksFiles, outcomeOf, own } from '../driver/sql-errors.js'
 import { quoteText } from '../driver/sql-statements.js'
@@ -59,8 +58,6 @@ const statements = {
   delete: 'DELETE FROM _clustor_records WHERE kind = ? AND key = ?',
 }
 
-/** A connection notices a new schema when it runs a statement, not when it prepares one. */
-const readSchema = 'SELECT count(*) FROM sqlite_schema'
 const roomBytesMin = 1024 * 1024
 
 type Statements = Record<keyof typeof statements, ReturnType<SqliteConnection['prepare']>>
@@ -80,15 +77,10 @@ export class OpenDatabase {
   readonly #file: string
   readonly #kind: FileKind
   readonly #writer: SqliteConnection
-  readonly #reader: SqliteConnection
   readonly #writerState: WriterState
   readonly #statements: Statements
   readonly #commands: GuardedDatabase
   readonly #deferredKeys: DeferredKeys
-  readonly #queries: GuardedDatabase
-  /** Set if SQLite's authorizer checks the queries. */
-  readonly #guardedReader: NativeConnection | undefined
-  readonly #ownQueries = new Map<string, DriverStatement>()
   readonly #threads = new Set<BackgroundConnection>()
   /** The connection whose transaction `save` and `commit` continue, if it is not the writer. */
   #adopted: BackgroundConnection | null = null
@@ -100,7 +92,8 @@ export class OpenDatabase {
   #fullDiskCount = 0
   /** The SQL that resets the pragmas that were set for the current transaction alone. */
   #restoringPragmas = ''
-  #hasReaderOldSchema = false
+  /** Null once it is closed. */
+  #reader: QueryConnection | null = null
   /** Whether the committed schema has a virtual table; null until that is needed. */
   #hasVirtualTables: boolean | null = null
 
@@ -125,19 +118,15 @@ export class OpenDatabase {
       this.bytesMax = liftSizeLimit(writer)
       writer.exec(setUp)
       dropVacuumIndexes(writer)
-      const reader = open(file)
-      reader.exec('PRAGMA busy_timeout = 0; PRAGMA query_only = ON')
-      // The first read opens the write-ahead log, which must be the writer's even if that is deleted later.
-      reader.exec(readSchema)
-      const prepared = Object.entries(statements).map(([name, sql]) => [name, writer.prepare(sql)])
-      this.#reader = reader
+      const prepared = Object.entries(statements).map(([name, sql]) => [
+        name,
+        prepareOwn(writer, sql),
+      ])
       this.#writerState = state
       this.#statements = Object.fromEntries(prepared) as Statements
       this.#commands = new GuardedDatabase(writer, { writer: state })
       this.#deferredKeys = new DeferredKeys(writer)
-      const authorizer = kind === 'database' ? Authorizer.of(reader) : null
-      this.#guardedReader = authorizer === null ? undefined : handleOf(reader)
-      this.#queries = new GuardedDatabase(reader, { authorizer })
+      this.#reader = new QueryConnection(connect(file), kind)
     } catch (error) {
       this.close()
       throw error
@@ -145,12 +134,12 @@ export class OpenDatabase {
   }
 
   readId(): string | undefined {
-    const row = this.#writer.prepare('SELECT value FROM _clustor_header WHERE id = 2').get()
+    const row = prepareOwn(this.#writer, 'SELECT value FROM _clustor_header WHERE id = 2').get()
     return (row as { value: string } | undefined)?.value
   }
 
   writeId(id: string): void {
-    this.#writer.prepare('REPLACE INTO _clustor_header VALUES (2, ?)').run(id)
+    prepareOwn(this.#writer, 'REPLACE INTO _clustor_header VALUES (2, ?)').run(id)
   }
 
   load(): SavedState | null {
@@ -166,40 +155,22 @@ export class OpenDatabase {
   }
 
   read<Value>(query: (database: unknown) => Value, timeoutMs?: number): Value {
-    const run = (): Value => {
-      this.#guardReader(guardModes.query)
-      try {
-        return withWatchdog(this.#reader, timeoutMs, () =>
-          this.#queries.withConnection(query, null),
-        )
-      } finally {
-        this.#guardReader(guardModes.off)
-      }
-    }
-    if (this.#hasReaderOldSchema) {
-      own(() => this.#reader.exec(`${reloadSchemaSql}; ${readSchema}`))
-      this.#queries.forgetStatements()
-      this.#hasReaderOldSchema = false
-    }
-    try {
-      return run()
-    } catch (error) {
-      if (!lacksFiles(error)) throw error
-      this.#reader.exec('PRAGMA temp_store = MEMORY')
-      return run()
-    }
+    return this.#cleanReader().read(query, timeoutMs)
+  }
+
+  /** Whether a statement of the last query has tried to write. */
+  get hasQueryTriedToWrite(): boolean {
+    return this.#reader?.hasTriedToWrite === true
   }
 
   /** A query of the engine on the last commit. An integer in its rows may be a BigInt. */
   ownQuery(sql: string): DriverStatement {
-    const statement = this.#ownQueries.get(sql) ?? this.#reader.prepare(sql)
-    this.#ownQueries.set(sql, statement)
-    return statement
+    return this.#cleanReader().ownQuery(sql)
   }
 
   /** Pages from the log have changed the schema or the planner's statistics. */
   forgetSchema(): void {
-    this.#hasReaderOldSchema = true
+    this.#reader?.forgetSchema()
   }
 
   begin(): void {
@@ -216,7 +187,7 @@ export class OpenDatabase {
 
   /** @param onWritten is called when a connection that may have committed is closed. */
   openBackground(options: BackgroundOptions, onWritten: () => void): BackgroundConnection | null {
-    const model = options.access === 'read' ? this.#reader : this.#writer
+    const model = options.access === 'read' ? this.#cleanReader().connection : this.#writer
     if (model === this.#writer) own(() => this.#writerState.releaseSchema())
     const connection = ThreadConnection.open(model, options)
     if (connection === null) return null
@@ -301,7 +272,7 @@ export class OpenDatabase {
     this.#run('commit')
     if (this.#adopted !== null) this.#noteForeignSchema()
     if (this.#commands.hasChangedSchema) this.#hasVirtualTables = null
-    this.#hasReaderOldSchema ||= this.#commands.hasChangedSchema
+    if (this.#commands.hasChangedSchema) this.forgetSchema()
     this.#commands.hasChangedSchema = false
     this.#isWorkingInMemory = false
     this.#restorePragmas()
@@ -339,7 +310,7 @@ export class OpenDatabase {
 
   /** Moves all commits into the main file. @returns false if a reader is in the way. */
   checkpoint(): boolean {
-    const row = this.#writer.prepare('PRAGMA wal_checkpoint(TRUNCATE)').get() as {
+    const row = prepareOwn(this.#writer, 'PRAGMA wal_checkpoint(TRUNCATE)').get() as {
       busy: number | bigint
     }
     // The user's connection may read integers as BigInts.
@@ -367,7 +338,7 @@ export class OpenDatabase {
    *  @throws what the driver throws. */
   reopen(): OpenDatabase {
     this.#connections.splice(this.#connections.indexOf(this.#writer), 1)
-    this.#writer.close()
+    closeConnection(this.#writer)
     try {
       return new OpenDatabase(this.#connect, this.#file, this.#kind)
     } finally {
@@ -377,11 +348,19 @@ export class OpenDatabase {
 
   close(): void {
     for (const connection of this.#threads) connection.close()
-    for (const connection of this.#connections.splice(0)) connection.close()
+    this.#reader?.close()
+    this.#reader = null
+    for (const connection of this.#connections.splice(0)) closeConnection(connection)
   }
 
-  #guardReader(mode: number): void {
-    if (this.#guardedReader !== undefined) loadAddon().sqlite.setGuard(this.#guardedReader, mode, 0)
+  /** The old connection is closed last, so that it stays if no new one can be opened. @throws StorageFault */
+  #cleanReader(): QueryConnection {
+    const reader = this.#reader
+    if (reader === null) throw new StorageFault('locked', 'its database is closed')
+    if (!reader.isSpent) return reader
+    this.#reader = own(() => new QueryConnection(this.#connect(this.#file), this.#kind))
+    reader.close()
+    return this.#reader
   }
 
   #run(name: keyof Statements, ...values: (string | Uint8Array)[]): void {
@@ -460,7 +439,8 @@ export class OpenDatabase {
 }
 
 function engineOf(connection: SqliteConnection): string {
-  const statement = connection.prepare(
+  const statement = prepareOwn(
+    connection,
     "SELECT sqlite_version() AS version, iif(sqlite_compileoption_used('ENABLE_ICU'), ' with ICU', '') AS icu",
   )
   const { version, icu } = statement.get() as { version: string; icu: string }

@@ -16,7 +16,7 @@ import { cuttingOffReaders } from '../../machine/storage/outside-readers.js'
 import { inMemoryDirectory, StorageFault } from '../../machine/storage/storage.js'
 import { freeBytesBeside } from './checkpoints.js'
 import type { DatabaseFile, ReadTransaction } from './database-file.js'
-import { Driver } from '../driver/extension.js'
+import { closeConnection, Driver } from '../driver/extension.js'
 import type { Connect } from '../driver/extension.js'
 import {
   copySealed,
@@ -184,7 +184,7 @@ export class ReplicaFile implements FileCare {
     const release = (): void => {
       if (!this.#releases.delete(release)) return
       released.abort(new ClustorError('ERR_ABORTED', 'the read of the database was ended'))
-      reader.close()
+      closeConnection(reader)
     }
     this.#releases.add(release)
     outer.addEventListener('abort', release, { signal: released.signal })

@@ -2,6 +2,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 
 import type { Rules } from '../../machine/storage/rules.js'
 import type { SqliteConnection } from '../driver/connection.js'
+import { prepareOwn } from '../driver/own-statement.js'
 import { quoteName } from '../driver/sql-statements.js'
 import { namesIn, scanOf } from '../driver/table-scan.js'
 
@@ -53,7 +54,7 @@ function* linesOf(reader: SqliteConnection, rules: Rules): Generator<string, voi
       ? scanOf(reader, table)
       : { source: `${quoteName(table)} NOT INDEXED`, keys: [] }
     const columns = [...new Set([...keys, ...names.map(quoteName)])]
-    const statement = reader.prepare(`SELECT ${select(columns)} FROM ${source}`)
+    const statement = prepareOwn(reader, `SELECT ${select(columns)} FROM ${source}`)
     runningStatements.set(reader, statement)
     for (const row of statement.iterate()) yield Object.values(row as object).join()
   }

@@ -2,6 +2,7 @@
  *  an empty index. */
 import type { BackgroundConnection } from '../../machine/storage/background.js'
 import type { SqliteConnection } from '../driver/connection.js'
+import { prepareOwn } from '../driver/own-statement.js'
 import { quoteName } from '../driver/sql-statements.js'
 
 const tablesSql =
@@ -13,7 +14,7 @@ const createIndex = (table: string): string =>
   `CREATE INDEX IF NOT EXISTS ${quoteName(`_clustor_vacuum_${table}`)} ON ${quoteName(table)} (0) WHERE 0`
 
 const namesOf = (connection: SqliteConnection, sql: string): string[] =>
-  (connection.prepare(sql).all() as { name: string }[]).map(({ name }) => name)
+  (prepareOwn(connection, sql).all() as { name: string }[]).map(({ name }) => name)
 
 export function vacuumKeepingRowids(connection: SqliteConnection): void {
   try {

@@ -4,6 +4,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 
 import { StorageFault } from '../../machine/storage/storage.js'
 import type { SqliteConnection } from '../driver/connection.js'
+import { prepareOwn } from '../driver/own-statement.js'
 import { quoteName } from '../driver/sql-statements.js'
 import { namesIn, scanOf } from '../driver/table-scan.js'
 
@@ -62,7 +63,7 @@ function* select(
   source: string,
 ): Generator<unknown[], void> {
   const columns = expressions.map((expression, at) => `${expression} AS c${at}`)
-  const statement = reader.prepare(`SELECT ${columns.join()} FROM ${source}`)
+  const statement = prepareOwn(reader, `SELECT ${columns.join()} FROM ${source}`)
   runningStatements.set(reader, statement)
   for (const row of statement.iterate()) yield Object.values(row as object)
 }

@@ -45,6 +45,11 @@ export class Authorizer {
     if (reserved !== undefined) throw refusal(reserved.text, engineNames)
   }
 
+  /** Whether SQL since the last call changes the schema or the statistics, also SQL that a function has run. */
+  takeSchemaChange(): boolean {
+    return loadAddon().sqlite.takeSchemaChange(this.#handle)
+  }
+
   /** The error for a statement that has just failed, if the authorizer has refused it. */
   takeRefusal(): TypeError | null {
     const what = loadAddon().sqlite.takeRefusal(this.#handle)

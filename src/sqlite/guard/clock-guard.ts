@@ -6,6 +6,7 @@
  *  the table, on a connection with the built-in functions, and SQLite decides there. */
 import { messageOf } from '../../base/errors.js'
 import type { SqliteConnection } from '../driver/connection.js'
+import { prepareOwn } from '../driver/own-statement.js'
 import { quoteName } from '../driver/sql-statements.js'
 
 interface GuardedTable {
@@ -139,7 +140,7 @@ export class ClockGuard {
   }
 
   #rows(sql: string, ...parameters: string[]): SchemaRow[] {
-    return this.#writer.prepare(sql).all(...parameters) as SchemaRow[]
+    return prepareOwn(this.#writer, sql).all(...parameters) as SchemaRow[]
   }
 }
 

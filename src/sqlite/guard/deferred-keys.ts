@@ -14,7 +14,7 @@ const createProbe = `
     parent AS (_clustor_searched(id)) REFERENCES _clustor_parent DEFERRABLE INITIALLY DEFERRED);
   INSERT OR IGNORE INTO _clustor_probe._clustor_child (id) VALUES (1)`
 export const findDeferredKey =
-  "SELECT 1 FROM sqlite_schema WHERE type = 'table' AND sql LIKE '%initially%deferred%'"
+  "SELECT 1 FROM sqlite_schema WHERE type = 'table' AND lower(sql) GLOB '*initially*deferred*'"
 
 export class DeferredKeys {
   readonly #connection: SqliteConnection

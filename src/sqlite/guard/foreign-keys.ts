@@ -1,6 +1,7 @@
 /** Keeps a migration from losing the rows that refer to a table which it rebuilds (sqlite.org/lang_altertable.html, section 7). */
 import type { Rules } from '../../machine/storage/rules.js'
 import type { SqliteConnection } from '../driver/connection.js'
+import { withObjectRows } from '../driver/own-statement.js'
 import { quoteName, quoteText, unquoteName, wordsOf } from '../driver/sql-statements.js'
 import type { Statement } from '../driver/sql-statements.js'
 
@@ -110,6 +111,6 @@ function* childOf(
 
 export function runKeyCheck<Result>(connection: Reader, check: KeyCheck<Result>): Result {
   let next = check.next()
-  while (next.done !== true) next = check.next(connection.prepare(next.value).all())
+  while (next.done !== true) next = check.next(withObjectRows(connection.prepare(next.value)).all())
   return next.value
 }

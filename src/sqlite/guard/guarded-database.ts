@@ -12,11 +12,13 @@ import {
   isSchemaChange,
   isStatisticsChange,
   plainRow,
+  runToEndMode,
 } from '../driver/compiled-statement.js'
 import type { DriverStatement, RowMode } from '../driver/compiled-statement.js'
 import type { SqlDatabase } from '../../machine/storage/sql-database.js'
 import type { SqliteConnection } from '../driver/connection.js'
 import type { Authorizer } from './authorizer.js'
+import { optimizingAllTables, refreshFullTextIndexes } from './maintenance-pragmas.js'
 import type { MigrationSession } from './migration-session.js'
 import { controlOf, Savepoints } from '../driver/savepoints.js'
 import type { TransactionControl } from '../driver/savepoints.js'
@@ -120,6 +122,7 @@ export class GuardedDatabase implements StatementRunner {
     } catch (error) {
       if (use.fault === null) throw error
     } finally {
+      this.#followSchema()
       this.#use = null
       closeIterators(use)
       if (use.datedPlans !== null) for (const sql of use.datedPlans) this.#statements.delete(sql)
@@ -143,6 +146,7 @@ export class GuardedDatabase implements StatementRunner {
   }
 
   compile(sql: string): CompiledStatement {
+    this.#followSchema()
     const cached = this.#statements.get(sql)
     if (cached !== undefined) return cached
     const parsed = this.#parse(sql).filter(({ tokens }) => tokens.length > 0)
@@ -152,7 +156,8 @@ export class GuardedDatabase implements StatementRunner {
     const prepare = (): CompiledStatement => {
       if (this.#rules.checksEachStatement) for (const each of parsed) this.#checkStrings(each)
       const control = parsed[0] === undefined ? null : this.#controlOf(parsed[0])
-      return new CompiledStatement(this.#connection, sql, { parsed, control })
+      const rewritten = this.#use?.scope?.runsOnce && parsed[0] && optimizingAllTables(parsed[0])
+      return new CompiledStatement(this.#connection, rewritten ?? sql, { parsed, control })
     }
     const statement = this.#guard((use) => {
       this.#writer?.refreshStatistics(this.#rules)
@@ -185,6 +190,7 @@ export class GuardedDatabase implements StatementRunner {
       if (use.migration !== null) for (const each of statement.parsed) use.migration.check(each)
       if (statement.isWrite || method === 'run') this.#bufferIterators(use)
       this.#beforeRun(use, statement)
+      if (statement.checksIntegrity && isAlone(use)) refreshFullTextIndexes(this.#connection)
       const { observer, fingerprint } = use.scope ?? {}
       if (observer !== undefined && statement.isWrite)
         return observer.run(this.#direct, this.#rules, { statement, method, mode, given })
@@ -223,7 +229,10 @@ export class GuardedDatabase implements StatementRunner {
     const isPrepared =
       use.scope === null || use.scope.observer !== undefined || controlOf(statement) !== null
     if (isPrepared && statement.tokens.length > 0) {
-      this.call(this.compile(statement.text), 'run', defaultMode, [])
+      const compiled = this.compile(statement.text)
+      // Any other statement has done all its work by its first row. Replicas that replay SQL stop there.
+      const hasSteps = !compiled.isWrite || statement.tokens[0]?.word === 'PRAGMA'
+      this.call(compiled, 'run', hasSteps && isAlone(use) ? runToEndMode : defaultMode, [])
       return
     }
     this.#checkStrings(statement)
@@ -260,6 +269,10 @@ export class GuardedDatabase implements StatementRunner {
   ): unknown {
     if (statement.control !== null) return this.#control(statement, statement.control, method)
     if (method === 'iterate') return this.#rows(statement, mode, given)
+    if (mode === runToEndMode) {
+      this.#connection.exec(statement.sql)
+      return { changes: 0, lastInsertRowid: 0 }
+    }
     const prepared = statement.shared(mode)
     if (method === 'get') return plainRow(prepared.get(...given), mode)
     if (method === 'all') {
@@ -310,6 +323,11 @@ export class GuardedDatabase implements StatementRunner {
 
   #controlOf(statement: Statement): TransactionControl | null {
     return this.#rules.hasFullDriverApi ? controlOf(statement) : null
+  }
+
+  #followSchema(): void {
+    const use = this.#use
+    if (use !== null && this.#authorizer?.takeSchemaChange() === true) this.#noteSchemaChange(use)
   }
 
   #noteSchemaChange(use: Use): void {
@@ -419,13 +437,15 @@ export class GuardedDatabase implements StatementRunner {
     if (refusal !== null) return refusal
     const outcome = outcomeOf(error)
     // Such as an attempt to write in a query. No other replica has to get the same error.
-    const isAlone = use.scope === null || use.scope.runsOnce === true
-    if (outcome === 'rejection' || (outcome === 'failure' && isAlone && !isFileError(error)))
+    if (outcome === 'rejection' || (outcome === 'failure' && isAlone(use) && !isFileError(error)))
       return error
     use.fault = asFault(error)
     return use.fault
   }
 }
+
+/** Whether no replica runs the SQL of this call again. */
+const isAlone = ({ scope }: Use): boolean => scope === null || scope.runsOnce === true
 
 const isSingleUse = ({ parsed, control }: CompiledStatement): boolean =>
   control === null &&

@@ -3,6 +3,7 @@
 import { oldestRules } from '../../machine/storage/rules.js'
 import type { Rules } from '../../machine/storage/rules.js'
 import type { SqliteConnection } from '../driver/connection.js'
+import { prepareOwn } from '../driver/own-statement.js'
 import { isKeyPragma, MigrationKeys, runKeyCheck } from './foreign-keys.js'
 import type { KeyMode } from './foreign-keys.js'
 import { outcomeOf } from '../driver/sql-errors.js'
@@ -102,7 +103,7 @@ export class MigrationSession {
 
   #savePragma(name: string): void {
     if (this.#pragmas.has(name)) return
-    const row = this.#connection.prepare(`PRAGMA ${name}`).get() as object
+    const row = prepareOwn(this.#connection, `PRAGMA ${name}`).get() as object
     this.#pragmas.set(name, Number(Object.values(row)[0]))
   }
 
@@ -112,14 +113,14 @@ export class MigrationSession {
   }
 
   #temporaryObjects(): { type: string; name: string }[] {
-    return this.#connection.prepare(temporaryObjects).all() as { type: string; name: string }[]
+    return prepareOwn(this.#connection, temporaryObjects).all() as { type: string; name: string }[]
   }
 
   /** SQLite's defensive mode makes shadow tables read-only. No driver reports the mode, but it protects the schema table too. */
   #isDefensive(): boolean {
     this.#connection.exec('PRAGMA writable_schema = ON')
     try {
-      this.#connection.prepare('DELETE FROM sqlite_schema WHERE 0')
+      prepareOwn(this.#connection, 'DELETE FROM sqlite_schema WHERE 0')
       return false
     } catch (error) {
       if (outcomeOf(error) !== 'rejection') throw error

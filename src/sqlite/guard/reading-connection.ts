@@ -1,7 +1,7 @@
 import { newestRules } from '../../machine/storage/rules.js'
 import type { SqlDatabase } from '../../machine/storage/sql-database.js'
 import { loadAddon } from '../../native/addon.js'
-import { guardModes } from '../../native/sqlite.js'
+import { activities, guardModes } from '../../native/sqlite.js'
 import type { NativeConnection } from '../../native/sqlite.js'
 import type { SqliteConnection } from '../driver/connection.js'
 import { handleOf } from '../driver/extension.js'
@@ -31,11 +31,17 @@ export class ReadingConnection {
     this.#connection = connection
     this.#handle = handleOf(connection) as NativeConnection
     this.#caller = new GuardedDatabase(connection, { authorizer: Authorizer.of(connection) })
+    this.#native.watchWriteAttempts(this.#handle)
     this.#native.setGuard(this.#handle, guardModes.query, 0)
   }
 
   get isInTransaction(): boolean {
     return this.#native.isInTransaction(this.#handle)
+  }
+
+  /** Whether a statement has tried to write since the last call of this. */
+  takeWriteAttempt(): boolean {
+    return (this.#native.takeActivity(this.#handle) & activities.triedToWrite) !== 0
   }
 
   /** @throws what the callback throws; StorageFault */

@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto'
 import { isBytes } from '../../base/values.js'
 import type { WriteScope } from '../../machine/storage/storage.js'
 import type { SqliteConnection } from '../driver/connection.js'
+import { prepareOwn } from '../driver/own-statement.js'
 import { RandomStream } from './random-stream.js'
 
 /** By function, the positions of its time values. The modifiers follow them. */
@@ -89,7 +90,7 @@ export class AmbientFunctions {
       return this.#now()
     })
     const sql = `SELECT ${name}(${values.map(() => '?').join()}) AS value`
-    const statement = this.#statements.get(sql) ?? calendar.prepare(sql)
+    const statement = this.#statements.get(sql) ?? prepareOwn(calendar, sql)
     this.#statements.set(sql, statement)
     const { value } = statement.get(...values) as { value: unknown }
     // A driver turns every number into a REAL.

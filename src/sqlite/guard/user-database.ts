@@ -119,6 +119,7 @@ class UserStatement implements SqlStatement {
 
   setReturnArrays(isOn: boolean): void {
     this.raw(isOn)
+    this.#mode = { ...this.#mode, hasObjectRows: !isOn }
   }
 
   setReadBigInts(isOn: boolean): void {

@@ -171,8 +171,9 @@ export class PageWriter {
   }
 
   #undo(connection: WritingConnection): void {
-    // A thread of the connection may still be committing.
-    if (connection.endCall() || connection.isSpent || !tryRollback(connection)) this.#close()
+    // A thread of a spent connection may still be committing.
+    const isRolledBack = !connection.isSpent && tryRollback(connection)
+    if (!isRolledBack || connection.endCall() || connection.isSpent) this.#close()
     // SQLite would trust its cache of the undone pages if the change counter came back.
     if (this.#native.undoCall(this.#log)) this.#close()
     if (this.#state === 'in-call') this.#enter('idle')

@@ -1,12 +1,13 @@
 import { loadAddon } from '../../native/addon.js'
-import { guardModes } from '../../native/sqlite.js'
+import { activities, guardModes, uncleanActivities } from '../../native/sqlite.js'
 import type { NativeConnection } from '../../native/sqlite.js'
 import type { BackgroundConnection, BackgroundOptions } from '../../machine/storage/background.js'
 import { newestRules } from '../../machine/storage/rules.js'
 import type { SqlDatabase } from '../../machine/storage/sql-database.js'
 import type { DriverStatement } from '../driver/compiled-statement.js'
 import type { SqliteConnection } from '../driver/connection.js'
-import { handleOf } from '../driver/extension.js'
+import { prepareOwn } from '../driver/own-statement.js'
+import { closeConnection, handleOf } from '../driver/extension.js'
 import { setSwitch } from '../driver/switches.js'
 import { liftSizeLimit } from '../driver/size-limit.js'
 import { asFault, outcomeOf, own, resultCodeOf } from '../driver/sql-errors.js'
@@ -46,6 +47,8 @@ export class WritingConnection {
   readonly #statements = new Map<string, DriverStatement>()
   #thread: BackgroundConnection | null = null
   #nowMs = 0
+  /** The `activities` of the current call. */
+  #activity = 0
   #isGuarded = false
   #areKeysOn = true
   #hasLastRowId = false
@@ -62,6 +65,8 @@ export class WritingConnection {
       connection.exec(setUp)
       liftSizeLimit(connection)
       this.#callers = new GuardedDatabase(connection, { authorizer: Authorizer.of(connection) })
+      // What `connect` has done belongs to no call.
+      this.#native.takeActivity(this.#handle)
     } catch (error) {
       connection.close()
       throw error
@@ -70,6 +75,11 @@ export class WritingConnection {
 
   get isInTransaction(): boolean {
     return this.#native.isInTransaction(this.#handle)
+  }
+
+  /** Whether the current call had taken SQLite's write lock when its last `call` ended. */
+  get hasWritten(): boolean {
+    return (this.#activity & activities.wrote) !== 0
   }
 
   get hasDeferredKeys(): boolean {
@@ -87,6 +97,7 @@ export class WritingConnection {
   /** Call it outside a transaction. */
   beginCall(nowMs: number, { areKeysOff }: { readonly areKeysOff: boolean }): void {
     this.#nowMs = nowMs
+    this.#activity = 0
     this.#native.setLastRowId(this.#handle, 0n)
     this.#hasLastRowId = false
     this.#setKeys(!areKeysOff)
@@ -103,9 +114,21 @@ export class WritingConnection {
     if (this.#asEngine(() => setSwitch(this.#connection, name, isOn))) this.isSpent = true
   }
 
-  /** @returns whether the call may have changed the schema. */
+  /** Runs SQL within `call` that must not write, not even through a function. */
+  withoutWrites<Value>(read: () => Value): Value {
+    this.setSwitch('query_only', true)
+    try {
+      return read()
+    } finally {
+      this.#asEngine(() => this.#allowWrites())
+    }
+  }
+
+  /** Call it when no transaction is open any more. @returns whether the call may have changed the schema. */
   endCall(): boolean {
-    const { hasChangedSchema } = this.#callers
+    this.#takeActivity()
+    const hasChangedSchema =
+      this.#callers.hasChangedSchema || (this.#activity & activities.changedSchemaCookie) !== 0
     this.#callers.hasChangedSchema = false
     if (hasChangedSchema) this.#hasDeferredKeys = null
     return hasChangedSchema
@@ -129,9 +152,10 @@ export class WritingConnection {
       runsOnce: true,
       ownsTransactions,
     } as const
+    let value: Value
     this.#setGuard(true)
     try {
-      return withWatchdog(this.#connection, timeoutMs, () =>
+      value = withWatchdog(this.#connection, timeoutMs, () =>
         this.#callers.withConnection(
           callback,
           observer ? { ...scope, observer } : scope,
@@ -140,9 +164,12 @@ export class WritingConnection {
       )
     } finally {
       this.#setGuard(false)
+      this.#takeActivity()
       // The engine's own writes follow.
       if (this.isSpent) this.#allowWrites()
     }
+    if ((this.#activity & activities.leftWriting) !== 0) throw unfinishedWrite()
+    return value
   }
 
   /** Runs a migration or a part of an import, in a transaction of its own. @throws as `call` and `commit`. */
@@ -203,6 +230,8 @@ export class WritingConnection {
     } catch (error) {
       const code = resultCodeOf(error)
       if (code === 'SQLITE_CONSTRAINT') throw deferredKeyError()
+      // No other connection can hold a lock of the page store.
+      if (code === 'SQLITE_BUSY') throw unfinishedWrite()
       if (code === 'SQLITE_ERROR' && outcomeOf(error) === 'rejection') this.assertInTransaction()
       this.isSpent = this.hasFailedCommit = true
       throw asFault(error)
@@ -229,11 +258,16 @@ export class WritingConnection {
 
   close(): void {
     this.#thread?.close()
-    this.#connection.close()
+    closeConnection(this.#connection)
+  }
+
+  #takeActivity(): void {
+    this.#activity |= this.#native.takeActivity(this.#handle)
+    if ((this.#activity & uncleanActivities) !== 0) this.isSpent = true
   }
 
   #prepared(sql: string): DriverStatement {
-    const statement = this.#statements.get(sql) ?? this.#connection.prepare(sql)
+    const statement = this.#statements.get(sql) ?? prepareOwn(this.#connection, sql)
     if (!this.#statements.has(sql)) this.#statements.set(sql, statement)
     return statement
   }
@@ -267,3 +301,8 @@ export class WritingConnection {
     this.#areKeysOn = areOn
   }
 }
+
+const unfinishedWrite = (): TypeError =>
+  new TypeError(
+    'a SQL function or extension has left a writing statement unfinished, so nothing was changed; read all rows of that statement, or reset it',
+  )

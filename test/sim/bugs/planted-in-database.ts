@@ -11,12 +11,12 @@ export const databaseBugs: readonly PlantedBug[] = [
   {
     name: 'a transaction gives up its turn between a read and its first write',
     file: 'database/sessions/connection.js',
-    text: 'transaction.hasWritten ||=',
+    text: 'const reply = await transaction.remote.run(list);',
     replacement: `if (hasWrites && !transaction.hasWritten) {
       await transaction.remote.rollback();
       transaction.remote = await this.#database.begin({ areKeysOff: false });
     }
-    transaction.hasWritten ||=`,
+    const reply = await transaction.remote.run(list);`,
   },
   {
     name: 'the layers of a lost leadership stay under the pages of the next leader',

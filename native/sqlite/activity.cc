@@ -1,0 +1,51 @@
+#include "sqlite/activity.h"
+
+#include "sqlite/page_vfs.h"
+#include "sqlite/vfs_files.h"
+
+namespace clustor {
+namespace {
+
+// The first version with sqlite3_txn_state.
+constexpr int kTransactionStateVersion = 3034000;
+
+uint32_t LeftoverLocks(SqliteApi api, sqlite3* database) {
+  if (api->libversion_number() < kTransactionStateVersion) return 0;
+  if (api->get_autocommit(database) == 0) return 0;
+  const int state = api->txn_state(database, nullptr);
+  if (state == SQLITE_TXN_NONE) return 0;
+  return state == SQLITE_TXN_WRITE ? kLeftWriting : kLeftReading;
+}
+
+int NoteStatementStart(unsigned, void* data, void* started, void*) {
+  auto* const connection = static_cast<DriverConnection*>(data);
+  auto* const statement = static_cast<sqlite3_stmt*>(started);
+  const SqliteApi api = connection->library->api;
+  // SQLite counts reading the journal mode as a write.
+  if (api->stmt_readonly(statement) == 0 &&
+      api->strlike("PRAGMA%journal_mode", api->sql(statement), 0) != 0) {
+    connection->activity |= kTriedToWrite;
+  }
+  return 0;
+}
+
+}  // namespace
+
+uint32_t TakeActivity(DriverConnection* connection) {
+  const SqliteApi api = connection->library->api;
+  sqlite3_file* const file = PagedFileOf(api, connection->database);
+  return connection->activity.exchange(0) | LeftoverLocks(api, connection->database) |
+         (file == nullptr ? 0 : TakeFileActivity(file));
+}
+
+void WatchWriteAttempts(DriverConnection* connection) {
+  connection->library->api->trace_v2(connection->database, SQLITE_TRACE_STMT, NoteStatementStart,
+                                     connection);
+}
+
+void RevokeAccess(DriverConnection* connection) {
+  sqlite3_file* const file = PagedFileOf(connection->library->api, connection->database);
+  if (file != nullptr) RevokeFile(file);
+}
+
+}  // namespace clustor
