@@ -3,9 +3,9 @@ import type { SqlPartition } from '../../machine/entries/sql-partition.js'
 import { warnOnce } from '../../options/check.js'
 import { beyondHeap, heapCosts, requestHeapBytes } from '../statements/memory.js'
 import { newSession, SharedState } from '../statements/session-state.js'
-import type { SessionState } from '../statements/session-state.js'
 import type { StepError } from '../statements/steps.js'
 import { newBaton, stateOfBaton } from './baton.js'
+import { UndecidedWrites } from '../sessions/undecided-writes.js'
 import { Connection } from '../sessions/connection.js'
 import { JsonWriter } from './json-writer.js'
 import { cursorEntriesOf, ProtocolError, readList, readObject, readText } from './messages.js'
@@ -54,6 +54,8 @@ const keyWarnings = {
 export class HranaServer {
   readonly #partition: SqlPartition
   readonly #settings: Partial<ReadSettings>
+  /** By client. Those without a name cannot be told apart, and share the entry of this server. */
+  readonly #undecided = new WeakMap<SharedState | HranaServer, UndecidedWrites>()
   readonly #onlyClient: SharedState | undefined
   /** By their name in the path, with the one that was used last at the end. */
   readonly #clients = new Map<string, SharedState>()
@@ -92,7 +94,7 @@ export class HranaServer {
       const request = parse(body)
       const client = name === undefined ? this.#onlyClient : this.#clientNamed(name)
       const label = name === undefined ? sender : [name, sender].filter(Boolean).join(' at ')
-      const stream = this.#take(request['baton'] ?? null, client?.current ?? newSession, label)
+      const stream = this.#take(request['baton'] ?? null, client, label)
       return { status: 200, body: await this.#serve(stream, request, route, client) }
     } catch (error) {
       if (error instanceof ProtocolError) return responseOf(error)
@@ -177,8 +179,7 @@ export class HranaServer {
     return client
   }
 
-  /** @param session that of a new stream. */
-  #take(given: unknown, session: SessionState, sender: string | undefined): Stream {
+  #take(given: unknown, client: SharedState | undefined, sender: string | undefined): Stream {
     const oldestMs = performance.now() - streamIdleMs
     for (const [baton, { sinceMs }] of this.#idle) {
       if (sinceMs > oldestMs) break
@@ -187,6 +188,7 @@ export class HranaServer {
     const baton = given === null ? null : readText(given, 'baton')
     const found = baton === null ? undefined : this.#wake(baton)
     if (found !== undefined) return found
+    const session = client?.current ?? newSession
     const state = baton === null ? { session, hasTransaction: false } : stateOfBaton(baton)
     if (state === null) {
       const message = 'the baton is not from this version of the server; open a new connection'
@@ -196,7 +198,9 @@ export class HranaServer {
       const message = `${streamsMax} streams are open; close connections and transactions when they are done`
       throw new ProtocolError(message, { status: 503, code: 'SQLITE_BUSY' })
     }
-    const database = new RemoteDatabase(this.#partition, this.#settings, sender)
+    const undecided = this.#undecided.get(client ?? this) ?? new UndecidedWrites(this.#partition)
+    this.#undecided.set(client ?? this, undecided)
+    const database = new RemoteDatabase(this.#partition, this.#settings, sender, undecided)
     const connection = new Connection(database, state.session)
     if (state.hasTransaction) connection.resumeLostTransaction(expired)
     return new Stream(connection)

@@ -30,7 +30,13 @@ import type { SqlDatabase } from '../../machine/storage/sql-database.js'
 import { CallStopped } from '../../machine/storage/storage.js'
 import type { CallSettings, WriteCall } from '../../sqlite/page-log/page-writer.js'
 import { sqliteStoreOf } from '../../sqlite/store.js'
-import { beyondSizeLimit, notDeployedReply, timeoutOf } from '../statements/calls.js'
+import {
+  beyondSizeLimit,
+  isPastDeadline,
+  notDeployedReply,
+  pastDeadlineReply,
+  timeoutOf,
+} from '../statements/calls.js'
 import { keyOfTransaction, missingOutcome, transactionName } from '../statements/transactions.js'
 import type { ExecutionHost } from '../statements/execution-host.js'
 import { decodeStatements } from '../statements/statements-entry.js'
@@ -139,6 +145,8 @@ export class CallRunner {
 
   statements(frame: CallFrame): Uint8Array {
     const { payload } = frame.proposal
+    if (isPastDeadline(payload))
+      return this.#answer({ name: 'SQL batch' }, pastDeadlineReply(), frame)
     const timeoutMs = timeoutOf(payload, this.#machine)
     const run: Call['run'] = ({ connection }, observer) => {
       const list = decodeStatements(payload) as StepList

@@ -61,7 +61,7 @@ const leftOpen: StepError = {
 const commitUnknown: StepError = {
   code: 'OUTCOME_UNKNOWN',
   message:
-    'the stream of this transaction has expired; it was rolled back, unless an earlier COMMIT of it has arrived. Read the rows before you repeat it',
+    'the stream of this transaction has expired; it was rolled back, unless an earlier COMMIT of it has arrived. Read the rows in a write transaction before you repeat it',
 }
 
 export class Connection {

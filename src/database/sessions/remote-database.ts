@@ -18,6 +18,7 @@ import type {
 import { isStepError, transactionWaitMs } from '../statements/steps.js'
 import type { StepError, StepList, StepOutcomes } from '../statements/steps.js'
 import type { PageTransaction } from '../turns/page-transaction.js'
+import { UndecidedWrites } from './undecided-writes.js'
 
 /** An interactive transaction. After a failure it must be abandoned. */
 export interface SessionTransaction {
@@ -74,11 +75,18 @@ export class RemoteDatabase {
   readonly #partition: SqlPartition
   readonly #settings: ReadSettings
   readonly #client: string | undefined
+  readonly #undecided: UndecidedWrites
 
-  /** @param client see TransactionWish. */
-  constructor(partition: SqlPartition, settings: Partial<ReadSettings> = {}, client?: string) {
+  /** @param client see TransactionWish. @param undecided is shared by all connections of one client. */
+  constructor(
+    partition: SqlPartition,
+    settings: Partial<ReadSettings> = {},
+    client?: string,
+    undecided = new UndecidedWrites(partition),
+  ) {
     const { staleMs = 0, localTransactions = true } = settings
     this.#client = client
+    this.#undecided = undecided
     this.#partition = partition
     this.#settings = { staleMs, localTransactions }
   }
@@ -91,6 +99,7 @@ export class RemoteDatabase {
         ? noOptions
         : { ageMsMax: Math.min(staleMs, msSinceOwnWrite(partition.partition)) }
     try {
+      if (staleMs === 0 && !this.#undecided.isEmpty) await this.#undecided.decide()
       const outcomes = await partition.queryHere?.(list, options)
       if (outcomes) return outcomes as StepOutcomes
     } catch (error) {
@@ -111,6 +120,8 @@ export class RemoteDatabase {
       // The statements and results of a transaction need not fit into a proposal.
       if (error instanceof ClustorError && error.code === 'ERR_TOO_LARGE')
         return this.#writeInTurn(list)
+      if (error instanceof ClustorError && error.outcome === 'unknown')
+        this.#undecided.addProposal()
       throw writeFailure(error)
     }
   }
@@ -128,14 +139,20 @@ export class RemoteDatabase {
     const partition = this.#partition
     const wish = this.#client === undefined ? options : { ...options, client: this.#client }
     try {
+      if (!this.#undecided.isEmpty) await this.#undecided.decide()
       const here = mayBeLocal ? await partition.beginHere?.(wish) : null
-      if (here) return new LocalTransaction(partition.partition, here as ReplicaTransaction)
+      if (here)
+        return new LocalTransaction(
+          partition.partition,
+          here as ReplicaTransaction,
+          this.#undecided,
+        )
     } catch (error) {
       throw error instanceof ClustorError ? failureOf(error) : error
     }
     const id = randomUUID()
     const base = await ask(partition, { step: 'begin', id, ...wish }, { timeoutMs: beginTimeoutMs })
-    return new RemoteTransaction(partition, id, base as number)
+    return new RemoteTransaction(partition, id, base as number, this.#undecided)
   }
 
   async #writeInTurn(list: StepList): Promise<StepOutcomes> {
@@ -165,9 +182,11 @@ export class RemoteDatabase {
 class LocalTransaction implements SessionTransaction {
   readonly #partition: string
   readonly #transaction: ReplicaTransaction
+  readonly #undecided: UndecidedWrites
   #busySinceMs = performance.now()
 
-  constructor(partition: string, transaction: ReplicaTransaction) {
+  constructor(partition: string, transaction: ReplicaTransaction, undecided: UndecidedWrites) {
+    this.#undecided = undecided
     this.#partition = partition
     this.#transaction = transaction
   }
@@ -185,7 +204,12 @@ class LocalTransaction implements SessionTransaction {
   }
 
   async commit(): Promise<void> {
-    const violation = await this.#transaction.commit().catch(throwWriteFailure)
+    const violation = await this.#transaction.commit().catch((error: unknown) => {
+      const { transaction: id, base } = error instanceof ClustorError ? error.fields : {}
+      if (typeof id === 'string')
+        this.#undecided.addCommit({ step: 'commit', id, sequence: 0, base: Number(base) })
+      throw writeFailure(error)
+    })
     noteOwnWrite(this.#partition)
     if (violation !== null) throw rolledBackFor(violation)
   }
@@ -210,9 +234,11 @@ class RemoteTransaction implements SessionTransaction {
   readonly #id: string
   /** The index of the last entry before it. */
   readonly #base: number
+  readonly #undecided: UndecidedWrites
   #sequence = 0
 
-  constructor(partition: SqlPartition, id: string, base: number) {
+  constructor(partition: SqlPartition, id: string, base: number, undecided: UndecidedWrites) {
+    this.#undecided = undecided
     this.#partition = partition
     this.#id = id
     this.#base = base
@@ -234,6 +260,7 @@ class RemoteTransaction implements SessionTransaction {
       violation = decodeReply(reply, 'COMMIT') as StepError | null
     } catch (error) {
       if (!(error instanceof ClustorError)) throw error
+      if (reply === undefined) this.#undecided.addCommit({ step: 'commit', ...request })
       throw reply === undefined || error.outcome === 'unknown'
         ? unknownOutcome(error)
         : failureOf(error)
@@ -305,5 +332,5 @@ function rolledBackFor(violation: StepError): SqlFailure {
 const unknownOutcome = ({ message, code }: ClustorError): SqlFailure =>
   new SqlFailure({
     code: 'OUTCOME_UNKNOWN',
-    message: `the write may or may not have been committed: ${message} (${code}); read the rows before you repeat it`,
+    message: `the write may or may not have been committed: ${message} (${code}); read the rows with this client, and without staleMs, before you repeat it`,
   })

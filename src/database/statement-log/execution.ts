@@ -37,7 +37,13 @@ import { PartialWrite, runSteps } from '../statements/run-steps.js'
 import type { StepList } from '../statements/steps.js'
 import { CallStopped, StorageFault } from '../../machine/storage/storage.js'
 import { transactionTooLarge } from './interactive-transaction.js'
-import { beyondSizeLimit, notDeployedReply, timeoutOf } from '../statements/calls.js'
+import {
+  beyondSizeLimit,
+  isPastDeadline,
+  notDeployedReply,
+  pastDeadlineReply,
+  timeoutOf,
+} from '../statements/calls.js'
 import {
   keyOfTransaction,
   missingOutcome,
@@ -90,6 +96,7 @@ export class DatabaseExecution implements Execution {
   #isOpen = false
   #bytesMax = 0
   #timeoutMs = Infinity
+  #isPastDeadline = false
   /** How the last timer of this batch has ended. */
   #timerEnd: 'finished' | 'stopped' | null = null
 
@@ -106,6 +113,7 @@ export class DatabaseExecution implements Execution {
   run(queued: CommittedEntry, bytesMax: number): Uint8Array | Hold {
     if (!this.#host.isActive) return this.#execute(queued, bytesMax)
     this.#timeoutMs = timeoutOf(queued.payload, this.#machine)
+    this.#isPastDeadline = isPastDeadline(queued.payload)
     // The proposal of a transaction is run twice, and needs the same seed both times.
     if (queued.payload[0] === databaseFormat) return this.#execute(queued, bytesMax)
     const { index, term } = queued
@@ -199,6 +207,7 @@ export class DatabaseExecution implements Execution {
   #statements(proposal: CommittedEntry): Uint8Array {
     this.#machine.checks.assertNoOpenDispute()
     this.#assertAvailable()
+    if (this.#isPastDeadline) return this.#answer('SQL batch', pastDeadlineReply(), proposal)
     const record = (undo: 'savepoints' | 'throw'): Uint8Array => {
       const handler: Handler = (database) =>
         runSteps(database as SqlDatabase, decodeStatements(proposal.payload) as StepList, undo)

@@ -13,6 +13,17 @@ export function timeoutOf(proposal: Uint8Array, machine: MachineParts): number {
   return Math.max(timeoutMsMin, deadlineMs - Date.now())
 }
 
+/** Whether the caller of a proposal has given up. A client that sends it again after that says that one millisecond is left. */
+export const isPastDeadline = (proposal: Uint8Array): boolean =>
+  Date.now() + 1 >= (deadlineOf(proposal) ?? Infinity)
+
+/** A library's write has no key, so one that began late could not be told from its caller's repetition. */
+export const pastDeadlineReply = (): Uint8Array =>
+  encodeFailure(
+    'ERR_BUSY',
+    'the write had not begun when its time ran out, so nothing was changed; run it again',
+  )
+
 export const beyondSizeLimit = (name: string, bytesMax: number): string =>
   `${name} would grow the database beyond its max_page_count (${bytesMax} bytes), so nothing was changed; delete rows, or raise that limit in connect`
 

@@ -167,7 +167,11 @@ export class HeldTurn implements TransactionTurn {
     const request = { step: 'commit', id: key, sequence: 0, base: this.#turn.grant.base } as const
     const { bytes } = await this.#use.ports.statements(request, {}).catch((cause: unknown) => {
       const code = cause instanceof ClustorError ? cause.code : 'ERR_UNAVAILABLE'
-      throw new ClustorError(code, messageOf(cause), { cause, outcome: 'unknown' })
+      throw new ClustorError(code, messageOf(cause), {
+        cause,
+        outcome: 'unknown',
+        fields: { transaction: key, base: request.base },
+      })
     })
     decodeReply(bytes, 'COMMIT')
   }
