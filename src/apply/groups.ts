@@ -80,6 +80,23 @@ export class GroupBuffer {
   }
 }
 
+/** The place of an entry in a group. `other` is any entry that stands by itself. */
+export interface GroupEntry {
+  readonly index: number
+  readonly term: Term
+  readonly role: 'call' | 'part' | 'last-part' | 'membership' | 'other'
+}
+
+export function groupEntriesOf(batch: EntryBatch): GroupEntry[] {
+  return Array.from(placedEntries(batch, 0), ({ index, term, kind, offset }): GroupEntry => {
+    if (kind === entryKinds.membership) return { index, term, role: 'membership' }
+    const flags = kind === entryKinds.normal ? flagsAt(batch.bytes, offset) : 0
+    const isContinued = (flags & continuedFlag) !== 0
+    if ((flags & partFlag) !== 0) return { index, term, role: isContinued ? 'part' : 'last-part' }
+    return { index, term, role: isContinued ? 'call' : 'other' }
+  })
+}
+
 const flagsAt = (bytes: Uint8Array, offset: number): number =>
   bytes[offset + framePrefixBytes + flagsOffset] ?? 0
 

@@ -18,6 +18,8 @@ import { controlName, PartitionBackup } from '../../snapshot/backup/partition-ba
 import type { BackupPlace } from '../../snapshot/backup/partition-backup.js'
 import type { KeyRing } from '../../wal/key-ring.js'
 import type { HistoryEnd } from '../replicas/rollback-file.js'
+import { BackupGroups } from './backup-groups.js'
+import type { CutGroup } from './backup-groups.js'
 import { replayControl } from './control-backup.js'
 import { readHistoriesAt } from './dated-histories.js'
 import type { DatedHistory } from './dated-histories.js'
@@ -37,6 +39,10 @@ export interface FoundBackup {
   readonly plan: RestorePlan
   /** The log before the snapshot, as far as `retainLogMs` asks for it. */
   readonly retained: readonly LogPiece[]
+  /** The whole log of the chosen history. */
+  readonly pieces: readonly LogPiece[]
+  /** The last entry that takes effect. It is before that of the plan if the plan ends within a group. */
+  readonly keptIndex: number
   readonly backup: PartitionBackup
   readonly lastIndexOfBackup: number
   /** Of the newest history. */
@@ -79,6 +85,8 @@ export async function findBackup(query: BackupQuery): Promise<FoundBackup> {
   return {
     plan,
     retained: retainLogMs > 0 ? planRetainedLog(history?.pieces ?? [], plan, retainLogMs) : [],
+    pieces: history?.pieces ?? [],
+    keptIndex: plan.index,
     backup,
     lastIndexOfBackup: Math.max(...siblings.map(highestIndexOf)),
     end: {
@@ -124,16 +132,63 @@ export function refusedRollback(
 
 /** As `findBackup`, for a new cluster. It cannot ask the old one whether later writes exist. */
 export async function findClone(query: BackupQuery): Promise<FoundBackup> {
-  const found = await findBackup(query)
+  const found = await withWholeGroups(await findBackup(query), query)
   const { partition, atMs = 0, index } = query
   if (index !== undefined || found.endMs === null || found.endMs >= atMs) return found
   const warning = `${partition}: the backup ends with entry ${found.plan.index}, uploaded at ${new Date(found.endMs).toISOString()}. Any write between that and the chosen time is missing`
   return { ...found, warnings: [...found.warnings, warning] }
 }
 
+/** The calls of a database's group take effect together. An index from its last call on includes the group, and any other point
+ *  within it leaves the group out, with a warning. */
+export async function withWholeGroups(
+  found: FoundBackup,
+  { partition, index, atMs }: BackupQuery,
+): Promise<FoundBackup> {
+  const { plan, backup, pieces } = found
+  const snapshotIndex = plan.snapshot?.index ?? 0
+  if ((index ?? atMs) === undefined || plan.index === snapshotIndex) return found
+  const groups = new BackupGroups(
+    backup,
+    pieces.filter(({ lastIndex }) => lastIndex > snapshotIndex),
+  )
+  const group = await groups.cutAt(plan.index)
+  if (group === null) return found
+  const { firstIndex, lastIndex, callIndexes } = group
+  if (lastIndex !== null && index !== undefined && index >= (callIndexes.at(-1) ?? 0)) {
+    const snapshots = plan.snapshot === null ? [] : [plan.snapshot]
+    return {
+      ...found,
+      plan: planRestore({ snapshots, pieces }, { index: lastIndex }),
+      keptIndex: lastIndex,
+    }
+  }
+  const keptIndex = firstIndex - 1
+  if (callIndexes.length === 0) return { ...found, keptIndex }
+  const lastCall = await groups.lastCallBetween(snapshotIndex, firstIndex)
+  const kept =
+    lastCall === null
+      ? `The calls before entry ${firstIndex} take effect`
+      : `The last call that takes effect is entry ${lastCall}`
+  const warning = `${partition}: ${describeCut(group, plan.index)}. ${kept}`
+  return { ...found, keptIndex, warnings: [...found.warnings, warning] }
+}
+
+function describeCut({ callIndexes, lastIndex }: CutGroup, index: number): string {
+  const [first, ...others] = callIndexes.filter((each) => each <= index)
+  const calls =
+    others.length === 0
+      ? `the call in entry ${first} is`
+      : `the ${others.length + 1} calls in entries ${first} to ${others.at(-1)} are`
+  if (lastIndex === null)
+    return `${calls} left out, because the backup does not have the end of that group`
+  const lastCall = callIndexes.at(-1)
+  return `${calls} left out although acknowledged, because that group was committed as a whole after the chosen point; --index ${lastCall} includes all of it`
+}
+
 /** @param lastIndex the highest that is known of the partition. */
 export const previewOf = (
-  { plan: { index }, storedMs, warnings }: FoundBackup,
+  { keptIndex: index, storedMs, warnings }: FoundBackup,
   lastIndex: number,
 ): RollbackPreview => ({
   index,

@@ -10,7 +10,7 @@ import { verifyDirectory } from '../../wal/inspect.js'
 import { keysOf, refuseUnknown } from '../../options/check.js'
 import { hasRollbackFile, readRollbackFile } from '../replicas/rollback-file.js'
 import { checkCoverage } from './backup-coverage.js'
-import { findRollback, previewOf } from './find-backup.js'
+import { findRollback, previewOf, withWholeGroups } from './find-backup.js'
 import type { FoundBackup } from './find-backup.js'
 import { forceRecovery } from './force-recovery.js'
 import { beginHistory } from './new-history.js'
@@ -74,10 +74,11 @@ export async function replaceFromBackup(options: ReplaceOptions): Promise<Replac
   const { to, partition, keys } = options
   const { cluster, replica } = await inspectMember(options)
   const directory = path.join(to, partition)
-  const found = await checkCoverage(await findRollback(options), options, {
+  const covered = await checkCoverage(await findRollback(options), options, {
     leader: undefined,
     directory,
   })
+  const found = await withWholeGroups(covered, options)
   const old = await oldHistoryOf(options, found)
   await options.confirm?.(previewOf(found, old.lastIndex))
   const { staged, aside } = await beginHistory({

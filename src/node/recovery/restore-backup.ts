@@ -128,7 +128,8 @@ export async function restoreTo(
   identity: LogIdentity,
   { found, ...logOptions }: { readonly found?: FoundBackup } & RestoredLogOptions = {},
 ): Promise<RestoredPartition> {
-  const { plan, retained, backup, lastIndexOfBackup, warnings } = found ?? (await findClone(source))
+  const { plan, retained, backup, keptIndex, lastIndexOfBackup, warnings } =
+    found ?? (await findClone(source))
   await prepareDataDirectory(directory)
   const place = { directory, identity, source, ...logOptions }
   if (plan.snapshot !== null) await restoreSnapshot(plan.snapshot, backup, place)
@@ -136,7 +137,7 @@ export async function restoreTo(
   return {
     directory,
     snapshotIndex: plan.snapshot?.index ?? 0,
-    index: plan.index,
+    index: keptIndex,
     lastIndexOfBackup,
     warnings,
   }

@@ -27,7 +27,7 @@ import { inspectSurvivor } from '../replicas/survivor.js'
 import { offlineRollbackHandlers } from './accept-rollback.js'
 import { checkCoverage } from './backup-coverage.js'
 import type { LeaderCut } from './backup-coverage.js'
-import { findRollback, previewOf } from './find-backup.js'
+import { findRollback, previewOf, withWholeGroups } from './find-backup.js'
 import type { FoundBackup } from './find-backup.js'
 import { beginHistory } from './new-history.js'
 import { restoreTo } from './restore-backup.js'
@@ -234,7 +234,8 @@ export class Rollbacks {
     // A deposed leader may have answered too.
     const [leader] = cuts.sort((a, b) => b.epoch - a.epoch || b.index - a.index)
     const directory = path.join(this.#ports.config.dataDir, source.partition)
-    return checkCoverage(await findRollback(source), source, { leader, directory })
+    const found = await checkCoverage(await findRollback(source), source, { leader, directory })
+    return withWholeGroups(found, source)
   }
 
   /** On the leader, uploads the log and finds the last entry of a time. @returns null elsewhere, or if that fails. */
