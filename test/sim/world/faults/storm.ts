@@ -142,6 +142,7 @@ export async function storm(step: FaultContext): Promise<void> {
   await operator.resumeDrained()
   await operator.thaw('default')
   const before = replacedCopies(step)
+  if (aimsAtDatabase(step) && anyOf(random, [true, false])) await readFromDeposedLeader(step)
   await overlapFaults(step)
   const { machine, others } = drawTarget(step)
   step.note(`minority stays cut off: ${machine.name}`)
@@ -156,6 +157,22 @@ export async function storm(step: FaultContext): Promise<void> {
   if (aimsAtDatabase(step)) await untilSwitched(step)
   const replaced = replacedCopies(step).find((copy) => !before.includes(copy))
   check(replaced === undefined, `a replica was replaced although no disk was damaged: ${replaced}`)
+}
+
+/** A leader that was stalled does not know that it was replaced. Random faults rarely send it a read at that moment. */
+async function readFromDeposedLeader({ operator, nodes, note }: FaultContext): Promise<void> {
+  const read = await operator.typed.connectIdleReader()
+  const leader = operator.program.leaderOf(typedPartition)
+  if (!leader) return
+  const machine = nodes.machine(leader)
+  const others = nodes.names.filter((name) => name !== leader).map((name) => nodes.machine(name))
+  note(`deposed during a stall: ${leader}`)
+  await whileCut(linksBetween(machine, others), async () => {
+    for (const process of machine.processes) process.pause()
+    await operator.typed.checkProgress()
+    for (const process of machine.processes) process.resume()
+    await read()
+  })
 }
 
 /** Each storm repeats a few kinds of fault, which makes their combinations likelier than an even mixture would. */

@@ -12,7 +12,7 @@ import type { Program } from '../program.js'
 import { check, checkEqual, ignoreOutage } from './checks.js'
 import { TallyModel } from './tally-model.js'
 import type { Call } from './tally-model.js'
-import { addInBatch, addInTransaction, addSingly } from './tally-transaction.js'
+import { addInBatch, addInTransaction, addSingly, readInTransaction } from './tally-transaction.js'
 import type { TransactionResult } from './tally-transaction.js'
 import { tally, typedPartition } from './tally.js'
 import type { Head, Receipt, Row } from './tally.js'
@@ -85,6 +85,19 @@ export class TallyClients {
     await eventually(`${typedPartition} accepts commands`, () =>
       this.#send(this.#handle!, this.#model.begin(input, { hasKey: false }), timeoutMs),
     )
+  }
+
+  /** Connects a client to the present leader. It then stays idle, so it learns of no other. @returns a function that reads through it. */
+  async connectIdleReader(): Promise<() => Promise<unknown>> {
+    const handle = await this.#connect()
+    const partition = this.#partitions.get(handle)!
+    const read = (): Promise<unknown> =>
+      Promise.all([
+        this.#read(handle).catch(ignoreOutage),
+        this.#checkRead(() => readInTransaction(partition)),
+      ])
+    await read()
+    return read
   }
 
   async untilMigrated(): Promise<void> {
@@ -189,6 +202,7 @@ export class TallyClients {
         anyOf(traffic.random, [0, 0, 5, 5, 5, 50, 50, 500]),
       ),
       withdrawal: anyOf(traffic.random, ['rollback', 'no write', 'read-only'] as const),
+      losesReply: traffic.chance(20),
     }
     const result = await place((partition) => libraryCalls[form](partition, call.input, style))
     if (result === null || sentMs < this.#certainFromMs) return

@@ -16,6 +16,8 @@ export interface TransactionStyle {
   readonly pauseMs: number
   /** What an addition that throws does instead of committing its writes. */
   readonly withdrawal: 'rollback' | 'no write' | 'read-only'
+  /** Whether the first reply to its remote commit is lost, so that the leader has forgotten the transaction when it is asked again. */
+  readonly losesReply: boolean
 }
 
 export interface TransactionResult {
@@ -36,9 +38,9 @@ const refusals = ['SQLITE_BUSY', 'SQLITE_FULL', 'SQLITE_READONLY', 'SQLITE_TOOBI
 export async function addInTransaction(
   partition: SqlPartition,
   { id, text, throws }: Addition,
-  { pauseMs, withdrawal }: TransactionStyle,
+  { pauseMs, withdrawal, losesReply }: TransactionStyle,
 ): Promise<TransactionResult> {
-  const { run, errors } = connect(partition)
+  const { run, errors } = connect(losesReply ? repeatingCommits(partition) : partition)
   await run({ sql: throws && withdrawal === 'read-only' ? 'BEGIN TRANSACTION READONLY' : 'BEGIN' })
   // The partition may not be a database yet.
   if (errors.length > 0) return { outcome: 'not-applied', head: null }
@@ -90,6 +92,23 @@ export async function addSingly(
   const [error] = errors
   return { outcome: error ? outcomeOf(id, error) : receiptOf(inserted, ['']), head: null }
 }
+
+/** @returns null if the read-only transaction has failed. */
+export async function readInTransaction(partition: SqlPartition): Promise<Head | null> {
+  const { run, errors } = connect(partition)
+  await run({ sql: 'BEGIN TRANSACTION READONLY' })
+  const [last = []] = await run({ sql: selectLastRow })
+  await run({ sql: 'COMMIT' })
+  return errors.length === 0 ? headAt(last) : null
+}
+
+const repeatingCommits = (partition: SqlPartition): SqlPartition => ({
+  ...partition,
+  async statements(request, options) {
+    if (request.step === 'commit') await partition.statements(request, options)
+    return partition.statements(request, options)
+  },
+})
 
 /** `run` returns the first row of each step, and collects the errors. */
 function connect(partition: SqlPartition) {
