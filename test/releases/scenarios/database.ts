@@ -18,7 +18,7 @@ export const databaseScenario: Scenario = {
   endsWithKill: true,
   isIn: (build) => build.has('src/machine/database') || build.has('src/database'),
 
-  create: (site) => runUntilKilled(site, './database-writer.js'),
+  create: (site) => runUntilKilled(site, import.meta.resolve('./database-writer.js')),
 
   async restore(site) {
     const keys = hasKeys(site) ? ' --keys=keys.json' : ''
@@ -40,12 +40,9 @@ export const databaseScenario: Scenario = {
 }
 
 /** Runs a program that fills the site and then kills itself. */
-export async function runUntilKilled(
-  { build, directory, host }: Site,
-  file: string,
-): Promise<void> {
+export async function runUntilKilled({ build, directory, host }: Site, url: string): Promise<void> {
   const clock = `--import=${import.meta.resolve('../shifted-clock.js')}`
-  const program = fileURLToPath(import.meta.resolve(file))
+  const program = fileURLToPath(url)
   const CLOCK_SHIFT_MS = String(Date.now() - new Date().getTime())
   const writer = TestProcess.start(
     [process.execPath, clock, program, build.root, directory, host],

@@ -22,7 +22,7 @@ export const pageLogScenario: Scenario = {
   name: 'page-log',
   isIn: (build) => build.has('src/database/page-log'),
 
-  create: (site) => runUntilKilled(site, './page-log-writer.js'),
+  create: (site) => runUntilKilled(site, import.meta.resolve('./page-log-writer.js')),
 
   read: (site, source) =>
     forEachDatabase(site, source, async (replicas) => {
