@@ -4,6 +4,7 @@
 
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, rmSync } from 'node:fs'
+import os from 'node:os'
 import path from 'node:path'
 import { packageRoot, workspaces } from './steps.mjs'
 
@@ -20,8 +21,12 @@ const compiler = path.join(packageRoot, 'node_modules', 'typescript-7', 'bin', '
 // The next checked build must not take these outputs for its own.
 if (isUnchecked) rmSync(path.join(packageRoot, 'dist', 'tsconfig.tsbuildinfo'), { force: true })
 const words = isUnchecked ? ['-p', 'scripts/tsconfig.unchecked.json'] : ['-b', ...projects]
+// Left alone, the compiler takes over 2 GB: each of its threads has its own types, and Go lets its heap double.
+const memoryBytes = Math.min(os.totalmem(), process.constrainedMemory() || Infinity)
+if (memoryBytes < 3.5 * 2 ** 30) words.push('--singleThreaded')
 const run = spawnSync(process.execPath, [compiler, ...words], {
   cwd: packageRoot,
+  env: { GOMEMLIMIT: String(Math.floor(memoryBytes / 2)), ...process.env },
   stdio: 'inherit',
 })
 process.exitCode = run.status ?? 1
