@@ -348,10 +348,13 @@ Napi::Value LogObject::TruncatePrefix(const Napi::CallbackInfo& info) {
   const Napi::Env env = info.Env();
   const auto before = ToPosition(info[0]);
   if (!before) return Throw(env, ArgumentError("truncatePrefix(before)"));
+  // Before the task runs, a reset or a suffix truncation may give indexes below `before` to new
+  // entries. Those are in the current tail or a later segment, and must stay.
+  const uint64_t tail_segment = handle_->log().Stats().tail_segment;
   return AsyncTask<Nothing>::Run(
       env, "clustor.truncatePrefix",
-      [handle = handle_, before = *before]() -> StatusOr<Nothing> {
-        RETURN_IF_ERROR(handle->log().TruncatePrefix(before));
+      [handle = handle_, before = *before, tail_segment]() -> StatusOr<Nothing> {
+        RETURN_IF_ERROR(handle->log().TruncatePrefix(before, tail_segment));
         return Nothing{};
       },
       FromNothing);

@@ -56,7 +56,7 @@ class Log::Impl {
   StatusOr<FrameRead> Read(uint64_t first_index, uint64_t last_index, uint64_t bytes_max) const;
   StatusOr<EntryProof> Prove(uint64_t index, std::optional<uint64_t> leaf_count) const;
   StatusOr<SegmentRoot> MerkleRoot(uint64_t segment_seq, std::optional<uint64_t> leaf_count) const;
-  Status TruncatePrefix(uint64_t before) EXCLUDES(close_mutex_);
+  Status TruncatePrefix(uint64_t before, uint64_t keep_from_segment) EXCLUDES(close_mutex_);
   StatusOr<ScrubStep> Scrub(ScrubCursor* cursor, uint64_t bytes_max);
   void Quarantine(const Status& damage) EXCLUDES(close_mutex_);
   Status SetKeys(std::shared_ptr<const KeyRing> keys) EXCLUDES(close_mutex_);
@@ -238,12 +238,12 @@ StatusOr<SegmentRoot> Log::Impl::MerkleRoot(uint64_t segment_seq,
                        leaf_count);
 }
 
-Status Log::Impl::TruncatePrefix(uint64_t before) {
+Status Log::Impl::TruncatePrefix(uint64_t before, uint64_t keep_from_segment) {
   const MutexLock hold(&close_mutex_);
   if (!open_.load(std::memory_order_acquire)) {
     return Status(StatusCode::kClosed, "the log is closed");
   }
-  return committer_->TruncatePrefix(before);
+  return committer_->TruncatePrefix(before, keep_from_segment);
 }
 
 StatusOr<ScrubStep> Log::Impl::Scrub(ScrubCursor* cursor, uint64_t bytes_max) {
@@ -354,7 +354,9 @@ StatusOr<SegmentRoot> Log::MerkleRoot(uint64_t segment_seq, std::optional<uint64
   return impl_->MerkleRoot(segment_seq, leaf_count);
 }
 
-Status Log::TruncatePrefix(uint64_t before) { return impl_->TruncatePrefix(before); }
+Status Log::TruncatePrefix(uint64_t before, uint64_t keep_from_segment) {
+  return impl_->TruncatePrefix(before, keep_from_segment);
+}
 
 StatusOr<ScrubStep> Log::Scrub(ScrubCursor* cursor, uint64_t bytes_max) {
   return impl_->Scrub(cursor, bytes_max);

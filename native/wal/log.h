@@ -82,8 +82,8 @@ class Log {
   StatusOr<SegmentRoot> MerkleRoot(uint64_t segment_seq, std::optional<uint64_t> leaf_count = {});
 
   // Removes whole segments whose entries all lie below `before`; durable on return. Entries of a
-  // segment that is only partly below stay readable.
-  Status TruncatePrefix(uint64_t before);
+  // segment that is only partly below stay readable, and so do all from keep_from_segment on.
+  Status TruncatePrefix(uint64_t before, uint64_t keep_from_segment = UINT64_MAX);
 
   // Verifies about bytes_max bytes of what the disk holds of the durable log, at least one block,
   // and moves the cursor, which starts as ScrubCursor(). Segments that are removed meanwhile are

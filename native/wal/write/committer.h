@@ -65,7 +65,7 @@ class Committer final : public CommitTask {
   bool WantsMaintenance() const { return wants_maintenance_.load(std::memory_order_acquire); }
   void CancelMaintenance() { cancelled_.store(true, std::memory_order_relaxed); }
 
-  Status TruncatePrefix(uint64_t before) EXCLUDES(commit_mutex_);
+  Status TruncatePrefix(uint64_t before, uint64_t keep_from_segment) EXCLUDES(commit_mutex_);
   // From now on every write fails with this. False when the log is quarantined already.
   bool Quarantine(Status why) EXCLUDES(commit_mutex_);
   void CountScrubbed(uint64_t bytes) EXCLUDES(stats_mutex_);

@@ -1,3 +1,4 @@
+#include <algorithm>
 #include <utility>
 #include <vector>
 
@@ -59,14 +60,14 @@ void Committer::Finish() {
   writer_.Stop();
 }
 
-Status Committer::TruncatePrefix(uint64_t before) {
+Status Committer::TruncatePrefix(uint64_t before, uint64_t keep_from_segment) {
   std::vector<uint64_t> removable;
   {
     const MutexLock lock(&commit_mutex_);
     if (!poison_.ok()) return poison_;
     if (!quarantine_.ok()) return quarantine_;
     // The newest block holds the hard state chain: its segment stays.
-    removable = catalog_.RemovableSegments(before, end_segment_);
+    removable = catalog_.RemovableSegments(before, std::min(keep_from_segment, end_segment_));
     if (removable.empty()) return Status::Ok();
     const LogPrefix prefix = {removable.back() + 1, catalog_.FirstIndexWithout(removable.size())};
     // The segments that go are followed by one whose end is proven.
