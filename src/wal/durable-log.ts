@@ -54,7 +54,12 @@ export class DurableLog {
     this.#driver = driver
     this.#appends = new AppendQueue(driver, settings, recovered)
     this.#room = new AppendRoom(driver, this.#appends, settings.appendQueueBytesMax)
-    this.#readers = { driver, truncations: new Truncations(), followers: new Waiters() }
+    this.#readers = {
+      driver,
+      firstIndex: () => this.firstIndex,
+      truncations: new Truncations(),
+      followers: new Waiters(),
+    }
     driver.wakeOnProgress(this.#readers.followers)
   }
 

@@ -17,6 +17,8 @@ export interface TermEntry extends LogEntry {
 /** What the readers of one log share. */
 export interface ReaderPorts {
   readonly driver: LogDriver
+  /** The index of the oldest entry, after the queued resets. */
+  readonly firstIndex: () => number
   readonly truncations: Truncations
   /** Woken when a write completes, and when the log is closed or quarantined. */
   readonly followers: Waiters
@@ -37,10 +39,8 @@ export class HistoryReader {
   #hasPrefix: boolean
 
   constructor(ports: ReaderPorts, options: ReadOptions) {
-    const { firstIndex, durableIndex } = ports.driver.closed
-      ? { firstIndex: 1, durableIndex: 1 } // The first batch fails.
-      : ports.driver.stats()
-    const { follow = false, from = firstIndex, to = follow ? Infinity : durableIndex } = options
+    const { firstIndex, lastIndex } = retainedRange(ports)
+    const { follow = false, from = firstIndex, to = follow ? Infinity : lastIndex } = options
     this.#ports = ports
     this.#options = { ...options }
     this.#takeLowestDropped = ports.truncations.watch()
@@ -64,8 +64,10 @@ export class HistoryReader {
   }
 
   async *#frames(): AsyncGenerator<FrameBatch, void, undefined> {
-    const { driver } = this.#ports
+    const { driver, truncations } = this.#ports
     const { follow = false, signal } = this.#options
+    // The truncations that were queued before this reader was created precede all that it reads.
+    if (truncations.lowestPending <= this.#lastIndex) await truncations.settle(this.#lastIndex)
     while (this.#nextIndex <= this.#lastIndex) {
       if (driver.closed) throw closedError()
       throwIfAborted(signal)
@@ -117,6 +119,14 @@ export class HistoryReader {
     if (this.#hasPrefix && from < this.#nextIndex) throw truncatedError(from, this.#nextIndex)
     return from
   }
+}
+
+/** The durable entries that no queued truncation drops. */
+function retainedRange(ports: ReaderPorts): { firstIndex: number; lastIndex: number } {
+  const { driver, truncations } = ports
+  if (driver.closed) return { firstIndex: 1, lastIndex: 1 } // The first batch fails.
+  const lastIndex = Math.min(driver.stats().durableIndex, truncations.lowestPending - 1)
+  return { firstIndex: ports.firstIndex(), lastIndex }
 }
 
 function termEntriesOf(batch: FrameBatch): TermEntry[] {

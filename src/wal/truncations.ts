@@ -1,4 +1,6 @@
 interface Truncation {
+  /** Its position among the submitted truncations, from 1 on. */
+  readonly sequence: number
   readonly from: number
   next: Truncation | null
 }
@@ -14,11 +16,18 @@ interface PendingTruncation {
  *  needs no cleanup. */
 export class Truncations {
   readonly #pending = new Set<PendingTruncation>()
-  #newest: Truncation = { from: Infinity, next: null }
+  #newest: Truncation = { sequence: 0, from: Infinity, next: null }
+  #submittedCount = 0
+
+  /** The lowest index that a submitted truncation is about to drop, or Infinity. */
+  get lowestPending(): number {
+    return [...this.#pending].reduce((lowest, { from }) => Math.min(lowest, from), Infinity)
+  }
 
   /** Registers a submitted truncation.
    *  @returns the function to call with its outcome. A truncation that failed has dropped nothing. */
   begin(from: number): (error: Error | null) => void {
+    const sequence = ++this.#submittedCount
     let resolve: () => void
     const pending = { from, settled: new Promise<void>((settle) => (resolve = settle)) }
     this.#pending.add(pending)
@@ -26,7 +35,7 @@ export class Truncations {
       this.#pending.delete(pending)
       resolve()
       if (error !== null) return
-      const truncation = { from, next: null }
+      const truncation = { sequence, from, next: null }
       this.#newest.next = truncation
       this.#newest = truncation
     }
@@ -38,12 +47,16 @@ export class Truncations {
     await Promise.all(reaching.map(({ settled }) => settled))
   }
 
-  /** @returns a function that gives the lowest index dropped since its previous call, or Infinity. */
+  /** Watches the truncations that are submitted from now on.
+   *  @returns a function that gives the lowest index dropped since its previous call, or Infinity. */
   watch(): () => number {
+    const earlierCount = this.#submittedCount
     let seen = this.#newest
     return () => {
       let lowest = Infinity
-      for (; seen.next !== null; seen = seen.next) lowest = Math.min(lowest, seen.next.from)
+      for (; seen.next !== null; seen = seen.next) {
+        if (seen.next.sequence > earlierCount) lowest = Math.min(lowest, seen.next.from)
+      }
       return lowest
     }
   }

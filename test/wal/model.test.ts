@@ -31,7 +31,6 @@ class Model {
   readonly #created: ModelEntry[] = []
   /** The first dropped index of every truncation; 0 for a reset. */
   readonly #truncations: number[] = []
-  #settledTruncationCount = 0
   #entries: ModelEntry[] = []
   #firstIndex = 1
   #hardState = { term: 0, vote: 0, commitIndex: 0 }
@@ -110,7 +109,6 @@ class Model {
     this.#entries.length = from - this.#firstIndex
     this.#truncations.push(from)
     await log.truncateSuffix({ from })
-    this.#settledTruncationCount++
   }
 
   async #reset(log: DurableLog): Promise<void> {
@@ -118,7 +116,6 @@ class Model {
     this.#entries = []
     this.#truncations.push(0)
     await log.reset({ startIndex: this.#firstIndex })
-    this.#settledTruncationCount++
   }
 
   async #saveHardState(log: DurableLog): Promise<void> {
@@ -136,7 +133,7 @@ class Model {
   }
 
   async #read(log: DurableLog): Promise<void> {
-    const earlierTruncationCount = this.#settledTruncationCount
+    const earlierTruncationCount = this.#truncations.length
     const follow = this.#oneIn(2)
     const from = this.#between(this.#firstIndex, this.#nextIndex)
     const batchBytesMax = this.#between(1, 5_000)

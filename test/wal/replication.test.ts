@@ -1,3 +1,5 @@
+import { pbkdf2 } from 'node:crypto'
+import { promisify } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
 import { DurableLog, proveEntry, verifyProof, type LogOptions } from '../../src/log.js'
 import { collect } from '../support/collect.js'
@@ -46,6 +48,39 @@ test('a truncation fails only the readers that would join dropped entries to new
   t.is(await lettersOf(behind), 'XYZ')
   t.is(await lettersOf(buffered), 'bcd')
 })
+
+for (const [cause, drop, retained] of [
+  ['truncation', (log) => log.truncateSuffix({ from: 2 }), 'a'],
+  ['reset', (log) => log.reset({ startIndex: 2 }), ''],
+] as [string, (log: DurableLog) => Promise<void>, string][]) {
+  test(`a reader starts after a ${cause} that was queued before it`, async (t) => {
+    const log = await openLog(t)
+    await appendLetters(log, 'abcd')
+
+    const writes = [drop(log), appendLetters(log, 'XY')]
+    const readers = [
+      log.read(),
+      log.read({ follow: true, to: 3 }),
+      log.read({ follow: true, from: 3, to: 3 }),
+    ]
+
+    t.deepEqual(await Promise.all(readers.map(lettersOf)), [retained, `${retained}XY`, 'Y'])
+    await Promise.all(writes)
+  })
+
+  test(`a delayed prefix truncation keeps the entries that follow a later ${cause}`, async (t) => {
+    const log = await openLog(t)
+    await appendLetters(log, 'abcd')
+    // The prefix truncation waits for one of the four threads of libuv's pool.
+    const busy = Array.from({ length: 4 }, () => promisify(pbkdf2)('', '', 100_000, 32, 'sha256'))
+
+    const writes = [log.truncatePrefix({ before: 5 }), drop(log)]
+    for (let count = 0; count < 3; count++) log.appendSync(Buffer.alloc(40_000))
+    await Promise.all([...writes, ...busy])
+
+    t.is((await collect(log.read({ from: 2 }))).length, 3)
+  })
+}
 
 test('a following reader waits for entries until its end', async (t) => {
   const log = await openLog(t)
