@@ -11,6 +11,7 @@ import {
   lifecycleGate,
   runsGate,
 } from '../engine/installed.js'
+import { openAlertWarnings } from '../engine/open-alerts.js'
 import { assertNewer } from '../engine/partition.js'
 import type { Definition } from '../engine/partition.js'
 import { CeptraError, hasCode, messageOf } from '../errors.js'
@@ -81,6 +82,8 @@ export class Versions {
       return { ...known, state: 'active' }
     }
     assertNewer(bundle, inForce)
+    const before = await all[0]?.ask('versionInForce', name)
+    if (before) warnings.push(...openAlertWarnings(compileVersion(before), bundle))
     await this.#raise(name, id)
     const starts = await this.#logStarts()
     const lacking = all.filter((partition) => !stages(partition, id))

@@ -82,7 +82,7 @@ export class ChannelMoves {
 }
 
 /** The key of the sink with which a receiver leaves its channel for one that has gained a rule. */
-function successorOf(sink: Sink, before: Bundle, after: Bundle): string | undefined {
+export function successorOf(sink: Sink, before: Bundle, after: Bundle): string | undefined {
   if (channelsOf(sink, keyed(after)).has(sink.channel)) return undefined
   const gained = after.rules
     .filter(

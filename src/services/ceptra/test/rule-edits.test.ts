@@ -1,6 +1,7 @@
 import test from 'ava'
 import { decodeState, digestOf, encodeState } from '../engine/codec.js'
 import { currentFlags } from '../engine/installed.js'
+import { openAlertWarnings } from '../engine/open-alerts.js'
 import type { Derived } from '../engine/outbox.js'
 import { Partition } from '../engine/partition.js'
 import { compileBundle } from '../language/bundle.js'
@@ -245,6 +246,29 @@ for (const [layout, [before, sinks]] of Object.entries(layouts)) {
     }
   })
 }
+
+test('a definition warns exactly if a change of sinks leaves an alert open', (t) => {
+  const replaced: Sinks = [['out', 'tickets', 'other']]
+  const renamed: Sinks = [['renamed', 'tickets', 'desk']]
+  for (const sinks of [[], onTickets, onPager, onBoth, separate, replaced, renamed]) {
+    for (const change of [{}, toPager, { name: 'renamed' }, { ...toPager, name: 'renamed' }]) {
+      const site = new Site(lasting, onTickets)
+      site.report(9, 40)
+      site.deliver()
+
+      const warnings = openAlertWarnings(
+        compileBundle(textOf(2, lasting, onTickets)),
+        compileBundle(textOf(3, { ...lasting, ...change }, sinks)),
+      )
+      site.edit(change, { sinks })
+      site.report(0, 10)
+
+      const isOpen = site.alertsAt('desk').includes('firing')
+      const expected = isOpen ? /^sink out: .* tickets .* alerts of r / : /^$/
+      t.regex(warnings.join(), expected, JSON.stringify({ sinks, change }))
+    }
+  }
+})
 
 test('the backlog of a moved sink outlasts a renaming, a removal and a snapshot', (t) => {
   const site = new Site(lasting, onTickets)

@@ -137,6 +137,21 @@ test('the API returns no inline credential, and a downloaded bundle can be defin
   })
 })
 
+test('define warns about a removed sink only if its alerts resolve', async (t) => {
+  const { client } = await LocalNode.start(t)
+  const { url } = await Webhook.start(t)
+  for (const [name, rule, expected] of [
+    ['lasting', { for: '1s' }, /^sink out0: version 2 .* no resolved event/],
+    ['plain', { name: 'plain' }, /^$/],
+  ] as const) {
+    await client.define(noteBundle([{ url }], { name, rule }))
+
+    const { warnings } = await client.define(noteBundle([], { name, rule, version: 2 }))
+
+    t.regex(warnings.join(), expected)
+  }
+})
+
 test('a bundle is removed through any node, and its sink gets the ends from the next leader', async (t) => {
   const cluster = await Cluster.start(t, { env: { CEPTRA_PARTITIONS: '2' } })
   const client = cluster.client()
