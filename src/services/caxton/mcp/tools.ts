@@ -6,7 +6,7 @@ import type {
   InputRequiredResult,
 } from '@modelcontextprotocol/server'
 import { CaxtonError } from '../base/errors.js'
-import { isRecord, isText } from '../base/json.js'
+import { isRecord, isText, isTooDeep } from '../base/json.js'
 import type { Agent, Tool } from '../state/types.js'
 import { askAgent } from './exchange.js'
 import type { Visit } from './exchange.js'
@@ -83,14 +83,22 @@ export async function callTool(
   }
 }
 
-/** A client requires structured content from a tool with an output schema, so a plain object is sent as that too. */
+/** A client requires structured content from a tool with an output schema, so an object or its JSON text is sent as that too. */
 function outputOf(tool: Tool, answer: unknown): Pick<CallToolResult, 'structuredContent'> {
-  const isPlainOutput =
-    tool.outputSchema !== undefined &&
-    isRecord(answer) &&
-    answer.isError !== true &&
-    !isParts(answer.content)
-  return { ...(isPlainOutput && { structuredContent: answer }), ...structuredOf(answer) }
+  const given = structuredOf(answer)
+  const isError = isRecord(answer) && answer.isError === true
+  if (tool.outputSchema === undefined || isError || 'structuredContent' in given) return given
+  const output = isRecord(answer) && !isParts(answer.content) ? answer : jsonIn(partsOf(answer))
+  return isRecord(output) && !isTooDeep(output) ? { structuredContent: output } : {}
+}
+
+/** The value of the first text part; undefined if that is not JSON. */
+function jsonIn(parts: readonly ContentBlock[]): unknown {
+  try {
+    return JSON.parse(parts.find((part) => part.type === 'text')?.text ?? '')
+  } catch {
+    return undefined
+  }
 }
 
 const structuredOf = (answer: unknown): Pick<CallToolResult, 'structuredContent'> =>

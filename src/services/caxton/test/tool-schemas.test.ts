@@ -34,6 +34,9 @@ test.before(async (t) => {
     shape: { inputSchema: { ...fields, tree: tree.optional(), day: z.coerce.date().optional() }, validateInput: true, run },
     json: { inputSchema: z.toJSONSchema(z.object({ amount: z.number() })), run },
     old: { inputSchema: old.object({ amount: old.number() }), validateInput: true, run },
+    text: { outputSchema: { amount: z.number() }, run: (given) => JSON.stringify(given) },
+    parts: { outputSchema: { amount: z.number() }, run: (given) => ({ content: [{ type: 'text', text: JSON.stringify(given) }] }) },
+    mixed: { inputSchema: { type: 'object', properties: { amount: z.number() } }, validateInput: true, run },
     odd: { execute: run, title: 5, annotations: { readOnlyHint: 'yes' }, outputSchema: { type: 'object', $ref: '#/nowhere' } }`)
   warnings = (await node.http('/v1/agents', { agents: [agent] })).warnings as string[]
   await client.connect(
@@ -85,12 +88,21 @@ test('without validateInput, only a JSON Schema is enforced', async (t) => {
   t.like(await call('json', 'lots'), { isError: true })
 })
 
+test('a tool with an output schema may return its object as JSON text', async (t) => {
+  await client.listTools()
+
+  for (const tool of ['text', 'parts'])
+    t.like(await call(tool, 5), { isError: false, structuredContent: { amount: 5 } })
+})
+
 test('a deployment warns about each field that has no effect', async (t) => {
   t.deepEqual(
     warnings.map((warning) => warning.split(/[:;]/, 2).join(':')),
     [
       'a, tool lax: its arguments are not checked against inputSchema',
       'a, tool old: inputSchema is not published',
+      'a, tool mixed: validateInput is ignored without a zod schema',
+      'a, tool mixed: inputSchema has a zod schema inside plain JSON',
       'a, tool odd: the field execute is ignored',
       'a, tool odd: title is not published',
       'a, tool odd: annotations is not published',

@@ -34,6 +34,13 @@ export function standardSchemaOf(given: unknown): StandardSchema | undefined {
   }
 }
 
+/** Whether a JSON value contains a library's schema, which would be serialized as the library's internals. */
+export function containsLibrarySchema(given: unknown): boolean {
+  if (typeof given !== 'object' || given === null) return false
+  if (interfaceOf(given) !== undefined) return standardSchemaOf(given) !== undefined
+  return !('toJSON' in given) && Object.values(given).some(containsLibrarySchema)
+}
+
 /** Describes the values that a schema accepts. @throws if its library cannot do that. */
 export function toJsonSchema({ jsonSchema }: StandardSchema): object {
   if (jsonSchema === undefined) throw new Error('its library has no Standard JSON Schema support')

@@ -1,7 +1,12 @@
 // Interprets the fields of the tools that an agent exports.
 import type { DeclaredTool } from '../protocol.js'
 import type { AgentModule, Handler, Offer } from './offers.js'
-import { describeIssue, standardSchemaOf, toJsonSchema } from './standard-schema.js'
+import {
+  containsLibrarySchema,
+  describeIssue,
+  standardSchemaOf,
+  toJsonSchema,
+} from './standard-schema.js'
 
 const knownFields = [
   'title',
@@ -23,7 +28,13 @@ export function declarationOf(tool: Offer): Partial<Record<keyof DeclaredTool, u
     try {
       const schema = standardSchemaOf(tool[field])
       const value = schema === undefined ? tool[field] : toJsonSchema(schema)
-      return value === undefined ? undefined : JSON.parse(JSON.stringify(value))
+      if (value === undefined) return undefined
+      const text = JSON.stringify(value)
+      if (containsLibrarySchema(value))
+        warnings.push(
+          `${field} has a zod schema inside plain JSON; it is not converted there, so use one form for the whole schema`,
+        )
+      return JSON.parse(text)
     } catch (error) {
       warnings.push(
         `${field} is not published: ${(error as Error).message}; use plain JSON, or a schema of zod 4.2 or later`,
@@ -36,6 +47,10 @@ export function declarationOf(tool: Offer): Partial<Record<keyof DeclaredTool, u
   if (hasLibrarySchema && !validateInput && tool.validateInput !== false)
     warnings.push(
       'its arguments are not checked against inputSchema; set validateInput: true beside run, or false if the agent checks them',
+    )
+  if (!hasLibrarySchema && tool.validateInput === true)
+    warnings.push(
+      'validateInput is ignored without a zod schema; a JSON Schema is checked only for MCP clients',
     )
   return {
     title: read('title'),
