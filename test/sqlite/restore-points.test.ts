@@ -70,6 +70,17 @@ test('a rollback to an earlier call of a group says which calls it leaves out', 
   }
 })
 
+test('a keyed rollback with a long warning completes, and its repetition gives that warning', async (t) => {
+  const { cluster, values, b } = await withGroup(t)
+  const request = { partition, index: b, idempotencyKey: 'undo' }
+
+  const done = await cluster.rollBackPartition(request)
+
+  t.true(JSON.stringify(done).length > 255)
+  t.deepEqual(await values(), ['before'])
+  t.deepEqual(await cluster.rollBackPartition(request), done)
+})
+
 test('a rollback to a time between switches of the log has the rows and events of that time', async (t) => {
   const { on, node, backUp, restart, logsPages, values } = await start(t)
   const times: number[] = []

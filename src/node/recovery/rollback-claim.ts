@@ -21,6 +21,10 @@ export interface CurrentHistory extends History {
   readonly namedEpoch: number
 }
 
+/** A note has at most 255 characters of JSON, in which escapes may double a text. So warnings are stored apart, in pieces. */
+const warningPiece = /.{1,100}/gs
+const nameOfPiece = (epoch: number, position: number): string => `warn ${epoch} ${position}`
+
 export class RollbackClaim {
   readonly #partition: string
   readonly #notes: RequestNotes | null
@@ -43,7 +47,8 @@ export class RollbackClaim {
     await this.#note('ends', current)
     const begun = current.isRunning ? await notes?.find(`begins ${current.epoch}`) : undefined
     // Another node of this cluster made it.
-    return (begun ?? (await notes?.find('result'))) as RolledBack | undefined
+    const result = (begun ?? (await notes?.find('result'))) as RolledBack | undefined
+    return result === undefined ? undefined : this.#withWarnings(result)
   }
 
   /** Whether `earlierResult` has found that the request was attempted before. That attempt may still succeed. */
@@ -77,12 +82,26 @@ export class RollbackClaim {
   }
 
   /** To be called before the new history can run. */
-  noteBeginning(result: RolledBack): Promise<void> {
-    return this.#note(`begins ${result.epoch}`, result)
+  async noteBeginning(result: RolledBack): Promise<void> {
+    const lines = result.warnings.map((warning) => warning.replace(/\p{Cc}/gu, ' '))
+    const pieces = lines.join('\n').match(warningPiece) ?? []
+    for (const [position, piece] of pieces.entries())
+      await this.#note(nameOfPiece(result.epoch, position), piece)
+    await this.#note(`begins ${result.epoch}`, { ...result, warnings: [] })
   }
 
   noteResult(result: RolledBack): Promise<void> {
-    return this.#note('result', result)
+    return this.#note('result', { ...result, warnings: [] })
+  }
+
+  async #withWarnings(result: RolledBack): Promise<RolledBack> {
+    let text = ''
+    for (let position = 0; ; position++) {
+      const piece = await this.#notes?.find(nameOfPiece(result.epoch, position))
+      if (typeof piece !== 'string') break
+      text += piece
+    }
+    return text === '' ? result : { ...result, warnings: text.split('\n') }
   }
 
   async #note(name: string, value: unknown): Promise<void> {
