@@ -241,3 +241,17 @@ test("neither the statistics nor a copy of the schema show the engine's tables",
   t.is(await value('SELECT group_concat(tbl) FROM sqlite_stat1'), 'counter')
   t.is(await value('SELECT group_concat(name) FROM names'), 'counter,names')
 })
+
+test('a query of the statistics and a copy of the schema may use hidden columns', async (t) => {
+  const { client } = await start(t)
+  await client.executeMultiple('ANALYZE; CREATE TABLE copy AS SELECT * FROM sqlite_schema WHERE 0')
+
+  for (const id of ['rowid', '_rowid_', '"oid"']) {
+    const { columns } = await client.execute(`SELECT * FROM sqlite_stat1 ORDER BY ${id}`)
+    const { rowsAffected } = await client.execute(
+      `INSERT INTO copy SELECT * FROM sqlite_schema WHERE name = 'counter' ORDER BY ${id}`,
+    )
+
+    t.deepEqual([columns, rowsAffected], [['tbl', 'idx', 'stat'], 1])
+  }
+})

@@ -53,7 +53,9 @@ export class RunnableSql {
     this.countsRows = changesRows(statement)
     const hasQuery =
       isRead || (this.countsRows && statement.tokens.some(({ word }) => word === 'SELECT'))
-    this.parameters = new Parameters(hasQuery ? hidingEngineTables(statement) : statement.text)
+    this.parameters = new Parameters(
+      hasQuery ? hidingEngineTables(statement, isRead) : statement.text,
+    )
     this.verb = first
     this.readsCounters = (isRead || this.countsRows) && callsOf(statement, counterNames).length > 0
     this.drop = first === 'DROP' ? statement : null
@@ -99,6 +101,7 @@ const catalogs = new Map([
   ['sqlite_stat1', 'tbl'],
   ['sqlite_stat4', 'tbl'],
 ])
+const hiddenColumns = new Set(['rowid', '_rowid_', 'oid', 'arg'])
 
 export function classify(sql: string): ClientSql {
   const cached = cache.get(sql)
@@ -186,14 +189,19 @@ function callsOf(
 }
 
 /** A tool that compares schemas would try to drop the engine's tables. So a common table expression without them shadows each
- *  catalog that a query names. */
-function hidingEngineTables({ text, tokens }: Statement): string {
+ *  catalog that a query names.
+ *
+ *  Such an expression has no hidden columns. A statement that names one keeps the real catalog, unless it only reads the schema. */
+function hidingEngineTables({ text, tokens }: Statement, isRead: boolean): string {
   if (tokens[0]?.word === 'EXPLAIN') return text
+  const names = tokens.map((token) => unquoteName(token.text).toLowerCase())
+  const hasHiddenColumn = names.some((name) => hiddenColumns.has(name))
   const used = new Set<string>()
   let sql = text
   for (const [at, token] of [...tokens.entries()].reverse()) {
-    const name = unquoteName(token.text).toLowerCase()
+    const name = names[at] ?? ''
     if (!catalogs.has(name)) continue
+    if (hasHiddenColumn && (!isRead || name.startsWith('sqlite_stat'))) continue
     if (tokens[at + 1]?.word === '(') {
       const end = token.offset + token.text.length
       const [noArguments] = /^\s*\(\s*\)/.exec(sql.slice(end)) ?? []
