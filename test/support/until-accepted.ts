@@ -18,17 +18,11 @@ const unsettledCodes: readonly ErrorCode[] = [
   'ERR_UNAVAILABLE',
 ]
 
-/** A node that has just restarted denies its partitions until it has replayed the control plane's log. */
-const isStillReplaying = (error: unknown): boolean =>
-  error instanceof Error && error.message.includes('there is no partition ')
-
 /** `until` for an action that is safe to repeat. Any error but those above and `moreCodes` fails the test at once. */
 export function untilAccepted<Value>(
   action: () => Promise<Value>,
   ...moreCodes: readonly ErrorCode[]
 ): Promise<Exclude<Value, false | null | undefined>> {
   const codes: readonly unknown[] = [...unsettledCodes, ...moreCodes]
-  const retryIf = (error: unknown): boolean =>
-    codes.includes((error as { code?: unknown }).code) || isStillReplaying(error)
-  return until(action, { retryIf })
+  return until(action, { retryIf: (error) => codes.includes((error as { code?: unknown }).code) })
 }

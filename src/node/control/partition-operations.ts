@@ -219,14 +219,14 @@ export class PartitionOperations {
     return notesOf(this.#ports.control(), this.#ports.authority, { ...request, call, target })
   }
 
-  /** Nobody leads a name that was mistyped, however long one waits. @throws ERR_INVALID_ARGUMENT */
+  /** Nobody leads a name that was mistyped, however long one waits. @throws ERR_INVALID_ARGUMENT; ERR_UNAVAILABLE */
   protected async assertExists(name: string): Promise<void> {
     const { host } = this.#ports
     const control = this.#ports.control()
     const isKnown = (): boolean =>
       host.has(name) || this.#ports.authority.partition(name) !== undefined
     // It may have been created through another node a moment ago.
-    if (!isKnown()) await control?.hearsAll()
+    if (!isKnown() && (await control?.hearsAll()) === false && !isKnown()) throw notCaughtUp(name)
     // Before the cluster is founded, a partition that the program has opened has no replica yet.
     if (isKnown() || (control === null && this.#ports.members.belonging === null)) return
     const all = [...this.#ports.authority.state.partitions, ...host.ofUser()]
@@ -241,10 +241,8 @@ export class PartitionOperations {
     const { partition: name } = request
     const control = this.control()
     this.#ports.authority.assertMayUse('fenced-histories')
-    if (!(await control.hearsAll()) && this.#ports.authority.partition(name) === undefined) {
-      const message = `this node has not caught up with its cluster, and does not know ${name} yet; try again`
-      throw new ClustorError('ERR_UNAVAILABLE', message, { fields: { partition: name } })
-    }
+    if (!(await control.hearsAll()) && this.#ports.authority.partition(name) === undefined)
+      throw notCaughtUp(name)
     await this.assertExists(name)
     const known = this.#ports.authority.partition(name)
     if (known === undefined || this.#ports.staleScope() === 'node') throw cannotRollBack(name)
@@ -371,4 +369,9 @@ function assertReplicas(replicas: number | undefined): void {
   if (Number.isInteger(replicas) && replicas >= 0 && replicas <= replicasMax) return
   const message = `a partition has 1 to ${replicasMax} replicas, or 0 for one on every node; not ${replicas}`
   throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { replicas } })
+}
+
+function notCaughtUp(partition: string): ClustorError {
+  const message = `this node has not caught up with its cluster, and does not know ${partition} yet; try again`
+  return new ClustorError('ERR_UNAVAILABLE', message, { fields: { partition } })
 }
