@@ -18,12 +18,14 @@ interface Server {
 
 const rounds = Number(process.argv[2] ?? 3)
 const batchEvents = 100
+/** The systems take turns, so that a change in the machine's speed affects all alike. */
+const sliceEvents = 10_000
 const streamCount = 1000
 const clientCount = 4
 /** The first phase includes the compiler's work, and creates the streams with their keys. */
 const phases = [
-  { name: 'first 20,000', batchCount: 200 },
-  { name: 'next 100,000', batchCount: 1000 },
+  { name: 'first 20,000', eventCount: 20_000 },
+  { name: 'next 100,000', eventCount: 100_000 },
 ]
 
 /** Like craton, the table refuses a repeated id, and can be read by position and by stream. */
@@ -43,32 +45,42 @@ if (checkout !== undefined) {
 }
 
 const costs = new Map<string, number[]>()
-for (let round = 0; round < rounds; round++) {
-  for (const [system, start] of round % 2 === 0 ? systems : [...systems].reverse()) {
-    await withStore(start, async (server) => {
-      for (const { name, batchCount } of phases) {
-        const key = `${system.padEnd(16)}${name}`
-        costs.set(key, [...(costs.get(key) ?? []), await measure(server, batchCount)])
-      }
-    })
-  }
-}
+for (let round = 0; round < rounds; round++) await runRound(new Map())
 console.log(`µs of CPU per event, in batches of ${batchEvents}: median (range) of ${rounds} rounds`)
 for (const [key, values] of costs) {
   const range = [Math.min(...values), Math.max(...values)].map((value) => value.toFixed(1))
   console.log(`${key}  ${median(values).toFixed(1)} (${range.join('–')})`)
 }
 
-/** @returns microseconds per event. */
-async function measure(server: Server, batchCount: number): Promise<number> {
-  const before = server.cpuSeconds()
-  let sentCount = 0
+/** Starts the systems that are not running yet, and measures all of them. */
+async function runRound(running: ReadonlyMap<string, Server>): Promise<void> {
+  const next = [...systems][running.size]
+  if (next !== undefined) {
+    const [system, start] = next
+    return withStore(start, (server) => runRound(new Map(running).set(system, server)))
+  }
+  for (const { name, eventCount } of phases) {
+    const starts = Array.from(running, ([system, server]) => ({
+      key: `${system.padEnd(16)}${name}`,
+      server,
+      cpuSeconds: server.cpuSeconds(),
+    }))
+    for (let first = 0; first < eventCount; first += sliceEvents)
+      for (const server of running.values()) await sendSlice(server, first)
+    for (const { key, server, cpuSeconds } of starts) {
+      const microseconds = ((server.cpuSeconds() - cpuSeconds) * 1e6) / eventCount
+      costs.set(key, [...(costs.get(key) ?? []), microseconds])
+    }
+  }
+}
+
+async function sendSlice(server: Server, first: number): Promise<void> {
+  let next = first
   const client = async (): Promise<void> => {
-    while (sentCount < batchCount * batchEvents)
-      await server.append(Array.from({ length: batchEvents }, () => eventOf(sentCount++)))
+    while (next < first + sliceEvents)
+      await server.append(Array.from({ length: batchEvents }, () => eventOf(next++)))
   }
   await Promise.all(Array.from({ length: clientCount }, client))
-  return ((server.cpuSeconds() - before) * 1e6) / sentCount
 }
 
 /** About 190 bytes as JSON. */
