@@ -6,11 +6,15 @@ import { readApp } from '../cli/app-files.js'
 import { readConfigFile } from '../config/config.js'
 import { folderWith } from './support/files.js'
 
-let warnings: string[] = []
-test.beforeEach(() => {
-  warnings = []
+function captureWarnings(t: ExecutionContext): string[] {
+  const warnings: string[] = []
+  const { error } = console
   console.error = (line: string) => warnings.push(line.replace(/^warning: .*?\.yaml: /, ''))
-})
+  t.teardown(() => {
+    console.error = error
+  })
+  return warnings
+}
 
 const read = (t: ExecutionContext, text: string | Buffer): Promise<GivenAgent[]> =>
   readApp(folderWith(t, { 'app.yaml': text, 'a.js': 'export default () => 1' }))
@@ -20,6 +24,7 @@ const withValue = (value: string): string =>
 test.serial(
   'a value that YAML changes stays as earlier releases read it, with a warning',
   async (t) => {
+    const warnings = captureWarnings(t)
     const changes = [
       ['01234', '1234'],
       ['1.10', '1.1'],
@@ -46,6 +51,7 @@ test.serial(
 )
 
 test.serial('a value that arrives as written gets no warning', async (t) => {
+  const warnings = captureWarnings(t)
   for (const X of ['8080', '1.5', 'true', 'no', '2030-03-01', '12:30'])
     t.like(await read(t, withValue(X)), [{ env: { X } }])
   t.like(await read(t, `${withValue('"01"')}    limits: { turnMs: 1e3 }\n`), [{ env: { X: '01' } }])
@@ -54,6 +60,7 @@ test.serial('a value that arrives as written gets no warning', async (t) => {
 })
 
 test.serial('a changed key, tag or secret is named, and the secret is not shown', async (t) => {
+  const warnings = captureWarnings(t)
   await read(
     t,
     'agents:\n  007:\n    file: a.js\n    secrets: { h: { pin: 0042, word: !sesame } }\n',
@@ -67,6 +74,7 @@ test.serial('a changed key, tag or secret is named, and the secret is not shown'
 })
 
 test.serial('merge keys work at every level of an app, and own keys win', async (t) => {
+  const warnings = captureWarnings(t)
   const text = `x-base: &base { file: a.js, env: &env { DRY_RUN: yes, ZIP: 01234 } }
 agents:
   a: *base
@@ -89,6 +97,7 @@ agents:
 test.serial(
   'UTF-16 is read, other encodings get a warning, and a syntax error names its file',
   async (t) => {
+    const warnings = captureWarnings(t)
     t.like(await read(t, Buffer.from(`\uFEFF${withValue('Köln')}`, 'utf16le')), [
       { env: { X: 'Köln' } },
     ])
@@ -103,6 +112,7 @@ test.serial(
 )
 
 test.serial('the configuration has merge keys and the same warnings', (t) => {
+  const warnings = captureWarnings(t)
   const text = 'node:\n  <<: { workers: ${WORKERS}, data_dir: ${DIR} }\n  id: 01\napi:\n  listen:\n'
   const file = path.join(folderWith(t, { 'config.yaml': text }), 'config.yaml')
 
