@@ -43,6 +43,22 @@ test('a log is switched to statements for a plain file and back, with its keys, 
   await assertEqualReplicas()
 })
 
+test('a conversion to a plain file is dropped if the file has begun to log pages meanwhile', async (t) => {
+  const { cluster, on, follower, values } = await pageCluster(t)
+  const { commands } = await on(follower)
+  const file = machineOn(cluster, follower).state.file!
+  // It wants a plain file until the conversion has begun, as if a snapshot had arrived then.
+  Object.defineProperty(file, 'wantedFormat', { value: 'wal', configurable: true })
+  file.verify = () => Promise.resolve(void Reflect.deleteProperty(file, 'wantedFormat'))
+
+  await until(() => file.wantedFormat !== 'wal')
+  await pause(5_000)
+
+  t.is(file.format, 'checksummed')
+  await commands.add('later')
+  t.deepEqual(await values(), ['later'])
+})
+
 test('a switch waits for a node that is down, and why says so', async (t) => {
   const { cluster, on, restart, logsPages, values } = await pageCluster(t, plain)
   await (await on('n1')).commands.add('kept')

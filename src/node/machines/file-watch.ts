@@ -154,7 +154,6 @@ export class FileWatch {
   async #convert(watched: Watched): Promise<void> {
     const { replica, machine, file } = watched
     const { snapshots } = replica
-    const format = file.wantedFormat
     watched.work = 'claiming'
     // A conversion would end the copy that a peer or a backup is reading.
     if (snapshots.copies.streamed !== null || (await this.#isPeerConverting(replica))) {
@@ -166,7 +165,11 @@ export class FileWatch {
       await file.verify(signal)
       // A leader that cannot hand over converts anyway, and its callers wait.
       if (file.bytes > handOverBytes) await handOver(replica).catch(() => undefined)
-      const converted = replica.betweenBatches(() => machine.convertFile(format, signal))
+      const converted = replica.betweenBatches(async () => {
+        // A snapshot or a switch may have brought a page log meanwhile, which a plain file cannot apply.
+        const format = file.wantedFormat
+        if (format !== file.format) await machine.convertFile(format, signal)
+      })
       await unlessAborted(converted, signal)
     })
   }
