@@ -7,7 +7,7 @@ const options = JSON.parse(process.argv[2] ?? '{}') as NodeOptions
 process.once('disconnect', () => process.exit(0))
 // Ctrl-C is for the parent, which ends the run in good order.
 process.on('SIGINT', () => undefined)
-export const node = await Node.open({
+const node = await Node.open({
   // Hosts in network namespaces have addresses that look like those of other machines.
   insecure: true,
   ...options,

@@ -322,7 +322,7 @@ test('a dispute does not wait for a replica that needs a copy from the disputed 
   await until(() => node.partition(partition)?.status().snapshots?.incoming)
 
   const { replicas } = await node.cluster.compareReplicas({ partition })
-  await node.cluster.rebuildReplicas({ partition, source: 'n1' })
+  await untilAccepted(() => node.cluster.rebuildReplicas({ partition, source: 'n1' }))
 
   t.regex(replicas[2]?.problem ?? '', /needs a snapshot/)
   const { queries } = await node.replicate(partition, machines.shop)
