@@ -15,6 +15,14 @@ const node = await Node.open({
     if (process.connected) process.send?.({ problem: error.code })
   },
 })
-process.on('message', () => void node.close().then(() => process.exit(0)))
+process.on('message', () => {
+  node.close().then(
+    () => process.exit(0),
+    (error: unknown) => {
+      console.error(error)
+      process.exit(1)
+    },
+  )
+})
 process.send?.('ready')
 await node.replicate(rowsPartition, rowsDatabase, { timeoutMs: 600_000 })
