@@ -13,6 +13,7 @@ export type { Election, Leader } from './key-value/election.js'
 export type { OperationResult } from './key-value/extended-commands.js'
 export type { LeaseInfo } from './key-value/extended-queries.js'
 export type { Lease, LeaseOptions } from './key-value/lease.js'
+export type { HeldLock, WithLockOptions } from './client/cluster-lock.js'
 export type { Lock, LockOptions } from './key-value/lock.js'
 export type { Listing, Scan, ScanOptions } from './key-value/scan.js'
 export type {

@@ -38,7 +38,7 @@ async function assertPartition(
   throw new ClustorError('ERR_PARTITION_UNKNOWN', message, { fields: { partition } })
 }
 
-function partitionsOf(status: unknown): readonly string[] {
+export function partitionsOf(status: unknown): readonly string[] {
   const { partitions } = status as { readonly partitions?: readonly { partition: string }[] }
   return (partitions ?? []).map(({ partition }) => partition)
 }

@@ -44,6 +44,8 @@ import { systemTimers } from '../os/timers.js'
 import type { ClusterAdministration } from '../control-plane/administration.js'
 import { processRandom, readContext, readEndpoints } from './client-options.js'
 import type { ClientOptions } from './client-options.js'
+import { acquireClusterLock, runWithLock } from './cluster-lock.js'
+import type { HeldLock, WithLockOptions } from './cluster-lock.js'
 import { ClusterClient } from './cluster-client.js'
 import { ClusterIdentity } from './cluster-identity.js'
 import { clientClosed } from './context.js'
@@ -322,6 +324,15 @@ export class Client {
       poll: (request, options) => this.#query(target, request, options, builtInPoll),
       history: (options) => this.history(partition, options),
     })
+  }
+
+  /** As `Node.withLock`. The first lock of a cluster needs the role `admin`, because it creates a partition. */
+  withLock<Result>(
+    name: string,
+    work: (lock: HeldLock) => Result,
+    options: WithLockOptions = {},
+  ): Promise<Awaited<Result>> {
+    return runWithLock(() => acquireClusterLock(this, name, options), work)
   }
 
   /** The typed calls of a partition that runs a definition of `defineMachine`. Resolves when the partition accepts commands.

@@ -47,6 +47,8 @@ export const gateTable = {
     'The log of a database carries the bytes that each write has changed, and a node may run its transactions itself. Each existing database passes through its log once, and its writes wait meanwhile.',
   'function-writes':
     'A leader tells a library that a statement has written through a function or a virtual table, so that it commits.',
+  'cluster-locks':
+    'Every node can run the partition `clustor-locks`, which holds the locks of `withLock`.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type Gate = keyof typeof gateTable

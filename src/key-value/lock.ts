@@ -133,7 +133,7 @@ export async function tryAcquire(
 }
 
 /** A signal whose reason is the error for the caller. */
-function limitWaiting(options: LockOptions): Disposable & { readonly signal: AbortSignal } {
+export function limitWaiting(options: LockOptions): Disposable & { readonly signal: AbortSignal } {
   refuseUnknown('lock', options, lockKeys)
   const { signal, timeoutMs = Infinity } = options
   if (!(timeoutMs > 0)) throw invalidArgument('timeoutMs', timeoutMs, 'a positive number')

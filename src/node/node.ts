@@ -2,6 +2,8 @@ import { setTimeout as delay } from 'node:timers/promises'
 
 import type { MachineFactory, StateMachine } from '../apply/state-machine.js'
 import type { ClustorError } from '../base/errors.js'
+import { acquireClusterLock, runWithLock } from '../client/cluster-lock.js'
+import type { HeldLock, WithLockOptions } from '../client/cluster-lock.js'
 import { checkClusterRequest } from '../client/cluster-requests.js'
 import { administrationCalls } from '../control-plane/administration.js'
 import type { AdministrationCall, ClusterAdministration } from '../control-plane/administration.js'
@@ -216,6 +218,18 @@ export class Node {
   /** The key-value store of a partition that runs `KeyValueMachine`, as `Client.keyValue`. It works on any node, whichever leads or holds the partition. */
   keyValue(partition: string): KeyValueClient {
     return this.#parts.forwarder.client.keyValue(partition)
+  }
+
+  /** Runs a function, such as a migrator, while no other process of the cluster holds the lock of this name. Needs `machines`, but no
+   *  key-value store. The lock is not reentrant. @returns the function's result.
+   *  @throws (rejects) what the function throws; ERR_LOCK_LOST after a function that outlasted its lock; ERR_TIMEOUT and ERR_ABORTED by
+   *  the options; ERR_GATE_CLOSED until an upgrade is finalized; as `Client.propose`. */
+  withLock<Result>(
+    name: string,
+    work: (lock: HeldLock) => Result,
+    options: WithLockOptions = {},
+  ): Promise<Awaited<Result>> {
+    return runWithLock(() => acquireClusterLock(this, name, options), work)
   }
 
   /** An open partition, or undefined. */

@@ -11,6 +11,7 @@ import type { CallOptions } from '../transport/wire/call-options.js'
 import { Node } from './node.js'
 import type { NodeOptions } from './node-options.js'
 import { plainNodeStatus, plainStatus } from '../replica/status/node-status.js'
+import { ThreadLocks } from './thread/thread-locks.js'
 import { ThreadMachines } from './thread/thread-machines.js'
 import { Outbox, packed, plainError } from './thread/thread-messages.js'
 import type { Reply, Request } from './thread/thread-messages.js'
@@ -28,6 +29,7 @@ const outbox = new Outbox<Reply>(port, (reply, error) => {
 const aborts = new Map<number, AbortController>()
 let machines: Readonly<Record<string, unknown>> = {}
 let node: Node
+let locks: ThreadLocks
 let typed: ThreadMachines
 
 port.on('message', (requests: readonly Request[]) => {
@@ -69,6 +71,7 @@ async function run(
     return callKeyValue(method, args, { ...(call.arguments.at(-1) as CallOptions), signal })
   }
   const callOptions = { ...(call.arguments.at(-1) as CallOptions), signal }
+  if (callee === 'locks') return locks.answer(method, args[0], callOptions)
   if ('typed' in callee) return typed.answer(callee.typed, method, args[0], callOptions)
   const partition = node.partition(callee.partition)
   if (partition === undefined) {
@@ -101,6 +104,7 @@ const nodeCalls: Readonly<Record<string, (...names: string[]) => Promise<unknown
       onProblem,
       ...(kinds === undefined ? {} : { machines: kinds }),
     })
+    locks = new ThreadLocks(node)
     typed = new ThreadMachines(node, kinds)
   },
   openPartition: async (name = '', machine = '') => {

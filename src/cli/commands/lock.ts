@@ -1,10 +1,10 @@
-import { hostname } from 'node:os'
 import type { Command } from 'commander'
 import { Option } from 'commander'
 import { jsonLine } from '../../base/json-line.js'
 import { ClustorError } from '../../client.js'
-import type { Election, Leader, Lock } from '../../client.js'
-import { connect } from '../connect.js'
+import type { Client, Election, KeyValueClient, Leader, Lock } from '../../client.js'
+import { holderName, lockPartition, openLockStore } from '../../client/cluster-lock.js'
+import { connect, connectToAny, partitionsOf } from '../connect.js'
 import type { CommandContext } from '../context.js'
 import { exitCodes } from '../exit-codes.js'
 import type { ClientFlags } from '../flags.js'
@@ -25,6 +25,8 @@ interface LeaderFlags extends ClientFlags {
   readonly watch?: true
 }
 
+type TakeLock = (store: KeyValueClient) => Promise<Lock | null>
+
 /** `clustor lock NAME -- COMMAND`: runs a command while it holds a lock. */
 export function addLock(program: Command, context: CommandContext): void {
   const command = program
@@ -34,14 +36,42 @@ export function addLock(program: Command, context: CommandContext): void {
     .option('--wait <duration>', 'give up after this long (default: never)', readDuration)
     .addOption(new Option('--try', 'give up at once if the lock is taken').conflicts('wait'))
   addHoldFlags(command, context).action(async (name: string, words: string[], flags: LockFlags) => {
-    await using client = await connect(flags, context)
-    const store = client.keyValue(flags.partition)
-    const value = `${hostname()} pid ${process.pid}`
+    const isDefault =
+      command.getOptionValueSource('partition') === 'default' && flags.partition === 'default'
+    const mayBeMissing = isDefault || flags.partition === lockPartition
+    await using client = await (mayBeMissing ? connectToAny : connect)(flags, context)
+    const value = holderName()
     const options = { ttlMs: flags.ttl, value, timeoutMs: flags.wait, signal: context.signal }
-    const lock = await (flags.try ? store.tryLock(name, options) : store.lock(name, options))
+    const take: TakeLock = (store) =>
+      flags.try ? store.tryLock(name, options) : store.lock(name, options)
+    if (flags.partition === lockPartition) await openLockStore(client)
+    const lock = await (isDefault
+      ? takeByDefault(client, take, context)
+      : take(client.keyValue(flags.partition)))
     if (lock === null) throw new ClustorError('ERR_BUSY', `the lock ${name} is taken`)
     await hold(lock, words, flags, context)
   })
+}
+
+/** Uses the partition `default` if that is a key-value store, and otherwise the locks of `withLock`. */
+async function takeByDefault(
+  client: Client,
+  take: TakeLock,
+  { signal }: CommandContext,
+): Promise<Lock | null> {
+  try {
+    if (await mayHaveDefault(client, signal)) return await take(client.keyValue('default'))
+  } catch (error) {
+    if (!(error instanceof ClustorError) || error.code !== 'ERR_MACHINE_MISMATCH') throw error
+  }
+  return take(await openLockStore(client))
+}
+
+/** A node that has just started may know no partition yet, and must not choose another lock than its peers. */
+async function mayHaveDefault(client: Client, signal: AbortSignal): Promise<boolean> {
+  const held = partitionsOf(await client.status({ signal }))
+  if (held.length === 0 || held.includes('default')) return true
+  return (await client.cluster.partitions()).some(({ partition }) => partition === 'default')
 }
 
 /** `clustor elect NAME VALUE -- COMMAND`: runs a command while it leads an election. */

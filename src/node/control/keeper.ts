@@ -1,6 +1,8 @@
 import type { MachineFactory } from '../../apply/state-machine.js'
 import { ClustorError, messageOf } from '../../base/errors.js'
+import { lockMachine } from '../../client/cluster-lock.js'
 import type { ControlPartition } from '../../control-plane/control-state.js'
+import { KeyValueMachine } from '../../key-value/machine.js'
 import type { HeldPartitions } from '../members/node-file.js'
 import type { Creation, Trash } from '../replicas/copies.js'
 
@@ -22,6 +24,8 @@ export interface KeeperPorts {
 
 /** Partitions that are opened at the same time: each waits for the disk most of the time. */
 const openingMax = 16
+
+const builtInMachines: Machines = { [lockMachine]: () => new KeyValueMachine() }
 
 /** Opens and closes the partitions of a node as its copy of `_control` wants it.
  *
@@ -107,7 +111,7 @@ export class Keeper {
 
   async #open(partition: ControlPartition, note: () => Promise<void>): Promise<void> {
     const { machines, trash, isOpen, open } = this.#ports
-    const machine = machines[partition.machine]
+    const machine = machines[partition.machine] ?? builtInMachines[partition.machine]
     if (machine === undefined) throw unknownMachine(partition, machines)
     await note()
     await trash.restore(partition)

@@ -2,6 +2,7 @@ import type { Fence, FenceChange } from '../../apply/fence.js'
 import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import { invalidArgument, isPosition } from '../../base/values.js'
+import { lockMachine } from '../../client/cluster-lock.js'
 import { readPartitionName } from '../../config/settings.js'
 import type {
   AdministrationOptions,
@@ -102,7 +103,8 @@ export class PartitionOperations {
   }: Request<'createPartition'>): Promise<void> {
     const control = this.control()
     readPartitionName(name, 'createPartition')
-    control.assertMachine(machine)
+    if (machine === lockMachine) this.#ports.authority.assertMayUse('cluster-locks')
+    else control.assertMachine(machine)
     assertReplicas(replicas)
     if (replicas !== undefined && !isPlaced(control)) {
       throw gateClosed()

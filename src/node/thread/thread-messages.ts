@@ -4,9 +4,14 @@ import type { MessagePort, Worker } from 'node:worker_threads'
 import { ClustorError } from '../../base/errors.js'
 import type { ErrorCode, Outcome } from '../../base/errors.js'
 
-/** Whom a call is for: the node, its cluster, a key-value store, or a raw or typed partition by name. */
+/** Whom a call is for: the node, its cluster, a key-value store, its locks, or a raw or typed partition by name. */
 export type Callee =
-  'node' | 'cluster' | 'key-value' | { readonly partition: string } | { readonly typed: string }
+  | 'node'
+  | 'cluster'
+  | 'key-value'
+  | 'locks'
+  | { readonly partition: string }
+  | { readonly typed: string }
 
 /** From the program to the node. */
 export type Request =

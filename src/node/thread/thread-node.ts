@@ -3,6 +3,8 @@ import { pathToFileURL } from 'node:url'
 
 import type { StateMachine } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
+import { runWithLock } from '../../client/cluster-lock.js'
+import type { HeldLock, WithLockOptions } from '../../client/cluster-lock.js'
 import type { ClusterAdministration } from '../../control-plane/administration.js'
 import { administrationCalls } from '../../control-plane/administration.js'
 import { KeyValueClient } from '../../key-value/client.js'
@@ -14,6 +16,7 @@ import type { ReplicateOptions } from '../machines/typed-partitions.js'
 import type { NodeStatus } from '../../replica/status/node-status.js'
 import { keysOf, warnUnknown } from '../../options/check.js'
 import { ThreadCalls } from './thread-calls.js'
+import { acquireInThread } from './thread-locks.js'
 import { replicateInThread } from './thread-machines.js'
 import { ThreadPartition } from './thread-partition.js'
 
@@ -112,6 +115,15 @@ export class ThreadNode {
       query: (request, options) => call('query', request, options),
       history: (options) => call('history', null, options),
     })
+  }
+
+  /** As `Node.withLock`. The node's thread renews the lock, so the function may block the event loop for any time. */
+  withLock<Result>(
+    name: string,
+    work: (lock: HeldLock) => Result,
+    options: WithLockOptions = {},
+  ): Promise<Awaited<Result>> {
+    return runWithLock(() => acquireInThread(this.#calls, name, options), work)
   }
 
   /** As `Node.closePartition`: pending calls fail with ERR_CLOSED, and the files stay. */
