@@ -160,6 +160,7 @@ export const rooms = {
     // The executable plugs the benchmarks in when they are asked for; nothing else knows them.
     importsFiles: [
       'bench/command.ts',
+      'src/client/cluster-lock.ts',
       'src/key-value/codec.ts',
       'src/key-value/extended-commands.ts',
       'src/database/describe-entry.ts',

@@ -140,13 +140,6 @@ test('a file that cannot be imported whole changes nothing', async (t) => {
     [file('missing.db'), /ENOENT/],
     [damaged, /damaged \(|malformed/],
     [
-      file(
-        'orphan.db',
-        'PRAGMA foreign_keys=OFF; CREATE TABLE t (a PRIMARY KEY, b REFERENCES t); INSERT INTO t VALUES (1, 2)',
-      ),
-      /missing row/,
-    ],
-    [
       file('rollback.db', 'CREATE TABLE t (a UNIQUE ON CONFLICT ROLLBACK)'),
       /definition of t.*ROLLBACK/,
     ],

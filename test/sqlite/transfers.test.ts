@@ -1,4 +1,4 @@
-import { rmSync } from 'node:fs'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import type { ExecutionContext } from 'ava'
 
@@ -35,7 +35,7 @@ function connectWithFold(file: string): SqliteConnection {
 function fileWith(t: ExecutionContext, sql: string): string {
   const file = path.join(newDirectory(t), 'in.db')
   const connection = connectWithFold(file)
-  connection.exec(`BEGIN; ${sql}; COMMIT`)
+  connection.exec(`PRAGMA foreign_keys = OFF; BEGIN; ${sql}; COMMIT`)
   connection.close()
   return file
 }
@@ -63,14 +63,16 @@ function open(
     propose: (entry: Uint8Array) => Promise.resolve({ result: apply(entry) }),
   } as unknown as Replica)
   const send = sqlAccess((request) => service.answer(request))
+  const warnings: string[] = []
   return {
+    warnings,
     machine,
     directory,
     exec: commands.exec,
     column: queries.column,
     importFrom: async (file: string) => {
       using source = ImportSource.open(file)
-      await importFile(send, source, transfer)
+      await importFile(send, source, { ...transfer, onWarning: (each) => warnings.push(each) })
       for (const step of stepsOf(databaseOf(machine)!.plan))
         decodeReply(
           machine.privileged('task', () => apply(encodeTask(step))),
@@ -200,14 +202,119 @@ testOnBothLogs(
 testOnStatements(
   'under the rules of version 2, an index is rebuilt only if it covers its table',
   async (t) => {
-    const { importFrom, column } = open(t, {}, undefined, (activation) => ({
+    const { importFrom, column, warnings } = open(t, {}, undefined, (activation) => ({
       ...activation,
       rules: 2,
     }))
 
     await t.throwsAsync(importFrom(fileWith(t, search('is_public'))), { code: 'ERR_GATE_CLOSED' })
-    await importFrom(fileWith(t, search('true')))
+    await importFrom(fileWith(t, `${search('true')}; PRAGMA user_version = 3`))
 
+    t.regex(warnings.join(), /user_version was not imported/)
     t.deepEqual(await column(hits), [1, 2, 4])
+  },
+)
+
+testOnBothLogs('an import keeps user_version and application_id', async (t) => {
+  const [version, id] = [2, -7]
+  const { importFrom, exported, warnings } = open(t, {})
+  const pragmas = `PRAGMA user_version = ${version}; PRAGMA application_id = ${id}`
+
+  await importFrom(fileWith(t, `CREATE TABLE "a" ("b" CHECK ("b" > 0)); ${pragmas}`))
+
+  const copy = connect(await exported())
+  t.teardown(() => void copy.close())
+  const header = copy.prepare('SELECT * FROM pragma_user_version, pragma_application_id').get()
+  t.like(header, { user_version: version, application_id: id })
+  t.deepEqual(warnings, [])
+})
+
+testOnBothLogs(
+  'a file that was written without foreign keys is imported with warnings',
+  async (t) => {
+    const { importFrom, exec, column, warnings } = open(t, {})
+    const schema = `
+    CREATE TABLE parent (id INTEGER PRIMARY KEY, name);
+    CREATE TABLE child (id REFERENCES parent DEFERRABLE INITIALLY DEFERRED); INSERT INTO child VALUES (3), (4);
+    CREATE TABLE widow (id REFERENCES dropped); INSERT INTO widow VALUES (5);
+    CREATE TABLE mismatch (name REFERENCES parent (name)); INSERT INTO mismatch VALUES (6)`
+
+    await importFrom(fileWith(t, schema))
+    await exec(
+      'INSERT INTO parent (id) VALUES (1); INSERT INTO child VALUES (1); DELETE FROM child WHERE id = 4',
+    )
+
+    t.deepEqual(
+      await column('SELECT * FROM child UNION SELECT * FROM widow UNION SELECT * FROM mismatch'),
+      [1, 3, 5, 6],
+    )
+    t.regex(warnings.join(), /child .* parent: 2.*widow .* dropped: 1.*foreign key mismatch/)
+    await t.throwsAsync(exec('INSERT INTO child VALUES (9)'), { message: /FOREIGN KEY/ })
+  },
+)
+
+testOnBothLogs("an import warns of Prisma's integer dates", async (t) => {
+  const { importFrom, warnings } = open(t, {})
+  const schema = `CREATE TABLE _prisma_migrations (migration_name, checksum);
+    CREATE TABLE Token (expires DATETIME); INSERT INTO Token VALUES (1700000000000)`
+
+  await importFrom(fileWith(t, schema))
+
+  t.regex(warnings.join(), /Token.*unixepoch-ms/)
+})
+
+/** Neither driver would create a schema with double-quoted strings, so its quotes are replaced in the file. */
+function fileWithDoubleQuotes(t: ExecutionContext, definitions: readonly string[]): string {
+  const file = fileWith(t, definitions.join(';'))
+  const bytes = readFileSync(file)
+  for (const sql of definitions)
+    bytes.write(sql.replaceAll("+'", " '").replaceAll("'", '"'), bytes.lastIndexOf(sql))
+  writeFileSync(file, bytes)
+  return file
+}
+
+testOnBothLogs(
+  'an import gives double-quoted strings single quotes, and leaves names alone',
+  async (t) => {
+    const { importFrom, exec, column, warnings } = open(t, {})
+    const definitions = [
+      `CREATE TABLE "job" ("state" CHECK ("state" IN ('new', 'job', '')), label AS ("fold"("state") || 'fold'))`,
+      `CREATE TABLE audit ("added")`,
+      `CREATE INDEX fresh ON job ("state") WHERE "state" = 'new'`,
+      `CREATE INDEX misspelt ON job (+'stat')`,
+      `CREATE VIEW outer_view AS SELECT "kind" || 'state' AS text FROM inner_view`,
+      `CREATE VIEW inner_view AS SELECT 'kind' AS "kind", "state" AS value /* "kind" */ FROM job`,
+      `CREATE TRIGGER inserted AFTER INSERT ON job WHEN new."state" = 'new' BEGIN
+      INSERT INTO audit ("added") VALUES ('added'); UPDATE audit SET "added" = "added" || '!'; END`,
+      `CREATE TRIGGER updated AFTER UPDATE OF state ON job BEGIN DELETE FROM inner_view WHERE value = 'job'; END`,
+      `CREATE TRIGGER deleted INSTEAD OF DELETE ON inner_view BEGIN INSERT INTO audit VALUES ('gone'); END`,
+    ]
+
+    await importFrom(fileWithDoubleQuotes(t, definitions))
+    await exec("INSERT INTO job VALUES ('new'); UPDATE job SET state = 'job'")
+
+    const stored = await column(
+      "SELECT replace(sql, ' +', '+') FROM sqlite_schema WHERE tbl_name NOT GLOB '?clustor*'",
+    )
+    t.deepEqual(stored.toSorted(), definitions.toSorted())
+    t.deepEqual(await column('SELECT * FROM audit UNION ALL SELECT * FROM outer_view'), [
+      'added!',
+      'gone',
+      'kindstate',
+    ])
+    t.is(warnings.filter((each) => each.includes('imported with single quotes')).length, 8)
+  },
+)
+
+testOnBothLogs(
+  'an import escapes quotes within strings, and keeps a view that does not compile',
+  async (t) => {
+    const { importFrom, column, warnings } = open(t, {})
+    const schema = `CREATE VIEW said AS SELECT "it's ""so""; --" AS text; CREATE VIEW stale AS SELECT "a" FROM dropped`
+
+    await importFrom(fileWith(t, schema))
+
+    t.deepEqual(await column('SELECT * FROM said'), [`it's "so"; --`])
+    t.regex(warnings.join(), /view stale could not be checked.*dropped/)
   },
 )

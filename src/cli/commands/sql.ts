@@ -188,7 +188,8 @@ const importInto: Action = async (flags, context, file) => {
   const exists = (await client.cluster.partitions()).some((row) => row.partition === partition)
   const machines = machine === undefined ? [partition, hostedMachine] : [machine]
   if (!exists) await createDatabase(client, { partition }, machines)
-  const options = { baseline, signal, onProgress: progressNotes(output, flags) }
+  const onWarning = (warning: string): void => output.note(`clustor: warning: ${warning}`)
+  const options = { baseline, signal, onWarning, onProgress: progressNotes(output, flags) }
   const plan = await withAccess(flags, context, (send) => importFile(send, source, options))
   if (flags.json) output.json({ partition, rows: source.rowCount, ...plan })
   else {

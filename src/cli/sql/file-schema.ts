@@ -12,12 +12,14 @@ export interface SchemaObject {
   readonly name: string
   /** A shadow table holds the data of a virtual table. */
   readonly type: 'table' | 'virtual' | 'shadow' | 'index' | 'view' | 'trigger'
+  /** The table of an index or a trigger, and otherwise the same as `name`. */
+  readonly tableName: string
   readonly sql: string
   readonly hasRowid: number
 }
 
 const schemaQuery = `
-  SELECT object.name, iif(object.type = 'table', list.type, object.type) AS type, sql, NOT list.wr AS hasRowid
+  SELECT object.name, iif(object.type = 'table', list.type, object.type) AS type, tbl_name AS tableName, sql, NOT list.wr AS hasRowid
   FROM sqlite_schema AS object JOIN pragma_table_list AS list ON list.name = tbl_name COLLATE NOCASE AND list.schema = 'main'
   WHERE sql IS NOT NULL AND tbl_name NOT GLOB 'sqlite_*'
   ORDER BY object.rowid`

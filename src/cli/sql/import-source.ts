@@ -7,8 +7,10 @@ import { readHistories } from './file-history.js'
 import { assertRepeatable, hasExternalContent, hasOwnRows, readSchema } from './file-schema.js'
 import type { SchemaObject } from './file-schema.js'
 import { refillVirtualTable } from './refill-virtual-table.js'
+import { rowWarningsOf } from './row-warnings.js'
 import {
   assertIntact,
+  columnOf,
   declareUnknownFunctions,
   hasTable,
   isReadable,
@@ -16,6 +18,7 @@ import {
   prepareExact,
   rowCountOf,
 } from './sqlite-file.js'
+import { standardSchemaOf } from './standard-schema.js'
 import { rowsOf } from './table-rows.js'
 import type { SourceStatement } from './table-rows.js'
 
@@ -26,6 +29,10 @@ export class ImportSource implements Disposable {
   /** The rows that the file stores, which are those of shadow tables instead of virtual ones. */
   readonly storedRowCount: number
   readonly histories: ImportHistories
+  /** What the application should know about its imported data. */
+  readonly warnings: readonly string[]
+  /** What the file's header stores for the application. */
+  readonly headerPragmas: readonly { readonly name: string; readonly value: number }[]
   readonly #connection: SqliteConnection
   readonly #schema: readonly SchemaObject[]
 
@@ -50,14 +57,14 @@ export class ImportSource implements Disposable {
     connection.exec('BEGIN')
     declareUnknownFunctions(connection)
     assertIntact(connection)
-    const orphan = connection.prepare('PRAGMA foreign_key_check').get() as
-      { table: string; parent: string } | undefined
-    if (orphan !== undefined) {
-      throw new Error(
-        `a row of ${orphan.table} refers to a missing row of ${orphan.parent}, as PRAGMA foreign_key_check shows`,
-      )
-    }
-    this.#schema = readSchema(connection)
+    const { schema, warnings } = standardSchemaOf(connection, readSchema(connection))
+    this.#schema = schema
+    const tableNames = this.#objects('table').map(({ name }) => name)
+    this.warnings = [...warnings, ...rowWarningsOf(connection, tableNames)]
+    this.headerPragmas = ['user_version', 'application_id'].map((name) => ({
+      name,
+      value: Number(columnOf(connection, `PRAGMA ${name}`)[0]),
+    }))
     const count = (tables: readonly SchemaObject[]): number =>
       tables.reduce((sum, { name }) => sum + rowCountOf(connection, name), 0)
     const ordinaryCount = count(this.#objects('table'))
@@ -99,6 +106,10 @@ export class ImportSource implements Disposable {
     }
     yield* this.#sequences()
     yield* this.#objects('trigger').map(creationOf)
+    // The rules that allow shadow tables allow these pragmas too.
+    if (!copiesShadowTables) return
+    for (const { name, value } of this.headerPragmas)
+      yield { sql: `PRAGMA ${name} = ${value}`, parameters: [] }
   }
 
   [Symbol.dispose](): void {

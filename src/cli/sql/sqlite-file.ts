@@ -63,14 +63,15 @@ export const isReadable = (connection: SqliteConnection, table: string): boolean
   runsWithoutUserCode(() => connection.prepare(`SELECT * FROM ${quoteName(table)}`))
 
 /** This process lacks the functions that the user's `connect` registers. SQLite copies an index or a generated column without
- *  calling them, but their names must exist. Declaring a name that is no function's does no harm. */
-export function declareUnknownFunctions(connection: SqliteConnection): void {
-  const known = new Set(columnOf(connection, 'SELECT lower(name) FROM pragma_function_list'))
+ *  calling them, but their names must exist. Declaring a name that is no function's does no harm.
+ *  @param target gets the functions that the schema of `connection` names. */
+export function declareUnknownFunctions(connection: SqliteConnection, target = connection): void {
+  const known = new Set(columnOf(target, 'SELECT lower(name) FROM pragma_function_list'))
   const schema = columnOf(connection, 'SELECT lower(sql) FROM sqlite_schema').join()
   const calls = schema.matchAll(/[\w$\u0080-\uffff]{1,80}(?=["`\]]?\s*\()|\bregexp\b/g)
   for (const name of new Set(Array.from(calls, ([called]) => called))) {
     if (known.has(name)) continue
-    connection.function(name, { deterministic: true, varargs: true }, () => {
+    target.function(name, { deterministic: true, varargs: true }, () => {
       throw new Error(`no such function: ${name}`)
     })
   }

@@ -18,6 +18,11 @@ export interface TransferOptions {
   readonly onProgress: (progress: Progress) => void
 }
 
+interface ImportOptions extends TransferOptions {
+  readonly baseline?: string | undefined
+  readonly onWarning: (warning: string) => void
+}
+
 interface Batch {
   readonly steps: { readonly sql: string; readonly rows: (readonly unknown[])[] }[]
   rowCount: number
@@ -34,7 +39,7 @@ const pieceBytes = 1024 * 1024
 export async function importFile(
   send: SqlAccess,
   source: ImportSource,
-  { baseline, signal, onProgress }: TransferOptions & { readonly baseline?: string | undefined },
+  { baseline, signal, onProgress, onWarning }: ImportOptions,
 ): Promise<ImportPlan> {
   const id = randomUUID()
   const data = packData(source.histories)
@@ -75,6 +80,13 @@ export async function importFile(
     throw error
   }
   await send({ step: 'finish-import', id })
+  for (const warning of source.warnings) onWarning(warning)
+  for (const { name, value } of source.headerPragmas) {
+    if (copiesShadowTables || value === 0) continue
+    onWarning(
+      `${name} was not imported; finalize the upgrade, and run PRAGMA ${name} = ${value} before the application starts`,
+    )
+  }
   return plan
 }
 

@@ -87,7 +87,7 @@ export function taskRejection(task: Task, error: unknown): Uint8Array {
   return encodeFailure('ERR_MIGRATION_FAILED', migrationFailure(task, error))
 }
 
-/** The rows of an import come table by table; the importer has checked their foreign keys. */
+/** The rows of an import come table by table, and may lack their parents. */
 export const keyModeOfTask = (task: Task): 'ON' | 'IGNORED' | 'UNCHECKED' =>
   task.op === 'migrate' ? keyModeOf(task) : 'UNCHECKED'
 

@@ -5,7 +5,7 @@ import { withObjectRows } from '../driver/own-statement.js'
 import { quoteName, quoteText, unquoteName, wordsOf } from '../driver/sql-statements.js'
 import type { Statement } from '../driver/sql-statements.js'
 
-/** With `OFF`, all keys are checked at the end. `IGNORED` omits that check, as a migration's own tool does. `UNCHECKED` is for an import, whose file was checked. */
+/** With `OFF`, all keys are checked at the end. `IGNORED` omits that check, as a migration's own tool does. `UNCHECKED` is for an import, which copies the rows as they are. */
 export type KeyMode = 'ON' | 'OFF' | 'IGNORED' | 'UNCHECKED'
 
 interface Reader {
