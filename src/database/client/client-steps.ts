@@ -2,6 +2,7 @@
 import { types } from 'node:util'
 
 import { isBytes } from '../../base/values.js'
+import { warnOnce } from '../../options/check.js'
 import type { SqlValue, Step } from '../statements/steps.js'
 import type { SqlClientParameters, SqlClientStatement, SqlTransactionMode } from './client-types.js'
 
@@ -65,6 +66,12 @@ function sqlValueOf(value: unknown): SqlValue {
   if (isBytes(value)) return Buffer.from(value)
   if (types.isArrayBuffer(value)) return Buffer.from(new Uint8Array(value))
   if (types.isDate(value)) return sqlValueOf(value.getTime())
+  if (ArrayBuffer.isView(value)) {
+    warnOnce(
+      `a parameter of the type ${value.constructor.name} is bound as text, as by libSQL's client; to bind its bytes, pass new Uint8Array(value.buffer, value.byteOffset, value.byteLength) (docs/guide/sql-libraries.md#extensions-and-vectors)`,
+      'CLUSTOR_TYPED_ARRAY',
+    )
+  }
   // eslint-disable-next-line @typescript-eslint/no-base-to-string -- Libraries pass their decimals and URLs as objects.
   return sqlValueOf(String(value))
 }

@@ -24,6 +24,7 @@ import type {
 import { SqlFailure } from './remote-database.js'
 import type { RemoteDatabase, SessionTransaction } from './remote-database.js'
 import { scriptSteps } from './script-steps.js'
+import { TemporaryObjects } from './temporary-objects.js'
 
 interface OpenTransaction {
   readonly kind: 'open'
@@ -67,6 +68,7 @@ const commitUnknown: StepError = {
 export class Connection {
   state: SessionState
   readonly #database: RemoteDatabase
+  readonly #temporaryObjects = new TemporaryObjects()
   #transaction: OpenTransaction | FailedTransaction | null = null
   /** The open savepoints of a transaction that `SAVEPOINT` has begun. Releasing the first one commits it. */
   #savepoints: string[] = []
@@ -85,6 +87,13 @@ export class Connection {
     const transaction = this.#transaction
     if (transaction?.kind === 'open') return transaction.mode
     return transaction === null || transaction.until === 'statement' ? 'autocommit' : 'write'
+  }
+
+  /** What a transaction that may write has come to; null outside one. */
+  get writeProgress(): 'begun' | 'written' | 'failed' | null {
+    if (this.mode !== 'write') return null
+    if (this.#transaction?.kind !== 'open') return 'failed'
+    return this.#transaction.hasWritten ? 'written' : 'begun'
   }
 
   /** Whether its `state` says everything about it. */
@@ -144,6 +153,7 @@ export class Connection {
         await this.#fail(error, isOver ? 'statement' : hasBegun ? 'rollback' : 'reply')
       }
     }
+    if (this.#transaction === null) this.#temporaryObjects.warnOfUnused()
     return outcomes
   }
 
@@ -151,6 +161,7 @@ export class Connection {
   async close(): Promise<void> {
     const transaction = this.#transaction
     this.#transaction = null
+    this.#temporaryObjects.forget()
     if (transaction?.kind !== 'open') return
     this.#update(afterTransaction(this.state.switches), this.state.counters)
     await transaction.remote.abandon()
@@ -200,6 +211,7 @@ export class Connection {
       this.#transaction = null
     } else {
       this.#transaction = null
+      this.#temporaryObjects.forget()
       if (transaction?.kind === 'open') await transaction.remote.rollback()
     }
     return {}
@@ -289,6 +301,7 @@ export class Connection {
       if (outcome === null) return
       if (isAutocommit && usesDatabase(sql)) switches = afterTransaction(switches)
       if (isStepError(outcome)) return
+      this.#temporaryObjects.note(sql)
       switches = switchesAfter(switches, sql)
       counters = countersAfter(counters, sql, outcome)
     })
