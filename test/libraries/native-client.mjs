@@ -28,7 +28,7 @@ export function openKnex(t, config) {
 }
 
 /** Synchronizes the tables `note` and `tag`. @param text further options of that column. */
-export async function openTypeorm(t, config, text = {}) {
+export async function openTypeorm(t, config, text = {}, statementCacheSize = 0) {
   const { DataSource, EntitySchema } = require('typeorm')
   const id = { type: Number, primary: true, generated: true }
   const note = { type: 'many-to-one', target: 'note', onDelete: 'CASCADE' }
@@ -37,12 +37,16 @@ export async function openTypeorm(t, config, text = {}) {
     new EntitySchema({ name: 'tag', columns: { id }, relations: { note } }),
   ]
   const options = { type: 'better-sqlite3', database: ':memory:', entities, synchronize: true }
-  const db = await new DataSource({ ...options, driver: driverFor(config) }).initialize()
+  const db = await new DataSource({
+    ...options,
+    statementCacheSize,
+    driver: driverFor(config),
+  }).initialize()
   t.after(() => db.destroy())
   return db
 }
 
-test('libsql runs a transaction', async () => {
+test('libsql runs a transaction', async (t) => {
   const { config, valueOf } = await served('native')
   const db = driverFor(config)()
 
@@ -51,6 +55,24 @@ test('libsql runs a transaction', async () => {
 
   assert.equal(db.prepare('SELECT text FROM note').all()[0].text, 'kept')
   assert.equal(await valueOf('SELECT text FROM note'), 'kept')
+
+  await t.test('a statement that was prepared outside fails the whole transaction', async () => {
+    const outside = db.prepare("INSERT INTO note VALUES ('outside')")
+    const writeInside = () => db.prepare("INSERT INTO note VALUES ('inside')").run()
+
+    assert.throws(
+      db.transaction(() => [writeInside(), outside.run()]),
+      /statementCacheSize: 0/,
+    )
+    db.exec('BEGIN')
+    assert.throws(() => outside.run(), /rolled back/)
+    assert.throws(() => outside.run(), /rolled back/)
+    assert.throws(writeInside, /rolled back/)
+    db.exec('ROLLBACK')
+    outside.run()
+
+    assert.equal(await valueOf('SELECT group_concat(text) FROM note'), 'kept,outside')
+  })
 })
 
 test('Knex', async (t) => {
@@ -103,4 +125,25 @@ test('TypeORM saves rows, and rebuilds a table without losing child rows', async
 
   assert.match(await valueOf("SELECT sql FROM sqlite_schema WHERE name = 'note'"), /empty/)
   assert.equal(await valueOf('SELECT noteId FROM tag'), note.id)
+
+  for (const [cacheSize, error] of [
+    [0, /undone/],
+    [100, /statementCacheSize: 0/],
+  ]) {
+    await t.test(`with a cache of ${cacheSize}, no half of a transaction stays`, async () => {
+      const source = await openTypeorm(t, config, {}, cacheSize)
+      await source.manager.insert('note', { text: 'kept' })
+
+      for (const text of ['first attempt', 'second attempt']) {
+        const undone = source.transaction(async (tx) => {
+          await tx.save('note', { text })
+          await tx.save('note', { text })
+          throw new Error('undone')
+        })
+        await assert.rejects(undone, error)
+      }
+
+      assert.equal(await valueOf('SELECT group_concat(DISTINCT text) FROM note'), 'kept')
+    })
+  }
 })

@@ -103,7 +103,8 @@ function listenerOf(
     const body = await readBody(request)
     if (body === null) return responseOf(requestTooLarge())
     const sender = `${request.socket.remoteAddress} through ${server}`
-    return hrana.answer(method, url.replace(/\?.*/, ''), body, sender)
+    const clientVersion = headers['x-libsql-client-version']?.toString()
+    return hrana.answer(method, url.replace(/\?.*/, ''), body, sender, clientVersion)
   }
   const failed = (error: unknown): HranaResponse => ({
     status: 500,

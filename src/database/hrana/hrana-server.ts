@@ -7,6 +7,7 @@ import type { StepError } from '../statements/steps.js'
 import { newBaton, stateOfBaton } from './baton.js'
 import { UndecidedWrites } from '../sessions/undecided-writes.js'
 import { Connection } from '../sessions/connection.js'
+import { EarlyCloseCheck } from './early-close.js'
 import { JsonWriter } from './json-writer.js'
 import { cursorEntriesOf, ProtocolError, readList, readObject, readText } from './messages.js'
 import type { Json } from './messages.js'
@@ -37,7 +38,7 @@ const pathPattern = /^(?:\/clients\/([\w.-]{1,64})\/?)?(\/v[23]|\/v[23]\/pipelin
 
 const expired: StepError = {
   code: 'STREAM_EXPIRED',
-  message: `the stream was idle for ${streamIdleMs / 1000} s, or its server has restarted, so its transaction was rolled back unless it had committed; send ROLLBACK, and run it again`,
+  message: `the stream was idle for ${streamIdleMs / 1000} s, a request of it was refused, or its server has restarted, so its transaction was rolled back unless it had committed; send ROLLBACK, and run it again`,
 }
 
 const responseFull: StepError = {
@@ -73,12 +74,14 @@ export class HranaServer {
     this.#onlyClient = hasOneClient ? new SharedState() : undefined
   }
 
-  /** @param sender how operators see the transactions of a new stream. */
+  /** @param sender how operators see the transactions of a new stream.
+   *  @param clientVersion the header `x-libsql-client-version`. */
   async answer(
     method: string,
     path: string,
     body: string,
     sender?: string,
+    clientVersion?: string,
   ): Promise<HranaResponse> {
     const [, name, route = ''] = pathPattern.exec(path) ?? []
     const isVersion = /^\/v.$/.test(route)
@@ -95,7 +98,7 @@ export class HranaServer {
       const client = name === undefined ? this.#onlyClient : this.#clientNamed(name)
       const label = name === undefined ? sender : [name, sender].filter(Boolean).join(' at ')
       const stream = this.#take(request['baton'] ?? null, client, label)
-      return { status: 200, body: await this.#serve(stream, request, route, client) }
+      return { status: 200, body: await this.#serve(stream, request, route, client, clientVersion) }
     } catch (error) {
       if (error instanceof ProtocolError) return responseOf(error)
       throw error
@@ -132,12 +135,13 @@ export class HranaServer {
     request: Json,
     route: string,
     client: SharedState | undefined,
+    clientVersion: string | undefined,
   ): Promise<string | Buffer> {
     const writer = new JsonWriter()
     this.#busyCount += 1
     try {
       if (route === '/v3/cursor') await this.#runCursor(stream, request, writer)
-      else await this.#runPipeline(stream, request, writer)
+      else await this.#runPipeline(stream, request, writer, clientVersion)
       return writer.finish()
     } catch (error) {
       await stream.close()
@@ -157,10 +161,17 @@ export class HranaServer {
     }
   }
 
-  async #runPipeline(stream: Stream, { requests }: Json, writer: JsonWriter): Promise<void> {
+  async #runPipeline(
+    stream: Stream,
+    { requests }: Json,
+    writer: JsonWriter,
+    clientVersion: string | undefined,
+  ): Promise<void> {
+    const earlyClose = new EarlyCloseCheck(stream.connection, clientVersion)
     writer.raw('{"results":[')
     for (const [at, each] of readList(requests, 'requests').entries()) {
       const request = readObject(each, 'a request')
+      earlyClose.check(request['type'])
       const isRefused = writer.byteCount > responseBytesMax && request['type'] !== 'close'
       if (at > 0) writer.raw(',')
       writer.value(
