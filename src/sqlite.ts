@@ -3,6 +3,8 @@ export { defineDatabase } from './database/define-database.js'
 export type { DatabaseOptions } from './database/define-database.js'
 export { libsql } from './database/libsql.js'
 export type { LibsqlConfig } from './database/libsql.js'
+export { prismaAdapter } from './database/client/prisma-adapter.js'
+export type { PrismaAdapter, PrismaAdapterOptions } from './database/client/prisma-adapter.js'
 export { sqlClient } from './database/client/sql-client.js'
 export type { SqlClientOptions } from './database/client/sql-client.js'
 export type {

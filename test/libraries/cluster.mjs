@@ -10,7 +10,7 @@ import { createClient } from '@libsql/client'
 
 import { Client } from '../../dist/lib/client.js'
 import { defineDatabase, sqlClient } from '../../dist/lib/sqlite.js'
-import { freePortRange } from '../../dist/lib/testing.js'
+import { freePortRange, TestCluster } from '../../dist/lib/testing.js'
 import { keepingLeader } from '../../dist/test/cluster/command.js'
 
 const main = path.join(import.meta.dirname, '../../dist/src/cli/main.js')
@@ -55,12 +55,25 @@ const { nodes } = JSON.parse(await start(main, dev, keepingLeader))
 const endpoints = nodes.map(({ client }) => client)
 const where = ['--endpoints', endpoints.join()]
 
-const cluster = await Client.connect({ endpoints })
+export const cluster = await Client.connect({ endpoints })
 
 /** The handle of a new database. */
 export async function createDatabase(name) {
   await run(main, ['sql', 'create', name, ...where])
   return cluster.machine(name, defineDatabase({}))
+}
+
+/**
+ * Opens a node in this process, until the test ends.
+ * @param {import('node:test').TestContext} t
+ * @param {object} [options] those of `defineDatabase`
+ * @returns {Promise<object>} the handle of its empty database
+ */
+export async function embeddedDatabase(t, options = {}) {
+  const app = defineDatabase(options)
+  const own = await TestCluster.start({ names: ['n1'], machines: { app } })
+  t.after(() => own.remove())
+  return own.node('n1').replicate('default', app)
 }
 
 /** The clients that a library can be given. */
@@ -77,7 +90,7 @@ export async function served(prefix, kind = clientKinds[0]) {
   const config = { url, authToken: token }
   const client = kind === 'sqlClient' ? sqlClient(handle) : createClient(config)
   const valueOf = async (...statement) => (await client.execute(...statement)).rows[0][0]
-  return { name, config, client, valueOf }
+  return { name, handle, config, client, valueOf }
 }
 
 export async function killLeaderOf(partition) {
