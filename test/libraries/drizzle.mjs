@@ -1,13 +1,14 @@
 import assert from 'node:assert/strict'
-import { writeFileSync } from 'node:fs'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
 import { drizzle } from 'drizzle-orm/libsql'
 import { migrate } from 'drizzle-orm/libsql/migrator'
 
+import { sqlClient } from '../../dist/lib/sqlite.js'
 import { freePortRange } from '../../dist/lib/testing.js'
-import { clientKinds, run, scratch, served, start } from './cluster.mjs'
+import { clientKinds, cluster, createDatabase, run, scratch, served, start } from './cluster.mjs'
 
 const kitProgram = path.join(import.meta.dirname, 'node_modules/drizzle-kit/bin.cjs')
 const schemaFile = path.join(scratch, 'schema.js')
@@ -114,6 +115,21 @@ async function testDrizzle(t, kind) {
   })
   await t.test('drizzle-kit pull', async () => assert.match(await kit('pull'), /2 +tables fetched/))
 }
+
+test("under a lock, three of Drizzle's migrators apply a migration once", async () => {
+  const client = sqlClient(await createDatabase('migrators'))
+  const migrationsFolder = path.join(scratch, 'cents')
+  const journal = { entries: [{ tag: 'cents', when: 1 }] }
+  mkdirSync(path.join(migrationsFolder, 'meta'), { recursive: true })
+  writeFileSync(path.join(migrationsFolder, 'meta/_journal.json'), JSON.stringify(journal))
+  writeFileSync(path.join(migrationsFolder, 'cents.sql'), 'UPDATE price SET amount = amount * 100')
+  await client.execute('CREATE TABLE price AS SELECT 5 AS amount')
+  const migrator = () => migrate(drizzle({ client }), { migrationsFolder })
+
+  await Promise.all([1, 2, 3].map(() => cluster.withLock('migrate', migrator)))
+
+  assert.equal((await client.execute('SELECT amount FROM price')).rows[0].amount, 500)
+})
 
 /** @returns a function that runs SQL through the server of `drizzle-kit studio`. */
 export async function startStudio() {

@@ -6,6 +6,7 @@ import { Node } from '../../src/index.js'
 import type { ThreadNode } from '../../src/index.js'
 import { ended, startCommand } from '../cluster/command.js'
 import type { Ended } from '../cluster/command.js'
+import { optionalInCi } from '../support/needs.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
 async function open(t: ExecutionContext, partition = 'default'): Promise<ThreadNode> {
@@ -31,9 +32,11 @@ async function tryCommand(node: ThreadNode, ...flags: string[]): Promise<Ended> 
 }
 
 for (const partition of ['default', 'shop']) {
-  test.serial(
+  const declare =
+    partition === 'shop' ? test.serial : optionalInCi('three more processes', test.serial)
+  declare(
     `clustor lock and withLock share a lock beside the machine ${partition}`,
-    async (t) => {
+    async (t: ExecutionContext) => {
       const node = await open(t, partition)
 
       t.like(await tryCommand(node), { code: 0, stdout: 'ran\n' })
