@@ -8,6 +8,7 @@
 #include "sqlite/activity.h"
 #include "sqlite/library.h"
 #include "sqlite/page_vfs.h"
+#include "sqlite/result_limit.h"
 #include "sqlite/vfs_files.h"
 
 namespace clustor {
@@ -92,6 +93,26 @@ Napi::Value WatchConnectionWrites(Call info, DriverConnection* connection) {
   return info.Env().Undefined();
 }
 
+Napi::Value BeginConnectionResultLimit(Call info, DriverConnection* connection) {
+  const std::optional<uint64_t> bytes_max = ToPosition(info[2]);
+  if (!info[1].IsString() || !bytes_max) {
+    return ThrowUsage(info, "beginResultLimit takes a statement and a number of bytes");
+  }
+  std::string sql = info[1].As<Napi::String>().Utf8Value();
+  if (IsCallAborted(info.Env())) return info.Env().Undefined();
+  BeginResultLimit(connection, std::move(sql), *bytes_max);
+  return info.Env().Undefined();
+}
+
+Napi::Value WatchConnectionRow(Call info, DriverConnection* connection) {
+  WatchNextRow(connection);
+  return info.Env().Undefined();
+}
+
+Napi::Value EndConnectionResultLimit(Call info, DriverConnection* connection) {
+  return Napi::Boolean::New(info.Env(), EndResultLimit(connection));
+}
+
 Napi::Value RevokeConnection(Call info) {
   const auto connection = FromHandle<DriverConnection>(info[0]);
   if (connection != nullptr && connection->database != nullptr) RevokeAccess(connection.get());
@@ -132,6 +153,9 @@ Napi::Object SqliteFunctions(Napi::Env env) {
       {"takeSchemaChange", OfConnection<TakeSchemaChange>},
       {"takeActivity", OfConnection<TakeConnectionActivity>},
       {"watchWriteAttempts", OfConnection<WatchConnectionWrites>},
+      {"beginResultLimit", OfConnection<BeginConnectionResultLimit>},
+      {"watchNextRow", OfConnection<WatchConnectionRow>},
+      {"endResultLimit", OfConnection<EndConnectionResultLimit>},
       {"revoke", RevokeConnection},
       {"isInTransaction", OfConnection<IsInTransaction>},
       {"setLastRowId", OfConnection<SetLastRowId>},

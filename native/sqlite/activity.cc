@@ -1,6 +1,7 @@
 #include "sqlite/activity.h"
 
 #include "sqlite/page_vfs.h"
+#include "sqlite/result_limit.h"
 #include "sqlite/vfs_files.h"
 
 namespace clustor {
@@ -17,15 +18,18 @@ uint32_t LeftoverLocks(SqliteApi api, sqlite3* database) {
   return state == SQLITE_TXN_WRITE ? kLeftWriting : kLeftReading;
 }
 
-int NoteStatementStart(unsigned, void* data, void* started, void*) {
-  auto* const connection = static_cast<DriverConnection*>(data);
-  auto* const statement = static_cast<sqlite3_stmt*>(started);
+void NoteStatementStart(DriverConnection* connection, sqlite3_stmt* statement) {
   const SqliteApi api = connection->library->api;
   // SQLite counts reading the journal mode as a write.
   if (api->stmt_readonly(statement) == 0 &&
       api->strlike("PRAGMA%journal_mode", api->sql(statement), 0) != 0) {
     connection->activity |= kTriedToWrite;
   }
+}
+
+int HandleTrace(unsigned event, void* connection, void* statement, void*) {
+  const auto handle = event == SQLITE_TRACE_ROW ? CountResultRow : NoteStatementStart;
+  handle(static_cast<DriverConnection*>(connection), static_cast<sqlite3_stmt*>(statement));
   return 0;
 }
 
@@ -39,8 +43,15 @@ uint32_t TakeActivity(DriverConnection* connection) {
 }
 
 void WatchWriteAttempts(DriverConnection* connection) {
-  connection->library->api->trace_v2(connection->database, SQLITE_TRACE_STMT, NoteStatementStart,
-                                     connection);
+  connection->watches_write_attempts = true;
+  UpdateTrace(connection);
+}
+
+void UpdateTrace(DriverConnection* connection) {
+  unsigned events = 0;
+  if (connection->watches_write_attempts) events |= SQLITE_TRACE_STMT;
+  if (connection->result_limit) events |= SQLITE_TRACE_ROW;
+  connection->library->api->trace_v2(connection->database, events, HandleTrace, connection);
 }
 
 void RevokeAccess(DriverConnection* connection) {

@@ -27,6 +27,10 @@ uint32_t TakeActivity(DriverConnection* connection);
 // Makes a read-only connection note each statement that would write. A function may hide the error.
 void WatchWriteAttempts(DriverConnection* connection);
 
+// Subscribes to the events that WatchWriteAttempts and a result limit need. They share one
+// callback.
+void UpdateTrace(DriverConnection* connection);
+
 // Releases the connection's view of its store, and fails all its later reads and writes. SQLite
 // keeps a closed connection and its lock for as long as an extension holds one of its statements.
 void RevokeAccess(DriverConnection* connection);

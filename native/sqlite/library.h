@@ -7,6 +7,7 @@
 #include <atomic>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -34,6 +35,15 @@ int LoadIntoSqlite(SqliteApi api);
 // The library that has loaded the addon on this thread since the last call, or null.
 SqliteLibrary* TakeLoadedLibrary();
 
+// See result_limit.h.
+struct ResultLimit {
+  std::string sql;
+  uint64_t bytes_left = 0;
+  // The statement with that text; null until its first row.
+  const sqlite3_stmt* statement = nullptr;
+  bool is_exceeded = false;
+};
+
 // A connection that a driver owns, and may close at any time on its thread.
 struct DriverConnection {
   explicit DriverConnection(SqliteLibrary* its_library) : library(its_library) {}
@@ -46,6 +56,9 @@ struct DriverConnection {
   CallGuard guard;
   // Bits of Activity. The watchdog's thread sets one.
   mutable std::atomic<uint32_t> activity{0};
+  // See WatchWriteAttempts.
+  bool watches_write_attempts = false;
+  std::optional<ResultLimit> result_limit;
   // See ReadAhead.
   bool is_ahead = false;
   // What SQL took for the current time in its last call; 0 for the system's clock.

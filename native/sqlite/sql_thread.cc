@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "sqlite/page_vfs.h"
+#include "sqlite/result_limit.h"
 
 namespace clustor {
 namespace {
@@ -93,15 +94,15 @@ int SqlThread::ReadRows(sqlite3_stmt* statement, uint64_t bytes_max, SqlOutcome*
     outcome->columns.emplace_back(name == nullptr ? "" : name);
   }
   for (uint64_t bytes = 0; code == SQLITE_ROW; code = api_->step(statement)) {
-    const size_t cell_count = outcome->cells.size();
+    if (column_count == 0) continue;
+    bytes += kCellBytes * static_cast<uint64_t>(column_count) + RowContentBytes(api_, statement);
+    if (bytes > bytes_max) {
+      outcome->is_cut = true;
+      return SQLITE_OK;
+    }
     for (int column = 0; column < column_count; ++column) {
       outcome->cells.push_back(ReadCell(statement, column));
-      bytes += kCellBytes + outcome->cells.back().bytes.size();
     }
-    if (bytes <= bytes_max) continue;
-    outcome->cells.resize(cell_count);
-    outcome->is_cut = true;
-    return SQLITE_OK;
   }
   return code == SQLITE_DONE ? SQLITE_OK : code;
 }

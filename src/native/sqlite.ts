@@ -55,6 +55,10 @@ export interface NativeSqlite {
   /** @returns bits of `activities`. */
   takeActivity(connection: NativeConnection): number
   watchWriteAttempts(connection: NativeConnection): void
+  /** See native/sqlite/result_limit.h. */
+  beginResultLimit(connection: NativeConnection, sql: string, bytesMax: number): void
+  watchNextRow(connection: NativeConnection): void
+  endResultLimit(connection: NativeConnection): boolean
   /** Ends the connection's access to its page store. Does nothing if it is closed. */
   revoke(connection: NativeConnection): void
   isInTransaction(connection: NativeConnection): boolean

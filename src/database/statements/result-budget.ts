@@ -1,5 +1,8 @@
 import { isBytes } from '../../base/values.js'
+import type { SqlStatement } from '../../machine/storage/sql-database.js'
 import { CallStopped } from '../../machine/storage/storage.js'
+import { ResultTooLarge } from '../../sqlite/driver/result-limit.js'
+import { limitResult } from '../../sqlite/guard/user-database.js'
 import { beyondHeap, heapCosts, requestHeapBytes } from './memory.js'
 import { resultBytesMax } from './steps.js'
 import type { SqlValue, StepError } from './steps.js'
@@ -25,19 +28,21 @@ export class ResultBudget {
   }
 
   /** @throws SQLITE_TOOBIG, and then takes nothing. */
-  collect(source: Iterable<SqlValue[]>): SqlValue[][] {
+  collect(statement: SqlStatement<SqlValue[]>, given: readonly unknown[]): SqlValue[][] {
     const rows: SqlValue[][] = []
     let [bytesLeft, heapLeft] = [this.#bytesLeft, this.#heapLeft]
-    for (const row of source) {
-      const contentBytes = contentBytesOf(row)
-      bytesLeft -= valueBytes * row.length + contentBytes
-      heapLeft -= heapBytesOf(row, contentBytes)
-      if (bytesLeft < 0) {
-        const message = `the result exceeds ${resultBytesMax / 2 ** 20} MiB after ${rows.length} rows; ${fewerRows}`
-        throw errorOf({ code: 'SQLITE_TOOBIG', message })
+    try {
+      for (const row of limitResult(statement, bytesLeft).iterate(...given)) {
+        const contentBytes = contentBytesOf(row)
+        bytesLeft -= valueBytes * row.length + contentBytes
+        heapLeft -= heapBytesOf(row, contentBytes)
+        if (bytesLeft < 0) throw tooBig(rows.length)
+        if (heapLeft < 0)
+          throw errorOf(beyondHeap(`a result of over ${rows.length} rows`, fewerRows))
+        rows.push(row)
       }
-      if (heapLeft < 0) throw errorOf(beyondHeap(`a result of over ${rows.length} rows`, fewerRows))
-      rows.push(row)
+    } catch (error) {
+      throw error instanceof ResultTooLarge ? tooBig(rows.length) : error
     }
     this.#bytesLeft = bytesLeft
     this.#heapLeft = heapLeft
@@ -45,14 +50,22 @@ export class ResultBudget {
   }
 
   /** The write has happened, so its rows cannot fail its step. @throws CallStopped, which fails the whole transaction. */
-  addWritten(rows: readonly SqlValue[][]): void {
+  collectWritten(statement: SqlStatement<SqlValue[]>, given: readonly unknown[]): SqlValue[][] {
+    const bytesMax = Math.floor(this.#heapLeft / heapCosts.character)
+    const rows = limitResult(statement, bytesMax).all(...given)
     for (const row of rows) this.#heapLeft -= heapBytesOf(row, contentBytesOf(row))
     if (this.#heapLeft < 0) throw stopped('the rows that it returns', 'return fewer')
+    return rows
   }
 }
 
 export const errorOf = ({ code, message }: StepError): Error =>
   Object.assign(new Error(message), { code })
+
+function tooBig(rowCount: number): Error {
+  const message = `the result exceeds ${resultBytesMax / 2 ** 20} MiB after ${rowCount} rows; ${fewerRows}`
+  return errorOf({ code: 'SQLITE_TOOBIG', message })
+}
 
 function contentBytesOf(row: readonly SqlValue[]): number {
   let byteCount = 0

@@ -267,8 +267,8 @@ class StepRunner {
     given: readonly unknown[],
     wants: Step['wants'],
   ): SqlValue[][] {
+    if (wants !== 'counts') return this.budget.collect(statement.raw(), given)
     const source = statement.raw().iterate(...given)
-    if (wants !== 'counts') return this.budget.collect(source)
     while (source.next().done !== true) continue
     return []
   }
@@ -327,9 +327,9 @@ class StepRunner {
     given: readonly unknown[],
     wants: Step['wants'],
   ): StepResult {
-    const all = statement.raw().all(...given)
-    const rows = wants === 'counts' ? [] : all
-    this.budget.addWritten(rows)
+    let rows: SqlValue[][] = []
+    if (wants === 'counts') statement.raw().all(...given)
+    else rows = this.budget.collectWritten(statement.raw(), given)
     const [lastRowId, changes] = this.#readCounters()
     return { rows, changes, lastRowId }
   }

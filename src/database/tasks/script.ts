@@ -1,6 +1,8 @@
 /** Runs the SQL that an administrator has typed. */
 import { isBytes } from '../../base/values.js'
-import type { SqlDatabase } from '../../machine/storage/sql-database.js'
+import type { SqlDatabase, SqlStatement } from '../../machine/storage/sql-database.js'
+import { ResultTooLarge } from '../../sqlite/driver/result-limit.js'
+import { limitResult } from '../../sqlite/guard/user-database.js'
 import { statementsOf } from '../../sqlite/driver/sql-statements.js'
 import { newestRules } from '../../machine/storage/rules.js'
 
@@ -29,7 +31,7 @@ export function runScript(database: SqlDatabase, sql: string): ScriptResult {
     const statement = database.prepare<SqlValue[]>(text)
     if (statement.reader) {
       const columns = statement.columns().map(({ name }) => name)
-      result = { ...result, columns, rows: readRows(statement.raw().safeIntegers().iterate()) }
+      result = { ...result, columns, rows: readRows(statement.raw().safeIntegers()) }
     } else if (tokens[0]?.word === 'PRAGMA') {
       // A pragma may work in steps although it has no columns.
       database.exec(text)
@@ -40,15 +42,20 @@ export function runScript(database: SqlDatabase, sql: string): ScriptResult {
   return result
 }
 
-function readRows(source: Iterable<SqlValue[]>): SqlValue[][] {
+function readRows(statement: SqlStatement<SqlValue[]>): SqlValue[][] {
   const rows: SqlValue[][] = []
   let byteCount = 0
-  for (const row of source) {
-    for (const value of row) {
-      byteCount += 16 + (typeof value === 'string' || isBytes(value) ? Buffer.byteLength(value) : 0)
+  try {
+    for (const row of limitResult(statement, resultBytesMax).iterate()) {
+      for (const value of row) {
+        byteCount +=
+          16 + (typeof value === 'string' || isBytes(value) ? Buffer.byteLength(value) : 0)
+      }
+      if (byteCount > resultBytesMax) throw resultTooLarge(rows.length)
+      rows.push(row)
     }
-    if (byteCount > resultBytesMax) throw resultTooLarge(rows.length)
-    rows.push(row)
+  } catch (error) {
+    throw error instanceof ResultTooLarge ? resultTooLarge(rows.length) : error
   }
   return rows
 }

@@ -5,7 +5,7 @@ import { getHeapStatistics } from 'node:v8'
 import { heapUse } from '../../os/heap-use.js'
 import { CallStopped } from '../../machine/storage/storage.js'
 import { plainRow } from './compiled-statement.js'
-import type { DriverStatement, RowMode } from './compiled-statement.js'
+import type { RowMode } from './compiled-statement.js'
 
 const checkBytes = 1024 * 1024
 const valueBytes = 32
@@ -15,14 +15,9 @@ const heapShareMax = 0.9
 const resultShareMin = 0.05
 
 /** @throws CallStopped */
-export function allRows(
-  statement: DriverStatement,
-  mode: RowMode,
-  given: readonly unknown[],
-): unknown[] {
+export function allRows(source: Iterator<unknown>, mode: RowMode): unknown[] {
   const rows: unknown[] = []
   let [byteCount, nextCheckBytes] = [0, checkBytes]
-  const source = statement.iterate(...given)[Symbol.iterator]()
   try {
     for (let next = source.next(); next.done !== true; next = source.next()) {
       rows.push(plainRow(next.value, mode))

@@ -3,8 +3,10 @@ import { isBytes } from '../../base/values.js'
 import { Fingerprint } from '../../machine/codec/fingerprint.js'
 import type { SqlColumn } from '../../machine/storage/sql-database.js'
 import type { SqliteConnection } from './connection.js'
+import { handleOf } from './extension.js'
 import { prepareOwn, withObjectRows } from './own-statement.js'
 import { Parameters } from './parameters.js'
+import { limitedRows } from './result-limit.js'
 import type { TransactionControl } from './savepoints.js'
 import { isBlank, wordsOf } from './sql-statements.js'
 import type { Statement } from './sql-statements.js'
@@ -22,6 +24,8 @@ export interface RowMode {
   readonly bigInts: boolean | undefined
   /** Overrides a connection whose rows are arrays by default. */
   readonly hasObjectRows?: boolean
+  /** See `ResultLimit`. */
+  readonly resultBytesMax?: number
 }
 
 export const defaultMode: RowMode = { shape: 'object', bigInts: undefined }
@@ -130,6 +134,15 @@ export class CompiledStatement {
 
   giveBack(mode: RowMode, statement: DriverStatement): void {
     this.#spares = (this.#spares ?? new Map<string, DriverStatement>()).set(keyOf(mode), statement)
+  }
+
+  /** Runs one of its prepared statements. The iterator throws as `limitedRows`. */
+  iterate(prepared: DriverStatement, mode: RowMode, given: readonly unknown[]): Iterator<unknown> {
+    const rows = prepared.iterate(...given)[Symbol.iterator]()
+    const handle = handleOf(this.#connection)
+    if (mode.resultBytesMax === undefined || handle === undefined) return rows
+    const { sql, isWrite } = this
+    return limitedRows(handle, rows, { sql, isWrite, bytesMax: mode.resultBytesMax })
   }
 
   #prepare(): DriverStatement {

@@ -278,7 +278,7 @@ export class GuardedDatabase implements StatementRunner {
     if (method === 'all') {
       // What every replica runs must not depend on the heap of one.
       return this.#isLocal
-        ? allRows(prepared, mode, given)
+        ? allRows(statement.iterate(prepared, mode, given), mode)
         : prepared.all(...given).map((row) => plainRow(row, mode))
     }
     const { changes, lastInsertRowid: id } = prepared.run(...given)
@@ -370,7 +370,7 @@ export class GuardedDatabase implements StatementRunner {
     // A reused statement may differ from a new one after a change of the schema, under the rules of old logs.
     const statement = this.#isLocal ? compiled.borrow(mode) : compiled.unshared(mode)
     let durationMs = 0
-    const source = { rows: statement.iterate(...given)[Symbol.iterator](), statement }
+    const source = { rows: compiled.iterate(statement, mode, given), statement }
     const iterators = (this.#current().iterators ??= new Set()).add(source)
     const step = (): IteratorResult<unknown> => {
       try {

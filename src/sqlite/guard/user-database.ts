@@ -67,6 +67,17 @@ export function userDatabase(runner: StatementRunner): SqlDatabase {
   }) as SqlDatabase
 }
 
+/** Limits the texts and blobs that `all` or `iterate` of a statement of `userDatabase` returns. See `limitedRows`. */
+export function limitResult<Row>(
+  statement: SqlStatement<Row>,
+  bytesMax: number,
+): SqlStatement<Row> {
+  if (statement instanceof UserStatement) statement[setResultLimit](bytesMax)
+  return statement
+}
+
+const setResultLimit = Symbol('setResultLimit')
+
 class UserStatement implements SqlStatement {
   readonly #runner: StatementRunner
   readonly #statement: CompiledStatement
@@ -124,6 +135,10 @@ class UserStatement implements SqlStatement {
 
   setReadBigInts(isOn: boolean): void {
     this.safeIntegers(isOn)
+  }
+
+  [setResultLimit](resultBytesMax: number): void {
+    this.#mode = { ...this.#mode, resultBytesMax }
   }
 
   #shape(shape: RowMode['shape'], isOn: boolean): this {
