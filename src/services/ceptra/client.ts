@@ -157,7 +157,7 @@ export class CeptraClient {
       const isDestructive = request.method === 'DELETE' || destructivePaths.test(path)
       const isFinal = isDestructive ? code !== 'ECONNREFUSED' : isChange && code === 'ETIMEDOUT'
       if (!isFinal) throw cause
-      const message = `${server} has stopped answering (${messageOf(cause)}), and may still carry out the request; check its effect with \`ceptra status\` before you repeat it`
+      const message = `${server} has stopped answering (${messageOf(cause)}), and may still carry out the request; before you repeat it, restart that node, and check the effect with \`ceptra status\` once it has rejoined the cluster`
       throw new CeptraError('ERR_UNREACHABLE', message, { cause })
     })
   }

@@ -78,6 +78,7 @@ export class ApiClient {
 
   async #fetch(method: string, path: string, body?: unknown): Promise<HttpResponse> {
     const reasons: string[] = []
+    let undecidedServer: string | null = null
     for (const server of this.#servers) {
       let isChangeSent = false
       try {
@@ -103,6 +104,7 @@ export class ApiClient {
         // Behind a proxy, the node may still be running after a broken connection.
         const isBroken = code === 'ECONNRESET' || code === 'EPIPE'
         if (isChangeSent && isBroken && isDestructive(method, path)) throw outcomeUnknown(server)
+        if (isChangeSent && isBroken) undecidedServer = server
         if (code === 'ETIMEDOUT') {
           if (isChangeSent) throw outcomeUnknown(server)
           this.#servers = [...this.#servers.filter((each) => each !== server), server]
@@ -110,6 +112,7 @@ export class ApiClient {
         reasons.push(`${server}: ${reasonOf(error)}`)
       }
     }
+    if (undecidedServer !== null) throw outcomeUnknown(undecidedServer)
     throw new ApiError(
       'ERR_UNREACHABLE',
       0,
@@ -128,7 +131,7 @@ const outcomeUnknown = (server: string): ApiError =>
     'ERR_UNREACHABLE',
     0,
     `${server} has stopped answering, and may still carry out the request`,
-    'check its effect at another node with --server before you repeat it',
+    'a repetition may take effect twice: first restart that node, and check the effect once it has rejoined the cluster',
   )
 
 interface Refusal {

@@ -204,7 +204,8 @@ export class CaxtonClient {
       } catch (cause) {
         signal?.throwIfAborted()
         const error = cause instanceof CaxtonError ? cause : unreachable(url, message, cause)
-        if (!mayRetry(error) || performance.now() + pauseMs >= end) throw error
+        if (!mayRetry(error)) throw error
+        if (performance.now() + pauseMs >= end) throw withMessageId(error, message)
       }
       this.#current = (position + 1) % this.#servers.length
       yield { reset: true }
@@ -259,6 +260,16 @@ function refusalOf(status: number, body: unknown): CaxtonError {
     )
   const help = isText(given.help) ? given.help : null
   return new CaxtonError(code as RelayedCode, status, message, { help, details: given.details })
+}
+
+/** Any of the attempts may still be accepted. The caller can repeat the message safely only with its id, which may be generated. */
+function withMessageId(error: CaxtonError, message: Body): CaxtonError {
+  const { code, status, help, details } = error
+  if (!('receiver' in message)) return error
+  return new CaxtonError(code, status, error.message, {
+    help,
+    details: { ...(isRecord(details) ? details : {}), message_id: message.message_id },
+  })
 }
 
 function unreachable(url: URL, message: Body, cause: unknown): CaxtonError {

@@ -147,3 +147,12 @@ test('a signal ends the wait, also in the middle of a stream', async (t) => {
 
   await t.throwsAsync(events.next(), { message: 'the user left' })
 })
+
+test('a message whose attempts run out has its generated id in the error', async (t) => {
+  const { client, seen } = await scripted(t, answer(503, { code: 'ERR_NO_LEADER', error: 'none' }))
+
+  const sent = client.send('a', 'tea', { timeoutMs: 1 })
+
+  const { details } = await t.throwsAsync(sent, { instanceOf: CaxtonError })
+  t.deepEqual(details, { message_id: seen[0]!['message_id'] })
+})

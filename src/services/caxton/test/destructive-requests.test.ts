@@ -24,4 +24,7 @@ test('a destructive request whose answer is lost is not sent to another node', a
     await t.throwsAsync(call, { code: 'ERR_UNREACHABLE', message: /may still carry out/ })
 
   t.is(changeCount, calls.length)
+  // Any other change goes to the next node, and its outcome is unknown if none answers.
+  await t.throwsAsync(client.post('/v1/messages', {}), { message: /may still carry out/ })
+  t.is(changeCount, calls.length + 2)
 })

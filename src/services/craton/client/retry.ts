@@ -21,6 +21,7 @@ export async function retry<Value>(
   call: () => Promise<Value>,
   { isIdempotent, reportsRateLimit = false, retryMs = retryMsDefault, signal }: RetryOptions,
 ): Promise<Value> {
+  let mayHaveEffect = false
   for (let deadlineMs: number | undefined; ;) {
     try {
       return await call()
@@ -31,8 +32,18 @@ export async function retry<Value>(
       const mayRetry =
         code === 'rate_limited' ? !reportsRateLimit : code === 'unavailable' && isSafe
       deadlineMs ??= performance.now() + retryMs
-      if (!mayRetry || performance.now() >= deadlineMs) throw error
+      if (!mayRetry || performance.now() >= deadlineMs)
+        throw mayHaveEffect ? withUnknownOutcome(error) : error
+      mayHaveEffect ||= fields['outcome'] === 'unknown'
       await setTimeout(Number(fields['retry_after_ms'] ?? retryPauseMs), undefined, { signal })
     }
   }
+}
+
+/** The error of the last attempt says nothing about an earlier one, which may still take effect. */
+function withUnknownOutcome(error: CratonError): CratonError {
+  const { code, message, fields, cause } = error
+  const isTransient = code === 'unavailable' || code === 'rate_limited'
+  if (!isTransient && fields['outcome'] !== 'not-applied') return error
+  return new CratonError(code, message, { ...fields, outcome: 'unknown' }, { cause })
 }
