@@ -1,10 +1,12 @@
 import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
 import { describeEntry } from '../../src/database/describe-entry.js'
 import { sqlClient } from '../../src/sqlite.js'
 import { until } from '../../src/testing.js'
+import { runInProcess } from '../cluster/in-process-command.js'
 import { testNeeding } from '../support/needs.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { hasDriver, neededDriver } from './fixtures/driver.js'
@@ -18,7 +20,7 @@ async function start(t: ExecutionContext) {
   const started = await pageCluster(t, { names: ['n1'], backupTo, proposalBytesMax: 20_000 })
   const node = () => started.cluster.node('n1')
   const backUp = () => until(() => node().partition(partition)?.snapshots.backUp())
-  return { ...started, node, backUp }
+  return { ...started, node, backUp, backupTo }
 }
 
 /** Backs up the call `before`, a group of `a`, `b` and a write in several parts, and the call `after`. */
@@ -81,8 +83,12 @@ test('a keyed rollback with a long warning completes, and its repetition gives t
   t.deepEqual(await cluster.rollBackPartition(request), done)
 })
 
-test('a rollback to a time between switches of the log has the rows and events of that time', async (t) => {
-  const { on, node, backUp, restart, logsPages, values } = await start(t)
+/** Switches the log four times, with one backed-up write on each log. @returns a time after each write. */
+async function writeAcrossSwitches({
+  backUp,
+  restart,
+  logsPages,
+}: Awaited<ReturnType<typeof start>>): Promise<number[]> {
   const times: number[] = []
   for (const databaseFormat of ['auto', 'wal', 'auto', 'wal', 'auto'] as const) {
     const { commands } = await restart('n1', { databaseFormat })
@@ -93,6 +99,13 @@ test('a rollback to a time between switches of the log has the rows and events o
     times.push(Date.now())
     await pause(2_000)
   }
+  return times
+}
+
+test('a rollback to a time between switches of the log has the rows and events of that time', async (t) => {
+  const started = await start(t)
+  const { on, node, values } = started
+  const times = await writeAcrossSwitches(started)
 
   for (const [position, atMs] of [...times.entries()].reverse()) {
     await node().cluster.rollBackPartition({ partition, atMs })
@@ -104,3 +117,34 @@ test('a rollback to a time between switches of the log has the rows and events o
     t.deepEqual([await values(), events], [expected, expected])
   }
 })
+
+for (const databaseFormat of ['auto', 'wal'] as const) {
+  test(`a restore with --at between switches has all earlier events and then new ones, in the format ${databaseFormat}`, async (t) => {
+    const started = await start(t)
+    const { backupTo, restart, logsPages, values } = started
+    const times = await writeAcrossSwitches(started)
+
+    for (const [position, atMs] of times.entries()) {
+      const dataDir = join(temporaryDirectory(t), 'restored')
+      const flags = [`--to=${dataDir}`, `--at=${new Date(atMs).toISOString()}`]
+      const { code, stderr } = await runInProcess(['backup', 'restore', backupTo, ...flags], {})
+      t.is(code, 0, stderr)
+      const handle = await restart('n1', {
+        cluster: 'test-restored',
+        dataDir,
+        databaseFormat,
+        backupTo: temporaryDirectory(t),
+      })
+
+      const feed = handle.events({ after: 0 })[Symbol.asyncIterator]()
+      const earlier = ['0', '1', '2', '3', '4'].slice(0, position + 1)
+      for (const [at, event] of earlier.entries())
+        t.deepEqual((await feed.next()).value, { event, index: at + 1 })
+      const next = feed.next()
+      await until(() => logsPages('n1') === (databaseFormat === 'auto'))
+      await handle.commands.add('new')
+      t.deepEqual((await next).value, { event: 'new', index: earlier.length + 1 })
+      t.deepEqual(await values(), [...earlier, 'new'])
+    }
+  })
+}
