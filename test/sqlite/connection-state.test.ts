@@ -99,6 +99,14 @@ functionTest(
   },
 )
 
+functionTest('the counters of a library follow what a function has inserted', async (t) => {
+  const { value } = await start(t)
+
+  await value("SELECT run('INSERT INTO counter VALUES (7), (8)')")
+
+  t.is(await value("SELECT last_insert_rowid() || ' ' || changes()"), '3 2')
+})
+
 functionTest('a SELECT whose functions only read adds nothing to the log', async (t) => {
   const { value, lastIndex } = await start(t)
   const before = lastIndex()
@@ -215,21 +223,24 @@ test("an integrity check follows its client's ignore_check_constraints", async (
   t.is(await value('PRAGMA integrity_check'), 'CHECK constraint failed in c')
 })
 
-test('PRAGMA optimize corrects the plans of queries', async (t) => {
-  const { client, exec } = await start(t)
-  const plan = async () =>
-    (await client.execute('EXPLAIN QUERY PLAN SELECT c FROM t WHERE a = 1 AND b = 1')).rows[0]![
-      'detail'
-    ] as string
-  await exec(`CREATE TABLE t (a, b, c); CREATE INDEX by_a ON t (a); CREATE INDEX by_b ON t (b);
+for (const sender of ['command', 'library']) {
+  test(`PRAGMA optimize of a ${sender} corrects the plans of queries`, async (t) => {
+    const { client, exec } = await start(t)
+    const plan = async () =>
+      (await client.execute('EXPLAIN QUERY PLAN SELECT c FROM t WHERE a = 1 AND b = 1')).rows[0]![
+        'detail'
+      ] as string
+    await exec(`CREATE TABLE t (a, b, c); CREATE INDEX by_a ON t (a); CREATE INDEX by_b ON t (b);
     ${series(50)} INSERT INTO t SELECT i, 1, 1 FROM s; ANALYZE`)
-  await exec(`${series(5_000)} INSERT INTO t SELECT 1, i, 1 FROM s`)
-  t.regex(await plan(), /by_a/)
+    await exec(`${series(5_000)} INSERT INTO t SELECT 1, i, 1 FROM s`)
+    await client.batch(['PRAGMA optimize'], 'read')
+    t.regex(await plan(), /by_a/)
 
-  await exec('PRAGMA optimize')
+    await (sender === 'command' ? exec('PRAGMA optimize') : client.execute('PRAGMA optimize'))
 
-  t.regex(await plan(), /by_b/)
-})
+    t.regex(await plan(), /by_b/)
+  })
+}
 
 test("neither the statistics nor a copy of the schema show the engine's tables", async (t) => {
   const { client, value } = await start(t)
@@ -240,6 +251,11 @@ test("neither the statistics nor a copy of the schema show the engine's tables",
 
   t.is(await value('SELECT group_concat(tbl) FROM sqlite_stat1'), 'counter')
   t.is(await value('SELECT group_concat(name) FROM names'), 'counter,names')
+  await value(`CREATE TABLE "as" AS WITH s AS (SELECT * FROM main.sqlite_master) SELECT * FROM s`)
+  t.is(
+    await value(`SELECT group_concat(name) FROM "as" WHERE name NOT LIKE 'sqlite%'`),
+    'counter,names',
+  )
 })
 
 test('a query of the statistics and a copy of the schema may use hidden columns', async (t) => {

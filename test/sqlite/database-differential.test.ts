@@ -8,9 +8,9 @@ import { SeededRandom } from '../../src/base/random.js'
 import { Client } from '../../src/client.js'
 import { defineDatabase, libsql, sqlClient } from '../../src/sqlite.js'
 import { TestCluster } from '../../src/testing.js'
-import { connectSimulated } from '../sim/world/runtime/sqlite.js'
+import { connectSimulated, interruptSql } from '../sim/world/runtime/sqlite.js'
 import { testNeeding } from '../support/needs.js'
-import { CallMaker, schemaOf } from './differential/calls.js'
+import { CallMaker, listStatistics, schemaOf, withFunctions } from './differential/calls.js'
 import type { Call } from './differential/calls.js'
 import { differences } from './differential/differences.js'
 import { ClientSubject, HranaSubject, PlainSubject } from './differential/subjects.js'
@@ -22,11 +22,12 @@ type Handle = Parameters<typeof sqlClient>[0]
 const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
   testNeeding(neededDriver, hasDriver, title, body, virtualTest)
 
-const [firstSeed = 1, lastSeed = firstSeed] = (process.env['SQL_SEEDS'] ?? '1-8')
+const [firstSeed = 1, lastSeed = firstSeed] = (process.env['SQL_SEEDS'] ?? '1-16')
   .split('-')
   .map(Number)
 const seedsPerCluster = 250
 const callsPerSeed = 30
+const timeoutShare = 0.05
 const manual = readFileSync(
   new URL('../../../docs/reference/sql-access.md', import.meta.url),
   'utf8',
@@ -35,9 +36,23 @@ const execute = (sql: string): Call => ({ kind: 'execute', statements: [{ sql }]
 const listObjects =
   "SELECT type, name, sql FROM sqlite_schema WHERE name NOT LIKE 'sqlite%' ORDER BY name"
 
+/** These outlast their timeout, the writes after they have changed rows. */
+const slowStatements = [
+  'SELECT time_out()',
+  "INSERT INTO texts VALUES ('tea'), (time_out())",
+  "INSERT INTO audit VALUES (run('DELETE FROM child'), 0), (time_out(), 0)",
+]
+
+const app = defineDatabase({
+  connect(file) {
+    const connection = withFunctions(connectSimulated(file))
+    connection.function('time_out', { deterministic: false, varargs: false }, interruptSql)
+    return connection
+  },
+})
+
 /** The handles of a follower, of a remote client and of the leader. */
 async function start(t: ExecutionContext): Promise<[Handle, Handle, Handle]> {
-  const app = defineDatabase({ connect: connectSimulated })
   const cluster = await TestCluster.start({ machines: { app } })
   t.teardown(() => cluster.remove())
   const on = (name: string): Promise<Handle> => cluster.node(name).replicate('default', app)
@@ -78,6 +93,7 @@ async function runSeed(seed: number, handles: readonly Handle[]): Promise<string
   const handle = handles[seed % handles.length]!
   const client = seed % 2 === 0 ? 'libsql' : 'sqlClient'
   const hasDeferredKeys = random() < 0.5
+  const hasNestedSql = seed % 4 < 2
   const plain = await reset(handle, hasDeferredKeys)
   const subject: Subject =
     client === 'libsql'
@@ -88,7 +104,13 @@ async function runSeed(seed: number, handles: readonly Handle[]): Promise<string
     Promise.all([plain, subject].map((each) => each.run(execute('ROLLBACK'))))
   const compare = async (call: Call): Promise<boolean> => {
     const { isInTransaction, isReadOnly } = plain
-    const situation = { isInTransaction, isReadOnly, hasDeferredKeys, client } as const
+    const situation = {
+      isInTransaction,
+      isReadOnly,
+      hasDeferredKeys,
+      hasNestedSql,
+      client,
+    } as const
     if (differences.some(({ excludes }) => excludes?.(call, situation))) return true
     history.push(`${call.kind}: ${call.statements.map(({ sql }) => sql).join('; ')}`)
     const [expected, found] = [await plain.run(call), await subject.run(call)]
@@ -101,14 +123,24 @@ async function runSeed(seed: number, handles: readonly Handle[]): Promise<string
     history.push(`expected: ${JSON.stringify(expected)}`, `found: ${JSON.stringify(found)}`)
     return false
   }
-  const maker = new CallMaker(random)
+  // The file does not get this statement, because it must leave no trace.
+  const timeOut = async (): Promise<boolean> => {
+    const sql = slowStatements[source.nextUint32() % slowStatements.length]!
+    const { error } = await subject.run(execute(sql))
+    history.push(`timeout: ${sql}: ${JSON.stringify(error)}`)
+    return error?.message.includes('its SQL was still running') === true
+  }
+  const maker = new CallMaker(random, { hasNestedSql })
   let isEqual = true
-  for (let count = 0; isEqual && count < callsPerSeed; count++)
-    isEqual = await compare(maker.next(plain.isInTransaction))
+  for (let count = 0; isEqual && count < callsPerSeed; count++) {
+    const isSlow = random() < timeoutShare && !plain.isInTransaction && !plain.isReadOnly
+    isEqual = await (isSlow ? timeOut() : compare(maker.next(plain.isInTransaction)))
+  }
   await rollBack()
-  const tables = ['parent', 'child', 'late', 'typed', 'audit', 'extra', 'sqlite_sequence']
+  const tables = ['parent', 'child', 'late', 'typed', 'audit', 'extra', 'texts', 'sqlite_sequence']
   for (const sql of [
     listObjects,
+    listStatistics,
     'PRAGMA user_version',
     ...tables.map((name) => `SELECT * FROM ${name}`),
   ])

@@ -6,11 +6,12 @@ import type { ExecutionContext } from 'ava'
 import { Client } from '../../src/client.js'
 import { decodeReply } from '../../src/machine/codec/replies.js'
 import { encodeCommand, seedOf } from '../../src/machine/entries/entries.js'
+import { defineDatabase } from '../../src/sqlite.js'
 import { TestCluster, until } from '../../src/testing.js'
 import type { TestClusterOptions } from '../../src/testing.js'
 import { runInProcess } from '../cluster/in-process-command.js'
 import { testNeeding } from '../support/needs.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
+import { connect, hasBuiltInDriver, hasDriver, neededDriver } from './fixtures/driver.js'
 import { openDatabase, testOn } from './fixtures/lone-database.js'
 import { newDirectory, texts } from './fixtures/notes.js'
 import { endless, numbers, slowApp } from './fixtures/slow-sql.js'
@@ -140,5 +141,40 @@ testOnBothLogs(
       write: 'ERR_TOO_LARGE',
       left: 0,
     })
+  },
+)
+
+const testWithNestedSql = testOn(['pages', 'statements'], (title, run) =>
+  testNeeding('node:sqlite, whose functions may run SQL', hasBuiltInDriver, title, run, ava.serial),
+)
+
+testWithNestedSql(
+  'a timeout fails only its own call, although a statement stays open',
+  async (t) => {
+    const unfinished: unknown[] = []
+    const leaking = defineDatabase({
+      connect(file) {
+        const connection = connect(file)
+        connection.function('leak', { deterministic: false, varargs: false }, () => {
+          const rows = connection.prepare('SELECT name FROM sqlite_schema').iterate()
+          unfinished.push(rows, rows[Symbol.iterator]().next())
+          return null
+        })
+        return connection
+      },
+      migrations: [{ name: 'schema', sql: 'CREATE TABLE notes (id)' }],
+      commands: { exec: (db, sql: string) => db.exec(sql) },
+      queries: { ids: (db) => db.prepare<number>('SELECT id FROM notes').pluck().all() },
+    })
+    const { applyAll, commands, queries, machine } = openDatabase(t, leaking)
+    const input = `SELECT leak(); ${endlessWrite}`
+    machine.defaultTimeoutMs = () => 100
+
+    const [stopped] = applyAll([encodeCommand({ name: 'exec', input, key: null, fence: 0 })])
+    machine.defaultTimeoutMs = () => Infinity
+    await commands.exec('INSERT INTO notes VALUES (7)')
+
+    t.throws(() => decodeReply(stopped!, 'exec'), { code: 'ERR_TIMEOUT' })
+    t.deepEqual(await queries.ids(), [7])
   },
 )

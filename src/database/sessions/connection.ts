@@ -271,7 +271,7 @@ export class Connection {
     const reply = await this.#database.query(list)
     if (reply.writes !== true) return reply
     try {
-      return await this.#database.write(list)
+      return await this.#database.write({ ...list, counters: this.state.counters })
     } catch (error) {
       // A caller that may not write gets what a read-only file would answer.
       const code = error instanceof SqlFailure ? error.error.code : null
@@ -286,7 +286,7 @@ export class Connection {
     const list: { -readonly [Field in keyof StepList]: StepList[Field] } = { steps, mode }
     if (areKeysOff) list.areKeysOff = true
     if (switches !== undefined || all.some(setsSwitch)) list.switches = switches ?? {}
-    if ((mode !== 'autocommit' || state !== newSession) && all.some(needsCounters))
+    if (mode === 'write' || ((mode === 'read' || state !== newSession) && all.some(needsCounters)))
       list.counters = counters
     if (requestHeapBytes < resultHeapBytesMax) list.heapBytesMax = requestHeapBytes
     return list

@@ -54,7 +54,7 @@ export class RunnableSql {
     const hasQuery =
       isRead || (this.countsRows && statement.tokens.some(({ word }) => word === 'SELECT'))
     this.parameters = new Parameters(
-      hasQuery ? hidingEngineTables(statement, isRead) : statement.text,
+      hasQuery ? hidingEngineTables(statement, isRead) : hidingInCreateTable(statement),
     )
     this.verb = first
     this.readsCounters = (isRead || this.countsRows) && callsOf(statement, counterNames).length > 0
@@ -101,6 +101,7 @@ const catalogs = new Map([
   ['sqlite_stat1', 'tbl'],
   ['sqlite_stat4', 'tbl'],
 ])
+const createTableAs = /^CREATE (TEMP |TEMPORARY )?TABLE [^(]*? AS /
 const hiddenColumns = new Set(['rowid', '_rowid_', 'oid', 'arg'])
 
 export function classify(sql: string): ClientSql {
@@ -186,6 +187,15 @@ function callsOf(
       noArguments.lastIndex = offset + word.length
       return noArguments.test(text) ? { word, start: offset, end: noArguments.lastIndex } : []
     })
+}
+
+/** Applies `hidingEngineTables` to the query of `CREATE TABLE … AS`. Any other statement stays as it is. */
+function hidingInCreateTable(statement: Statement): string {
+  const { text, tokens } = statement
+  if (tokens[0]?.word !== 'CREATE' || !createTableAs.test(wordsOf(statement))) return text
+  const start = tokens[tokens.findIndex(({ word }) => word === 'AS') + 1]?.offset ?? text.length
+  const [query] = splitScript(text.slice(start))
+  return query === undefined ? text : text.slice(0, start) + hidingEngineTables(query, false)
 }
 
 /** A tool that compares schemas would try to drop the engine's tables. So a common table expression without them shadows each

@@ -1,6 +1,7 @@
 /** What each pragma of a library means: docs/reference/sql-access.md. */
 import { quoteText, tuningPragmas, unquoteName } from '../../sqlite/driver/sql-statements.js'
 import type { Statement } from '../../sqlite/driver/sql-statements.js'
+import { optimizingAllTables } from '../../sqlite/guard/maintenance-pragmas.js'
 
 /** The switches that belong to a connection, apart from `foreign_keys`. A baton depends on their order. */
 export const switchNames = [
@@ -25,7 +26,7 @@ export interface PragmaQuery {
   readonly sql: string
   /** The switch that it reads, whose value the connection may know better. */
   readonly reads?: SwitchName
-  /** Where the database refuses the query, the pragma has no rows. */
+  /** Where the database refuses the query or its writes, the pragma has no rows. */
   readonly isOptional?: true
 }
 
@@ -62,6 +63,13 @@ export function meaningOfPragma(statement: Statement): PragmaEffect | PragmaQuer
   const known = switchNames.find((each) => each === name)
   if (known !== undefined)
     return argument === null ? readOfSwitch(known) : { kind: 'set-switch', name: known, isOn }
+  // Like a SELECT whose function writes, it goes to the leader once SQLite tries to write.
+  if (name === 'optimize' && schema === 'main')
+    return {
+      kind: 'query',
+      sql: optimizingAllTables(statement) ?? statement.text,
+      isOptional: true,
+    }
   if (tuningPragmas.has(name.toUpperCase())) {
     const isIgnored = argument !== null || unreadable.test(name)
     return isIgnored ? { kind: 'nothing' } : { kind: 'query', sql: call, isOptional: true }

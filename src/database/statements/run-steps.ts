@@ -51,7 +51,8 @@ interface OwnConnection {
   readonly isInTransaction: boolean
   setSwitch(name: string, isOn: boolean): void
   setLastRowId?(id: bigint): void
-  /** Absent if it can never write. */
+  /** SQLite's `total_changes()`. This and the next are absent if it can never write. */
+  totalChanges?(): number
   withoutWrites?<Value>(read: () => Value): Value
 }
 
@@ -130,7 +131,8 @@ class StepRunner {
   #switches: Switches | undefined
   /** Unknown within the transaction of a client of 0.4.0, for which the connection has them. */
   #counters: Counters | undefined
-  #hasFailedWrite = false
+  /** Whether the counters do not follow from the outcomes. */
+  #mustSendCounters = false
 
   /** @throws StorageFault */
   constructor(database: SqlDatabase, list: StepList, undo: WriteUndo, connection?: OwnConnection) {
@@ -152,7 +154,7 @@ class StepRunner {
   }
 
   reply(outcomes: readonly StepOutcome[]): StepOutcomes {
-    const counters = this.#hasFailedWrite ? this.#counters : undefined
+    const counters = this.#mustSendCounters ? this.#counters : undefined
     return counters === undefined ? { outcomes } : { outcomes, counters }
   }
 
@@ -230,7 +232,8 @@ class StepRunner {
     try {
       return this.#runStatement(sql, step)
     } catch (error) {
-      if (isOptional && error instanceof TypeError) return {}
+      const isRefused = error instanceof TypeError || resultCodeOf(error) === readOnly.code
+      if (isOptional && isRefused) return {}
       throw error
     }
   }
@@ -249,7 +252,8 @@ class StepRunner {
     statement.safeIntegers()
     if (sql.kind === 'read') {
       const read = (): StepResult => ({ columns, rows: this.#read(statement, given, wants) })
-      return (this.#isReadOnly ? this.#connection?.withoutWrites?.(read) : undefined) ?? read()
+      if (!this.#isReadOnly) return this.#followingCounters(read)
+      return this.#connection?.withoutWrites?.(read) ?? read()
     }
     return this.#write(sql, () => {
       if (columns.length > 0) return { columns, ...this.#writeReturning(statement, given, wants) }
@@ -273,6 +277,17 @@ class StepRunner {
     return []
   }
 
+  /** Runs a read whose functions may change rows, and with them the counters. */
+  #followingCounters(read: () => StepResult): StepResult {
+    const totalBefore = this.#counters && this.#connection?.totalChanges?.()
+    const result = read()
+    if (totalBefore !== undefined && totalBefore !== this.#connection?.totalChanges?.()) {
+      this.#counters = this.#readCounters()
+      this.#mustSendCounters = true
+    }
+    return result
+  }
+
   #write(sql: RunnableSql, write: () => StepResult): StepResult {
     // Such a client does not take a pragma for a write, and would roll back instead of committing.
     if (sql.verb === 'PRAGMA' && this.#counters === undefined) throw oldClient('with a value')
@@ -288,7 +303,7 @@ class StepRunner {
       const isOutcome = !(error instanceof StorageFault || error instanceof PartialWrite)
       if (isOutcome && sql.countsRows) {
         this.#counters &&= isReadOnly ? [this.#counters[0], 0] : this.#readCounters()
-        this.#hasFailedWrite = true
+        this.#mustSendCounters = true
       }
       throw error
     }

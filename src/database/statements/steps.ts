@@ -70,7 +70,7 @@ export interface StepOutcomes {
   readonly wasRolledBack?: true
   /** In a transaction: SQLite has written, so it needs a commit. In a query: a function has tried to, so the steps need the leader. */
   readonly writes?: true
-  /** Set after a failed write. Otherwise they follow from the outcomes. */
+  /** Set after a failed write, or a read whose function has changed rows. Otherwise they follow from the outcomes. */
   readonly counters?: Counters
 }
 

@@ -109,6 +109,10 @@ export class WritingConnection {
     this.#hasLastRowId = true
   }
 
+  totalChanges(): number {
+    return Number(this.get('SELECT total_changes() AS count')?.['count'])
+  }
+
   /** Sets a pragma of a caller until the call ends. */
   setSwitch(name: string, isOn: boolean): void {
     if (this.#asEngine(() => setSwitch(this.#connection, name, isOn))) this.isSpent = true

@@ -1,5 +1,7 @@
 /** Random calls of a library. Few names and values are used, so that many calls collide or fail. */
 import type { SqlValue } from '../../../src/database/statements/steps.js'
+import type { SqliteConnection } from '../../../src/sqlite.js'
+import { hasBuiltInDriver } from '../fixtures/driver.js'
 
 export interface Sql {
   readonly sql: string
@@ -18,12 +20,25 @@ export const schemaOf = ({ hasDeferredKeys }: { readonly hasDeferredKeys: boolea
   `CREATE TABLE late (parent REFERENCES parent${hasDeferredKeys ? ' DEFERRABLE INITIALLY DEFERRED' : ''})`,
   'CREATE TABLE typed (k TEXT PRIMARY KEY, n INTEGER) STRICT, WITHOUT ROWID',
   'CREATE TABLE audit (note, rollback)',
+  'CREATE VIRTUAL TABLE texts USING fts5(body)',
   'CREATE TRIGGER removed AFTER DELETE ON parent BEGIN INSERT INTO audit VALUES (old.id, 0); END',
   `CREATE TRIGGER guarded BEFORE INSERT ON audit BEGIN
     SELECT RAISE(ROLLBACK, 'seven') WHERE new.rollback = 7; SELECT RAISE(FAIL, 'six') WHERE new.rollback = 6; END`,
   "INSERT INTO parent (id, v) VALUES (1, 'a'), (2, 'B')",
   'INSERT INTO child (parent) VALUES (1), (2)',
+  'ANALYZE child',
 ]
+
+/** Adds `run(sql)`, which runs a statement and returns 1. With better-sqlite3, whose functions cannot run SQL, it only returns 1. */
+export function withFunctions(connection: SqliteConnection): SqliteConnection {
+  connection.function('run', { deterministic: false, varargs: false }, (sql: string) => {
+    if (hasBuiltInDriver) connection.exec(sql)
+    return 1n
+  })
+  return connection
+}
+
+export const listStatistics = 'SELECT * FROM sqlite_stat1 ORDER BY tbl, idx'
 
 const values: readonly SqlValue[] = [
   null,
@@ -44,8 +59,11 @@ const switches = [
 
 export class CallMaker {
   readonly #random: () => number
+  readonly #hasNestedSql: boolean
 
-  constructor(random: () => number) {
+  /** With `hasNestedSql`, it also uses functions and virtual tables that run SQL of their own. */
+  constructor(random: () => number, { hasNestedSql }: { readonly hasNestedSql: boolean }) {
+    this.#hasNestedSql = hasNestedSql
     this.#random = random
   }
 
@@ -75,7 +93,9 @@ export class CallMaker {
   }
 
   #statement(): Sql {
-    const roll = this.#below(20)
+    const roll = this.#below(this.#hasNestedSql ? 30 : 21)
+    if (roll > 20) return { sql: roll < 25 ? this.#functionCall() : this.#fullText() }
+    if (roll === 20) return { sql: this.#analyze() }
     if (roll < 9) return this.#write()
     return { sql: roll < 15 ? this.#read() : roll < 18 ? this.#pragma() : this.#change() }
   }
@@ -121,6 +141,38 @@ export class CallMaker {
       'SELECT abs(-9223372036854775807 - id) FROM parent',
       'SELEC 1',
     ])
+  }
+
+  #functionCall(): string {
+    const id = 1 + this.#below(5)
+    const call = `run('${this.#pick([
+      `INSERT INTO child (parent) VALUES (${id})`,
+      `UPDATE parent SET n = n + 3 WHERE id <= ${id}`,
+      `INSERT INTO texts VALUES (${id})`,
+      'CREATE TABLE extra (x)',
+      'SELECT * FROM parent',
+    ])}')`
+    return this.#pick([
+      `SELECT ${call}`,
+      `SELECT ${call} FROM (VALUES (1), (2))`,
+      `INSERT INTO audit VALUES (${call}, 0)`,
+    ])
+  }
+
+  #fullText(): string {
+    const [id, word] = [1 + this.#below(3), this.#pick(['tea', 'cake', 'tea cake'])]
+    return this.#pick([
+      `INSERT INTO texts VALUES ('${word}')`,
+      `INSERT INTO texts (rowid, body) VALUES (${id}, '${word}')`,
+      `UPDATE texts SET body = '${word}' WHERE rowid = ${id}`,
+      `DELETE FROM texts WHERE texts MATCH '${word}'`,
+      `SELECT rowid, highlight(texts, 0, '[', ']') FROM texts('${word}') ORDER BY rank, rowid`,
+      'PRAGMA integrity_check(texts)',
+    ])
+  }
+
+  #analyze(): string {
+    return this.#pick(['ANALYZE', 'ANALYZE parent', listStatistics])
   }
 
   #pragma(): string {

@@ -7,6 +7,7 @@ export interface Situation {
   readonly isInTransaction: boolean
   readonly isReadOnly: boolean
   readonly hasDeferredKeys: boolean
+  readonly hasNestedSql: boolean
   readonly client: 'libsql' | 'sqlClient'
 }
 
@@ -66,6 +67,11 @@ export const differences: readonly Difference[] = [
   {
     name: 'Counters in a view or trigger',
     example: ['CREATE VIEW v AS SELECT changes()', 'DELETE FROM child', 'SELECT * FROM v'],
+  },
+  {
+    name: '`changes()` after the SQL of a function or virtual table',
+    example: ["BEGIN; INSERT INTO texts VALUES ('a'), ('b'); COMMIT", 'SELECT changes()'],
+    excludes: (call, { hasNestedSql }) => hasNestedSql && has(call, /changes\(\)/),
   },
   { name: 'The clock' },
   { name: 'Pragmas that tune the file', example: ['PRAGMA cache_size = 7', 'PRAGMA cache_size'] },

@@ -2,6 +2,7 @@
 import type { SqlValue } from '../../../src/database/statements/steps.js'
 import type { LibsqlConfig, SqlClient, SqlResultSet, SqlTransaction } from '../../../src/sqlite.js'
 import { connect } from '../fixtures/driver.js'
+import { withFunctions } from './calls.js'
 import type { Call, Sql } from './calls.js'
 
 interface Result {
@@ -60,14 +61,14 @@ interface DriverStatement {
 
 /** `node:sqlite` gives only numbers. */
 const codeNames: Readonly<Record<number, string>> = {
-  ...{ 1: 'ERROR', 8: 'READONLY', 20: 'MISMATCH', 275: 'CONSTRAINT_CHECK' },
+  ...{ 1: 'ERROR', 8: 'READONLY', 19: 'CONSTRAINT', 20: 'MISMATCH', 275: 'CONSTRAINT_CHECK' },
   ...{ 787: 'CONSTRAINT_FOREIGNKEY', 1299: 'CONSTRAINT_NOTNULL', 1555: 'CONSTRAINT_PRIMARYKEY' },
   ...{ 1811: 'CONSTRAINT_TRIGGER', 2067: 'CONSTRAINT_UNIQUE', 3091: 'CONSTRAINT_DATATYPE' },
 }
 
 /** The specification. It uses nothing of the engine. */
 export class PlainSubject implements Subject {
-  readonly #database = connect(':memory:')
+  readonly #database = withFunctions(connect(':memory:'))
   #isInReadTransaction = false
 
   get isInTransaction(): boolean {
@@ -89,7 +90,8 @@ export class PlainSubject implements Subject {
     } catch (error) {
       if (isWrapped) this.#rollBack()
       const { code, errcode, message } = error as Failure & { errcode?: number }
-      const extendedCode = errcode === undefined ? code : `SQLITE_${codeNames[errcode]}`
+      const extendedCode =
+        errcode === undefined ? code : `SQLITE_${codeNames[errcode] ?? `UNKNOWN_${errcode}`}`
       const primary = /^SQLITE_[A-Z]+/.exec(extendedCode)![0]
       return Promise.resolve({ error: { code: primary, extendedCode, message } })
     } finally {

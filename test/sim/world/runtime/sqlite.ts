@@ -62,8 +62,13 @@ export function runSqlFor(durationMs: unknown): null {
   const world = currentWorld()!
   const leftMs = sqlTimeLeftMs(world)
   world.current.block(Math.min(Number(durationMs), leftMs))
-  if (Number(durationMs) > leftMs) throw sqliteError('INTERRUPT', 'interrupted')
+  if (Number(durationMs) > leftMs) interruptSql()
   return null
+}
+
+/** As a function of SQL, it fails its statement with the error that the watchdog causes. */
+export function interruptSql(): never {
+  throw sqliteError('INTERRUPT', 'interrupted')
 }
 
 /** The page store does its own writing on the simulated disk. */
