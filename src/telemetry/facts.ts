@@ -400,6 +400,7 @@ export interface MachineProblemFacts {
     | 'replaced'
     | 'other-sqlite'
     | 'unswitched'
+    | 'plain-replica'
   readonly error: string
   /** Whether the file is not encrypted although `databaseFormat` is `encrypted`. */
   readonly isDemanded?: boolean

@@ -164,6 +164,18 @@ export const machineReasons = {
       `The log of ${partition} is not switched to pages yet: ${error}`,
     help: 'Remove the cause; the leader then switches the log automatically. If replicas differ, `clustor rebuild --partition PARTITION` gives them the state of the majority.',
   }),
+  'statement-log-forced': row({
+    rank: 'note',
+    canWait: true,
+    meaning:
+      'The log of a database [carries statements](../explanation/statement-logs.md), because a replica needs a plain file. Stricter rules then apply to the writes of all nodes.',
+    check: null,
+    errors: [],
+    find: problemsOf('plain-replica'),
+    sentence: ({ partition, error }) =>
+      `The log of ${partition} carries statements instead of pages, because ${error}`,
+    help: 'Large writes, and writes with SQL functions that are not deterministic, are refused meanwhile. To log pages, restart each named node without `databaseFormat = "wal"`, and with a SQLite driver that can load extensions.',
+  }),
   'import-unfinished': row({
     rank: 'fault',
     meaning:

@@ -2,6 +2,9 @@ import { test as virtualTest } from '../sim/world/virtual-test.js'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
+import type { MigrationTask } from '../../src/database/migrations/migration.js'
+import { tryMigration } from '../../src/database/tasks/tasks.js'
+import { sqlClient } from '../../src/sqlite.js'
 import type { SqlDatabase } from '../../src/sqlite.js'
 import { until } from '../../src/testing.js'
 import { testNeeding } from '../support/needs.js'
@@ -94,4 +97,31 @@ test('a leader whose rows differ does not make them those of all', async (t) => 
   await pause(20_000)
 
   t.deepEqual(machineOn(cluster, 'n2').state.disk.read(read), ['right'])
+})
+
+test('one plain replica cannot make the replicas store different values, and why names it', async (t) => {
+  const { cluster, on, leader, follower, restart, logsPages, values, assertEqualReplicas } =
+    await pageCluster(t)
+  const client = sqlClient(await on(leader))
+  const insert = 'INSERT INTO a (v) VALUES (uuid()) RETURNING v'
+  const message = /uuid\(\) gives another value when it is repeated/
+  const reasons = () => cluster.node(leader).why.reasons('statement-log-forced')
+  await restart(follower, plain)
+  await until(() => machineOn(cluster, follower).state.file?.format === 'wal')
+
+  await t.throwsAsync(client.execute(insert), { code: 'SQLITE_ERROR', message })
+  const transaction = await client.transaction()
+  await t.throwsAsync(transaction.execute(insert), { code: 'SQLITE_ERROR', message })
+  await t.throwsAsync(transaction.commit())
+  const migration = { op: 'migrate', name: 'ids', checksum: '', sql: insert } as MigrationTask
+  t.throws(() => tryMigration(machineOn(cluster, leader).state, migration, 1_000), { message })
+  await client.execute('PRAGMA optimize')
+  const { sentence } = await until(async () => (await reasons())[0])
+  t.true(sentence.endsWith(`a plain file is needed on ${follower}.`))
+
+  await restart(follower, paged)
+  await until(async () => cluster.names.every(logsPages) && (await reasons()).length === 0)
+  const { rows } = await client.execute(insert)
+  t.deepEqual(await values(), [rows[0]!['v']])
+  await assertEqualReplicas()
 })

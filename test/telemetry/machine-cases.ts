@@ -46,6 +46,14 @@ export const machineCases = {
     { machineProblems: [{ partition: 'jobs', kind: 'unswitched', error: 'n2 does not answer' }] },
     'The log of jobs is not switched to pages yet: n2 does not answer.',
   ],
+  'statement-log-forced': [
+    {
+      machineProblems: [
+        { partition: 'jobs', kind: 'plain-replica', error: 'a plain file is needed on n2' },
+      ],
+    },
+    'The log of jobs carries statements instead of pages, because a plain file is needed on n2.',
+  ],
   'import-unfinished': [
     {
       machineProblems: [

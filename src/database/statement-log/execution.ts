@@ -390,6 +390,7 @@ export class DatabaseExecution implements Execution {
         context,
         rules: state.metadata.rules,
         observer,
+        trial: 'call',
         hasNoUndo,
         timeoutMs: this.#timeoutMs,
       })

@@ -123,6 +123,7 @@ export class InteractiveTransaction implements OpenTrial {
     const scope = {
       ...this.#scopeOf(trial),
       observer: trial.recorder,
+      trial: 'call' as const,
       part,
       timeoutMs: transactionMsMax,
     }

@@ -44,7 +44,7 @@ export const failureReply = ({ code, message }: ClustorError): Uint8Array =>
 
 export function asEnding(cause: unknown): ClustorError {
   if (cause instanceof ClustorError) return cause
-  if (cause instanceof CallStopped && cause.code === 'ERR_TOO_LARGE')
+  if (cause instanceof CallStopped && cause.code !== 'ERR_TIMEOUT')
     return new ClustorError(cause.code, cause.sentenceFor('the transaction'))
   const code =
     cause instanceof StorageFault && cause.kind === 'full' ? 'ERR_DISK_FULL' : 'ERR_ABORTED'

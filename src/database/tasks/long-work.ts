@@ -261,11 +261,11 @@ export class LongWork {
 function trialError(task: MigrationTask, cause: unknown, timeoutMs: number): ClustorError {
   if (cause instanceof ClustorError) return cause
   const name = task.file ?? task.name
-  if (cause instanceof CallStopped) {
+  if (cause instanceof CallStopped && cause.code === 'ERR_TIMEOUT') {
     const message = `the migration ${name} was interrupted after migrationTimeoutMs (${timeoutMs} ms), and is not applied; make it faster with an index, or raise that option`
     return new ClustorError('ERR_MIGRATION_FAILED', message, { fields: { name: task.name } })
   }
-  if (!(cause instanceof StorageFault)) {
+  if (cause instanceof CallStopped || !(cause instanceof StorageFault)) {
     const details = { fields: { name: task.name } }
     return new ClustorError('ERR_MIGRATION_FAILED', migrationFailure(task, cause), details)
   }

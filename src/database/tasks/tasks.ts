@@ -11,6 +11,7 @@ import type { AppliedMigration, MigrationTask } from '../migrations/migration.js
 import type { SqlDatabase } from '../../machine/storage/sql-database.js'
 import { withObjectRows } from '../../sqlite/driver/own-statement.js'
 import { quoteName } from '../../sqlite/driver/sql-statements.js'
+import type { SqlWriteScope } from '../../sqlite/guard/write-scope.js'
 import { EntryContext } from '../../machine/state/command-context.js'
 import type { MachineState } from '../../machine/state/machine-state.js'
 import type { BackgroundConnection } from '../../machine/storage/background.js'
@@ -60,7 +61,12 @@ export function tryMigration(state: MachineState, task: MigrationTask, timeoutMs
   const nowMs = Math.max(Date.now(), metadata.nowMs)
   const entry = { index: asIndex(0), term: asTerm(0), payload: encodeTask(task) }
   stampEntry(entry.payload, nowMs)
-  const scope = { context: new EntryContext(entry, nowMs, null), rules: metadata.rules, timeoutMs }
+  const scope = {
+    context: new EntryContext(entry, nowMs, null),
+    rules: metadata.rules,
+    timeoutMs,
+    trial: 'migration',
+  } satisfies SqlWriteScope
   try {
     disk.beginMigration(
       () => disk.write((database) => sql(database as SqlDatabase), scope),

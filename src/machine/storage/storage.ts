@@ -80,7 +80,7 @@ export class StorageFault extends Error {
 
 /** The engine has ended a query or a trial. That may have rolled the whole transaction back, so the call runs no more SQL. */
 export class CallStopped extends StorageFault {
-  readonly code: 'ERR_TIMEOUT' | 'ERR_TOO_LARGE'
+  readonly code: 'ERR_TIMEOUT' | 'ERR_TOO_LARGE' | 'ERR_INVALID_ARGUMENT'
 
   /** @param reason completes "it was stopped, because …". */
   constructor(code: CallStopped['code'], reason: string) {

@@ -37,6 +37,8 @@ interface Watched {
   notBeforeMs: number
   /** What a switch to pages waits for, and since when. */
   obstacle: { readonly text: string; readonly sinceMs: number } | null
+  /** The members that needed a plain file when they were last asked. */
+  plainNodes: readonly string[]
   first: { readonly term: number; readonly log: LogRequest['log'] } | null
 }
 
@@ -77,7 +79,7 @@ export class LogChoices {
 
   /** @returns how that database learns with which log it begins. */
   add(replica: Replica, machine: TypedMachine, database: Database): NodePorts['firstLog'] {
-    const state = { settledAt: '', notBeforeMs: 0, obstacle: null, first: null }
+    const state = { settledAt: '', notBeforeMs: 0, obstacle: null, plainNodes: [], first: null }
     const watched: Watched = { replica, machine, database, ...state }
     this.#watched.add(watched)
     return () => {
@@ -100,11 +102,18 @@ export class LogChoices {
   }
 
   problems(): MachineProblemFacts[] {
-    return this.#watched.running().flatMap(({ replica, obstacle }) => {
-      if (obstacle === null || !replica.activity.leads) return []
-      if (performance.now() - obstacle.sinceMs < reportedWaitMs) return []
-      return { partition: replica.name, kind: 'unswitched', error: obstacle.text } as const
-    })
+    return this.#watched
+      .running()
+      .flatMap(({ replica, machine, obstacle, plainNodes }): MachineProblemFacts | [] => {
+        if (!replica.activity.leads) return []
+        if (plainNodes.length > 0 && machine.metadata.database.logsPages !== true) {
+          const error = `a plain file is needed on ${plainNodes.join(', ')}`
+          return { partition: replica.name, kind: 'plain-replica', error }
+        }
+        if (obstacle === null) return []
+        if (performance.now() - obstacle.sinceMs < reportedWaitMs) return []
+        return { partition: replica.name, kind: 'unswitched', error: obstacle.text } as const
+      })
   }
 
   get #isAllowed(): boolean {
@@ -163,7 +172,9 @@ export class LogChoices {
     const members = await this.#survey(watched)
     const silent = members.find(({ needsStatements }) => needsStatements === undefined)
     const { logsPages = false } = machine.metadata.database
-    const isPlain = members.some(({ needsStatements }) => needsStatements === true)
+    const plainMembers = members.filter(({ needsStatements }) => needsStatements === true)
+    const isPlain = plainMembers.length > 0
+    watched.plainNodes = plainMembers.map(({ node }) => node)
     if (isPlain || logsPages) watched.obstacle = null
     if (isPlain && logsPages) await propose(watched, 'statements')
     if (isPlain) return !logsPages
@@ -200,7 +211,7 @@ export class LogChoices {
     const { configuration, peers, partition, replica: self } = replica.status()
     const ask = async (id: ReplicaId): Promise<Member> => {
       const node = peers.find((peer) => peer.replica === id)?.node ?? `replica ${id}`
-      if (id === self) return { ...this.#ownNeeds(partition), node }
+      if (id === self) return { ...this.#ownNeeds(partition), node: this.#ports.config.nodeId }
       const asked = this.#ports.callReplica(id, { call: 'log-needs', partition }, callTimeoutMs)
       return { ...(await asked.catch(() => ({}))), node }
     }

@@ -12,8 +12,10 @@ import { assertEngineTables, isNewFile } from './file-identity.js'
 import { QueryConnection, readSchema } from './query-connection.js'
 import { deferredKeyError, DeferredKeys } from '../guard/deferred-keys.js'
 import type { KeyMode } from '../guard/foreign-keys.js'
+import { FunctionGuard } from '../guard/function-guard.js'
 import { GuardedDatabase } from '../guard/guarded-database.js'
 import { MigrationSession } from '../guard/migration-session.js'
+import { RepeatedCalls } from '../guard/repeated-calls.js'
 import type { Runner, SqlWriteScope } from '../guard/write-scope.js'
 import type { DriverStatement } from '../driver/compiled-statement.js'
 import { closeConnection } from '../driver/extension.js'
@@ -21,6 +23,7 @@ import { defaultPageCountMax, liftSizeLimit, numericPragma } from '../driver/siz
 import { asFault, idsExhausted, lacksFiles, outcomeOf, own } from '../driver/sql-errors.js'
 import { quoteText } from '../driver/sql-statements.js'
 import { ThreadConnection } from '../driver/thread-connection.js'
+import { openWrappingFunctions } from '../driver/user-functions.js'
 import { dropVacuumIndexes, vacuumKeepingRowids } from './vacuum.js'
 import { withWatchdog } from '../driver/watchdog.js'
 import { reloadSchemaSql, WriterState } from '../guard/writer-state.js'
@@ -79,6 +82,7 @@ export class OpenDatabase {
   readonly #writer: SqliteConnection
   readonly #writerState: WriterState
   readonly #statements: Statements
+  readonly #functions: FunctionGuard
   readonly #commands: GuardedDatabase
   readonly #deferredKeys: DeferredKeys
   readonly #threads = new Set<BackgroundConnection>()
@@ -110,7 +114,11 @@ export class OpenDatabase {
     try {
       const calendar = open(':memory:')
       const isNew = isNewFile(file)
-      const writer = open(file)
+      const calls = new RepeatedCalls()
+      const writer =
+        kind === 'database'
+          ? openWrappingFunctions(calendar, calls.wrap.bind(calls), () => open(file))
+          : open(file)
       if (!isNew) assertEngineTables(writer, file)
       this.#writer = writer
       const state = new WriterState(writer, calendar, () => this.#currentScope())
@@ -124,7 +132,13 @@ export class OpenDatabase {
       ])
       this.#writerState = state
       this.#statements = Object.fromEntries(prepared) as Statements
-      this.#commands = new GuardedDatabase(writer, { writer: state })
+      this.#functions = new FunctionGuard({
+        writer,
+        calls,
+        prepareQuery: (sql) => this.ownQuery(sql),
+        randomDrawCount: () => state.randomDrawCount,
+      })
+      this.#commands = new GuardedDatabase(writer, { writer: state, functions: this.#functions })
       this.#deferredKeys = new DeferredKeys(writer)
       this.#reader = new QueryConnection(connect(file), kind)
     } catch (error) {
@@ -230,10 +244,15 @@ export class OpenDatabase {
       if (scope.hasNoUndo !== true) savepoint.run()
     })
     this.#scope = scope
+    const { trial } = scope
+    const run: typeof command =
+      trial === undefined
+        ? command
+        : (database) => this.#functions.check(trial, () => command(database))
     let value: Value
     try {
       value = withWatchdog(this.#writer, scope.timeoutMs, () =>
-        this.#commands.withConnection(command, scope, this.#migration),
+        this.#commands.withConnection(run, scope, this.#migration),
       )
       if (scope.part === 'first' || scope.part === 'next') return value
       if (this.#migration === null) this.#assertDeferredKeys(scope)

@@ -18,6 +18,7 @@ import type { DriverStatement, RowMode } from '../driver/compiled-statement.js'
 import type { SqlDatabase } from '../../machine/storage/sql-database.js'
 import type { SqliteConnection } from '../driver/connection.js'
 import type { Authorizer } from './authorizer.js'
+import type { FunctionGuard } from './function-guard.js'
 import { optimizingAllTables, refreshFullTextIndexes } from './maintenance-pragmas.js'
 import type { MigrationSession } from './migration-session.js'
 import { controlOf, Savepoints } from '../driver/savepoints.js'
@@ -56,6 +57,8 @@ type StatementKind = Pick<CompiledStatement, 'parsed' | 'changesSchema' | 'chang
 interface GuardParts {
   /** Keeps a connection deterministic whose SQL other replicas run too. */
   readonly writer?: WriterState
+  /** Checks the user's functions on such a connection. */
+  readonly functions?: FunctionGuard
   /** Takes the place of the rules in sql-rules.ts. */
   readonly authorizer?: Authorizer | null
 }
@@ -70,6 +73,7 @@ export class GuardedDatabase implements StatementRunner {
   hasChangedSchema = false
   readonly #connection: SqliteConnection
   readonly #writer: WriterState | undefined
+  readonly #functions: FunctionGuard | undefined
   readonly #authorizer: Authorizer | null
   readonly #statements = new Map<string, CompiledStatement>()
   readonly #database = userDatabase(this)
@@ -83,8 +87,9 @@ export class GuardedDatabase implements StatementRunner {
   /** Runs statements that `call` has already checked. */
   readonly #direct = { compile: this.compile.bind(this), call: this.#run.bind(this) }
 
-  constructor(connection: SqliteConnection, { writer, authorizer = null }: GuardParts) {
+  constructor(connection: SqliteConnection, { writer, functions, authorizer = null }: GuardParts) {
     this.#writer = writer
+    this.#functions = functions
     this.#authorizer = authorizer
     this.#connection = connection
   }
@@ -247,7 +252,13 @@ export class GuardedDatabase implements StatementRunner {
     noteStatement(statement.text, startMs)
   }
 
-  #beforeRun(use: Use, { parsed, changesSchema, changesStatistics }: StatementKind): void {
+  #beforeRun(use: Use, kind: StatementKind): void {
+    const [first] = kind.parsed
+    if (this.#functions === undefined || first === undefined) this.#prepareSchema(use, kind)
+    else this.#functions.beforeStatement(first, () => this.#prepareSchema(use, kind))
+  }
+
+  #prepareSchema(use: Use, { parsed, changesSchema, changesStatistics }: StatementKind): void {
     const rules = this.#rules
     if (
       parsed[0] !== undefined &&

@@ -39,6 +39,8 @@ const declarations = {
 export class AmbientFunctions {
   /** How often SQL has read the clock. */
   clockReadCount = 0
+  /** How often SQL has drawn a random value. */
+  randomDrawCount = 0
   readonly #ports: FunctionPorts
   readonly #statements = new Map<string, ReturnType<SqliteConnection['prepare']>>()
   #keywords: keyof typeof declarations | null = null
@@ -53,14 +55,14 @@ export class AmbientFunctions {
       )
     }
     this.declareKeywords('varying')
-    writer.function(
-      'random',
-      declarations.varying,
-      () => this.#stream?.integer() ?? this.#randomBytes(8).readBigInt64LE(),
-    )
-    writer.function('randomblob', declarations.varying, (count: unknown) =>
-      this.#randomBytes(blobBytesOf(count)),
-    )
+    writer.function('random', declarations.varying, () => {
+      this.randomDrawCount += 1
+      return this.#stream?.integer() ?? this.#randomBytes(8).readBigInt64LE()
+    })
+    writer.function('randomblob', declarations.varying, (count: unknown) => {
+      this.randomDrawCount += 1
+      return this.#randomBytes(blobBytesOf(count))
+    })
   }
 
   /** SQLite's own `CURRENT_TIMESTAMP` is computed once for a statement, yet refused in an index. A replacement can have only one

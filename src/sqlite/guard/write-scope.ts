@@ -1,12 +1,15 @@
 import type { Rules } from '../../machine/storage/rules.js'
 import type { WriteScope } from '../../machine/storage/storage.js'
 import type { CompiledStatement, RowMode } from '../driver/compiled-statement.js'
+import type { TrialKind } from './function-guard.js'
 import type { Method, StatementRunner } from './user-database.js'
 
 /** What one transaction on SQLite runs with. */
 export interface SqlWriteScope extends WriteScope {
   /** Set where the leader of a database runs a call. */
   readonly observer?: WriteInterceptor
+  /** Set where a statement log tries SQL that every replica will run again. */
+  readonly trial?: TrialKind
   /** Set where the log carries pages, so that no other replica runs this SQL. */
   readonly runsOnce?: true
   /** With `runsOnce`, `BEGIN` and `COMMIT` are the connection's own, instead of savepoints. */

@@ -31,6 +31,10 @@ export class WriterState {
     })
   }
 
+  get randomDrawCount(): number {
+    return this.#functions.randomDrawCount
+  }
+
   /** Call it when the schema or the statistics may have changed, also by a rollback. */
   invalidate(): void {
     this.#areStatisticsStale = true
