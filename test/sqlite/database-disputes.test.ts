@@ -28,7 +28,7 @@ const define = (version: string, digits = () => version) =>
       const connection = connectSimulated(file)
       const options = { deterministic: false, varargs: true }
       connection.function('sqlite_version', options, () => version)
-      connection.function('digits', options, digits)
+      connection.function('digits', { ...options, deterministic: true }, digits)
       return connection
     },
     migrations: [{ name: 'schema', sql: 'CREATE TABLE a (v)' }],
