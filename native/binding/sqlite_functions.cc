@@ -104,11 +104,6 @@ Napi::Value BeginConnectionResultLimit(Call info, DriverConnection* connection) 
   return info.Env().Undefined();
 }
 
-Napi::Value WatchConnectionRow(Call info, DriverConnection* connection) {
-  WatchNextRow(connection);
-  return info.Env().Undefined();
-}
-
 Napi::Value EndConnectionResultLimit(Call info, DriverConnection* connection) {
   return Napi::Boolean::New(info.Env(), EndResultLimit(connection));
 }
@@ -154,7 +149,6 @@ Napi::Object SqliteFunctions(Napi::Env env) {
       {"takeActivity", OfConnection<TakeConnectionActivity>},
       {"watchWriteAttempts", OfConnection<WatchConnectionWrites>},
       {"beginResultLimit", OfConnection<BeginConnectionResultLimit>},
-      {"watchNextRow", OfConnection<WatchConnectionRow>},
       {"endResultLimit", OfConnection<EndConnectionResultLimit>},
       {"revoke", RevokeConnection},
       {"isInTransaction", OfConnection<IsInTransaction>},

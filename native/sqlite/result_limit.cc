@@ -1,5 +1,6 @@
 #include "sqlite/result_limit.h"
 
+#include <climits>
 #include <utility>
 
 #include "sqlite/activity.h"
@@ -7,15 +8,22 @@
 namespace clustor {
 namespace {
 
-void SetProgressHandler(DriverConnection* connection, int (*handler)(void*)) {
-  connection->library->api->progress_handler(connection->database, 1, handler, connection);
+void SetProgressHandler(DriverConnection* connection, int period, int (*handler)(void*)) {
+  connection->library->api->progress_handler(connection->database, period, handler, connection);
 }
 
-// A step calls a handler only if it began with one. This one then removes itself, because a call
-// for every instruction would slow down long scans.
-int StopIfExceeded(void* data) {
+// A step calls handlers only if it began with one. This one is due at once, and then removes
+// itself, because a call for every instruction would slow down long scans.
+int AtStartOfStep(void* connection) {
+  SetProgressHandler(static_cast<DriverConnection*>(connection), 0, nullptr);
+  return 0;
+}
+
+// The trace of a row sets this handler, which is overdue by then. Its period is so long that
+// SQLite calls it only once.
+int AtEndOfStep(void* data) {
   auto* const connection = static_cast<DriverConnection*>(data);
-  SetProgressHandler(connection, nullptr);
+  SetProgressHandler(connection, 1, AtStartOfStep);
   return connection->result_limit->is_exceeded ? 1 : 0;
 }
 
@@ -36,16 +44,13 @@ void BeginResultLimit(DriverConnection* connection, std::string sql, uint64_t by
   if (connection->library->api->progress_handler == nullptr) return;
   connection->result_limit = ResultLimit{.sql = std::move(sql), .bytes_left = bytes_max};
   UpdateTrace(connection);
-}
-
-void WatchNextRow(DriverConnection* connection) {
-  if (connection->result_limit) SetProgressHandler(connection, StopIfExceeded);
+  SetProgressHandler(connection, 1, AtStartOfStep);
 }
 
 bool EndResultLimit(DriverConnection* connection) {
   if (!connection->result_limit) return false;
   const bool is_exceeded = connection->result_limit->is_exceeded;
-  SetProgressHandler(connection, nullptr);
+  SetProgressHandler(connection, 0, nullptr);
   connection->result_limit.reset();
   UpdateTrace(connection);
   return is_exceeded;
@@ -61,12 +66,9 @@ void CountResultRow(DriverConnection* connection, sqlite3_stmt* statement) {
   }
   if (statement != limit.statement) return;
   const uint64_t bytes = RowContentBytes(api, statement);
-  if (bytes <= limit.bytes_left) {
-    limit.bytes_left -= bytes;
-    return;
-  }
-  limit.is_exceeded = true;
-  SetProgressHandler(connection, StopIfExceeded);
+  limit.is_exceeded = bytes > limit.bytes_left;
+  if (!limit.is_exceeded) limit.bytes_left -= bytes;
+  SetProgressHandler(connection, INT_MAX, AtEndOfStep);
 }
 
 }  // namespace clustor

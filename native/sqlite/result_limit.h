@@ -18,10 +18,9 @@ uint64_t RowContentBytes(SqliteApi api, sqlite3_stmt* statement);
 
 // REQUIRES for the rest: the connection is open, and this is the thread of its driver.
 
-// Limits the statement with this text. Those of its functions and virtual tables have no limit.
+// Limits the statement with this text: the step whose row exceeds the limit fails with
+// SQLITE_INTERRUPT. The statements of its functions and virtual tables have no limit.
 void BeginResultLimit(DriverConnection* connection, std::string sql, uint64_t bytes_max);
-// Call it before each step. That step fails with SQLITE_INTERRUPT if its row exceeds the limit.
-void WatchNextRow(DriverConnection* connection);
 // Returns whether the limit has stopped the statement.
 bool EndResultLimit(DriverConnection* connection);
 

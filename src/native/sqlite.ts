@@ -57,7 +57,6 @@ export interface NativeSqlite {
   watchWriteAttempts(connection: NativeConnection): void
   /** See native/sqlite/result_limit.h. */
   beginResultLimit(connection: NativeConnection, sql: string, bytesMax: number): void
-  watchNextRow(connection: NativeConnection): void
   endResultLimit(connection: NativeConnection): boolean
   /** Ends the connection's access to its page store. Does nothing if it is closed. */
   revoke(connection: NativeConnection): void

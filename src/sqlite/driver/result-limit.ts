@@ -25,12 +25,7 @@ export function* limitedRows(
   const { sqlite } = loadAddon()
   sqlite.beginResultLimit(handle, sql, bytesMax)
   try {
-    for (;;) {
-      sqlite.watchNextRow(handle)
-      const next = source.next()
-      if (next.done === true) return
-      yield next.value
-    }
+    for (let next = source.next(); next.done !== true; next = source.next()) yield next.value
   } catch (error) {
     if (outcomeOf(error) !== 'stopped' || !sqlite.endResultLimit(handle)) throw error
     const reason = `the rows that it returns exceed ${bytesMax} bytes; return fewer or smaller values`

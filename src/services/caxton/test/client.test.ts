@@ -154,5 +154,5 @@ test('a message whose attempts run out has its generated id in the error', async
   const sent = client.send('a', 'tea', { timeoutMs: 1 })
 
   const { details } = await t.throwsAsync(sent, { instanceOf: CaxtonError })
-  t.deepEqual(details, { message_id: seen[0]!['message_id'] })
+  t.deepEqual(details, { message_id: seen[0]?.['message_id'] })
 })
