@@ -174,7 +174,7 @@ export const machineReasons = {
     find: problemsOf('plain-replica'),
     sentence: ({ partition, error }) =>
       `The log of ${partition} carries statements instead of pages, because ${error}`,
-    help: 'Large writes, and writes with SQL functions that are not deterministic, are refused meanwhile. To log pages, restart each named node without `databaseFormat = "wal"`, and with a SQLite driver that can load extensions.',
+    help: 'Large writes, and writes with SQL functions that are not deterministic, are refused meanwhile. To log pages, restart each named node without `databaseFormat = "wal"`, and with a SQLite driver that can load extensions. `clustor status --partition PARTITION` then shows what the log carries.',
   }),
   'import-unfinished': row({
     rank: 'fault',
