@@ -58,7 +58,10 @@ export const differences: readonly Difference[] = [
       (isReadOnly && has(call, /^BEGIN/)),
   },
   { name: '`DROP TABLE` with foreign keys on', example: ['DROP TABLE parent'] },
-  { name: 'Temporary tables', example: ['CREATE TEMP TABLE t (a)', 'SELECT * FROM t'] },
+  {
+    name: 'Temporary tables, views and triggers',
+    example: ['CREATE TEMP TABLE t (a)', 'SELECT * FROM t'],
+  },
   {
     name: '`total_changes()`',
     example: ['SELECT total_changes()'],
