@@ -277,6 +277,7 @@ void FillStats(const LogStats& stats, std::span<double, kStatsNumbers> into) {
       stats.queued_bytes,
       stats.segments,
       stats.segment_bytes,
+      stats.tail_free_bytes,
       stats.ledger_bytes,
       stats.segment_syncs,
       stats.ledger_syncs,

@@ -39,7 +39,7 @@ Napi::Object FromProof(Napi::Env env, const EntryProof& proof);
 Napi::Object FromRecovery(Napi::Env env, const RecoveryReport& report);
 Napi::Object FromAnchor(Napi::Env env, const LogAnchor& anchor);
 // How many numbers FillStats writes: 23 counters, then 5 of each stage.
-inline constexpr size_t kStatsNumbers = 48;
+inline constexpr size_t kStatsNumbers = 49;
 // Writes the numbers of the stats, whole ones, in the order in which src/native/log-stats.ts reads
 // them: an object with a property for each would cost ten times as much as the counting.
 void FillStats(const LogStats& stats, std::span<double, kStatsNumbers> into);

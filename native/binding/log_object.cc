@@ -165,6 +165,7 @@ Napi::Function LogObject::Class(Napi::Env env, std::vector<PropertyDescriptor> m
                      InstanceMethod<&LogObject::SetStrict>("setStrict"),
                      InstanceMethod<&LogObject::NewScrub>("newScrub"),
                      InstanceMethod<&LogObject::Stats>("stats"),
+                     InstanceMethod<&LogObject::Economize>("economize"),
                      InstanceMethod<&LogObject::SyncTimes>("syncTimes"),
                      InstanceMethod<&LogObject::Failures>("failures"),
                      InstanceMethod<&LogObject::Close>("close"),
@@ -437,6 +438,15 @@ Napi::Value LogObject::SyncTimes(const Napi::CallbackInfo& info) {
     return Throw(info.Env(), ArgumentError("syncTimes(numbers)"));
   }
   FillBuckets(handle_->log().Stats().stages.sync, into->first<2 * kHistogramBuckets>());
+  return info.Env().Undefined();
+}
+
+Napi::Value LogObject::Economize(const Napi::CallbackInfo& info) {
+  const std::optional<uint64_t> kept_free_bytes = ToPosition(info[0]);
+  if (!kept_free_bytes && !info[0].IsNull()) {
+    return Throw(info.Env(), ArgumentError("economize(keptFreeBytes)"));
+  }
+  handle_->log().Economize(kept_free_bytes);
   return info.Env().Undefined();
 }
 

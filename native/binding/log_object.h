@@ -47,6 +47,7 @@ class LogObject final : public Napi::ObjectWrap<LogObject> {
   Napi::Value NewScrub(const Napi::CallbackInfo& info);
   Napi::Value Stats(const Napi::CallbackInfo& info);
   Napi::Value SetStrict(const Napi::CallbackInfo& info);
+  Napi::Value Economize(const Napi::CallbackInfo& info);
   Napi::Value SyncTimes(const Napi::CallbackInfo& info);
   Napi::Value Failures(const Napi::CallbackInfo& info);
   Napi::Value Close(const Napi::CallbackInfo& info);

@@ -79,6 +79,13 @@ Napi::Value Inspect(Call info) {
   return Napi::Number::New(info.Env(), static_cast<int>(*format));
 }
 
+Napi::Value FreeBytes(Call info) {
+  if (!info[0].IsString()) return ThrowUsage(info, "freeBytes takes a directory");
+  const StatusOr<uint64_t> bytes = PosixEnv()->FreeBytes(info[0].As<Napi::String>());
+  if (!bytes.ok()) return Throw(info, bytes.status());
+  return Napi::Number::New(info.Env(), static_cast<double>(*bytes));
+}
+
 Napi::Value Open(Call info) {
   const auto host = FromHandle<PageHost>(info[0]);
   if (!host || !info[1].IsString() || !info[2].IsString()) {
@@ -100,6 +107,7 @@ Napi::Value GetStatus(Call info, const std::shared_ptr<PageStore>& store) {
   const PageStoreStatus status = store->status();
   const Napi::Object object = Napi::Object::New(info.Env());
   object.Set("changedBytes", static_cast<double>(status.changed_bytes));
+  object.Set("temporaryBytes", static_cast<double>(store->TemporaryBytes()));
   object.Set("oldestEpoch", status.oldest_epoch);
   object.Set("pageBytes", status.extent.page_bytes);
   object.Set("pageCount", status.extent.page_count);
@@ -107,6 +115,10 @@ Napi::Value GetStatus(Call info, const std::shared_ptr<PageStore>& store) {
   object.Set("checksum", Napi::BigInt::New(info.Env(), status.position.checksum));
   if (!status.damage.ok()) object.Set("damage", status.damage.message());
   return object;
+}
+
+Napi::Value UnstoredBytes(Call info, const std::shared_ptr<PageStore>& store) {
+  return Napi::Number::New(info.Env(), static_cast<double>(store->UnstoredBytes()));
 }
 
 Napi::Value BeginCheckpoint(Call info, const std::shared_ptr<PageStore>& store) {
@@ -255,9 +267,11 @@ Napi::Object PageFunctions(Napi::Env env) {
   const std::pair<const char*, Napi::Value (*)(Call)> functions[] = {
       {"newHost", NewHost},
       {"setKeys", SetKeys},
+      {"freeBytes", FreeBytes},
       {"inspect", Inspect},
       {"open", Open},
       {"status", OfStore<GetStatus>},
+      {"unstoredBytes", OfStore<UnstoredBytes>},
       {"beginCheckpoint", OfStore<BeginCheckpoint>},
       {"continueCheckpoint", OfStore<ContinueCheckpoint>},
       {"continueCheckpointSync", OfStore<ContinueCheckpointSync>},

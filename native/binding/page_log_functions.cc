@@ -72,6 +72,27 @@ Napi::Value NewestChecksum(Call info, PageLog* log) {
   return Napi::BigInt::New(info.Env(), *checksum);
 }
 
+Napi::Value CallBytes(Call info, PageLog* log) {
+  return Napi::Number::New(info.Env(), static_cast<double>(log->CallBytes()));
+}
+
+Napi::Value UnstagedBytesMax(Call info, PageLog* log) {
+  return Napi::Number::New(info.Env(), static_cast<double>(log->UnstagedBytesMax()));
+}
+
+Napi::Value MeasureCall(Call info, PageLog* log) {
+  const auto first = ToPosition(info[1]);
+  if (!first || *first > UINT32_MAX) return ThrowUsage(info, "measureCall takes a page number");
+  const StatusOr<PageLog::CallSize> size = log->MeasureCall(static_cast<uint32_t>(*first));
+  if (!size.ok()) return Throw(info, size.status());
+  const Napi::Object object = Napi::Object::New(info.Env());
+  object.Set("pageBytes", static_cast<double>(size->page_bytes));
+  object.Set("logBytes", static_cast<double>(size->log_bytes));
+  object.Set("unstoredBytes", static_cast<double>(size->unstored_bytes));
+  object.Set("nextPage", size->next_page);
+  return object;
+}
+
 template <Napi::Value (*method)(Call, PageLog*)>
 Napi::Value OfLog(Call info) {
   const auto log = FromHandle<PageLog>(info[0]);
@@ -85,6 +106,9 @@ void AddPageLogFunctions(Napi::Env env, Napi::Object functions) {
       {"openLog", OpenLog},
       {"keepCall", OfLog<Plain<&PageLog::KeepCall>>},
       {"undoCall", OfLog<UndoCall>},
+      {"callBytes", OfLog<CallBytes>},
+      {"measureCall", OfLog<MeasureCall>},
+      {"unstagedBytesMax", OfLog<UnstagedBytesMax>},
       {"cutLayer", OfLog<Cut>},
       {"dropLayers", OfLog<Plain<&PageLog::Drop>>},
       {"encodeLayer", OfLog<Encode>},

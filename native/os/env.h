@@ -90,7 +90,7 @@ class Env {
   virtual StatusOr<std::unique_ptr<FileLock>> LockFile(const std::string& path) = 0;
   // Whether somebody holds the lock; changes nothing. A missing file is not locked.
   virtual StatusOr<bool> IsLocked(const std::string& path) = 0;
-  // Bytes that a process without privileges can still use in the file system of the path.
+  // Bytes that this process can still use in the file system of the path.
   virtual StatusOr<uint64_t> FreeBytes(const std::string& path) = 0;
   // The file system of the path, or of its nearest parent that exists. Changes nothing.
   virtual StatusOr<FileSystem> FileSystemKind(const std::string& path) = 0;

@@ -349,7 +349,14 @@ class PosixEnvImpl final : public Env {
   StatusOr<uint64_t> FreeBytes(const std::string& path) override {
     struct statvfs info;
     if (statvfs(path.c_str(), &info) != 0) return Status::FromErrno(errno, "statvfs", path);
-    return static_cast<uint64_t>(info.f_bavail) * info.f_frsize;
+    uint64_t block_count = info.f_bavail;
+    // Root may use the reserved blocks of ext4, except those that the file system keeps for itself.
+    const uint64_t kept_count = std::min<uint64_t>(info.f_blocks / 40, 4096);
+    if (geteuid() == 0 && info.f_bfree > block_count + kept_count) {
+      const StatusOr<FileSystem> kind = FileSystemKind(path);
+      if (kind.ok() && kind->name.starts_with("ext")) block_count = info.f_bfree - kept_count;
+    }
+    return block_count * info.f_frsize;
   }
 
   StatusOr<FileSystem> FileSystemKind(const std::string& path) override {

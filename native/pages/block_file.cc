@@ -1,5 +1,6 @@
 #include "pages/block_file.h"
 
+#include <algorithm>
 #include <array>
 #include <utility>
 
@@ -9,6 +10,9 @@
 
 namespace clustor {
 namespace {
+
+// The file shrinks by at least this, and by at least an eighth, so that it rarely needs a call.
+constexpr uint64_t kShrinkBytesMin = 128 * 1024;
 
 GcmIv IvOf(uint64_t number) {
   GcmIv iv{};
@@ -44,44 +48,112 @@ StatusOr<std::shared_ptr<BlockFile>> BlockFile::Create(Env* env, std::unique_ptr
 
 StatusOr<uint32_t> BlockFile::Add(ConstPage block) {
   const MutexLock lock(&mutex_);
-  BlockSeal seal;
+  block_bytes_ = block.size();
+  Block added;
   if (cipher_) {
-    encrypted_.assign(block.begin(), block.end());
-    seal.number = ++write_count_;
-    const StatusOr<GcmTag> tag = cipher_->Seal(IvOf(seal.number), {}, encrypted_);
+    buffer_.assign(block.begin(), block.end());
+    added.number = ++write_count_;
+    const StatusOr<GcmTag> tag = cipher_->Seal(IvOf(added.number), {}, buffer_);
     RETURN_IF_ERROR(tag.status());
-    seal.tag = *tag;
-    block = encrypted_;
+    added.tag = *tag;
+    block = buffer_;
   } else {
-    seal.number = Crc32c(block);
+    added.number = Crc32c(block);
   }
-  if (free_.empty()) {
-    free_.push_back(static_cast<uint32_t>(seals_.size()));
-    seals_.emplace_back();
+  if (free_indexes_.empty()) {
+    free_indexes_.push_back(static_cast<uint32_t>(blocks_.size()));
+    blocks_.emplace_back();
   }
-  const uint32_t index = free_.back();
-  RETURN_IF_ERROR(file_->WriteAt(uint64_t{index} * block.size(), block));
-  free_.pop_back();
-  seals_[index] = seal;
+  const uint32_t index = free_indexes_.back();
+  const StatusOr<uint32_t> slot = Store(index, block);
+  RETURN_IF_ERROR(slot.status());
+  free_indexes_.pop_back();
+  added.slot = *slot;
+  blocks_[index] = added;
   return index;
 }
 
+// The file is read without the mutex, so the block may move meanwhile. It never moves back.
 Status BlockFile::Read(uint32_t index, Page block) {
-  const StatusOr<size_t> bytes = file_->ReadAt(uint64_t{index} * block.size(), block);
-  RETURN_IF_ERROR(bytes.status());
-  const MutexLock lock(&mutex_);
-  const BlockSeal& seal = seals_[index];
-  const StatusOr<bool> is_intact =
-      cipher_ ? cipher_->Open(IvOf(seal.number), {}, block, seal.tag, block)
-              : seal.number == Crc32c(block);
-  RETURN_IF_ERROR(is_intact.status());
-  if (*bytes == block.size() && *is_intact) return Status::Ok();
-  return DamagedFile("", "a page in a temporary file does not match its checksum");
+  size_t byte_count = 0;
+  for (uint32_t slot = kFree;;) {
+    {
+      const MutexLock lock(&mutex_);
+      const Block& known = blocks_[index];
+      if (std::exchange(slot, known.slot) == known.slot) {
+        const StatusOr<bool> is_intact =
+            cipher_ ? cipher_->Open(IvOf(known.number), {}, block, known.tag, block)
+                    : known.number == Crc32c(block);
+        RETURN_IF_ERROR(is_intact.status());
+        if (byte_count == block.size() && *is_intact) return Status::Ok();
+        return DamagedFile("", "a page in a temporary file does not match its checksum");
+      }
+    }
+    const StatusOr<size_t> bytes = file_->ReadAt(uint64_t{slot} * block.size(), block);
+    RETURN_IF_ERROR(bytes.status());
+    byte_count = *bytes;
+  }
 }
 
 void BlockFile::Remove(uint32_t index) {
   const MutexLock lock(&mutex_);
-  free_.push_back(index);
+  free_indexes_.push_back(index);
+  FreeSlot(blocks_[index].slot);
+  const uint64_t unused_bytes = file_bytes_ - slots_.size() * block_bytes_;
+  if (unused_bytes >= std::max(kShrinkBytesMin, file_bytes_ / 8)) Shrink();
+}
+
+void BlockFile::Compact() {
+  while (MoveLastBlock()) continue;
+  const MutexLock lock(&mutex_);
+  Shrink();
+}
+
+uint64_t BlockFile::Bytes() {
+  const MutexLock lock(&mutex_);
+  return file_bytes_;
+}
+
+StatusOr<uint32_t> BlockFile::Store(uint32_t index, ConstPage stored) {
+  const bool is_new = !HasFreeSlot();
+  const uint32_t slot = is_new ? static_cast<uint32_t>(slots_.size()) : free_slots_.back();
+  RETURN_IF_ERROR(file_->WriteAt(slot * block_bytes_, stored));
+  if (is_new) {
+    slots_.push_back(index);
+  } else {
+    slots_[slot] = index;
+    free_slots_.pop_back();
+  }
+  file_bytes_ = std::max<uint64_t>(file_bytes_, slots_.size() * block_bytes_);
+  return slot;
+}
+
+bool BlockFile::HasFreeSlot() {
+  while (!free_slots_.empty() && free_slots_.back() >= slots_.size()) free_slots_.pop_back();
+  return !free_slots_.empty();
+}
+
+void BlockFile::FreeSlot(uint32_t slot) {
+  slots_[slot] = kFree;
+  free_slots_.push_back(slot);
+  while (!slots_.empty() && slots_.back() == kFree) slots_.pop_back();
+}
+
+// A damaged block is moved as it is, and fails its check when it is read.
+bool BlockFile::MoveLastBlock() {
+  const MutexLock lock(&mutex_);
+  if (!HasFreeSlot()) return false;
+  const uint32_t index = slots_.back();
+  buffer_.resize(block_bytes_);
+  if (!file_->ReadAt(blocks_[index].slot * block_bytes_, buffer_).ok()) return false;
+  const StatusOr<uint32_t> slot = Store(index, buffer_);
+  if (slot.ok()) FreeSlot(std::exchange(blocks_[index].slot, *slot));
+  return slot.ok();
+}
+
+void BlockFile::Shrink() {
+  const uint64_t bytes = slots_.size() * block_bytes_;
+  if (bytes < file_bytes_ && file_->Truncate(bytes).ok()) file_bytes_ = bytes;
 }
 
 }  // namespace clustor

@@ -36,23 +36,46 @@ class BlockFile {
   StatusOr<uint32_t> Add(ConstPage block) EXCLUDES(mutex_);
   // Errors: kSnapshotCorrupt, kIo.
   Status Read(uint32_t index, Page block) EXCLUDES(mutex_);
-  // The next block takes its place, so that the file stays small.
+  // The next block takes its slot. The file shrinks when enough slots at its end are free.
   void Remove(uint32_t index) EXCLUDES(mutex_);
+  // Moves the last blocks into the free slots, and shrinks the file. Indexes stay valid. After a
+  // failure the file only stays larger.
+  void Compact() EXCLUDES(mutex_);
+  // The length of the file.
+  uint64_t Bytes() EXCLUDES(mutex_);
 
  private:
-  struct BlockSeal {
+  static constexpr uint32_t kFree = UINT32_MAX;
+
+  struct Block {
     // The IV, which counts the writes of this file; or the checksum.
     uint64_t number = 0;
     GcmTag tag{};
+    // Its position in the file, in blocks.
+    uint32_t slot = 0;
   };
+
+  // Writes to a free slot, or to a new one, and returns that slot.
+  StatusOr<uint32_t> Store(uint32_t index, ConstPage stored) REQUIRES(mutex_);
+  bool HasFreeSlot() REQUIRES(mutex_);
+  void FreeSlot(uint32_t slot) REQUIRES(mutex_);
+  // False if no slot is free, or the move has failed.
+  bool MoveLastBlock() EXCLUDES(mutex_);
+  void Shrink() REQUIRES(mutex_);
 
   const std::unique_ptr<File> file_;
   Mutex mutex_;
   std::optional<AesGcm> cipher_ GUARDED_BY(mutex_);
   uint64_t write_count_ GUARDED_BY(mutex_) = 0;
-  std::vector<BlockSeal> seals_ GUARDED_BY(mutex_);
-  std::vector<uint32_t> free_ GUARDED_BY(mutex_);
-  std::vector<std::byte> encrypted_ GUARDED_BY(mutex_);
+  uint64_t block_bytes_ GUARDED_BY(mutex_) = 0;
+  uint64_t file_bytes_ GUARDED_BY(mutex_) = 0;
+  std::vector<Block> blocks_ GUARDED_BY(mutex_);
+  std::vector<uint32_t> free_indexes_ GUARDED_BY(mutex_);
+  // The index of the block in each slot, or kFree. The last slot is never free.
+  std::vector<uint32_t> slots_ GUARDED_BY(mutex_);
+  // May also list slots beyond the last one, which are skipped.
+  std::vector<uint32_t> free_slots_ GUARDED_BY(mutex_);
+  std::vector<std::byte> buffer_ GUARDED_BY(mutex_);
 };
 
 }  // namespace clustor

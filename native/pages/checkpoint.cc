@@ -26,14 +26,9 @@ StatusOr<PageStore::Progress> Checkpoint::Continue(uint64_t bytes_max) {
   if (step_ == Step::kBegin) RETURN_IF_ERROR(Begin());
   if (step_ == Step::kSaveOldPages) RETURN_IF_ERROR(SaveOldPages());
   if (step_ == Step::kActivate) {
-    const StatusOr<bool> is_alone = plan_.file->ExcludeReaders();
-    RETURN_IF_ERROR(is_alone.status());
-    if (!*is_alone) return Progress::kReaderInTheWay;
-    RETURN_IF_ERROR(journal_->Activate());
-    step_ = Step::kWriteNewPages;
-    next_page_ = 1;
-    const MutexLock lock(&store_->mutex_);
-    store_->seals_.Resize(plan_.page_count);
+    const StatusOr<bool> is_active = Activate();
+    RETURN_IF_ERROR(is_active.status());
+    if (!*is_active) return Progress::kReaderInTheWay;
   }
   if (step_ == Step::kWriteNewPages) RETURN_IF_ERROR(WriteNewPages());
   if (step_ != Step::kCommit) return Progress::kMore;
@@ -49,7 +44,10 @@ Status Checkpoint::Begin() {
   RETURN_IF_ERROR(journal.status());
   journal_.emplace(std::move(*journal));
   numbers_.reserve(plan_.pages.size());
-  for (const auto& [number, image] : plan_.pages) numbers_.push_back(number);
+  for (const auto& [number, image] : plan_.pages) {
+    numbers_.push_back(number);
+    if (image->is_on_disk()) temporary_bytes_ += plan_.page_bytes;
+  }
   std::ranges::sort(numbers_);
   INVARIANT(P14, numbers_.front() == 0);
   INVARIANT(P14, numbers_.back() < plan_.page_count);
@@ -69,39 +67,77 @@ Status Checkpoint::Begin() {
   return Status::Ok();
 }
 
+std::optional<int64_t> Checkpoint::RoundBytes() const {
+  if (temporary_bytes_ == 0) return std::nullopt;
+  const StatusOr<uint64_t> free_bytes =
+      store_->options_.env->FreeBytes(DirectoryOf(store_->path()));
+  // Each page takes its size once more, in the journal or at the end of the file.
+  const auto page_count = numbers_.end() - std::ranges::lower_bound(numbers_, saved_end_);
+  const uint64_t needed_bytes = static_cast<uint64_t>(page_count) * plan_.page_bytes;
+  // Half of the free space is left to the log and to further commits.
+  if (!free_bytes.ok() || needed_bytes <= *free_bytes / 2) return std::nullopt;
+  // A checkpoint that cannot end must fail before it keeps readers out.
+  if (!is_writing_file_ && needed_bytes > *free_bytes + temporary_bytes_) return std::nullopt;
+  return static_cast<int64_t>(std::max<uint64_t>(*free_bytes / 2, plan_.page_bytes));
+}
+
 Status Checkpoint::SaveOldPages() {
   // First what an earlier call has found no room for.
-  if (next_page_ > 0) RETURN_IF_ERROR(journal_->Sync());
+  if (saved_end_ > 0) RETURN_IF_ERROR(journal_->Sync());
+  const std::optional<int64_t> round_bytes = RoundBytes();
+  if (round_bytes) bytes_left_ = std::min(bytes_left_, *round_bytes);
   std::vector<std::byte> page(plan_.page_bytes);
   std::vector<std::byte> opened;
   for (; bytes_left_ > 0; bytes_left_ -= plan_.page_bytes) {
-    const uint32_t number = NextOldPage(next_page_);
+    const uint32_t number = NextPage(saved_end_);
     if (number >= plan_.old_page_count) break;
     RETURN_IF_ERROR(plan_.file->ReadPage(number, page));
     opened = page;
     RETURN_IF_ERROR(Retire(number, opened));
     // The file is cut only after the commit.
     if (number < plan_.page_count) journal_->Add(number, page);
-    next_page_ = number + 1;
+    saved_end_ = number + 1;
   }
   RETURN_IF_ERROR(journal_->Sync());
-  if (NextOldPage(next_page_) < plan_.old_page_count) return Status::Ok();
-  RETURN_IF_ERROR(ReserveSpace());
-  step_ = Step::kActivate;
+  const uint32_t next = NextPage(saved_end_);
+  if (next >= plan_.old_page_count && next < plan_.page_count) {
+    const int64_t count = round_bytes ? 1 + bytes_left_ / plan_.page_bytes : plan_.page_count;
+    const auto end = static_cast<uint32_t>(std::min<int64_t>(plan_.page_count, next + count));
+    RETURN_IF_ERROR(ReserveSpace(end));
+    saved_end_ = end;
+  }
+  if (round_bytes || is_last_round()) step_ = Step::kActivate;
   return Status::Ok();
 }
 
-Status Checkpoint::ReserveSpace() {
+Status Checkpoint::ReserveSpace(uint32_t page_count) {
   // Readers ignore what follows the last page, but an empty file must stay empty.
-  if (plan_.old_page_count == 0 || plan_.page_count <= plan_.old_page_count) return Status::Ok();
+  if (plan_.old_page_count == 0) return Status::Ok();
   File* const file = plan_.file->get();
   const StatusOr<uint64_t> bytes = file->Bytes();
   RETURN_IF_ERROR(bytes.status());
-  const uint64_t wanted = uint64_t{plan_.page_count} * plan_.page_bytes;
-  return *bytes < wanted ? file->Allocate(wanted) : Status::Ok();
+  const uint64_t wanted = uint64_t{page_count} * plan_.page_bytes;
+  const Status allocated = *bytes < wanted ? file->Allocate(wanted) : Status::Ok();
+  // A failed allocation may have taken all the space that there was.
+  if (allocated.IsShortage()) RETURN_IF_ERROR(file->Truncate(*bytes));
+  return allocated;
 }
 
-uint32_t Checkpoint::NextOldPage(uint32_t number) const {
+StatusOr<bool> Checkpoint::Activate() {
+  const StatusOr<bool> is_alone = plan_.file->ExcludeReaders();
+  if (!is_alone.ok() || !*is_alone) return is_alone;
+  RETURN_IF_ERROR(journal_->Activate());
+  step_ = Step::kWriteNewPages;
+  is_writing_file_ = true;
+  const MutexLock lock(&store_->mutex_);
+  // The seals of the pages that are cut off are known only in the last round.
+  if (is_last_round() || plan_.page_count > plan_.old_page_count) {
+    store_->seals_.Resize(plan_.page_count);
+  }
+  return true;
+}
+
+uint32_t Checkpoint::NextPage(uint32_t number) const {
   const auto next = std::ranges::lower_bound(numbers_, number);
   if (next != numbers_.end()) return *next;
   const uint32_t cut = std::max(number, plan_.page_count);
@@ -131,12 +167,13 @@ Status Checkpoint::Retire(uint32_t number, Page stored) {
 Status Checkpoint::WriteNewPages() {
   const size_t page_bytes = plan_.page_bytes;
   std::vector<std::byte> run(kRunBytesMax);
-  auto next = std::ranges::lower_bound(numbers_, next_page_);
-  if (next != numbers_.end() && bytes_left_ <= 0) return Status::Ok();
-  while (next != numbers_.end() && bytes_left_ > 0) {
+  auto next = std::ranges::lower_bound(numbers_, written_end_);
+  const auto end = std::ranges::lower_bound(numbers_, saved_end_);
+  if (next != end && bytes_left_ <= 0) return Status::Ok();
+  while (next != end && bytes_left_ > 0) {
     const uint32_t first = *next;
     uint32_t count = 0;
-    for (; next != numbers_.end() && *next == first + count; ++next, ++count) {
+    for (; next != end && *next == first + count; ++next, ++count) {
       if (count * page_bytes == run.size() || bytes_left_ <= 0) break;
       const Page page = Page(run).subspan(count * page_bytes, page_bytes);
       RETURN_IF_ERROR(Find(*next)->Read(page));
@@ -147,13 +184,33 @@ Status Checkpoint::WriteNewPages() {
     }
     const ConstPage sealed = ConstPage(run).first(count * page_bytes);
     RETURN_IF_ERROR(plan_.file->get()->WriteAt(uint64_t{first} * page_bytes, sealed));
-    next_page_ = first + count;
+    written_end_ = first + count;
   }
-  const bool is_complete = next == numbers_.end();
+  const bool is_complete = next == end && is_last_round();
   if (is_complete) RETURN_IF_ERROR(WriteFirstPage());
   if (!IsPlanted(PlantedBug::kSkipNewPagesSync)) RETURN_IF_ERROR(SyncOnce(plan_.file->get()));
-  if (is_complete) step_ = Step::kCommit;
+  if (is_complete) {
+    step_ = Step::kCommit;
+  } else if (next == end) {
+    ReleaseWrittenPages();
+    step_ = Step::kSaveOldPages;
+  }
   return Status::Ok();
+}
+
+void Checkpoint::ReleaseWrittenPages() {
+  std::vector<PageImage::Pointer> released;
+  {
+    const MutexLock lock(&store_->mutex_);
+    auto next = std::ranges::lower_bound(numbers_, std::exchange(released_end_, written_end_));
+    for (; next != numbers_.end() && *next < written_end_; ++next) {
+      released.push_back(std::exchange(plan_.pages.at(*next), nullptr));
+      if (released.back()->is_on_disk()) temporary_bytes_ -= plan_.page_bytes;
+    }
+    ++store_->file_version_;
+  }
+  released.clear();
+  store_->CompactTemporaryFiles();
 }
 
 Status Checkpoint::WriteFirstPage() {

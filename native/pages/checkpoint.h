@@ -8,8 +8,13 @@
 //
 // A crash before step 3 has changed nothing, and one before step 5 is rolled back. The work is done
 // in pieces, so that a node's databases share threads, and the log's syncs find the disk free.
+//
+// Where space is short, steps 2 to 4 are repeated in rounds of a few pages, and each round frees
+// the temporary copies of its pages. The checkpoint then needs little more space than its pages
+// already take, but keeps other programs' readers out for longer.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -26,7 +31,8 @@ namespace clustor {
 class Checkpoint {
  public:
   struct Plan {
-    // Includes page 0, and every page that the file lacks.
+    // Includes page 0, and every page that the file lacks. A page is null once a round has freed
+    // it.
     PageImages pages;
     uint32_t page_bytes;
     uint32_t page_count;
@@ -40,39 +46,55 @@ class Checkpoint {
   Checkpoint(PageStore* store, Plan plan)
       : store_(store), plan_(std::move(plan)), sealer_(store->keys(), store->salt_) {}
 
-  // Any thread may call these two.
+  // Any thread that holds the store's mutex may call these three.
   PageImage::Pointer Find(uint32_t number) const;
   bool Replaces(uint32_t number) const {
     return number >= plan_.page_count || plan_.pages.contains(number);
   }
+  const PageImages& pages() const { return plan_.pages; }
 
   StatusOr<PageStore::Progress> Continue(uint64_t bytes_max);
-  bool is_writing_file() const { return step_ > Step::kActivate; }
+  bool is_writing_file() const { return is_writing_file_; }
 
  private:
   enum class Step : uint8_t { kBegin, kSaveOldPages, kActivate, kWriteNewPages, kCommit };
 
   Status Begin();
+  // The size of the next round; nothing if the remaining pages can be written in one.
+  std::optional<int64_t> RoundBytes() const;
   // These two count their bytes against `bytes_left_`.
   Status SaveOldPages();
   Status WriteNewPages();
   // A full disk in step 4 would keep readers out until there is room again.
-  Status ReserveSpace();
-  // The first page from `number` on that is overwritten or cut off; old_page_count for none.
-  uint32_t NextOldPage(uint32_t number) const;
+  Status ReserveSpace(uint32_t page_count);
+  StatusOr<bool> Activate();
+  // The first page from `number` on that is written or cut off.
+  uint32_t NextPage(uint32_t number) const;
+  bool is_last_round() const {
+    return NextPage(saved_end_) >= std::max(plan_.page_count, plan_.old_page_count);
+  }
+  // Lets readers find the written pages in the file, and frees their temporary copies.
+  void ReleaseWrittenPages();
   // Learns the page's seal, and gives its content to the views that still need it.
   Status Retire(uint32_t number, Page stored);
   Status WriteFirstPage();
   Status Commit();
 
   PageStore* const store_;
-  const Plan plan_;
+  Plan plan_;
   // The numbers of the plan's pages, ascending. Begin sorts them, off the caller's thread.
   std::vector<uint32_t> numbers_;
   PageSealer sealer_;
   std::optional<JournalWriter> journal_;
   Step step_ = Step::kBegin;
-  uint32_t next_page_ = 0;
+  bool is_writing_file_ = false;
+  // The pages before these numbers have passed step 2, have passed step 4, and have been freed.
+  // Page 0 is written last.
+  uint32_t saved_end_ = 0;
+  uint32_t written_end_ = 1;
+  uint32_t released_end_ = 1;
+  // What the plan's pages take in temporary files.
+  uint64_t temporary_bytes_ = 0;
   int64_t bytes_left_ = 0;
   uint32_t oldest_epoch_ = 0;
 };

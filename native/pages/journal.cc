@@ -166,6 +166,12 @@ StatusOr<JournalWriter> JournalWriter::Create(Env* env, const std::string& datab
 }
 
 void JournalWriter::Add(uint32_t number, ConstPage page) {
+  if (!header_offset_) {
+    // A torn write must not reach the last sector of the active segment.
+    header_offset_ = end_ = AlignUp(end_, kSectorBytes);
+    records_.resize(kSectorBytes);
+    record_count_ = 0;
+  }
   const size_t start = records_.size();
   records_.resize(start + page.size() + kRecordFrameBytes);
   StoreBig32(&records_[start], number + 1);
@@ -183,11 +189,13 @@ Status JournalWriter::Sync() {
 }
 
 Status JournalWriter::Activate() {
+  if (!header_offset_) return Status::Ok();
   const uint32_t words[] = {kJournalMagic[0], kJournalMagic[1], record_count_, nonce_,
                             page_count_,      kSectorBytes,     page_bytes_};
   std::array<std::byte, sizeof(words)> header;
   for (size_t i = 0; i < std::size(words); ++i) StoreBig32(&header[4 * i], words[i]);
-  RETURN_IF_ERROR(file_->WriteAt(0, header));
+  RETURN_IF_ERROR(file_->WriteAt(*header_offset_, header));
+  header_offset_.reset();
   return SyncUnless(PlantedBug::kSkipJournalHeaderSync, file_.get());
 }
 

@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -50,8 +51,8 @@ class JournalWriter {
   void Add(uint32_t number, ConstPage page);
   // Writes and syncs the collected pages. After a shortage it can be repeated.
   Status Sync();
-  // From here on, a crash is followed by a rollback. REQUIRES: Sync has succeeded after the last
-  // Add.
+  // From here on, a crash is followed by a rollback of the pages so far. Further pages form a new
+  // segment, which needs another call. REQUIRES: Sync has succeeded after the last Add.
   Status Activate();
   // The commit point of a checkpoint.
   Status Deactivate();
@@ -62,6 +63,8 @@ class JournalWriter {
   std::unique_ptr<File> file_;
   std::vector<std::byte> records_;
   uint64_t end_ = 0;
+  // The offset of the header that Activate has yet to write, and the records that follow it.
+  std::optional<uint64_t> header_offset_ = 0;
   uint32_t record_count_ = 0;
   uint32_t nonce_ = 0;
   uint32_t page_bytes_ = 0;

@@ -28,7 +28,10 @@ PageImage::Pointer FindIn(const Layer& layer, uint32_t number) {
 }  // namespace
 
 std::optional<Extent> LayerStack::NewestExtent() const {
-  if (call_) return call_->extent;
+  return call_ ? call_->extent : ExtentBelowCall();
+}
+
+std::optional<Extent> LayerStack::ExtentBelowCall() const {
   if (open_) return open_->extent;
   if (layers_.empty()) return std::nullopt;
   return layers_.back()->extent;
@@ -36,7 +39,11 @@ std::optional<Extent> LayerStack::NewestExtent() const {
 
 PageImage::Pointer LayerStack::Find(uint32_t number) const {
   PageImage::Pointer image = call_ ? FindIn(*call_, number) : nullptr;
-  if (image == nullptr && open_) image = FindIn(*open_, number);
+  return image != nullptr ? image : FindBelowCall(number);
+}
+
+PageImage::Pointer LayerStack::FindBelowCall(uint32_t number) const {
+  PageImage::Pointer image = open_ ? FindIn(*open_, number) : nullptr;
   return image != nullptr ? image : FindInLayers(layers_.size(), number);
 }
 

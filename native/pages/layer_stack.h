@@ -42,10 +42,14 @@ class LayerStack {
   // Whether all commits are in layers.
   bool is_cut() const { return !call_ && !open_; }
   const std::deque<std::shared_ptr<Layer>>& layers() const { return layers_; }
+  // Null if the running call has committed nothing.
+  const Layer* call() const { return call_ ? &*call_ : nullptr; }
 
   // These return nothing if the store has the answer.
   std::optional<Extent> NewestExtent() const;
   PageImage::Pointer Find(uint32_t number) const;
+  std::optional<Extent> ExtentBelowCall() const;
+  PageImage::Pointer FindBelowCall(uint32_t number) const;
   // Looks only at the oldest `count` layers.
   PageImage::Pointer FindInLayers(size_t count, uint32_t number) const;
 

@@ -41,6 +41,7 @@ class PageImage {
   PageImage& operator=(const PageImage&) = delete;
 
   bool is_in_memory() const { return bytes_ != nullptr; }
+  bool is_on_disk() const { return file_ != nullptr; }
   // Empty unless it is in memory.
   ConstPage bytes() const { return {bytes_.get(), byte_count_}; }
   Status Read(Page page) const;

@@ -30,6 +30,18 @@ class PageLog {
     bool is_last;
   };
 
+  // What some pages of the running call take on a replica.
+  struct CallSize {
+    // Of the pages that differ from their previous version.
+    uint64_t page_bytes = 0;
+    // Of their changes in the log.
+    uint64_t log_bytes = 0;
+    // Of the pages that take no disk space on this replica yet.
+    uint64_t unstored_bytes = 0;
+    // The page to go on with; 0 at the end.
+    uint32_t next_page = 0;
+  };
+
   explicit PageLog(std::shared_ptr<PageStore> store) : store_(std::move(store)) {}
 
   // See LayerStack.
@@ -56,6 +68,14 @@ class PageLog {
   Status Publish(ConstPage position);
   Status Adopt();
   void DiscardStaged() { decoding_.reset(); }
+
+  // The size of the pages that the running call has committed. It takes constant time.
+  uint64_t CallBytes();
+  // Compares a bounded number of those pages, from `first` on, with their previous versions.
+  // Errors: as PageStore::View::ReadAt.
+  StatusOr<CallSize> MeasureCall(uint32_t first);
+  // At most so much more disk space is needed for the pages of the write that is being staged.
+  uint64_t UnstagedBytesMax() const;
 
   // Replaces the position, and no page. Errors: kInvalidArgument unless there is one.
   Status Move(ConstPage position);

@@ -103,7 +103,10 @@ Status PageStore::LoadFirstPage(Page start, uint64_t file_bytes) {
   seals_.Observe(0, 0);
   const uint64_t lock_page = kLockByteOffset / page_bytes;
   if (lock_page < *page_count) seals_.Observe(static_cast<uint32_t>(lock_page), 0);
-  return Status::Ok();
+  // An unfinished checkpoint may have reserved space that the replay of the log needs first.
+  const uint64_t used_bytes = uint64_t{*page_count} * page_bytes;
+  return logs_pages() && file_bytes > used_bytes ? file_->get()->Truncate(used_bytes)
+                                                 : Status::Ok();
 }
 
 // Without that page, the file may go on with reserved space or with pages that were cut off. The
@@ -139,14 +142,10 @@ PageStoreStatus PageStore::status() {
           damage_};
 }
 
-StatusOr<std::shared_ptr<BlockFile>> PageStore::NewTemporaryFile() const {
-  return BlockFile::CreateBeside(options_.env, path(), secrecy_);
-}
-
 // The file is read without the mutex. Meanwhile a checkpoint may begin to write that page, which
 // then has an image, or even end.
 Status PageStore::Read(const View& view, uint32_t number, Page page) {
-  std::optional<uint64_t> count_at_read;
+  std::optional<uint64_t> version_at_read;
   for (;;) {
     PageImage::Pointer image;
     std::shared_ptr<LockedFile> file;
@@ -154,8 +153,8 @@ Status PageStore::Read(const View& view, uint32_t number, Page page) {
       const MutexLock lock(&mutex_);
       RETURN_IF_ERROR(failure_);
       image = Find(view, number);
-      if (image == nullptr && count_at_read == checkpoint_count_) return OpenStored(number, page);
-      count_at_read = checkpoint_count_;
+      if (image == nullptr && version_at_read == file_version_) return OpenStored(number, page);
+      version_at_read = file_version_;
       if (image == nullptr) file = file_;
     }
     if (image == nullptr) {
@@ -224,14 +223,18 @@ StatusOr<PageStore::Progress> PageStore::ContinueCheckpoint(uint64_t bytes_max) 
   }
   if (checkpoint == nullptr) return Progress::kDone;
   const StatusOr<Progress> progress = checkpoint->Continue(bytes_max);
-  const MutexLock lock(&mutex_);
-  if (!progress.ok() && !progress.status().IsShortage() && failure_.ok()) {
-    failure_ = Noted(progress.status());
-  }
-  if (progress.ok() && *progress == Progress::kDone) {
+  {
+    const MutexLock lock(&mutex_);
+    if (!progress.ok() && !progress.status().IsShortage() && failure_.ok()) {
+      failure_ = Noted(progress.status());
+    }
+    if (!progress.ok() || *progress != Progress::kDone) return progress;
     checkpoint_ = nullptr;
-    ++checkpoint_count_;
+    ++file_version_;
   }
+  checkpoint = nullptr;
+  // One page that a view has preserved would otherwise keep its whole file.
+  CompactTemporaryFiles();
   return progress;
 }
 
@@ -285,7 +288,7 @@ StatusOr<uint32_t> PageStore::Scan(uint32_t first, uint64_t bytes_max, ScanMode 
 }
 
 Status PageStore::ScanPage(uint32_t number, Page page, ScanMode mode) {
-  std::optional<uint64_t> count_at_read;
+  std::optional<uint64_t> version_at_read;
   for (;;) {
     std::shared_ptr<LockedFile> file;
     {
@@ -293,7 +296,7 @@ Status PageStore::ScanPage(uint32_t number, Page page, ScanMode mode) {
       RETURN_IF_ERROR(failure_);
       const bool is_replaced = checkpoint_ != nullptr && checkpoint_->Replaces(number);
       if (is_replaced || number >= seals_.page_count()) return Status::Ok();
-      if (count_at_read == checkpoint_count_) {
+      if (version_at_read == file_version_) {
         const bool is_due = mode == ScanMode::kReencrypt && sealer_->EpochOf(page) != scan_epoch_;
         RETURN_IF_ERROR(OpenStored(number, page));
         if (!is_due || number >= extent_.page_count || Newest(number)) return Status::Ok();
@@ -301,7 +304,7 @@ Status PageStore::ScanPage(uint32_t number, Page page, ScanMode mode) {
         if (image.ok()) changed_[number] = std::move(*image);
         return image.status();
       }
-      count_at_read = checkpoint_count_;
+      version_at_read = file_version_;
       file = file_;
     }
     RETURN_IF_ERROR(file->ReadPage(number, page));

@@ -131,7 +131,11 @@ class PageStore : public std::enable_shared_from_this<PageStore> {
   Secrecy secrecy() const { return secrecy_; }
   PageStoreStatus status() EXCLUDES(mutex_);
   // A temporary file that is as secret as the database.
-  StatusOr<std::shared_ptr<BlockFile>> NewTemporaryFile() const;
+  StatusOr<std::shared_ptr<BlockFile>> NewTemporaryFile() EXCLUDES(mutex_);
+  // The length of all its temporary files.
+  uint64_t TemporaryBytes() EXCLUDES(mutex_);
+  // The size of the committed pages that take no disk space yet, and will in their checkpoint.
+  uint64_t UnstoredBytes() EXCLUDES(mutex_);
 
   // Freezes the changed pages. False if there are none, or an earlier checkpoint has not ended.
   bool BeginCheckpoint() EXCLUDES(mutex_);
@@ -175,6 +179,11 @@ class PageStore : public std::enable_shared_from_this<PageStore> {
   Status OpenStored(uint32_t number, Page page) REQUIRES(mutex_);
   Status Noted(Status status) REQUIRES(mutex_);
 
+  // page_space.cc
+  StatusOr<std::shared_ptr<BlockFile>> AddTemporaryFile() REQUIRES(mutex_);
+  // Compacts all but `spill_`, whose free slots are used again.
+  void CompactTemporaryFiles() EXCLUDES(mutex_);
+
   StatusOr<PageImage::Pointer> NewImage(uint32_t number, ConstPage page) REQUIRES(mutex_);
   // Whether the newest pages of its kind are others than the view has begun with or committed.
   bool IsOutdated(const View& view) const REQUIRES(mutex_);
@@ -208,9 +217,10 @@ class PageStore : public std::enable_shared_from_this<PageStore> {
   PageImages changed_ GUARDED_BY(mutex_);
   // Each checkpoint ends its use, so the system rarely has to write any of it to the disk.
   std::shared_ptr<BlockFile> spill_ GUARDED_BY(mutex_);
+  std::vector<std::weak_ptr<BlockFile>> temporary_files_ GUARDED_BY(mutex_);
   std::shared_ptr<Checkpoint> checkpoint_ GUARDED_BY(mutex_);
-  // Of those that have ended.
-  uint64_t checkpoint_count_ GUARDED_BY(mutex_) = 0;
+  // Changes whenever a checkpoint has left pages to the file.
+  uint64_t file_version_ GUARDED_BY(mutex_) = 0;
   std::vector<View*> views_ GUARDED_BY(mutex_);
   bool has_writer_ GUARDED_BY(mutex_) = false;
   bool has_writer_ahead_ GUARDED_BY(mutex_) = false;

@@ -202,7 +202,7 @@ StatusOr<PageImage::Pointer> PageStore::NewImage(uint32_t number, ConstPage page
       (has_memory && (is_hot(ahead_.Find(number)) || is_hot(Newest(number))))) {
     return std::make_shared<const PageImage>(options_.host, page);
   }
-  StatusOr<std::shared_ptr<BlockFile>> file = spill_ != nullptr ? spill_ : NewTemporaryFile();
+  StatusOr<std::shared_ptr<BlockFile>> file = spill_ != nullptr ? spill_ : AddTemporaryFile();
   if (file.ok()) spill_ = *file;
   const StatusOr<uint32_t> index = file.ok() ? spill_->Add(page) : file.status();
   if (index.ok()) return std::make_shared<const PageImage>(spill_, *index);

@@ -33,6 +33,21 @@ Status Vote(LogFixture* log, uint64_t term) { return log->SaveHardState({term, t
 
 }  // namespace
 
+TEST(Headroom, AnEconomizingLogKeepsNoSpare) {
+  LogFixture log;
+  CHECK(log.Open());
+  CHECK_OK(Fill(&log));
+  const uint64_t last_index = log.log->Stats().last_index;
+  CHECK_OK(log.log->TruncatePrefix(last_index));
+  const uint64_t used_bytes = log.env->UsedBytes();
+
+  log.log->Economize(0);
+
+  CHECK(log.env->UsedBytes() < used_bytes);
+  CHECK_OK(Fill(&log));
+  CHECK_EQ(log.log->Stats().last_index, 2 * last_index);
+}
+
 TEST(Headroom, TakesVotesWhenNoSegmentCanBeMade) {
   LogFixture log;
   CHECK(OpenAlmostFull(&log));

@@ -64,6 +64,9 @@ class Log::Impl {
     if (committer_) committer_->SetDurability(durability);
   }
   Status GiveUp(const std::vector<NonceRange>& ranges) { return committer_->GiveUp(ranges); }
+  void Economize(std::optional<uint64_t> kept_free_bytes) {
+    committer_->Economize(kept_free_bytes);
+  }
   LogStats Stats() const { return committer_->Stats(); }
   Status Close() EXCLUDES(close_mutex_);
   bool Pump();
@@ -371,6 +374,8 @@ void Log::SetDurability(Durability durability) { impl_->SetDurability(durability
 Status Log::GiveUp(const std::vector<NonceRange>& ranges) { return impl_->GiveUp(ranges); }
 
 LogStats Log::Stats() const { return impl_->Stats(); }
+
+void Log::Economize(std::optional<uint64_t> kept_free_bytes) { impl_->Economize(kept_free_bytes); }
 
 Status Log::Close() { return impl_->Close(); }
 

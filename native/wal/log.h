@@ -116,6 +116,10 @@ class Log {
   // A snapshot; counters of one call belong together as far as one group is concerned.
   LogStats Stats() const;
 
+  // For a disk that is short of space: removes the spares, and makes short segments as long as they
+  // leave so many bytes free. An empty value ends that. REQUIRES: the log has not been closed.
+  void Economize(std::optional<uint64_t> kept_free_bytes);
+
   // Commits what is queued, stops, releases the lock. Writes that cannot be committed complete with
   // kClosed or their own failure before Close returns. Idempotent. Returns the poison, if any.
   // Not to be called from OnComplete.

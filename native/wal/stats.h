@@ -45,10 +45,11 @@ struct LogStats {
   uint64_t queued_writes = 0;
   uint64_t queued_bytes = 0;
   uint64_t segments = 0;
-  uint64_t segment_bytes = 0;  // Bytes of all segment files, preallocated space included.
-  uint64_t tail_segment = 0;   // segment_seq of the tail.
-  uint64_t tail_offset = 0;    // Where its next block goes.
-  uint64_t ledger_bytes = 0;   // Used bytes of the ledger.
+  uint64_t segment_bytes = 0;    // Bytes of all segment files, preallocated space included.
+  uint64_t tail_segment = 0;     // segment_seq of the tail.
+  uint64_t tail_offset = 0;      // Where its next block goes.
+  uint64_t tail_free_bytes = 0;  // What further entries can use of it.
+  uint64_t ledger_bytes = 0;     // Used bytes of the ledger.
   uint64_t segment_syncs = 0;
   uint64_t ledger_syncs = 0;
   uint64_t bytes_written = 0;        // Block bytes handed to pwrite.

@@ -160,6 +160,8 @@ export interface NativeLog {
   stats(numbers: Float64Array): void
   /** Writes how long syncs of segments took into `numbers`; `readSyncTimes` (log-stats.ts) knows their order. */
   syncTimes(numbers: Float64Array): void
+  /** See Log::Economize (native/wal/log.h). */
+  economize(keptFreeBytes: number | null): void
   failures(): NativeFailures
   /** Commits what was submitted, delivers every completion, then resolves. Once only. */
   close(): Promise<void>

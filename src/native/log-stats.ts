@@ -21,6 +21,7 @@ export interface NativeStats extends NativeFailures {
   readonly queuedBytes: number
   readonly segments: number
   readonly segmentBytes: number
+  readonly tailFreeBytes: number
   readonly ledgerBytes: number
   readonly segmentSyncs: number
   readonly ledgerSyncs: number
@@ -41,7 +42,7 @@ export interface NativeStats extends NativeFailures {
 }
 
 /** One for all logs: it is filled and read without a turn between. */
-const numbers = new Float64Array(48)
+const numbers = new Float64Array(49)
 const none: NativeFailures = { poison: null, quarantine: null }
 
 /** Takes the counters of an open log, at the price of one call of the addon. */
@@ -60,6 +61,7 @@ export function readStats(log: Pick<NativeLog, 'stats' | 'failures'>): NativeSta
     queuedBytes: next(),
     segments: next(),
     segmentBytes: next(),
+    tailFreeBytes: next(),
     ledgerBytes: next(),
     segmentSyncs: next(),
     ledgerSyncs: next(),

@@ -24,6 +24,8 @@ export type SealedFormat = 'checksummed' | 'encrypted'
 export interface NativePageStatus {
   /** Of the pages that the next checkpoint has to write. */
   readonly changedBytes: number
+  /** The length of all its temporary files. */
+  readonly temporaryBytes: number
   /** Of the keys that the file needs; 0 unless it is encrypted. */
   readonly oldestEpoch: number
   readonly pageBytes: number
@@ -35,6 +37,16 @@ export interface NativePageStatus {
   readonly damage?: string
 }
 
+/** The disk space that a write takes on a replica. */
+export interface WriteSize {
+  /** Of the pages that it changes. */
+  readonly pageBytes: number
+  /** Of their changes in the log. */
+  readonly logBytes: number
+  /** Of the pages that are not in a temporary file of that replica yet. */
+  readonly unstoredBytes: number
+}
+
 /** See native/pages/page_log.h. */
 interface NativePageLogs {
   openLog(store: NativePageStore): NativePageLog
@@ -43,6 +55,10 @@ interface NativePageLogs {
   undoCall(log: NativePageLog): boolean
   /** @returns false if there was nothing to make a layer of. */
   cutLayer(log: NativePageLog, isWhole: boolean): boolean
+  callBytes(log: NativePageLog): number
+  /** `nextPage` is 0 at the end. */
+  measureCall(log: NativePageLog, firstPage: number): WriteSize & { readonly nextPage: number }
+  unstagedBytesMax(log: NativePageLog): number
   dropLayers(log: NativePageLog): void
   /** @returns twice the byte count of the piece, plus one for the last piece. */
   encodeLayer(log: NativePageLog, into: Uint8Array): number
@@ -68,6 +84,9 @@ export interface NativePages extends NativePageLogs {
     mode: SealedFormat | 'probe' | 'scratch',
   ): NativePageStore
   status(store: NativePageStore): NativePageStatus
+  unstoredBytes(store: NativePageStore): number
+  /** What this process can still write to the volume. */
+  freeBytes(directory: string): number
   beginCheckpoint(store: NativePageStore): boolean
   /** Other programs can read again when its work ends, without any help from the event loop. */
   continueCheckpoint(store: NativePageStore, bytesMax: number): Promise<number>

@@ -146,6 +146,14 @@ class NativeReplicaLog implements ReplicaLog {
     if (!this.#driver.closed) this.#driver.native.setStrict(durability === 'strict')
   }
 
+  economize(keptFreeBytes: number | null): void {
+    if (!this.#driver.closed) this.#driver.native.economize(keptFreeBytes)
+  }
+
+  tailFreeBytes(): number {
+    return this.#driver.stats().tailFreeBytes
+  }
+
   status(): LogStatus {
     return readStatus(this.#driver, {
       lastIndex: this.#lastIndex,

@@ -97,6 +97,14 @@ export class RenewableLog implements ReplicaLog {
     this.#log.setDurability(durability)
   }
 
+  economize(keptFreeBytes: number | null): void {
+    this.#log.economize?.(keptFreeBytes)
+  }
+
+  tailFreeBytes(): number {
+    return this.#log.tailFreeBytes?.() ?? 0
+  }
+
   status(): LogStatus {
     return this.#log.status()
   }

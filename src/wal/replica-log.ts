@@ -100,6 +100,13 @@ export interface ReplicaLog {
   /** Changes the option `durability` for the writes that are not committed yet. */
   setDurability(durability: 'strict' | 'group'): void
 
+  /** For a disk that is short of space: removes the spares, and makes short segments as long as they leave so many bytes free.
+   *  Null ends that. */
+  economize?(keptFreeBytes: number | null): void
+
+  /** What entries can take of the newest segment, whose space is already allocated. */
+  tailFreeBytes?(): number
+
   status(): LogStatus
 
   /** How long the syncs of segments took since the log was opened. */

@@ -4,6 +4,9 @@
 #include <cstring>
 #include <set>
 #include <utility>
+#include <vector>
+
+#include "pages/block_file.h"
 
 namespace clustor::test {
 namespace {
@@ -38,10 +41,17 @@ Napi::Value Call(const char* method, const Arguments&... arguments) {
   Napi::Error::Fatal(method, Napi::Value(env, thrown).ToString().Utf8Value().c_str());
 }
 
+// The descriptors and new sizes of temporary files. They may shrink or be closed in a finalizer,
+// which must not call the script, so the next system call reports that.
+thread_local std::vector<std::pair<uint64_t, uint64_t>> shrunk_files;
+
 // A system call fails by returning its negated errno.
 template <typename... Arguments>
 StatusOr<Napi::Value> Syscall(const char* name, const std::string& path,
                               const Arguments&... arguments) {
+  for (const auto& [descriptor, bytes] : std::exchange(shrunk_files, {})) {
+    Call("shrink", descriptor, bytes);
+  }
   const Napi::Value result = Call(name, arguments...);
   if (result.IsEmpty()) return Status::FromErrno(EIO, name, path);
   if (result.IsNumber() && result.As<Napi::Number>().DoubleValue() < 0) {
@@ -69,6 +79,9 @@ class ScriptFile final : public File {
  public:
   ScriptFile(uint64_t descriptor, std::string path)
       : descriptor_(descriptor), path_(std::move(path)) {}
+  ~ScriptFile() override {
+    if (is_temporary()) shrunk_files.emplace_back(descriptor_, 0);
+  }
 
   Status WriteAt(uint64_t offset, std::span<const std::byte> bytes) override {
     return Syscall("pwrite", path_, descriptor_, offset, bytes).status();
@@ -93,12 +106,16 @@ class ScriptFile final : public File {
   }
 
   Status Truncate(uint64_t bytes) override {
-    return Syscall("ftruncate", path_, descriptor_, bytes).status();
+    if (!is_temporary()) return Syscall("ftruncate", path_, descriptor_, bytes).status();
+    shrunk_files.emplace_back(descriptor_, bytes);
+    return Status::Ok();
   }
 
   StatusOr<uint64_t> Bytes() override { return ToNumber(Syscall("fstat", path_, descriptor_)); }
 
  private:
+  bool is_temporary() const { return path_.find(kTemporarySuffix) != std::string::npos; }
+
   const uint64_t descriptor_;
   const std::string path_;
 };

@@ -15,6 +15,7 @@ namespace clustor {
 namespace {
 
 constexpr uint64_t kHeadroomRetryNs = 1'000'000'000;
+constexpr uint64_t kShortSegmentBytesMin = 128 * 1024;
 constexpr uint64_t kSpareMagic = 0x5250535254534c43;  // "CLSTRSPR"
 constexpr uint32_t kSpareVersion = 1;
 constexpr size_t kMarkerCrcOffset = kSpareMarkerBytes - 4;
@@ -134,8 +135,34 @@ void SpareStore::GrowTo(uint64_t file_bytes) {
   }
 }
 
-void SpareStore::DropOutgrown() {
-  std::erase_if(spares_, [env = env_, least = next_bytes_](const Spare& spare) {
+void SpareStore::Require(uint64_t file_bytes) {
+  GrowTo(file_bytes);
+  const MutexLock lock(&mutex_);
+  required_bytes_ = file_bytes;
+}
+
+void SpareStore::Economize(std::optional<uint64_t> kept_free_bytes) {
+  const MutexLock lock(&mutex_);
+  kept_free_bytes_ = kept_free_bytes;
+  DropUnwanted();
+  NoteState();
+}
+
+uint64_t SpareStore::AffordableBytes() const {
+  if (!kept_free_bytes_) return next_bytes_;
+  const StatusOr<uint64_t> free_bytes = env_->FreeBytes(paths_.wal);
+  if (!free_bytes.ok()) return next_bytes_;
+  const uint64_t share = *free_bytes / 16;
+  // The end of a segment that holds only a few blocks would be wasted, so each gets its own.
+  const uint64_t wanted = share >= 8 * required_bytes_ ? share : required_bytes_;
+  const uint64_t bytes = AlignUp(std::max(wanted, kShortSegmentBytesMin), kSpareMarkerBytes);
+  // The file system refuses a whole segment, unless it has more room than it reports.
+  return bytes + *kept_free_bytes_ > *free_bytes ? next_bytes_ : std::min(bytes, next_bytes_);
+}
+
+void SpareStore::DropUnwanted() {
+  const uint64_t least = kept_free_bytes_ ? UINT64_MAX : next_bytes_;
+  std::erase_if(spares_, [env = env_, least](const Spare& spare) {
     if (spare.marker.file_bytes >= least) return false;
     // What cannot be removed now is met again after the next open.
     [[maybe_unused]] const Status removed = env->RemoveFile(spare.path);
@@ -155,7 +182,7 @@ bool SpareStore::HasPlace() const {
 // What a removed segment of this length can become.
 SpareStore::Role SpareStore::RoleFor(uint64_t file_bytes) const {
   if (limits_.spares_max == 0) return Role::kNone;
-  if (file_bytes == limits_.segment_bytes && HasPlace()) return Role::kSpare;
+  if (file_bytes == limits_.segment_bytes && HasPlace() && !kept_free_bytes_) return Role::kSpare;
   if (file_bytes == limits_.headroom_bytes && headroom_state_ == Headroom::kMissing) {
     return Role::kHeadroom;
   }
@@ -175,7 +202,8 @@ void SpareStore::Keep(Spare spare, Role role) {
 void SpareStore::NoteState() {
   const bool waiting = !spares_.empty();
   const bool coming = recycling_ > 0 || preparing_;
-  wanted_.store(!waiting && !coming && !taken_ && !failed_, std::memory_order_relaxed);
+  wanted_.store(!waiting && !coming && !taken_ && !failed_ && !kept_free_bytes_,
+                std::memory_order_relaxed);
   successor_.store(waiting || headroom_state_ == Headroom::kReady, std::memory_order_relaxed);
   headroom_missing_.store(headroom_state_ == Headroom::kMissing, std::memory_order_relaxed);
 }
@@ -219,7 +247,7 @@ void SpareStore::Prepare(const std::atomic<bool>* cancelled) {
 
 StatusOr<Spare> SpareStore::Take(bool* late) {
   const MutexLock lock(&mutex_);
-  DropOutgrown();
+  DropUnwanted();
   *late = spares_.empty();
   StatusOr<Spare> spare = *late ? MakeNow() : StatusOr<Spare>(TakeWaiting());
   taken_ = spare.ok();
@@ -236,11 +264,11 @@ Spare SpareStore::TakeWaiting() {
 
 StatusOr<Spare> SpareStore::MakeNow() {
   const std::string path = NextPath();
-  const uint64_t bytes = next_bytes_;
+  const uint64_t bytes = AffordableBytes();
   StatusOr<Spare> made = Mark(AllocateZeroFile(env_, path, bytes), path, bytes);
   if (!made.status().IsShortage()) return made;
   while (preparing_) prepared_.Wait(&mutex_);
-  DropOutgrown();
+  DropUnwanted();
   return spares_.empty() ? std::move(made) : StatusOr<Spare>(TakeWaiting());
 }
 

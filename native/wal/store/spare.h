@@ -77,6 +77,10 @@ class SpareStore {
 
   // Files that are made from now on have at least this length, or that of a full segment.
   void GrowTo(uint64_t file_bytes) EXCLUDES(mutex_);
+  // The next segment must have at least this length, even while the store economizes.
+  void Require(uint64_t file_bytes) EXCLUDES(mutex_);
+  // See Log::Economize.
+  void Economize(std::optional<uint64_t> kept_free_bytes) EXCLUDES(mutex_);
   // Whether segments have not reached their full size with one of this length.
   bool IsSmall(uint64_t file_bytes) const {
     return limits_.segment_bytes_first <= file_bytes && file_bytes < limits_.segment_bytes;
@@ -120,7 +124,8 @@ class SpareStore {
   bool Fits(const SpareMarker& marker) const REQUIRES(mutex_);
   void Keep(Spare spare, Role role) REQUIRES(mutex_);
   StatusOr<Spare> MakeNow() REQUIRES(mutex_);
-  void DropOutgrown() REQUIRES(mutex_);
+  uint64_t AffordableBytes() const REQUIRES(mutex_);
+  void DropUnwanted() REQUIRES(mutex_);
   Spare TakeWaiting() REQUIRES(mutex_);
   void NoteState() REQUIRES(mutex_);
   std::string NextPath() REQUIRES(mutex_) { return paths_.Spare(next_number_++); }
@@ -140,6 +145,9 @@ class SpareStore {
   Mutex mutex_;
   SpareContent content_ GUARDED_BY(mutex_);
   uint64_t next_bytes_ GUARDED_BY(mutex_);  // Of the next file; it never falls.
+  uint64_t required_bytes_ GUARDED_BY(mutex_) = 0;
+  // Present while the store economizes.
+  std::optional<uint64_t> kept_free_bytes_ GUARDED_BY(mutex_);
   std::vector<Spare> spares_ GUARDED_BY(mutex_);
   Spare headroom_ GUARDED_BY(mutex_);
   Headroom headroom_state_ GUARDED_BY(mutex_) = Headroom::kMissing;

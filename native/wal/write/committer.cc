@@ -164,8 +164,8 @@ Status Committer::EnsureRoom(GroupPlan* plan) {
   if (!TailHasRoom(block_bytes, what) || !tail_.HasCurrentKeys()) {
     // The next segment may have another form than the tail, in which the block is longer.
     const SegmentHeader& next = tail_.pattern();
-    spares_.GrowTo(kSegmentHeaderBytes + kTrailerPageBytes +
-                   BlockBuilder::BytesMax(*plan, next.block_alignment, next.form()));
+    spares_.Require(kSegmentHeaderBytes + kTrailerPageBytes +
+                    BlockBuilder::BytesMax(*plan, next.block_alignment, next.form()));
     RETURN_IF_ERROR(Rotate(what));
   }
   if (sealer_.is_on()) RETURN_IF_ERROR(EnsureNonces(*plan, what));

@@ -76,6 +76,7 @@ class Committer final : public CommitTask {
   // For readers. Empty after ForgetKeys, when nothing is read or written any more.
   const KeyHolder* keys() const { return &keys_; }
   void ForgetKeys() EXCLUDES(commit_mutex_);
+  void Economize(std::optional<uint64_t> kept_free_bytes) { spares_.Economize(kept_free_bytes); }
   LogStats Stats() const EXCLUDES(stats_mutex_);
 
  private:

@@ -35,19 +35,34 @@ export class Disk {
   #beforeChange: ((path: string) => void) | null = null
   /** What the files may take together; null unless another program has filled the disk. */
   #usableBytes: number | null = null
+  /** These have no name, and take space until their process closes them or ends. */
+  #temporaryFiles: { readonly inode: Inode; readonly process: World['current'] }[] = []
 
   constructor(world: World) {
     this.#world = world
   }
 
   get space(): { readonly freeBytes: number; readonly totalBytes: number } {
-    const freeBytes = (this.#usableBytes ?? capacityBytes) - this.root.usedBytes
+    const freeBytes = (this.#usableBytes ?? capacityBytes) - this.#usedBytes
     return { freeBytes: Math.max(0, freeBytes), totalBytes: capacityBytes }
+  }
+
+  get temporaryBytes(): number {
+    this.#temporaryFiles = this.#temporaryFiles.filter(({ process }) => process.isAlive)
+    return this.#temporaryFiles.reduce((sum, { inode }) => sum + inode.usedBytes, 0)
+  }
+
+  get #usedBytes(): number {
+    return this.root.usedBytes + this.temporaryBytes
+  }
+
+  addTemporaryFile(inode: Inode): void {
+    this.#temporaryFiles.push({ inode, process: this.#world.current })
   }
 
   /** Another program takes all free space but `leftBytes`, until `free`. */
   fill(leftBytes: number): void {
-    this.#usableBytes = this.root.usedBytes + leftBytes
+    this.#usableBytes = this.#usedBytes + leftBytes
   }
 
   free(): void {

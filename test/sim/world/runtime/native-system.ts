@@ -1,6 +1,7 @@
 /** The operating system as the C++ log sees it: native/simulation/world/script_env.cc calls these methods. */
 import path from 'node:path'
 
+import { File } from './inodes.js'
 import { find, list, mkdir, open, remove, rename } from './syscalls.js'
 import type { OpenFile } from './syscalls.js'
 import { isSystemError } from './system-error.js'
@@ -8,15 +9,17 @@ import { currentWorld } from './world.js'
 import type { World } from './world.js'
 
 /** Of all processes, because a fault may read a node's database from outside. */
-const descriptors = new WeakMap<World, OpenFile[]>()
+const descriptors = new WeakMap<World, Map<number, OpenFile>>()
+/** No descriptor is used twice, because the garbage collector may close a file of an earlier world. */
+let lastDescriptor = 0
 
-function filesOf(world: World): OpenFile[] {
-  const files = descriptors.get(world) ?? []
+function filesOf(world: World): Map<number, OpenFile> {
+  const files = descriptors.get(world) ?? new Map<number, OpenFile>()
   descriptors.set(world, files)
   return files
 }
 
-const fileOf = (world: World, descriptor: number): OpenFile => filesOf(world)[descriptor]!
+const fileOf = (world: World, descriptor: number): OpenFile => filesOf(world).get(descriptor)!
 
 /** A failed call returns its negated errno. */
 function syscall<Arguments extends unknown[]>(
@@ -42,7 +45,15 @@ function makeDirectories(world: World, directory: string): void {
 
 export const nativeSystem = {
   open: syscall((world, file: string, flags: string) => {
-    return filesOf(world).push(open(world, file, flags)) - 1
+    const opened = open(world, file, flags)
+    if (file.includes('-temporary-')) world.locate(file).disk.addTemporaryFile(opened.inode)
+    filesOf(world).set(++lastDescriptor, opened)
+    return lastDescriptor
+  }),
+  /** Of a temporary file. No fault hits it, because a killed process's files shrink whenever they are collected. */
+  shrink: syscall((world, descriptor: number, size: number) => {
+    const inode = filesOf(world).get(descriptor)?.inode
+    if (inode instanceof File) inode.resize(size)
   }),
   pread: syscall((world, descriptor: number, offset: number, byteCount: number) =>
     fileOf(world, descriptor).view(offset, byteCount),

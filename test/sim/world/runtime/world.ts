@@ -2,7 +2,8 @@ import { createHash } from 'node:crypto'
 import path from 'node:path'
 
 import { SeededRandom } from '../../../../src/base/random.js'
-import type { Disk } from './disk.js'
+import { Disk } from './disk.js'
+import type { Directory } from './inodes.js'
 import { Machine } from './machine.js'
 import { Network } from './network.js'
 import { SimulatedProcess } from './process.js'
@@ -25,6 +26,7 @@ export class World {
   /** The process of the scenario. Its machine never fails, and its disk is mounted at `/`. */
   readonly main: SimulatedProcess
   syncMsMax = 3
+  readonly #mounts: { readonly disk: Disk; readonly names: readonly string[] }[] = []
   readonly #machines = new Map<string, Machine>()
   readonly #trace = createHash('sha256')
 
@@ -76,9 +78,25 @@ export class World {
   /** The disk that holds a path, and the names that lead to it from the root of that disk. */
   locate(file: string): { readonly disk: Disk; readonly names: readonly string[] } {
     const names = path.resolve('/', file).split('/').filter(Boolean)
+    for (const mounted of this.#mounts) {
+      if (mounted.names.every((name, at) => name === names[at]))
+        return { disk: mounted.disk, names: names.slice(mounted.names.length) }
+    }
     const machine = names[0] === 'machines' ? this.#machines.get(names[1] ?? '') : undefined
     if (machine === undefined) return { disk: this.main.machine.disk, names }
     return { disk: machine.disk, names: names.slice(2) }
+  }
+
+  /** Gives a directory a disk of its own, with a copy of an image. */
+  mount(directory: string, image: Directory): Disk {
+    const disk = new Disk(this)
+    disk.restore(image)
+    this.#mounts.push({ disk, names: directory.split('/').filter(Boolean) })
+    return disk
+  }
+
+  unmountAll(): void {
+    this.#mounts.length = 0
   }
 
   /** A uniform number from `min` up to `max`. */
