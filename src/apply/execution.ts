@@ -1,4 +1,5 @@
 /** A machine of clustor's own whose leader runs each proposal, and appends what that did instead of the proposal. */
+import type { ClustorError } from '../base/errors.js'
 import type { CommittedEntry } from './state-machine.js'
 
 /** The key of `Executing`. */
@@ -9,7 +10,7 @@ export interface Executing {
   readonly [executeProposals]?: () => Execution
 }
 
-/** Batches of proposals, each of which sees the changes of those before it. A batch runs without yielding to the event loop. */
+/** Batches of proposals, each of which sees the changes of those before it. A batch runs without yielding to the event loop, up to a `PendingEntry`. */
 export interface Execution {
   /** Whether the batch takes no further proposal. */
   readonly isOver: boolean
@@ -23,7 +24,16 @@ export interface Execution {
 }
 
 /** Bytes are the payload of the proposal's entry. */
-export type ExecutionResult = Uint8Array | OwnEntries | Hold | typeof afterApply
+export type ExecutionResult = Uint8Array | PendingEntry | OwnEntries | Hold | typeof afterApply
+
+/** Stands for a proposal that has run, and whose entry depends on other nodes. It is the last of its batch, which waits for it. */
+export interface PendingEntry {
+  /** Resolves to a function that is called right before `end`. That returns the payload, an error that rejects only this proposal, or
+   *  null if the whole batch is lost. */
+  readonly decided: Promise<() => Uint8Array | ClustorError | null>
+  /** The batch will not be appended. It is called instead of `end`, and ends the execution. */
+  abandon(): void
+}
 
 /** Payloads that no caller waits for. They are returned only for the first proposal of a batch, and end it. */
 export interface OwnEntries {

@@ -105,6 +105,7 @@ export interface MachineDescription {
   readonly remarks: readonly string[]
   readonly databaseFile?: DatabaseFileStatus
   readonly databaseLog?: DatabaseLogStatus
+  readonly temporaryBytes?: number
 }
 
 /** What the log of a `defineDatabase` partition carries. */

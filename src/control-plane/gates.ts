@@ -49,6 +49,8 @@ export const gateTable = {
     'A leader tells a library that a statement has written through a function or a virtual table, so that it commits.',
   'cluster-locks':
     'Every node can run the partition `clustor-locks`, which holds the locks of `withLock`.',
+  'disk-budget':
+    'A node asks the voters of a database for disk space before it logs a large write.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type Gate = keyof typeof gateTable

@@ -30,7 +30,7 @@ import { createState, type CoreState } from './state.js'
 import { describeStatus } from './status.js'
 import { hasReady, takeReady } from './take-ready.js'
 import { passTermGate } from './term-gate.js'
-import { rearmElectionTimer, surrenderLeadership, tick } from './timer.js'
+import { endTerm, rearmElectionTimer, surrenderLeadership, tick } from './timer.js'
 import { forgetLeader, transferLeadership } from './transfer.js'
 import { dispatch } from './transitions.js'
 
@@ -238,6 +238,12 @@ export class Core {
    *  a read or a transfer hears so. Unless nobody else could have replaced it. Starts the wait for a leader afresh, in any role. */
   surrenderLeadership(): void {
     surrenderLeadership(this.#state)
+    this.#assertValid()
+  }
+
+  /** A leader steps down even if it is the only voter, so that the next entry has a later term. */
+  endTerm(): void {
+    endTerm(this.#state)
     this.#assertValid()
   }
 

@@ -58,6 +58,11 @@ export function rearmElectionTimer(state: CoreState): void {
   expireLease(state)
 }
 
+/** The leader steps down even if it is the only voter, so that the next entry has a later term. */
+export function endTerm(state: CoreState): void {
+  if (state.role === 'leader') becomeFollower(state, state.term, noReplica)
+}
+
 /** The leader steps down within its term. Where it is the only voter nobody can have replaced it, and it leads on. */
 export function surrenderLeadership(state: CoreState): void {
   // In a silent group nobody waits for the leader, and nobody has replaced it for its stall.

@@ -118,4 +118,6 @@ export interface ReplicaDisk {
   reserveFor(logBytes: number): void
   /** A snapshot has been taken and the log compacted, so the reserve may be refilled. */
   noteCompacted(): void
+  /** Frees a part of the reserve. @returns false when nothing is left of it. */
+  spendReserve?(): Promise<boolean>
 }

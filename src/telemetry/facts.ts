@@ -399,6 +399,7 @@ export interface MachineProblemFacts {
     | 'outvoted'
     | 'replaced'
     | 'other-sqlite'
+    | 'lacks-space'
     | 'unswitched'
     | 'plain-replica'
   readonly error: string

@@ -176,6 +176,16 @@ export const machineReasons = {
       `The log of ${partition} carries statements instead of pages, because ${error}`,
     help: 'Large writes, and writes with SQL functions that are not deterministic, are refused meanwhile. To log pages, restart each named node without `databaseFormat = "wal"`, and with a SQLite driver that can load extensions. `clustor status --partition PARTITION` then shows what the log carries.',
   }),
+  'database-space': row({
+    rank: 'fault',
+    meaning: 'A replica of a database lacks the disk space to store or checkpoint its writes.',
+    check: null,
+    errors: [],
+    find: problemsOf('lacks-space'),
+    sentence: ({ partition, error }, node) =>
+      `${node} needs about ${error} more disk space to store the writes of ${partition}`,
+    help: 'Enlarge the disk or free that much space, but delete nothing in the data directory. The replica then continues, and a follower may need more for writes that it has not received yet; `clustor status --partition PARTITION` shows its temporary files.',
+  }),
   'import-unfinished': row({
     rank: 'fault',
     meaning:

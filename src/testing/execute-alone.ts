@@ -21,6 +21,7 @@ export async function executeAlone(
   const parts = execution.end()
   if (typeof result === 'function') return result().then(() => executeAlone(execute, proposal))
   if (typeof result === 'symbol') throw new TypeError('the whole log is applied already')
+  if ('decided' in result) throw new TypeError('there are no other nodes to wait for')
   const payloads = result instanceof Uint8Array ? [result] : [...result.payloads]
   for (let isDone = parts === null; parts !== null && !isDone;) {
     const { payload, isLast } = parts.next(proposal.index + payloads.length, bytesMax)

@@ -54,6 +54,10 @@ export const machineCases = {
     },
     'The log of jobs carries statements instead of pages, because a plain file is needed on n2.',
   ],
+  'database-space': [
+    { machineProblems: [{ partition: 'jobs', kind: 'lacks-space', error: '12 MiB' }] },
+    'n1 needs about 12 MiB more disk space to store the writes of jobs.',
+  ],
   'import-unfinished': [
     {
       machineProblems: [

@@ -91,7 +91,7 @@ function show(nodes: readonly NodeView[], flags: StatusFlags, output: Output): v
   output.line(formatTable(head, nodes.map(rowOf), output, figures))
   const { machineVersion } = (leader?.details ?? {}) as { machineVersion?: unknown }
   if (typeof machineVersion === 'number') output.line(`machine version: ${machineVersion}`)
-  for (const line of databaseLines(nodes)) output.line(line)
+  for (const line of [...databaseLines(nodes), ...temporaryFileLines(nodes)]) output.line(line)
   for (const line of snapshotRemarks(nodes)) output.line(line)
   for (const line of nodes.flatMap(remarksOf)) output.line(output.red(line))
   if (leader === null) output.line(output.red(`no node leads partition ${flags.partition}`))
@@ -114,6 +114,16 @@ function databaseLines(nodes: readonly NodeView[]): string[] {
     nodesByFormat.set(text, [...(nodesByFormat.get(text) ?? []), node.nodeId])
   }
   return [...nodesByFormat].map(([text, names]) => `database file: ${text} (${names.join(', ')})`)
+}
+
+/** `du` does not show the temporary files of a database. */
+function temporaryFileLines(nodes: readonly NodeView[]): string[] {
+  const sizes = nodes.flatMap((node) => {
+    if (!node.reachable) return []
+    const { temporaryBytes = 0 } = node.details as Pick<PartitionStatus, 'temporaryBytes'>
+    return temporaryBytes === 0 ? [] : `${Math.ceil(temporaryBytes / 2 ** 20)} MiB (${node.nodeId})`
+  })
+  return sizes.length === 0 ? [] : [`temporary files: ${sizes.join(', ')}`]
 }
 
 /** What is not as it should be: a node that stopped, a disk that is full or does not answer. */

@@ -58,11 +58,9 @@ import { noteHeadBytesMax, NoteTaker, plainEntry } from './note.js'
 import type { NoteHead } from './note.js'
 import { runStatements, watchSize } from './run-statements.js'
 import { throughFaults } from './through-faults.js'
+import type { FaultPorts } from './through-faults.js'
 
-export interface CallHost extends Pick<
-  ExecutionHost,
-  'stoppedTimers' | 'keyedTimeoutMs' | 'noteFault'
-> {
+export interface CallHost extends Pick<ExecutionHost, 'stoppedTimers' | 'keyedTimeoutMs'> {
   /** Whether the entries of calls hold their statements. */
   readonly takesNotes: boolean
 }
@@ -75,6 +73,9 @@ export interface CallFrame {
   readonly bytesMax: number
   /** @throws StorageFault */
   readonly begin: (settings: CallSettings) => WriteCall
+  /** Keeps the caller's own write, which must be the last of the proposal, as soon as the disks are known to have room for it. */
+  readonly keep: (write: WriteCall) => void
+  readonly onFault: FaultPorts['onFault']
 }
 
 interface Key {
@@ -196,6 +197,7 @@ export class CallRunner {
         frame,
         (write) => this.#run(call, write, frame),
         (error) => this.#reject(call, error, frame),
+        frame.keep,
       ),
     )
   }
@@ -281,9 +283,10 @@ export class CallRunner {
     frame: CallFrame,
     run: (write: WriteCall) => Value,
     onRejected: (error: unknown) => Value,
+    keep?: CallFrame['keep'],
   ): Value {
     const store = sqliteStoreOf(this.#machine.state)
-    const ports = { name, store, onFault: () => this.#host.noteFault() }
+    const ports = { name, store, onFault: frame.onFault, keep }
     return throughFaults(() => frame.begin(frame), run, onRejected, ports)
   }
 }

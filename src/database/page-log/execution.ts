@@ -1,13 +1,20 @@
 /** Runs the proposals of a leader whose log carries pages (docs/explanation/databases.md). Each runs once, on the result of those
  *  before it. The calls of a batch are followed by one write with all their changes. */
 import { afterApply } from '../../apply/execution.js'
-import type { Execution, ExecutionResult, Hold, Parts } from '../../apply/execution.js'
+import type {
+  Execution,
+  ExecutionResult,
+  PendingEntry,
+  Hold,
+  Parts,
+} from '../../apply/execution.js'
 import type { CommittedEntry } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
 import { invariant } from '../../base/invariant.js'
 import { encodeFailure, encodeResult } from '../../machine/codec/replies.js'
 import { statementsFormat, timeOf } from '../../machine/entries/entries.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
+import { StorageFault } from '../../machine/storage/storage.js'
 import type { PageLog, Write } from '../../sqlite/page-log/page-log.js'
 import type { CallSettings, Lease, WriteCall } from '../../sqlite/page-log/page-writer.js'
 import { sqliteStoreOf } from '../../sqlite/store.js'
@@ -17,6 +24,8 @@ import { decodeAny } from '../entries/recorded-entry.js'
 import type { HeldImport } from '../tasks/held-import.js'
 import { isTask } from '../tasks/task-entry.js'
 import type { TaskEntry } from '../tasks/task-entry.js'
+import { admitWrite, writeTooLarge } from './admission.js'
+import type { VoterSpace } from './admission.js'
 import { CallRunner } from './call-runner.js'
 import type { CallFrame, CallHost } from './call-runner.js'
 import type { GroupHead } from './entries.js'
@@ -55,20 +64,38 @@ export interface Turns {
 }
 
 export interface PageHost
-  extends CallHost, Pick<ExecutionHost, 'unavailableError' | 'noteDuration'> {
+  extends CallHost, Pick<ExecutionHost, 'unavailableError' | 'noteDuration' | 'noteFault'> {
+  /** Null without a node. */
+  readonly space: VoterSpace | null
   readonly tasks: TaskRunner
   readonly heldImport: HeldImport
   readonly turns: Turns
 }
 
 interface Batch {
-  readonly startMs: number
+  /** Null once its duration has been reported. */
+  startMs: number | null
+  /** Whether the last proposal is that of a timer. */
+  isTimer?: boolean
+  /** The last call, if it stays open until the disks are known to have room for it. */
+  unadmitted?: { readonly write: WriteCall; readonly refusal: Promise<ClustorError | null> }
   callCount: number
   lease?: Lease
   /** Set if a turn has made the write. */
   write?: Write
   switchesTo?: GroupHead['switchesTo']
 }
+
+/** What becomes of a call that has waited for the disks. An error rejects its proposal. */
+interface Decision {
+  readonly payload: Uint8Array | ClustorError
+  readonly isKept: boolean
+}
+
+const hasFilledDisk = (error: unknown): error is ClustorError =>
+  error instanceof ClustorError &&
+  error.cause instanceof StorageFault &&
+  error.cause.kind === 'full'
 
 export class PageExecution implements Execution {
   isOver = false
@@ -120,19 +147,42 @@ export class PageExecution implements Execution {
       throw new ClustorError('ERR_UNAVAILABLE', 'the leader cannot write to its database')
     }
     this.#nowMs = Math.max(this.#nowMs, timeOf(proposal.payload))
-    const result = this.#run({ proposal, nowMs: this.#nowMs, bytesMax, begin: this.#begin }, batch)
-    if (result instanceof Uint8Array) batch.callCount += 1
+    const frame = {
+      proposal,
+      nowMs: this.#nowMs,
+      bytesMax,
+      begin: this.#begin,
+      keep: this.#keep,
+      onFault: this.#onFault,
+    }
+    let result: ExecutionResult
+    try {
+      result = this.#run(frame, batch)
+    } catch (error) {
+      if (!hasFilledDisk(error) || this.#host.space === null) throw error
+      return this.#pending(batch, this.#afterFullDisk(error, this.#host.space, batch))
+    }
+    if (!(result instanceof Uint8Array)) return result
+    if (batch.unadmitted !== undefined) {
+      const payload = Buffer.from(result)
+      const { refusal } = batch.unadmitted
+      return this.#pending(
+        batch,
+        refusal.then((error) =>
+          error === null ? { payload, isKept: true } : this.#refused(error, batch),
+        ),
+      )
+    }
+    batch.callCount += 1
     return result
   }
 
   end(): Parts | null {
-    const [batch, log, { timerEnd }] = [this.#batch, this.#log, this.#calls]
+    const [batch, log] = [this.#batch, this.#log]
+    if (batch !== null && log !== null) this.#noteDuration(batch)
     this.#batch = this.#calls.timerEnd = null
     this.isOver = false
     if (batch === null || log === null) return null
-    // A stopped timer does not run here again, and voters should not wait for a leader that repeats it.
-    if (timerEnd !== 'stopped')
-      this.#host.noteDuration(performance.now() - batch.startMs, timerEnd === 'finished')
     const { callCount, switchesTo } = batch
     if (batch.write === undefined && callCount === 0) {
       // A lookup has been kept, and its call was refused afterwards.
@@ -155,7 +205,60 @@ export class PageExecution implements Execution {
     return batch.lease.begin(settings)
   }
 
+  readonly #keep = (write: WriteCall): void => {
+    const { space } = this.#host
+    const refusal = space && admitWrite(write, this.#log as PageLog, space)
+    if (refusal === null) write.keep()
+    else (this.#batch as Batch).unadmitted = { write, refusal }
+  }
+
+  /** After a full disk, the leadership moves only if another voter has more space. */
+  readonly #onFault = ({ kind }: StorageFault): void => {
+    if (kind !== 'full') this.#host.noteFault()
+  }
+
+  async #afterFullDisk(error: ClustorError, space: VoterSpace, batch: Batch): Promise<Decision> {
+    const place = await space.findMore()
+    if (place === 'elsewhere') this.#host.noteFault()
+    if (place !== 'nowhere') return { payload: error, isKept: false }
+    return this.#refused(writeTooLarge('it needs more space than any voter has free'), batch)
+  }
+
+  /** A caller gets a reply, because a client would repeat a rejected proposal, and hold back its later writes. A timer stays due. */
+  #refused(error: ClustorError, { isTimer }: Batch): Decision {
+    if (isTimer === true) return { payload: error, isKept: false }
+    const reply = encodeFailure(error.code, error.message)
+    return { payload: plainEntry({ name: 'refused write' }, this.#nowMs, reply), isKept: false }
+  }
+
+  #pending(batch: Batch, decided: Promise<Decision>): PendingEntry {
+    const write = batch.unadmitted?.write
+    const hasLease = (): boolean => (write?.isOpen ?? batch.lease?.isValid) === true
+    this.#noteDuration(batch)
+    return {
+      decided: decided.then(({ payload, isKept }) => () => {
+        if (!this.#isIntact || write?.isOpen === false) return null
+        if (isKept) write?.keep()
+        else write?.undo()
+        if (payload instanceof Uint8Array) batch.callCount += 1
+        return payload
+      }),
+      abandon: () => {
+        if (hasLease()) this.#log?.report('lock-passed')
+      },
+    }
+  }
+
+  #noteDuration(batch: Batch): void {
+    const { timerEnd } = this.#calls
+    // A stopped timer does not run here again, and voters should not wait for a leader that repeats it.
+    if (batch.startMs !== null && timerEnd !== 'stopped')
+      this.#host.noteDuration(performance.now() - batch.startMs, timerEnd === 'finished')
+    batch.startMs = null
+  }
+
   #run(frame: CallFrame, batch: Batch): ExecutionResult {
+    batch.isTimer = false
     const { payload } = frame.proposal
     if (payload[0] === statementsFormat) return this.#available().statements(frame)
     const entry = decodeAny(payload, this.#machine.activation)
@@ -163,6 +266,7 @@ export class PageExecution implements Execution {
       case 'command':
         return this.#available().command(entry, frame)
       case 'timer':
+        batch.isTimer = true
         return this.#available().timer(entry.timer, frame)
       case 'task':
         return this.#request(entry.task, frame, batch)

@@ -93,7 +93,8 @@ export class PageApplier {
     }
     try {
       const log = this.#logFor(parts[0] as Part)
-      if (last.hasPages) for (const part of parts) log.receive(part.id, part.piece, part)
+      if (last.hasPages)
+        for (const { id, piece, isFirst } of parts) log.receive(id, piece, { isFirst, index })
       if (!last.isLast) return false
       this.#commit(log, last, { index, base: index, nowMs: Math.max(metadata.nowMs, last.nowMs) })
     } catch (error) {

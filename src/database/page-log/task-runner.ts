@@ -24,7 +24,6 @@ import { throughFaults } from './through-faults.js'
 export interface TaskHost {
   readonly longWork: LongWork
   readonly takesNotes: boolean
-  noteFault(): void
 }
 
 /** What a thread has done for a task that waits at the head of the queue. */
@@ -82,7 +81,7 @@ export class TaskRunner {
     }
     const begin = (): WriteCall => (prepared?.write?.isOpen ? prepared.write : frame.begin(frame))
     return timeCall(this.#machine, 'function', task.op, () =>
-      throughFaults(begin, run, reject, this.#portsFor(head.name)),
+      throughFaults(begin, run, reject, { ...this.#portsFor(head.name, frame), keep: frame.keep }),
     )
   }
 
@@ -107,15 +106,11 @@ export class TaskRunner {
     const fail = (error: unknown): never => {
       throw asFault(error)
     }
-    throughFaults(() => frame.begin(frame), run, fail, this.#portsFor(name))
+    throughFaults(() => frame.begin(frame), run, fail, this.#portsFor(name, frame))
   }
 
-  #portsFor(name: string): Parameters<typeof throughFaults>[3] {
-    return {
-      name,
-      store: sqliteStoreOf(this.#machine.state),
-      onFault: () => this.#host.noteFault(),
-    }
+  #portsFor(name: string, { onFault }: CallFrame): Parameters<typeof throughFaults>[3] {
+    return { name, store: sqliteStoreOf(this.#machine.state), onFault }
   }
 
   #record(write: WriteCall, plan: NonNullable<Plan>): void {

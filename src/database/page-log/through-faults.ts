@@ -9,7 +9,9 @@ export interface FaultPorts {
   /** Of the call. */
   readonly name: string
   readonly store: SqliteStore
-  readonly onFault: () => void
+  readonly onFault: (fault: StorageFault) => void
+  /** Ends a call that has succeeded, instead of its own `keep`. */
+  readonly keep?: ((write: WriteCall) => void) | undefined
 }
 
 /** Runs a write, and keeps all of its changes or none.
@@ -33,7 +35,8 @@ export function throughFaults<Value>(
       write = begin()
       if (attempt === 'in-memory') write.connection.workInMemory()
       const value = run(write)
-      write.keep()
+      if (ports.keep === undefined) write.keep()
+      else ports.keep(write)
       return value
     } catch (thrown) {
       write?.undo()
@@ -52,7 +55,7 @@ export function throughFaults<Value>(
 
 function leaderFault(cause: StorageFault, { name, onFault }: FaultPorts): Error {
   if (cause.kind === 'failure') return cause
-  onFault()
+  onFault(cause)
   const code = cause.kind === 'full' ? 'ERR_DISK_FULL' : 'ERR_UNAVAILABLE'
   return new ClustorError(code, `the leader cannot run ${name}, because ${cause.message}`, {
     cause,

@@ -39,7 +39,10 @@ export class WriteParts implements Parts {
   }
 
   abandon(): void {
-    if (this.#log.generation === this.#generation) this.#log.report('write-abandoned')
+    if (this.#log.generation === this.#generation)
+      this.#log.report(
+        this.#log.isOwn(this.#head.id) ? 'oldest-write-abandoned' : 'write-abandoned',
+      )
     this.#ports.onAbandoned()
   }
 

@@ -18,6 +18,7 @@ import type {
 import { planMigrations } from '../migrations/plan.js'
 import type { MigrationPlan } from '../migrations/plan.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
+import type { ReplicaFile } from '../../sqlite/file/replica-file.js'
 import { sqliteStoreOf } from '../../sqlite/store.js'
 import { ClientStatements } from './client-statements.js'
 import { PageExecution } from '../page-log/execution.js'
@@ -139,9 +140,13 @@ export class Database implements DatabasePart, StatementLogHost, PageHost, Switc
     return this.#machine.metadata.database.logsPages === true
   }
 
+  get file(): ReplicaFile {
+    return sqliteStoreOf(this.#machine.state).file
+  }
+
   get logStatus(): DatabaseLogStatus {
     if (this.logsPages) return { carries: 'pages' }
-    return { carries: 'statements', fileBytes: sqliteStoreOf(this.#machine.state).file.storedBytes }
+    return { carries: 'statements', fileBytes: this.file.storedBytes }
   }
 
   get stored(): DatabasePart['stored'] {
@@ -150,6 +155,10 @@ export class Database implements DatabasePart, StatementLogHost, PageHost, Switc
 
   get turns(): Turns {
     return this.writer?.lender ?? noTurns
+  }
+
+  get space(): PageHost['space'] {
+    return this.node?.turns.space ?? null
   }
 
   get takesNotes(): boolean {

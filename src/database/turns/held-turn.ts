@@ -6,7 +6,8 @@ import { decodeReply } from '../../machine/codec/replies.js'
 import type { TransactionWish } from '../../machine/entries/sql-partition.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
 import type { PageLog } from '../../sqlite/page-log/page-log.js'
-import type { Lease } from '../../sqlite/page-log/page-writer.js'
+import type { Lease, WriteCall } from '../../sqlite/page-log/page-writer.js'
+import { admitWrite } from '../page-log/admission.js'
 import { findKey } from '../page-log/engine-tables.js'
 import { transactionLost } from '../statements/transactions.js'
 import { PageTransaction } from './page-transaction.js'
@@ -107,6 +108,10 @@ export class HeldTurn implements TransactionTurn {
       write.undo()
       throw error
     }
+  }
+
+  admit(write: WriteCall): Promise<ClustorError | null> | null {
+    return admitWrite(write, this.#log, this.#use.ports.space)
   }
 
   join(entry: Uint8Array | null): Promise<void> {

@@ -30,6 +30,8 @@ export interface TransactionTurn {
   readonly noteBytesMax: number
   /** The key that the next commit must store, so that the outcome of its flush can be found; null if an earlier one has. */
   readonly wantedKey: string | null
+  /** See `admitWrite`. */
+  admit(write: WriteCall): Promise<ClustorError | null> | null
   /** Joins the next flush. @param entry null only to learn whether what it has read is committed.
    *  @throws (by rejection) a ClustorError, whose outcome may be unknown. */
   join(entry: Uint8Array | null): Promise<void>
@@ -60,6 +62,8 @@ export class PageTransaction {
   /** `lost`: it was rolled back, and its caller has not been told. */
   #state: 'open' | 'lost' | 'ended' = 'open'
   #hasRead = false
+  /** Whether its commit waits until the disks are known to have room. Only the end of its turn can stop it then. */
+  #isAdmitting = false
   /** What `rollback` waits for. */
   #confirmation: Promise<void> | null = null
 
@@ -107,14 +111,24 @@ export class PageTransaction {
     this.#assertOpen()
     let entry: Uint8Array | null = null
     let violation: StepError | null = null
+    let refusal: ClustorError | null = null
     try {
-      if (this.#write.connection.hasWritten) entry = this.#keep()
+      if (this.#write.connection.hasWritten) {
+        const key = this.#commitLocally()
+        const admission = this.#turn.admit(this.#write)
+        if (admission !== null) refusal = await this.#awaitAdmission(admission, key)
+        if (refusal === null) entry = this.#keep()
+      }
     } catch (thrown) {
       const error = sqliteStoreOf(this.#turn.machine.state).callerError(thrown)
       if (error instanceof StorageFault) throw this.#fail(error)
       violation = stepErrorOf(error)
     }
     this.#write.undo()
+    if (refusal !== null) {
+      this.#end('ended')
+      throw refusal
+    }
     const flushed = this.#turn.join(entry)
     this.#end('ended')
     await flushed
@@ -123,13 +137,13 @@ export class PageTransaction {
 
   /** Resolves when all that it has read is known to be committed and current. @throws a ClustorError if it may not be. */
   async rollback(): Promise<void> {
-    this.#undo('ended')
+    if (!this.#isAdmitting) this.#undo('ended')
     await this.#confirmation
   }
 
   /** Rolls back at once. */
   abort(): void {
-    if (this.#state === 'open') this.#undo('lost')
+    if (this.#state === 'open' && !this.#isAdmitting) this.#undo('lost')
   }
 
   /** The turn may have come from a deposed leader, or after writes that are never committed. */
@@ -151,22 +165,43 @@ export class PageTransaction {
     return connection.call((database) => runSteps(database, list, 'sqlite', connection), scope)
   }
 
-  /** @returns the payload of its entry. */
-  #keep(): Uint8Array {
+  /** @returns the key that it has stored. */
+  #commitLocally(): string | null {
     const write = this.#write
-    const { machine, wantedKey, bytesMax } = this.#turn
-    const { nowMs, areKeysOff } = this.#settings
+    const { machine, wantedKey } = this.#turn
     if (wantedKey !== null) {
       const { digest } = keyOfTransaction(wantedKey)
       rememberKey(write, wantedKey, { digest, reply: committed }, machine.activation.keysMax)
     }
     markUsed(write, machine.metadata)
     if (write.connection.isInTransaction) write.connection.commit()
-    write.keep()
+    return wantedKey
+  }
+
+  /** @returns why it cannot be kept. @param key that it has stored. */
+  async #awaitAdmission(
+    admission: Promise<ClustorError | null>,
+    key: string | null,
+  ): Promise<ClustorError | null> {
+    this.#isAdmitting = true
+    const refusal = await admission.finally(() => (this.#isAdmitting = false))
+    if (refusal !== null || !this.#write.isOpen) return refusal ?? transactionLost()
+    // The transactions before it may have been submitted meanwhile, so that it is the first of another flush.
+    if (this.#turn.wantedKey !== key) this.#commitLocally()
+    return null
+  }
+
+  /** @returns the payload of its entry. */
+  #keep(): Uint8Array {
+    const { bytesMax } = this.#turn
+    const { nowMs, areKeysOff } = this.#settings
+    this.#write.keep()
     return this.#note.entry({ name: transactionName, areKeysOff }, nowMs, committed, bytesMax)
   }
 
   #assertOpen(): void {
+    if (this.#isAdmitting)
+      throw new ClustorError('ERR_CLOSED', 'the transaction is being committed')
     if (this.#state === 'open' && this.#write.isOpen) return
     this.#end('ended')
     throw transactionLost()

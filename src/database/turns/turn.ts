@@ -3,6 +3,7 @@
 import type { ReplicaId } from '../../base/ids.js'
 import type { SqlPartition } from '../../machine/entries/sql-partition.js'
 import type { CallOptions } from '../../transport/wire/call-options.js'
+import type { VoterSpace } from '../page-log/admission.js'
 import type { Flush, Grant } from '../page-log/execution.js'
 
 export type FlushOutcome = 'committed' | 'lost' | 'unknown'
@@ -19,6 +20,7 @@ export interface Turn {
 /** What turns need from the node that holds the replica. */
 export interface TurnPorts {
   readonly self: ReplicaId
+  readonly space: VoterSpace
   /** 0 unless this replica leads. */
   leadingTerm(): number
   isReachable(replica: ReplicaId): boolean

@@ -177,6 +177,7 @@ export class TypedMachine implements StateMachine {
       version: this.#migrationCount ?? this.activation.version,
       remarks,
       ...(file && { databaseFile: { format: file.format, keyEpoch: file.keyEpoch } }),
+      ...(file && { temporaryBytes: file.temporaryBytes }),
       ...(file && this.database?.isActive === true && { databaseLog: this.database.logStatus }),
     }
   }

@@ -37,6 +37,8 @@ export interface FileCare {
   readonly bytes: number
   /** On its volume. */
   readonly freeBytes: number
+  /** The length of its temporary files, which have no names. */
+  readonly temporaryBytes: number
   /** It stays `wal` for a driver that cannot use the page store, and never is while the log carries pages. */
   readonly wantedFormat: FileFormat
   /** Whether the file has to be of the format `wal`, and so needs a log that carries statements. */

@@ -22,9 +22,11 @@ import type { MachineProblemFacts } from '../../telemetry/facts.js'
 import { readInteger, readText } from '../../transport/wire/control-codec.js'
 import type { PeerHandlers } from '../common/peer-calls.js'
 import type { Forwarder } from '../serve/forwarder.js'
+import { DiskBudget } from './disk-budget.js'
 import { LogChoices } from './log-choices.js'
 import type { LogChoicePorts } from './log-choices.js'
 import { MigrationTrials } from './migration-trials.js'
+import { SpaceSurvey } from './space-survey.js'
 import { Vacuums } from './vacuums.js'
 import { WatchedReplicas } from './watched-replicas.js'
 
@@ -42,11 +44,15 @@ interface Watched {
   migrating: Promise<void> | null
   /** The rules under which a migration was last tried. Newer rules may accept one that has failed. */
   triedRules?: Rules
+  /** When a migration for which the disks had no room is tried again. */
+  retryAtMs?: number
 }
 
 const warningCode = 'CLUSTOR_MIGRATION'
 const findOrphan = 'SELECT "table", parent FROM pragma_foreign_key_check LIMIT 1'
 const checkMs = 200
+/** Each attempt runs the whole migration, while other writes wait. */
+const fullDiskRetryMs = 30_000
 const reportedWorkMsMin = 1_000
 const votersMemoryMs = 1_000
 const callTimeoutMs = 1_000
@@ -58,10 +64,12 @@ export class Databases {
   readonly #ports: DatabasePorts
   readonly #watched: WatchedReplicas<Watched>
   readonly #logs: LogChoices
+  readonly #budget: DiskBudget
 
   constructor(ports: DatabasePorts) {
     this.#ports = ports
     this.#logs = new LogChoices(ports)
+    this.#budget = new DiskBudget(ports)
     this.#watched = new WatchedReplicas(() =>
       ports.tasks.every('migrate its databases', checkMs, () => this.#checkAll()),
     )
@@ -79,6 +87,7 @@ export class Databases {
     if (database === null) return
     const trials = new MigrationTrials(replica, database, migrationTimeoutMs || Infinity)
     const vacuums = new Vacuums({ replica, machine, database }, callReplica)
+    this.#budget.add(replica, database)
     database.attach({
       turns: this.#turnPorts(replica, machine),
       takesNotes: config.options.logStatements,
@@ -100,6 +109,7 @@ export class Databases {
   peerHandlers(): PeerHandlers {
     return {
       ...this.#logs.peerHandlers(),
+      ...this.#budget.peerHandlers(),
       'expect-stall': (request) => {
         const watched = this.#watched.get(readText(request, 'partition'))
         watched?.replica.expectStall(readInteger(request, 'durationMs'))
@@ -114,7 +124,12 @@ export class Databases {
   }
 
   problems(): MachineProblemFacts[] {
-    return [...this.#imports(), ...this.#longWork(), ...this.#logs.problems()]
+    return [
+      ...this.#imports(),
+      ...this.#longWork(),
+      ...this.#logs.problems(),
+      ...this.#budget.problems(),
+    ]
   }
 
   #turnPorts(replica: Replica, machine: TypedMachine): TurnPorts {
@@ -122,6 +137,7 @@ export class Databases {
     let statements: TurnPorts['statements'] | undefined
     return {
       self: replica.status().replica,
+      space: new SpaceSurvey(replica, this.#budget, this.#ports),
       leadingTerm: () => replica.leadingTerm,
       isReachable: (id) =>
         peers().some((peer) => peer.replica === id && peer.state === 'connected'),
@@ -168,10 +184,10 @@ export class Databases {
 
   #checkAll(): void {
     for (const watched of this.#watched.running()) {
-      const { machine, migrating, triedRules } = watched
+      const { machine, migrating, triedRules, retryAtMs = 0 } = watched
       const isPending = databaseOf(machine)?.isMigrated === false
       const hasFailed = machine.migrationFailure !== null && triedRules === machine.metadata.rules
-      const mayTry = migrating === null && !hasFailed
+      const mayTry = migrating === null && !hasFailed && performance.now() >= retryAtMs
       // Without a leader, or while the partition is frozen, there is only waiting.
       if (isPending && mayTry) this.#migrateReplica(watched).catch(() => undefined)
     }
@@ -201,6 +217,10 @@ export class Databases {
         mayHaveOrphans ||= step.ignoresKeys === true
       } catch (error) {
         if (watched.triedRules !== machine.metadata.rules) continue
+        if (error instanceof ClustorError && error.code === 'ERR_DISK_FULL') {
+          watched.retryAtMs = performance.now() + fullDiskRetryMs
+          this.#ports.onProblem(error)
+        }
         if (
           error instanceof ClustorError &&
           ['ERR_MIGRATION_FAILED', 'ERR_TOO_LARGE'].includes(error.code)

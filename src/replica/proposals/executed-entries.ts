@@ -32,12 +32,19 @@ export const plainEnvelope = new Uint8Array(2)
 writeEnvelope(plainEnvelope, 0, null, false)
 
 /** A replica decodes a part within a few milliseconds. */
-const partBytesMax = 256 * 1024
+export const partBytesMax = 256 * 1024
 /** With less room left in a batch, the first part goes into the next one. */
 const partRoomMin = 1024
 
 export const frameBytesOf = ({ envelope, payload }: ExecutedEntry): number =>
   frameOverheadBytes + envelope.length + payload.length
+
+/** An entry may be a view of the queue's memory, which later proposals overwrite. */
+export const copyOfEntry = (entry: ExecutedEntry): ExecutedEntry => ({
+  ...entry,
+  envelope: Buffer.from(entry.envelope),
+  payload: Buffer.from(entry.payload),
+})
 
 /** The entries of one executed batch on their way into the log. They may need many appends. */
 export class ExecutedEntries {
@@ -91,12 +98,7 @@ export class ExecutedEntries {
       taken.push(entry)
       byteCount += frameBytesOf(entry)
     }
-    // They may be views of the queue's memory, which later proposals overwrite.
-    this.#entries = this.#entries.slice(taken.length).map((entry) => ({
-      ...entry,
-      envelope: Buffer.from(entry.envelope),
-      payload: Buffer.from(entry.payload),
-    }))
+    this.#entries = this.#entries.slice(taken.length).map(copyOfEntry)
     const flags = taken.map((): number => (this.#isGroup ? continuedFlag : 0))
     const room = batchBytesMax - byteCount - frameOverheadBytes - plainEnvelope.length
     if (this.#parts !== null && this.#entries.length === 0 && room >= partRoomMin) {

@@ -3,14 +3,14 @@ import type { Applier } from '../../apply/applier.js'
 import { decodeProposal } from '../../apply/command.js'
 import type { SessionStamp } from '../../apply/command.js'
 import { afterApply } from '../../apply/execution.js'
-import type { Execution, ExecutionResult, Hold } from '../../apply/execution.js'
+import type { Execution, ExecutionResult, Hold, PendingEntry } from '../../apply/execution.js'
 import { ClustorError, messageOf } from '../../base/errors.js'
 import { asIndex } from '../../base/ids.js'
 import type { LogIndex, Term } from '../../base/ids.js'
 import { entryKinds } from '../../raft/entry-range.js'
 import { executedLimitBytes, proposalLimits } from '../settings.js'
 import type { ReplicaSettings } from '../settings.js'
-import { ExecutedEntries, frameBytesOf, plainEnvelope } from './executed-entries.js'
+import { copyOfEntry, ExecutedEntries, frameBytesOf, plainEnvelope } from './executed-entries.js'
 import type { ExecutedEntry } from './executed-entries.js'
 import type { ProposalQueue } from './proposals.js'
 
@@ -36,6 +36,20 @@ interface Chain {
   isBroken: boolean
 }
 
+/** The last proposal of a batch, while its entry is not known. */
+interface PendingProposal {
+  readonly entry: PendingEntry
+  readonly envelope: Uint8Array
+}
+
+interface SuspendedBatch extends PendingProposal {
+  readonly chain: Chain
+  readonly queuedMs: number
+  readonly entries: ExecutedEntry[]
+  /** Null until the entry is decided. */
+  finish: Awaited<PendingEntry['decided']> | null
+}
+
 /** A batch takes no further proposal after this long, so that heartbeats go on. */
 const batchMsMax = 20
 /** After this many entries, the leader waits until its log is applied. */
@@ -46,14 +60,21 @@ export class Executor {
   readonly #execute: () => Execution
   #chain: Chain | null = null
   #hold: 'none' | 'pending' | 'released' = 'none'
+  #suspended: SuspendedBatch | null = null
 
   constructor(parts: ExecutorParts, execute: () => Execution) {
     this.#parts = parts
     this.#execute = execute
   }
 
-  /** Whether the next proposal can run now. */
+  /** Whether a batch has taken its proposals, and waits for its last entry. Nothing else may be appended meanwhile. */
+  get isSuspended(): boolean {
+    return this.#suspended !== null
+  }
+
+  /** Whether the next proposal can run now, or the suspended batch can end. */
   get isReady(): boolean {
+    if (this.#suspended !== null) return this.#suspended.finish !== null
     if (this.#hold === 'pending') return false
     const { applier, core } = this.#parts
     if (applier.appliedIndex >= core.lastIndex) return true
@@ -69,12 +90,17 @@ export class Executor {
 
   /** Runs one batch, and takes its proposals from the queue. @returns null if nothing is to be appended. */
   run(term: Term): ExecutedEntries | null {
+    if (this.#suspended !== null) return this.#resume(this.#suspended, term)
     const { queue, settings, wake } = this.#parts
     const chain = this.#chainFor(term)
     const queuedMs = queue.nextCall?.queuedMs ?? 0
     const entries: ExecutedEntry[] = []
     this.#hold = 'none'
     const hold = this.#fill(chain, entries)
+    if (hold !== null && 'entry' in hold) {
+      this.#suspend({ ...hold, chain, queuedMs, entries: entries.map(copyOfEntry), finish: null })
+      return null
+    }
     const parts = chain.execution.end()
     if (hold !== null) {
       const release = (): void => {
@@ -93,9 +119,48 @@ export class Executor {
     if (this.#chain?.lastIndex === firstIndex - 1) this.#chain.lastIndex = lastIndex
   }
 
-  /** The next batch waits until the whole log is applied. */
+  /** The next batch waits until the whole log is applied. A suspended one is abandoned. */
   endChain(): void {
     this.#chain = null
+    this.#suspended?.entry.abandon()
+    this.#suspended = null
+  }
+
+  #suspend(batch: SuspendedBatch): void {
+    const decide = (finish: SuspendedBatch['finish']): void => {
+      batch.finish = finish
+      this.#parts.wake()
+    }
+    this.#suspended = batch
+    batch.entry.decided.then(decide, (error: unknown) =>
+      decide(() => {
+        throw executionFault(error)
+      }),
+    )
+  }
+
+  #resume(batch: SuspendedBatch, term: Term): ExecutedEntries | null {
+    const { core, queue, settings } = this.#parts
+    const { chain, queuedMs, entries, envelope, finish } = batch
+    // The core may have ended a joint configuration, so that the entries would get other indexes than they ran with.
+    const isNext = term === chain.term && core.lastIndex === chain.lastIndex
+    const payload = isNext ? (finish?.() ?? null) : null
+    if (payload === null) {
+      this.endChain()
+      queue.dropped(
+        () => new ClustorError('ERR_BUSY', 'the leader has had to discard a batch; try again'),
+      )
+      return null
+    }
+    this.#suspended = null
+    if (payload instanceof Uint8Array) entries.push({ envelope, payload, isProposal: true })
+    else {
+      chain.isBroken = true
+      queue.droppedLast(payload)
+    }
+    const parts = chain.execution.end()
+    if (entries.length === 0 && parts === null) return null
+    return new ExecutedEntries({ term, queuedMs, entries, parts }, settings)
   }
 
   #chainFor(term: Term): Chain {
@@ -111,8 +176,8 @@ export class Executor {
     return this.#chain
   }
 
-  /** @returns the `Hold` of the batch's first proposal. */
-  #fill(chain: Chain, entries: ExecutedEntry[]): Hold | null {
+  /** @returns the `Hold` of the batch's first proposal, or its last one if that is pending. */
+  #fill(chain: Chain, entries: ExecutedEntry[]): Hold | PendingProposal | null {
     const { queue, settings, ticks } = this.#parts
     const { batchBytesMax, batchCountMax } = proposalLimits(settings)
     const endMs = ticks.nowMs() + batchMsMax
@@ -120,7 +185,12 @@ export class Executor {
       const bytes = queue.nextPayload()
       const command = decodeProposal(bytes)
       const result = this.#runNext(chain, command, entries.length)
+      const envelope = bytes.subarray(0, bytes.length - command.payload.length)
       if (!(result instanceof Uint8Array)) {
+        if (typeof result === 'object' && result !== null && 'decided' in result) {
+          queue.takeNext()
+          return { entry: result, envelope: Buffer.from(envelope) }
+        }
         chain.isBroken ||= command.stamp !== null || result === afterApply
         if (typeof result === 'function') return entries.length === 0 ? result : null
         if (result === null || result === afterApply) return null
@@ -129,7 +199,6 @@ export class Executor {
         if (!result.staysQueued) queue.finishNext()
         return null
       }
-      const envelope = bytes.subarray(0, bytes.length - command.payload.length)
       const entry = { envelope, payload: result, isProposal: true }
       queue.takeNext()
       byteCount += frameBytesOf(entry)

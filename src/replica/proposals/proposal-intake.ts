@@ -42,6 +42,9 @@ export interface ProposalIntakeParts {
 
 type Drop = Extract<MembershipDecision, { kind: 'dropped' }>
 
+/** Long enough for a snapshot to compact the log. */
+const spaceWaitMs = 5_000
+
 /** The way of a leader's proposals from the queue into the core and, framed, to the stage from which they are written. */
 export class ProposalIntake {
   readonly #parts: ProposalIntakeParts
@@ -56,6 +59,8 @@ export class ProposalIntake {
   #executed: ExecutedEntries | null = null
   /** Their next append waits until then, because the core or the disk takes none. */
   #retryAtMs = 0
+  /** Since when the disk has been full without any of them being appended. */
+  #fullSinceMs: number | null = null
 
   constructor(parts: ProposalIntakeParts) {
     const execute = (parts.machine as Executing)[executeProposals]
@@ -70,6 +75,8 @@ export class ProposalIntake {
     const { waitingCount } = this.#parts.queue
     if (this.#executed !== null)
       return !this.#window.isFull && this.#parts.ticks.nowMs() >= this.#retryAtMs
+    if (this.#executor?.isSuspended === true)
+      return this.#executor.isReady && this.#parts.core.leadingTerm !== null
     if (waitingCount === 0 || this.#window.isFull) return false
     const executor = this.#executorOfNext
     if (executor?.isReady === false) return false
@@ -80,7 +87,7 @@ export class ProposalIntake {
 
   /** Whether entries of a batch are still to be appended. */
   get isAppending(): boolean {
-    return this.#executed !== null
+    return this.#executed !== null || this.#executor?.isSuspended === true
   }
 
   /** Makes one batch of everything that waits. The stage must be empty: received frames and new ones may claim the same
@@ -90,7 +97,7 @@ export class ProposalIntake {
     const { queue, core } = this.#parts
     if (diskError !== null) {
       queue.failWaiting(() => copyWith(diskError, 'not-applied'))
-      this.#retryLater()
+      this.#awaitSpace(diskError)
     }
     if (!this.mayPropose) return
     const term = core.leadingTerm
@@ -139,7 +146,7 @@ export class ProposalIntake {
 
   /** Null unless the next proposal is to be executed. */
   get #executorOfNext(): Executor | null {
-    if (this.#executor === null) return null
+    if (this.#executor?.isSuspended !== false) return this.#executor
     const { core, queue } = this.#parts
     const isNext = core.leadingTerm !== null && queue.nextCall?.kind === entryKinds.normal
     return isNext ? this.#executor : null
@@ -163,6 +170,7 @@ export class ProposalIntake {
       executed.appended()
       if (executed.isDone) this.#executed = null
       this.#retryAtMs = 0
+      this.#fullSinceMs = null
       this.#executor?.appended(result.firstIndex, result.lastIndex)
       this.#stage(batch, result, batch.proposalCount)
     } else if (executed.hasBegun) {
@@ -179,9 +187,7 @@ export class ProposalIntake {
       return executed.nextBatch(core.lastIndex + 1)
     } catch (error) {
       if (!(error instanceof ClustorError)) throw error
-      this.#abandon(() => copyWith(error, 'not-applied'))
-      // Only an entry of a later term ends an incomplete group.
-      if (executed.hasBegun && core.leadingTerm === executed.term) core.surrenderLeadership()
+      this.#giveUp(executed, error)
       return null
     }
   }
@@ -191,7 +197,26 @@ export class ProposalIntake {
     this.#executed?.abandon()
     this.#executed = null
     this.#retryAtMs = 0
+    this.#fullSinceMs = null
     this.#parts.queue.dropped(error)
+  }
+
+  /** The changes of a group take disk space themselves, so the log may never get room while they are kept. */
+  #awaitSpace(diskError: ClustorError): void {
+    const { ticks } = this.#parts
+    const executed = this.#executed
+    if (executed === null) return
+    this.#retryLater()
+    this.#fullSinceMs ??= ticks.nowMs()
+    if (ticks.nowMs() - this.#fullSinceMs < spaceWaitMs) return
+    this.#giveUp(executed, diskError)
+  }
+
+  #giveUp(executed: ExecutedEntries, error: ClustorError): void {
+    const { core } = this.#parts
+    this.#abandon(() => copyWith(error, 'not-applied'))
+    // Only an entry of a later term ends an incomplete group.
+    if (executed.hasBegun && core.leadingTerm === executed.term) core.endTerm()
   }
 
   #retryLater(): void {

@@ -278,6 +278,11 @@ export class ProposalQueue implements Settler {
     this.#taken = []
   }
 
+  /** The proposal that was taken last gets no entry. */
+  droppedLast(error: ClustorError): void {
+    this.#reject(this.#taken.pop() as ProposalRun, error)
+  }
+
   settle(index: LogIndex, term: Term, answer: Answer | null, refusal: Refusal | null): void {
     if (this.#lost.size > 0) this.#settleLost(index, { term, answer, refusal })
     const head = this.#inFlight.peek()

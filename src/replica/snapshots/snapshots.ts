@@ -39,6 +39,14 @@ export interface SnapshotPorts extends TransferPorts, CutPorts, CapturePorts {
   machineFailed?(error: ClustorError): void
 }
 
+/** The limits of a log whose disk is short of space. */
+interface LogEconomy {
+  /** What new segments must leave free. */
+  readonly keptFreeBytes: number
+  /** A snapshot is due after so much log. */
+  readonly logBytesMax: number
+}
+
 const lookMs = 200
 /** So much later in a silent partition, whose log does not grow. */
 const restMs = 10_000
@@ -48,6 +56,8 @@ const retryMs = 10_000
 const recutMs = 2_000
 /** After a copy, so that whoever has asked for it still finds it to be the newest snapshot. */
 const copyKeptMs = 5_000
+/** With what it keeps before its snapshot, a log may take so many times `LogEconomy.logBytesMax`. */
+const economyExcess = 1.5
 
 /** Takes snapshots of one replica when it is time, and cuts its log behind them. */
 export class Snapshots {
@@ -67,6 +77,8 @@ export class Snapshots {
   readonly #scrub: SnapshotScrub
   readonly #capture: StateCapture
   #pausedFor: string | null = null
+  #economy: LogEconomy | null = null
+  #reclaimCount = 0
   #abort = new AbortController()
   readonly #startMs: number
   #taking: Promise<void> | null = null
@@ -206,6 +218,36 @@ export class Snapshots {
     }
   }
 
+  /** @internal Whether the log waits for space. */
+  get isLogFull(): boolean {
+    return this.#ports.isLogFull()
+  }
+
+  /** @internal See ReplicaLog. */
+  get tailFreeBytes(): number {
+    return this.#log.tailFreeBytes?.() ?? 0
+  }
+
+  /** @internal Keeps the log as small as possible, until it is called with null. */
+  economize(economy: LogEconomy | null): void {
+    this.#economy = economy
+    this.#log.economize?.(economy?.keptFreeBytes ?? null)
+  }
+
+  /** @internal Frees the log that has been applied. The status reports a failure. */
+  async reclaim(): Promise<void> {
+    await this.#taking?.catch(() => undefined)
+    const isBehind = this.#applier.appliedIndex > (this.#store.newest?.index ?? 0)
+    this.#reclaimCount += 1
+    await (isBehind && this.#pausedFor === null ? this.create() : this.#free()).catch(() => null)
+    this.#reclaimCount -= 1
+  }
+
+  /** @internal Frees a part of the node's reserve, for a machine that lacks the space to make its state durable. */
+  spendReserve(): void {
+    this.#ports.disk?.spendReserve?.().catch(() => undefined)
+  }
+
   /** Brings the backup up to now; the leader does it by itself, too.
    *  @throws ERR_INVALID_ARGUMENT without `backupTo`, or on a replica that does not lead; what the archive says. */
   async backUp(): Promise<BackupStatus> {
@@ -321,7 +363,8 @@ export class Snapshots {
   get #logBytesMax(): number {
     const { snapshotLogBytes } = this.#settings
     const share = { ample: 1, short: 1 / 8, full: 1 / 512 }[this.#diskState]
-    const worth = Math.max(share * snapshotLogBytes, this.#store.newest?.bytes ?? 0)
+    const wantedBytes = Math.min(share * snapshotLogBytes, this.#economy?.logBytesMax ?? Infinity)
+    const worth = Math.max(wantedBytes, this.#store.newest?.bytes ?? 0)
     const stateBytes = Math.max(this.#machine.stateBytes ?? 0, this.#store.newest?.bytes ?? 0)
     return Math.min(this.#share.dueBytes(snapshotLogBytes, stateBytes), worth)
   }
@@ -329,7 +372,14 @@ export class Snapshots {
   get #diskState(): DiskState {
     const wasRefused = this.#lastError?.code === 'ERR_DISK_FULL' || this.transfers.lacksSpace
     if (wasRefused || this.#ports.isLogFull()) return 'full'
-    return this.#ports.disk?.isShort === true ? 'short' : 'ample'
+    return this.#exceedsEconomy || this.#ports.disk?.isShort === true ? 'short' : 'ample'
+  }
+
+  /** Until then, the log keeps what lagging members and the backup need. */
+  get #exceedsEconomy(): boolean {
+    if (this.#economy === null) return false
+    const usedBytes = this.#log.status().diskBytes - this.tailFreeBytes
+    return this.#reclaimCount > 0 || usedBytes > economyExcess * this.#economy.logBytesMax
   }
 
   #lookAfterDisk(nowMs: number): void {

@@ -50,6 +50,8 @@ export interface PartitionStatus {
   readonly databaseFile?: DatabaseFileStatus
   /** Of a database. */
   readonly databaseLog?: DatabaseLogStatus
+  /** The disk space of a SQLite file's temporary files. They have no names, so `du` does not show them. */
+  readonly temporaryBytes?: number
   /** Memory that the state takes, about; null when the machine does not tell. */
   readonly stateBytes: number | null
   /** The numeric id of the replica that reports. */
@@ -153,6 +155,7 @@ export function buildStatus(parts: StatusParts): PartitionStatus {
     machine: parts.machine.kind ?? null,
     ...(described && { machineVersion: described.version }),
     ...(described?.databaseFile && { databaseFile: described.databaseFile }),
+    ...(described?.temporaryBytes !== undefined && { temporaryBytes: described.temporaryBytes }),
     ...(described?.databaseLog && { databaseLog: described.databaseLog }),
     stateBytes: parts.machine.stateBytes ?? null,
     replica: core.id,

@@ -25,7 +25,7 @@ const ageMsMax = 10_000
 /** It is also due after this silence, or at this size. */
 const silenceMs = 1_000
 const changedBytesMax = 256 * 1024 * 1024
-/** The changed pages may need their size three times: in a temporary file, in the journal and in the file. */
+/** The changed pages may need their size three times: in the log, in a temporary file, and in the journal or the file. */
 const freeSpaceShare = 1 / 8
 const lookMs = 250
 const stepBytes = 1024 * 1024
@@ -35,6 +35,8 @@ const readerAttemptsMax = 2
 const retryMs = 2_000
 
 export class Checkpoints {
+  /** Whether the unfinished checkpoint has met a full disk in its last step. */
+  lacksSpace = false
   readonly #ports: CheckpointPorts
   readonly #native = loadAddon().pages
   #running: Promise<void> | null = null
@@ -124,7 +126,8 @@ export class Checkpoints {
       .catch((thrown: unknown) => {
         const error = toClustorError(thrown)
         this.#retryAtMs = performance.now() + retryMs
-        if (error.code === 'ERR_DISK_FULL') this.#ports.onFullDisk()
+        this.lacksSpace = error.code === 'ERR_DISK_FULL'
+        if (this.lacksSpace) this.#ports.onFullDisk()
         this.#lookLater()
         throw error
       })
@@ -148,6 +151,7 @@ export class Checkpoints {
         if (startMs >= (this.#deadlineMs ?? Infinity)) throw closedError()
         return this.#native.continueCheckpoint(store, stepBytes)
       })
+      this.lacksSpace = false
       const progress = checkpointProgress[result]
       this.#isUnfinished = progress !== 'done'
       if (progress === 'reader-in-the-way') {

@@ -70,6 +70,14 @@ export class PagedFile implements DatabaseFile {
     return this.#native.status(this.#store).oldestEpoch
   }
 
+  get temporaryBytes(): number {
+    return this.#native.status(this.#store).temporaryBytes
+  }
+
+  get unstoredBytes(): number {
+    return this.#native.unstoredBytes(this.#store)
+  }
+
   get #isInPlace(): boolean {
     return inodeOf(this.#ports.path) === this.#inode
   }

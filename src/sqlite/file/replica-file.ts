@@ -141,6 +141,20 @@ export class ReplicaFile implements FileCare {
     return this.#paged?.checkpoints.blockedMs ?? 0
   }
 
+  get temporaryBytes(): number {
+    return this.#paged?.temporaryBytes ?? 0
+  }
+
+  /** Of the committed pages that take no disk space until their checkpoint. */
+  get unstoredBytes(): number {
+    return this.#paged?.unstoredBytes ?? 0
+  }
+
+  /** Whether a checkpoint waits for disk space. */
+  get lacksSpace(): boolean {
+    return this.#paged?.checkpoints.lacksSpace ?? false
+  }
+
   get #paged(): PagedFile | null {
     return this.#file instanceof PagedFile ? this.#file : null
   }

@@ -24,6 +24,10 @@ export const discardRules = {
   'remote-lock-ended': { own: 'keep', endsLease: true, dropsStaged: true },
   /** A write will not take effect, for example because the leadership was lost before its last part. */
   'write-abandoned': { own: 'invalidate', endsLease: true, dropsStaged: false },
+  /** The same for the oldest layer. No other can take effect without it, and a full log may need their space to go on. */
+  'oldest-write-abandoned': { own: 'drop', endsLease: true, dropsStaged: false },
+  /** The log has been applied beyond a write whose last chunk never came. */
+  'chunks-abandoned': { own: 'keep', endsLease: false, dropsStaged: true },
   /** The leader has applied its whole log, so nothing that is still uncommitted can commit. */
   'log-applied': { own: 'drop', endsLease: true, dropsStaged: true },
   /** The same, while a task that has run on a thread waits to be logged. */

@@ -6,7 +6,7 @@ import { messageOf } from '../../base/errors.js'
 import { Fifo } from '../../base/fifo.js'
 import { invariant } from '../../base/invariant.js'
 import { loadAddon } from '../../native/addon.js'
-import type { NativePageLog, NativePageStore } from '../../native/pages.js'
+import type { NativePageLog, NativePages, NativePageStore } from '../../native/pages.js'
 import { databaseFailed, StorageFault } from '../../machine/storage/storage.js'
 import type { FaultKind, LogPosition } from '../../machine/storage/storage.js'
 import type { SqliteConnection } from '../driver/connection.js'
@@ -57,6 +57,8 @@ export class PageLog {
   #isInvalidated = false
   /** The last write whose pieces were not decoded, because they are a layer. */
   #skippedId = -1
+  /** The index of the last piece that the log has brought, while its write is staged. */
+  #receivedIndex: number | null = null
 
   constructor(store: NativePageStore, connect: () => SqliteConnection) {
     const { position } = this.#native.status(store)
@@ -86,6 +88,35 @@ export class PageLog {
     return this.#layers.length > 0 || this.#writer.hasKeptCalls || this.#isInvalidated
   }
 
+  /** The size of the pages that the open call has committed. */
+  get callBytes(): number {
+    return this.#native.callBytes(this.#log)
+  }
+
+  /** Whether the log has brought some pieces of another node's write, but not the last one. */
+  get isReceiving(): boolean {
+    return this.#receivedIndex !== null
+  }
+
+  /** The most disk space that the pages of that write still need. */
+  get unstagedBytesMax(): number {
+    return this.#native.unstagedBytesMax(this.#log)
+  }
+
+  /** Measures some pages of the open call. @returns null if they cannot be read. */
+  tryMeasureCall(firstPage: number): ReturnType<NativePages['measureCall']> | null {
+    try {
+      return this.#native.measureCall(this.#log, firstPage)
+    } catch {
+      return null
+    }
+  }
+
+  /** The applied index passes the pieces of a write only when that is complete or abandoned. */
+  noteApplied(appliedIndex: number): void {
+    if (appliedIndex > (this.#receivedIndex ?? Infinity)) this.report('chunks-abandoned')
+  }
+
   /** See PageWriter. */
   lease(): Lease {
     invariant(!this.#isInvalidated, 'P8')
@@ -95,7 +126,10 @@ export class PageLog {
   /** Discards the uncommitted pages that an event has made useless. */
   report(event: PageEvent): void {
     const { own, endsLease, dropsStaged } = discardRules[event]
-    if (dropsStaged) this.#native.discardStaged(this.#log)
+    if (dropsStaged) {
+      this.#native.discardStaged(this.#log)
+      this.#receivedIndex = null
+    }
     if (endsLease) this.#writer.revoke()
     if (this.#mustDrop(own)) this.#drop()
     // Only the lease that has kept a call can make a layer of it.
@@ -128,11 +162,16 @@ export class PageLog {
   }
 
   /** Takes a piece of a committed write. No reader sees it before `commit`. It can be repeated after a full disk. */
-  receive(id: number, piece: Uint8Array, { isFirst }: { readonly isFirst: boolean }): void {
+  receive(
+    id: number,
+    piece: Uint8Array,
+    { isFirst, index }: { readonly isFirst: boolean; readonly index?: number },
+  ): void {
     if (isFirst) this.#skippedId = this.isOwn(id) ? id : -1
     // A layer is dropped in the middle of its pieces only if the log will never get the last one, or they all come again.
     if (this.#skippedId === id) return
     this.report('other-write')
+    this.#receivedIndex = index ?? null
     this.#checked(() => this.#native.stage(this.#log, piece, isFirst))
   }
 
@@ -147,6 +186,7 @@ export class PageLog {
       else this.#native.publishStaged(this.#log, bytes)
     })
     if (isOwn) this.#layers.shift()
+    else if (hasPages) this.#receivedIndex = null
     this.position = position
   }
 
@@ -164,6 +204,7 @@ export class PageLog {
   ): boolean {
     invariant(!this.#isInvalidated, 'P8', { id })
     invariant(!this.#writer.isLeased, 'P10', { id })
+    this.#receivedIndex = null
     try {
       this.#native.stage(this.#log, piece, isFirst)
       if (isLast) this.#native.adoptStaged(this.#log)

@@ -1,0 +1,61 @@
+/** Decides whether a call's pages may enter the log, before the call is kept (docs/explanation/databases.md, "Disk space"). */
+import { setImmediate as nextTurn } from 'node:timers/promises'
+
+import { ClustorError } from '../../base/errors.js'
+import type { WriteSize } from '../../native/pages.js'
+import type { PageLog } from '../../sqlite/page-log/page-log.js'
+import type { WriteCall } from '../../sqlite/page-log/page-writer.js'
+
+/** The disk space of a database's voters. Its promises never reject. */
+export interface VoterSpace {
+  /** Whether a majority has far more space than so many bytes of pages need. It is a promise only if the voters must be asked. */
+  isAmple(pageBytes: number): boolean | Promise<boolean>
+  /** Claims the space for a write of this node. @returns what is missing, as part of a sentence; null if a majority has it. */
+  claim(size: WriteSize): Promise<string | null>
+  /** Call it when a write has filled this node's disk, and has been undone. @returns where another attempt would have more space. */
+  findMore(): Promise<'here' | 'elsewhere' | 'nowhere'>
+}
+
+/** Smaller writes stay in memory and in the log's preallocated segment, and one of them may be the `DELETE` that makes room. */
+const checkedBytesMin = 1024 * 1024
+
+/** Call it after the last commit of a call, and before `keep`.
+ *  @returns null if the call may be kept at once. Otherwise the call must stay open until the promise resolves: to null if it may be
+ *  kept, or to the ERR_DISK_FULL for its caller. The call may have lost its lease meanwhile. */
+export function admitWrite(
+  write: WriteCall,
+  log: PageLog,
+  space: VoterSpace,
+): Promise<ClustorError | null> | null {
+  const pageBytes = log.callBytes
+  const isAmple = pageBytes < checkedBytesMin || space.isAmple(pageBytes)
+  if (isAmple === true) return null
+  const decide = async (): Promise<ClustorError | null> => {
+    const size = (await isAmple) ? null : await measure(write, log)
+    const shortage = size && (await space.claim(size))
+    return shortage === null ? null : writeTooLarge(shortage)
+  }
+  return decide()
+}
+
+export const writeTooLarge = (shortage: string): ClustorError =>
+  new ClustorError(
+    'ERR_DISK_FULL',
+    `the write does not fit on the disks, so nothing was changed: ${shortage}; free that space, or write in smaller transactions`,
+  )
+
+/** Null if the call has ended, or its pages cannot be read. Logging them then reports that fault. */
+async function measure(write: WriteCall, log: PageLog): Promise<WriteSize | null> {
+  const total = { pageBytes: 0, logBytes: 0, unstoredBytes: 0 }
+  for (let page = 0; write.isOpen;) {
+    const step = log.tryMeasureCall(page)
+    if (step === null) break
+    total.pageBytes += step.pageBytes
+    total.logBytes += step.logBytes
+    total.unstoredBytes += step.unstoredBytes
+    page = step.nextPage
+    if (page === 0) return total
+    await nextTurn()
+  }
+  return null
+}

@@ -1,0 +1,303 @@
+/** Accounts for the disk space of a node's databases (docs/explanation/databases.md, "Disk space").
+ *
+ *  A write takes space twice: its changes in the log, and its pages. The pages are first in a temporary file, whose space their
+ *  checkpoint turns into the journal or into the file's growth (native/pages/checkpoint.h). */
+import { statSync } from 'node:fs'
+import { setTimeout as pause } from 'node:timers/promises'
+
+import { asIndex } from '../../base/ids.js'
+import type { NodeConfig } from '../../config/node-config.js'
+import { formatBytes } from '../../config/units.js'
+import type { Database } from '../../database/runtime/database.js'
+import { loadAddon } from '../../native/addon.js'
+import type { WriteSize } from '../../native/pages.js'
+import { partBytesMax } from '../../replica/proposals/executed-entries.js'
+import type { Replica } from '../../replica/replica.js'
+import type { MachineProblemFacts } from '../../telemetry/facts.js'
+import { readInteger, readText } from '../../transport/wire/control-codec.js'
+import type { PeerHandlers } from '../common/peer-calls.js'
+import type { TaskGroup } from '../common/task-group.js'
+import { WatchedReplicas } from './watched-replicas.js'
+
+/** Bytes on the volume of the database files, and on that of the logs. They may be the same volume. */
+interface Need {
+  readonly dataBytes: number
+  readonly logBytes: number
+}
+
+/** Space for the write that follows an index. It ends when that is applied, or when the log stands still. */
+interface Claim extends Need {
+  readonly index: number
+  lastIndex: number
+  untilMs: number
+}
+
+interface Account {
+  readonly replica: Replica
+  readonly database: Database
+  claim: Claim | null
+}
+
+const mebibyte = 1024 * 1024
+const lookMs = 250
+const claimMs = 10_000
+/** The longest wait for earlier writes, and for space to be freed. */
+const catchUpMs = 2_000
+const reclaimMs = 6_000
+/** A log leaves this much for a round of a checkpoint, and for a snapshot's manifest. A write leaves as much again to the log. */
+const keptFreeBytes = 256 * 1024
+/** For the frames and segments around changes, and for the node's reserve file, which grows with the log. */
+const logOverhead = 1.2
+/** The end of the last short segment may take this share of the free space (native/wal/store/spare.cc). */
+const segmentShare = 1 / 16
+/** The journal frames each page, and the file system needs blocks of its own. */
+const pageOverhead = 1.02
+
+/** Rounds up, so that freeing the printed amount is enough. */
+export const describeBytes = (bytes: number): string =>
+  formatBytes(Math.ceil(bytes / mebibyte) * mebibyte)
+
+export class DiskBudget {
+  readonly #config: NodeConfig
+  readonly #accounts: WatchedReplicas<Account>
+  /** Null while logs keep their spares and their usual length. */
+  #economizesUntilMs: number | null = null
+
+  constructor({ config, tasks }: { readonly config: NodeConfig; readonly tasks: TaskGroup }) {
+    this.#config = config
+    this.#accounts = new WatchedReplicas(() =>
+      tasks.every('account for the disk space of its databases', lookMs, () => this.#look()),
+    )
+  }
+
+  get nodeId(): string {
+    return this.#config.nodeId
+  }
+
+  /** On the volume of the database files. */
+  get freeBytes(): number {
+    return freeBytesIn(this.#config.dataDir)
+  }
+
+  /** What writes can take without any accounting. */
+  get spareBytes(): number {
+    const { dataBytes, logBytes } = this.#claimed()
+    const freeBytes = Math.min(this.freeBytes, this.#logFreeBytes)
+    return Math.max(0, Math.floor(freeBytes - dataBytes - logBytes - this.#preallocatedBytesMax))
+  }
+
+  add(replica: Replica, database: Database): void {
+    this.#accounts.add({ replica, database, claim: null })
+  }
+
+  /** Claims space for the write after an index, instead of the partition's earlier claim. It frees space if that can be enough.
+   *  @returns how many bytes are missing; 0 if there is room, or that cannot be told. */
+  async claim(partition: string, index: number, size: WriteSize): Promise<number> {
+    const account = this.#accounts.get(partition)
+    if (account === undefined) return 0
+    account.claim = null
+    if (size.pageBytes === 0) return 0
+    const { replica } = account
+    await replica.readAt(asIndex(index), () => null, { timeoutMs: catchUpMs }).catch(() => null)
+    if (replica.isStopped) return 0
+    const need = this.#needOf(replica, size)
+    const heldBytes = Math.max(0, size.pageBytes - size.unstoredBytes)
+    const hopelessBytes = this.#missingBytes(need)
+    if (hopelessBytes > Math.max(0, this.#reclaimableBytesMax() - heldBytes)) return hopelessBytes
+    if (this.spareBytes < need.dataBytes + need.logBytes) this.#beginEconomy()
+    const isSettled = await Promise.race([
+      this.#reclaim(need, heldBytes).then(() => true),
+      pause(reclaimMs, false, { ref: false }),
+    ])
+    const missingBytes = isSettled ? this.#missingBytes(need) : 0
+    if (missingBytes === 0)
+      account.claim = { ...need, index, lastIndex: index, untilMs: performance.now() + claimMs }
+    return missingBytes
+  }
+
+  peerHandlers(): PeerHandlers {
+    return {
+      'spare-space': () => Promise.resolve({ spareBytes: this.spareBytes }),
+      'claim-space': async (request) => {
+        const partition = readText(request, 'partition')
+        const pageBytes = readInteger(request, 'pageBytes')
+        const logBytes = readInteger(request, 'logBytes')
+        const size = { pageBytes, logBytes, unstoredBytes: pageBytes }
+        return { missingBytes: await this.claim(partition, readInteger(request, 'index'), size) }
+      },
+    }
+  }
+
+  problems(): MachineProblemFacts[] {
+    return this.#paged()
+      .filter(isStuck)
+      .map((account) => ({
+        partition: account.replica.name,
+        kind: 'lacks-space',
+        error: describeBytes(this.#bytesToContinue(account)),
+      }))
+  }
+
+  get #logFreeBytes(): number {
+    return freeBytesIn(this.#config.walDir ?? this.#config.dataDir)
+  }
+
+  get #sharesVolume(): boolean {
+    const { dataDir, walDir } = this.#config
+    return walDir === null || deviceOf(walDir) === deviceOf(dataDir)
+  }
+
+  /** What one log may take ahead of its entries: a new tail, and its spares. */
+  get #preallocatedBytesMax(): number {
+    const { segmentBytes, sparesMax } = this.#config.options
+    return segmentBytes * (1 + Math.max(1, sparesMax))
+  }
+
+  /** The running databases whose logs carry pages. */
+  #paged(): Account[] {
+    return this.#accounts.running().filter(({ database }) => database.logsPages)
+  }
+
+  #sum(bytesOf: (account: Account) => number): number {
+    return this.#paged().reduce((sum, account) => sum + bytesOf(account), 0)
+  }
+
+  #claimed(): Need {
+    return {
+      dataBytes: this.#sum(({ claim }) => claim?.dataBytes ?? 0),
+      logBytes: this.#sum(({ claim }) => claim?.logBytes ?? 0),
+    }
+  }
+
+  /** What the checkpoints of committed pages are going to take. */
+  #owedBytes(): number {
+    return keptFreeBytes + this.#sum((account) => fileOf(account).unstoredBytes)
+  }
+
+  #needOf(replica: Replica, { pageBytes, logBytes, unstoredBytes }: WriteSize): Need {
+    const { encoding, appendBytesMax, blockAlignmentBytes } = this.#config.options
+    const base64 = encoding === 'json' ? 4 / 3 : 1
+    const storedBytes = logBytes * (logOverhead * base64 + blockAlignmentBytes / appendBytesMax)
+    const overflowBytes = storedBytes - replica.snapshots.tailFreeBytes
+    return {
+      dataBytes: unstoredBytes + (pageOverhead - 1) * pageBytes,
+      logBytes: overflowBytes > 0 ? overflowBytes + segmentShare * unstoredBytes : 0,
+    }
+  }
+
+  #missingBytes(need: Need): number {
+    const claimed = this.#claimed()
+    const dataBytes = need.dataBytes + claimed.dataBytes + this.#owedBytes() - this.freeBytes
+    const logBytes = need.logBytes + claimed.logBytes + keptFreeBytes
+    if (this.#sharesVolume) return Math.ceil(Math.max(0, dataBytes + logBytes))
+    return Math.ceil(Math.max(0, dataBytes) + Math.max(0, logBytes - this.#logFreeBytes))
+  }
+
+  /** An estimate for the entries that a replica knows to be committed, and for the rest of a write that it has begun to apply. */
+  #bytesToContinue(account: Account): number {
+    const { replica } = account
+    const { commitIndex, appliedIndex, durableIndex } = replica.status()
+    const log = fileOf(account).pageLog
+    const storedIndex = log?.isReceiving ? durableIndex : Math.min(appliedIndex, durableIndex)
+    const waitingCount = Math.max(1, commitIndex - storedIndex)
+    const { inflightBytesMax } = this.#config.options
+    const waitingBytes = Math.min(waitingCount * partBytesMax, inflightBytesMax)
+    const pageBytes = waitingBytes + (log?.unstagedBytesMax ?? 0)
+    const size = { pageBytes, logBytes: pageBytes, unstoredBytes: pageBytes }
+    return Math.max(1, this.#missingBytes(this.#needOf(replica, size)))
+  }
+
+  #reclaimableBytesMax(): number {
+    const { dataBytes, logBytes } = this.#claimed()
+    const takenBy = (account: Account): number =>
+      account.replica.status().log.diskBytes +
+      this.#preallocatedBytesMax +
+      fileOf(account).temporaryBytes
+    return dataBytes + logBytes + this.#owedBytes() + this.#sum(takenBy)
+  }
+
+  /** Frees space until there is enough, beginning with what costs least. @param heldBytes of the write's own temporary pages. */
+  async #reclaim(need: Need, heldBytes: number): Promise<void> {
+    const isShort = (): boolean => this.#missingBytes(need) > 0
+    // Space that another write has claimed and already taken counts twice.
+    const endMs = performance.now() + catchUpMs
+    while (isShort() && this.#claimed().dataBytes > 0 && performance.now() < endMs)
+      await pause(lookMs, null, { ref: false })
+    for (const { replica } of this.#paged()) {
+      if (!isShort()) return
+      if (!replica.isStopped) await replica.snapshots.reclaim()
+    }
+    if (!isShort()) return
+    // A spare may have been in the making, and a file system may count a removed file for a moment.
+    await pause(2 * lookMs, null, { ref: false })
+    const preservedBytes = this.#sum((account) => fileOf(account).temporaryBytes) - heldBytes
+    if (!isShort() || this.#missingBytes(need) > preservedBytes) return
+    for (const account of this.#paged()) fileOf(account).endReads()
+  }
+
+  #look(): void {
+    const accounts = this.#paged()
+    for (const account of accounts) {
+      const { replica, claim } = account
+      const file = fileOf(account)
+      if (file.pageLog?.isReceiving) file.pageLog.noteApplied(replica.status().appliedIndex)
+      if (claim !== null && !renew(claim, replica)) account.claim = null
+      if (file.lacksSpace) replica.snapshots.spendReserve()
+    }
+    if (accounts.some(isStuck)) this.#beginEconomy()
+    else if (this.#economizesUntilMs === null) return
+    else if (performance.now() < this.#economizesUntilMs || this.spareBytes === 0) this.#economize()
+    else this.#endEconomy()
+  }
+
+  #beginEconomy(): void {
+    this.#economizesUntilMs = performance.now() + claimMs
+    this.#economize()
+  }
+
+  #economize(): void {
+    const accounts = this.#paged()
+    const economy = {
+      keptFreeBytes: this.#sharesVolume ? this.#owedBytes() : 0,
+      logBytesMax: Math.max(keptFreeBytes, this.#logFreeBytes / 2 / accounts.length),
+    }
+    for (const { replica } of accounts) replica.snapshots.economize(economy)
+  }
+
+  #endEconomy(): void {
+    this.#economizesUntilMs = null
+    for (const { replica } of this.#accounts.running()) replica.snapshots.economize(null)
+  }
+}
+
+const fileOf = ({ database }: Account): Database['file'] => database.file
+
+const isStuck = (account: Account): boolean =>
+  account.replica.applyError?.code === 'ERR_DISK_FULL' ||
+  account.replica.snapshots.isLogFull ||
+  fileOf(account).lacksSpace
+
+/** @returns whether the claim still holds. */
+function renew(claim: Claim, replica: Replica): boolean {
+  const { appliedIndex, lastIndex } = replica.status()
+  if (lastIndex > claim.lastIndex) claim.untilMs = performance.now() + claimMs
+  claim.lastIndex = lastIndex
+  return appliedIndex <= claim.index && performance.now() < claim.untilMs
+}
+
+/** A volume that cannot be measured refuses no write. Its log reports why it fails. */
+function freeBytesIn(directory: string): number {
+  try {
+    return Math.min(loadAddon().pages.freeBytes(directory), Number.MAX_SAFE_INTEGER)
+  } catch {
+    return Number.MAX_SAFE_INTEGER
+  }
+}
+
+function deviceOf(directory: string): number | null {
+  try {
+    return statSync(directory).dev
+  } catch {
+    return null
+  }
+}

@@ -1,0 +1,150 @@
+/** Asks the voters of a database whether their disk budgets have room for a large write. */
+import type { ReplicaId } from '../../base/ids.js'
+import type { VoterSpace } from '../../database/page-log/admission.js'
+import type { WriteSize } from '../../native/pages.js'
+import type { Replica } from '../../replica/replica.js'
+import type { PartitionStatus } from '../../replica/status/partition-status.js'
+import type { PeerStatus } from '../../transport/peer/transport.js'
+import { readInteger } from '../../transport/wire/control-codec.js'
+import type { Authority } from '../control/authority.js'
+import type { PeerNetwork } from '../members/peer-network.js'
+import { describeBytes } from './disk-budget.js'
+import type { DiskBudget } from './disk-budget.js'
+
+export interface SurveyPorts extends Pick<PeerNetwork, 'callReplica'> {
+  readonly authority: Pick<Authority, 'mayUse'>
+  readonly peers: () => readonly PeerStatus[]
+}
+
+/** Between two surveys, unmeasured pages may take this share of the spare space. The log takes at most as much again. */
+const creditShare = 1 / 8
+const creditMs = 2_000
+const spareTimeoutMs = 1_000
+/** A voter may first need a checkpoint and a snapshot. */
+const claimTimeoutMs = 10_000
+/** Less space than this is not worth running a write again. */
+const gainBytesMin = 1024 * 1024
+const noSize: WriteSize = { pageBytes: 0, logBytes: 0, unstoredBytes: 0 }
+
+/** A write is refused only on evidence: a connected voter that does not answer, or cannot be asked yet, counts as having room. */
+export class SpaceSurvey implements VoterSpace {
+  readonly #replica: Replica
+  readonly #budget: DiskBudget
+  readonly #ports: SurveyPorts
+  #credit = { bytes: 0, untilMs: 0 }
+
+  constructor(replica: Replica, budget: DiskBudget, ports: SurveyPorts) {
+    this.#replica = replica
+    this.#budget = budget
+    this.#ports = ports
+  }
+
+  isAmple(pageBytes: number): boolean | Promise<boolean> {
+    if (this.#spend(pageBytes)) return true
+    const { voters, replica: self } = this.#replica.status()
+    const renew = (spareBytes: number): boolean => {
+      this.#credit = { bytes: creditShare * spareBytes, untilMs: performance.now() + creditMs }
+      return this.#spend(pageBytes)
+    }
+    const ownBytes = this.#budget.spareBytes
+    if (voters.every((id) => id === self) || !this.#mayAsk) return renew(ownBytes)
+    const answers = voters.map(async (id) => (id === self ? ownBytes : this.#spareBytesOf(id)))
+    return firstMajority(answers, (bytes) => creditShare * bytes >= pageBytes).then(
+      (ample) => ample !== null && renew(Math.min(ownBytes, ...ample)),
+    )
+  }
+
+  async claim(size: WriteSize): Promise<string | null> {
+    const status = this.#replica.status()
+    const answers = this.#claimAll(status, size)
+    if ((await firstMajority(answers, (bytes) => bytes === 0)) !== null) {
+      // The leader cannot log the write before its own budget has made room.
+      await answers[status.voters.indexOf(status.replica)]
+      return null
+    }
+    const missing = await Promise.all(answers)
+    if (missing.every((bytes) => bytes === 0 || bytes === null)) return null
+    this.#release(status)
+    const shortages = status.voters.flatMap((id, at) => {
+      const [node, bytes = null] = [this.#nameOf(id, status), missing[at]]
+      if (bytes === null) return `${node} is not connected`
+      return bytes === 0 ? [] : `${node} needs ${describeBytes(bytes)} more`
+    })
+    return shortages.join(', and ')
+  }
+
+  async findMore(): ReturnType<VoterSpace['findMore']> {
+    const { freeBytes } = this.#budget
+    // The disk was full before, so the write may be small.
+    if (freeBytes < gainBytesMin) return 'elsewhere'
+    const status = this.#replica.status()
+    const pageBytes = Math.ceil(freeBytes + Math.max(gainBytesMin, freeBytes / 8))
+    const size = { pageBytes, logBytes: 0, unstoredBytes: pageBytes }
+    const missing = await Promise.all(this.#claimAll(status, size))
+    this.#release(status)
+    if (missing[status.voters.indexOf(status.replica)] === 0) return 'here'
+    return missing.includes(0) ? 'elsewhere' : 'nowhere'
+  }
+
+  get #mayAsk(): boolean {
+    return this.#ports.authority.mayUse('disk-budget')
+  }
+
+  #spend(bytes: number): boolean {
+    const credit = this.#credit
+    if (bytes > credit.bytes || performance.now() > credit.untilMs) return false
+    credit.bytes -= bytes
+    return true
+  }
+
+  #spareBytesOf(id: ReplicaId): Promise<number> {
+    return this.#ports
+      .callReplica(id, { call: 'spare-space' }, spareTimeoutMs)
+      .then((reply) => readInteger(reply, 'spareBytes'))
+      .catch(() => 0)
+  }
+
+  /** @returns how many bytes each voter lacks; null for one that is not connected. */
+  #claimAll(status: PartitionStatus, size: WriteSize): Promise<number | null>[] {
+    const { partition, voters, replica: self, lastIndex: index } = status
+    const { pageBytes, logBytes } = size
+    const request = { call: 'claim-space', partition, index, pageBytes, logBytes }
+    return voters.map(async (id) => {
+      if (id === self) return this.#budget.claim(partition, index, size)
+      if (!this.#mayAsk) return 0
+      if (!this.#isConnected(id)) return null
+      return this.#ports
+        .callReplica(id, request, claimTimeoutMs)
+        .then((reply) => readInteger(reply, 'missingBytes'))
+        .catch(() => (this.#isConnected(id) ? 0 : null))
+    })
+  }
+
+  /** If this is lost, the claims expire. */
+  #release(status: PartitionStatus): void {
+    Promise.all(this.#claimAll(status, noSize)).catch(() => undefined)
+  }
+
+  #isConnected(id: ReplicaId): boolean {
+    return this.#ports.peers().some(({ replica, state }) => replica === id && state === 'connected')
+  }
+
+  #nameOf(id: ReplicaId, { replica: self }: PartitionStatus): string {
+    if (id === self) return this.#budget.nodeId
+    return this.#ports.peers().find(({ replica }) => replica === id)?.node ?? `replica ${id}`
+  }
+}
+
+/** Resolves to the accepted answers as soon as they are a majority, or to null when all have come without one. */
+function firstMajority<Answer>(
+  answers: readonly Promise<Answer>[],
+  isAccepted: (answer: Answer) => boolean,
+): Promise<Answer[] | null> {
+  return new Promise((resolve, reject) => {
+    const accepted: Answer[] = []
+    const count = (answer: Answer): void => {
+      if (isAccepted(answer) && accepted.push(answer) > answers.length / 2) resolve([...accepted])
+    }
+    Promise.all(answers.map((answer) => answer.then(count))).then(() => resolve(null), reject)
+  })
+}

@@ -1,0 +1,218 @@
+import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { ExecutionContext } from 'ava'
+
+import { sqlClient } from '../../src/sqlite.js'
+import type { TestClusterOptions } from '../../src/testing.js'
+import type { Disk } from '../sim/world/runtime/disk.js'
+import type { Directory } from '../sim/world/runtime/inodes.js'
+import { stat } from '../sim/world/runtime/syscalls.js'
+import { currentWorld } from '../sim/world/runtime/world.js'
+import { testNeeding } from '../support/needs.js'
+import { databaseOf } from '../../src/database/runtime/database.js'
+import { machineOn } from './fixtures/alter.js'
+import { hasDriver, neededDriver } from './fixtures/driver.js'
+import { pageCluster, partition } from './fixtures/page-cluster.js'
+
+const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
+  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
+
+const mebibyte = 2 ** 20
+const alone = { names: ['n1'] }
+const diskFull = { code: 'ERR_DISK_FULL' }
+const insert = (mebibytes: number): string =>
+  `INSERT INTO a (v) VALUES (randomblob(${mebibytes * mebibyte}))`
+
+/** Each node has a disk of its own. */
+async function onSmallDisks(t: ExecutionContext, options: TestClusterOptions = {}) {
+  const started = await pageCluster(t, {
+    segmentBytes: mebibyte / 4,
+    requestTimeoutMs: 60_000,
+    ...options,
+  })
+  const { cluster, on } = started
+  const world = currentWorld()!
+  const disks = new Map<string, Disk>()
+  for (const name of cluster.names) await cluster.stop(name)
+  for (const name of cluster.names) {
+    const directory = cluster.dataDir(name)
+    disks.set(name, world.mount(directory, stat(world, directory) as Directory))
+    await cluster.open(name)
+  }
+  t.teardown(async () => {
+    for (const name of cluster.names) await cluster.stop(name)
+    world.unmountAll()
+  })
+  await Promise.all(cluster.names.map(on))
+  const leader = await cluster.leaderOf()
+  const followers = cluster.names.filter((name) => name !== leader)
+  const handle = await on(followers[0] ?? leader)
+  return {
+    ...started,
+    ...handle,
+    handle,
+    leader,
+    followers,
+    diskOf: (name: string) => disks.get(name)!,
+    leaveFree: (mebibytes: number, names = cluster.names) => {
+      for (const name of names) disks.get(name)!.fill(mebibytes * mebibyte)
+    },
+    sizes: () => handle.queries.column('SELECT length(v) FROM a ORDER BY id'),
+    temporaryBytes: (name: string) =>
+      cluster.node(name).partition(partition)!.status().temporaryBytes!,
+    /** Writes more than the disks have free, so that their logs must be compacted. */
+    keepWriting: async () => {
+      for (let round = 0; round < 30; round++)
+        await handle.commands.exec('REPLACE INTO a VALUES (0, randomblob(100000))')
+    },
+  }
+}
+
+test('a write that has room for two copies is stored and checkpointed', async (t) => {
+  const { commands, leaveFree, keepWriting, restart } = await onSmallDisks(t, alone)
+  leaveFree(7.5)
+
+  await commands.exec(insert(3))
+  await keepWriting()
+
+  const { queries } = await restart('n1')
+  t.deepEqual(await queries.column('SELECT length(v) FROM a'), [100_000, 3 * mebibyte])
+})
+
+test('a refused write takes no space, uses no key, and spares the others of its batch', async (t) => {
+  const { commands, leaveFree, diskOf, sizes } = await onSmallDisks(t, alone)
+  const keyed = { idempotencyKey: 'large' }
+  leaveFree(3)
+
+  const [, error] = await Promise.all([
+    commands.add('a'),
+    t.throwsAsync(commands.exec(insert(2), keyed), diskFull),
+    commands.add('bc'),
+  ])
+
+  t.regex(error.message, /nothing was changed: n1 needs \d MiB more/)
+  t.deepEqual(await sizes(), [1, 2])
+  t.true(diskOf('n1').space.freeBytes > 2.7 * mebibyte)
+  diskOf('n1').free()
+  await commands.exec(insert(2), keyed)
+  t.deepEqual(await sizes(), [1, 2, 2 * mebibyte])
+})
+
+test('every kind of write is refused if a majority lacks the space', async (t) => {
+  const { cluster, commands, handle, leader, followers, leaveFree, sizes, assertEqualReplicas } =
+    await onSmallDisks(t)
+  const sql = sqlClient(handle)
+  leaveFree(3, followers)
+
+  await t.throwsAsync(commands.exec(insert(2)), diskFull)
+  await t.throwsAsync(sql.execute(insert(2)), { code: 'SQLITE_FULL' })
+  const transaction = await sql.transaction()
+  await transaction.execute(insert(2))
+  await t.throwsAsync(transaction.commit(), { code: 'SQLITE_FULL' })
+  await commands.add('a')
+  leaveFree(3)
+  await t.throwsAsync(commands.exec(insert(5)), diskFull)
+  await commands.add('bc')
+
+  t.deepEqual(await sizes(), [1, 2])
+  t.is(await cluster.leaderOf(), leader)
+  await assertEqualReplicas()
+})
+
+test('one follower with a small disk stops nobody, and says how much it needs', async (t) => {
+  const { cluster, commands, handle, followers, leaveFree, diskOf, sizes, assertEqualReplicas } =
+    await onSmallDisks(t)
+  const small = followers[1]!
+  leaveFree(1, [small])
+
+  const transaction = await sqlClient(handle).transaction()
+  await transaction.execute(insert(2))
+  await transaction.commit()
+  await commands.add('a')
+
+  t.deepEqual(await sizes(), [2 * mebibyte, 1])
+  let grantedMebibytes = 0
+  for (let round = 0; round < 3; round++) {
+    await sleep(5_000)
+    const reasons = JSON.stringify(await cluster.node(small).why.reasons())
+    const needed = Number(/needs about (\d+) MiB more/.exec(reasons)?.[1] ?? 0)
+    diskOf(small).fill(diskOf(small).space.freeBytes + needed * mebibyte)
+    grantedMebibytes += needed
+  }
+  t.true(grantedMebibytes > 0 && grantedMebibytes < 10)
+  await assertEqualReplicas()
+})
+
+for (const [stage, freeMebibytes] of Object.entries({ run: 1.25, log: 3 })) {
+  test(`a leader that lacks the space to ${stage} a write leaves it to the others`, async (t) => {
+    const { commands, leader, leaveFree, sizes } = await onSmallDisks(t)
+    leaveFree(freeMebibytes, [leader])
+
+    await commands.exec(insert(2))
+
+    t.deepEqual(await sizes(), [2 * mebibyte])
+  })
+}
+
+test('a node compacts its log for a write that would not fit otherwise', async (t) => {
+  const { commands, leaveFree, keepWriting, sizes } = await onSmallDisks(t, alone)
+  await keepWriting()
+  leaveFree(3)
+
+  await commands.exec(insert(2))
+
+  t.deepEqual(await sizes(), [100_000, 2 * mebibyte])
+})
+
+test('a write whose claimed space is taken by another program is given up', async (t) => {
+  const { cluster, commands, leaveFree, sizes, temporaryBytes } = await onSmallDisks(t, alone)
+  const space = databaseOf(machineOn(cluster, 'n1'))!.space!
+  const claim = space.claim.bind(space)
+  space.claim = (size) => {
+    space.claim = claim
+    return claim(size).finally(() => leaveFree(1))
+  }
+  leaveFree(8)
+
+  await t.throwsAsync(commands.exec(insert(2)), diskFull)
+  await commands.add('a')
+
+  t.deepEqual(await sizes(), [1])
+  t.true(temporaryBytes('n1') < mebibyte / 4)
+})
+
+test('a write that loses its leader while it waits for the disks is stored once', async (t) => {
+  const { cluster, commands, leader, followers, sizes, assertEqualReplicas } = await onSmallDisks(t)
+  const space = databaseOf(machineOn(cluster, leader))!.space!
+  space.isAmple = async () => {
+    await cluster
+      .node(leader)
+      .cluster.transferLeadership({ partition, to: followers[1]! })
+      .catch(() => null)
+    return true
+  }
+
+  await Promise.all([commands.add('a'), commands.exec(insert(1)), commands.add('bc')])
+
+  t.deepEqual(await sizes(), [1, mebibyte, 2])
+  await assertEqualReplicas()
+})
+
+test('a read-only transaction keeps at most one copy, which the status shows', async (t) => {
+  const { cluster, commands, handle, temporaryBytes } = await onSmallDisks(t, alone)
+  const checkpoint = () => cluster.node('n1').partition(partition)!.snapshot()
+  await commands.exec(insert(1 / 4))
+  for (let row = 2; row < 10; row++) await commands.exec(insert(1 / 256))
+  await checkpoint()
+  const report = await sqlClient(handle).transaction('read')
+
+  for (let row = 2; row < 10; row++) {
+    await report.execute('SELECT count(*) FROM a')
+    await commands.exec(`UPDATE a SET v = randomblob(length(v)) WHERE id IN (1, ${row})`)
+    await checkpoint()
+  }
+
+  t.true(temporaryBytes('n1') > mebibyte / 5)
+  t.true(temporaryBytes('n1') < mebibyte / 2)
+  await report.commit()
+})
