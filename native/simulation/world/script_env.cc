@@ -6,8 +6,6 @@
 #include <utility>
 #include <vector>
 
-#include "pages/block_file.h"
-
 namespace clustor::test {
 namespace {
 
@@ -114,7 +112,7 @@ class ScriptFile final : public File {
   StatusOr<uint64_t> Bytes() override { return ToNumber(Syscall("fstat", path_, descriptor_)); }
 
  private:
-  bool is_temporary() const { return path_.find(kTemporarySuffix) != std::string::npos; }
+  bool is_temporary() const { return path_.find("-temporary-") != std::string::npos; }
 
   const uint64_t descriptor_;
   const std::string path_;

@@ -3,6 +3,7 @@ export const databaseCases = [
   'transaction',
   'batch',
   'single write',
+  'large write',
   'vacuum',
   'lent turn',
   'dropped layer',

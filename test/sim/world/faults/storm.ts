@@ -11,6 +11,7 @@ import { noteReached } from '../reached.js'
 import type { Machine } from '../runtime/machine.js'
 import { check } from '../workload/checks.js'
 import { typedPartition } from '../workload/tally.js'
+import { writeOnSmallDisks } from './large-write.js'
 
 interface Target {
   readonly step: FaultContext
@@ -155,6 +156,7 @@ export async function storm(step: FaultContext): Promise<void> {
   }
   await operator.convergeUnaided()
   if (aimsAtDatabase(step)) await untilSwitched(step)
+  if (aimsAtDatabase(step) && operator.program.walNode === null) await writeOnSmallDisks(step)
   const replaced = replacedCopies(step).find((copy) => !before.includes(copy))
   check(replaced === undefined, `a replica was replaced although no disk was damaged: ${replaced}`)
 }

@@ -12,7 +12,14 @@ import type { Program } from '../program.js'
 import { check, checkEqual, ignoreOutage } from './checks.js'
 import { TallyModel } from './tally-model.js'
 import type { Call } from './tally-model.js'
-import { addInBatch, addInTransaction, addSingly, readInTransaction } from './tally-transaction.js'
+import {
+  addInBatch,
+  addInTransaction,
+  addSingly,
+  readBallast,
+  readInTransaction,
+  writeBallast,
+} from './tally-transaction.js'
 import type { TransactionResult } from './tally-transaction.js'
 import { tally, typedPartition } from './tally.js'
 import type { Head, Receipt, Row } from './tally.js'
@@ -41,6 +48,8 @@ export class TallyClients {
   #stopping = new AbortController()
   #running: Promise<unknown> = Promise.resolve()
   #liveCount = 0
+  /** Of the last large write. Additions use the slots from 0 up. */
+  #ballastSlot = 0
   /** The operator may abandon the results of calls that were sent before this time. */
   #certainFromMs = 0
 
@@ -98,6 +107,21 @@ export class TallyClients {
       ])
     await read()
     return read
+  }
+
+  /** Sends one large write to a database. */
+  writeBallast(bytes: number): ReturnType<typeof writeBallast> {
+    const form = anyOf(this.#traffic.random, ['transaction', 'single write'] as const)
+    return writeBallast(this.#partitions.get(this.#handle!)!, --this.#ballastSlot, bytes, form)
+  }
+
+  /** @returns how many bytes of that write are stored. */
+  readBallast(): Promise<number> {
+    return eventually(`${typedPartition} is readable`, async () => {
+      const bytes = await readBallast(this.#partitions.get(this.#handle!)!, this.#ballastSlot)
+      expect(bytes !== null, 'the query has failed')
+      return bytes
+    })
   }
 
   async untilMigrated(): Promise<void> {

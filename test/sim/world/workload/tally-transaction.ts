@@ -93,6 +93,29 @@ export async function addSingly(
   return { outcome: error ? outcomeOf(id, error) : receiptOf(inserted, ['']), head: null }
 }
 
+/** Stores random bytes in a slot of the table `ballast`. */
+export async function writeBallast(
+  partition: SqlPartition,
+  slot: number,
+  bytes: number,
+  form: 'transaction' | 'single write',
+): Promise<'stored' | 'refused' | 'unknown'> {
+  const { run, errors } = connect(partition)
+  const insert = `INSERT INTO ballast VALUES (${slot}, randomblob(${bytes}))`
+  for (const sql of form === 'transaction' ? ['BEGIN IMMEDIATE', insert, 'COMMIT'] : [insert]) {
+    await run({ sql })
+    if (errors.length > 0) return errors[0]?.code === 'SQLITE_FULL' ? 'refused' : 'unknown'
+  }
+  return 'stored'
+}
+
+/** @returns the bytes in a slot; null if the query has failed. */
+export async function readBallast(partition: SqlPartition, slot: number): Promise<number | null> {
+  const { run, errors } = connect(partition)
+  const [row] = await run({ sql: `SELECT total(length(bytes)) FROM ballast WHERE slot = ${slot}` })
+  return errors.length === 0 ? Number(row?.[0]) : null
+}
+
 /** @returns null if the read-only transaction has failed. */
 export async function readInTransaction(partition: SqlPartition): Promise<Head | null> {
   const { run, errors } = connect(partition)
