@@ -10,13 +10,13 @@ import { hostedDatabases } from '../../src/cli/sql/hosted-database.js'
 import { Client } from '../../src/client.js'
 import { auditFileIn } from '../../src/security/audit-log.js'
 import type { IdentityKind } from '../../src/security/identity.js'
-import { defineDatabase } from '../../src/sqlite.js'
+import { defineDatabase, sqlClient } from '../../src/sqlite.js'
 import { TestProcess, until } from '../../src/testing.js'
 import { shop as certifiedShop } from '../cluster/certified-shop.js'
 import { startCommand } from '../cluster/command.js'
 import { runInProcess } from '../cluster/in-process-command.js'
 import { testNeeding } from '../support/needs.js'
-import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
+import { connect, hasBuiltInDriver, hasDriver, neededDriver } from './fixtures/driver.js'
 import { TestStream } from './fixtures/hrana.js'
 import { newDirectory } from './fixtures/notes.js'
 
@@ -166,3 +166,37 @@ test('sql serve requires its token, and TLS beyond loopback', async (t) => {
   writeFileSync(tokenFile, 'short')
   t.regex((await sql('serve', 'default', '--token-file', tokenFile)).stderr, /at least 16/)
 })
+
+testNeeding(
+  'node:sqlite, whose functions may run SQL',
+  hasBuiltInDriver,
+  'a caller that may only read cannot write through a function or PRAGMA optimize',
+  async (t) => {
+    const counting = defineDatabase({
+      connect(file) {
+        const connection = connect(file)
+        const add = () => connection.prepare('INSERT INTO t VALUES (NULL)').run().changes
+        connection.function('add_row', { deterministic: false, varargs: false }, add)
+        return connection
+      },
+      migrations: [{ name: 'schema', sql: 'CREATE TABLE t (a UNIQUE); INSERT INTO t VALUES (1)' }],
+      grants: { observerReads: true },
+    })
+    const { node, endpoints, issue } = await start(t, { closed, readable: counting })
+    await node.replicate('readable', counting)
+    await using client = await Client.connect({
+      endpoints,
+      identity: await issue('observer', 'eve'),
+    })
+    const observer = sqlClient(await client.machine('readable', counting))
+
+    await t.throwsAsync(observer.execute('SELECT add_row()'), { code: 'SQLITE_READONLY' })
+    await observer.execute('PRAGMA optimize')
+
+    t.is((await observer.execute('SELECT * FROM t')).rows.length, 1)
+    await t.throwsAsync(observer.execute('SELECT * FROM sqlite_stat1'), {
+      message: /no such table/,
+    })
+  },
+  ava.serial,
+)
