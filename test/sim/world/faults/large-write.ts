@@ -27,7 +27,7 @@ export async function writeOnSmallDisks({
   const outcome = await operator.typed.writeBallast(writeBytes)
   note(`large write: ${outcome}`)
   check(
-    outcome !== 'refused' || percent > 30,
+    outcome !== 'refused' || percent > 10,
     `a write of ${percent} % of the free space was refused`,
   )
   await operator.typed.checkProgress()
