@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
-import { fstatSync, readFileSync } from 'node:fs'
+import { existsSync, fstatSync, readFileSync } from 'node:fs'
 import { constants } from 'node:os'
 import type { Duplex } from 'node:stream'
 import { isatty } from 'node:tty'
@@ -34,10 +34,18 @@ code=$?
 while kill -0 %1; do fg %1 >/dev/null; code=$?; done
 exit $code`
 
+/** Waits on descriptor 3 for permission to begin, so that the command never runs before its watchdog. */
+const waitingScript = 'read -r _ <&3 && exec "$@" 3<&-'
+
 /** @throws (by rejection) the system's error if nothing could be started. */
 export function startGroup(command: UserCommand, env: NodeJS.ProcessEnv): Promise<ProcessGroup> {
-  return ownsTerminal() ? startInForeground(command, env) : startInSession(command, env)
+  if (ownsTerminal()) return startInForeground(command, env)
+  return canUseShell(env) ? startInSession(command, env) : startAtOnce(command, env)
 }
+
+/** A shell may drop the variables whose names it cannot use itself. */
+const canUseShell = (env: NodeJS.ProcessEnv): boolean =>
+  existsSync('/bin/sh') && Object.keys(env).every((name) => /^[a-z_]\w*$/i.test(name))
 
 /** Whether the terminal can be given away. Another process of a pipeline, such as a pager, may need it. */
 function ownsTerminal(): boolean {
@@ -54,6 +62,21 @@ function ownsTerminal(): boolean {
 }
 
 async function startInSession(
+  { file, args }: UserCommand,
+  env: NodeJS.ProcessEnv,
+): Promise<ProcessGroup> {
+  const shell = spawn('/bin/sh', ['-c', waitingScript, 'clustor', file, ...args], {
+    env,
+    stdio: ['inherit', 'inherit', 'inherit', 'pipe'],
+    detached: true,
+  })
+  const id = await pidOf(shell)
+  // A shell that was killed has closed its end, which its exit code reports.
+  const channel = (shell.stdio[3] as Duplex).on('error', () => undefined)
+  return { id, killTargets: [-id], exited: exitCodeOf(shell), begin: () => channel.end('\n') }
+}
+
+async function startAtOnce(
   { file, args }: UserCommand,
   env: NodeJS.ProcessEnv,
 ): Promise<ProcessGroup> {

@@ -12,6 +12,9 @@ import { temporaryDirectory } from '../support/temporary-directory.js'
 let cluster: DevCluster
 
 test.before(async () => {
+  // With such a variable, the command starts without waiting for its watchdog.
+  for (const name of Object.keys(process.env))
+    if (/^\d|\W/.test(name)) Reflect.deleteProperty(process.env, name)
   cluster = await DevCluster.start(['--nodes', '1'])
 })
 test.after.always(() => cluster.interrupt().then(() => undefined))
@@ -40,6 +43,13 @@ test('clustor lock passes on arguments, input and the exit code, and releases th
   t.regex(ended.stdout, /^in \$\(date\) --json \d+\n$/)
   t.is((await run('sh', '-c', 'kill -USR2 $$')).code, 140)
   t.like(await run('no-such-program'), { code: 127 })
+})
+
+test('clustor lock passes on a variable whose name no shell accepts', async (t) => {
+  const words = ['lock', 'dotted', ...cluster.endpoints, '--', 'printenv', 'app.profile']
+  const child = startCommand(words, { environment: { 'app.profile': 'blue' } })
+
+  t.like(await new TestProcess(child).finish(), { code: 0, stdout: 'blue\n' })
 })
 
 test('clustor lock passes signals on, and holds the lock until its command has ended', async (t) => {
