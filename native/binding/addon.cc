@@ -2,6 +2,7 @@
 #include "binding/frame_functions.h"
 #include "binding/inspect_functions.h"
 #include "binding/log_object.h"
+#include "binding/mount_functions.h"
 #include "binding/node_addon_api.h"
 #include "binding/open_progress.h"
 #include "binding/page_functions.h"
@@ -36,6 +37,7 @@ Napi::Object Initialize(Napi::Env env, Napi::Object exports) {
   exports.Set("sql", SqlFunctions(env));
   exports.Set("pages", PageFunctions(env));
   exports.Set("sqlite", SqliteFunctions(env));
+  exports.Set("mounts", MountFunctions(env));
   return exports;
 }
 

@@ -100,9 +100,11 @@ class PageStore : public std::enable_shared_from_this<PageStore> {
    private:
     friend class PageStore;
     friend class Checkpoint;
+    friend class Draft;
     friend class PageLog;
 
     Status ReadPage(uint32_t number, Page page);
+    Status WriteTo(Layer* layer, uint64_t offset, ConstPage page);
 
     const std::shared_ptr<PageStore> store_;
     const bool is_ahead_;
@@ -158,6 +160,7 @@ class PageStore : public std::enable_shared_from_this<PageStore> {
 
  private:
   friend class Checkpoint;
+  friend class Draft;
   friend class PageLog;
 
   Status Load() EXCLUDES(mutex_);

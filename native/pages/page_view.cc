@@ -1,11 +1,11 @@
 // PageStore::View, and what a commit does to the other views.
 #include <algorithm>
-#include <cstring>
 #include <utility>
 
 #include "pages/checkpoint.h"
 #include "pages/invariant.h"
 #include "pages/page_store.h"
+#include "pages/read_from_pages.h"
 
 namespace clustor {
 namespace {
@@ -45,23 +45,8 @@ uint64_t PageStore::View::Bytes() const {
 }
 
 StatusOr<size_t> PageStore::View::ReadAt(uint64_t offset, std::span<std::byte> into) {
-  const size_t present = offset < Bytes() ? std::min<uint64_t>(into.size(), Bytes() - offset) : 0;
-  const size_t page_bytes = extent().page_bytes;
-  for (size_t done = 0; done < present;) {
-    const auto number = static_cast<uint32_t>((offset + done) / page_bytes);
-    const size_t start = (offset + done) % page_bytes;
-    const size_t count = std::min(present - done, page_bytes - start);
-    if (count == page_bytes) {
-      RETURN_IF_ERROR(ReadPage(number, into.subspan(done, count)));
-    } else {
-      const std::unique_ptr<std::byte[]> page(new std::byte[page_bytes]);
-      RETURN_IF_ERROR(ReadPage(number, {page.get(), page_bytes}));
-      std::memcpy(&into[done], &page[start], count);
-    }
-    done += count;
-  }
-  std::ranges::fill(into.subspan(present), std::byte{0});
-  return present;
+  const auto read_page = [this](uint32_t number, Page page) { return ReadPage(number, page); };
+  return ReadFromPages(extent(), offset, into, read_page);
 }
 
 Status PageStore::View::ReadPage(uint32_t number, Page page) {
@@ -85,7 +70,11 @@ bool PageStore::View::BeginWrite() {
 
 Status PageStore::View::WriteAt(uint64_t offset, ConstPage page) {
   INVARIANT(P8, is_writing());
-  Extent& extent = transaction_->extent;
+  return WriteTo(&*transaction_, offset, page);
+}
+
+Status PageStore::View::WriteTo(Layer* layer, uint64_t offset, ConstPage page) {
+  Extent& extent = layer->extent;
   const size_t page_bytes = extent.page_bytes == 0 ? page.size() : extent.page_bytes;
   const bool is_page = page.size() == page_bytes && page_bytes > 0 && offset % page_bytes == 0;
   if (!is_page || (offset == 0 && !(HasRoomForSeals(page) && PageBytesOf(page) == page_bytes))) {
@@ -99,7 +88,7 @@ Status PageStore::View::WriteAt(uint64_t offset, ConstPage page) {
     if (is_ahead_ && store_->IsOutdated(*this)) {
       return Status(StatusCode::kLocked, "the pages have changed during the transaction");
     }
-    transaction_->pages.insert_or_assign(number, std::move(*image));
+    layer->pages.insert_or_assign(number, std::move(*image));
   }
   extent = {static_cast<uint32_t>(page_bytes), std::max(extent.page_count, number + 1)};
   return Status::Ok();

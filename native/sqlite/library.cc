@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "os/mutex.h"
+#include "sqlite/mount/mounted_file.h"
 #include "sqlite/page_vfs.h"
 #include "sqlite/watchdog.h"
 
@@ -85,6 +86,7 @@ void NoteClosed(void* data) {
 
 // SQLite calls this for every connection that it opens.
 int NoteConnection(sqlite3* database, char**, SqliteApi api) {
+  NoteMountedConnection(api, database);
   ConnectionScope* const scope = current_scope;
   if (scope == nullptr || scope->library_->api != api) return SQLITE_OK;
   const auto connection = std::make_shared<DriverConnection>(scope->library_);
@@ -107,6 +109,8 @@ int LoadIntoSqlite(SqliteApi api) {
   loaded_library = Register(api);
   return SQLITE_OK_LOAD_PERMANENTLY;
 }
+
+void KeepVfsDefault(SqliteLibrary* library) { CountScope(library, 1); }
 
 SqliteLibrary* TakeLoadedLibrary() { return std::exchange(loaded_library, nullptr); }
 

@@ -32,6 +32,9 @@ struct SqliteLibrary {
 // Returns the result of sqlite3_extension_init.
 int LoadIntoSqlite(SqliteApi api);
 
+// Makes our VFS the default for good, so that every connection can find the mounts.
+void KeepVfsDefault(SqliteLibrary* library);
+
 // The library that has loaded the addon on this thread since the last call, or null.
 SqliteLibrary* TakeLoadedLibrary();
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "sqlite/mount/mounted_file.h"
 #include "sqlite/vfs_files.h"
 
 namespace clustor {
@@ -30,6 +31,9 @@ int Open(sqlite3_vfs* vfs, const char* name, sqlite3_file* file, int flags, int*
   } else if ((flags & SQLITE_OPEN_MAIN_JOURNAL) != 0) {
     sqlite3_file* const database = library.api->database_file_object(name);
     if (IsPagedFile(database)) return OpenJournalFile(file, database);
+    if (IsMountedFile(database)) return OpenMountedJournal(file, database);
+  } else if (const std::shared_ptr<Mount> mount = Mount::Find(name)) {
+    return OpenMountedFile(library.api, file, mount, name, flags);
   } else if (scope != nullptr) {
     if (const auto store = scope->StoreFor(name))
       return OpenPagedFile(library.api, file, store, name);

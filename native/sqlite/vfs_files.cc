@@ -33,22 +33,16 @@ std::atomic<int> encrypted_file_count{0};
 // One connection's database file.
 struct PagedFile {
   PagedFile(SqliteApi its_api, std::shared_ptr<PageStore> its_store, const char* its_name)
-      : api(its_api), store(std::move(its_store)), name(its_name) {
+      : api(its_api), store(std::move(its_store)), side_files(its_name) {
     if (store->secrecy() == Secrecy::kEncrypted) encrypted_file_count.fetch_add(1);
-    OpenNames& open = TheOpenNames();
-    const MutexLock lock(&open.mutex);
-    open.names.insert(name);
   }
   ~PagedFile() {
     if (store->secrecy() == Secrecy::kEncrypted) encrypted_file_count.fetch_sub(1);
-    OpenNames& open = TheOpenNames();
-    const MutexLock lock(&open.mutex);
-    open.names.erase(open.names.find(name));
   }
 
   const SqliteApi api;
   const std::shared_ptr<PageStore> store;
-  const std::string name;
+  const HiddenSideFiles side_files;
   PageStore::View::Kind view_kind = PageStore::View::Kind::kCommitted;
   // Present while SQLite holds a lock.
   std::optional<PageStore::View> view;
@@ -56,31 +50,6 @@ struct PagedFile {
   uint32_t activity = 0;
   bool is_revoked = false;
 };
-
-// What SQLite allocates for a file.
-template <typename State>
-struct Handle : sqlite3_file {
-  State* state;
-};
-static_assert(sizeof(Handle<PagedFile>) <= kVfsFileBytes);
-
-template <typename State>
-State& StateOf(sqlite3_file* file) {
-  return *static_cast<Handle<State>*>(file)->state;
-}
-
-template <typename State>
-int Open(sqlite3_file* file, const sqlite3_io_methods* methods, State* state) {
-  file->pMethods = methods;
-  static_cast<Handle<State>*>(file)->state = state;
-  return SQLITE_OK;
-}
-
-template <typename State>
-int Close(sqlite3_file* file) {
-  delete &StateOf<State>(file);
-  return SQLITE_OK;
-}
 
 thread_local uint64_t full_disk_count = 0;
 
@@ -168,22 +137,9 @@ int Control(sqlite3_file* file, int operation, void* argument) {
   return SQLITE_OK;
 }
 
-// Version 1 has neither shared memory nor mapping, so every page is read through the store.
-constexpr sqlite3_io_methods CommonMethods() {
-  sqlite3_io_methods methods{};
-  methods.iVersion = 1;
-  methods.xSync = [](sqlite3_file*, int) { return SQLITE_OK; };
-  methods.xLock = methods.xUnlock = methods.xSync;
-  methods.xCheckReservedLock = [](sqlite3_file*, int* is_reserved) { return *is_reserved = 0; };
-  methods.xFileControl = [](sqlite3_file*, int, void*) { return SQLITE_NOTFOUND; };
-  methods.xSectorSize = [](sqlite3_file*) { return 512; };
-  methods.xDeviceCharacteristics = [](sqlite3_file*) { return SQLITE_IOCAP_POWERSAFE_OVERWRITE; };
-  return methods;
-}
-
 constexpr sqlite3_io_methods kPagedMethods = [] {
   sqlite3_io_methods methods = CommonMethods();
-  methods.xClose = Close<PagedFile>;
+  methods.xClose = DeleteState<PagedFile>;
   methods.xRead = [](sqlite3_file* file, void* to, int count, sqlite3_int64 offset) {
     return WithView(file, [&](PageStore::View* view) { return Read(view, to, count, offset); });
   };
@@ -215,7 +171,7 @@ constexpr sqlite3_io_methods kPagedMethods = [] {
 
 constexpr sqlite3_io_methods kScratchMethods = [] {
   sqlite3_io_methods methods = CommonMethods();
-  methods.xClose = Close<ScratchFile>;
+  methods.xClose = DeleteState<ScratchFile>;
   methods.xRead = [](sqlite3_file* file, void* to, int count, sqlite3_int64 offset) {
     return Read(&StateOf<ScratchFile>(file), to, count, offset);
   };
@@ -272,14 +228,16 @@ class SystemFile final : public File {
 
 int OpenPagedFile(SqliteApi api, sqlite3_file* file, std::shared_ptr<PageStore> store,
                   const char* name) {
-  return Open(file, &kPagedMethods, new PagedFile(api, std::move(store), name));
+  return OpenWithState(file, &kPagedMethods, new PagedFile(api, std::move(store), name));
 }
 
 int OpenJournalFile(sqlite3_file* file, sqlite3_file* database) {
-  const auto open = [store = StateOf<PagedFile>(database).store] {
-    return store->NewTemporaryFile();
-  };
-  return Open(file, &kScratchMethods, new ScratchFile(kJournalMemoryBytes, open));
+  return OpenJournalBeside(file, StateOf<PagedFile>(database).store);
+}
+
+int OpenJournalBeside(sqlite3_file* file, const std::shared_ptr<PageStore>& store) {
+  const auto open = [store] { return store->NewTemporaryFile(); };
+  return OpenWithState(file, &kScratchMethods, new ScratchFile(kJournalMemoryBytes, open));
 }
 
 int OpenSecretFile(sqlite3_vfs* system, sqlite3_file* file, int flags) {
@@ -290,7 +248,7 @@ int OpenSecretFile(sqlite3_vfs* system, sqlite3_file* file, int flags) {
   const StatusOr<std::shared_ptr<BlockFile>> blocks =
       BlockFile::Create(PosixEnv(), std::move(plain), Secrecy::kEncrypted);
   if (!blocks.ok()) return SQLITE_CANTOPEN;
-  return Open(file, &kScratchMethods, new ScratchFile(0, [blocks] { return blocks; }));
+  return OpenWithState(file, &kScratchMethods, new ScratchFile(0, [blocks] { return blocks; }));
 }
 
 bool IsPagedFile(const sqlite3_file* file) {
@@ -311,6 +269,18 @@ void RevokeFile(sqlite3_file* file) {
   PagedFile& paged = StateOf<PagedFile>(file);
   paged.is_revoked = true;
   paged.view.reset();
+}
+
+HiddenSideFiles::HiddenSideFiles(const char* database_name) : database_name_(database_name) {
+  OpenNames& open = TheOpenNames();
+  const MutexLock lock(&open.mutex);
+  open.names.insert(database_name_);
+}
+
+HiddenSideFiles::~HiddenSideFiles() {
+  OpenNames& open = TheOpenNames();
+  const MutexLock lock(&open.mutex);
+  open.names.erase(open.names.find(database_name_));
 }
 
 bool IsHiddenName(const char* name) {

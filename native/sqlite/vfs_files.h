@@ -2,20 +2,32 @@
 #pragma once
 
 #include <memory>
+#include <string>
 
 #include "pages/page_store.h"
+#include "sqlite/file_handle.h"
 #include "sqlite/library.h"
 
 namespace clustor {
 
-// The most that the functions below store in a sqlite3_file.
-inline constexpr int kVfsFileBytes = 2 * sizeof(void*);
+// While it exists, SQLite finds no journal and no write-ahead log beside a database.
+class HiddenSideFiles {
+ public:
+  explicit HiddenSideFiles(const char* database_name);
+  ~HiddenSideFiles();
+  HiddenSideFiles(const HiddenSideFiles&) = delete;
+  HiddenSideFiles& operator=(const HiddenSideFiles&) = delete;
+
+ private:
+  const std::string database_name_;
+};
 
 // These return a result code of SQLite, and initialize the file if that is SQLITE_OK.
 int OpenPagedFile(SqliteApi api, sqlite3_file* file, std::shared_ptr<PageStore> store,
                   const char* name);
 // REQUIRES: IsPagedFile(database).
 int OpenJournalFile(sqlite3_file* file, sqlite3_file* database);
+int OpenJournalBeside(sqlite3_file* file, const std::shared_ptr<PageStore>& store);
 // Encrypts a temporary file of the driver's VFS.
 int OpenSecretFile(sqlite3_vfs* system, sqlite3_file* file, int flags);
 
@@ -25,7 +37,7 @@ bool MarkFileAhead(sqlite3_file* file);
 // See activity.h. REQUIRES for both: IsPagedFile(file).
 uint32_t TakeFileActivity(sqlite3_file* file);
 void RevokeFile(sqlite3_file* file);
-// Whether it is the journal or the write-ahead log of a paged file that is open.
+// See HiddenSideFiles.
 bool IsHiddenName(const char* name);
 // SQLite does not say which database a temporary file is for.
 bool IsAnyEncryptedFileOpen();

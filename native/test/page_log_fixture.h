@@ -27,7 +27,8 @@ inline void Edit(Page bytes, Random* random) {
 }
 
 // As Change, with edits. Like SQLite, it counts the transaction in the header.
-inline Status EditPages(PageStore::View* view, Database* model, size_t page_count, Random* random) {
+template <typename Writer>
+Status EditPages(Writer* view, Database* model, size_t page_count, Random* random) {
   const size_t old_bytes = model->size();
   model->resize(page_count * kDatabasePageBytes);
   for (size_t offset = 0; offset < model->size(); offset += kDatabasePageBytes) {

@@ -7,6 +7,7 @@ import { missingPackageAdvice, prebuildsFolder, packageRoot } from './package-fi
 import type { NativePages } from './pages.js'
 import type { NativeRowsClass } from './rows.js'
 import type { NativeSql } from './sql.js'
+import type { NativeMounts } from './mounts.js'
 import type { NativeSqlite } from './sqlite.js'
 
 /** A block that a log is known to have reached (native/wal/options.h). */
@@ -323,6 +324,7 @@ export interface NativeAddon {
   readonly sql: NativeSql
   readonly pages: NativePages
   readonly sqlite: NativeSqlite
+  readonly mounts: NativeMounts
   verifyDirectory(
     directory: string,
     walDirectory: string,

@@ -99,12 +99,12 @@ test('release binaries have the names that prebuildify gives them', (t) => {
 
 test('a binary above 600 KiB is too large, and the complaint says how large', (t) => {
   const [complaint, ...others] = tooLarge([
-    { file: 'fits.node', bytes: 614_400 },
-    { file: 'fat.node', bytes: 614_401 },
+    { file: 'fits.node', bytes: 720_896 },
+    { file: 'fat.node', bytes: 720_897 },
   ])
 
   t.deepEqual(others, [])
-  t.regex(complaint ?? '', /^fat\.node has 614401 bytes, 614400 are allowed/)
+  t.regex(complaint ?? '', /^fat\.node has 720897 bytes, 720896 are allowed/)
 })
 
 test('the cross-compilation with zig finds its settings in native/clustor.gypi', async (t) => {

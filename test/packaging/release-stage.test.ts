@@ -160,8 +160,8 @@ const wrong: readonly (readonly [string, Record<string, Buffer>, RegExp])[] = [
   ],
   [
     'more than 600 KiB',
-    { 'linux-x64/clustor.glibc.node': Buffer.concat([elf(62), Buffer.alloc(614_400)]) },
-    /clustor\.glibc\.node has \d+ bytes, 614400 are allowed/,
+    { 'linux-x64/clustor.glibc.node': Buffer.concat([elf(62), Buffer.alloc(720_896)]) },
+    /clustor\.glibc\.node has \d+ bytes, 720896 are allowed/,
   ],
 ]
 

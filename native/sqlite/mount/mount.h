@@ -1,0 +1,114 @@
+// Mount: a path under which an application's own connections find a replicated database, and their
+// channel to the node's thread (docs/explanation/mounts.md). Any thread may call any method.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "os/mutex.h"
+#include "pages/draft.h"
+
+namespace clustor {
+
+// src/native/mounts.ts has the same list.
+enum class MountStep : uint8_t {
+  // Waits until the replica has every acknowledged write.
+  kRead,
+  // The same, and takes the cluster's write lock.
+  kLock,
+  // For a transaction that may only read. The reply may come without the lock.
+  kLockIfFree,
+  // For a statement whose result is withheld until it ends. The reply may come unconfirmed.
+  kLockForStatement,
+  // Also releases the lock.
+  kCommit,
+  // These two get no reply.
+  kRelease,
+  kReport,
+};
+
+struct MountReply {
+  // src/native/mounts.ts has the same flags.
+  enum Flag : uint32_t {
+    kHasLock = 1,
+    // The store has every write that was acknowledged before the request.
+    kIsConfirmed = 2,
+    // The engine has added a write of its own to the commit.
+    kHasEngineWrite = 4,
+  };
+
+  // A result code of SQLite.
+  int code = 0;
+  std::string message = {};
+  uint32_t flags = 0;
+  // Set after a read or a lock.
+  std::shared_ptr<PageStore> store = nullptr;
+};
+
+// It owns all that the node's thread touches, so its sender can stop waiting.
+struct MountRequest {
+  MountStep step;
+  // For kCommit.
+  DraftChanges changes = {};
+  bool changes_schema = false;
+  // For kReport.
+  std::string message = {};
+  // The mount sets the rest. The write lock belongs to a thread.
+  uint32_t thread = 0;
+  uint64_t deadline_ns = 0;
+  std::optional<MountReply> reply = std::nullopt;
+};
+
+// The node's end of a mount.
+struct MountServer {
+  uint64_t stale_ns = 0;
+  uint64_t timeout_ns = 0;
+  // Queues a request for the thread that has opened the mount. False if that is ending.
+  std::function<bool(std::shared_ptr<MountRequest>)> deliver;
+};
+
+class Mount {
+ public:
+  // Null if the path is mounted already. Connections from an earlier mount of it work again.
+  // `server` must live until Close.
+  static std::shared_ptr<Mount> Open(const std::string& path, const MountServer* server);
+  // Null unless the path is mounted.
+  static std::shared_ptr<Mount> Find(const char* path);
+
+  // Fails the requests that wait. Does nothing unless `server` is the current one.
+  void Close(const MountServer* server) EXCLUDES(mutex_);
+  // Returns whether the sender still waits.
+  bool Reply(MountRequest* request, MountReply reply) EXCLUDES(mutex_);
+  bool IsWriter(uint32_t thread) EXCLUDES(mutex_);
+
+  // Blocks until the reply, or a little beyond the timeout.
+  MountReply Ask(MountRequest request) EXCLUDES(mutex_);
+  void Tell(MountRequest request) EXCLUDES(mutex_);
+  // The store, if it may be read without asking. Otherwise null.
+  std::shared_ptr<PageStore> FreshStore() EXCLUDES(mutex_);
+  // Whether a connection of the calling thread is in a write transaction.
+  bool IsWriting() EXCLUDES(mutex_);
+  void BeginWriting() EXCLUDES(mutex_);
+  void EndWriting() EXCLUDES(mutex_);
+
+ private:
+  bool Deliver(const std::shared_ptr<MountRequest>& request) REQUIRES(mutex_);
+  void AwaitReply(MountRequest* request) REQUIRES(mutex_);
+
+  Mutex mutex_;
+  CondVar replied_;
+  const MountServer* server_ GUARDED_BY(mutex_) = nullptr;
+  uint32_t server_thread_ GUARDED_BY(mutex_) = 0;
+  std::vector<uint32_t> writers_ GUARDED_BY(mutex_);
+  // The store of the newest confirmed request, and when that request began.
+  std::shared_ptr<PageStore> confirmed_store_ GUARDED_BY(mutex_);
+  uint64_t confirmed_ns_ GUARDED_BY(mutex_) = 0;
+  // When the last commit ended.
+  uint64_t committed_ns_ GUARDED_BY(mutex_) = 0;
+};
+
+}  // namespace clustor

@@ -1,0 +1,165 @@
+#include "sqlite/mount/mounted_file.h"
+
+#include <utility>
+
+#include "sqlite/mount/driver_call.h"
+#include "sqlite/mount/engine_tables.h"
+#include "sqlite/mount/mounted_pages.h"
+#include "sqlite/vfs_files.h"
+
+namespace clustor {
+namespace {
+
+// The first version with sqlite3_db_name.
+constexpr int kSchemaNameVersion = 3039000;
+
+struct MountedFile {
+  ~MountedFile() { DriverCall::Current().NoteClosed(database); }
+
+  const SqliteApi api;
+  const bool is_read_only;
+  const HiddenSideFiles side_files;
+  MountedPages pages;
+  // Null if the file is attached to another database.
+  sqlite3* database = nullptr;
+};
+
+MountedPages& PagesOf(sqlite3_file* file) { return StateOf<MountedFile>(file).pages; }
+
+// Whether the statement is a transaction of its own, and can change nothing but the mount.
+bool IsSelfContained(const MountedFile& file, sqlite3_stmt* statement) {
+  const SqliteApi api = file.api;
+  if (api->libversion_number() < kSchemaNameVersion) return false;
+  if (api->get_autocommit(file.database) == 0) return false;
+  if (api->db_filename(file.database, "temp") || api->db_name(file.database, 2)) return false;
+  // BEGIN IMMEDIATE takes its lock before it leaves autocommit mode.
+  const char* const sql = api->sql(statement);
+  return sql != nullptr && api->strlike("%BEGIN%", sql, 0) != 0;
+}
+
+// Taking the write lock before the first read avoids conflicts. This is only a prediction: a wrong
+// one costs a needless lock, or gives SQLITE_BUSY_SNAPSHOT.
+MountStep FirstStepOf(const MountedFile& file) {
+  const SqliteApi api = file.api;
+  if (file.is_read_only) return MountStep::kRead;
+  sqlite3_stmt* running = api->next_stmt(file.database, nullptr);
+  while (running != nullptr && api->stmt_busy(running) == 0) {
+    running = api->next_stmt(file.database, running);
+  }
+  if (running == nullptr) return MountStep::kRead;
+  if (api->stmt_readonly(running) == 0) {
+    return IsSelfContained(file, running) ? MountStep::kLockForStatement : MountStep::kLock;
+  }
+  return api->get_autocommit(file.database) == 0 ? MountStep::kLockIfFree : MountStep::kRead;
+}
+
+int LockMounted(sqlite3_file* handle, int level) {
+  MountedFile& file = StateOf<MountedFile>(handle);
+  if (file.database == nullptr) {
+    return file.pages.Refuse(
+        SQLITE_CANTOPEN,
+        "a mounted database cannot be attached; open it, and attach the other file");
+  }
+  return level == SQLITE_LOCK_SHARED ? file.pages.BeginRead(FirstStepOf(file))
+                                     : file.pages.BeginWrite();
+}
+
+int UnlockMounted(sqlite3_file* handle, int level) {
+  MountedFile& file = StateOf<MountedFile>(handle);
+  if (file.pages.EndWrite()) DriverCall::Current().NoteRollback(file.api, file.database);
+  if (level == SQLITE_LOCK_NONE) file.pages.EndRead();
+  return SQLITE_OK;
+}
+
+// `words` is the result, the name and the argument. SQLITE_OK makes SQLite skip the pragma.
+int InterceptMountedPragma(MountedFile* file, char** words) {
+  const SqliteApi api = file->api;
+  const auto is = [&](const char* name) { return api->stricmp(words[1], name) == 0; };
+  if (words[2] == nullptr) return SQLITE_NOTFOUND;
+  if (is("key") || is("hexkey") || is("textkey") || is("rekey") || is("hexrekey") || is("cipher")) {
+    words[0] = api->mprintf("a driver cannot encrypt a mounted database; give its node a keysFile");
+    return SQLITE_ERROR;
+  }
+  if (is("writable_schema")) file->pages.DistrustCookie();
+  // Other nodes write between the transactions, and a failed commit needs a rollback. SQLite takes
+  // any prefix of a journal mode, and declines WAL by itself.
+  const bool is_ignored = is("page_size") ||
+                          (is("locking_mode") && api->stricmp(words[2], "exclusive") == 0) ||
+                          (is("journal_mode") && api->strnicmp(words[2], "off", 1) == 0);
+  return is_ignored ? SQLITE_OK : SQLITE_NOTFOUND;
+}
+
+int ControlMounted(sqlite3_file* file, int operation, void* argument) {
+  switch (operation) {
+    // The second phase would be too late: with several files, SQLite ignores its errors.
+    case SQLITE_FCNTL_SYNC:
+      return PagesOf(file).Commit();
+    case SQLITE_FCNTL_COMMIT_PHASETWO:
+      return PagesOf(file).ConfirmCommit();
+    case SQLITE_FCNTL_PRAGMA:
+      return InterceptMountedPragma(&StateOf<MountedFile>(file), static_cast<char**>(argument));
+    default:
+      return SQLITE_NOTFOUND;
+  }
+}
+
+constexpr sqlite3_io_methods kMountedMethods = [] {
+  sqlite3_io_methods methods = CommonMethods();
+  methods.xClose = DeleteState<MountedFile>;
+  methods.xRead = [](sqlite3_file* file, void* to, int count, sqlite3_int64 offset) {
+    const Page into(static_cast<std::byte*>(to), static_cast<size_t>(count));
+    return PagesOf(file).ReadAt(static_cast<uint64_t>(offset), into);
+  };
+  methods.xWrite = [](sqlite3_file* file, const void* from, int count, sqlite3_int64 offset) {
+    const ConstPage page(static_cast<const std::byte*>(from), static_cast<size_t>(count));
+    return PagesOf(file).WriteAt(static_cast<uint64_t>(offset), page);
+  };
+  methods.xTruncate = [](sqlite3_file* file, sqlite3_int64 bytes) {
+    PagesOf(file).Truncate(static_cast<uint64_t>(bytes));
+    return SQLITE_OK;
+  };
+  methods.xFileSize = [](sqlite3_file* file, sqlite3_int64* bytes) {
+    *bytes = static_cast<sqlite3_int64>(PagesOf(file).Bytes());
+    return SQLITE_OK;
+  };
+  methods.xLock = LockMounted;
+  methods.xUnlock = UnlockMounted;
+  methods.xFileControl = ControlMounted;
+  return methods;
+}();
+
+}  // namespace
+
+int OpenMountedFile(SqliteApi api, sqlite3_file* file, std::shared_ptr<Mount> mount,
+                    const char* name, int flags) {
+  file->pMethods = nullptr;
+  // A mount needs to see each lock, and to know the one connection that takes it.
+  if ((flags & SQLITE_OPEN_SHAREDCACHE) != 0 || api->uri_boolean(name, "nolock", 0) != 0 ||
+      api->uri_boolean(name, "immutable", 0) != 0) {
+    return MountedPages(mount).Refuse(
+        SQLITE_CANTOPEN,
+        "a mounted database cannot be opened with cache=shared, nolock or immutable");
+  }
+  const bool is_read_only = (flags & SQLITE_OPEN_READONLY) != 0;
+  return OpenWithState(
+      file, &kMountedMethods,
+      new MountedFile{api, is_read_only, HiddenSideFiles(name), MountedPages(std::move(mount))});
+}
+
+int OpenMountedJournal(sqlite3_file* file, sqlite3_file* database) {
+  return OpenJournalBeside(file, PagesOf(database).store());
+}
+
+bool IsMountedFile(const sqlite3_file* file) {
+  return file != nullptr && file->pMethods == &kMountedMethods;
+}
+
+void NoteMountedConnection(SqliteApi api, sqlite3* database) {
+  sqlite3_file* file = nullptr;
+  api->file_control(database, nullptr, SQLITE_FCNTL_FILE_POINTER, &file);
+  if (!IsMountedFile(file)) return;
+  StateOf<MountedFile>(file).database = database;
+  api->set_authorizer(database, ProtectEngineTables, nullptr);
+}
+
+}  // namespace clustor

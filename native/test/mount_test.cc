@@ -1,0 +1,175 @@
+// Drafts against a model, and mounted connections on threads against a node that loses commits.
+#include <atomic>
+#include <deque>
+#include <thread>
+
+#include "page_log_fixture.h"
+#include "sqlite/mount/driver_call.h"
+#include "sqlite/mount/mounted_pages.h"
+#include "temporary_directory.h"
+
+namespace clustor::test {
+namespace {
+
+bool DraftShows(Draft* draft, const Database& expected) {
+  Database bytes(draft->Bytes());
+  return draft->ReadAt(0, bytes).ok() && bytes == expected;
+}
+
+// Commits what has been adopted. Returns its changes.
+Changes Replicate(Replica* replica) {
+  replica->log.KeepCall();
+  replica->log.Cut(false);
+  const Changes changes = replica->Encode().value();
+  return replica->log.Promote(PositionOf(1)).ok() ? changes : Changes();
+}
+
+struct ModelDraft {
+  std::optional<Draft> draft;
+  Database base;
+};
+
+TEST(Draft, ShowsItsOwnWritesAndCommitsOnlyOnTheNewestPages) {
+  for (uint64_t seed = 1; seed <= 12; ++seed) {
+    Random random(seed);
+    FaultEnv env;
+    FaultEnv follower_env;
+    Replica leader(OpenStore(&env, kSecrecies[seed % 2]).value());
+    Replica follower(OpenStore(&follower_env, Secrecy::kReadable).value());
+    Database committed;
+    CHECK_OK(follower.Apply(leader.Propose(&committed, 9, &random).value(), 1));
+    CHECK_OK(leader.log.Promote(PositionOf(1)));
+    ModelDraft drafts[3];
+    for (int step = 0; step < 150; ++step) {
+      auto& [draft, base] = drafts[random() % std::size(drafts)];
+      if (!draft || random() % 4 == 0) {
+        draft.emplace(leader.store);
+        base = committed;
+      }
+      Database written = base;
+      CHECK_OK(EditPages(&*draft, &written, 1 + random() % 20, &random));
+      if (random() % 5 == 0) CHECK_OK(MakeCheckpoint(leader.store.get()));
+      CHECK(DraftShows(&*draft, written));
+      CHECK(leader.Shows(committed));
+
+      const DraftChanges changes = draft->Changes();
+      const bool is_current = base == committed;
+      CHECK(draft->IsCurrent() == is_current);
+      CHECK(Draft::Adopt(changes) == is_current);
+      CHECK(!Draft::Adopt(changes));
+      if (is_current && random() % 4 != 0) {
+        CHECK_OK(follower.Apply(Replicate(&leader), 1));
+        CHECK(!Draft::Adopt(changes));
+        draft->Settle();
+        base = committed = written;
+      } else {
+        leader.log.Drop();
+        draft->Discard();
+      }
+      CHECK(DraftShows(&*draft, base));
+      CHECK(follower.IsAt(committed, 1));
+    }
+  }
+}
+
+// One transaction that raises the change counter, with the calls that SQLite makes.
+int Increment(MountedPages* pages) {
+  std::vector<std::byte> page(kDatabasePageBytes);
+  DriverCall::Current().Enter();
+  int result = pages->BeginRead(MountStep::kLock);
+  if (result == SQLITE_OK) result = pages->BeginWrite();
+  if (result == SQLITE_OK) result = pages->ReadAt(0, page);
+  StoreBig32(&page[24], LoadBig32(&page[24]) + 1);
+  if (result == SQLITE_OK) result = pages->WriteAt(0, page);
+  if (result == SQLITE_OK) result = pages->WriteAt(page.size(), page);
+  if (result == SQLITE_OK) result = pages->Commit();
+  if (result == SQLITE_OK) result = pages->ConfirmCommit();
+  pages->EndRead();
+  const int recorded = DriverCall::Current().Leave(true).code;
+  return recorded != SQLITE_OK ? recorded : result;
+}
+
+class RequestQueue {
+ public:
+  bool Push(std::shared_ptr<MountRequest> request) {
+    const MutexLock lock(&mutex_);
+    requests_.push_back(std::move(request));
+    pushed_.Signal();
+    return true;
+  }
+
+  std::shared_ptr<MountRequest> Pop() {
+    const MutexLock lock(&mutex_);
+    while (requests_.empty()) pushed_.Wait(&mutex_);
+    const std::shared_ptr<MountRequest> request = requests_.front();
+    requests_.pop_front();
+    return request;
+  }
+
+ private:
+  Mutex mutex_;
+  CondVar pushed_;
+  std::deque<std::shared_ptr<MountRequest>> requests_ GUARDED_BY(mutex_);
+};
+
+// The node grants the lock to everybody, as deposed leaders might.
+TEST(MountThreads, CountExactlyUntilTheMountIsClosed) {
+  const TemporaryDirectory directory;
+  Random random(1);
+  Replica replica(
+      OpenStore(PosixEnv(), Secrecy::kEncrypted, NewHost(), directory.path() + "/state.db")
+          .value());
+  Database model;
+  CHECK_OK(replica.Propose(&model, 9, &random).status());
+  CHECK_OK(replica.log.Promote(PositionOf(1)));
+  RequestQueue queue;
+  const MountServer server{0, 600'000'000'000, [&](auto request) { return queue.Push(request); }};
+  const std::shared_ptr<Mount> mount = Mount::Open("/app.db", &server);
+  std::atomic<uint32_t> acknowledged{0};
+  std::vector<std::thread> threads(3);
+  for (std::thread& thread : threads) {
+    thread = std::thread([&] {
+      MountedPages pages(mount);
+      while (Mount::Find("/app.db") != nullptr) acknowledged += Increment(&pages) == SQLITE_OK;
+    });
+  }
+
+  constexpr uint32_t kCommitCount = 300;
+  bool has_checkpoints = true;
+  for (uint32_t count = 0; count < kCommitCount;) {
+    const std::shared_ptr<MountRequest> request = queue.Pop();
+    MountReply reply{.flags = MountReply::kHasLock | MountReply::kIsConfirmed,
+                     .store = replica.store};
+    if (request->step == MountStep::kCommit) {
+      const bool commits =
+          random() % 5 != 0 && Draft::Adopt(request->changes) && !Replicate(&replica).empty();
+      reply = {commits ? SQLITE_OK : SQLITE_BUSY};
+      if (commits && ++count % 50 == 0) has_checkpoints &= MakeCheckpoint(replica.store.get()).ok();
+    }
+    mount->Reply(request.get(), reply);
+  }
+  mount->Close(&server);
+  for (std::thread& thread : threads) thread.join();
+
+  PageStore::View view(replica.store);
+  CHECK(has_checkpoints);
+  CHECK(acknowledged == kCommitCount);
+  CHECK(LoadBig32(&ReadAll(&view).value()[24]) == 1 + kCommitCount);
+}
+
+TEST(MountThreads, StopWaitingForANodeThatDoesNotReply) {
+  RequestQueue queue;
+  const MountServer server{0, 1, [&](auto request) { return queue.Push(request); }};
+  const std::shared_ptr<Mount> mount = Mount::Open("/silent.db", &server);
+  int code = SQLITE_OK;
+
+  std::thread([&] { code = mount->Ask({MountStep::kCommit}).code; }).join();
+
+  CHECK(code == SQLITE_IOERR_FSYNC);
+  CHECK(!mount->Reply(queue.Pop().get(), {}));
+  CHECK(mount->Ask({MountStep::kRead}).code == SQLITE_MISUSE);
+  mount->Close(&server);
+}
+
+}  // namespace
+}  // namespace clustor::test
