@@ -22,6 +22,7 @@ const entries = [
     (entry) => /^\.\/dist\/lib\/(.*)\.js$/.exec(entry.default)?.[1] ?? [],
   ),
   'cli/context',
+  'cli/register/thread',
   'cli/run',
   'node/thread-main',
 ]

@@ -109,3 +109,5 @@ export {
   type ClusterRestore,
   type RestoreClusterOptions,
 } from './node/recovery/restore-cluster.js'
+export type { MountOptions } from './config/mounts.js'
+export type { Mount } from './node/machines/mounts.js'

@@ -60,6 +60,10 @@ export const entries = {
     introduction: 'Listeners, commands and input files for programs built on clustor.',
     main: { Gate: 'docs/reference/service.md#authorize-requests-on-your-listener' },
   },
+  './register': {
+    introduction:
+      'Exports nothing. Loading it runs a node inside [an existing SQLite application](../../guide/existing-applications.md).',
+  },
   './completion': {
     introduction:
       'Shell completion for programs built with commander, as in [the `clustor` command](../cli.md).',

@@ -5,10 +5,8 @@ import { Client, ClustorError } from '../client.js'
 import type { TlsSettings } from '../security.js'
 import { fileLayer } from '../config/config-layers.js'
 import { pathLengthProblem } from '../transport/socket-file.js'
+import { configFileOf } from './config-file.js'
 import { knownNodes } from './known-nodes.js'
-
-/** Where packages of clustor put the configuration of a node; CLUSTOR_CONFIG names another file. */
-export const usualConfigFile = '/etc/clustor/clustor.toml'
 
 /** How to reach a cluster. */
 export interface WayIn {
@@ -60,7 +58,7 @@ export const dataDirectory = async (
   dataDir ?? environment['CLUSTOR_DATA_DIR'] ?? configuredDirectory(environment)
 
 async function configuredDirectory(environment: NodeJS.ProcessEnv): Promise<string | undefined> {
-  const file = environment['CLUSTOR_CONFIG'] ?? usualConfigFile
+  const file = configFileOf(environment)
   const text = await readFile(file, 'utf8').catch(() => null)
   const dataDir = text === null ? undefined : fileLayer(text, file).settings['dataDir']
   return typeof dataDir === 'string' ? dataDir : undefined

@@ -10,7 +10,8 @@ import { readLastState, uncleanExit } from '../telemetry/last-state.js'
 import { unresponsive } from '../telemetry/ranking.js'
 import type { ReportedReason } from '../telemetry/ranking.js'
 import { isListening } from '../transport/probe.js'
-import { dataDirectory, usualConfigFile } from './local-node.js'
+import { configFileOf } from './config-file.js'
+import { dataDirectory } from './local-node.js'
 import { findLogDirectories } from './log-directories.js'
 
 /** The configuration file of this machine's node. */
@@ -105,7 +106,7 @@ async function configOf(
   directory: string,
   environment: NodeJS.ProcessEnv,
 ): Promise<LocalConfig | null> {
-  const file = path.resolve(environment['CLUSTOR_CONFIG'] ?? usualConfigFile)
+  const file = path.resolve(configFileOf(environment))
   const text = await readFile(file, 'utf8').catch(() => '')
   const texts = Object.entries(fileLayer(text, file).settings).filter(
     (entry): entry is [string, string] => typeof entry[1] === 'string',

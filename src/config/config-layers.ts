@@ -1,6 +1,7 @@
 import { parse, TomlError } from 'smol-toml'
 import { ClustorError } from '../base/errors.js'
 import { nearMiss } from '../base/near-miss.js'
+import { readMounts } from './mounts.js'
 import type { ConfigLayer } from './node-config.js'
 import { settingNames } from './node-config.js'
 import { aliasName, environmentName } from './option-names.js'
@@ -8,11 +9,14 @@ import { optionNames, retiredNames } from './options.js'
 import type { OptionLayer } from './resolve.js'
 import { flattenTls } from './tls-settings.js'
 
-/** Reads the text of a configuration file: settings at the top, `[members.NAME]`, `[options]`.
+/** A file with mounts needs nothing else. */
+const mountingDefaults = { cluster: 'app', dataDir: 'clustor-data' }
+
+/** Reads the text of a configuration file: settings at the top, `[members.NAME]`, `[mounts.PARTITION]`, `[options]`.
  *  @param path only repeated in refusals, as `path:line`.
  *  @throws ERR_INVALID_ARGUMENT with fields path, line and column when the text is not TOML. */
 export function fileLayer(text: string, path: string): ConfigLayer {
-  const { options = {}, ...settings } = parseToml(text, path)
+  const { options = {}, mounts, ...settings } = parseToml(text, path)
   const lines = keyLines(text)
   const source = (name: string): string => {
     const line = lines.get(name) ?? lines.get(`options.${name}`) ?? lines.get(`[${name}`)
@@ -23,7 +27,11 @@ export function fileLayer(text: string, path: string): ConfigLayer {
   }
   return {
     source,
-    settings: flattenTls(settings, source('tls')),
+    ...(mounts !== undefined && { mounts: readMounts(mounts, path) }),
+    settings: {
+      ...(mounts !== undefined && mountingDefaults),
+      ...flattenTls(settings, source('tls')),
+    },
     options: options as Record<string, unknown>,
   }
 }

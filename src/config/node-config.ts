@@ -1,5 +1,6 @@
 import { ClustorError } from '../base/errors.js'
 import { didYouMean } from '../base/near-miss.js'
+import type { ConfiguredMount } from './mounts.js'
 import type { OptionLayer } from './resolve.js'
 import { resolveOptions } from './resolve.js'
 import type { Options } from './options.js'
@@ -97,6 +98,8 @@ export interface ConfigLayer {
   readonly source: (name: string) => string
   readonly settings: Readonly<Record<string, unknown>>
   readonly options: Readonly<Record<string, unknown>>
+  /** Only a file has these, and only `clustor/register` mounts them. */
+  readonly mounts?: readonly ConfiguredMount[]
   /** What else a misspelt option may have meant. */
   readonly otherNames?: readonly string[]
 }
@@ -109,7 +112,7 @@ interface Given {
 /** Merges layers, later ones winning, and checks everything.
  *  @throws ERR_INVALID_ARGUMENT naming setting, value and source; an unknown name with its near miss. */
 export function resolveNodeConfig(layers: readonly ConfigLayer[]): NodeConfig {
-  const given = mergeSettings(layers)
+  const given = mergeSettings([...firstNodeDefaults(layers), ...layers])
   layers.forEach(assertNoSettingAmongOptions)
   const optionLayers: OptionLayer[] = layers.map(({ source, options, otherNames }) => ({
     source,
@@ -151,6 +154,14 @@ export function resolveNodeConfig(layers: readonly ConfigLayer[]): NodeConfig {
     zone: optional(given, 'zone', readName) ?? '',
     options,
   }
+}
+
+/** An application with mounts and without other nodes is the first node of its cluster. */
+function firstNodeDefaults(layers: readonly ConfigLayer[]): ConfigLayer[] {
+  const hasPeers = layers.some(({ settings }) => 'members' in settings || 'join' in settings)
+  if (hasPeers || layers.every(({ mounts }) => mounts === undefined)) return []
+  const settings = { nodeId: 'n1', listen: '127.0.0.1:26021', clientListen: '127.0.0.1:26031' }
+  return [{ source: () => 'the defaults', settings, options: {} }]
 }
 
 function mergeSettings(layers: readonly ConfigLayer[]): Map<string, Given> {

@@ -46,6 +46,11 @@ export const threadScript = (): URL =>
   fileBesideBundle('dist/lib/node/thread-main.js') ??
   new URL('../node/thread-main.js', import.meta.url)
 
+/** What the thread of `clustor/register` runs. */
+export const registerThreadScript = (): URL =>
+  fileBesideBundle('dist/lib/cli/register/thread.js') ??
+  new URL('../cli/register/thread.js', import.meta.url)
+
 function enclosingPackage(directory: string): string | null {
   if (existsSync(join(directory, 'package.json'))) return directory
   const parent = dirname(directory)

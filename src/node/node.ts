@@ -1,13 +1,15 @@
 import { setTimeout as delay } from 'node:timers/promises'
+import { isMainThread } from 'node:worker_threads'
 
 import type { MachineFactory, StateMachine } from '../apply/state-machine.js'
-import type { ClustorError } from '../base/errors.js'
+import { ClustorError } from '../base/errors.js'
 import { acquireClusterLock, runWithLock } from '../client/cluster-lock.js'
 import type { HeldLock, WithLockOptions } from '../client/cluster-lock.js'
 import { checkClusterRequest } from '../client/cluster-requests.js'
 import { administrationCalls } from '../control-plane/administration.js'
 import type { AdministrationCall, ClusterAdministration } from '../control-plane/administration.js'
 import { warnUnknown } from '../options/check.js'
+import type { MountOptions } from '../config/mounts.js'
 import { readName, readPartitionName } from '../config/settings.js'
 import type { KeyValueClient } from '../key-value/client.js'
 import type { AnyDefinition } from '../machine/handle.js'
@@ -28,6 +30,7 @@ import { clearLastError, recordingFailure } from './last-error.js'
 import type { NodeOptions, ThreadNodeOptions } from './node-options.js'
 import { ThreadNode } from './thread/thread-node.js'
 import { handOver } from './partitions/hand-over.js'
+import type { Mount } from './machines/mounts.js'
 import type { ReplicateOptions } from './machines/typed-partitions.js'
 import type { Retain } from './common/option-groups.js'
 import type { NodeRepairs } from './replicas/repairs.js'
@@ -133,6 +136,16 @@ export class Node {
       this.#parts.base,
       this.#parts.typed.replicate(name, definition, options),
     )
+  }
+
+  /** Lets the SQLite connections of other threads open a database at a path (docs/guide/existing-applications.md). Programs call it on
+   *  a node with the option `thread`. The database is created if it does not exist.
+   *  @throws ERR_FILE_EXISTS if a file is there; ERR_LOCKED if the path is mounted; ERR_INVALID_ARGUMENT on the main thread; as `replicate`. */
+  async mount(partition: string, path: string, options: MountOptions = {}): Promise<Mount> {
+    if (!isMainThread) return this.#parts.typed.mounts.open(partition, path, options)
+    const message =
+      'mount needs a node in a thread of its own, because a connection blocks its thread; open the node with the option thread'
+    throw new ClustorError('ERR_INVALID_ARGUMENT', message)
   }
 
   /** Closes a partition: what waits fails with ERR_CLOSED, its files stay, and it can be opened again. Nothing happens when it is
@@ -254,7 +267,8 @@ export class Node {
   /** Ends everything: what waits fails with ERR_CLOSED, logs are closed, connections end. Nothing of this node keeps the
    *  process alive afterwards. Calling it again waits for the same end. */
   close(): Promise<void> {
-    this.#closing ??= this.#parts.close()
+    // Mounts end last, so that their connections wait instead of failing in a process that is about to end.
+    this.#closing ??= this.#parts.close().finally(() => this.#parts.typed.mounts.close())
     return this.#closing
   }
 

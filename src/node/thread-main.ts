@@ -4,10 +4,12 @@ import { parentPort, workerData } from 'node:worker_threads'
 import type { MachineFactory, StateMachine } from '../apply/state-machine.js'
 import { ClustorError } from '../base/errors.js'
 import type { LogIndex, ReplicaId } from '../base/ids.js'
+import type { MountOptions } from '../config/mounts.js'
 import { callsOf } from '../key-value/client.js'
 import type { MembershipChange } from '../raft/membership.js'
 import type { Replica, SubscribeOptions } from '../replica/replica.js'
 import type { CallOptions } from '../transport/wire/call-options.js'
+import type { Mount } from './machines/mounts.js'
 import { Node } from './node.js'
 import type { NodeOptions } from './node-options.js'
 import { plainNodeStatus, plainStatus } from '../replica/status/node-status.js'
@@ -28,6 +30,7 @@ const outbox = new Outbox<Reply>(port, (reply, error) => {
 })
 const aborts = new Map<number, AbortController>()
 let machines: Readonly<Record<string, unknown>> = {}
+const mounts = new Map<string, Mount>()
 let node: Node
 let locks: ThreadLocks
 let typed: ThreadMachines
@@ -115,6 +118,12 @@ const nodeCalls: Readonly<Record<string, (...names: string[]) => Promise<unknown
   whenOpen: async (name = '') => {
     await node.whenOpen(name)
   },
+  mount: async (partition = '', path = '', mountOptions: unknown) => {
+    const mount = await node.mount(partition, path, mountOptions as MountOptions)
+    mounts.set(mount.path, mount)
+    return mount.path
+  },
+  unmount: async (path = '') => mounts.get(path)?.close(),
   closePartition: (name = '') => node.closePartition(name),
   ready: () => node.ready(),
   status: () => Promise.resolve(plainNodeStatus(node.status())),

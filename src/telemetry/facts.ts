@@ -393,6 +393,7 @@ export interface MachineProblemFacts {
     | 'unencrypted'
     | 'importing'
     | 'busy'
+    | 'mount'
     | 'migration'
     | 'disputed'
     | 'undecided'

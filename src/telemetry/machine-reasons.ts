@@ -207,6 +207,17 @@ export const machineReasons = {
       `Calls to ${partition} on ${node} wait while it ${error}`,
     help: 'Wait; `clustor status --partition PARTITION` shows the progress. A migration that a node only tries is not in the log yet, and ends when the nodes that have it are stopped.',
   }),
+  'mount-call-failed': row({
+    rank: 'warning',
+    canWait: true,
+    meaning:
+      "A call of an application's own SQLite connection has failed within the last minute, for a cause in its mount.",
+    check: null,
+    errors: ['ERR_MOUNT_CALL_FAILED'],
+    find: problemsOf('mount'),
+    sentence: ({ error }, node) => `On ${node}, ${error}`,
+    help: "The node's log has the earlier failures. `clustor status --partition PARTITION` shows the leader and this replica.",
+  }),
   'migration-failed': row({
     rank: 'fault',
     canWait: true,

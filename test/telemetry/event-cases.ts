@@ -53,6 +53,10 @@ export const eventCases = {
     { machineProblems: [{ partition: 'orders', kind: 'busy', error: 'vacuums its database' }] },
     'Calls to orders on n1 wait while it vacuums its database.',
   ],
+  'mount-call-failed': [
+    { machineProblems: [{ partition: 'orders', kind: 'mount', error: 'a call has failed' }] },
+    'On n1, a call has failed.',
+  ],
   'leader-lost': [
     happened({ kind: 'election', partition: 'orders', count: 3 }),
     'orders lost its leader and elected n1 3 times within a minute.',

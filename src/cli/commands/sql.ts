@@ -13,6 +13,7 @@ import { addClientFlags, readPositive } from '../flags.js'
 import { progressNotes } from '../progress-notes.js'
 import { formatSize } from '../quantities.js'
 import { workTimeoutMs } from '../snapshot-work.js'
+import { placementOfImport, withApplicationNode } from '../sql/application-node.js'
 import { createDatabase, hostedMachine } from '../sql/hosted-database.js'
 import { ImportSource } from '../sql/import-source.js'
 import { printRows } from '../sql/print-rows.js'
@@ -107,17 +108,22 @@ export function addSql(program: Command, context: CommandContext): void {
         "the definition's name in machines; by default the partition's, or else sql",
       )
       .option('--baseline <migration>', 'the last migration that the file includes, or none'),
-    importInto,
+    evenIfStopped(importInto),
   )
   add(
     subcommand('export', 'write a consistent, plain SQLite file').argument(
       '<file>',
       'the file to create',
     ),
-    exportFrom,
+    evenIfStopped(exportFrom),
   )
   add(subcommand('vacuum', 'give free pages back to the file system'), vacuum, workTimeoutMs)
 }
+
+const evenIfStopped =
+  (action: Action): Action =>
+  (flags, context, argument) =>
+    withApplicationNode(flags, context, (connected) => action(connected, context, argument))
 
 async function withAccess<Value>(
   flags: SqlFlags,
@@ -187,7 +193,8 @@ const importInto: Action = async (flags, context, file) => {
   await using client = await connectToAny(flags, context)
   const exists = (await client.cluster.partitions()).some((row) => row.partition === partition)
   const machines = machine === undefined ? [partition, hostedMachine] : [machine]
-  if (!exists) await createDatabase(client, { partition }, machines)
+  if (!exists)
+    await createDatabase(client, { partition, ...placementOfImport(partition, context) }, machines)
   const onWarning = (warning: string): void => output.note(`clustor: warning: ${warning}`)
   const options = { baseline, signal, onWarning, onProgress: progressNotes(output, flags) }
   const plan = await withAccess(flags, context, (send) => importFile(send, source, options))

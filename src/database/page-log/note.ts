@@ -109,6 +109,10 @@ export class NoteTaker implements WriteInterceptor {
 export const plainEntry = (head: NoteHead, nowMs: number, reply: Uint8Array): Uint8Array =>
   encodeCall(nowMs, reply, headTokens(head, 0))
 
+/** The payload of a call whose statements the engine has not seen. */
+export const unnotedEntry = (head: NoteHead, nowMs: number, reply: Uint8Array): Uint8Array =>
+  encodeCall(nowMs, reply, headTokens(head, flags.omitted))
+
 function headTokens({ name, key = null, kind, areKeysOff }: NoteHead, more: number): Token[] {
   const kindFlag = kind === 'timer' ? flags.timer : kind === 'task' ? flags.task : 0
   const all = kindFlag | (areKeysOff === true ? flags.keysOff : 0) | more

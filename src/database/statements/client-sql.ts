@@ -202,7 +202,7 @@ function hidingInCreateTable(statement: Statement): string {
  *  catalog that a query names.
  *
  *  Such an expression has no hidden columns. A statement that names one keeps the real catalog, unless it only reads the schema. */
-function hidingEngineTables({ text, tokens }: Statement, isRead: boolean): string {
+export function hidingEngineTables({ text, tokens }: Statement, isRead: boolean): string {
   if (tokens[0]?.word === 'EXPLAIN') return text
   const names = tokens.map((token) => unquoteName(token.text).toLowerCase())
   const hasHiddenColumn = names.some((name) => hiddenColumns.has(name))

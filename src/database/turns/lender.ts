@@ -43,6 +43,7 @@ export class TurnLender implements Turns {
   /** By the id in their proposal. */
   readonly #requests = new Map<string, Request>()
   readonly #awaited = new Map<number, AwaitedWrite>()
+  readonly #watched = new Map<number, () => void>()
   #lent: LentTurn | null = null
   #watch: NodeJS.Timeout | null = null
 
@@ -99,7 +100,14 @@ export class TurnLender implements Turns {
     return { flush, isLast }
   }
 
+  /** Calls back when this replica, whether it leads or not, applies a write. @returns a function that ends the watch. */
+  watchWrite(id: number, onApplied: () => void): () => void {
+    this.#watched.set(id, onApplied)
+    return () => this.#watched.delete(id)
+  }
+
   noteWrite(id: number, hasTakenEffect: boolean): void {
+    if (hasTakenEffect) this.#watched.get(id)?.()
     this.#awaited.get(id)?.resolve(hasTakenEffect ? 'committed' : 'lost')
     this.#awaited.delete(id)
   }
@@ -114,9 +122,18 @@ export class TurnLender implements Turns {
     const { borrower } = request
     invariant(this.#lent === null, 'P10', { borrower, holder: this.#lent?.loan.borrower })
     const [grant, term] = [leader.grant(), ports.leadingTerm()]
-    const outcomeOf = (writeId: number): Promise<FlushOutcome> =>
-      new Promise((resolve) => this.#awaited.set(writeId, { term, resolve }))
-    const turn = new LentTurn({ log: leader.log, grant, term, borrower, outcomeOf }, ports)
+    const outcomeOf = async (writeId: number): Promise<FlushOutcome> => {
+      const outcome = await new Promise<FlushOutcome>((resolve) =>
+        this.#awaited.set(writeId, { term, resolve }),
+      )
+      // A borrower that has kept its turn may be waiting to apply this write.
+      if (borrower !== null && turn.isOpen) ports.announceCommit()
+      return outcome
+    }
+    const turn: LentTurn = new LentTurn(
+      { log: leader.log, grant, term, borrower, outcomeOf },
+      ports,
+    )
     this.#lent = request.turn = turn
     request.resolve(turn)
     // The borrower may need the entries before its turn, and no later append would tell it that they are committed.

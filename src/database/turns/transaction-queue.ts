@@ -1,6 +1,7 @@
 import { ClustorError } from '../../base/errors.js'
 import { Fifo } from '../../base/fifo.js'
 import type { TransactionWish } from '../../machine/entries/sql-partition.js'
+import { Semaphore } from '../../os/semaphore.js'
 import type { PageLog } from '../../sqlite/page-log/page-log.js'
 import { sqliteStoreOf } from '../../sqlite/store.js'
 import { asEnding, transactionLocked } from '../statements/transactions.js'
@@ -24,6 +25,16 @@ interface Waiter extends TransactionWish {
   readonly reject: (error: unknown) => void
 }
 
+/** Something that this node does during a turn. */
+export interface TurnUser {
+  /** Whether its replica must have applied every write before the turn. */
+  readonly readsCommitted: boolean
+  /** Asked before the turn is requested. */
+  isWanted(): boolean
+  /** Resolves when it has ended the turn. */
+  run(turn: Turn, log: PageLog): Promise<void>
+}
+
 /** Everybody waits while a borrower catches up. One that needs longer uses the leader for a while. */
 const catchUpMs = 250
 const laggingMs = 5_000
@@ -32,6 +43,8 @@ const laggingMs = 5_000
 export class TransactionQueue {
   readonly #host: QueueHost
   readonly #waiting = new Fifo<Waiter>()
+  /** A replica has one writer, so it uses one turn at a time. */
+  readonly #writer = new Semaphore(1)
   #isServing = false
   #waitTimer: NodeJS.Timeout | undefined
   #laggingUntilMs = -Infinity
@@ -44,7 +57,7 @@ export class TransactionQueue {
   begin({ areKeysOff, client }: TransactionWish): Promise<PageTransaction | null> {
     const nowMs = performance.now()
     const isLagging = nowMs < this.#laggingUntilMs && this.#host.ports.leadingTerm() === 0
-    if (isLagging || this.#log === null) return Promise.resolve(null)
+    if (isLagging || this.log === null) return Promise.resolve(null)
     return new Promise((resolve, reject) => {
       this.#waiting.push({
         areKeysOff,
@@ -61,8 +74,13 @@ export class TransactionQueue {
     return this.#waiting.length
   }
 
+  /** @returns false if this replica cannot use a turn now. @throws (by rejection) why it has got none. */
+  useTurn(user: TurnUser): Promise<boolean> {
+    return this.#writer.run(() => this.#useTurn(user))
+  }
+
   /** Null unless transactions can run here. */
-  get #log(): PageLog | null {
+  get log(): PageLog | null {
     if (!this.#host.isAvailable()) return null
     const { file } = sqliteStoreOf(this.#host.machine.state)
     return file.logsPages ? file.pageLog : null
@@ -71,8 +89,13 @@ export class TransactionQueue {
   async #serve(): Promise<void> {
     this.#isServing = true
     this.#expireWaiters()
+    const user: TurnUser = {
+      readsCommitted: false,
+      isWanted: () => this.#waiting.length > 0,
+      run: (turn, log) => this.#run(turn, log),
+    }
     while (this.#waiting.length > 0) {
-      const isUsed = await this.#useTurn().catch((error: unknown) => {
+      const isUsed = await this.useTurn(user).catch((error: unknown) => {
         this.#host.ports.stopIfInvariant(error)
         return error instanceof ClustorError && error.code === 'ERR_ABORTED'
       })
@@ -82,24 +105,27 @@ export class TransactionQueue {
     this.#isServing = false
   }
 
-  /** @returns false if this replica cannot use a turn now. @throws why it has got none. */
-  async #useTurn(): Promise<boolean> {
+  async #useTurn(user: TurnUser): Promise<boolean> {
+    const { readsCommitted } = user
     const { ports, lender } = this.#host
-    const log = this.#log
-    if (log === null) return false
+    const log = this.log
+    if (log === null || !user.isWanted()) return false
     const leads = ports.leadingTerm() !== 0
     const turn = await (leads
-      ? lender.request({ borrower: null, readsCommitted: false })
+      ? lender.request({ borrower: null, readsCommitted })
       : BorrowedTurn.take(ports, log))
-    if (!leads && turn.grant.checksum !== this.#log?.newestChecksum) await this.#catchUp(turn, log)
+    const seesUncommitted = (): boolean => readsCommitted && log.isAhead
+    if (!leads && (turn.grant.checksum !== this.log?.newestChecksum || seesUncommitted()))
+      await this.#catchUp(turn, log)
     const isUsable =
       turn.isOpen &&
-      this.#log === log &&
+      this.log === log &&
       !log.isInvalidated &&
+      !seesUncommitted() &&
       turn.grant.checksum === log.newestChecksum &&
       // A replica that has been elected meanwhile uses its writer for other calls.
       leads === (ports.leadingTerm() !== 0)
-    if (isUsable) await this.#run(turn, log)
+    if (isUsable) await user.run(turn, log)
     else turn.end()
     return isUsable
   }
@@ -108,7 +134,7 @@ export class TransactionQueue {
     const { ports } = this.#host
     try {
       await ports.whenApplied(grant.base, catchUpMs)
-      if (this.#log === log && ports.leadingTerm() === 0) log.report('caught-up')
+      if (this.log === log && ports.leadingTerm() === 0) log.report('caught-up')
     } catch {
       this.#laggingUntilMs = performance.now() + laggingMs
     }

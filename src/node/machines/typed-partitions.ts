@@ -9,7 +9,7 @@ import type { NodeConfig } from '../../config/node-config.js'
 import { readPartitionName } from '../../config/settings.js'
 import type { ClusterAdministration } from '../../control-plane/administration.js'
 import type { Comparison } from '../../control-plane/comparison.js'
-import { checkedCode } from '../../machine/definition.js'
+import { checkedCode, codeOf } from '../../machine/definition.js'
 import { activationOf } from '../../machine/handle.js'
 import type { AnyDefinition, MachineAccess } from '../../machine/handle.js'
 import { createReplicated, leadershipLost } from '../../machine/leader-job.js'
@@ -36,6 +36,7 @@ import { Activations } from './activations.js'
 import { Databases } from './databases.js'
 import { Disputes } from './disputes.js'
 import { FileWatch } from './file-watch.js'
+import { Mounts } from './mounts.js'
 import { StateWatch } from './state-watch.js'
 
 /** How to create or open a typed partition. Without `timeoutMs`, `replicate` waits for as long as the cluster has no quorum. */
@@ -54,7 +55,10 @@ export interface TypedPartitionPorts {
   readonly host: PartitionHost
   readonly authority: Authority
   readonly reconciler: Pick<Reconciler, 'ready'>
-  readonly operations: Pick<ClusterAdministration, 'createPartition' | 'compareReplicas'>
+  readonly operations: Pick<
+    ClusterAdministration,
+    'createPartition' | 'partitions' | 'compareReplicas'
+  >
   readonly call: PeerNetwork['call']
   readonly callReplica: PeerNetwork['callReplica']
   readonly members: ClusterMembers
@@ -68,11 +72,14 @@ export const accessOfHandle = new WeakMap<object, Required<MachineAccess> & Lead
 
 const replicateKeys = keysOf<ReplicateOptions>({ timeoutMs: 0, signal: 0, replicas: 0, machine: 0 })
 const retryMs = 20
+/** As `replicas`. Each node that mounts a database needs a replica of it. */
+const everyNode = 0
 /** A partition that this node does not hold may be moved to it. */
 const absentMs = 100
 
 /** The partitions of a node that run definitions of `defineMachine`. */
 export class TypedPartitions {
+  readonly mounts: Mounts
   readonly #ports: TypedPartitionPorts
   readonly #activations: Activations
   readonly #states: StateWatch
@@ -98,6 +105,12 @@ export class TypedPartitions {
     this.#disputes = new Disputes({ ...ports, compare })
     this.#databases = new Databases({ ...ports, compare, peers: () => transport.status() })
     this.#files = new FileWatch(ports)
+    this.mounts = new Mounts({
+      closing: this.#closing.signal,
+      onProblem: ports.onProblem,
+      replica: (name) => this.#replica(name),
+      openDatabase: (name, timeoutMs) => this.#openToMount(name, timeoutMs),
+    })
     this.#states = new StateWatch({
       tasks: ports.tasks,
       members: ports.members,
@@ -125,6 +138,7 @@ export class TypedPartitions {
       ...this.#files.problems(),
       ...this.#disputes.problems(),
       ...this.#databases.problems(),
+      ...this.mounts.problems(),
       ...this.#activations.failedMigrations(),
     ]
   }
@@ -175,6 +189,31 @@ export class TypedPartitions {
     if (snapshots.length === 0) return null
     const late = pause(this.#ports.config.options.shutdownTimeoutMs, undefined, { ref: false })
     return Promise.race([Promise.allSettled(snapshots), late])
+  }
+
+  async #openToMount(name: string, timeoutMs: number): Promise<void> {
+    const { reconciler, operations } = this.#ports
+    let kind: string | null | undefined
+    // After a start, this node's own copy of the placement may not have the partition yet.
+    await untilDone(name, { timeoutMs, closing: this.#closing.signal }, async () => {
+      await reconciler.ready()
+      kind = (await operations.partitions()).find(({ partition }) => partition === name)?.machine
+      return true
+    })
+    const replicas = kind === undefined ? everyNode : undefined
+    await this.replicate(name, this.#databaseFor(kind ?? name), { timeoutMs, replicas })
+  }
+
+  /** The database of that name in `machines`, or else the only one. */
+  #databaseFor(wanted: string): AnyDefinition {
+    const databases = Object.entries(this.#ports.machines ?? {}).filter(([, factory]) =>
+      isDatabase(codeOf(factory)?.newest ?? inactive),
+    )
+    const found =
+      databases.length === 1 ? databases[0] : databases.find(([kind]) => kind === wanted)
+    if (found !== undefined) return found[1] as AnyDefinition
+    const message = `mount needs a database in machines, such as { ${wanted}: defineDatabase({}) }`
+    throw new ClustorError('ERR_INVALID_ARGUMENT', message)
   }
 
   #kindsOf(definition: unknown, wanted: string | undefined): readonly string[] {

@@ -7,11 +7,14 @@ import { runWithLock } from '../../client/cluster-lock.js'
 import type { HeldLock, WithLockOptions } from '../../client/cluster-lock.js'
 import type { ClusterAdministration } from '../../control-plane/administration.js'
 import { administrationCalls } from '../../control-plane/administration.js'
+import type { MountOptions } from '../../config/mounts.js'
+import { attachDrivers } from '../../database/mount/drivers.js'
 import { KeyValueClient } from '../../key-value/client.js'
 import type { AnyDefinition } from '../../machine/handle.js'
 import type { Replicated } from '../../machine/leader-job.js'
 import { problemTeller } from '../../telemetry/logger.js'
 import type { Logger } from '../../telemetry/logger.js'
+import type { Mount } from '../machines/mounts.js'
 import type { ReplicateOptions } from '../machines/typed-partitions.js'
 import type { NodeStatus } from '../../replica/status/node-status.js'
 import { keysOf, warnUnknown } from '../../options/check.js'
@@ -93,6 +96,18 @@ export class ThreadNode {
   ): Promise<Replicated<Definition>> {
     const node = { partition: name, closing: this.#ending.signal, onProblem: this.#calls.onProblem }
     return replicateInThread(this.#calls, node, definition, options)
+  }
+
+  /** As `Node.mount`. Afterwards `new Database(path)` of better-sqlite3 or `node:sqlite` opens the replicated database. Each worker
+   *  thread that uses it must import `clustor/register`. */
+  async mount(partition: string, path: string, options: MountOptions = {}): Promise<Mount> {
+    attachDrivers()
+    const mounted = await this.#calls.call<string>('node', 'mount', [partition, path, options])
+    let closed: Promise<void> | undefined
+    return {
+      path: mounted,
+      close: () => (closed ??= this.#closing ?? this.#calls.call('node', 'unmount', [mounted])),
+    }
   }
 
   /** As `Node.whenOpen`. */

@@ -8,7 +8,7 @@ import { prepareOwn } from './own-statement.js'
 
 export type Connect = (path: string) => SqliteConnection
 
-interface Extensible extends SqliteConnection {
+export interface Extensible extends SqliteConnection {
   loadExtension(path: string): unknown
 }
 
@@ -83,8 +83,12 @@ export class Driver {
 
 /** A connection that the user's code never sees loads it, so `connect` need not allow extensions. */
 function loadInto(sample: SqliteConnection): NativeLibrary {
+  return loadThrough(new (driverClassOf(sample))(':memory:', { allowExtension: true }))
+}
+
+/** Loads the addon into the SQLite of a connection, and closes that connection. */
+export function loadThrough(loader: Extensible): NativeLibrary {
   const { sqlite } = loadAddon()
-  const loader = new (driverClassOf(sample))(':memory:', { allowExtension: true })
   try {
     loader.loadExtension(sqlite.extensionFile())
   } finally {

@@ -69,6 +69,11 @@ export class PageLog {
     this.#fileId = fileIdIn(position)
   }
 
+  /** For mounted connections, which read its commits from other threads. */
+  get store(): NativePageStore {
+    return this.#store
+  }
+
   get pageBytes(): number {
     return this.#native.status(this.#store).pageBytes
   }

@@ -1,0 +1,62 @@
+/** `clustor/register`: runs the node of the configuration file inside an application, and mounts its databases
+ *  (docs/guide/existing-applications.md). It is synchronous, so that no module of the application is evaluated before that. */
+import { basename, resolve } from 'node:path'
+import { isMainThread } from 'node:worker_threads'
+
+import { ClustorError } from '../../base/errors.js'
+import type { NodeConfig } from '../../config/node-config.js'
+import { attachDrivers } from '../../database/mount/drivers.js'
+import { claimMountPath } from '../../database/mount/placeholder.js'
+import { readApplicationConfig } from '../config-file.js'
+import { noteError } from './shared.js'
+import { startNodeThread } from './start-thread.js'
+
+/** Child processes inherit the flag that loads this module. This tells them whose data directory is taken. */
+const takenVariable = 'CLUSTOR_REGISTERED_DIRECTORY'
+/** With NODE_OPTIONS, these load this module too. The application is their child. */
+const packageManager = /^(npm|npx|pnpm|yarn|corepack)(-cli)?(\.[cm]?js)?$/
+
+function startNode(): void {
+  const config = readApplicationConfig(process.env)
+  if (config === null) {
+    // A child process may have another working directory.
+    if (takenVariable in process.env) return
+    const file = resolve(process.env['CLUSTOR_CONFIG'] ?? 'clustor.toml')
+    const message = `${file} cannot be read, or has no mount; it needs a table such as [mounts.shop] with path = "app.db"`
+    throw new ClustorError('ERR_INVALID_ARGUMENT', message)
+  }
+  const directory = resolve(config.node.dataDir)
+  if (process.env[takenVariable] === directory) return
+  process.env[takenVariable] = directory
+  const mounts = config.mounts.map((mount) => ({
+    ...mount,
+    path: claimMountPath(mount.path, mount.partition),
+  }))
+  startNodeThread({ node: withAbsolutePaths(config.node), mounts })
+}
+
+/** The application may change its working directory. */
+function withAbsolutePaths(config: NodeConfig): NodeConfig {
+  const { dataDir, walDir, snapshotDir, keysFile, backupTo } = config
+  const absolute = (path: string | null): string | null =>
+    path === null || path.includes('://') ? path : resolve(path)
+  return {
+    ...config,
+    dataDir: resolve(dataDir),
+    walDir: absolute(walDir),
+    snapshotDir: absolute(snapshotDir),
+    keysFile: absolute(keysFile),
+    backupTo: absolute(backupTo),
+  }
+}
+
+if (!isMainThread) attachDrivers()
+else if (!packageManager.test(basename(process.argv[1] ?? ''))) {
+  try {
+    attachDrivers()
+    startNode()
+  } catch (error) {
+    noteError(error)
+    process.exit(1)
+  }
+}

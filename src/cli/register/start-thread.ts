@@ -1,0 +1,74 @@
+/** The application's side of the node's thread. The node never keeps the process alive, and drains before the process ends. */
+import { subscribe } from 'node:diagnostics_channel'
+import { constants } from 'node:os'
+import { Worker } from 'node:worker_threads'
+
+import { ClustorError } from '../../base/errors.js'
+import { loadAddon } from '../../native/addon.js'
+import { registerThreadScript } from '../../native/package-files.js'
+import type { ApplicationConfig } from '../config-file.js'
+import { note, noteError, phases, startLockWaitMs } from './shared.js'
+import type { ThreadData, ThreadMessage } from './shared.js'
+
+const stopSignals = ['SIGINT', 'SIGTERM'] as const
+/** Added to the node's own time limits, which name the cause of a delay. */
+const marginMs = 60_000
+
+/** Blocks until the databases are mounted, or ends the process. @throws ERR_TIMEOUT */
+export function startNodeThread(config: ApplicationConfig): void {
+  const phase = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT))
+  const worker = new Worker(registerThreadScript(), {
+    name: 'clustor',
+    workerData: { ...config, phase } satisfies ThreadData,
+    // The application's loaders and preloaded modules are not for this thread.
+    execArgv: [],
+    env: { ...process.env, NODE_OPTIONS: '' },
+  })
+  const send = (message: ThreadMessage): void => worker.postMessage(message)
+  worker.unref()
+  worker.on('error', noteError).on('exit', () => {
+    Atomics.store(phase, 0, phases.ended)
+    note('the node has ended, so the application ends too')
+    process.exit(1)
+  })
+  const startMs = config.mounts.reduce(
+    (sum, mount) => sum + mount.openTimeoutMs + startLockWaitMs(mount),
+    marginMs,
+  )
+  if (Atomics.wait(phase, 0, phases.starting, startMs) === 'timed-out')
+    throw new ClustorError('ERR_TIMEOUT', `the node has not started within ${startMs} ms`)
+  // The thread has printed its error.
+  if (Atomics.load(phase, 0) === phases.ended) process.exit(1)
+  deferUnhandledSignals()
+  subscribe('tracing:net.server.listen:asyncStart', () => send('listening'))
+  afterExitListeners(() => {
+    const { drainDelayMs, shutdownTimeoutMs } = config.node.options
+    send('stop')
+    Atomics.wait(phase, 0, phases.mounted, drainDelayMs + 3 * shutdownTimeoutMs + marginMs)
+    loadAddon().mounts.raiseStopSignal()
+  })
+}
+
+/** While the application has no listener for a signal, the node's thread gets it. A new listener replaces that arrangement. */
+function deferUnhandledSignals(): void {
+  const defer = (event: string | symbol): void => {
+    const signal = stopSignals.find((name) => name === event)
+    if (signal !== undefined && process.listenerCount(signal) === 0)
+      loadAddon().mounts.deferStopSignal(constants.signals[signal])
+  }
+  stopSignals.forEach(defer)
+  process.on('removeListener', defer)
+}
+
+/** The application's own listeners, which it adds later, may still use the database. */
+function afterExitListeners(callback: () => void): void {
+  const emitter: NodeJS.EventEmitter = process
+  const emit = emitter.emit.bind(emitter)
+  emitter.emit = (event: string | symbol, ...values: unknown[]) => {
+    try {
+      return emit(event, ...values)
+    } finally {
+      if (event === 'exit') callback()
+    }
+  }
+}

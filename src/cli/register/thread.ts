@@ -1,0 +1,111 @@
+/** The thread in which `clustor/register` runs its node. */
+import { setTimeout as pause } from 'node:timers/promises'
+import { parentPort, workerData } from 'node:worker_threads'
+
+import type { ConfiguredMount } from '../../config/mounts.js'
+import { runNode } from '../../index.js'
+import type { Node, NodeProgram } from '../../index.js'
+import { loadAddon } from '../../native/addon.js'
+import { openHostedNode, sayTroubles } from '../hosted-node.js'
+import { note, noteError, phases, startLockWaitMs } from './shared.js'
+import type { ThreadData, ThreadMessage } from './shared.js'
+
+const signalPollMs = 100
+/** How often a start that takes long says why. */
+const waitingNoteMs = 10_000
+
+const { node: config, mounts, phase } = workerData as ThreadData
+const native = loadAddon().mounts
+const listening = whenSent('listening')
+const stopped = Promise.race([whenSent('stop'), whenSignalled()])
+/** They resolve when the start locks are released. */
+const releases: Promise<unknown>[] = []
+
+process.on('exit', () => {
+  native.raiseStopSignal()
+  enter(phases.ended)
+})
+process.on('uncaughtExceptionMonitor', noteError)
+await runNode({
+  dataDir: config.dataDir,
+  stopped: stopped.then(() => 'drain'),
+  open,
+  onRejoin: ({ message }, aside) =>
+    note(`${message}; the node is rejoining the cluster, and its old data is in ${aside}`),
+}).catch(noteError)
+process.exit()
+
+async function open(): Promise<NodeProgram> {
+  const { node, logger } = await openHostedNode(config, note)
+  const troubles = sayTroubles(node, logger)
+  return {
+    node,
+    start: () => start(node),
+    drain: async () => {
+      await Promise.race([Promise.all(releases), pause(config.options.shutdownTimeoutMs)])
+      await node.drain()
+    },
+    close: () => {
+      troubles[Symbol.dispose]()
+      return node.close()
+    },
+  }
+}
+
+async function start(node: Node): Promise<void> {
+  for (const { partition, path, startLockMs: _, ...options } of mounts)
+    await explainingDelay(node, `the database ${partition}`, node.mount(partition, path, options))
+  // After a rejoin the application is running already.
+  if (Atomics.load(phase, 0) !== phases.starting) return
+  // Every node takes its locks in the same order.
+  for (const mount of mounts.toSorted((left, right) => (left.partition < right.partition ? -1 : 1)))
+    if (mount.startLockMs > 0)
+      await explainingDelay(
+        node,
+        'the application to start on another node',
+        takeStartLock(node, mount),
+      )
+  enter(phases.mounted)
+}
+
+/** Resolves when the lock is held. That lasts until the application listens or ends, or for `startLockMs`. */
+function takeStartLock(node: Node, mount: ConfiguredMount): Promise<void> {
+  return new Promise((resolve, reject) => {
+    let onFailure = reject
+    const hold = (): Promise<unknown> => {
+      onFailure = noteError
+      resolve()
+      return Promise.race([listening, stopped, pause(mount.startLockMs)])
+    }
+    const held = node.withLock(`start/${mount.partition}`, hold, {
+      timeoutMs: startLockWaitMs(mount),
+    })
+    releases.push(held.catch((error: unknown) => onFailure(error)))
+  })
+}
+
+async function explainingDelay(node: Node, subject: string, work: Promise<unknown>): Promise<void> {
+  const timer = setInterval(() => {
+    node.why
+      .reasons()
+      .then(([reason]) => note(`waiting for ${subject}. ${reason?.sentence ?? ''}`), noteError)
+  }, waitingNoteMs)
+  await work.finally(() => clearInterval(timer))
+}
+
+function whenSent(wanted: ThreadMessage): Promise<void> {
+  return new Promise((resolve) => {
+    parentPort?.on('message', (message: ThreadMessage) => {
+      if (message === wanted) resolve()
+    })
+  })
+}
+
+async function whenSignalled(): Promise<void> {
+  while (!native.hasStopSignal()) await pause(signalPollMs)
+}
+
+function enter(next: number): void {
+  Atomics.store(phase, 0, next)
+  Atomics.notify(phase, 0)
+}

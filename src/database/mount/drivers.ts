@@ -1,0 +1,127 @@
+/** Finds the SQLite drivers of this thread, and prepares each for mounts. */
+import { createRequire } from 'node:module'
+import { resolve } from 'node:path'
+
+import { loadAddon } from '../../native/addon.js'
+import { mountResultCodes } from '../../native/mounts.js'
+import { loadThrough } from '../../sqlite/driver/extension.js'
+import type { Extensible } from '../../sqlite/driver/extension.js'
+import { DriverGuard } from './driver-guard.js'
+
+type ConnectionClass = new (...settings: unknown[]) => Extensible
+
+/** The exports of better-sqlite3's binary. */
+interface BetterSqliteAddon {
+  Database: ConnectionClass
+  readonly Statement: { readonly prototype: object }
+  readonly StatementIterator: { readonly prototype: object }
+}
+
+interface NodeSqliteConnection {
+  prepare(sql: string): { iterate?(): object }
+}
+
+/** On the global object, because a program may load this module from the package and from its own bundle. */
+const isAttached = Symbol.for('clustor.driversAttached')
+
+/** Lets the connections of this thread use mounts, also those of drivers that are loaded later. */
+export function attachDrivers(): void {
+  if (isAttached in globalThis) return
+  loadAddon()
+  Object.defineProperty(globalThis, isAttached, { value: true })
+  attachNodeSqlite()
+  for (const [file, module] of Object.entries(createRequire(resolve('package.json')).cache))
+    if (file.endsWith('.node')) watchAddon(module?.exports)
+  const dlopen = process.dlopen.bind(process)
+  process.dlopen = (module: { readonly exports?: unknown }, ...rest) => {
+    dlopen(module, ...rest)
+    watchAddon(module.exports)
+  }
+}
+
+function attachNodeSqlite(): void {
+  const { DatabaseSync } = loadNodeSqlite() ?? {}
+  if (DatabaseSync === undefined || !('loadExtension' in DatabaseSync.prototype)) return
+  const sample = new DatabaseSync(':memory:', { allowExtension: true })
+  const connection = sample as NodeSqliteConnection
+  const statement = connection.prepare('SELECT 1')
+  const guard = new DriverGuard(({ code, message }) =>
+    Object.assign(new Error(message), {
+      code: 'ERR_SQLITE_ERROR',
+      errcode: code,
+      errstr: message.split(':')[0],
+    }),
+  )
+  guard.guardStatements(prototypeOf(statement))
+  const iterator = statement.iterate?.()
+  // In early versions, each iterator has methods of its own.
+  if (iterator !== undefined && !Object.hasOwn(iterator, 'next'))
+    guard.guardMethods(prototypeOf(iterator))
+  else guard.guardResults(prototypeOf(statement), 'iterate')
+  guard.guardResults(prototypeOf(sample), 'createTagStore')
+  guard.guardConnections(prototypeOf(sample))
+  loadAddon().mounts.attach(loadThrough(sample))
+}
+
+/** An application that does not use the module should not get its warning. */
+function loadNodeSqlite(): { readonly DatabaseSync?: ConnectionClass } | undefined {
+  const original = Object.getOwnPropertyDescriptor(process, 'emitWarning') ?? {}
+  process.emitWarning = () => undefined
+  try {
+    return process.getBuiltinModule('node:sqlite') as ReturnType<typeof loadNodeSqlite>
+  } finally {
+    Object.defineProperty(process, 'emitWarning', original)
+  }
+}
+
+/** better-sqlite3 initializes its binary just before its first connection. */
+function watchAddon(addon: unknown): void {
+  if (!isBetterSqlite(addon)) return
+  const { Database } = addon
+  addon.Database = new Proxy(Database, {
+    construct(_, settings: unknown[]) {
+      addon.Database = Database
+      attachBetterSqlite(addon, settings.length)
+      return new Database(...settings)
+    },
+  })
+}
+
+const isBetterSqlite = (addon: unknown): addon is BetterSqliteAddon =>
+  typeof addon === 'object' &&
+  addon !== null &&
+  ['Database', 'Statement', 'StatementIterator', 'Backup'].every((name) => name in addon)
+
+function attachBetterSqlite(
+  { Database, Statement, StatementIterator }: BetterSqliteAddon,
+  settingCount: number,
+): void {
+  // Two names, three flags (in memory, read-only, must exist) and a timeout. Each version adds optional settings.
+  const settings = [':memory:', ':memory:', true, false, false, 0]
+  const sample = new Database(
+    ...Array.from({ length: settingCount }, (_, at) => settings[at] ?? null),
+  )
+  const SqliteError = errorClassOf(sample)
+  const guard = new DriverGuard(({ code, message }) => new SqliteError(message, nameOfCode(code)))
+  guard.guardStatements(Statement.prototype)
+  guard.guardMethods(StatementIterator.prototype)
+  guard.guardConnections(prototypeOf(sample))
+  loadAddon().mounts.attach(loadThrough(sample))
+}
+
+function errorClassOf(connection: Extensible): new (message: string, code: string) => Error {
+  try {
+    connection.exec('not SQL')
+  } catch (error) {
+    return (error as Error).constructor as ReturnType<typeof errorClassOf>
+  }
+  throw new TypeError('the SQLite driver has accepted invalid SQL')
+}
+
+function nameOfCode(code: number): string {
+  const find = (wanted: number): string | undefined =>
+    Object.entries(mountResultCodes).find(([, each]) => each === wanted)?.[0]
+  return find(code) ?? find(code & 0xff) ?? 'SQLITE_ERROR'
+}
+
+const prototypeOf = (object: object): object => Object.getPrototypeOf(object) as object

@@ -1,0 +1,164 @@
+import { ClustorError, messageOf } from '../../base/errors.js'
+import { StorageFault } from '../../machine/storage/storage.js'
+import { loadAddon } from '../../native/addon.js'
+import { mountReplyFlags, mountResultCodes, mountSteps } from '../../native/mounts.js'
+import type {
+  MountFailure,
+  MountRequestArguments,
+  NativeMount,
+  NativeMountRequest,
+} from '../../native/mounts.js'
+import { Deadline } from './deadline.js'
+import type { MountedDatabase } from './mounted-database.js'
+import { ThreadWriter } from './thread-writer.js'
+import type { Draft } from './write-lock.js'
+
+export interface ServerSettings {
+  /** Absolute, and without symbolic links. */
+  readonly path: string
+  readonly staleMs: number
+  readonly timeoutMs: number
+  /** Hears why a call of a connection has failed. */
+  readonly onFailure: (message: string) => void
+}
+
+interface Request {
+  readonly handle: NativeMountRequest
+  readonly step: (typeof mountSteps)[number] | undefined
+  readonly thread: number
+  readonly deadline: Deadline
+  readonly changesSchema: boolean
+}
+
+/** A deferred transaction may only read, so it waits no longer than this for another writer. */
+const optionalLockMs = 2_000
+const { hasLock, isConfirmed, hasEngineWrite } = mountReplyFlags
+
+/** Answers the requests of the connections that other threads have opened on one path (native/sqlite/mount/mount.h). */
+export class MountServer {
+  readonly #native = loadAddon().mounts
+  readonly #mount: NativeMount
+  readonly #database: MountedDatabase
+  readonly #settings: ServerSettings
+  readonly #writers = new Map<number, ThreadWriter>()
+  readonly #closing = new AbortController()
+
+  /** @throws ERR_LOCKED if the path is mounted already. */
+  constructor(database: MountedDatabase, settings: ServerSettings) {
+    const { path, staleMs, timeoutMs } = settings
+    const mount = this.#native.open(path, staleMs, timeoutMs, (...request) =>
+      this.#receive(request),
+    )
+    if (mount === null)
+      throw new ClustorError('ERR_LOCKED', `${path} is mounted already; close that mount first`, {
+        fields: { path },
+      })
+    this.#mount = mount
+    this.#database = database
+    this.#settings = settings
+  }
+
+  close(): void {
+    this.#closing.abort()
+    this.#native.close(this.#mount)
+    for (const writer of this.#writers.values()) writer.release()
+  }
+
+  #receive([handle, number, thread, leftMs, changesSchema, report]: MountRequestArguments): void {
+    const step = mountSteps[number]
+    if (step === 'report') this.#settings.onFailure(report)
+    else if (step === 'release') this.#writers.get(thread)?.release()
+    else {
+      const request = {
+        handle,
+        step,
+        thread,
+        changesSchema,
+        deadline: new Deadline(leftMs, this.#closing.signal),
+      }
+      this.#serve(request).catch((error: unknown) => this.#fail(request, error))
+    }
+  }
+
+  #serve(request: Request): Promise<void> {
+    const { step, deadline } = request
+    if (step === 'read') return this.#read(request)
+    if (step === 'commit') return this.#commit(request)
+    if (step !== 'lock-if-free') return this.#lock(request)
+    return this.#lock({ ...request, deadline: deadline.shortenedTo(optionalLockMs) }).catch(() => {
+      this.#writers.get(request.thread)?.release()
+      return this.#read(request)
+    })
+  }
+
+  async #read({ handle, deadline }: Request): Promise<void> {
+    const { store } = await this.#database.read(deadline)
+    this.#native.reply(this.#mount, handle, isConfirmed, store)
+  }
+
+  async #lock({ handle, step, thread, deadline }: Request): Promise<void> {
+    const writer = this.#writerOf(thread)
+    const { lock, wasKept } = await writer.lock(deadline)
+    // The statement's own commit usually confirms what it has read.
+    const confirmsLater = wasKept && step === 'lock-for-statement'
+    const { store } = wasKept && !confirmsLater ? await this.#database.read(deadline) : lock.log
+    const flags = confirmsLater ? hasLock : hasLock | isConfirmed
+    if (!this.#native.reply(this.#mount, handle, flags, store)) writer.release()
+  }
+
+  async #commit({ handle, thread, deadline, changesSchema }: Request): Promise<void> {
+    const draft: Draft = { changesSchema, adopt: ({ store }) => this.#native.adopt(handle, store) }
+    const write = await this.#writerOf(thread).commit(draft, deadline)
+    this.#native.reply(this.#mount, handle, write.hasEngineWrite ? hasEngineWrite : 0, null)
+  }
+
+  #fail({ handle, step, thread }: Request, error: unknown): void {
+    const { code, message } = failureOf(error, step)
+    if (step !== 'read') this.#writers.get(thread)?.release()
+    this.#native.fail(this.#mount, handle, code, message)
+    if (!this.#closing.signal.aborted) this.#settings.onFailure(message)
+  }
+
+  #writerOf(thread: number): ThreadWriter {
+    const writer =
+      this.#writers.get(thread) ??
+      new ThreadWriter({
+        database: this.#database,
+        client: `a connection to ${this.#settings.path}`,
+        isWriting: () => this.#native.isWriter(this.#mount, thread),
+        onIdle: () => this.#writers.delete(thread),
+      })
+    this.#writers.set(thread, writer)
+    return writer
+  }
+}
+
+/** Each message begins with SQLite's own for that code where programs look for it. */
+function failureOf(error: unknown, step: Request['step']): MountFailure {
+  const cause = messageOf(error)
+  const code = error instanceof ClustorError ? error.code : null
+  const failure = (name: keyof typeof mountResultCodes, message: string): MountFailure => ({
+    code: mountResultCodes[name],
+    message,
+  })
+  if (code === 'ERR_PROPOSAL_LOST' && step === 'commit')
+    return failure(
+      'SQLITE_IOERR_FSYNC',
+      `${cause}; the next successful read shows whether it was stored`,
+    )
+  if (code === 'ERR_DISK_FULL' || (error instanceof StorageFault && error.kind === 'full'))
+    return failure('SQLITE_FULL', `database or disk is full: ${cause}`)
+  if (code === 'ERR_FORBIDDEN')
+    return failure('SQLITE_AUTH', `not authorized: ${cause}; nothing was stored`)
+  if (code === 'ERR_FROZEN')
+    return failure('SQLITE_READONLY', `attempt to write a readonly database: ${cause}`)
+  if (code === 'ERR_ABORTED' || step === 'commit')
+    return failure(
+      'SQLITE_BUSY',
+      `database is locked: ${cause}; nothing was stored, so run it again`,
+    )
+  return failure(
+    'SQLITE_PROTOCOL',
+    `the replicated database was not available within timeoutMs: ${cause}; run clustor why`,
+  )
+}

@@ -1,0 +1,139 @@
+import { ClustorError, messageOf } from '../../base/errors.js'
+import type { PageLog } from '../../sqlite/page-log/page-log.js'
+import type { Database } from '../runtime/database.js'
+import type { FlushOutcome } from '../turns/turn.js'
+import type { Deadline } from './deadline.js'
+import type { SubmittedWrite } from './submitted-write.js'
+import { replicaBehind, WriteLock } from './write-lock.js'
+import type { Draft, ReplicaWriter } from './write-lock.js'
+
+/** This node's replica of a database, which may come and go. */
+export interface ReplicaPorts {
+  /** @throws ERR_UNAVAILABLE while it is not running. */
+  database(): Database
+  /** A linearizable read on the replica. */
+  read<Value>(serve: () => Value, timeoutMs: number): Promise<Value>
+}
+
+/** The reads and commits of a mount, through elections and repairs (docs/explanation/mounts.md). */
+export class MountedDatabase {
+  readonly #ports: ReplicaPorts
+  /** Writes that may yet commit, each with whether its connection has stopped waiting. */
+  readonly #undecided = new Map<SubmittedWrite, () => boolean>()
+
+  constructor(ports: ReplicaPorts) {
+    this.#ports = ports
+  }
+
+  /** Waits until the replica has every acknowledged write. A write with an unknown outcome is then there, or never commits. */
+  async read(deadline: Deadline): Promise<PageLog> {
+    for (const [write, isAbandoned] of this.#undecided) {
+      if (!isAbandoned()) continue
+      await write.fence(deadline)
+      this.#undecided.delete(write)
+    }
+    return deadline.retry(() => this.#ports.read(() => this.#replica().log, deadline.leftMs))
+  }
+
+  /** As `read`, and takes the write lock. A deposed leader may grant that, so it does not replace the read. */
+  lock(deadline: Deadline): Promise<WriteLock> {
+    return deadline.retry(async () => {
+      // A fence would wait behind the lock.
+      if (this.#undecided.size > 0) await this.read(deadline)
+      const { writer } = this.#replica()
+      const [taken, read] = await Promise.allSettled([
+        WriteLock.take(writer, deadline),
+        this.read(deadline),
+      ])
+      if (taken.status === 'fulfilled') {
+        if (read.status === 'fulfilled' && taken.value.isValid) return taken.value
+        taken.value.end()
+      }
+      if (read.status === 'rejected') throw read.reason
+      throw taken.status === 'rejected' ? taken.reason : replicaBehind()
+    })
+  }
+
+  /** Resolves when Raft has committed a draft. It takes another lock if it must, which works unless somebody else has written.
+   *  @param held is ended, unless `keepsLock` is set and the first attempt succeeds.
+   *  @returns the write, which the caller must `forget`.
+   *  @throws ERR_PROPOSAL_LOST if the outcome is unknown. After any other error nothing is stored. */
+  async commit(
+    draft: Draft,
+    held: WriteLock | null,
+    deadline: Deadline,
+    { keepsLock } = { keepsLock: false },
+  ): Promise<SubmittedWrite> {
+    let write = held && (await this.#attempt(draft, held, deadline, { isLast: !keepsLock }))
+    while (write === null) {
+      if (deadline.hasPassed)
+        throw new ClustorError(
+          'ERR_TIMEOUT',
+          'no leader has accepted the transaction within timeoutMs',
+        )
+      const lock = await this.lock(deadline).catch(asNotApplied)
+      write = await this.#attempt(draft, lock, deadline, { isLast: true })
+    }
+    return write
+  }
+
+  /** @returns null if it has certainly not committed. */
+  async #attempt(
+    draft: Draft,
+    lock: WriteLock,
+    deadline: Deadline,
+    options: { readonly isLast: boolean },
+  ): Promise<SubmittedWrite | null> {
+    const write = await lock.submit(draft, deadline, options).catch((error: unknown) => {
+      lock.end()
+      lock.writer.ports.stopIfInvariant(error)
+      throw error
+    })
+    if (write === null) {
+      lock.end()
+      return null
+    }
+    this.#undecided.set(write, () => deadline.hasPassed)
+    let outcome = (await deadline.race(write.outcome)) ?? 'unknown'
+    if (outcome !== 'committed') lock.end()
+    if (outcome === 'unknown') outcome = await this.#findOutcome(write, deadline)
+    this.#undecided.delete(write)
+    if (outcome === 'committed') return write
+    write.forget()
+    if (outcome === 'lost') return null
+    throw unknownOutcome("this node's replica was replaced meanwhile")
+  }
+
+  async #findOutcome(write: SubmittedWrite, deadline: Deadline): Promise<FlushOutcome> {
+    this.#undecided.set(write, () => true)
+    try {
+      return write.outcomeIn(await this.read(deadline))
+    } catch (cause) {
+      write.forget()
+      throw unknownOutcome(`no majority has confirmed it within timeoutMs (${messageOf(cause)})`)
+    }
+  }
+
+  /** @throws why connections cannot use it now. */
+  #replica(): { readonly writer: ReplicaWriter; readonly log: PageLog } {
+    const database = this.#ports.database()
+    const { writer } = database
+    const log = writer?.queue.log ?? null
+    if (writer !== null && log !== null) return { writer, log }
+    const cause = database.logsPages
+      ? "this node's replica is being replaced, or cannot apply its log"
+      : "a mount needs a log that carries pages, and this database's carries statements"
+    throw database.unavailableError ?? new ClustorError('ERR_UNAVAILABLE', cause)
+  }
+}
+
+const unknownOutcome = (cause: string): ClustorError =>
+  new ClustorError('ERR_PROPOSAL_LOST', `the outcome of the commit is unknown, because ${cause}`, {
+    outcome: 'unknown',
+  })
+
+/** A lost request for the lock says nothing about the draft. */
+function asNotApplied(cause: unknown): never {
+  if (!(cause instanceof ClustorError) || cause.code !== 'ERR_PROPOSAL_LOST') throw cause
+  throw new ClustorError('ERR_UNAVAILABLE', cause.message, { cause })
+}

@@ -1,0 +1,54 @@
+/** The file at a mounted path is a short text, so that any other SQLite fails on it instead of creating a local database. */
+import { existsSync, mkdirSync, readFileSync, realpathSync, statSync, writeFileSync } from 'node:fs'
+import { dirname } from 'node:path'
+
+import { ClustorError, messageOf } from '../../base/errors.js'
+
+const placeholder =
+  'This path is a mount of a database that clustor replicates. Only the process of its node can open it.\n' +
+  'For a plain SQLite file, run: clustor sql export PARTITION FILE\n'
+
+/** Creates the placeholder if it is missing. @returns the path as SQLite resolves it.
+ *  @throws ERR_FILE_EXISTS if a mount would hide data; ERR_NOT_WRITABLE */
+export function claimMountPath(path: string, partition: string): string {
+  try {
+    assertNoData(existsSync(path) ? realpathSync(path) : path, partition)
+    mkdirSync(dirname(path), { recursive: true })
+    if (bytesOf(path) === 0) writeFileSync(path, placeholder, { flag: 'a' })
+    return realpathSync(path)
+  } catch (cause) {
+    if (cause instanceof ClustorError) throw cause
+    const message = `cannot mount ${partition} at ${path}: ${messageOf(cause)}; choose a path at which a file can be created`
+    throw new ClustorError('ERR_NOT_WRITABLE', message, { cause, fields: { path } })
+  }
+}
+
+function assertNoData(path: string, partition: string): void {
+  const refuse = (message: string): never => {
+    throw new ClustorError('ERR_FILE_EXISTS', message, { fields: { path, partition } })
+  }
+  const command = `clustor sql import ${partition} ${quoteForShell(path)}`
+  if (statSync(path, { throwIfNoEntry: false })?.isFile() === false)
+    throw new Error('it is not a regular file')
+  if (!isUnused(path))
+    refuse(
+      `${path} exists, and a mount would hide it; run \`${command}\` unless you have, and then move the file away, together with its -wal file`,
+    )
+  for (const side of [`${path}-wal`, `${path}-journal`]) {
+    if (bytesOf(side) > 0)
+      refuse(
+        `${side} may hold transactions of the database that was at ${path}; move it beside that file, under the same name with its suffix, before you import that`,
+      )
+  }
+}
+
+/** Processes that start together may each have appended the text. */
+const isUnused = (path: string): boolean =>
+  bytesOf(path) === 0 ||
+  (bytesOf(path) <= 16 * placeholder.length &&
+    readFileSync(path, 'utf8').replaceAll(placeholder, '') === '')
+
+const bytesOf = (path: string): number => statSync(path, { throwIfNoEntry: false })?.size ?? 0
+
+const quoteForShell = (text: string): string =>
+  /^[\w./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`

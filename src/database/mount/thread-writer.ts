@@ -1,0 +1,99 @@
+import { transactionMsMax } from '../statements/steps.js'
+import { writerWatchOf } from '../statements/writer-watch.js'
+import type { Hold } from '../statements/writer-watch.js'
+import { turnMs } from '../turns/held-turn.js'
+import type { Deadline } from './deadline.js'
+import type { MountedDatabase } from './mounted-database.js'
+import type { SubmittedWrite } from './submitted-write.js'
+import type { Draft, WriteLock } from './write-lock.js'
+
+/** A transaction that has only read for this long gives up the lock. */
+const readerHoldMs = 1_000
+/** A thread that writes again within this time is taken to be in a loop. Its lock is kept for as long after a commit. */
+const loopGapMs = 2
+/** How long a kept lock waits for this replica to apply its last write. */
+const applyMs = 100
+
+interface ThreadPorts {
+  readonly database: MountedDatabase
+  /** Names the mount for operators. */
+  readonly client: string
+  /** Whether the thread is in a write transaction. */
+  isWriting(): boolean
+  /** Called when this object has nothing left to remember. */
+  onIdle(): void
+}
+
+/** Holds the write lock for the connections of one thread, which has one request at a time. Losing the lock fails no transaction by
+ *  itself, because a commit takes it again. */
+export class ThreadWriter {
+  readonly #ports: ThreadPorts
+  #lock: WriteLock | null = null
+  #hold: Hold | null = null
+  /** The commit that has just ended. */
+  #lastWrite: SubmittedWrite | null = null
+  #isInLoop = false
+  #timer: NodeJS.Timeout | undefined
+
+  constructor(ports: ThreadPorts) {
+    this.#ports = ports
+  }
+
+  /** @returns the lock, and whether it was kept from the last commit. Such a lock comes without a linearizable read. */
+  async lock(deadline: Deadline): Promise<{ readonly lock: WriteLock; readonly wasKept: boolean }> {
+    const { lock: earlier, lastWrite } = this.#take()
+    this.#isInLoop = lastWrite !== null
+    if (earlier?.log.isAhead === true && lastWrite !== null)
+      await deadline.shortenedTo(applyMs).race(lastWrite.applied)
+    lastWrite?.forget()
+    const wasKept = lastWrite !== null && earlier?.isValid === true
+    if (!wasKept) earlier?.end()
+    const lock = wasKept ? earlier : await this.#ports.database.lock(deadline)
+    this.#store(lock, () => this.#checkHolder(), readerHoldMs)
+    this.#hold = writerWatchOf(lock.writer.machine).begin(this.#ports.client)
+    return { lock, wasKept }
+  }
+
+  /** @throws as `MountedDatabase.commit`. */
+  async commit(draft: Draft, deadline: Deadline): Promise<SubmittedWrite> {
+    const { lock } = this.#take()
+    const keepsLock = this.#isInLoop && lock !== null && lock.ageMs < turnMs
+    const write = await this.#ports.database.commit(draft, lock, deadline, { keepsLock })
+    this.#store(keepsLock ? lock : null, () => this.release(), loopGapMs)
+    this.#lastWrite = write
+    return write
+  }
+
+  release(): void {
+    this.#drop()
+    this.#ports.onIdle()
+  }
+
+  #checkHolder(): void {
+    const hasExpired = (this.#lock?.ageMs ?? 0) >= transactionMsMax
+    if (hasExpired) this.#hold?.end({ hasExpired })
+    if (hasExpired || this.#lock?.isValid !== true || !this.#ports.isWriting()) this.release()
+    else this.#timer = setTimeout(() => this.#checkHolder(), readerHoldMs).unref()
+  }
+
+  #store(lock: WriteLock | null, onTimeout: () => void, delayMs: number): void {
+    // A request whose connection has stopped waiting may have overlapped with this one.
+    this.#drop()
+    this.#lock = lock
+    this.#timer = setTimeout(onTimeout, delayMs).unref()
+  }
+
+  #drop(): void {
+    const { lock, lastWrite } = this.#take()
+    lock?.end()
+    lastWrite?.forget()
+  }
+
+  #take(): { readonly lock: WriteLock | null; readonly lastWrite: SubmittedWrite | null } {
+    const taken = { lock: this.#lock, lastWrite: this.#lastWrite }
+    clearTimeout(this.#timer)
+    this.#hold?.end({ hasExpired: false })
+    this.#lock = this.#hold = this.#lastWrite = null
+    return taken
+  }
+}

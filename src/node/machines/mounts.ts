@@ -1,0 +1,108 @@
+import { ClustorError } from '../../base/errors.js'
+import { readMountOptions } from '../../config/mounts.js'
+import type { MountOptions } from '../../config/mounts.js'
+import { readDirectory, readPartitionName } from '../../config/settings.js'
+import { Deadline } from '../../database/mount/deadline.js'
+import { MountServer } from '../../database/mount/mount-server.js'
+import { MountedDatabase } from '../../database/mount/mounted-database.js'
+import { claimMountPath } from '../../database/mount/placeholder.js'
+import { databaseOf } from '../../database/runtime/database.js'
+import type { Replica } from '../../replica/replica.js'
+import type { MachineProblemFacts } from '../../telemetry/facts.js'
+import { typedMachineOf } from '../partitions/typed-replica.js'
+
+/** A path at which the SQLite drivers of this process open a replicated database. */
+export interface Mount {
+  /** Absolute, and without symbolic links. */
+  readonly path: string
+  /** Ends the mount, as closing its node does. Its connections fail until the path is mounted again. */
+  close(): Promise<void>
+}
+
+interface MountPorts {
+  readonly closing: AbortSignal
+  readonly onProblem: (error: ClustorError) => void
+  replica(partition: string): Replica | undefined
+  /** Opens the partition, or creates it. */
+  openDatabase(partition: string, timeoutMs: number): Promise<unknown>
+}
+
+/** How long `why` shows a failure. */
+const reportedMs = 60_000
+/** The same failure is logged at most this often. */
+const repeatMs = 5_000
+
+/** The mounts of a node. */
+export class Mounts {
+  readonly #ports: MountPorts
+  readonly #servers = new Set<MountServer>()
+  /** The last one of each partition. */
+  readonly #failures = new Map<string, { readonly error: string; readonly atMs: number }>()
+
+  constructor(ports: MountPorts) {
+    this.#ports = ports
+  }
+
+  /** See Node.mount. */
+  async open(partition: string, givenPath: string, options: MountOptions): Promise<Mount> {
+    const { closing } = this.#ports
+    const { openTimeoutMs, ...settings } = readMountOptions(options)
+    const path = claimMountPath(
+      readDirectory('path', givenPath, 'mount'),
+      readPartitionName(partition, 'mount'),
+    )
+    const deadline = new Deadline(openTimeoutMs, closing)
+    const database = mountedDatabase(partition, () => this.#ports.replica(partition))
+    await this.#ports.openDatabase(partition, openTimeoutMs)
+    await database.read(deadline)
+    closing.throwIfAborted()
+    const onFailure = (cause: string): void => this.#noteFailure(partition, path, cause)
+    const server = new MountServer(database, { ...settings, path, onFailure })
+    this.#servers.add(server)
+    const close = (): Promise<void> => {
+      if (this.#servers.delete(server)) server.close()
+      return Promise.resolve()
+    }
+    return { path, close }
+  }
+
+  problems(): MachineProblemFacts[] {
+    return [...this.#failures]
+      .filter(([, { atMs }]) => performance.now() - atMs < reportedMs)
+      .map(([partition, { error }]) => ({ partition, kind: 'mount', error }))
+  }
+
+  close(): void {
+    for (const server of this.#servers) server.close()
+    this.#servers.clear()
+  }
+
+  #noteFailure(partition: string, path: string, cause: string): void {
+    const error = `a call on ${path}, the mount of ${partition}, has failed: ${cause}`
+    const [last, atMs] = [this.#failures.get(partition), performance.now()]
+    if (last?.error === error && atMs - last.atMs < repeatMs) return
+    this.#failures.set(partition, { error, atMs })
+    this.#ports.onProblem(
+      new ClustorError('ERR_MOUNT_CALL_FAILED', error, { fields: { partition, path } }),
+    )
+  }
+}
+
+/** @param replicaOf returns this node's replica of the partition, which may come and go. */
+export function mountedDatabase(
+  partition: string,
+  replicaOf: () => Replica | undefined,
+): MountedDatabase {
+  const missing = (): never => {
+    const message = `this node has no running replica of the database ${partition}, which a mount needs; \`clustor partitions list\` shows where they are`
+    throw new ClustorError('ERR_UNAVAILABLE', message, { fields: { partition } })
+  }
+  const running = (): Replica => {
+    const replica = replicaOf()
+    return replica?.isStopped === false ? replica : missing()
+  }
+  return new MountedDatabase({
+    database: () => databaseOf(typedMachineOf(running())) ?? missing(),
+    read: (serve, timeoutMs) => running().read(serve, { timeoutMs, forward: true }),
+  })
+}
