@@ -1,3 +1,4 @@
+import { Option } from 'commander'
 import type { Command } from 'commander'
 import type { CommandContext } from '../../src/cli/context.js'
 import { readPositive, readPositives } from '../../src/cli/flags.js'
@@ -6,6 +7,7 @@ import type { BenchFlags } from '../flags.js'
 import { printReport } from '../report.js'
 import type { Definition } from './clustor.js'
 import { formatSqlReport } from './format.js'
+import { benchMounts, formatMountReport } from './mounts.js'
 import { benchSql } from './run.js'
 import { loadNames } from './system.js'
 import type { LoadName } from './system.js'
@@ -19,6 +21,7 @@ interface SqlFlags extends Omit<BenchFlags, 'payload'> {
   readonly seconds: number
   readonly warmUp: number
   readonly restart: boolean
+  readonly mounts?: true
 }
 
 /** `clustor bench sql`. */
@@ -60,7 +63,27 @@ export function addBenchSql(bench: Command, context: CommandContext): void {
       'also kill all nodes under load, and measure the time until a write',
       false,
     )
+    .addOption(
+      new Option('--mounts', 'instead compare a mount with sqlClient and a plain file').conflicts([
+        'definition',
+        'against',
+        'load',
+        'clients',
+        'scale',
+        'restart',
+        'rounds',
+      ]),
+    )
   addRunFlags(command, 3).action(async (flags: SqlFlags) => {
+    if (flags.mounts) {
+      printReport(
+        await benchMounts(flags, runContextOf(flags, context)),
+        formatMountReport,
+        flags,
+        context,
+      )
+      return
+    }
     const {
       definition,
       against = [],

@@ -45,10 +45,8 @@ export class BankNodes {
   }
 
   /** Resolves when every node serves its partition. */
-  async start(): Promise<void> {
-    const children = this.#arguments.map((words) =>
-      fork(new URL('member.js', import.meta.url), words),
-    )
+  async start(program = 'member.js'): Promise<void> {
+    const children = this.#arguments.map((words) => fork(new URL(program, import.meta.url), words))
     this.#children = children
     this.#ended = Promise.race(children.map((child) => once(child, 'exit'))).then(() => {
       throw new ClustorError(
@@ -65,10 +63,15 @@ export class BankNodes {
   }
 
   /** A lone client runs on a follower, as it does two times out of three. */
-  async runShop(order: ShopOrder): Promise<ShopResult[]> {
+  runShop(order: ShopOrder): Promise<ShopResult[]> {
+    return this.ask((position) => shareOf(order, position))
+  }
+
+  /** Sends each node an order. The leader has the last position. */
+  async ask<Reply>(orderAt: (position: number) => object): Promise<Reply[]> {
     const leader = (await this.read()).findIndex(({ leads }) => leads)
     for (const [at, child] of this.#children.entries())
-      child.send(shareOf(order, (at + 2 - leader) % names.length))
+      child.send(orderAt((at + 2 - leader) % names.length))
     return this.#nextMessages()
   }
 
