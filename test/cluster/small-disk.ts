@@ -1,4 +1,4 @@
-import { spawnSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 
@@ -32,6 +32,10 @@ export class SmallDisk {
 
   free(): void {
     rmSync(this.#filler, { force: true })
+  }
+
+  grow(bytes: number): void {
+    execFileSync('mount', ['-o', `remount,size=${bytes}`, this.directory])
   }
 
   unmount(): void {

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 
 import { integerBetween } from '../../src/base/random.js'
 import type { Random } from '../../src/base/random.js'
-import type { ClusterProcesses } from '../cluster/cluster-processes.js'
+import type { ProcessCluster } from '../../src/testing.js'
 import type { Network } from '../cluster/network/network.js'
 import type { SmallDisk } from '../cluster/small-disk.js'
 
@@ -14,7 +14,7 @@ export const isNemesis = (name: string): name is NemesisName =>
 
 /** What faults are made on. */
 export interface Victims {
-  readonly cluster: ClusterProcesses
+  readonly cluster: ProcessCluster & { startNode(name: string): Promise<unknown> }
   readonly network: Network
   /** Of the nodes that have one that can be filled. */
   readonly disks: ReadonlyMap<string, SmallDisk>
@@ -23,7 +23,7 @@ export interface Victims {
 /** Makes one fault after the other on a real cluster, and undoes each before the next. */
 export class Nemesis {
   readonly counts: Record<NemesisName, number> = { kill: 0, pause: 0, partition: 0, 'disk-full': 0 }
-  readonly #cluster: ClusterProcesses
+  readonly #cluster: Victims['cluster']
   readonly #network: Network
   readonly #disks: ReadonlyMap<string, SmallDisk>
   readonly #random: Random

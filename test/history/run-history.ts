@@ -47,7 +47,7 @@ const clientCount = 6
 /** How much longer a run goes on while its clients have recorded too little. */
 const overtimeMsMax = 60_000
 
-const settings = {
+export const historySettings = {
   // Faults last about a second, and are meant to cause elections.
   electionTimeoutMsMin: 150,
   electionTimeoutMsMax: 300,
@@ -72,7 +72,7 @@ export async function runHistory(options: HistoryOptions): Promise<HistoryReport
     try {
       const program = options.usesDatabase === true ? 'database-child.js' : 'cluster-node.js'
       const plan = { founderCount: nodeCount, hosts: network, program }
-      const cluster = await ClusterProcesses.start(directory, settings, plan)
+      const cluster = await ClusterProcesses.start(directory, historySettings, plan)
       try {
         return { ...(await record({ cluster, network, disks }, options)), network: network.name }
       } finally {
@@ -128,7 +128,7 @@ async function record(
   return { history, verdict, coordination, violations, faults: nemesis.counts }
 }
 
-function mountDisks(directory: string, nodeCount: number): ReadonlyMap<string, SmallDisk> {
+export function mountDisks(directory: string, nodeCount: number): ReadonlyMap<string, SmallDisk> {
   const disks = new Map<string, SmallDisk>()
   for (let at = 1; at <= nodeCount; at++) {
     const disk = SmallDisk.mount(`${directory}/n${at}`)

@@ -135,4 +135,16 @@ export const databaseBugs: readonly PlantedBug[] = [
     text: 'if (wantedKey !== null) {',
     replacement: 'if (false) {',
   },
+  {
+    name: 'a mount acknowledges a commit with an unknown outcome',
+    file: 'database/mount/mounted-database.js',
+    text: 'outcome = await this.#findOutcome(write, deadline);',
+    replacement: "outcome = 'committed';",
+  },
+  {
+    name: 'a mount takes the write lock without a linearizable read',
+    file: 'database/mount/mounted-database.js',
+    text: 'this.read(deadline),',
+    replacement: 'null,',
+  },
 ]

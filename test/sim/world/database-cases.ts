@@ -4,6 +4,7 @@ export const databaseCases = [
   'batch',
   'single write',
   'large write',
+  'mount',
   'vacuum',
   'lent turn',
   'dropped layer',

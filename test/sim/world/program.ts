@@ -87,13 +87,14 @@ export class Program {
   /** Runs code of the application in the process of a node. @returns null if that process ends first, or its replica has stopped. */
   withHandle<Result>(
     name: string,
-    use: (handle: Handle) => Promise<Result>,
+    use: (handle: Handle, node: Node) => Promise<Result>,
   ): Promise<Result | null> {
     const [process, open] = [...this.#handles].find(([each]) => each.machine.name === name) ?? []
     if (process === undefined || open === undefined) return Promise.resolve(null)
     return process.call(async () => {
       const handle = await open().catch(unlessStopped)
-      return handle && use(handle)
+      const node = this.#opened.get(process)
+      return handle && node ? use(handle, node) : null
     })
   }
 

@@ -68,8 +68,12 @@ const codeNames: Readonly<Record<number, string>> = {
 
 /** The specification. It uses nothing of the engine. */
 export class PlainSubject implements Subject {
-  readonly #database = withFunctions(connect(':memory:'))
+  readonly #database
   #isInReadTransaction = false
+
+  constructor(path = ':memory:') {
+    this.#database = withFunctions(connect(path))
+  }
 
   get isInTransaction(): boolean {
     const { inTransaction, isTransaction } = this.#database as unknown as Record<string, boolean>

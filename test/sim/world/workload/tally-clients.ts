@@ -20,9 +20,10 @@ import {
   readInTransaction,
   writeBallast,
 } from './tally-transaction.js'
-import type { TransactionResult } from './tally-transaction.js'
+import { SimulatedMount } from './tally-mount.js'
+import type { TransactionResult, TransactionStyle } from './tally-transaction.js'
 import { tally, typedPartition } from './tally.js'
-import type { Head, Receipt, Row } from './tally.js'
+import type { Addition, Head, Receipt, Row } from './tally.js'
 import type { Traffic } from './traffic.js'
 
 type Handle = MachineHandle<typeof tally>
@@ -204,16 +205,42 @@ export class TallyClients {
       await Promise.all([
         this.#checkRead(() => program.withHandle(name, read)).catch(ignoreOutage),
         ...Array.from({ length: count }, () => this.#transact(place)),
+        ...(program.logOn(name)?.logsPages === true && traffic.chance(40)
+          ? [this.#useMount(name)]
+          : []),
       ])
     }
   }
 
-  async #transact(place: Place): Promise<void> {
+  /** Transactions in a row keep the write lock. */
+  async #useMount(name: string): Promise<void> {
+    const mounts = new Map<object, SimulatedMount>()
+    for (let left = anyOf(this.#traffic.random, [1, 1, 4]); left > 0; left--) {
+      await this.#add('mount', (input, style) =>
+        this.#program.withHandle(name, (_, node) => {
+          if (!mounts.has(node)) mounts.set(node, new SimulatedMount(node))
+          return mounts.get(node)!.add(input, style)
+        }),
+      )
+    }
+  }
+
+  #transact(place: Place): Promise<void> {
     const traffic = this.#traffic
-    const text = traffic.drawText(`text ${this.#model.calls.length}`)
     const form = traffic.chance(75)
       ? 'transaction'
       : anyOf(traffic.random, ['batch', 'single write'] as const)
+    return this.#add(form, (input, style) =>
+      place((partition) => libraryCalls[form](partition, input, style)),
+    )
+  }
+
+  async #add(
+    form: keyof typeof libraryCalls | 'mount',
+    run: (input: Addition, style: TransactionStyle) => Promise<TransactionResult | null>,
+  ): Promise<void> {
+    const traffic = this.#traffic
+    const text = traffic.drawText(`text ${this.#model.calls.length}`)
     const throws = form !== 'single write' && traffic.chance(35)
     const input = { text, throws, timer: null, cancels: null }
     const call = this.#model.begin(input, { hasKey: false })
@@ -228,7 +255,7 @@ export class TallyClients {
       withdrawal: anyOf(traffic.random, ['rollback', 'no write', 'read-only'] as const),
       losesReply: traffic.chance(20),
     }
-    const result = await place((partition) => libraryCalls[form](partition, call.input, style))
+    const result = await run(call.input, style)
     if (result === null || sentMs < this.#certainFromMs) return
     const { outcome, head } = result
     if (head !== null) this.#observe(head, call.countBefore)

@@ -26,13 +26,13 @@ export interface TransactionResult {
   readonly head: Head | null
 }
 
-const selectLastRow =
+export const selectLastRow =
   'SELECT serial, kind, id, now, token FROM entries ORDER BY serial DESC LIMIT 1'
-const insertRow = (kind: Row['kind']): string => `
+export const insertRow = (kind: Row['kind']): string => `
   INSERT INTO entries (kind, id, now, token)
   VALUES ('${kind}', ?, CAST(round(unixepoch('subsec') * 1000) AS INTEGER), hex(randomblob(4)))
   RETURNING serial, kind, id, now, token`
-const updateLatest = 'UPDATE latest SET text = ?, entry = last_insert_rowid()'
+export const updateLatest = 'UPDATE latest SET text = ?, entry = last_insert_rowid()'
 const refusals = ['SQLITE_BUSY', 'SQLITE_FULL', 'SQLITE_READONLY', 'SQLITE_TOOBIG']
 
 export async function addInTransaction(
@@ -146,7 +146,7 @@ function connect(partition: SqlPartition) {
   return { run, errors }
 }
 
-function receiptOf(inserted: readonly SqlValue[], [replaced]: readonly SqlValue[]): Receipt {
+export function receiptOf(inserted: readonly SqlValue[], [replaced]: readonly SqlValue[]): Receipt {
   const { count, last } = headAt(inserted)
   return { position: count - 1, row: last!, replaced: replaced as string, noise: 0 }
 }
@@ -159,7 +159,7 @@ function outcomeOf(id: number, { code, message }: StepError): 'not-applied' | 'u
   return 'not-applied'
 }
 
-function headAt([serial, kind, id, now, token]: readonly SqlValue[]): Head {
+export function headAt([serial, kind, id, now, token]: readonly SqlValue[]): Head {
   if (serial === undefined) return { count: 0, last: null }
   const last = {
     kind: kind as Row['kind'],

@@ -1,0 +1,94 @@
+/** An addition as a mounted connection makes it. A real connection would block the simulator's only thread, so this one reads the
+ *  committed pages through the replica, and runs its SQL when its draft is adopted. The node's side is the real one. */
+import { setTimeout as pause } from 'node:timers/promises'
+
+import { Deadline } from '../../../../src/database/mount/deadline.js'
+import type { MountedDatabase } from '../../../../src/database/mount/mounted-database.js'
+import { ThreadWriter } from '../../../../src/database/mount/thread-writer.js'
+import type { Draft, WriteLock } from '../../../../src/database/mount/write-lock.js'
+import type { SqlValue } from '../../../../src/database/statements/steps.js'
+import { ClustorError } from '../../../../src/index.js'
+import type { Node } from '../../../../src/index.js'
+import { StorageFault } from '../../../../src/machine/storage/storage.js'
+import { mountedDatabase } from '../../../../src/node/machines/mounts.js'
+import { Replica } from '../../../../src/replica/replica.js'
+import type { SqlDatabase } from '../../../../src/sqlite.js'
+import { headAt, insertRow, receiptOf, selectLastRow, updateLatest } from './tally-transaction.js'
+import type { TransactionResult, TransactionStyle } from './tally-transaction.js'
+import { replaceBallast, typedPartition } from './tally.js'
+import type { Addition } from './tally.js'
+
+const neverClosed = new AbortController().signal
+const deadline = (): Deadline => new Deadline(3_000, neverClosed)
+const rowOf = (database: SqlDatabase, sql: string, ...values: number[]): SqlValue[] =>
+  Object.values(database.prepare<Record<string, SqlValue>>(sql).all(...values)[0] ?? {})
+
+export class SimulatedMount {
+  readonly #database: MountedDatabase
+  readonly #writer: ThreadWriter
+
+  constructor(node: Node) {
+    const database = (this.#database = mountedDatabase(typedPartition, () => {
+      const partition = node.partition(typedPartition)
+      return partition instanceof Replica ? (partition as Replica) : undefined
+    }))
+    this.#writer = new ThreadWriter({
+      database,
+      client: 'a mount',
+      isWriting: () => true,
+      onIdle: () => undefined,
+    })
+  }
+
+  async add(addition: Addition, { pauseMs }: TransactionStyle): Promise<TransactionResult> {
+    let isCommitting = false
+    try {
+      const { lock, wasKept } = await this.#writer.lock(deadline())
+      if (wasKept && addition.throws) await this.#database.read(deadline())
+      const [latest, last] = lock.writer.machine.state.disk.read((database) =>
+        ['SELECT text FROM latest', selectLastRow].map((sql) =>
+          rowOf(database as SqlDatabase, sql),
+        ),
+      )
+      const draft = draftOf(addition, lock)
+      await pause(pauseMs)
+      if (addition.throws) {
+        this.#writer.release()
+        return { outcome: 'not-applied', head: headAt(last!) }
+      }
+      isCommitting = true
+      await this.#writer.commit(draft, deadline())
+      return { outcome: receiptOf(draft.inserted, latest!), head: headAt(last!) }
+    } catch (error) {
+      this.#writer.release()
+      if (error instanceof StorageFault) return { outcome: 'not-applied', head: null }
+      if (!(error instanceof ClustorError) || error.effect === 'defect') throw error
+      return {
+        outcome: isCommitting && error.code === 'ERR_PROPOSAL_LOST' ? 'unknown' : 'not-applied',
+        head: null,
+      }
+    }
+  }
+}
+
+function draftOf(
+  { id, text }: Addition,
+  { log: base }: WriteLock,
+): Draft & { inserted: SqlValue[] } {
+  const checksum = base.newestChecksum
+  return {
+    changesSchema: false,
+    inserted: [],
+    adopt(log, { connection }) {
+      if (log !== base || log.newestChecksum !== checksum) return false
+      connection.begin()
+      connection.call((database) => {
+        this.inserted = rowOf(database, insertRow('plain'), id)
+        database.prepare(updateLatest).run(text)
+        for (const sql of replaceBallast(id)) database.exec(sql)
+      }, {})
+      connection.commit()
+      return true
+    },
+  }
+}

@@ -1,0 +1,118 @@
+/** The life of an application under `clustor/register`. */
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import ava from 'ava'
+import type { ExecutionContext } from 'ava'
+
+import { Client } from '../../src/client.js'
+import { until } from '../../src/testing.js'
+import { clustor } from '../cluster/command.js'
+import { testNeeding } from '../support/needs.js'
+import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
+import { MountedCluster } from './fixtures/mounted-cluster.js'
+
+const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
+  testNeeding(neededDriver, hasDriver, title, body, ava.serial)
+
+/** Starts a script that has the connection `db`. */
+function startScript(cluster: MountedCluster, script: string) {
+  const driver = new URL('fixtures/driver.js', import.meta.url).href
+  writeFileSync(
+    cluster.homeOf('n1', 'app.mjs'),
+    `import { connect } from '${driver}'\nconst db = connect('app.db')\n${script}`,
+  )
+  return cluster.register('n1', 'app.mjs')
+}
+
+test('an application imports its file, ends by itself, and grows from one node to three', async (t) => {
+  const cluster = new MountedCluster(await MountedCluster.prepare({ owner: t }))
+  for (const name of cluster.names) {
+    const addresses = {
+      members: undefined,
+      listen: cluster.listenOf(name),
+      clientListen: cluster.endpoint(name),
+    }
+    cluster.configure(name, {
+      ...addresses,
+      ...(name !== 'n1' && { join: [cluster.listenOf('n1')] }),
+    })
+  }
+  const file = cluster.homeOf('n1', 'app.db')
+  const old = connect(file)
+  old.exec("CREATE TABLE a (v); INSERT INTO a VALUES ('old')")
+  old.close()
+  const bytes = readFileSync(file)
+
+  const refused = await startScript(cluster, '').finish()
+  t.is(refused.code, 1)
+  t.regex(refused.stderr, /clustor sql import shop \S*app\.db/)
+  t.deepEqual(readFileSync(file), bytes)
+  const imported = await clustor(['sql', 'import', 'shop', 'app.db'], { cwd: cluster.homeOf('n1') })
+  t.is(imported.code, 0, imported.stderr)
+  rmSync(file)
+  const script = `
+    process.on('exit', () => db.exec("INSERT INTO a VALUES ('at exit')"))
+    const { spawnSync } = await import('node:child_process')
+    process.exitCode = spawnSync(process.execPath, [...process.execArgv, '-e', 'process.exit(7)']).status`
+  t.like(await startScript(cluster, script).finish(), { code: 7, stdout: '' })
+  t.throws(() => connect(file).exec('SELECT * FROM a'), { message: /not a database/ })
+
+  await Promise.all(cluster.names.map((name) => cluster.startNode(name)))
+  await using client = await Client.connect({ endpoints: [cluster.endpoint('n2')] })
+  await until(
+    async () =>
+      (await client.status<{ voters: unknown[] }>({ partition: 'shop' })).voters.length === 3,
+  )
+  await cluster.kill('n1', 'SIGTERM')
+  await cluster.run('n2', ({ db }) => db.exec("INSERT INTO a VALUES ('n2')"))
+  t.deepEqual(await cluster.run('n3', ({ column }) => column('SELECT v FROM a')), [
+    'old',
+    'at exit',
+    'n2',
+  ])
+})
+
+test("a signal ends even a busy application, and the application's own listener comes first", async (t) => {
+  const cluster = new MountedCluster(await MountedCluster.prepare({ owner: t, names: ['n1'] }))
+  cluster.configure('n1')
+  const app = startScript(
+    cluster,
+    `const { writeSync } = await import('node:fs')
+    setInterval(() => undefined, 1000)
+    process.once('SIGTERM', () => {
+      db.exec('CREATE TABLE a (v)')
+      writeSync(1, 'handled')
+      for (;;) db.exec('SELECT * FROM a')
+    })
+    writeSync(1, 'listeners: ' + process.listenerCount('SIGINT'))`,
+  )
+  await app.printed(/listeners: 0/)
+
+  app.child.kill('SIGTERM')
+  await app.printed(/handled/)
+  await app.kill('SIGTERM')
+
+  t.is(app.child.signalCode, 'SIGTERM')
+  t.false(existsSync(cluster.path('n1', 'admin.sock')), 'the node was closed')
+})
+
+test('with startLockMs, applications that start together migrate one at a time', async (t) => {
+  const cluster = new MountedCluster(
+    await MountedCluster.prepare({ owner: t, names: ['n1', 'n2'] }),
+  )
+  const script = `
+    if (db.prepare('PRAGMA user_version').get().user_version === 0) {
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1000)
+      db.exec('CREATE TABLE a (v); PRAGMA user_version = 1')
+      console.log('migrated')
+    }
+    ;(await import('node:net')).createServer().listen(0, '127.0.0.1', () => console.log('up'))`
+  for (const name of cluster.names) cluster.configure(name, { mount: { startLockMs: '1h' } })
+
+  const apps = [
+    startScript(cluster, script),
+    cluster.register('n2', cluster.homeOf('n1', 'app.mjs')),
+  ]
+  await Promise.all(apps.map((app) => app.printed(/up\n/)))
+
+  t.deepEqual(apps.map(({ stdout }) => stdout).sort(), ['migrated\nup\n', 'up\n'])
+})
