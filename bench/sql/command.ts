@@ -74,42 +74,44 @@ export function addBenchSql(bench: Command, context: CommandContext): void {
         'rounds',
       ]),
     )
-  addRunFlags(command, 3).action(async (flags: SqlFlags) => {
-    if (flags.mounts) {
-      printReport(
-        await benchMounts(flags, runContextOf(flags, context)),
-        formatMountReport,
-        flags,
-        context,
-      )
-      return
-    }
-    const {
-      definition,
-      against = [],
-      load: loads,
-      clients,
-      scale,
-      rounds,
-      seconds,
-      warmUp: warmUpSeconds,
-      restart,
-    } = flags
-    const settings = {
-      systems: [...definition, ...against],
-      loads,
-      clients,
-      scale,
-      rounds,
-      seconds,
-      warmUpSeconds,
-      restart,
-    }
+  addRunFlags(command, 3).action((flags: SqlFlags) => measure(flags, context))
+}
+
+async function measure(flags: SqlFlags, context: CommandContext): Promise<void> {
+  if (flags.mounts) {
     printReport(
-      await benchSql(settings, runContextOf(flags, context)),
-      formatSqlReport,
+      await benchMounts(flags, runContextOf(flags, context)),
+      formatMountReport,
       flags,
       context,
     )
-  })
+    return
+  }
+  const {
+    definition,
+    against = [],
+    load: loads,
+    clients,
+    scale,
+    rounds,
+    seconds,
+    warmUp: warmUpSeconds,
+    restart,
+  } = flags
+  const settings = {
+    systems: [...definition, ...against],
+    loads,
+    clients,
+    scale,
+    rounds,
+    seconds,
+    warmUpSeconds,
+    restart,
+  }
+  printReport(
+    await benchSql(settings, runContextOf(flags, context)),
+    formatSqlReport,
+    flags,
+    context,
+  )
 }

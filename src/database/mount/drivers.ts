@@ -68,7 +68,7 @@ function loadNodeSqlite(): { readonly DatabaseSync?: ConnectionClass } | undefin
   const original = Object.getOwnPropertyDescriptor(process, 'emitWarning') ?? {}
   process.emitWarning = () => undefined
   try {
-    return process.getBuiltinModule('node:sqlite') as ReturnType<typeof loadNodeSqlite>
+    return process.getBuiltinModule('node:sqlite')
   } finally {
     Object.defineProperty(process, 'emitWarning', original)
   }

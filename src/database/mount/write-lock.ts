@@ -92,7 +92,7 @@ export class WriteLock {
       this.#adopt(draft, call)
       const refusal = await admitWrite(call, this.log, this.writer.ports.space)
       if (refusal !== null) throw refusal
-      if (!call.isOpen || !this.isValid || deadline.hasPassed) return null
+      if (!call.isOpen || !this.#turn.isOpen || deadline.hasPassed) return null
       call.keep()
     } finally {
       call.undo()
