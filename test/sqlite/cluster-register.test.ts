@@ -1,5 +1,6 @@
 /** The life of an application under `clustor/register`. */
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
 import ava from 'ava'
 import type { ExecutionContext } from 'ava'
 
@@ -8,14 +9,15 @@ import { until } from '../../src/testing.js'
 import { clustor } from '../cluster/command.js'
 import { testNeeding } from '../support/needs.js'
 import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
-import { MountedCluster } from './fixtures/mounted-cluster.js'
+import { MountedCluster, registerUrl } from './fixtures/mounted-cluster.js'
 
 const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
   testNeeding(neededDriver, hasDriver, title, body, ava.serial)
 
+const driver = new URL('fixtures/driver.js', import.meta.url).href
+
 /** Starts a script that has the connection `db`. */
 function startScript(cluster: MountedCluster, script: string) {
-  const driver = new URL('fixtures/driver.js', import.meta.url).href
   writeFileSync(
     cluster.homeOf('n1', 'app.mjs'),
     `import { connect } from '${driver}'\nconst db = connect('app.db')\n${script}`,
@@ -69,6 +71,27 @@ test('an application imports its file, ends by itself, and grows from one node t
     'at exit',
     'n2',
   ])
+})
+
+test("with --require an eval worker writes, and the clustor command imports a mount's copy", async (t) => {
+  const cluster = new MountedCluster(await MountedCluster.prepare({ owner: t, names: ['n1'] }))
+  cluster.configure('n1')
+  const [cwd, register] = [cluster.homeOf('n1'), fileURLToPath(registerUrl)]
+  const worker = `import('${driver}').then(({ connect }) =>
+    connect('app.db').exec("CREATE TABLE a AS SELECT 1 AS v; VACUUM INTO 'copy.db'"))`
+  writeFileSync(
+    cluster.homeOf('n1', 'app.cjs'),
+    `new (require('node:worker_threads').Worker)(${JSON.stringify(worker)}, { eval: true })`,
+  )
+  const app = await cluster.register('n1', '--require', register, 'app.cjs').finish()
+  t.is(app.code, 0, app.stderr)
+  rmSync(cluster.dataDir('n1'), { recursive: true })
+  renameSync(cluster.homeOf('n1', 'copy.db'), cluster.homeOf('n1', 'app.db'))
+
+  const environment = { NODE_OPTIONS: `--import ${registerUrl}` }
+  const imported = await clustor(['sql', 'import', 'shop', 'app.db'], { cwd, environment })
+
+  t.regex(imported.stdout, /rows imported into shop: 1\n/, imported.stderr)
 })
 
 test("a signal ends even a busy application, and the application's own listener comes first", async (t) => {

@@ -1,20 +1,28 @@
 /** `clustor/register`: runs the node of the configuration file inside an application, and mounts its databases
  *  (docs/guide/existing-applications.md). It is synchronous, so that no module of the application is evaluated before that. */
-import { basename, resolve } from 'node:path'
+import { existsSync, realpathSync } from 'node:fs'
+import { basename, join, resolve } from 'node:path'
 import { isMainThread } from 'node:worker_threads'
 
 import { ClustorError } from '../../base/errors.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import { attachDrivers } from '../../database/mount/drivers.js'
 import { claimMountPath } from '../../database/mount/placeholder.js'
+import { packageRoot } from '../../native/package-files.js'
 import { readApplicationConfig } from '../config-file.js'
 import { noteError } from './shared.js'
 import { startNodeThread } from './start-thread.js'
 
 /** Child processes inherit the flag that loads this module. This tells them whose data directory is taken. */
 const takenVariable = 'CLUSTOR_REGISTERED_DIRECTORY'
-/** With NODE_OPTIONS, these load this module too. The application is their child. */
-const packageManager = /^(npm|npx|pnpm|yarn|corepack)(-cli)?(\.[cm]?js)?$/
+/** With NODE_OPTIONS, package managers and the `clustor` command load this module too. They are not the application. */
+const toolName = /^(npm|npx|pnpm|pnpx|yarn|yarnpkg|corepack)(-cli|-[\d.]+)?(\.[cm]?js)?$/
+
+function isTool(script: string): boolean {
+  if (toolName.test(basename(script))) return true
+  if (packageRoot === null || !existsSync(script)) return false
+  return realpathSync(script) === join(realpathSync(packageRoot), 'dist/src/cli/main.js')
+}
 
 function startNode(): void {
   const config = readApplicationConfig(process.env)
@@ -37,7 +45,7 @@ function startNode(): void {
 
 /** The application may change its working directory. */
 function withAbsolutePaths(config: NodeConfig): NodeConfig {
-  const { dataDir, walDir, snapshotDir, keysFile, backupTo } = config
+  const { dataDir, walDir, snapshotDir, keysFile, backupTo, tls } = config
   const absolute = (path: string | null): string | null =>
     path === null || path.includes('://') ? path : resolve(path)
   return {
@@ -47,11 +55,18 @@ function withAbsolutePaths(config: NodeConfig): NodeConfig {
     snapshotDir: absolute(snapshotDir),
     keysFile: absolute(keysFile),
     backupTo: absolute(backupTo),
+    tls: tls && {
+      ...tls,
+      certFile: resolve(tls.certFile),
+      keyFile: resolve(tls.keyFile),
+      caFile: resolve(tls.caFile),
+      ...(tls.revokedFile !== undefined && { revokedFile: resolve(tls.revokedFile) }),
+    },
   }
 }
 
 if (!isMainThread) attachDrivers()
-else if (!packageManager.test(basename(process.argv[1] ?? ''))) {
+else if (!isTool(process.argv[1] ?? '')) {
   try {
     attachDrivers()
     startNode()

@@ -28,7 +28,7 @@ const dateFunction = /^(DATE|TIME|DATETIME|JULIANDAY|UNIXEPOCH|STRFTIME)$/
 /** @throws an Error that names the object which cannot be imported. */
 export function readSchema(connection: SqliteConnection): SchemaObject[] {
   const schema = (connection.prepare(schemaQuery).all() as SchemaObject[]).filter(
-    ({ name }) => !reservedTables.includes(name),
+    ({ tableName }) => !reservedTables.includes(tableName),
   )
   for (const { name, sql } of schema) {
     const tokens = [...statementsOf(sql, newestRules)].flatMap((statement) => statement.tokens)
