@@ -38,9 +38,18 @@ export function readMounts(value: unknown, source: string): ConfiguredMount[] {
     return {
       partition: readPartitionName(name, source),
       ...readDurations(durations, { ...defaults, startLockMs: 0 }, place),
-      path: readDirectory('path', path, place),
+      path: readMountPath(path, place),
     }
   })
+}
+
+/** @throws ERR_INVALID_ARGUMENT */
+export function readMountPath(value: unknown, place: string): string {
+  const path = readDirectory('path', value, place)
+  // The application would open another file than the mounted one, and nothing would be replicated.
+  if (/^(:memory:$|file:|sqlite3?:)/.test(path))
+    throw invalid(`path of ${place} is ${path}; give the plain path of a file, such as "app.db"`)
+  return path
 }
 
 function readDurations<Name extends string>(

@@ -43,6 +43,10 @@ test('TypeORM, Knex and LangGraph run unchanged on three mounts, and lose nothin
     )
   }
 
+  // The node refuses this name only at the commit, whose failure Knex's own `commit()` would hide.
+  const renamed = await fetch(`${urls.n1}/rename/_clustor_orders`, { method: 'POST' })
+  assert.match(await renamed.text(), /^COMMIT; - not authorized/)
+
   const writing = Promise.all(cluster.names.map(write))
   await untilMore()
   await cluster.kill(await cluster.leader())

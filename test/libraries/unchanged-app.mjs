@@ -62,6 +62,12 @@ const routes = {
       await db('orders').insert({ item })
       await db('orders').insert({ item }).returning('item')
     }),
+  // Strapi ends its transactions in this way.
+  'POST rename': async (name) => {
+    const transaction = await knex.transaction()
+    await transaction.schema.renameTable('orders', name)
+    await transaction.commit()
+  },
   'GET knex': () => knex('orders').pluck('item'),
   'POST langgraph': (id) => saver.put(thread, { ...emptyCheckpoint(), id }, {}),
   'GET langgraph': () => Array.fromAsync(saver.list(thread), ({ checkpoint }) => checkpoint.id),

@@ -274,12 +274,13 @@ test('a mount never hides a file, and checks its options', async (t) => {
   writeFileSync(cluster.homeOf('n1', 'my data.db'), 'rows')
   writeFileSync(cluster.homeOf('n1', 'moved.db-wal'), 'commits')
 
-  const [file, wal, twice, misspelt] = await inApp(({ node }) => {
+  const [file, wal, twice, misspelt, url] = await inApp(({ node }) => {
     const attempts: [string, object][] = [
       ['my data.db', {}],
       ['moved.db', {}],
       ['./app.db', {}],
       ['new.db', { stalems: 1 }],
+      ['file:./dev.db', {}],
     ]
     return Promise.all(
       attempts.map(([path, options]) => node.mount('shop', path, options).then(() => 'ok', String)),
@@ -289,6 +290,7 @@ test('a mount never hides a file, and checks its options', async (t) => {
   t.regex(file!, /clustor sql import shop '.*my data\.db'/)
   t.regex(wal!, /moved\.db-wal may hold transactions/)
   t.regex(twice!, /mounted already/)
+  t.regex(url!, /give the plain path of a file/)
   t.regex(misspelt!, /did you mean staleMs/)
   t.is(readFileSync(cluster.homeOf('n1', 'my data.db'), 'utf8'), 'rows')
 })
@@ -320,40 +322,61 @@ test('random SQL gives the rows and errors of plain SQLite', async (t) => {
 })
 
 test("after the node's thread has died no half transaction is stored, and connections go on with the next node", async (t) => {
-  const { outcomes, values } = await inApp(
-    async ({ db, open, openNode, node, attempt, column, inject }) => {
-      const nested = open()
+  const [ok, replaced] = ['ok', 'SQLITE_IOERR_READ']
+  const half = ["INSERT INTO a VALUES ('half')", replaced] as const
+  const programs: { begin: string; steps: (readonly [sql: string, outcome: string])[] }[] = [
+    { begin: 'BEGIN', steps: [half, ['ROLLBACK -- all', ok]] },
+    { begin: 'BEGIN', steps: [half, ['COMMIT', replaced]] },
+    { begin: 'BEGIN', steps: [half, ['BEGIN', ok], ['COMMIT', ok]] },
+    {
+      begin: 'BEGIN; SAVEPOINT s',
+      steps: [
+        ['ROLLBACK TO s', ok],
+        half,
+        ['RELEASE s', replaced],
+        half,
+        ['COMMIT', replaced],
+        ['ROLLBACK', ok],
+      ],
+    },
+    { begin: 'SAVEPOINT "S 1"', steps: [half, ['ROLLBACK TO `s 1`;', ok], ['RELEASE [s 1]', ok]] },
+    {
+      begin: 'SAVEPOINT s1; SAVEPOINT s2',
+      steps: [['RELEASE s2', replaced], half, ['RELEASE s1', replaced]],
+    },
+  ]
+
+  const { unknown, outcomes, values } = await inApp(
+    async ({ db, open, openNode, node, attempt, column, inject }, given: typeof programs) => {
       db.exec("INSERT INTO a VALUES ('before')")
-      nested.exec('BEGIN; SAVEPOINT inner; SELECT * FROM sqlite_schema')
+      const running = given.map((program) => ({ ...program, own: open() }))
+      for (const { own, begin } of running) own.exec(`${begin}; SELECT * FROM sqlite_schema`)
       inject('thread dies')
-      const unknown = attempt(() => db.exec("INSERT INTO a VALUES ('lost')"))
+      const last = attempt(() => db.exec("INSERT INTO a VALUES ('lost')"))
       await node.close().catch(() => undefined)
       inject('none')
       await openNode()
-      const steps = [
-        'SELECT * FROM a',
-        'ROLLBACK TO inner',
-        "INSERT INTO a VALUES ('half')",
-        'COMMIT',
-        'ROLLBACK',
-        "INSERT INTO a VALUES ('after')",
-      ]
       return {
-        outcomes: [unknown, ...steps.map((sql) => attempt(() => nested.exec(sql)))],
+        unknown: last,
+        outcomes: running.map(({ own, steps }, at) => [
+          attempt(() =>
+            at % 2 === 0
+              ? own.exec('SELECT * FROM a')
+              : [...own.prepare('SELECT * FROM a').iterate()],
+          ),
+          ...steps.map(([sql]) => attempt(() => own.prepare(sql).run())),
+          attempt(() => own.exec("INSERT INTO a VALUES ('after')")),
+        ]),
         values: column('SELECT v FROM a'),
       }
     },
+    programs,
   )
 
-  const replaced = 'SQLITE_IOERR_READ'
-  t.deepEqual(codesOf(outcomes), [
-    'SQLITE_IOERR_FSYNC',
-    replaced,
-    'ok',
-    replaced,
-    replaced,
-    'ok',
-    'ok',
-  ])
-  t.deepEqual(values, ['before', 'after'])
+  t.regex(unknown, /^SQLITE_IOERR_FSYNC/)
+  t.deepEqual(values, ['before', ...programs.map(() => 'after')])
+  t.deepEqual(
+    outcomes.map(codesOf),
+    programs.map(({ steps }) => [replaced, ...steps.map(([, outcome]) => outcome), ok]),
+  )
 })

@@ -54,11 +54,8 @@ function attachNodeSqlite(): void {
   )
   guard.guardStatements(prototypeOf(statement))
   const iterator = statement.iterate?.()
-  // In early versions, each iterator has methods of its own.
   if (iterator !== undefined && !Object.hasOwn(iterator, 'next'))
-    guard.guardMethods(prototypeOf(iterator))
-  else guard.guardResults(prototypeOf(statement), 'iterate')
-  guard.guardResults(prototypeOf(sample), 'createTagStore')
+    guard.guardIterators(prototypeOf(iterator))
   guard.guardConnections(prototypeOf(sample))
   loadAddon().mounts.attach(loadThrough(sample))
 }
@@ -104,7 +101,7 @@ function attachBetterSqlite(
   const SqliteError = errorClassOf(sample)
   const guard = new DriverGuard(({ code, message }) => new SqliteError(message, nameOfCode(code)))
   guard.guardStatements(Statement.prototype)
-  guard.guardMethods(StatementIterator.prototype)
+  guard.guardIterators(StatementIterator.prototype)
   guard.guardConnections(prototypeOf(sample))
   loadAddon().mounts.attach(loadThrough(sample))
 }

@@ -1,12 +1,9 @@
-/** SQLite rolls back by itself after a failed commit or an I/O error, and the program's `ROLLBACK` then fails. On a file that hardly
- *  happens, so libraries are not ready for it: TypeORM believes that it is still in a transaction, and loses later saves. So after a
- *  failure of a mount, that `ROLLBACK` succeeds. */
-
-interface Loss {
-  readonly error: Error
-  /** Set after `ROLLBACK TO`. The program then believes that its outer transaction goes on, so no statement may run. */
-  isAborted: boolean
-}
+/** SQLite rolls back by itself after a failed commit or an I/O error. On a file that hardly happens, so libraries are not ready for it.
+ *  Their `ROLLBACK` fails, after which TypeORM loses later saves. And statements that they have queued commit by themselves, which
+ *  stores half a transaction. So after a failure of a mount, an empty transaction takes the place of the lost one. */
+import { quoteName } from '../../sqlite/driver/sql-statements.js'
+import type { Statement } from '../../sqlite/driver/sql-statements.js'
+import { savepointNameOf, splitScript } from '../statements/client-sql.js'
 
 /** The same property in better-sqlite3 and in `node:sqlite`. */
 interface TransactionState {
@@ -15,45 +12,109 @@ interface TransactionState {
   readonly isOpen?: boolean
 }
 
-const rollback = /^\s*ROLLBACK(\s+TRANSACTION)?\s*;?\s*$/i
-const rollbackToSavepoint = /^\s*ROLLBACK(\s+TRANSACTION)?\s+TO\b[^;]*;?\s*$/i
-const commit = /^\s*(COMMIT|END|RELEASE)\b/i
-const begin = /^\s*BEGIN\b/i
-const nothingToRollBack = /no transaction is active|no such savepoint/
+interface Loss {
+  readonly error: Error
+  /** The savepoint with which the transaction began, if it had no `BEGIN`. */
+  readonly outermost: string | null
+  /** Whether the program has yet to end the transaction. Until then no other statement may run. */
+  isAborted: boolean
+}
 
+interface Step {
+  /** The statement's first word. */
+  readonly verb: string
+  readonly savepoint: string | null
+}
+
+/** Follows the transactions of one connection. */
 export class LostTransactions {
-  /** False until the first failure, so that calls need not look. */
-  hasAny = false
-  readonly #losses = new WeakMap<object, Loss>()
+  readonly #connection: TransactionState
+  readonly #exec: (sql: string) => unknown
+  /** The last SQL that ran outside a transaction, and so began the current one. */
+  #opening = ''
+  #loss: Loss | null = null
+
+  /** @param exec the driver's own method. */
+  constructor(connection: TransactionState, exec: (sql: string) => unknown) {
+    this.#connection = connection
+    this.#exec = exec
+  }
+
+  get isInTransaction(): boolean {
+    const connection = this.#connection
+    return (
+      connection.inTransaction ?? (connection.isOpen === true && connection.isTransaction === true)
+    )
+  }
+
+  /** Call it before the program's SQL runs. @returns whether a transaction is open.
+   *  @throws the earlier failure, if the SQL would continue a lost transaction. */
+  admit(sql: string): boolean {
+    if (this.#loss !== null) this.#admitAfter(this.#loss, stepsOf(sql))
+    const { isInTransaction } = this
+    if (!isInTransaction) this.#opening = sql
+    return isInTransaction
+  }
 
   /** Call it when a mount has failed a call. */
-  note(connection: TransactionState, error: Error): void {
-    if (connection.isOpen === false || isInTransaction(connection)) return
-    this.hasAny = true
-    this.#losses.set(connection, { error, isAborted: false })
+  note(error: Error, call: { readonly sql: string; readonly wasInTransaction: boolean }): void {
+    if (this.isInTransaction) return
+    const first = stepsOf(this.#opening).find(({ verb }) => /^(BEGIN|SAVEPOINT)$/.test(verb))
+    const loss = { error, outermost: first?.savepoint ?? null, isAborted: false }
+    if (call.wasInTransaction && !stepsOf(call.sql).some((step) => isCommit(step, loss)))
+      loss.isAborted = this.#reopen(loss)
+    this.#loss = loss
   }
 
-  /** Runs SQL on a connection. @returns its result; undefined for a rollback that SQLite has done already. */
-  run(connection: object, sql: unknown, call: () => unknown): unknown {
-    const loss = this.#losses.get(connection)
-    if (loss === undefined || typeof sql !== 'string') return call()
-    if (begin.test(sql) || rollback.test(sql)) this.#losses.delete(connection)
-    if (rollback.test(sql) || rollbackToSavepoint.test(sql)) return rollBack(connection, loss, call)
-    if (!loss.isAborted || begin.test(sql)) return call()
-    if (commit.test(sql)) loss.isAborted = false
-    throw loss.error
+  #admitAfter(loss: Loss, steps: readonly Step[]): void {
+    const { verb, savepoint = null } = steps[0] ?? {}
+    // `node:sqlite` can close a connection and open it again.
+    loss.isAborted &&= this.isInTransaction
+    if (verb === 'BEGIN') {
+      if (loss.isAborted) this.#exec('ROLLBACK')
+      this.#loss = null
+    } else if (verb === 'ROLLBACK' && (savepoint === null || savepoint === loss.outermost)) {
+      this.#reopen(loss)
+      this.#loss = null
+    } else if (!loss.isAborted) {
+      return
+    } else if (verb === 'ROLLBACK' && savepoint !== null && steps.length === 1) {
+      this.#exec(`SAVEPOINT ${quoteName(savepoint)}`)
+    } else {
+      if (steps.some((step) => isCommit(step, loss))) this.#exec('ROLLBACK')
+      loss.isAborted = this.isInTransaction
+      throw loss.error
+    }
+  }
+
+  /** Begins an empty transaction, which takes no lock. @returns false if one is open, or the driver refuses. */
+  #reopen({ outermost }: Loss): boolean {
+    if (this.isInTransaction) return false
+    try {
+      this.#exec(outermost === null ? 'BEGIN' : `SAVEPOINT ${quoteName(outermost)}`)
+      return true
+    } catch {
+      // The connection is closed, or better-sqlite3 has an open iterator.
+      return false
+    }
   }
 }
 
-function rollBack(connection: TransactionState, loss: Loss, call: () => unknown): unknown {
-  try {
-    return call()
-  } catch (error) {
-    if (!nothingToRollBack.test(String(error)) || isInTransaction(connection)) throw error
-    loss.isAborted = true
-    return undefined
-  }
-}
+const isCommit = ({ verb, savepoint }: Step, { outermost }: Loss): boolean =>
+  verb === 'COMMIT' || verb === 'END' || (verb === 'RELEASE' && savepoint === outermost)
 
-const isInTransaction = (connection: TransactionState): boolean =>
-  connection.inTransaction ?? connection.isTransaction ?? false
+/** A connection without transactions keeps its last loss, so ordinary SQL should not need parsing. */
+const mayControl = /\b(BEGIN|COMMIT|END|ROLLBACK|SAVEPOINT|RELEASE)\b/i
+
+const stepsOf = (sql: string): Step[] =>
+  mayControl.test(sql) ? Array.from(splitScript(sql), stepOf) : []
+
+function stepOf(statement: Statement): Step {
+  const { tokens } = statement
+  const verb = tokens[0]?.word ?? ''
+  const hasName =
+    verb === 'ROLLBACK'
+      ? tokens.some(({ word }) => word === 'TO')
+      : verb === 'SAVEPOINT' || verb === 'RELEASE'
+  return { verb, savepoint: hasName ? savepointNameOf(statement) : null }
+}

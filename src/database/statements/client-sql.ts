@@ -172,7 +172,7 @@ function classifyControl(statement: Statement): ClientSql | null {
 }
 
 /** SQLite ignores the case of ASCII letters only. */
-const savepointNameOf = ({ tokens }: Statement): string =>
+export const savepointNameOf = ({ tokens }: Statement): string =>
   unquoteName(tokens.at(-1)?.text ?? '').replace(/[a-z]+/g, (letters) => letters.toUpperCase())
 
 /** Where a statement calls these functions without arguments. */

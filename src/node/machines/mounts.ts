@@ -1,7 +1,7 @@
 import { ClustorError } from '../../base/errors.js'
-import { readMountOptions } from '../../config/mounts.js'
+import { readMountOptions, readMountPath } from '../../config/mounts.js'
 import type { MountOptions } from '../../config/mounts.js'
-import { readDirectory, readPartitionName } from '../../config/settings.js'
+import { readPartitionName } from '../../config/settings.js'
 import { Deadline } from '../../database/mount/deadline.js'
 import { MountServer } from '../../database/mount/mount-server.js'
 import { MountedDatabase } from '../../database/mount/mounted-database.js'
@@ -48,7 +48,7 @@ export class Mounts {
     const { closing } = this.#ports
     const { openTimeoutMs, ...settings } = readMountOptions(options)
     const path = claimMountPath(
-      readDirectory('path', givenPath, 'mount'),
+      readMountPath(givenPath, 'mount'),
       readPartitionName(partition, 'mount'),
     )
     const deadline = new Deadline(openTimeoutMs, closing)
