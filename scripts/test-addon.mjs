@@ -1,4 +1,4 @@
-// Runs the tests of the log with an addon that is built with AddressSanitizer and UBSan. Takes minutes; not part of npm test.
+// Runs the tests of the log and of mounts with an addon that is built with AddressSanitizer and UBSan. Takes minutes; not part of npm test.
 
 import { spawnSync } from 'node:child_process'
 import path from 'node:path'
@@ -23,8 +23,14 @@ await runSteps([
   },
   { name: 'compile', command: ['node', 'scripts/compile.mjs'], single: true },
   {
-    name: 'tests of the log',
-    command: ['ava', '--timeout', '10m', 'dist/test/wal/**/*.test.js'],
+    name: 'tests of the log and of mounts',
+    command: [
+      'ava',
+      '--timeout',
+      '10m',
+      'dist/test/wal/**/*.test.js',
+      'dist/test/sqlite/mounts.test.js',
+    ],
     environment: {
       CLUSTOR_PREBUILD: folder,
       // The sanitizer must be the first library of the process; Node.js itself is not built with it, so leaks are not searched.

@@ -80,7 +80,7 @@ StatusOr<PageLog::CallSize> PageLog::MeasureCall(uint32_t first) {
   CallSize size;
   {
     const MutexLock lock(&store_->mutex_);
-    const LayerStack& ahead = store_->ahead_;
+    LayerStack& ahead = store_->ahead_;
     if (ahead.call() == nullptr) return size;
     const auto [page_bytes, page_count] = ahead.call()->extent;
     const uint32_t old_count = ahead.ExtentBelowCall().value_or(store_->extent_).page_count;

@@ -23,7 +23,8 @@ const zig = { 'zig=0.15.2': 'zig' }
 /** @type {Record<string, Part>} */
 export const releaseParts = {
   asan: {
-    subject: "the C++ tests and the log's JavaScript tests under AddressSanitizer and UBSan",
+    subject:
+      'the C++ tests, and the JavaScript tests of the log and of mounts, under AddressSanitizer and UBSan',
     // With clang, the C++ tests share their objects with the fuzzers.
     jobs: [
       script('test-native', '--clang', '--sanitize', 'address,undefined'),
