@@ -1,5 +1,6 @@
 import type { PackedEntries, PackedResults } from '../../apply/packed-batch.js'
 import { ApplyPaused } from '../../apply/packed-methods.js'
+import { messageOf } from '../../base/errors.js'
 import { encodeResult } from '../../machine/codec/replies.js'
 import { callFormat } from '../../machine/entries/entries.js'
 import type { MachineMetadata } from '../../machine/metadata/machine-metadata.js'
@@ -152,7 +153,10 @@ function reconnect(file: { reconnect(): void }): void {
   try {
     file.reconnect()
   } catch (cause) {
-    throw new Error('its database could not be opened again after its log was switched', { cause })
+    throw new Error(
+      `its database could not be opened again after its log was switched: ${messageOf(cause)}`,
+      { cause },
+    )
   }
 }
 
