@@ -142,9 +142,9 @@ export const databaseBugs: readonly PlantedBug[] = [
     replacement: "outcome = 'committed';",
   },
   {
-    name: 'a mount takes the write lock without a linearizable read',
+    name: 'a mount acknowledges a commit when the leader has its draft',
     file: 'database/mount/mounted-database.js',
-    text: 'this.read(deadline),',
-    replacement: 'null,',
+    text: 'await deadline.race(write.outcome)',
+    replacement: "'committed'",
   },
 ]

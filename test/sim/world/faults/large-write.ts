@@ -7,7 +7,9 @@ import { noteReached } from '../reached.js'
 import { check } from '../workload/checks.js'
 
 /** A smaller write is not checked against the disks, and a larger one only costs time. */
-const writeBytes = 1_100_000
+const writeBytesMin = 1_100_000
+/** The small writes of all partitions go on meanwhile, and could fill less than this by themselves. */
+const freeBytesMin = 2_000_000
 
 export async function writeOnSmallDisks({
   operator,
@@ -19,6 +21,7 @@ export async function writeOnSmallDisks({
   const percent = anyOf(random, [10, 30, 35, 45, 60, 90, 150])
   const roomy = anyOf(random, [null, anyOf(random, machines)])
   const victim = anyOf(random, [null, anyOf(random, machines)])
+  const writeBytes = Math.max(writeBytesMin, (freeBytesMin * percent) / 100)
   note(`large write: ${percent} % of the free space`)
   for (const machine of machines)
     if (machine !== roomy) machine.disk.fill(Math.floor((100 * writeBytes) / percent))
