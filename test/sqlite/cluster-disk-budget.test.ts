@@ -164,3 +164,41 @@ slowTest('power cuts during a write that just fits lose nothing on one node', (t
 slowTest('power cuts during a write that just fits lose nothing on three nodes', (t) =>
   cutPower(t, ['n1', 'n2', 'n3']),
 )
+
+for (const { segmentMebibytes, refused, stored } of [
+  { segmentMebibytes: 16, refused: 1.2, stored: 0.87 },
+  { segmentMebibytes: 1, refused: 0.8, stored: 0.7 },
+]) {
+  slowTest(
+    `a volume with only the logs, in segments of ${segmentMebibytes} MiB, takes what fits`,
+    async (t) => {
+      const walDir = temporaryDirectory(t)
+      using _volume = mount(walDir, '-t', 'tmpfs', 'none')
+      const cluster = await TestCluster.start({
+        ...options,
+        names: ['n1'],
+        walDir,
+        segmentBytes: segmentMebibytes * mebibyte,
+        startSmall: true,
+        unsafeFileSystem: true,
+      })
+      try {
+        const { commands, queries } = await cluster.node('n1').replicate('default', rounds)
+        const { blocks, bfree, bsize } = statfsSync(walDir)
+        execFileSync('mount', [
+          '-o',
+          `remount,size=${(blocks - bfree) * bsize + freeBytes}`,
+          walDir,
+        ])
+
+        await t.throwsAsync(commands.exec(insert(refused)), { code: 'ERR_DISK_FULL' })
+        await commands.exec(insert(stored))
+        await commands.exec('UPDATE rounds SET n = n + 1')
+
+        t.like(await queries.summary(), { n: 1, sum: rowsOf(stored) })
+      } finally {
+        await cluster.remove()
+      }
+    },
+  )
+}

@@ -46,10 +46,15 @@ const catchUpMs = 2_000
 const reclaimMs = 6_000
 /** A log leaves this much for a round of a checkpoint, and for a snapshot's manifest. A write leaves as much again to the log. */
 const keptFreeBytes = 256 * 1024
-/** For the frames and segments around changes, and for the node's reserve file, which grows with the log. */
-const logOverhead = 1.2
-/** The end of the last short segment may take this share of the free space (native/wal/store/spare.cc). */
-const segmentShare = 1 / 16
+/** A log beside the database files must leave room for their checkpoint. `logOverhead` covers frames, the unused ends of segments, and
+ *  the node's reserve file. The last short segment may take `segmentShare` of the space for pages (native/wal/store/spare.cc). */
+const sharedVolume = { logOverhead: 1.2, segmentShare: 1 / 16 }
+/** A log on its own volume needs room only for its segments. A segment ends when the next block does not fit, which wastes
+ *  about an eighth of a short segment, and up to a quarter with a small `segmentBytes`. */
+const ownVolume = (segmentBytes: number): typeof sharedVolume => ({
+  logOverhead: Math.max(1.125, 1.02 / (1 - Math.min(1 / 4, mebibyte / segmentBytes))),
+  segmentShare: 0,
+})
 /** The journal frames each page, and the file system needs blocks of its own. */
 const pageOverhead = 1.02
 
@@ -175,7 +180,10 @@ export class DiskBudget {
   }
 
   #needOf(replica: Replica, { pageBytes, logBytes, unstoredBytes }: WriteSize): Need {
-    const { encoding, appendBytesMax, blockAlignmentBytes } = this.#config.options
+    const { encoding, appendBytesMax, blockAlignmentBytes, segmentBytes } = this.#config.options
+    const { logOverhead, segmentShare } = this.#sharesVolume
+      ? sharedVolume
+      : ownVolume(segmentBytes)
     const base64 = encoding === 'json' ? 4 / 3 : 1
     const storedBytes = logBytes * (logOverhead * base64 + blockAlignmentBytes / appendBytesMax)
     const overflowBytes = storedBytes - replica.snapshots.tailFreeBytes
