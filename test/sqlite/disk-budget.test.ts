@@ -2,10 +2,11 @@ import { test as virtualTest } from '../sim/world/virtual-test.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
-import { sqlClient } from '../../src/sqlite.js'
+import { defineDatabase, sqlClient } from '../../src/sqlite.js'
 import type { TestClusterOptions } from '../../src/testing.js'
 import type { Disk } from '../sim/world/runtime/disk.js'
 import type { Directory } from '../sim/world/runtime/inodes.js'
+import { connectSimulated } from '../sim/world/runtime/sqlite.js'
 import { stat } from '../sim/world/runtime/syscalls.js'
 import { currentWorld } from '../sim/world/runtime/world.js'
 import { testNeeding } from '../support/needs.js'
@@ -141,6 +142,68 @@ test('one follower with a small disk stops nobody, and says how much it needs', 
   }
   t.true(grantedMebibytes > 0 && grantedMebibytes < 10)
   await assertEqualReplicas()
+})
+
+test('a write waits for a disconnected voter that may have room', async (t) => {
+  const { cluster, on, leader, followers, leaveFree } = await onSmallDisks(t)
+  const [small, absent] = followers as [string, string]
+  const handle = await on(leader)
+  leaveFree(1, [small])
+  await cluster.stop(absent)
+
+  const transaction = await sqlClient(handle).transaction()
+  await transaction.execute(insert(2))
+  await t.throwsAsync(transaction.commit(), { code: 'SQLITE_BUSY', message: /is not connected/ })
+  await handle.commands.add('a')
+  await Promise.all([
+    handle.commands.exec(insert(2)),
+    sqlClient(handle).execute(insert(2)),
+    sleep(25_000).then(() => cluster.open(absent)),
+  ])
+
+  t.deepEqual(await handle.queries.column('SELECT length(v) FROM a'), [
+    1,
+    2 * mebibyte,
+    2 * mebibyte,
+  ])
+})
+
+test('a timer whose write does not fit is reported, and waits without holding up others', async (t) => {
+  const { cluster, commands, leaveFree, diskOf, sizes } = await onSmallDisks(t, alone)
+  leaveFree(3)
+
+  await commands.execSoon(insert(2))
+  await commands.addLater(3_000)
+  await sleep(10_000)
+
+  const reports = cluster.problems.filter(({ message }) => message.includes('calls exec again'))
+  t.is(reports.length, 1)
+  t.deepEqual(await sizes(), ['timer'.length])
+  diskOf('n1').free()
+  await sleep(30_000)
+  t.deepEqual(await sizes(), ['timer'.length, 2 * mebibyte])
+})
+
+test('a migration that does not fit is repeated rarely, also while replicate waits', async (t) => {
+  const { cluster, leaveFree, diskOf } = await onSmallDisks(t, alone)
+  const ledger = defineDatabase({
+    connect: connectSimulated,
+    migrations: [
+      { name: 'schema', sql: 'CREATE TABLE a (id INTEGER PRIMARY KEY, v)' },
+      { name: 'seed', sql: insert(2) },
+    ],
+    queries: { count: (db) => db.prepare<number>('SELECT count(*) FROM a').pluck().get() },
+  })
+  await cluster.stop('n1')
+  leaveFree(3)
+  await cluster.open('n1', { machines: { ledger } })
+
+  const migrated = cluster.node('n1').replicate(partition, ledger)
+  await sleep(20_000)
+  diskOf('n1').free()
+
+  t.is(await (await migrated).queries.count(), 1)
+  t.is(cluster.problems.filter(({ message }) => message.includes('does not fit')).length, 1)
 })
 
 for (const [stage, freeMebibytes] of Object.entries({ run: 1.25, log: 3 })) {

@@ -10,8 +10,8 @@ import type { WriteCall } from '../../sqlite/page-log/page-writer.js'
 export interface VoterSpace {
   /** Whether a majority has far more space than so many bytes of pages need. It is a promise only if the voters must be asked. */
   isAmple(pageBytes: number): boolean | Promise<boolean>
-  /** Claims the space for a write of this node. @returns what is missing, as part of a sentence; null if a majority has it. */
-  claim(size: WriteSize): Promise<string | null>
+  /** Claims the space for a write of this node. @returns `writeTooLarge` or `writeNeedsVoter`; null if a majority has it. */
+  claim(size: WriteSize): Promise<ClustorError | null>
   /** Call it when a write has filled this node's disk, and has been undone. @returns where another attempt would have more space. */
   findMore(): Promise<'here' | 'elsewhere' | 'nowhere'>
 }
@@ -21,7 +21,7 @@ const checkedBytesMin = 1024 * 1024
 
 /** Call it after the last commit of a call, and before `keep`.
  *  @returns null if the call may be kept at once. Otherwise the call must stay open until the promise resolves: to null if it may be
- *  kept, or to the ERR_DISK_FULL for its caller. The call may have lost its lease meanwhile. */
+ *  kept, or to the error for its caller. The call may have lost its lease meanwhile. */
 export function admitWrite(
   write: WriteCall,
   log: PageLog,
@@ -32,8 +32,7 @@ export function admitWrite(
   if (isAmple === true) return null
   const decide = async (): Promise<ClustorError | null> => {
     const size = (await isAmple) ? null : await measure(write, log)
-    const shortage = size && (await space.claim(size))
-    return shortage === null ? null : writeTooLarge(shortage)
+    return size && space.claim(size)
   }
   return decide()
 }
@@ -42,6 +41,14 @@ export const writeTooLarge = (shortage: string): ClustorError =>
   new ClustorError(
     'ERR_DISK_FULL',
     `the write does not fit on the disks, so nothing was changed: ${shortage}; free that space, or write in smaller transactions`,
+    { fields: { shortage } },
+  )
+
+export const writeNeedsVoter = (shortage: string): ClustorError =>
+  new ClustorError(
+    'ERR_UNAVAILABLE',
+    `too few connected voters have room for the write, so nothing was changed: ${shortage}; reconnect that voter or free that space, and try again`,
+    { outcome: 'not-applied', fields: { shortage } },
   )
 
 /** Null if the call has ended, or its pages cannot be read. Logging them then reports that fault. */

@@ -224,9 +224,10 @@ export class PageExecution implements Execution {
     return this.#refused(writeTooLarge('it needs more space than any voter has free'), batch)
   }
 
-  /** A caller gets a reply, because a client would repeat a rejected proposal, and hold back its later writes. A timer stays due. */
+  /** A write that cannot fit gets a reply, because a client would repeat a rejected proposal, and hold back its later writes. A timer
+   *  stays due. */
   #refused(error: ClustorError, { isTimer }: Batch): Decision {
-    if (isTimer === true) return { payload: error, isKept: false }
+    if (isTimer === true || error.code !== 'ERR_DISK_FULL') return { payload: error, isKept: false }
     const reply = encodeFailure(error.code, error.message)
     return { payload: plainEntry({ name: 'refused write' }, this.#nowMs, reply), isKept: false }
   }

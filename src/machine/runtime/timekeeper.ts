@@ -21,12 +21,16 @@ const sleepMsMax = 1_000
 /** A command carries the check of those before it. After the last one, a check of its own follows this much later. */
 const checkDelayMs = 100
 const retryMs = 100
+/** A timer whose write has not fitted on the disks waits this long, since each attempt runs its whole command while other writes wait. */
+const shortageRetryMs = 30_000
 
 /** Proposes the entries that no caller proposes, while its replica leads: timers that are due, and the check of the last results. */
 export class Timekeeper {
   readonly #machine: TypedMachine
   readonly #host: TimekeeperHost
   readonly #onProblem: (error: ClustorError) => void
+  /** When the timers whose writes have not fitted are tried again, by their serial numbers. */
+  readonly #postponedUntilMs = new Map<number, number>()
   #timeout: NodeJS.Timeout | undefined
   /** The wall-clock time at which the timeout fires; Infinity without one. */
   #wakeMs = Infinity
@@ -86,7 +90,7 @@ export class Timekeeper {
     // The timer of a database waits until its command is deployed.
     const deployed = database?.isActive === true ? code.newest.commands : undefined
     const nowMs = this.#nowMs()
-    const due = timers.due(nowMs, firingsMax, deployed)
+    const due = this.#withoutPostponed(timers.due(nowMs, firingsMax, deployed))
     const { count } = metadata.results.newest
     const isQuiet = count === this.#countAtLastWake
     this.#countAtLastWake = count
@@ -97,8 +101,29 @@ export class Timekeeper {
     return due.length === 0 && timers.nextDueMs <= nowMs ? retryMs : 0
   }
 
+  #withoutPostponed(due: readonly TimerId[]): readonly TimerId[] {
+    const postponed = this.#postponedUntilMs
+    for (const [serial, untilMs] of postponed)
+      if (untilMs <= performance.now()) postponed.delete(serial)
+    return postponed.size === 0 ? due : due.filter((timer) => !postponed.has(timer.serial))
+  }
+
+  #postpone(timer: TimerId, cause: ClustorError): void {
+    this.#postponedUntilMs.set(timer.serial, performance.now() + shortageRetryMs)
+    const partition = this.#host.name
+    const message = `a timer of partition ${partition} calls ${timer.command} again in ${shortageRetryMs / 1000} s, because ${cause.message}`
+    const details = { cause, fields: { partition, name: timer.command } }
+    this.#onProblem(new ClustorError(cause.code, message, details))
+  }
+
   async #fire(timer: TimerId): Promise<void> {
-    const { result } = await this.#host.propose(encodeEngineEntry({ kind: 'timer', timer }))
+    const { result } = await this.#host
+      .propose(encodeEngineEntry({ kind: 'timer', timer }))
+      .catch((error: unknown) => {
+        if (error instanceof ClustorError && 'shortage' in error.fields)
+          this.#postpone(timer, error)
+        throw error
+      })
     try {
       decodeReply(result as Uint8Array, timer.command)
     } catch (cause) {

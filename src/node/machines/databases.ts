@@ -44,8 +44,8 @@ interface Watched {
   migrating: Promise<void> | null
   /** The rules under which a migration was last tried. Newer rules may accept one that has failed. */
   triedRules?: Rules
-  /** When a migration for which the disks had no room is tried again. */
-  retryAtMs?: number
+  /** Why the disks had no room for a migration, and when it is tried again. */
+  shortage?: { readonly error: ClustorError; readonly retryAtMs: number }
 }
 
 const warningCode = 'CLUSTOR_MIGRATION'
@@ -184,10 +184,10 @@ export class Databases {
 
   #checkAll(): void {
     for (const watched of this.#watched.running()) {
-      const { machine, migrating, triedRules, retryAtMs = 0 } = watched
+      const { machine, migrating, triedRules } = watched
       const isPending = databaseOf(machine)?.isMigrated === false
       const hasFailed = machine.migrationFailure !== null && triedRules === machine.metadata.rules
-      const mayTry = migrating === null && !hasFailed && performance.now() >= retryAtMs
+      const mayTry = migrating === null && !hasFailed
       // Without a leader, or while the partition is frozen, there is only waiting.
       if (isPending && mayTry) this.#migrateReplica(watched).catch(() => undefined)
     }
@@ -208,6 +208,8 @@ export class Databases {
       if (database.isMigrated) return mayHaveOrphans ? this.#reportOrphans(replica.name) : undefined
       if (machine.checks.isDisputed) throw machine.checks.refusal('ERR_UNAVAILABLE')
       if (machine.metadata.database.isImporting) throw importInProgressError()
+      const { shortage } = watched
+      if (shortage !== undefined && performance.now() < shortage.retryAtMs) throw shortage.error
       watched.triedRules = machine.metadata.rules
       try {
         const [step] = this.#stepsOf(database.plan)
@@ -217,8 +219,11 @@ export class Databases {
         mayHaveOrphans ||= step.ignoresKeys === true
       } catch (error) {
         if (watched.triedRules !== machine.metadata.rules) continue
-        if (error instanceof ClustorError && error.code === 'ERR_DISK_FULL') {
-          watched.retryAtMs = performance.now() + fullDiskRetryMs
+        if (
+          error instanceof ClustorError &&
+          (error.code === 'ERR_DISK_FULL' || 'shortage' in error.fields)
+        ) {
+          watched.shortage = { error, retryAtMs: performance.now() + fullDiskRetryMs }
           this.#ports.onProblem(error)
         }
         if (

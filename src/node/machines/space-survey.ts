@@ -1,5 +1,9 @@
 /** Asks the voters of a database whether their disk budgets have room for a large write. */
+import { setTimeout as pause } from 'node:timers/promises'
+
+import type { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
+import { writeNeedsVoter, writeTooLarge } from '../../database/page-log/admission.js'
 import type { VoterSpace } from '../../database/page-log/admission.js'
 import type { WriteSize } from '../../native/pages.js'
 import type { Replica } from '../../replica/replica.js'
@@ -22,6 +26,9 @@ const creditMs = 2_000
 const spareTimeoutMs = 1_000
 /** A voter may first need a checkpoint and a snapshot. */
 const claimTimeoutMs = 10_000
+/** A write waits this long for a disconnected voter whose answer decides. Other writes wait behind it. */
+const reconnectMs = 10_000
+const reconnectPollMs = 100
 /** Less space than this is not worth running a write again. */
 const gainBytesMin = 1024 * 1024
 const noSize: WriteSize = { pageBytes: 0, logBytes: 0, unstoredBytes: 0 }
@@ -54,23 +61,24 @@ export class SpaceSurvey implements VoterSpace {
     )
   }
 
-  async claim(size: WriteSize): Promise<string | null> {
-    const status = this.#replica.status()
-    const answers = this.#claimAll(status, size)
-    if ((await firstMajority(answers, (bytes) => bytes === 0)) !== null) {
-      // The leader cannot log the write before its own budget has made room.
-      await answers[status.voters.indexOf(status.replica)]
-      return null
+  async claim(size: WriteSize): Promise<ClustorError | null> {
+    const endMs = performance.now() + reconnectMs
+    for (;;) {
+      const status = this.#replica.status()
+      const answers = this.#claimAll(status, size)
+      if ((await firstMajority(answers, (bytes) => bytes === 0)) !== null) {
+        // The leader cannot log the write before its own budget has made room.
+        await answers[status.voters.indexOf(status.replica)]
+        return null
+      }
+      const missing = await Promise.all(answers)
+      if (missing.every(mayHaveRoom)) return null
+      this.#release(status)
+      const shortage = this.#describe(status, missing)
+      if (!mayMajorityHaveRoom(missing)) return writeTooLarge(shortage)
+      const absent = status.voters.filter((_, at) => missing[at] === null)
+      if (!(await this.#awaitAny(absent, status.term, endMs))) return writeNeedsVoter(shortage)
     }
-    const missing = await Promise.all(answers)
-    if (missing.every((bytes) => bytes === 0 || bytes === null)) return null
-    this.#release(status)
-    const shortages = status.voters.flatMap((id, at) => {
-      const [node, bytes = null] = [this.#nameOf(id, status), missing[at]]
-      if (bytes === null) return `${node} is not connected`
-      return bytes === 0 ? [] : `${node} needs ${describeBytes(bytes)} more`
-    })
-    return shortages.join(', and ')
   }
 
   async findMore(): ReturnType<VoterSpace['findMore']> {
@@ -83,7 +91,7 @@ export class SpaceSurvey implements VoterSpace {
     const missing = await Promise.all(this.#claimAll(status, size))
     this.#release(status)
     if (missing[status.voters.indexOf(status.replica)] === 0) return 'here'
-    return missing.includes(0) ? 'elsewhere' : 'nowhere'
+    return missing.includes(0) || mayMajorityHaveRoom(missing) ? 'elsewhere' : 'nowhere'
   }
 
   get #mayAsk(): boolean {
@@ -125,6 +133,25 @@ export class SpaceSurvey implements VoterSpace {
     Promise.all(this.#claimAll(status, noSize)).catch(() => undefined)
   }
 
+  /** @returns whether one of these voters has connected within the term and the time. */
+  async #awaitAny(voters: readonly ReplicaId[], term: number, endMs: number): Promise<boolean> {
+    while (performance.now() < endMs) {
+      await pause(reconnectPollMs, null, { ref: false })
+      if (this.#replica.isStopped || this.#replica.status().term !== term) return false
+      if (voters.some((id) => this.#isConnected(id))) return true
+    }
+    return false
+  }
+
+  #describe(status: PartitionStatus, missing: readonly (number | null)[]): string {
+    const shortages = status.voters.flatMap((id, at) => {
+      const [node, bytes = null] = [this.#nameOf(id, status), missing[at]]
+      if (bytes === null) return `${node} is not connected`
+      return bytes === 0 ? [] : `${node} needs ${describeBytes(bytes)} more`
+    })
+    return shortages.join(', and ')
+  }
+
   #isConnected(id: ReplicaId): boolean {
     return this.#ports.peers().some(({ replica, state }) => replica === id && state === 'connected')
   }
@@ -134,6 +161,12 @@ export class SpaceSurvey implements VoterSpace {
     return this.#ports.peers().find(({ replica }) => replica === id)?.node ?? `replica ${id}`
   }
 }
+
+const mayHaveRoom = (missingBytes: number | null): boolean =>
+  missingBytes === 0 || missingBytes === null
+
+const mayMajorityHaveRoom = (missing: readonly (number | null)[]): boolean =>
+  missing.filter(mayHaveRoom).length > missing.length / 2
 
 /** Resolves to the accepted answers as soon as they are a majority, or to null when all have come without one. */
 function firstMajority<Answer>(
