@@ -147,3 +147,24 @@ test('a transaction of libsql() reads no uncommitted write, unless it asks for l
   })
   await write
 })
+
+test('a transaction without writes fails at COMMIT if no majority confirms what it has read', async (t) => {
+  const { cluster, on, leader, follower, other } = await pageCluster(t)
+  const transaction = await sqlClient(await on(leader)).transaction()
+  await transaction.execute('SELECT * FROM a')
+
+  await Promise.all([cluster.stop(follower), cluster.stop(other)])
+
+  await t.throwsAsync(transaction.commit(), { code: 'SQLITE_BUSY' })
+})
+
+test('a commit that outlasts its leadership finds its outcome', async (t) => {
+  const { cluster, on, leader, follower, other, values } = await pageCluster(t)
+  const transaction = await sqlClient(await on(leader)).transaction()
+  await transaction.execute(insert('paid'))
+  await Promise.all([cluster.stop(follower), cluster.stop(other)])
+
+  await Promise.all([transaction.commit(), pause(4_000).then(() => cluster.open(follower))])
+
+  t.deepEqual(await values(), ['paid'])
+})

@@ -47,8 +47,8 @@ export const databaseBugs: readonly PlantedBug[] = [
   {
     name: 'only the first of the transactions that share a commit keeps its update',
     file: 'database/turns/page-transaction.js',
-    text: 'write.keep();',
-    replacement: 'if (wantedKey !== null) write.keep();',
+    text: 'this.#write.keep();',
+    replacement: 'if (this.#turn.wantedKey !== null) this.#write.keep();',
   },
   {
     name: "a query of a node's handle trusts the confirmation of an earlier one",
