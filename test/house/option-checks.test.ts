@@ -8,7 +8,7 @@ const checkedOtherwise: Readonly<Record<string, readonly string[]>> = {
   'by the table of src/config': [
     ...['clustor ClientOptions', 'clustor NodeOptions', 'clustor ThreadNodeOptions'],
     ...['clustor LogOptions', 'clustor OpenLogOptions', 'clustor RewriteOptions'],
-    ...['clustor RetiredOptions', 'clustor TestClusterOptions'],
+    ...['clustor MountOptions', 'clustor RetiredOptions', 'clustor TestClusterOptions'],
   ],
   'as part of a checked type': [
     ...['clustor MachineOptions', 'clustor SqliteMachineOptions', 'clustor RoutedOptions'],
