@@ -14,7 +14,6 @@ import { invariant } from '../../base/invariant.js'
 import { encodeFailure, encodeResult } from '../../machine/codec/replies.js'
 import { statementsFormat, timeOf } from '../../machine/entries/entries.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
-import { StorageFault } from '../../machine/storage/storage.js'
 import type { PageLog, Write } from '../../sqlite/page-log/page-log.js'
 import type { CallSettings, Lease, WriteCall } from '../../sqlite/page-log/page-writer.js'
 import { sqliteStoreOf } from '../../sqlite/store.js'
@@ -31,6 +30,7 @@ import type { CallFrame, CallHost } from './call-runner.js'
 import type { GroupHead } from './entries.js'
 import { plainEntry } from './note.js'
 import type { TaskRunner } from './task-runner.js'
+import { VolumeFilled } from './through-faults.js'
 import { WriteParts } from './write-parts.js'
 
 /** The state on which a node writes during its turn. */
@@ -91,11 +91,6 @@ interface Decision {
   readonly payload: Uint8Array | ClustorError
   readonly isKept: boolean
 }
-
-const hasFilledDisk = (error: unknown): error is ClustorError =>
-  error instanceof ClustorError &&
-  error.cause instanceof StorageFault &&
-  error.cause.kind === 'full'
 
 export class PageExecution implements Execution {
   isOver = false
@@ -159,7 +154,7 @@ export class PageExecution implements Execution {
     try {
       result = this.#run(frame, batch)
     } catch (error) {
-      if (!hasFilledDisk(error) || this.#host.space === null) throw error
+      if (!(error instanceof VolumeFilled) || this.#host.space === null) throw error
       return this.#pending(batch, this.#afterFullDisk(error, this.#host.space, batch))
     }
     if (!(result instanceof Uint8Array)) return result
@@ -213,8 +208,8 @@ export class PageExecution implements Execution {
   }
 
   /** After a full disk, the leadership moves only if another voter has more space. */
-  readonly #onFault = ({ kind }: StorageFault): void => {
-    if (kind !== 'full') this.#host.noteFault()
+  readonly #onFault = (error: ClustorError): void => {
+    if (!(error instanceof VolumeFilled)) this.#host.noteFault()
   }
 
   async #afterFullDisk(error: ClustorError, space: VoterSpace, batch: Batch): Promise<Decision> {

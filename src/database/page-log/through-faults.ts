@@ -5,11 +5,14 @@ import { idsExhausted, lacksFiles } from '../../sqlite/driver/sql-errors.js'
 import type { WriteCall } from '../../sqlite/page-log/page-writer.js'
 import type { SqliteStore } from '../../sqlite/store.js'
 
+/** The write has run out of space on the data volume. Any other SQLITE_FULL says nothing about its size, and may pass. */
+export class VolumeFilled extends ClustorError {}
+
 export interface FaultPorts {
   /** Of the call. */
   readonly name: string
   readonly store: SqliteStore
-  readonly onFault: (fault: StorageFault) => void
+  readonly onFault: (error: ClustorError) => void
   /** Ends a call that has succeeded, instead of its own `keep`. */
   readonly keep?: ((write: WriteCall) => void) | undefined
 }
@@ -43,21 +46,29 @@ export function throughFaults<Value>(
       error = ports.store.callerError(thrown)
     }
     if (error instanceof CallStopped || !(error instanceof StorageFault)) return onRejected(error)
-    const hadRoom =
-      fullCount === sqlite.fullDiskCount() && write?.connection.hasFailedCommit !== true
+    const hasFilledVolume = fullCount !== sqlite.fullDiskCount()
+    const hadRoom = !hasFilledVolume && write?.connection.hasFailedCommit !== true
     if (lacksFiles(error) && attempt === 'in-memory' && hadRoom)
       return onRejected(new RangeError(idsExhausted))
-    if (!lacksFiles(error) || attempt !== 'first') throw leaderFault(error, ports)
+    if (!lacksFiles(error) || attempt !== 'first')
+      throw leaderFault(error, { ...ports, hasFilledVolume })
     ports.store.freeSpace()
     attempt = hadRoom ? 'in-memory' : 'again'
   }
 }
 
-function leaderFault(cause: StorageFault, { name, onFault }: FaultPorts): Error {
+function leaderFault(
+  cause: StorageFault,
+  { name, onFault, hasFilledVolume }: FaultPorts & { readonly hasFilledVolume: boolean },
+): Error {
   if (cause.kind === 'failure') return cause
-  onFault(cause)
   const code = cause.kind === 'full' ? 'ERR_DISK_FULL' : 'ERR_UNAVAILABLE'
-  return new ClustorError(code, `the leader cannot run ${name}, because ${cause.message}`, {
-    cause,
-  })
+  const message = `the leader cannot run ${name}, because ${cause.message}`
+  const error = new (hasFilledVolume && cause.kind === 'full' ? VolumeFilled : ClustorError)(
+    code,
+    message,
+    { cause },
+  )
+  onFault(error)
+  return error
 }
