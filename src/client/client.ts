@@ -164,7 +164,7 @@ export class Client {
         query: (request, options) =>
           client.#query(target, request, options, kindOfTypedQuery(request, timing)),
         statements: async (request, options) =>
-          sendStatements(client.#access(target), target, request, options),
+          sendStatements(client.#access(target), target, request, options, client.#context.options),
       }
     }
   }

@@ -1,28 +1,75 @@
+import type { OptionsOf } from '../config/options.js'
+import { clientRows } from '../config/options/client.js'
+import { nodeRows } from '../config/options/node.js'
 import type { ReplyPage, StatementsRequest } from '../machine/entries/sql-partition.js'
 import { systemTimers } from '../os/timers.js'
 import type { CallOptions } from '../transport/wire/call-options.js'
 import { writeOperate } from '../transport/wire/client-codec.js'
 import { decodePlain } from '../transport/wire/control-codec.js'
+import type { ControlMap } from '../transport/wire/control-codec.js'
 import { bodyBytesMax } from '../transport/wire/frame-types.js'
 import type { RepeatableRequest, RequestQueue } from './request-queue.js'
+import { chunkBytesMax, sendInChunks } from './statement-chunks.js'
 
-/** Sends the operation `statements` to a partition's leader. `begin` and `take-turn` wait for other transactions, so they must not hold up their requests. */
-export async function sendStatements(
-  { requests, polls }: { readonly requests: RequestQueue; readonly polls: RequestQueue },
+interface Queues {
+  readonly requests: RequestQueue
+  readonly polls: RequestQueue
+}
+
+/** A node's own client knows the cluster's time limits. Any other assumes the defaults. */
+type Settings = OptionsOf<'client'> & Partial<OptionsOf<'node'>>
+
+/** The leader ends a wait for the write lock, and this allows for an election before it. */
+const electionMarginMs = 10_000
+
+/** Sends the operation `statements` to a partition's leader. */
+export function sendStatements(
+  queues: Queues,
   partition: string,
   request: StatementsRequest,
   options: CallOptions,
+  settings: Settings,
 ): Promise<ReplyPage> {
+  const timed = { ...options, timeoutMs: options.timeoutMs ?? timeoutOf(request, settings) }
+  if (!('data' in request) || request.data.length <= chunkBytesMax || request.step === 'send-pages')
+    return sendFrame(queues, partition, { ...request }, timed)
+  return sendInChunks({ ...request }, request.data, (frame) =>
+    sendFrame(queues, partition, frame, timed),
+  )
+}
+
+function timeoutOf({ step }: StatementsRequest, settings: Settings): number {
+  const {
+    requestTimeoutMs,
+    transactionWaitMs = nodeRows.transactionWaitMs.default,
+    transactionMsMax = nodeRows.transactionMsMax.default,
+  } = settings
+  if (step === 'begin') return Math.max(requestTimeoutMs, transactionWaitMs + electionMarginMs)
+  // A statement may take its transaction's whole time, unless the program has chosen a timeout.
+  const isDefault = requestTimeoutMs === clientRows.requestTimeoutMs.default
+  return step === 'run' && isDefault
+    ? Math.max(requestTimeoutMs, transactionMsMax)
+    : requestTimeoutMs
+}
+
+/** `begin` and `take-turn` wait for other transactions, so they must not hold up their requests. */
+async function sendFrame(
+  { requests, polls }: Queues,
+  partition: string,
+  request: ControlMap,
+  options: CallOptions,
+): Promise<ReplyPage> {
+  const { step } = request
   const write: RepeatableRequest['write'] = (writer, tag, sent) => {
     const timeoutMs = Math.max(1, Math.ceil(sent.timeLeftMs(systemTimers.now())))
     writeOperate(writer, tag, {
       ...request,
-      ...(request.step === 'query' && { timeoutMs }),
+      ...(step === 'query' && { timeoutMs }),
       operation: 'statements',
     })
   }
-  const userCode = request.step === 'query' ? (): string => 'an SQL query' : undefined
-  const queue = request.step === 'begin' || request.step === 'take-turn' ? polls : requests
+  const userCode = step === 'query' ? (): string => 'an SQL query' : undefined
+  const queue = step === 'begin' || step === 'take-turn' ? polls : requests
   const { payload } = await queue.send({ partition, write, userCode }, options)
   return decodePlain(payload, bodyBytesMax) as ReplyPage
 }

@@ -51,6 +51,8 @@ export const gateTable = {
     'Every node can run the partition `clustor-locks`, which holds the locks of `withLock`.',
   'disk-budget':
     'A node asks the voters of a database for disk space before it logs a large write.',
+  'transaction-limits':
+    'A leader tells the node that holds the write lock whether another writer waits, and takes a large request of a library in chunks.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type Gate = keyof typeof gateTable

@@ -7,6 +7,10 @@ export class Semaphore {
     this.#freeCount = count
   }
 
+  get waitingCount(): number {
+    return this.#waiting.length
+  }
+
   async run<Value>(work: () => Promise<Value>): Promise<Value> {
     if (this.#freeCount > 0) this.#freeCount -= 1
     else await new Promise<void>((resolve) => this.#waiting.push(resolve))

@@ -344,6 +344,15 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     return this.#loop.role === 'leader' && !this.isStopped ? this.#loop.term : 0
   }
 
+  get term(): number {
+    return this.#loop.term
+  }
+
+  /** Whether a proposal waits behind the oldest one. */
+  get hasProposalBehindHead(): boolean {
+    return this.#loop.proposals.hasCallBehindNext
+  }
+
   /** The refusal of a call that only the leader serves. It names the leader, so that the caller can go there. */
   notLeader(): ClustorError {
     const { leader, term } = this.#loop.coreStatus()
@@ -398,6 +407,11 @@ export class Replica<Machine extends StateMachine = StateMachine> {
   /** For the next minute, waits twice this long for a silent leader. */
   expectStall(durationMs: number): void {
     this.#loop.input({ kind: 'expect-stall', durationMs })
+  }
+
+  /** See ReplicaLoop.excuseStall. */
+  excuseStall(): void {
+    this.#loop.excuseStall()
   }
 
   /** See ReplicaLoop.announceCommit. */

@@ -79,6 +79,11 @@ export const metricTable = {
     'Those transactions that were rolled back at a time limit.',
     'partition',
   ),
+  clustor_transactions_lost_total: counter(
+    'Those transactions that were rolled back although their SQL was right, by cause.',
+    'partition',
+    'cause',
+  ),
   clustor_transaction_time_ms_total: counter(
     'How long those transactions kept other writers out.',
     'partition',

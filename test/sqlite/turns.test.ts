@@ -2,7 +2,6 @@ import { test as virtualTest } from '../sim/world/virtual-test.js'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
-import { transactionIdleMs } from '../../src/database/statements/steps.js'
 import { libsql, sqlClient } from '../../src/sqlite.js'
 import type { SqlClient, SqlReadOptions } from '../../src/sqlite.js'
 import { testNeeding } from '../support/needs.js'
@@ -16,6 +15,9 @@ interface PipelineResult {
   readonly error?: { readonly code: string }
   readonly response: { readonly result: { readonly rows: { readonly value: string }[][] } }
 }
+
+/** The default. */
+const transactionIdleMs = 5_000
 
 const insert = (v: string) => ({ sql: 'INSERT INTO a (v) VALUES (?)', args: [v] })
 

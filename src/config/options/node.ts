@@ -36,6 +36,27 @@ export const nodeRows = {
     86_400_000,
     "Interrupts the trial of a database's migration, which then fails; 0 disables this.",
   ),
+  transactionWaitMs: compared(
+    milliseconds(
+      'node',
+      10_000,
+      100,
+      600_000,
+      'How long an interactive transaction waits for the write lock.',
+    ),
+  ),
+  transactionIdleMs: compared(
+    milliseconds(
+      'node',
+      5_000,
+      100,
+      1_800_000,
+      'An interactive transaction that sends nothing for this long is rolled back as soon as another writer waits.',
+    ),
+  ),
+  transactionMsMax: compared(
+    milliseconds('node', 30_000, 100, 1_800_000, 'How long a transaction may hold the write lock.'),
+  ),
   proposalQueueMax: count(
     'node',
     65_536,

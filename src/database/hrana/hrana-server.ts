@@ -30,7 +30,7 @@ export const requestBytesMax = 16 * 1024 * 1024
 const responseBytesMax = 512 * 1024 * 1024
 const streamsMax = 4_096
 const clientsMax = 1_024
-/** The leader ends an idle transaction no later, so an expired stream holds nothing there. */
+/** The transaction of an expired stream is left to the leader's limits. */
 const streamIdleMs = 60_000
 /** A smaller request is admitted at any time, so that a transaction can always end. */
 const largeRequestBytes = 64 * 1024

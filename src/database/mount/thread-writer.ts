@@ -1,4 +1,3 @@
-import { transactionMsMax } from '../statements/steps.js'
 import { writerWatchOf } from '../statements/writer-watch.js'
 import type { Hold } from '../statements/writer-watch.js'
 import { turnMs } from '../turns/held-turn.js'
@@ -70,8 +69,9 @@ export class ThreadWriter {
   }
 
   #checkHolder(): void {
-    const hasExpired = (this.#lock?.ageMs ?? 0) >= transactionMsMax
-    if (hasExpired) this.#hold?.end({ hasExpired })
+    const lock = this.#lock
+    const hasExpired = lock !== null && lock.ageMs >= lock.writer.ports.limits.transactionMsMax
+    if (hasExpired) this.#hold?.end('too-long')
     if (hasExpired || this.#lock?.isValid !== true || !this.#ports.isWriting()) this.release()
     else this.#timer = setTimeout(() => this.#checkHolder(), readerHoldMs).unref()
   }
@@ -92,7 +92,7 @@ export class ThreadWriter {
   #take(): { readonly lock: WriteLock | null; readonly lastWrite: SubmittedWrite | null } {
     const taken = { lock: this.#lock, lastWrite: this.#lastWrite }
     clearTimeout(this.#timer)
-    this.#hold?.end({ hasExpired: false })
+    this.#hold?.end()
     this.#lock = this.#hold = this.#lastWrite = null
     return taken
   }

@@ -301,8 +301,7 @@ export class PageExecution implements Execution {
           return payload
         })
       default:
-        // It was begun before the log was switched.
-        throw transactionLost()
+        throw transactionLost('log-switched')
     }
   }
 

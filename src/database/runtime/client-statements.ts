@@ -13,6 +13,7 @@ import type { ExecutionHost } from '../statements/execution-host.js'
 import { readAlone, Snapshots } from './snapshots.js'
 
 interface Host extends Pick<ExecutionHost, 'isActive' | 'unavailableError'> {
+  readonly statementTimeoutMs: number
   readonly node: { reportsWrites(): boolean } | null
 }
 

@@ -50,7 +50,7 @@ const emptyPlan: MigrationPlan = { steps: [], refusal: null, warnings: [] }
 const noTurns: Turns = {
   isLent: false,
   next: () => {
-    throw transactionLost()
+    throw transactionLost('replica-stopped')
   },
   noteWrite: () => undefined,
   recall: () => undefined,
@@ -227,6 +227,10 @@ export class Database implements DatabasePart, StatementLogHost, PageHost, Switc
     return this.node?.keyedTimeoutMs() ?? 0
   }
 
+  get statementTimeoutMs(): number {
+    return this.node?.turns.limits.transactionMsMax ?? Infinity
+  }
+
   get progress(): string | null {
     return this.longWork.progress
   }
@@ -276,7 +280,7 @@ export class Database implements DatabasePart, StatementLogHost, PageHost, Switc
       )
     const { machine, ports } = writer
     const propose = ports.proposeTurn.bind(ports)
-    return new LeaderTransaction({ machine, transactions, propose }, id, options)
+    return new LeaderTransaction({ machine, node: ports, transactions, propose }, id, options)
   }
 
   applyPages(entries: PackedEntries, results: PackedResults): boolean {

@@ -12,8 +12,13 @@ import type { ExecutionHost } from '../statements/execution-host.js'
 import { transactionName } from '../statements/transactions.js'
 import { runSteps } from '../statements/run-steps.js'
 import { encodeOutcomes } from '../statements/statements-entry.js'
-import { snapshotIdleMs, snapshotMsMax, transactionMsMax } from '../statements/steps.js'
+import { snapshotIdleMs, snapshotMsMax } from '../statements/steps.js'
 import type { StepList, StepOutcomes } from '../statements/steps.js'
+
+interface SnapshotHost extends Pick<ExecutionHost, 'unavailableError'> {
+  /** The time limit of each request in a transaction. */
+  readonly statementTimeoutMs: number
+}
 
 /** Each has a connection, with a cache of 2 MB. */
 const snapshotsMax = 64
@@ -31,10 +36,10 @@ export function readAlone(machine: MachineParts, list: StepList, timeoutMs: numb
 /** The open read-only transactions of one replica. */
 export class Snapshots {
   readonly #machine: MachineParts
-  readonly #host: Pick<ExecutionHost, 'unavailableError'>
+  readonly #host: SnapshotHost
   #count = 0
 
-  constructor(machine: MachineParts, host: Pick<ExecutionHost, 'unavailableError'>) {
+  constructor(machine: MachineParts, host: SnapshotHost) {
     this.#machine = machine
     this.#host = host
   }
@@ -47,7 +52,7 @@ export class Snapshots {
     if (machine.metadata.database.logsPages !== true || this.#count === snapshotsMax) return null
     let snapshot: Snapshot
     try {
-      snapshot = new Snapshot(machine)
+      snapshot = new Snapshot(machine, this.#host.statementTimeoutMs)
     } catch (cause) {
       const message = `this replica cannot begin a read-only transaction: ${messageOf(cause)}`
       throw new ClustorError('ERR_UNAVAILABLE', message, { cause })
@@ -64,18 +69,30 @@ export class Snapshot {
   readonly #read: ReadTransaction
   readonly #connection: ReadingConnection
   readonly #idleTimer: NodeJS.Timeout
+  readonly #timeoutMs: number
+  /** Why it has ended, once it has; null if its caller has ended it. */
+  #cause: string | null = 'its replica had to release the pages that it was reading'
 
   /** @throws StorageFault */
-  constructor(machine: MachineParts) {
+  constructor(machine: MachineParts, timeoutMs: number) {
     const { read, connection } = connect(machine)
-    const timers = [snapshotIdleMs, snapshotMsMax].map((limitMs) =>
-      setTimeout(() => this.abort(), limitMs).unref(),
-    )
+    const endAfter = (limitMs: number, cause: string): NodeJS.Timeout =>
+      setTimeout(() => this.#end(cause), limitMs).unref()
+    const timers = [
+      endAfter(snapshotIdleMs, `it was idle for ${snapshotIdleMs / 1000} s`),
+      endAfter(snapshotMsMax, `it lasted ${snapshotMsMax / 60_000} minutes`),
+    ]
+    this.#timeoutMs = timeoutMs
     this.#machine = machine
     this.#read = read
     this.#connection = connection
     this.#idleTimer = timers[0] as NodeJS.Timeout
     this.onEnd(() => timers.forEach(clearTimeout))
+  }
+
+  /** Why it has ended against its caller's will; null if it has not. */
+  get loss(): ClustorError | null {
+    return this.#read.signal.aborted && this.#cause !== null ? snapshotLost(this.#cause) : null
   }
 
   onEnd(listener: () => unknown): void {
@@ -84,12 +101,12 @@ export class Snapshot {
 
   /** @throws a ClustorError, after which it has ended. */
   run(list: StepList): StepOutcomes {
-    if (this.#read.signal.aborted) throw snapshotLost()
+    if (this.#read.signal.aborted) throw snapshotLost(this.#cause ?? 'its caller gave it up')
     const machine = this.#machine
     this.#idleTimer.refresh()
     try {
       return timeCall(machine, 'query', transactionName, () =>
-        runOn(this.#connection, machine, list, transactionMsMax),
+        runOn(this.#connection, machine, list, this.#timeoutMs),
       )
     } catch (cause) {
       this.abort()
@@ -111,6 +128,11 @@ export class Snapshot {
   }
 
   abort(): void {
+    this.#end(null)
+  }
+
+  #end(cause: string | null): void {
+    if (!this.#read.signal.aborted) this.#cause = cause
     this.#read[Symbol.dispose]()
   }
 }
@@ -132,7 +154,8 @@ export class ServedSnapshot {
     if (sequence === this.#sequence && this.#lastReply !== null) return this.#lastReply
     try {
       // A delayed copy of `begin` may have opened this one, after the client's own snapshot had ended.
-      if (sequence !== this.#sequence && sequence !== this.#sequence + 1) throw snapshotLost()
+      if (sequence !== this.#sequence && sequence !== this.#sequence + 1)
+        throw snapshotLost('one of its requests did not reach the leader')
       const reply = encodeOutcomes(this.#snapshot.run(list))
       this.#sequence = sequence
       this.#lastReply = reply.length <= keptReplyBytesMax ? reply : null
@@ -177,8 +200,8 @@ function runOn(
   }
 }
 
-const snapshotLost = (): ClustorError =>
+const snapshotLost = (cause: string): ClustorError =>
   new ClustorError(
     'ERR_ABORTED',
-    `the read-only transaction has ended, because it was idle for ${snapshotIdleMs / 1000} s, it lasted ${snapshotMsMax / 60_000} minutes, or its replica needed the space or got another file; run it again`,
+    `the read-only transaction has ended, because ${cause}; run it again`,
   )

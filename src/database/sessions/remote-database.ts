@@ -15,7 +15,8 @@ import type {
   StatementsRequest,
   TransactionWish,
 } from '../../machine/entries/sql-partition.js'
-import { isStepError, transactionWaitMs } from '../statements/steps.js'
+import { statementsBytesMax } from '../../machine/entries/sql-partition.js'
+import { isStepError } from '../statements/steps.js'
 import type { StepError, StepList, StepOutcomes } from '../statements/steps.js'
 import type { PageTransaction } from '../turns/page-transaction.js'
 import { UndecidedWrites } from './undecided-writes.js'
@@ -50,10 +51,6 @@ export class SqlFailure extends Error {
   }
 }
 
-/** Leaves room for the other fields in a frame of 4 MiB. */
-const stepsBytesMax = 3 * 1024 * 1024
-/** The leader ends a wait for the turn, and this allows for an election before it. */
-const beginTimeoutMs = transactionWaitMs + 10_000
 /** A rollback that is lost only leaves the transaction to its idle limit. */
 const rollbackTimeoutMs = 1_000
 
@@ -151,7 +148,7 @@ export class RemoteDatabase {
       throw error instanceof ClustorError ? failureOf(error) : error
     }
     const id = randomUUID()
-    const base = await ask(partition, { step: 'begin', id, ...wish }, { timeoutMs: beginTimeoutMs })
+    const base = await ask(partition, { step: 'begin', id, ...wish })
     return new RemoteTransaction(partition, id, base as number, this.#undecided)
   }
 
@@ -303,8 +300,8 @@ async function ask(
 
 function packSteps(list: StepList): Uint8Array {
   const data = packData(list)
-  if (data.length <= stepsBytesMax) return data
-  const message = `the statements and their parameters have ${data.length} bytes, and the limit is ${stepsBytesMax}; send them in parts`
+  if (data.length <= statementsBytesMax) return data
+  const message = `the statements and their parameters have ${data.length} bytes, and the limit is ${statementsBytesMax}; send them in parts`
   throw new SqlFailure({ code: 'SQLITE_TOOBIG', message })
 }
 

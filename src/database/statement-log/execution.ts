@@ -144,7 +144,7 @@ export class DatabaseExecution implements Execution {
       return this.#transaction(entry.task.id, proposal)
     if (entry.kind === 'task' && entry.task.op === 'find-outcome')
       return this.#findOutcome(entry.task, proposal)
-    if (entry.kind === 'task' && entry.task.op === 'turn') throw transactionLost()
+    if (entry.kind === 'task' && entry.task.op === 'turn') throw transactionLost('log-switched')
     if (entry.kind === 'task' && entry.task.op === 'held-import') throw heldImportLost()
     // The log carries statements already, or this leader cannot switch it.
     if (entry.kind === 'task' && entry.task.op === 'choose-log')
@@ -236,7 +236,7 @@ export class DatabaseExecution implements Execution {
       if (outcome !== null) return this.#answer(transactionName, outcome, proposal)
       return () => transaction.open(proposal.payload, this.#bytesMax)
     }
-    if (transaction?.phase !== 'committing') throw transactionLost()
+    if (transaction?.phase !== 'committing') throw transactionLost(transaction?.loss ?? 'withdrawn')
     const writes = transaction.finish()
     this.isOver = true
     if ('code' in writes) return this.#answer(transactionName, encodeResult(writes), proposal)

@@ -10,12 +10,17 @@ import type { SqlDatabase } from '../../machine/storage/sql-database.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
 import type { OpenTrial } from '../../machine/state/machine-state.js'
 import { runSteps, stepErrorOf } from '../statements/run-steps.js'
-import { transactionMsMax } from '../statements/steps.js'
 import type { StepError, StepList, StepOutcomes } from '../statements/steps.js'
 import { StorageFault } from '../../machine/storage/storage.js'
 import type { WriteScope } from '../../machine/storage/storage.js'
 import { sqliteStoreOf } from '../../sqlite/store.js'
-import { asEnding, transactionLost, transactionName } from '../statements/transactions.js'
+import {
+  asEnding,
+  lossCauseOf,
+  transactionLost,
+  transactionName,
+} from '../statements/transactions.js'
+import type { LossCause } from '../statements/transactions.js'
 import { replayWrite } from './logged-writes.js'
 import type { LoggedWrite } from '../entries/logged-write.js'
 import { StatementContext, WriteRecorder } from './write-recorder.js'
@@ -31,6 +36,9 @@ interface Trial {
 export class InteractiveTransaction implements OpenTrial {
   readonly areKeysOff: boolean
   phase: 'waiting' | 'open' | 'committing' | 'ended' = 'waiting'
+  /** Why it was aborted. */
+  loss: LossCause | null = null
+  readonly #timeoutMs: number
   readonly #machine: MachineParts
   readonly #onChange: () => void
   #trial: Trial | null = null
@@ -39,9 +47,13 @@ export class InteractiveTransaction implements OpenTrial {
   #releaseQueue: () => void = () => undefined
 
   /** @param onChange is called when the transaction gets its turn, and when it is aborted. */
-  constructor(machine: MachineParts, options: { areKeysOff: boolean; onChange: () => void }) {
+  constructor(
+    machine: MachineParts,
+    options: { areKeysOff: boolean; timeoutMs: number; onChange: () => void },
+  ) {
     this.#machine = machine
     this.areKeysOff = options.areKeysOff
+    this.#timeoutMs = options.timeoutMs
     this.#onChange = options.onChange
   }
 
@@ -71,7 +83,7 @@ export class InteractiveTransaction implements OpenTrial {
     try {
       return timeCall(this.#machine, 'command', transactionName, () => this.#continue(run, 'next'))
     } catch (error) {
-      this.abort()
+      this.abort(lossCauseOf(error) ?? 'withdrawn')
       throw asEnding(error)
     }
   }
@@ -101,8 +113,9 @@ export class InteractiveTransaction implements OpenTrial {
     this.#isOnConnection = false
   }
 
-  abort(): void {
+  abort(loss: LossCause = 'state-changed'): void {
     if (this.phase === 'ended') return
+    this.loss = loss
     this.#end()
     this.#onChange()
   }
@@ -117,7 +130,7 @@ export class InteractiveTransaction implements OpenTrial {
 
   #continue<Value>(use: (database: SqlDatabase) => Value, part: 'next' | 'last'): Value {
     const trial = this.#trial
-    if (trial === null || this.phase === 'ended') throw transactionLost()
+    if (trial === null || this.phase === 'ended') throw transactionLost(this.loss ?? 'withdrawn')
     if (!this.#isOnConnection) this.#resume(trial)
     const disk = sqliteStoreOf(this.#machine.state)
     const scope = {
@@ -125,7 +138,7 @@ export class InteractiveTransaction implements OpenTrial {
       observer: trial.recorder,
       trial: 'call' as const,
       part,
-      timeoutMs: transactionMsMax,
+      timeoutMs: this.#timeoutMs,
     }
     const value = disk.write((database) => use(database as SqlDatabase), scope)
     if (trial.recorder.isOverflowing) throw transactionTooLarge()
@@ -151,7 +164,8 @@ export class InteractiveTransaction implements OpenTrial {
     if (this.areKeysOff) beginWithoutKeys(disk)
     else disk.begin()
     const scope = { ...this.#scopeOf(trial), part: 'first' } as const
-    if (!disk.write(() => recorder.writes.every(repeats), scope)) throw transactionLost()
+    if (!disk.write(() => recorder.writes.every(repeats), scope))
+      throw transactionLost('replay-differed')
     context.select(null)
   }
 

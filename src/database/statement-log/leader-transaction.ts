@@ -5,16 +5,23 @@ import { writerWatchOf } from '../statements/writer-watch.js'
 import type { Hold } from '../statements/writer-watch.js'
 import type { TransactionWish } from '../../machine/entries/sql-partition.js'
 import { InteractiveTransaction } from './interactive-transaction.js'
-import { failureReply, transactionLocked, transactionLost } from '../statements/transactions.js'
-import type { RemoteWriter } from '../statements/transactions.js'
+import {
+  failureReply,
+  lossCauseOf,
+  transactionLocked,
+  transactionLost,
+} from '../statements/transactions.js'
+import type { LossCause, RemoteWriter } from '../statements/transactions.js'
 import { encodeTask } from '../tasks/task-entry.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
-import { transactionIdleMs, transactionMsMax, transactionWaitMs } from '../statements/steps.js'
+import { TransactionClock } from '../statements/transaction-clock.js'
+import type { ClockPorts } from '../statements/transaction-clock.js'
 import type { StepList } from '../statements/steps.js'
 import type { CallOptions } from '../../transport/wire/call-options.js'
 
 export interface LeaderTransactionPorts {
   readonly machine: MachineParts
+  readonly node: ClockPorts & { leadingTerm(): number }
   /** Where the execution finds the transaction when its proposal reaches the head of the queue. */
   readonly transactions: Map<string, InteractiveTransaction>
   readonly propose: (
@@ -23,8 +30,7 @@ export interface LeaderTransactionPorts {
   ) => Promise<{ readonly result: unknown }>
 }
 
-/** The deadline of its proposal. The transaction's own limits come first. */
-const proposalTimeoutMs = 2 * (transactionWaitMs + transactionMsMax)
+const watchMs = 100
 
 /** An interactive transaction with its proposal and its time limits. Each method may be called again after a lost reply. */
 export class LeaderTransaction implements RemoteWriter {
@@ -36,51 +42,69 @@ export class LeaderTransaction implements RemoteWriter {
   readonly #withdrawal = new AbortController()
   #timer: NodeJS.Timeout | undefined
   #hold: Hold | undefined
-  #deadlineMs = Infinity
+  /** Null until it has the write lock. */
+  #clock: TransactionClock | null = null
+  #loss: LossCause | null = null
   #hasBegunCommit = false
   #last: { readonly sequence: number; readonly reply: Uint8Array } | null = null
 
   constructor(
-    { machine, transactions, propose }: LeaderTransactionPorts,
+    { machine, node, transactions, propose }: LeaderTransactionPorts,
     id: string,
     { areKeysOff, client }: TransactionWish,
   ) {
+    const { transactionWaitMs, transactionMsMax } = node.limits
+    const term = node.leadingTerm()
     let announce: (reply: Uint8Array) => void = () => undefined
     const turn = new Promise<Uint8Array>((resolve) => (announce = resolve))
     const onChange = (): void => {
       if (this.#transaction.phase === 'open') {
-        this.#deadlineMs = performance.now() + transactionMsMax
+        this.#clock = new TransactionClock(node)
         this.#hold = writerWatchOf(machine).begin(client)
-        this.#expireAfter(transactionIdleMs)
+        clearTimeout(this.#timer)
+        this.#timer = setInterval(() => this.#checkLimits(), watchMs).unref()
         announce(encodeResult(machine.metadata.database.lastIndex))
       } else {
-        announce(failureReply(transactionLocked()))
+        this.#loss = node.leadingTerm() === term ? this.#transaction.loss : 'leader-changed'
+        this.#hold?.end(this.#loss)
+        announce(failureReply(transactionLocked(transactionWaitMs)))
         this.#withdrawal.abort()
       }
     }
-    this.#transaction = new InteractiveTransaction(machine, { areKeysOff, onChange })
+    this.#transaction = new InteractiveTransaction(machine, {
+      areKeysOff,
+      timeoutMs: transactionMsMax,
+      onChange,
+    })
     transactions.set(id, this.#transaction)
-    this.#expireAfter(transactionWaitMs)
-    const call = { timeoutMs: proposalTimeoutMs, signal: this.#withdrawal.signal }
+    this.#timer = setTimeout(() => this.rollback(), transactionWaitMs).unref()
+    // The transaction's own limits come first.
+    const timeoutMs = 2 * (transactionWaitMs + transactionMsMax)
+    const call = { timeoutMs, signal: this.#withdrawal.signal }
     const proposed = propose(encodeTask({ op: 'transaction', id }), call).then(
       ({ result }) => result as Uint8Array,
     )
     this.begun = Promise.race([turn, proposed])
     this.ended = proposed.catch(replyToFailure).finally(() => {
       clearTimeout(this.#timer)
-      this.#hold?.end({ hasExpired: false })
-      this.#transaction.abort()
+      this.#transaction.abort('writes-discarded')
+      this.#hold?.end()
       transactions.delete(id)
     })
   }
 
+  get loss(): ClustorError | null {
+    return this.#loss === null || this.#loss === 'withdrawn' ? null : transactionLost(this.#loss)
+  }
+
   run(sequence: number, list: StepList): Uint8Array {
     if (sequence === this.#last?.sequence) return this.#last.reply
-    if (!this.#isOpenAfter(sequence - 1)) return failureReply(transactionLost())
+    if (this.#clock === null || !this.#isOpenAfter(sequence - 1))
+      return failureReply(transactionLost(this.#loss ?? 'request-lost'))
     this.#hold?.note(list)
     try {
-      this.#last = { sequence, reply: encodeOutcomes(this.#transaction.run(list)) }
-      this.#expireAfter(transactionIdleMs)
+      const outcomes = this.#clock.run(() => this.#transaction.run(list))
+      this.#last = { sequence, reply: encodeOutcomes(outcomes) }
       return this.#last.reply
     } catch (error) {
       this.rollback()
@@ -103,26 +127,23 @@ export class LeaderTransaction implements RemoteWriter {
 
   /** Does nothing once the commit has begun. */
   rollback(): void {
-    if (this.#transaction.phase !== 'committing') this.#transaction.abort()
+    if (this.#transaction.phase !== 'committing') this.#transaction.abort('withdrawn')
   }
 
   #isOpenAfter(sequence: number): boolean {
     return this.#transaction.phase === 'open' && sequence === (this.#last?.sequence ?? 0)
   }
 
-  #expireAfter(delayMs: number): void {
-    clearTimeout(this.#timer)
-    const leftMs = Math.max(0, this.#deadlineMs - performance.now())
-    const expire = (): void => {
-      this.#hold?.end({ hasExpired: true })
-      this.rollback()
-    }
-    this.#timer = setTimeout(expire, Math.min(delayMs, leftMs)).unref()
+  #checkLimits(): void {
+    const exceeded = this.#clock?.exceeded ?? null
+    if (exceeded !== null) this.#transaction.abort(exceeded)
   }
 }
 
 function replyToFailure(error: unknown): Uint8Array | null {
   if (!(error instanceof ClustorError) || error.outcome === 'unknown') return null
   const isLasting = ['ERR_TOO_LARGE', 'ERR_DISK_FULL', 'ERR_FROZEN'].includes(error.code)
-  return failureReply(isLasting ? error : transactionLost())
+  if (isLasting || lossCauseOf(error) !== null) return failureReply(error)
+  const isDeposed = error.code === 'ERR_NOT_LEADER' || error.code === 'ERR_PROPOSAL_LOST'
+  return failureReply(transactionLost(isDeposed ? 'leader-changed' : 'writes-discarded'))
 }

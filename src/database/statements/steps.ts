@@ -76,9 +76,6 @@ export interface StepOutcomes {
 
 /** The limits of docs/reference/sql-access.md that the leader enforces. */
 export const resultBytesMax = 32 * 1024 * 1024
-export const transactionWaitMs = 10_000
-export const transactionIdleMs = 5_000
-export const transactionMsMax = 30_000
 export const snapshotIdleMs = 60_000
 export const snapshotMsMax = 10 * 60_000
 

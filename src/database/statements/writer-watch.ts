@@ -1,12 +1,13 @@
 /** Tells operators which interactive transaction keeps the other writers waiting. Each node watches those that run on its replica. */
 import { nameOfStatement } from '../../base/sql-values.js'
 import type { StepList } from './steps.js'
+import type { LossCause } from './transactions.js'
 
 /** One transaction, from its turn to its end. */
 export interface Hold {
   note(request: StepList): void
-  /** Only the first call counts. @param hasExpired whether a time limit has ended it. */
-  end(how: { readonly hasExpired: boolean }): void
+  /** Only the first call counts. @param loss why it was rolled back, if that was not for its SQL. */
+  end(loss?: LossCause | null): void
 }
 
 /** The transaction that has held the writer for long, or else the last one that has expired. */
@@ -48,6 +49,7 @@ export class WriterWatch {
   waitingCount = 0
   /** Of the transactions that have ended. */
   readonly totals = { count: 0, expiredCount: 0, heldMs: 0 }
+  readonly lossCounts = new Map<LossCause, number>()
   #holder: Holder | null = null
   #expired: Expiry[] = []
 
@@ -63,10 +65,15 @@ export class WriterWatch {
       note: ({ steps }) => {
         holder.sql = steps.at(-1)?.sql ?? holder.sql
       },
-      end: ({ hasExpired }) => {
-        if (this.#holder === holder) this.#end(holder, hasExpired)
+      end: (loss = null) => {
+        if (this.#holder === holder) this.#end(holder, loss)
       },
     }
+  }
+
+  countLoss(loss: LossCause | null): void {
+    if (loss !== null && loss !== 'withdrawn')
+      this.lossCounts.set(loss, (this.lossCounts.get(loss) ?? 0) + 1)
   }
 
   report(): HolderReport | null {
@@ -78,13 +85,14 @@ export class WriterWatch {
     return last === undefined ? null : { ...last.report, isOpen: false, expiredCount }
   }
 
-  #end(holder: Holder, hasExpired: boolean): void {
+  #end(holder: Holder, loss: LossCause | null): void {
     const atMs = performance.now()
     const heldMs = atMs - holder.startMs
     this.#holder = null
     this.totals.count += 1
     this.totals.heldMs += heldMs
-    if (!hasExpired) return
+    this.countLoss(loss)
+    if (loss !== 'idle' && loss !== 'too-long') return
     this.totals.expiredCount += 1
     const report = { ...describe(holder), heldMs: Math.round(heldMs) }
     this.#expired = [...this.#recentlyExpired(), { atMs, report }]

@@ -2,16 +2,18 @@ import { randomUUID } from 'node:crypto'
 
 import { decodeReply } from '../../machine/codec/replies.js'
 import type { StatementsRequest } from '../../machine/entries/sql-partition.js'
+import { StorageFault } from '../../machine/storage/storage.js'
 import type { PageLog } from '../../sqlite/page-log/page-log.js'
 import type { Flush, Grant } from '../page-log/execution.js'
-import { transactionIdleMs, transactionWaitMs } from '../statements/steps.js'
+import type { LossCause } from '../statements/transactions.js'
+import { silenceMsMax } from './turn.js'
 import type { FlushOutcome, Turn, TurnPorts } from './turn.js'
 import { packPiece } from './turn-messages.js'
 
 const pieceBytesMax = 1024 * 1024
-const keepMs = transactionIdleMs / 5
-/** The leader ends a wait for the turn before this. */
-const takeTimeoutMs = transactionWaitMs + 2_000
+const keepMs = silenceMsMax / 5
+/** Lets the leader be the one that ends a wait for the turn. */
+const takeMarginMs = 2_000
 /** The reply to a last piece waits until the whole write is applied. */
 const commitTimeoutMs = 10 * 60_000
 
@@ -22,6 +24,8 @@ let room: Buffer | undefined
 export class BorrowedTurn implements Turn {
   readonly grant: Grant
   isOpen = true
+  isAwaited = false
+  loss: LossCause = 'contact-lost'
   readonly #ports: TurnPorts
   readonly #log: PageLog
   readonly #token: string
@@ -29,13 +33,15 @@ export class BorrowedTurn implements Turn {
   /** Set once a piece or the turn itself has been refused. */
   #isRefused = false
   #pieceCount = 0
+  #hasMissedReply = false
   /** Resolves when all pieces so far have been sent. */
   #sent: Promise<unknown> = Promise.resolve()
 
   /** @throws (by rejection) as `TurnLender.request`, and as any request to the leader. */
   static async take(ports: TurnPorts, log: PageLog): Promise<BorrowedTurn> {
     const request = { step: 'take-turn', id: randomUUID(), replica: ports.self } as const
-    const { token, ...grant } = (await ask(ports, request, takeTimeoutMs)) as Grant & {
+    const timeoutMs = ports.limits.transactionWaitMs + takeMarginMs
+    const { token, ...grant } = (await ask(ports, request, timeoutMs)) as Grant & {
       readonly token: string
     }
     return new BorrowedTurn(ports, log, token, grant)
@@ -46,7 +52,8 @@ export class BorrowedTurn implements Turn {
     this.#log = log
     this.#token = token
     this.grant = grant
-    this.#keeper = setInterval(() => this.#keep(), keepMs).unref()
+    const intervalMs = Math.min(keepMs, ports.limits.transactionIdleMs / 2)
+    this.#keeper = setInterval(() => this.#keep(), intervalMs).unref()
   }
 
   submit(flush: Flush, { isLast }: { readonly isLast: boolean }): Promise<FlushOutcome> {
@@ -85,11 +92,14 @@ export class BorrowedTurn implements Turn {
         })
         const request = { step: 'send-pages', id: this.#token, data } as const
         if (isLast) return { outcome: this.#outcomeOf(ask(this.#ports, request, commitTimeoutMs)) }
-        if ((await ask(this.#ports, request, transactionIdleMs)) !== null) break
+        const refusal = await ask(this.#ports, request, silenceMsMax)
+        if (refusal === 'lost') this.loss = 'writes-discarded'
+        if (refusal !== null) break
         isFirst = false
       }
-    } catch {
+    } catch (error) {
       // Without its last piece the write has no effect. The store has noted a fault of its own.
+      if (error instanceof StorageFault) this.loss = 'storage-fault'
     }
     this.#refuse()
     return { outcome: 'lost' }
@@ -97,14 +107,29 @@ export class BorrowedTurn implements Turn {
 
   async #outcomeOf(reply: Promise<unknown>): Promise<FlushOutcome> {
     const outcome = (await reply.catch(() => 'unknown')) as FlushOutcome
+    if (outcome === 'lost') this.loss = 'writes-discarded'
     if (outcome !== 'committed') this.#refuse()
     return outcome
   }
 
   #keep(): void {
-    ask(this.#ports, { step: 'keep-turn', id: this.#token }, transactionIdleMs).then(
-      (isKept) => (this.isOpen &&= isKept === true),
-      () => (this.isOpen = false),
+    const asksForWaiters = this.#ports.usesLimitsGate()
+    const request = {
+      step: 'keep-turn',
+      id: this.#token,
+      ...(asksForWaiters && { asksForWaiters }),
+    } as const
+    ask(this.#ports, request, silenceMsMax).then(
+      (reply) => {
+        this.#hasMissedReply = false
+        this.isOpen &&= reply !== false
+        this.isAwaited = reply !== 'uncontended'
+      },
+      () => {
+        // One request may have timed out only because a slow statement has blocked this node.
+        this.isOpen &&= !this.#hasMissedReply
+        this.#hasMissedReply = true
+      },
     )
   }
 

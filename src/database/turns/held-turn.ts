@@ -9,7 +9,9 @@ import type { PageLog } from '../../sqlite/page-log/page-log.js'
 import type { Lease, WriteCall } from '../../sqlite/page-log/page-writer.js'
 import { admitWrite } from '../page-log/admission.js'
 import { findKey } from '../page-log/engine-tables.js'
-import { transactionLost } from '../statements/transactions.js'
+import { isMissingOutcome, transactionLost } from '../statements/transactions.js'
+import type { LossCause } from '../statements/transactions.js'
+import type { TransactionLimits } from '../statements/transaction-clock.js'
 import { PageTransaction } from './page-transaction.js'
 import type { TransactionTurn } from './page-transaction.js'
 import type { FlushOutcome, Turn, TurnPorts } from './turn.js'
@@ -21,6 +23,8 @@ export interface TurnUse {
   /** Set for a ServedTransaction, whose client looks for its outcome under this key. Its leader has confirmed its
    *  leadership, and applied its whole log. */
   readonly key?: string
+  /** Whether writers of this node wait that have not asked the leader yet. */
+  readonly hasWaiters?: () => boolean
 }
 
 /** Finished transactions that wait for one commit. */
@@ -44,6 +48,9 @@ export class HeldTurn implements TransactionTurn {
   readonly machine: MachineParts
   readonly bytesMax: number
   readonly noteBytesMax: number
+  readonly limits: TransactionLimits
+  readonly #term: number
+  readonly #leadingTerm: number
   readonly #turn: Turn
   readonly #log: PageLog
   readonly #use: TurnUse
@@ -63,6 +70,9 @@ export class HeldTurn implements TransactionTurn {
     this.machine = use.machine
     this.bytesMax = Math.min(turn.grant.bytesMax, noteBytesMax)
     this.noteBytesMax = use.takesNotes ? this.bytesMax : 0
+    this.limits = use.ports.limits
+    this.#term = use.ports.term()
+    this.#leadingTerm = use.ports.leadingTerm()
     this.#turn = turn
     this.#log = log
     this.#use = use
@@ -83,6 +93,14 @@ export class HeldTurn implements TransactionTurn {
     return (this.#flush?.entries.length ?? 0) === 0 ? this.#key : null
   }
 
+  get loss(): LossCause {
+    const { ports } = this.#use
+    if (ports.isStopped()) return 'replica-stopped'
+    if (performance.now() - this.#startMs > this.limits.transactionMsMax) return 'too-long'
+    const hasSameLeader = ports.term() === this.#term && ports.leadingTerm() === this.#leadingTerm
+    return hasSameLeader ? this.#turn.loss : 'leader-changed'
+  }
+
   get #isValid(): boolean {
     return this.#turn.isOpen && this.#lease.isValid
   }
@@ -90,13 +108,13 @@ export class HeldTurn implements TransactionTurn {
   /** @throws StorageFault; ERR_ABORTED */
   begin({ areKeysOff, client }: TransactionWish): PageTransaction {
     invariant(this.#open === null, 'P8')
-    if (!this.#isValid) throw transactionLost()
+    if (!this.#isValid) throw transactionLost(this.loss)
     const nowMs = this.#turn.grant.nowMs + Math.floor(performance.now() - this.#startMs)
     const { key } = this.#use
     const write = this.#lease.begin({ nowMs, areKeysOff })
     try {
       // A delayed copy of `begin` must not open a transaction whose outcome the log already has.
-      if (key !== undefined && findKey(write, key) !== undefined) throw transactionLost()
+      if (key !== undefined && findKey(write, key) !== undefined) throw transactionLost('withdrawn')
       this.#open = new PageTransaction(this, write, {
         nowMs,
         areKeysOff,
@@ -110,6 +128,14 @@ export class HeldTurn implements TransactionTurn {
     }
   }
 
+  isLockAwaited(): boolean {
+    return this.#turn.isAwaited || this.#use.hasWaiters?.() === true
+  }
+
+  noteStall(durationMs: number): void {
+    this.#use.ports.noteStall(durationMs)
+  }
+
   admit(write: WriteCall): Promise<ClustorError | null> | null {
     return admitWrite(write, this.#log, this.#use.ports.space)
   }
@@ -118,7 +144,7 @@ export class HeldTurn implements TransactionTurn {
     const flush = (this.#flush ??= newFlush())
     if (entry === null)
       return flush.outcome.catch(() => {
-        throw transactionLost()
+        throw transactionLost(this.loss)
       })
     flush.entries.push(entry)
     flush.byteCount += entry.length
@@ -140,7 +166,8 @@ export class HeldTurn implements TransactionTurn {
 
   #check(): void {
     this.#submit({ isLast: false })
-    if (!this.#isValid || this.#open?.isOverdue === true) this.#open?.abort()
+    const loss = this.#isValid ? this.#open?.clock.exceeded : this.loss
+    if (loss) this.#open?.abort(loss)
   }
 
   /** @returns whether anything was submitted. */
@@ -151,7 +178,7 @@ export class HeldTurn implements TransactionTurn {
     const key = entries.length > 0 ? this.#key : null
     this.#flush = null
     if (!this.#isValid) {
-      flush.settle(Promise.reject(transactionLost()))
+      flush.settle(Promise.reject(transactionLost(this.loss)))
       return false
     }
     const outcome = this.#turn.submit({ entries, write: this.#log.cut() }, options)
@@ -163,7 +190,7 @@ export class HeldTurn implements TransactionTurn {
   /** Asks through the log. Once that entry is committed, the flush is either before it, or can never commit. */
   async #conclude(outcome: FlushOutcome, key: string | null): Promise<void> {
     if (outcome === 'committed') return
-    if (outcome === 'lost' || key === null) throw transactionLost()
+    if (outcome === 'lost' || key === null) throw transactionLost(this.loss)
     // The client asks the next leader. A request from here would wait for this very commit.
     if (this.#use.key !== undefined)
       throw new ClustorError('ERR_PROPOSAL_LOST', 'the leadership has ended', {
@@ -178,6 +205,7 @@ export class HeldTurn implements TransactionTurn {
         fields: { transaction: key, base: request.base },
       })
     })
+    if (isMissingOutcome(bytes)) throw transactionLost(this.loss)
     decodeReply(bytes, 'COMMIT')
   }
 }

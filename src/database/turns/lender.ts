@@ -1,13 +1,14 @@
 import { randomUUID } from 'node:crypto'
 
 import { afterApply } from '../../apply/execution.js'
+import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import { invariant } from '../../base/invariant.js'
 import type { Turns } from '../page-log/execution.js'
 import { transactionLocked, transactionLost } from '../statements/transactions.js'
-import { transactionIdleMs, transactionWaitMs } from '../statements/steps.js'
 import { encodeTask } from '../tasks/task-entry.js'
 import { LentTurn } from './lent-turn.js'
+import { silenceMsMax } from './turn.js'
 import type { FlushOutcome, TurnPorts } from './turn.js'
 
 export interface TurnWish {
@@ -82,16 +83,19 @@ export class TurnLender implements Turns {
 
   next(id: string, leader: Parameters<Turns['next']>[1]): ReturnType<Turns['next']> {
     const request = this.#requests.get(id)
-    if (request === undefined) throw transactionLost()
+    if (request === undefined) throw transactionLost('withdrawn')
     const { turn } = request
     if (turn === null) {
+      // It would lose the turn in the middle of a transaction. After a refusal, its transactions run on the leader.
+      if (request.borrower !== null && !this.#ports.isReachable(request.borrower))
+        throw new ClustorError('ERR_UNAVAILABLE', 'the leader is not connected to this node')
       if (request.readsCommitted && leader.isAhead) return afterApply
       return () => this.#lend(request, leader).nextChange()
     }
     const { log, term } = turn.loan
     if (log !== leader.log || term !== this.#ports.leadingTerm() || !turn.isIntact) {
       this.#close(id, request, null)
-      throw transactionLost()
+      throw transactionLost(term === this.#ports.leadingTerm() ? turn.loss : 'leader-changed')
     }
     const flush = turn.flushes.shift()
     if (flush === undefined && turn.isOpen) return () => turn.nextChange()
@@ -138,7 +142,7 @@ export class TurnLender implements Turns {
     request.resolve(turn)
     // The borrower may need the entries before its turn, and no later append would tell it that they are committed.
     if (borrower !== null)
-      ports.whenApplied(grant.base, transactionIdleMs).then(
+      ports.whenApplied(grant.base, silenceMsMax).then(
         () => ports.announceCommit(),
         () => undefined,
       )
@@ -151,7 +155,7 @@ export class TurnLender implements Turns {
     if (this.#requests.get(id) !== request) return
     this.#requests.delete(id)
     if (turn === null) {
-      request.reject(error ?? transactionLost())
+      request.reject(error ?? transactionLost('withdrawn'))
       return
     }
     const { log, term, borrower } = turn.loan
@@ -170,6 +174,7 @@ export class TurnLender implements Turns {
   }
 
   #check(): void {
+    const { transactionWaitMs } = this.#ports.limits
     const term = this.#ports.leadingTerm()
     for (const [id, awaited] of this.#awaited) {
       if (awaited.term === term) continue
@@ -179,18 +184,12 @@ export class TurnLender implements Turns {
     for (const [id, request] of this.#requests) {
       const { turn, askedMs } = request
       if (turn === null && performance.now() - askedMs > transactionWaitMs)
-        this.#close(id, request, transactionLocked())
+        this.#close(id, request, transactionLocked(transactionWaitMs))
       else if (turn !== null && turn.loan.term !== term) this.#close(id, request, null)
-      else if (turn !== null && this.#isForfeited(turn)) turn.end()
+      else if (turn?.isForfeited === true) turn.end()
     }
     if (this.#requests.size + this.#awaited.size > 0) return
     clearInterval(this.#watch ?? undefined)
     this.#watch = null
-  }
-
-  /** The leader's own transactions keep their limits themselves. */
-  #isForfeited(turn: LentTurn): boolean {
-    const { borrower } = turn.loan
-    return borrower !== null && (turn.isOverdue || !this.#ports.isReachable(borrower))
   }
 }

@@ -5,7 +5,7 @@ import { invariant } from '../../base/invariant.js'
 import type { PageLog } from '../../sqlite/page-log/page-log.js'
 import { changeFlags } from '../../sqlite/page-log/page-writer.js'
 import type { Flush, Grant } from '../page-log/execution.js'
-import { transactionIdleMs, transactionMsMax } from '../statements/steps.js'
+import { silenceMsMax } from './turn.js'
 import type { FlushOutcome, Turn, TurnPorts } from './turn.js'
 import type { SentPiece } from './turn-messages.js'
 
@@ -20,7 +20,7 @@ export interface Loan {
 }
 
 /** The last transaction of a turn may begin shortly after it. */
-const turnMsMax = transactionMsMax + 1_000
+const deadlineMarginMs = 1_000
 
 /** The leader's side of a turn. What is submitted to it becomes a layer at once, and waits here for the executor. */
 export class LentTurn implements Turn {
@@ -28,17 +28,19 @@ export class LentTurn implements Turn {
   readonly token = randomUUID()
   readonly loan: Loan
   readonly flushes: Flush[] = []
+  readonly loss = 'writes-discarded'
   isOpen = true
-  readonly #ports: Pick<TurnPorts, 'leadingTerm'>
+  readonly #ports: TurnPorts
   readonly #generation: number
   #heardMs = performance.now()
-  #deadlineMs = this.#heardMs + turnMsMax
+  #deadlineMs: number
   #pieceCount = 0
   #wake: () => void = () => undefined
 
-  constructor(loan: Loan, ports: Pick<TurnPorts, 'leadingTerm'>) {
+  constructor(loan: Loan, ports: TurnPorts) {
     this.loan = loan
     this.#ports = ports
+    this.#deadlineMs = this.#heardMs + ports.limits.transactionMsMax + deadlineMarginMs
     this.#generation = loan.log.generation
   }
 
@@ -51,9 +53,20 @@ export class LentTurn implements Turn {
     return this.loan.log.generation === this.#generation
   }
 
-  /** Whether its borrower has been silent or slow for too long. */
-  get isOverdue(): boolean {
-    return performance.now() > Math.min(this.#deadlineMs, this.#heardMs + transactionIdleMs)
+  get isAwaited(): boolean {
+    return this.#ports.isLockAwaited()
+  }
+
+  /** Whether the leader takes the turn back. A node that runs a slow statement looks like a dead one, so a silent node keeps its turn
+   *  while nobody waits, and for as long as a stall is expected. The leader's own transactions keep their limits themselves. */
+  get isForfeited(): boolean {
+    const { borrower } = this.loan
+    if (borrower === null) return false
+    const nowMs = performance.now()
+    if (nowMs > this.#deadlineMs) return true
+    const silentMs = nowMs - this.#heardMs
+    const isMissing = silentMs > silenceMsMax || !this.#ports.isReachable(borrower)
+    return isMissing && silentMs >= this.#ports.expectedStallMs() && this.isAwaited
   }
 
   /** Resolves when the executor has something to do. */
@@ -88,7 +101,7 @@ export class LentTurn implements Turn {
     // It may be the repetition of a piece that has been logged.
     if (!this.isOpen || !this.isIntact || sent.sequence !== this.#pieceCount++) return 'unknown'
     this.keep()
-    this.#deadlineMs = Math.max(this.#deadlineMs, this.#heardMs + transactionIdleMs)
+    this.#deadlineMs = Math.max(this.#deadlineMs, this.#heardMs + silenceMsMax)
     if (write.hasPages && !log.adopt(write.id, piece, { isFirst, isLast: entries !== null }))
       return 'lost'
     if (entries === null) return null

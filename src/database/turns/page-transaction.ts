@@ -14,22 +14,27 @@ import { beyondSizeLimit } from '../statements/calls.js'
 import {
   asEnding,
   keyOfTransaction,
+  lossCauseOf,
   transactionLost,
   transactionName,
 } from '../statements/transactions.js'
 import { writerWatchOf } from '../statements/writer-watch.js'
 import type { Hold } from '../statements/writer-watch.js'
 import { runSteps, stepErrorOf } from '../statements/run-steps.js'
-import { transactionIdleMs, transactionMsMax } from '../statements/steps.js'
+import { TransactionClock } from '../statements/transaction-clock.js'
+import type { ClockPorts } from '../statements/transaction-clock.js'
+import type { LossCause } from '../statements/transactions.js'
 import type { StepError, StepList, StepOutcomes } from '../statements/steps.js'
 
 /** What a transaction needs from the turn in which it runs. */
-export interface TransactionTurn {
+export interface TransactionTurn extends ClockPorts {
   readonly machine: MachineParts
   readonly bytesMax: number
   readonly noteBytesMax: number
   /** The key that the next commit must store, so that the outcome of its flush can be found; null if an earlier one has. */
   readonly wantedKey: string | null
+  /** Why the turn has failed, once it has. */
+  readonly loss: LossCause
   /** See `admitWrite`. */
   admit(write: WriteCall): Promise<ClustorError | null> | null
   /** Joins the next flush. @param entry null only to learn whether what it has read is committed.
@@ -51,16 +56,16 @@ const lackingFiles = new WeakSet<MachineParts>()
 
 /** An interactive transaction on this replica's writer. Its steps either continue SQLite's transaction, or are a whole batch. */
 export class PageTransaction {
+  readonly clock: TransactionClock
+  /** Why it was rolled back, if that was neither for its SQL nor by `rollback`. */
+  loss: LossCause | null = null
   readonly #turn: TransactionTurn
   readonly #write: WriteCall
   readonly #settings: TransactionSettings
   readonly #note: NoteTaker
   readonly #hold: Hold
   readonly #hasGrownTooLarge: () => boolean
-  readonly #deadlineMs = performance.now() + transactionMsMax
-  #activeMs = performance.now()
-  /** `lost`: it was rolled back, and its caller has not been told. */
-  #state: 'open' | 'lost' | 'ended' = 'open'
+  #isOpen = true
   #hasRead = false
   /** Whether its commit waits until the disks are known to have room. Only the end of its turn can stop it then. */
   #isAdmitting = false
@@ -69,6 +74,7 @@ export class PageTransaction {
 
   /** @throws StorageFault */
   constructor(turn: TransactionTurn, write: WriteCall, settings: TransactionSettings) {
+    this.clock = new TransactionClock(turn)
     this.#turn = turn
     this.#write = write
     this.#settings = settings
@@ -76,10 +82,6 @@ export class PageTransaction {
     this.#hasGrownTooLarge = watchSize(write.connection, turn.machine.state.disk.bytesMax)
     if (lackingFiles.delete(turn.machine)) write.connection.workInMemory()
     this.#hold = writerWatchOf(turn.machine).begin(settings.client)
-  }
-
-  get isOverdue(): boolean {
-    return performance.now() > Math.min(this.#deadlineMs, this.#activeMs + transactionIdleMs)
   }
 
   /** @throws a ClustorError, after which it has ended. */
@@ -90,7 +92,9 @@ export class PageTransaction {
     let outcomes: StepOutcomes
     this.#hold.note(list)
     try {
-      outcomes = timeCall(machine, 'command', transactionName, () => this.#run(list))
+      outcomes = this.clock.run(() =>
+        timeCall(machine, 'command', transactionName, () => this.#run(list)),
+      )
       if (this.#write.connection.hasWritten && this.#hasGrownTooLarge()) {
         const message = beyondSizeLimit('the transaction', machine.state.disk.bytesMax)
         throw new ClustorError('ERR_DISK_FULL', message)
@@ -100,9 +104,8 @@ export class PageTransaction {
       if (error instanceof ClustorError) throw error
       throw new ClustorError('ERR_REJECTED', stepErrorOf(error).message, { cause: error })
     }
-    this.#activeMs = performance.now()
     const { hasWritten } = this.#write.connection
-    if (outcomes.wasRolledBack) this.#undo('ended')
+    if (outcomes.wasRolledBack) this.#undo()
     return hasWritten ? { ...outcomes, writes: true } : outcomes
   }
 
@@ -126,39 +129,48 @@ export class PageTransaction {
     }
     this.#write.undo()
     if (refusal !== null) {
-      this.#end('ended')
+      this.loss = lossCauseOf(refusal)
+      this.#end()
       throw refusal
     }
     const flushed = this.#turn.join(entry)
-    this.#end('ended')
-    await flushed
+    this.#end()
+    try {
+      await flushed
+    } catch (error) {
+      writerWatchOf(this.#turn.machine).countLoss(lossCauseOf(error))
+      throw error
+    }
     return violation
   }
 
   /** Resolves when all that it has read is known to be committed and current. @throws a ClustorError if it may not be. */
   async rollback(): Promise<void> {
-    if (!this.#isAdmitting) this.#undo('ended')
+    if (!this.#isAdmitting) this.#undo()
     await this.#confirmation
   }
 
   /** Rolls back at once. */
-  abort(): void {
-    if (this.#state === 'open' && !this.#isAdmitting) this.#undo('lost')
+  abort(loss: LossCause = 'withdrawn'): void {
+    if (!this.#isOpen || this.#isAdmitting) return
+    this.loss = loss
+    this.#undo()
   }
 
   /** The turn may have come from a deposed leader, or after writes that are never committed. */
-  #undo(state: 'lost' | 'ended'): void {
+  #undo(): void {
     this.#write.undo()
-    if (this.#state === 'open' && this.#hasRead && !this.#settings.isConfirmed) {
+    if (this.#isOpen && this.#hasRead && !this.#settings.isConfirmed) {
       this.#confirmation = this.#turn.join(null)
       this.#confirmation.catch(() => undefined)
     }
-    this.#end(state)
+    this.#end()
   }
 
   #run(list: StepList): StepOutcomes {
     const { connection } = this.#write
-    const scope = { observer: this.#note, timeoutMs: transactionMsMax, ownsTransactions: true }
+    const timeoutMs = this.#turn.limits.transactionMsMax
+    const scope = { observer: this.#note, timeoutMs, ownsTransactions: true }
     if (list.mode === 'autocommit' && !connection.isInTransaction)
       return runStatements(connection, list, { ...scope, ownsTransactions: false })
     if (!connection.isInTransaction) connection.begin()
@@ -185,7 +197,7 @@ export class PageTransaction {
   ): Promise<ClustorError | null> {
     this.#isAdmitting = true
     const refusal = await admission.finally(() => (this.#isAdmitting = false))
-    if (refusal !== null || !this.#write.isOpen) return refusal ?? transactionLost()
+    if (refusal !== null || !this.#write.isOpen) return refusal ?? transactionLost(this.#turn.loss)
     // The transactions before it may have been submitted meanwhile, so that it is the first of another flush.
     if (this.#turn.wantedKey !== key) this.#commitLocally()
     return null
@@ -202,9 +214,10 @@ export class PageTransaction {
   #assertOpen(): void {
     if (this.#isAdmitting)
       throw new ClustorError('ERR_CLOSED', 'the transaction is being committed')
-    if (this.#state === 'open' && this.#write.isOpen) return
-    this.#end('ended')
-    throw transactionLost()
+    if (this.#isOpen && this.#write.isOpen) return
+    if (this.#isOpen) this.loss = this.#turn.loss
+    this.#end()
+    throw transactionLost(this.loss ?? 'withdrawn')
   }
 
   /** @returns a ClustorError, or an error of the caller's SQL. */
@@ -213,18 +226,17 @@ export class PageTransaction {
     const store = sqliteStoreOf(machine.state)
     const error = store.callerError(thrown)
     this.#write.undo()
-    this.#end('ended')
+    this.#end()
     if (!(error instanceof StorageFault)) return error
     if (lacksFiles(error) && error.kind !== 'full') lackingFiles.add(machine)
     store.freeSpace()
     return asEnding(error)
   }
 
-  #end(state: 'lost' | 'ended'): void {
-    const wasOpen = this.#state === 'open'
-    this.#state = state
-    if (!wasOpen) return
-    this.#hold.end({ hasExpired: state === 'lost' && this.isOverdue })
+  #end(): void {
+    if (!this.#isOpen) return
+    this.#isOpen = false
+    this.#hold.end(this.loss)
     this.#turn.onEnd()
   }
 }

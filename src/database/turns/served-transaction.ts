@@ -42,10 +42,15 @@ export class ServedTransaction implements RemoteWriter {
     this.ended = hasEnded.then(() => this.#committed)
   }
 
+  get loss(): ClustorError | null {
+    const cause = this.#transaction?.loss ?? 'withdrawn'
+    return cause === 'withdrawn' ? null : transactionLost(cause)
+  }
+
   run(sequence: number, list: StepList): Uint8Array {
     if (sequence === this.#last?.sequence) return this.#last.reply
     const transaction = this.#openAfter(sequence - 1)
-    if (transaction === null) return replyTo(transactionLost())
+    if (transaction === null) return replyTo(transactionLost('request-lost'))
     try {
       this.#last = { sequence, reply: this.#encode(transaction.run(list)) }
       return this.#last.reply
@@ -88,7 +93,8 @@ export class ServedTransaction implements RemoteWriter {
     try {
       const isUsable =
         turn.isOpen && log?.isInvalidated === false && log.newestChecksum === turn.grant.checksum
-      if (this.#isWithdrawn || !isUsable) throw transactionLost()
+      if (this.#isWithdrawn) throw transactionLost('withdrawn')
+      if (!isUsable) throw transactionLost(turn.loss)
       held = new HeldTurn(turn, log, use, end)
       this.#transaction = held.begin(options)
       return encodeResult(turn.grant.base)

@@ -5,7 +5,6 @@ import { Semaphore } from '../../os/semaphore.js'
 import type { PageLog } from '../../sqlite/page-log/page-log.js'
 import { sqliteStoreOf } from '../../sqlite/store.js'
 import { asEnding, transactionLocked } from '../statements/transactions.js'
-import { transactionWaitMs } from '../statements/steps.js'
 import { BorrowedTurn } from './borrowed-turn.js'
 import { HeldTurn } from './held-turn.js'
 import type { TurnUse } from './held-turn.js'
@@ -13,7 +12,7 @@ import type { TurnLender } from './lender.js'
 import type { PageTransaction } from './page-transaction.js'
 import type { Turn } from './turn.js'
 
-export interface QueueHost extends Omit<TurnUse, 'key'> {
+export interface QueueHost extends Omit<TurnUse, 'key' | 'hasWaiters'> {
   readonly lender: TurnLender
   /** Whether this replica could run a transaction on its current state. */
   isAvailable(): boolean
@@ -62,7 +61,7 @@ export class TransactionQueue {
       this.#waiting.push({
         areKeysOff,
         client,
-        untilMs: nowMs + transactionWaitMs,
+        untilMs: nowMs + this.#host.ports.limits.transactionWaitMs,
         resolve,
         reject,
       })
@@ -108,6 +107,9 @@ export class TransactionQueue {
   async #useTurn(user: TurnUser): Promise<boolean> {
     const { readsCommitted } = user
     const { ports, lender } = this.#host
+    // A slow transaction that is repeated must find the voters prepared.
+    const announcement = ports.stallAnnouncement()
+    if (announcement !== null) await announcement
     const log = this.log
     if (log === null || !user.isWanted()) return false
     const leads = ports.leadingTerm() !== 0
@@ -142,7 +144,8 @@ export class TransactionQueue {
 
   async #run(turn: Turn, log: PageLog): Promise<void> {
     let onIdle = (): void => undefined
-    const held = new HeldTurn(turn, log, this.#host, () => onIdle())
+    const hasWaiters = (): boolean => this.#waiting.length + this.#writer.waitingCount > 0
+    const held = new HeldTurn(turn, log, { ...this.#host, hasWaiters }, () => onIdle())
     do {
       const waiter = this.#waiting.shift()
       if (waiter === undefined) break
@@ -158,9 +161,10 @@ export class TransactionQueue {
   }
 
   #expireWaiters(): void {
+    const { transactionWaitMs } = this.#host.ports.limits
     const nowMs = performance.now()
     while ((this.#waiting.peek()?.untilMs ?? Infinity) <= nowMs)
-      this.#waiting.shift()?.reject(transactionLocked())
+      this.#waiting.shift()?.reject(transactionLocked(transactionWaitMs))
     const delayMs = (this.#waiting.peek()?.untilMs ?? nowMs + transactionWaitMs) - nowMs
     this.#waitTimer = setTimeout(() => this.#expireWaiters(), Math.ceil(delayMs)).unref()
   }

@@ -5,6 +5,11 @@ import type { SqlPartition } from '../../machine/entries/sql-partition.js'
 import type { CallOptions } from '../../transport/wire/call-options.js'
 import type { VoterSpace } from '../page-log/admission.js'
 import type { Flush, Grant } from '../page-log/execution.js'
+import type { ClockPorts } from '../statements/transaction-clock.js'
+import type { LossCause } from '../statements/transactions.js'
+
+/** The leader takes the write lock back from a node that is silent for this long. */
+export const silenceMsMax = 5_000
 
 export type FlushOutcome = 'committed' | 'lost' | 'unknown'
 
@@ -12,17 +17,29 @@ export interface Turn {
   readonly grant: Grant
   /** False once the node knows that the turn has ended. */
   readonly isOpen: boolean
+  /** Whether another writer waits at the leader, as far as this node knows. */
+  readonly isAwaited: boolean
+  /** What has happened if the turn fails although its leader stays. */
+  readonly loss: LossCause
   /** Has a layer of this node logged, after those that were submitted before it. @param isLast whether that ends the turn. */
   submit(flush: Flush, { isLast }: { readonly isLast: boolean }): Promise<FlushOutcome>
   end(): void
 }
 
 /** What turns need from the node that holds the replica. */
-export interface TurnPorts {
+export interface TurnPorts extends ClockPorts {
   readonly self: ReplicaId
   readonly space: VoterSpace
   /** 0 unless this replica leads. */
   leadingTerm(): number
+  term(): number
+  isStopped(): boolean
+  /** Whether the gate `transaction-limits` is open. */
+  usesLimitsGate(): boolean
+  /** Resolves when the voters know of this node's last stall; null if they do. */
+  stallAnnouncement(): Promise<unknown> | null
+  /** For how long a node may be silent, because statements have lately blocked one; 0 if none have. */
+  expectedStallMs(): number
   isReachable(replica: ReplicaId): boolean
   /** Proposes the entry that stands for a turn in the leader's queue. */
   proposeTurn(payload: Uint8Array, options: CallOptions): Promise<{ readonly result: unknown }>

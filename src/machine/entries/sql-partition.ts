@@ -1,5 +1,8 @@
 import type { CallOptions } from '../../transport/wire/call-options.js'
 
+/** Limits the `data` of a request: 16 MiB of statements and parameters, and room for their encoding. */
+export const statementsBytesMax = 20 * 1024 * 1024
+
 /** How an interactive transaction begins. Nodes of 0.4.0 know only `areKeysOff`. */
 export interface TransactionWish {
   readonly areKeysOff: boolean
@@ -29,7 +32,8 @@ export type StatementsRequest =
   | { readonly step: 'rollback'; readonly id: string }
   | { readonly step: 'take-turn'; readonly id: string; readonly replica: number }
   | { readonly step: 'send-pages'; readonly id: string; readonly data: Uint8Array }
-  | { readonly step: 'keep-turn' | 'end-turn'; readonly id: string }
+  | { readonly step: 'keep-turn'; readonly id: string; readonly asksForWaiters?: boolean }
+  | { readonly step: 'end-turn'; readonly id: string }
 
 /** A reply, or a part of one that exceeds a frame. */
 export interface ReplyPage {

@@ -27,6 +27,7 @@ import { LogChoices } from './log-choices.js'
 import type { LogChoicePorts } from './log-choices.js'
 import { MigrationTrials } from './migration-trials.js'
 import { SpaceSurvey } from './space-survey.js'
+import { Stalls } from './stalls.js'
 import { Vacuums } from './vacuums.js'
 import { WatchedReplicas } from './watched-replicas.js'
 
@@ -41,6 +42,7 @@ interface Watched {
   readonly machine: TypedMachine
   readonly trials: MigrationTrials
   readonly vacuums: Vacuums
+  readonly stalls: Stalls
   migrating: Promise<void> | null
   /** The rules under which a migration was last tried. Newer rules may accept one that has failed. */
   triedRules?: Rules
@@ -55,9 +57,6 @@ const checkMs = 200
 const fullDiskRetryMs = 30_000
 const reportedWorkMsMin = 1_000
 const votersMemoryMs = 1_000
-const callTimeoutMs = 1_000
-/** The caller of a longer command gives up in the end. A timer is repeated until it is in the log, so it has no such limit. */
-const commandStallMsMax = 10_000
 
 /** Has the migrations of this node applied to the databases that it holds, and lets their leaders finish slow commands. */
 export class Databases {
@@ -87,14 +86,15 @@ export class Databases {
     if (database === null) return
     const trials = new MigrationTrials(replica, database, migrationTimeoutMs || Infinity)
     const vacuums = new Vacuums({ replica, machine, database }, callReplica)
+    const stalls = new Stalls(replica, this.#ports)
     this.#budget.add(replica, database)
     database.attach({
-      turns: this.#turnPorts(replica, machine),
+      turns: this.#turnPorts(replica, machine, stalls),
       takesNotes: config.options.logStatements,
       guardsLog: config.options.subscribeNeedsGrant,
       firstLog: this.#logs.add(replica, machine, database),
       isApplying: () => !replica.isStopped && replica.applyError === null,
-      noteDuration: (durationMs, hasTimer) => this.#announceStall(replica, durationMs, hasTimer),
+      noteDuration: (durationMs, hasTimer) => stalls.noteBatch(durationMs, hasTimer),
       isStopped: () => replica.isStopped,
       // A sole voter keeps its leadership meanwhile, and the caller's next attempt gets the result.
       keyedTimeoutMs: () => (hasOtherVoters() ? 0 : sqlTimeoutMs || Infinity),
@@ -103,7 +103,7 @@ export class Databases {
       tryMigration: (task) => trials.forOtherNode(task),
       vacuum: (id) => vacuums.all(id),
     })
-    this.#watched.add({ replica, machine, trials, vacuums, migrating: null })
+    this.#watched.add({ replica, machine, trials, vacuums, stalls, migrating: null })
   }
 
   peerHandlers(): PeerHandlers {
@@ -112,7 +112,7 @@ export class Databases {
       ...this.#budget.peerHandlers(),
       'expect-stall': (request) => {
         const watched = this.#watched.get(readText(request, 'partition'))
-        watched?.replica.expectStall(readInteger(request, 'durationMs'))
+        watched?.stalls.expect(readInteger(request, 'durationMs'))
         return Promise.resolve({})
       },
       vacuum: (request) => {
@@ -132,13 +132,21 @@ export class Databases {
     ]
   }
 
-  #turnPorts(replica: Replica, machine: TypedMachine): TurnPorts {
-    const { forwarder, peers } = this.#ports
+  #turnPorts(replica: Replica, machine: TypedMachine, stalls: Stalls): TurnPorts {
+    const { forwarder, peers, config, authority } = this.#ports
     let statements: TurnPorts['statements'] | undefined
     return {
       self: replica.status().replica,
       space: new SpaceSurvey(replica, this.#budget, this.#ports),
       leadingTerm: () => replica.leadingTerm,
+      term: () => replica.term,
+      isStopped: () => replica.isStopped,
+      limits: config.options,
+      usesLimitsGate: () => authority.mayUse('transaction-limits'),
+      isLockAwaited: () => replica.hasProposalBehindHead,
+      noteStall: (durationMs) => stalls.noteStatement(durationMs),
+      stallAnnouncement: () => stalls.announcement,
+      expectedStallMs: () => stalls.expectedMs,
       isReachable: (id) =>
         peers().some((peer) => peer.replica === id && peer.state === 'connected'),
       proposeTurn: (payload, options) =>
@@ -310,20 +318,6 @@ export class Databases {
     return sqlAccess((operation) =>
       operateAtLeader(this.#ports.forwarder.client, partition, operation, {}),
     )
-  }
-
-  /** A command that outlasts an election timeout loses its leader before it reaches the log, and would do so on every retry. */
-  #announceStall(replica: Replica, durationMs: number, hasTimer: boolean): void {
-    const { config, callReplica } = this.#ports
-    const { electionTimeoutMsMin, electionPatienceMs } = config.options
-    if (durationMs < (electionTimeoutMsMin + electionPatienceMs) * 0.75) return
-    const request = {
-      call: 'expect-stall',
-      partition: replica.name,
-      durationMs: Math.ceil(hasTimer ? durationMs : Math.min(durationMs, commandStallMsMax)),
-    }
-    for (const id of replica.status().voters)
-      callReplica(id, request, callTimeoutMs).catch(() => undefined)
   }
 }
 

@@ -5,7 +5,11 @@ import { writerWatchOf } from '../../database/statements/writer-watch.js'
 import { ClustorError } from '../../base/errors.js'
 import { invalidArgument, isBytes } from '../../base/values.js'
 import { encodeResult } from '../../machine/codec/replies.js'
-import { failureReply, transactionLost } from '../../database/statements/transactions.js'
+import {
+  failureReply,
+  isMissingOutcome,
+  transactionLost,
+} from '../../database/statements/transactions.js'
 import type { RemoteWriter } from '../../database/statements/transactions.js'
 import { unpackData } from '../../database/tasks/sql-operation.js'
 import { encodeTask } from '../../database/tasks/task-entry.js'
@@ -17,6 +21,7 @@ import type { RoleCheck } from '../../transport/wire/client-service.js'
 import { readInteger, readText } from '../../transport/wire/control-codec.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import { ReplyPages } from './reply-pages.js'
+import { RequestChunks } from './request-chunks.js'
 import { turnSteps } from './turn-service.js'
 import type { TurnStep } from './turn-service.js'
 import { typedMachineOf } from './typed-replica.js'
@@ -31,19 +36,41 @@ export class StatementService {
   readonly #replica: Replica
   readonly #pages = new ReplyPages()
   readonly #transactions = new Map<string, RemoteWriter | ServedSnapshot>()
+  readonly #chunks = new RequestChunks()
+  /** Why the latest lost transactions were rolled back, by id, oldest first. */
+  readonly #losses = new Map<string, ClustorError>()
 
   constructor(replica: Replica) {
     this.#replica = replica
   }
 
   async answer(request: ControlMap, checkRole: RoleCheck): Promise<ReplyPage> {
-    const step = readText(request, 'step') as StatementsRequest['step']
-    if (step !== 'page') return this.#pages.first(await this.#reply(step, request, checkRole))
+    const step = readText(request, 'step') as StatementsRequest['step'] | 'chunk'
+    if (step === 'chunk') return this.#addChunk(request, checkRole)
+    if (step !== 'page')
+      return this.#pages.first(await this.#reply(step, this.#withChunks(request), checkRole))
     const page = this.#pages.next(idOf(request), readInteger(request, 'offset'))
     if (page !== null) return page
     this.#assertLeader()
     const message = 'the rest of a large result was lost with its leader; run the query again'
     throw new ClustorError('ERR_NOT_FOUND', message)
+  }
+
+  #addChunk(request: ControlMap, checkRole: RoleCheck): ReplyPage {
+    this.#assertLeader()
+    const { statements, writer } = this.#parts().database
+    statements.assertAllowed('read', checkRole)
+    if (writer?.ports.usesLimitsGate() !== true)
+      throw new ClustorError('ERR_GATE_CLOSED', 'chunks need the gate transaction-limits')
+    this.#chunks.add(idOf(request), readInteger(request, 'offset'), dataOf(request))
+    return { bytes: encodeResult(null) }
+  }
+
+  #withChunks(request: ControlMap): ControlMap {
+    if (!('chunks' in request)) return request
+    const id = readText(request, 'chunks')
+    const data = this.#chunks.finish(id, readInteger(request, 'offset'), dataOf(request))
+    return { ...request, data }
   }
 
   async #reply(step: string, request: ControlMap, checkRole: RoleCheck): Promise<Uint8Array> {
@@ -70,7 +97,7 @@ export class StatementService {
         if (known !== undefined)
           return known.run(readInteger(request, 'sequence'), stepsOf(request))
         this.#assertLeader()
-        return failureReply(transactionLost())
+        return failureReply(this.#losses.get(id) ?? transactionLost('leader-changed'))
       case 'commit':
         return (
           (await known?.commit(readInteger(request, 'sequence'))) ??
@@ -109,7 +136,7 @@ export class StatementService {
     if (snapshot !== null) {
       const served = new ServedSnapshot(snapshot)
       this.#transactions.set(id, served)
-      snapshot.onEnd(() => this.#transactions.delete(id))
+      snapshot.onEnd(() => this.#forget(id, snapshot.loss))
       return served.begun
     }
     if (isReadOnly) statements.assertAllowed('write', checkRole)
@@ -120,7 +147,7 @@ export class StatementService {
     const options = { areKeysOff: request['areKeysOff'] === true, client: clientOf(request) }
     const transaction = parts.database.beginRemote(id, options)
     this.#transactions.set(id, transaction)
-    const forget = (): boolean => this.#transactions.delete(id)
+    const forget = (): void => this.#forget(id, transaction.loss)
     const forgotten = transaction.ended.then(forget, forget)
     const watch = writerWatchOf(parts.machine)
     watch.waitingCount += 1
@@ -133,13 +160,23 @@ export class StatementService {
     return this.#begin(id, request, checkRole)
   }
 
+  #forget(id: string, loss: ClustorError | null): void {
+    this.#transactions.delete(id)
+    if (loss === null) return
+    const [oldest] = this.#losses.keys()
+    if (oldest !== undefined && this.#losses.size === transactionsMax) this.#losses.delete(oldest)
+    this.#losses.set(id, loss)
+  }
+
   /** Asks through the log. Once that entry is committed, the transaction is either before it, or can never commit. */
   async #findOutcome(id: string, base: number, checkRole: RoleCheck): Promise<Uint8Array> {
     const { machine, database } = await this.#replica.read(() => this.#parts())
     database.statements.assertAllowed('write', checkRole)
     const entry = encodeTask({ op: 'find-outcome', id, base })
     const { result } = await machine.privileged('task', () => this.#replica.propose(entry))
-    return result as Uint8Array
+    const reply = result as Uint8Array
+    const loss = this.#losses.get(id)
+    return loss !== undefined && isMissingOutcome(reply) ? failureReply(loss) : reply
   }
 
   /** A client that has lost its connection may ask any node about what the leader holds. */
@@ -168,7 +205,9 @@ const clientOf = ({ client }: ControlMap): string =>
     ? client.slice(0, clientLengthMax).replace(/\p{C}/gu, '?')
     : 'a remote client'
 
-function stepsOf({ data }: ControlMap): StepList {
-  if (isBytes(data)) return unpackData(data) as StepList
+const stepsOf = (request: ControlMap): StepList => unpackData(dataOf(request)) as StepList
+
+function dataOf({ data }: ControlMap): Uint8Array {
+  if (isBytes(data)) return data
   throw invalidArgument('data', data, 'bytes')
 }

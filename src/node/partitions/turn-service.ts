@@ -51,10 +51,11 @@ async function receivePages(
   }
 }
 
-function keepTurn(lender: TurnLender, token: string): Uint8Array {
+function keepTurn(lender: TurnLender, token: string, { asksForWaiters }: ControlMap): Uint8Array {
   const turn = lender.find(token)
   turn?.keep()
-  return encodeResult(turn?.isOpen === true)
+  if (turn?.isOpen !== true) return encodeResult(false)
+  return encodeResult(asksForWaiters === true && !turn.isAwaited ? 'uncontended' : true)
 }
 
 function endTurn(lender: TurnLender, token: string): Uint8Array {

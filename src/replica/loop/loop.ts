@@ -59,6 +59,7 @@ export class ReplicaLoop {
   readonly #promotion: LearnerPromotion
   readonly #intake: ProposalIntake
   #staysUntilMs = 0
+  #excusedUntilMs = 0
   readonly #times: ProposalTimes
   readonly #fullDisk: FullDisk
   readonly #readRounds: ReadRounds
@@ -229,6 +230,11 @@ export class ReplicaLoop {
     if (this.#stopError === null) this.#sender.sendDeferred()
   }
 
+  /** A leader does not step down for the stall that has just ended. */
+  excuseStall(): void {
+    this.#excusedUntilMs = this.#parts.ticks.nowMs() + this.#parts.settings.loopStallMsMax
+  }
+
   /** Something waits in `proposals` or `reads`. */
   wake(): void {
     this.#schedule()
@@ -374,14 +380,13 @@ export class ReplicaLoop {
    *  stays, and gives its peers time to connect again. */
   #tickCore(nowMs: number, stalledMs: number): void {
     const { loopStallMsMax } = this.#parts.settings
-    const { isAppending } = this.#intake
-    if (stalledMs >= loopStallMsMax && !isAppending) {
+    const mustStay = this.#intake.isAppending || nowMs < this.#excusedUntilMs
+    if (stalledMs >= loopStallMsMax && !mustStay) {
       this.#core.surrenderLeadership()
       return
     }
     if (stalledMs >= loopStallMsMax) this.#staysUntilMs = nowMs + loopStallMsMax
-    if (stalledMs > 0 || (isAppending && nowMs < this.#staysUntilMs))
-      this.#core.rearmElectionTimer()
+    if (stalledMs > 0 || (mustStay && nowMs < this.#staysUntilMs)) this.#core.rearmElectionTimer()
     if (stalledMs === 0) this.#core.tick()
   }
 

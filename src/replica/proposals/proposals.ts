@@ -223,6 +223,13 @@ export class ProposalQueue implements Settler {
     return this.#waiting.peek()?.call
   }
 
+  /** Whether more than one call still waits. */
+  get hasCallBehindNext(): boolean {
+    let count = 0
+    for (const { waiter } of this.#waiting) if (waiter !== null && ++count > 1) return true
+    return false
+  }
+
   /** With `takeNext`, it takes the place of `takeBatch` in a queue where each proposal has a call of its own. */
   nextPayload(): Uint8Array {
     const { frames, start, frameBytes } = this.#waiting.peek() as ProposalRun
