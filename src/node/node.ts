@@ -256,12 +256,14 @@ export class Node {
   }
 
   /** Prepares the node for its end: `/readyz` says no, and after drainDelayMs other nodes get what it leads. Resolves when they
-   *  have it, or after shutdownTimeoutMs. Follow it with `close`. */
+   *  have it and this node's open transactions have ended, or after shutdownTimeoutMs. Follow it with `close`. */
   async drain(): Promise<void> {
     const { drainDelayMs, shutdownTimeoutMs } = this.#parts.base.config.options
     this.#parts.administration.stopping()
     if (drainDelayMs > 0) await delay(drainDelayMs)
+    const endMs = performance.now() + shutdownTimeoutMs
     await handOver(this.#parts.host.all(), shutdownTimeoutMs)
+    await this.#parts.typed.transactions.finish(endMs - performance.now())
   }
 
   /** Ends everything: what waits fails with ERR_CLOSED, logs are closed, connections end. Nothing of this node keeps the

@@ -238,6 +238,8 @@ export class NodeParts {
     const { keys, credentials, members, tasks } = this.base
     this.administration.stopping()
     const saved = this.typed.close()
+    const abandoned = this.typed.transactions.abandon()
+    if (abandoned !== null) await abandoned
     const forwarded = this.forwarder.close()
     if (saved !== null) await saved
     tasks.close()

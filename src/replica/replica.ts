@@ -7,6 +7,7 @@ import type { ByteRanges } from '../base/byte-ranges.js'
 import { ClustorError } from '../base/errors.js'
 import type { PartitionHistory } from '../base/history.js'
 import type { LogIndex, ReplicaId } from '../base/ids.js'
+import { invalidArgument } from '../base/values.js'
 import { asIndex } from '../base/ids.js'
 import { InvariantError } from '../base/invariant.js'
 import type { Payload } from '../base/values.js'
@@ -53,6 +54,9 @@ import { retune } from './tuning.js'
 import type { Tuning } from './tuning.js'
 
 export type { ProposeOptions, SessionOptions, SubscribeOptions }
+
+/** Waiting writes keep most of their default timeout. */
+const graceMsDefault = 2_500
 
 /** This node's part in one partition, as programs see it; the node ends it. */
 export type Partition<Machine extends StateMachine = StateMachine> = Pick<
@@ -211,17 +215,28 @@ export class Replica<Machine extends StateMachine = StateMachine> {
 
   /** Hands leadership to another voter (Raft dissertation §3.10), for example before this node is stopped, and resolves when
    *  that one is known to lead. Meanwhile nothing is proposed here; after an election timeout without success this leader goes on.
+   *  @param options the open transactions of a database first get `graceMs` to finish: by default 2.5 s, or half of `timeoutMs` if that is less.
    *  @throws ERR_NOT_LEADER with fields leader and leaderHint; ERR_TRANSFER_REFUSED with field reason, `not-voter` or
    *  `leads-already`; ERR_TRANSFER_TOO_SOON with field remainingMs, in the first 750 ms of a leadership; ERR_TRANSFER_FAILED when
    *  this replica leads on or a third one leads; ERR_TIMEOUT, outcome unknown, when no leader is known at the deadline;
    *  the reason for which the replica stopped. */
-  transferLeadership(to: ReplicaId, options: Pick<CallOptions, 'timeoutMs'> = {}): Promise<void> {
+  transferLeadership(
+    to: ReplicaId,
+    options: Pick<CallOptions, 'timeoutMs'> & { readonly graceMs?: number | undefined } = {},
+  ): Promise<void> {
     return new Promise((resolve, reject) => {
       const { stopError } = this.#loop
       if (stopError !== null) reject(stopError)
       else {
         const deadlineMs = this.#deadline(options)
-        this.#loop.input({ kind: 'transfer', request: { to, deadlineMs, resolve, reject } })
+        const timeoutMs = deadlineMs - this.#options.ticks.nowMs()
+        const { graceMs = Math.min(graceMsDefault, timeoutMs / 2) } = options
+        if (!Number.isFinite(graceMs) || (options.graceMs ?? 0) < 0)
+          throw invalidArgument('graceMs', graceMs, 'a number of milliseconds, from 0')
+        this.#loop.input({
+          kind: 'transfer',
+          request: { to, deadlineMs, graceMs, resolve, reject },
+        })
       }
     })
   }
@@ -407,6 +422,16 @@ export class Replica<Machine extends StateMachine = StateMachine> {
   /** For the next minute, waits twice this long for a silent leader. */
   expectStall(durationMs: number): void {
     this.#loop.input({ kind: 'expect-stall', durationMs })
+  }
+
+  /** See ReplicaLoop.isTransferring. */
+  get isTransferring(): boolean {
+    return this.#loop.isTransferring
+  }
+
+  /** See TransferGrace.addReader. */
+  addReader(): () => void {
+    return this.#loop.grace.addReader()
   }
 
   /** See ReplicaLoop.excuseStall. */

@@ -34,7 +34,7 @@ export interface ServeFlags extends ClientFlags {
 
 export const defaultListen = '127.0.0.1:8080'
 const tokenLengthMin = 16
-/** Requests that are under way get this long after a signal. */
+/** Transactions and requests that are under way get this long after a signal. */
 const drainMs = 2_000
 
 const unauthorized: HranaResponse = {
@@ -72,7 +72,13 @@ export async function serve(flags: ServeFlags, context: CommandContext): Promise
     context.output.note(`Serving ${partition}. Press Ctrl-C to stop.`)
   }
   await context.stopped()
-  const late = setTimeout(() => server.closeAllConnections(), drainMs)
+  const endMs = performance.now() + drainMs
+  // The next statement of a transaction may come on a new connection.
+  await hrana.drain(drainMs)
+  const late = setTimeout(
+    () => server.closeAllConnections(),
+    Math.max(0, endMs - performance.now()),
+  )
   await once(server.close(), 'close')
   clearTimeout(late)
   await hrana.closeStreams()

@@ -162,6 +162,6 @@ export const nodeRows = {
     5_000,
     0,
     600_000,
-    'At shutdown, the time allowed for transferring leadership.',
+    'At shutdown, the time allowed for finishing open transactions and transferring leadership.',
   ),
 } as const

@@ -1,4 +1,6 @@
 /** Hrana over HTTP for one partition, without a listener: docs/reference/sql-access.md. */
+import { setTimeout as pause } from 'node:timers/promises'
+
 import type { SqlPartition } from '../../machine/entries/sql-partition.js'
 import { warnOnce } from '../../options/check.js'
 import { beyondHeap, heapCosts, requestHeapBytes } from '../statements/memory.js'
@@ -34,6 +36,7 @@ const clientsMax = 1_024
 const streamIdleMs = 60_000
 /** A smaller request is admitted at any time, so that a transaction can always end. */
 const largeRequestBytes = 64 * 1024
+const drainCheckMs = 10
 const pathPattern = /^(?:\/clients\/([\w.-]{1,64})\/?)?(\/v[23]|\/v[23]\/pipeline|\/v3\/cursor)$/
 
 const expired: StepError = {
@@ -67,6 +70,7 @@ export class HranaServer {
   #busyBytes = 0
   /** Of the SQL that idle streams have stored. */
   #storedLength = 0
+  #isDraining = false
 
   constructor(partition: SqlPartition, { hasOneClient = false, ...settings }: HranaOptions = {}) {
     this.#partition = partition
@@ -105,6 +109,16 @@ export class HranaServer {
     } finally {
       this.#busyBytes -= heapBytes
     }
+  }
+
+  /** Refuses new streams from now on. Resolves when all transactions and requests have ended, or after the timeout. */
+  async drain(timeoutMs: number): Promise<void> {
+    const endMs = performance.now() + timeoutMs
+    const isInUse = (): boolean =>
+      this.#busyCount > 0 ||
+      [...this.#idle.values()].some(({ stream }) => stream.connection.mode !== 'autocommit')
+    this.#isDraining = true
+    while (isInUse() && performance.now() < endMs) await pause(drainCheckMs)
   }
 
   /** Rolls back the transactions of idle streams, which would hold up other writers until their idle limit. */
@@ -197,6 +211,10 @@ export class HranaServer {
       this.#wake(baton)
     }
     const baton = given === null ? null : readText(given, 'baton')
+    if (baton === null && this.#isDraining) {
+      const message = 'the server is stopping, so the request did not run; send it again'
+      throw new ProtocolError(message, { status: 503, code: 'SQLITE_BUSY' })
+    }
     const found = baton === null ? undefined : this.#wake(baton)
     if (found !== undefined) return found
     const session = client?.current ?? newSession

@@ -8,6 +8,7 @@ import type {
   NativeMount,
   NativeMountRequest,
 } from '../../native/mounts.js'
+import type { OpenTransactions } from '../runtime/open-transactions.js'
 import { Deadline } from './deadline.js'
 import type { MountedDatabase } from './mounted-database.js'
 import { ThreadWriter } from './thread-writer.js'
@@ -16,6 +17,7 @@ import type { Draft } from './write-lock.js'
 export interface ServerSettings {
   /** Absolute, and without symbolic links. */
   readonly path: string
+  readonly transactions: OpenTransactions
   readonly staleMs: number
   readonly timeoutMs: number
   /** Hears why a call of a connection has failed. */
@@ -124,6 +126,7 @@ export class MountServer {
       this.#writers.get(thread) ??
       new ThreadWriter({
         database: this.#database,
+        transactions: this.#settings.transactions,
         client: `a connection to ${this.#settings.path}`,
         isWriting: () => this.#native.isWriter(this.#mount, thread),
         onIdle: () => this.#writers.delete(thread),

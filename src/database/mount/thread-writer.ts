@@ -1,3 +1,4 @@
+import type { OpenTransactions } from '../runtime/open-transactions.js'
 import { writerWatchOf } from '../statements/writer-watch.js'
 import type { Hold } from '../statements/writer-watch.js'
 import { turnMs } from '../turns/held-turn.js'
@@ -15,6 +16,7 @@ const applyMs = 100
 
 interface ThreadPorts {
   readonly database: MountedDatabase
+  readonly transactions: OpenTransactions
   /** Names the mount for operators. */
   readonly client: string
   /** Whether the thread is in a write transaction. */
@@ -32,6 +34,8 @@ export class ThreadWriter {
   /** The commit that has just ended. */
   #lastWrite: SubmittedWrite | null = null
   #isInLoop = false
+  /** Set from the request for the lock until the outcome is known, while a draining node waits. */
+  #endTransaction: (() => void) | null = null
   #timer: NodeJS.Timeout | undefined
 
   constructor(ports: ThreadPorts) {
@@ -40,6 +44,7 @@ export class ThreadWriter {
 
   /** @returns the lock, and whether it was kept from the last commit. Such a lock comes without a linearizable read. */
   async lock(deadline: Deadline): Promise<{ readonly lock: WriteLock; readonly wasKept: boolean }> {
+    this.#endTransaction ??= this.#ports.transactions.add()
     const { lock: earlier, lastWrite } = this.#take()
     this.#isInLoop = lastWrite !== null
     if (earlier?.log.isAhead === true && lastWrite !== null)
@@ -47,7 +52,7 @@ export class ThreadWriter {
     lastWrite?.forget()
     const wasKept = lastWrite !== null && earlier?.isValid === true
     if (!wasKept) earlier?.end()
-    const lock = wasKept ? earlier : await this.#ports.database.lock(deadline)
+    const lock = wasKept ? earlier : await this.#ports.database.lock(deadline).catch(this.#fail)
     this.#store(lock, () => this.#checkHolder(), readerHoldMs)
     this.#hold = writerWatchOf(lock.writer.machine).begin(this.#ports.client)
     return { lock, wasKept }
@@ -55,9 +60,13 @@ export class ThreadWriter {
 
   /** @throws as `MountedDatabase.commit`. */
   async commit(draft: Draft, deadline: Deadline): Promise<SubmittedWrite> {
+    this.#endTransaction ??= this.#ports.transactions.add()
     const { lock } = this.#take()
     const keepsLock = this.#isInLoop && lock !== null && lock.ageMs < turnMs
-    const write = await this.#ports.database.commit(draft, lock, deadline, { keepsLock })
+    const write = await this.#ports.database
+      .commit(draft, lock, deadline, { keepsLock })
+      .catch(this.#fail)
+    this.#noteEnd()
     this.#store(keepsLock ? lock : null, () => this.release(), loopGapMs)
     this.#lastWrite = write
     return write
@@ -65,7 +74,18 @@ export class ThreadWriter {
 
   release(): void {
     this.#drop()
+    this.#noteEnd()
     this.#ports.onIdle()
+  }
+
+  readonly #fail = (error: unknown): never => {
+    this.#noteEnd()
+    throw error
+  }
+
+  #noteEnd(): void {
+    this.#endTransaction?.()
+    this.#endTransaction = null
   }
 
   #checkHolder(): void {

@@ -72,6 +72,8 @@ export class PageTransaction {
   /** What `rollback` waits for. */
   #confirmation: Promise<void> | null = null
 
+  #onEnd: () => void = () => undefined
+
   /** @throws StorageFault */
   constructor(turn: TransactionTurn, write: WriteCall, settings: TransactionSettings) {
     this.clock = new TransactionClock(turn)
@@ -82,6 +84,12 @@ export class PageTransaction {
     this.#hasGrownTooLarge = watchSize(write.connection, turn.machine.state.disk.bytesMax)
     if (lackingFiles.delete(turn.machine)) write.connection.workInMemory()
     this.#hold = writerWatchOf(turn.machine).begin(settings.client)
+  }
+
+  /** Sets the function that is called when the transaction has ended, and its outcome is known. */
+  onEnd(listener: () => void): void {
+    if (this.#isOpen) this.#onEnd = listener
+    else listener()
   }
 
   /** @throws a ClustorError, after which it has ended. */
@@ -134,7 +142,7 @@ export class PageTransaction {
       throw refusal
     }
     const flushed = this.#turn.join(entry)
-    this.#end()
+    this.#end(flushed)
     try {
       await flushed
     } catch (error) {
@@ -233,10 +241,13 @@ export class PageTransaction {
     return asEnding(error)
   }
 
-  #end(): void {
+  /** @param outcome settles when the log has decided about it. */
+  #end(outcome = this.#confirmation): void {
     if (!this.#isOpen) return
     this.#isOpen = false
     this.#hold.end(this.loss)
     this.#turn.onEnd()
+    if (outcome === null) this.#onEnd()
+    else outcome.then(this.#onEnd, this.#onEnd)
   }
 }

@@ -154,9 +154,13 @@ export class Disputes {
     const end = (): void => {
       watched.isAsking = false
     }
+    const isPlanned = !isDisputed && databaseOf(machine)?.longWork.isTrying === true
     // Whatever fails is repeated, and `why` reports the replica meanwhile.
     const asked = replica.activity.leads
-      ? handOver(replica, (voter) => this.#isAnswering(replica.name, voter))
+      ? handOver(replica, {
+          isPlanned,
+          isEligible: (voter) => this.#isAnswering(replica.name, voter),
+        })
       : this.#askReplacement(watched)
     asked.then(end, end)
   }

@@ -164,7 +164,8 @@ export class FileWatch {
       // Seals would vouch for any damage that the file has already.
       await file.verify(signal)
       // A leader that cannot hand over converts anyway, and its callers wait.
-      if (file.bytes > handOverBytes) await handOver(replica).catch(() => undefined)
+      if (file.bytes > handOverBytes)
+        await handOver(replica, { isPlanned: true }).catch(() => undefined)
       const converted = replica.betweenBatches(async () => {
         // A snapshot or a switch may have brought a page log meanwhile, which a plain file cannot apply.
         const format = file.wantedFormat

@@ -4,12 +4,16 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { ClustorError } from '../../base/errors.js'
 import type { ClientStatements } from '../../database/runtime/client-statements.js'
 import { databaseOf } from '../../database/runtime/database.js'
+import type { OpenTransactions } from '../../database/runtime/open-transactions.js'
+import type { Snapshot } from '../../database/runtime/snapshots.js'
+import type { PageTransaction } from '../../database/turns/page-transaction.js'
 import type { StepList } from '../../database/statements/steps.js'
 import { unpackData } from '../../database/tasks/sql-operation.js'
 import type {
   ReplyPage,
   SqlCallOptions,
   SqlPartition,
+  TransactionWish,
 } from '../../machine/entries/sql-partition.js'
 import type { MachineAccess, MachineQueryOptions } from '../../machine/handle.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
@@ -30,7 +34,9 @@ const confirmedMs = new WeakMap<Replica, number>()
 export function localAccess(
   remote: Required<MachineAccess>,
   replicaOf: () => Replica | undefined,
+  transactions: OpenTransactions,
 ): Required<MachineAccess> & SqlPartition {
+  const sendToLeader = transactions.watch(remote.statements)
   return {
     ...remote,
     query: (request, options) =>
@@ -39,7 +45,7 @@ export function localAccess(
         elsewhere: () => remote.query(request, options),
       }),
     statements: (request, options) => {
-      if (request.step !== 'query') return remote.statements(request, options)
+      if (request.step !== 'query') return sendToLeader(request, options)
       return read<ReplyPage>(replicaOf(), options, {
         here: (machine) => ({
           bytes: statementsOf(machine).query(
@@ -59,20 +65,34 @@ export function localAccess(
         },
         elsewhere: () => null,
       }),
-    beginHere: (wish) => {
-      const replica = replicaOf()
-      if (wish.isReadOnly === true)
-        return read<object | null>(
-          replica,
-          {},
-          {
-            here: (machine) => statementsOf(machine).snapshots.open(),
-            elsewhere: () => null,
-          },
-        )
-      return databaseOf(typedMachineOf(replica))?.writer?.queue.begin(wish) ?? Promise.resolve(null)
+    beginHere: async (wish) => {
+      const end = transactions.add()
+      let transaction: Snapshot | PageTransaction | null = null
+      try {
+        transaction = await beginOn(replicaOf(), wish)
+        return transaction
+      } finally {
+        if (transaction === null) end()
+        else transaction.onEnd(end)
+      }
     },
   }
+}
+
+function beginOn(
+  replica: Replica | undefined,
+  wish: TransactionWish,
+): Promise<Snapshot | PageTransaction | null> {
+  if (wish.isReadOnly === true)
+    return read(
+      replica,
+      {},
+      {
+        here: (machine) => statementsOf(machine).snapshots.open(),
+        elsewhere: () => null,
+      },
+    )
+  return databaseOf(typedMachineOf(replica))?.writer?.queue.begin(wish) ?? Promise.resolve(null)
 }
 
 async function read<Value>(

@@ -7,6 +7,7 @@ import { MountServer } from '../../database/mount/mount-server.js'
 import { MountedDatabase } from '../../database/mount/mounted-database.js'
 import { claimMountPath } from '../../database/mount/placeholder.js'
 import { databaseOf } from '../../database/runtime/database.js'
+import type { OpenTransactions } from '../../database/runtime/open-transactions.js'
 import type { Replica } from '../../replica/replica.js'
 import type { MachineProblemFacts } from '../../telemetry/facts.js'
 import { typedMachineOf } from '../partitions/typed-replica.js'
@@ -21,6 +22,7 @@ export interface Mount {
 
 interface MountPorts {
   readonly closing: AbortSignal
+  readonly transactions: OpenTransactions
   readonly onProblem: (error: ClustorError) => void
   replica(partition: string): Replica | undefined
   /** Opens the partition, or creates it. */
@@ -45,7 +47,7 @@ export class Mounts {
 
   /** See Node.mount. */
   async open(partition: string, givenPath: string, options: MountOptions): Promise<Mount> {
-    const { closing } = this.#ports
+    const { closing, transactions } = this.#ports
     const { openTimeoutMs, ...settings } = readMountOptions(options)
     const path = claimMountPath(
       readMountPath(givenPath, 'mount'),
@@ -57,7 +59,7 @@ export class Mounts {
     await database.read(deadline)
     closing.throwIfAborted()
     const onFailure = (cause: string): void => this.#noteFailure(partition, path, cause)
-    const server = new MountServer(database, { ...settings, path, onFailure })
+    const server = new MountServer(database, { ...settings, path, transactions, onFailure })
     this.#servers.add(server)
     const close = (): Promise<void> => {
       if (this.#servers.delete(server)) server.close()

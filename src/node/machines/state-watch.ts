@@ -164,5 +164,5 @@ function skipFirstVersion(replica: Replica, machine: TypedMachine): void {
 
 /** A transfer that fails is repeated later. */
 function tryHandOver(replica: Replica): void {
-  handOver(replica).catch(() => undefined)
+  handOver(replica, { isPlanned: false }).catch(() => undefined)
 }

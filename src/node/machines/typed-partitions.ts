@@ -33,6 +33,7 @@ import type { PartitionHost } from '../partitions/partition-host.js'
 import { typedMachineOf } from '../partitions/typed-replica.js'
 import type { Forwarder } from '../serve/forwarder.js'
 import { Activations } from './activations.js'
+import { OpenTransactions } from '../../database/runtime/open-transactions.js'
 import { Databases } from './databases.js'
 import { Disputes } from './disputes.js'
 import { FileWatch } from './file-watch.js'
@@ -80,6 +81,7 @@ const absentMs = 100
 /** The partitions of a node that run definitions of `defineMachine`. */
 export class TypedPartitions {
   readonly mounts: Mounts
+  readonly transactions: OpenTransactions
   readonly #ports: TypedPartitionPorts
   readonly #activations: Activations
   readonly #states: StateWatch
@@ -105,7 +107,10 @@ export class TypedPartitions {
     this.#disputes = new Disputes({ ...ports, compare })
     this.#databases = new Databases({ ...ports, compare, peers: () => transport.status() })
     this.#files = new FileWatch(ports)
+    const { transactionWaitMs, transactionMsMax } = ports.config.options
+    this.transactions = new OpenTransactions(transactionWaitMs + transactionMsMax)
     this.mounts = new Mounts({
+      transactions: this.transactions,
       closing: this.#closing.signal,
       onProblem: ports.onProblem,
       replica: (name) => this.#replica(name),
@@ -246,8 +251,10 @@ export class TypedPartitions {
   }
 
   #machineAccess(name: string, active: Activation): Required<MachineAccess> {
-    return localAccess(machineAccessOf(this.#ports.forwarder.client, name, active), () =>
-      this.#replica(name),
+    return localAccess(
+      machineAccessOf(this.#ports.forwarder.client, name, active),
+      () => this.#replica(name),
+      this.transactions,
     )
   }
 

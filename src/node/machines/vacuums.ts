@@ -94,7 +94,7 @@ export class Vacuums {
   async #vacuum(): Promise<void> {
     const { longWork } = this.#database
     // A leader that cannot hand over vacuums anyway, and its writes wait.
-    if (longWork.isLarge) await handOver(this.#replica).catch(() => undefined)
+    if (longWork.isLarge) await handOver(this.#replica, { isPlanned: true }).catch(() => undefined)
     await this.#replica.betweenBatches(() => {
       if (this.#database.logsPages) throw new Error('its log has just been switched to pages')
       return longWork.vacuum()

@@ -11,24 +11,34 @@ const transferTimeoutMs = 1_000
 const retryMs = 10
 
 /** Hands over everything that is led here, all at once, and stays long enough to tell clients where to go.
- *  @param timeoutMs after which the others elect somebody themselves. */
+ *  @param timeoutMs after which the others elect somebody themselves. Open transactions get half of it to finish. */
 export async function handOver(partitions: readonly Partition[], timeoutMs: number): Promise<void> {
   const led = partitions.filter((partition) => canHandOver(partition))
   if (led.length === 0) return
+  const graceEndMs = performance.now() + timeoutMs / 2
   const end = new AbortController()
   const late = delay(timeoutMs, undefined, { signal: end.signal }).catch(() => undefined)
-  await Promise.race([late, Promise.all(led.map((each) => handOverOne(each, end.signal)))])
+  await Promise.race([
+    late,
+    Promise.all(led.map((each) => handOverOne(each, graceEndMs, end.signal))),
+  ])
   end.abort()
   await delay(hintMs)
 }
 
-async function handOverOne(partition: Partition, signal: AbortSignal): Promise<void> {
+async function handOverOne(
+  partition: Partition,
+  graceEndMs: number,
+  signal: AbortSignal,
+): Promise<void> {
   const failures = new Map<ReplicaId, number>()
   while (!signal.aborted && canHandOver(partition)) {
     const to = heirOf(partition, failures)
+    const graceMs = Math.max(0, Math.floor(graceEndMs - performance.now()))
     try {
       if (to === null) await delay(retryMs)
-      else await partition.transferLeadership(to, { timeoutMs: transferTimeoutMs })
+      else
+        await partition.transferLeadership(to, { graceMs, timeoutMs: graceMs + transferTimeoutMs })
     } catch (error) {
       if (!(error instanceof ClustorError) || !error.retryable) return
       if (to !== null && error.code !== 'ERR_TRANSFER_TOO_SOON')

@@ -132,11 +132,15 @@ export class StatementService {
     statements.assertAllowed(isReadOnly ? 'read' : 'write', checkRole)
     const known = this.#transactions.get(id)
     if (known !== undefined) return known.begun
+    // The client repeats this until it reaches the next leader.
+    if (isReadOnly && this.#replica.isTransferring)
+      throw new ClustorError('ERR_BUSY', 'the leadership is being transferred; try again')
     const snapshot = isReadOnly ? statements.snapshots.open() : null
     if (snapshot !== null) {
       const served = new ServedSnapshot(snapshot)
       this.#transactions.set(id, served)
       snapshot.onEnd(() => this.#forget(id, snapshot.loss))
+      snapshot.onEnd(this.#replica.addReader())
       return served.begun
     }
     if (isReadOnly) statements.assertAllowed('write', checkRole)

@@ -126,7 +126,7 @@ export class ThreadPartition<Machine extends StateMachine = StateMachine> {
   /** As `Partition.transferLeadership`; `to` is the id of a replica. */
   transferLeadership(
     to: PartitionStatus['replica'],
-    options: Pick<CallOptions, 'timeoutMs'> = {},
+    options: Pick<CallOptions, 'timeoutMs'> & { readonly graceMs?: number | undefined } = {},
   ): Promise<void> {
     return this.#call('transferLeadership', [to], options)
   }

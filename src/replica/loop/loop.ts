@@ -38,6 +38,7 @@ import { stepSnapshot } from '../snapshots/step-snapshot.js'
 import { asClustorError, copyWith } from '../stop-errors.js'
 import { LoopClock } from './loop-clock.js'
 import { Leaderless } from '../ticks.js'
+import { TransferGrace } from './transfer-grace.js'
 import { Transfers } from './transfers.js'
 import type { TransferRequest } from './transfers.js'
 import { FailoverDetector } from './failover-detector.js'
@@ -49,6 +50,7 @@ export class ReplicaLoop {
   readonly clock: LoopClock
   readonly reads: ReadQueue
   readonly source: FrameSource
+  readonly grace = new TransferGrace()
   readonly #parts: LoopParts
   readonly #core: Core
   readonly #stage: FrameStage
@@ -93,6 +95,7 @@ export class ReplicaLoop {
       queue: this.proposals,
       stage: this.#stage,
       times: this.#times,
+      isPaused: () => this.grace.pausesWrites || !this.#transfers.isEmpty,
       wake: () => this.#schedule(),
       notLeader: (leader) => parts.notLeader(leader, this.#term),
     })
@@ -159,6 +162,11 @@ export class ReplicaLoop {
   /** Resolves when the state machine has ended what it is doing. */
   get idle(): Promise<void> {
     return this.#pump.idle
+  }
+
+  /** Whether a transfer of leadership is delayed, or under way. */
+  get isTransferring(): boolean {
+    return !this.grace.isEmpty || !this.#transfers.isEmpty
   }
 
   get hasLeader(): boolean {
@@ -249,6 +257,7 @@ export class ReplicaLoop {
       if (input.kind === 'transfer') input.request.reject(copyWith(error, 'not-applied'))
     }
     this.#inputs = []
+    for (const request of this.grace.takeAll()) request.reject(copyWith(error, 'not-applied'))
     this.#transfers.failAll(() => copyWith(error, 'unknown'))
     this.#pump.stop(copyWith(error, 'not-applied'))
     this.source.stop()
@@ -275,6 +284,7 @@ export class ReplicaLoop {
         this.#readRounds.start(this.#role, this.#leader)
         this.#drainReady()
         this.#pump.run()
+        if (!this.grace.isEmpty) this.#startDueTransfers()
       } while (this.#hasWork())
       if (!this.#transfers.isEmpty) this.#transfers.look(this.#core.status())
       this.clock.follow({ isSilent: this.#core.isQuiesced && !this.#hasWaiters() })
@@ -289,9 +299,7 @@ export class ReplicaLoop {
   #hasWaiters(): boolean {
     const { proposals, reads } = this
     const count = proposals.waitingCount + proposals.inFlightCount + reads.pendingCount
-    return (
-      count > 0 || this.#intake.isAppending || !this.#transfers.isEmpty || this.#executor.isDiskFull
-    )
+    return count > 0 || this.#intake.isAppending || this.isTransferring || this.#executor.isDiskFull
   }
 
   #hasWork(): boolean {
@@ -334,7 +342,7 @@ export class ReplicaLoop {
         this.#core.campaign()
         return
       case 'transfer':
-        this.#transfer(input.request)
+        this.#requestTransfer(input.request)
         return
       case 'forget-leader':
         this.#core.forgetLeader()
@@ -388,6 +396,25 @@ export class ReplicaLoop {
     if (stalledMs >= loopStallMsMax) this.#staysUntilMs = nowMs + loopStallMsMax
     if (stalledMs > 0 || (mustStay && nowMs < this.#staysUntilMs)) this.#core.rearmElectionTimer()
     if (stalledMs === 0) this.#core.tick()
+  }
+
+  #requestTransfer(request: TransferRequest): void {
+    const { to } = request
+    const { id, ticks } = this.#parts
+    const { incoming, outgoing } = this.#core.status().configuration
+    const isOtherVoter = to !== id && [...incoming, ...outgoing].includes(to)
+    if (isOtherVoter) this.grace.delay(request, ticks.nowMs())
+    else this.#transfer(request)
+    this.#startDueTransfers()
+  }
+
+  #startDueTransfers(): void {
+    const { isWriting } = this.#intake
+    const due =
+      this.#core.leadingTerm === null
+        ? this.grace.takeAll()
+        : this.grace.takeDue(this.#parts.ticks.nowMs(), { isWriting })
+    for (const request of due) this.#transfer(request)
   }
 
   #transfer(request: TransferRequest): void {

@@ -9,6 +9,8 @@ export interface TransferRequest {
   readonly to: ReplicaId
   /** On the clock of the loop. */
   readonly deadlineMs: number
+  /** How long open transactions may delay it. */
+  readonly graceMs: number
   resolve(): void
   reject(error: ClustorError): void
 }

@@ -12,7 +12,7 @@ import { executedLimitBytes, proposalLimits } from '../settings.js'
 import type { ReplicaSettings } from '../settings.js'
 import { copyOfEntry, ExecutedEntries, frameBytesOf, plainEnvelope } from './executed-entries.js'
 import type { ExecutedEntry } from './executed-entries.js'
-import type { ProposalQueue } from './proposals.js'
+import type { ProposalCall, ProposalQueue } from './proposals.js'
 
 export interface ExecutorParts {
   readonly core: { readonly lastIndex: LogIndex; readonly leadingTerm: Term | null }
@@ -60,6 +60,7 @@ export class Executor {
   readonly #execute: () => Execution
   #chain: Chain | null = null
   #hold: 'none' | 'pending' | 'released' = 'none'
+  #heldBy: ProposalCall | null = null
   #suspended: SuspendedBatch | null = null
 
   constructor(parts: ExecutorParts, execute: () => Execution) {
@@ -88,6 +89,12 @@ export class Executor {
     return this.#hold === 'released'
   }
 
+  /** The proposal at the head of the queue, if it has begun a `Hold`. */
+  get holder(): ProposalCall | null {
+    if (this.#heldBy !== null && this.#heldBy !== this.#parts.queue.nextCall) this.#heldBy = null
+    return this.#heldBy
+  }
+
   /** Runs one batch, and takes its proposals from the queue. @returns null if nothing is to be appended. */
   run(term: Term): ExecutedEntries | null {
     if (this.#suspended !== null) return this.#resume(this.#suspended, term)
@@ -108,6 +115,7 @@ export class Executor {
         wake()
       }
       this.#hold = 'pending'
+      this.#heldBy = queue.nextCall ?? null
       hold().then(release, release)
     }
     if (entries.length === 0 && parts === null) return null

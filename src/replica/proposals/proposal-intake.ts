@@ -37,6 +37,8 @@ export interface ProposalIntakeParts {
   readonly ticks: Pick<TickDriver, 'nowMs' | 'after'>
   /** Runs the loop again. */
   readonly wake: () => void
+  /** Whether no further proposal may be executed, because the leadership is about to move. */
+  isPaused(): boolean
   notLeader(leader: ReplicaId): ClustorError
 }
 
@@ -80,6 +82,7 @@ export class ProposalIntake {
     if (waitingCount === 0 || this.#window.isFull) return false
     const executor = this.#executorOfNext
     if (executor?.isReady === false) return false
+    if (executor?.holder === null && this.#parts.isPaused()) return false
     if (executor?.isReleased === true) return true
     if (this.#window.prefersLarger(waitingCount, this.#uncommittedCount)) return false
     return !this.#linger.holds(waitingCount, this.#uncommittedCount)
@@ -88,6 +91,15 @@ export class ProposalIntake {
   /** Whether entries of a batch are still to be appended. */
   get isAppending(): boolean {
     return this.#executed !== null || this.#executor?.isSuspended === true
+  }
+
+  /** Whether an executed proposal holds the queue, or has not been applied yet. */
+  get isWriting(): boolean {
+    const { applier, core } = this.#parts
+    if (this.#executor === null) return false
+    return (
+      this.#executor.holder !== null || this.isAppending || applier.appliedIndex < core.lastIndex
+    )
   }
 
   /** Makes one batch of everything that waits. The stage must be empty: received frames and new ones may claim the same

@@ -10,6 +10,7 @@ import type { SqlValue } from '../../../../src/database/statements/steps.js'
 import { ClustorError } from '../../../../src/index.js'
 import type { Node } from '../../../../src/index.js'
 import { StorageFault } from '../../../../src/machine/storage/storage.js'
+import { OpenTransactions } from '../../../../src/database/runtime/open-transactions.js'
 import { mountedDatabase } from '../../../../src/node/machines/mounts.js'
 import { Replica } from '../../../../src/replica/replica.js'
 import type { SqlDatabase } from '../../../../src/sqlite.js'
@@ -35,6 +36,7 @@ export class SimulatedMount {
     this.#writer = new ThreadWriter({
       database,
       client: 'a mount',
+      transactions: new OpenTransactions(0),
       isWriting: () => true,
       onIdle: () => undefined,
     })
