@@ -4,13 +4,43 @@
 const tokenPattern =
   /--[^\n]*|\/\*[^]*?(?:\*\/|$)|"[^"]*"|`[^`]*`|\[[^\]]*\]|[xX]?(?:'[^']*(?:'|$))+|[A-Za-z_$:@?\u0080-\uffff][\w$\u0080-\uffff]*|\.?\d(?:[eE][+-]|[\w.])*/g
 
-/** The statement on one line, without its comments, and with `?` for each literal. */
+/** What precedes a value, unless that is in a list. */
+const operatorPattern =
+  /(?:[=<>|]|\b(?:LIKE|GLOB|MATCH|REGEXP|IS|IS NOT|BETWEEN|THEN|ELSE|DEFAULT))\s*$/i
+/** From `VALUES (` or `IN (` to the next clause. */
+const listPattern =
+  /\b(?:VALUES|IN) ?\((?:"[^"]*"|(?!\b(?:SELECT|RETURNING|ON|AND|OR|ORDER|GROUP|FROM)\b)[^;])*/gi
+const quotedPattern = /(?:"[^"]*(?:"|$))+/g
+const wordPattern = /[\w$\u0080-\uffff]+/g
+
+/** The statement on one line, without its comments, and with `?` for each literal. SQLite can take text in double quotes for one. */
 export function withoutValues(sql: string): string {
   const replace = (token: string): string => {
     if (/^(--|\/\*)/.test(token)) return ' '
     return /^([xX]?'|\.?\d)/.test(token) ? '?' : token
   }
-  return sql.replace(tokenPattern, replace).replace(/\s+/g, ' ').trim()
+  const replaceOperand = (quoted: string, at: number, text: string): string => {
+    const isOperand = operatorPattern.test(text.slice(Math.max(0, at - 10), at))
+    return isOperand && text[at + quoted.length] !== '.' ? '?' : quoted
+  }
+  return sql
+    .replace(tokenPattern, replace)
+    .replace(/\s+/g, ' ')
+    .trim()
+    .replace(listPattern, (list) => list.replace(quotedPattern, '?'))
+    .replace(quotedPattern, replaceOperand)
+}
+
+/** SQLite's messages end with a name, such as that of a missing column. It may be a parameter, or a value that lacks its quotes. So it
+ *  stays only if the statement has it where no value is expected. */
+export function withoutEchoes(message: string, sql: string): string {
+  const [, cause, echo = ''] = /^(.*?: )([^]*)$/.exec(withoutQuoted(message)) ?? []
+  if (cause === undefined) return message
+  const names = withoutValues(sql.slice(0, 50 * nameLengthMax))
+    .replace(listPattern, '')
+    .replace(/[=<>|] ?\S+/g, '')
+  const known = new Set(['main', 'syntax', 'error', ...(names.match(wordPattern) ?? [])])
+  return (echo.match(wordPattern) ?? []).every((word) => known.has(word)) ? message : `${cause}?`
 }
 
 /** SQLite does not escape what it quotes, so everything between the first and the last quote goes. */
@@ -27,4 +57,18 @@ export function nameOfStatement(sql: string): string {
     .replace(/(\([^()]*\))(, ?\1)+/g, '$1')
   if (text.length <= nameLengthMax) return text
   return `${text.slice(0, nameLengthMax / 2)} … ${text.slice(-nameLengthMax / 2)}`
+}
+
+const verbPattern =
+  /^(?:SELECT|INSERT|REPLACE|UPDATE|DELETE|WITH|CREATE|ALTER|DROP|PRAGMA|BEGIN|COMMIT|END|ROLLBACK|SAVEPOINT|RELEASE|EXPLAIN|ANALYZE|REINDEX|VACUUM|ATTACH)\b/i
+/** Text in quotes is skipped, and the search ends at the first literal, whose quotes may be wrong. */
+const tablePattern = /^(?:"\w*"|[^"?])*?\b(?:INTO|FROM|UPDATE(?: OR \w+)?) ([\w."`[\]]{1,64})/i
+
+/** Any word of a statement that does not compile may be part of a value, so its name has only its verb and its table. */
+export function nameOfInvalid(sql: string): string {
+  const text = withoutValues(sql.slice(0, 50 * nameLengthMax))
+  const verb = verbPattern.exec(text)?.[0].toUpperCase()
+  if (verb === undefined) return '(not SQL)'
+  const table = tablePattern.exec(text)?.[1]
+  return table === undefined ? `${verb} …` : `${verb} … ${table} …`
 }

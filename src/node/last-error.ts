@@ -6,6 +6,9 @@ import { setTimeout as pause } from 'node:timers/promises'
 
 import { ClustorError, messageOf } from '../base/errors.js'
 import { replaceFile } from '../os/replace-file.js'
+import { isListening } from '../transport/probe.js'
+import { formatSocketFile } from '../transport/sockets.js'
+import { localSocketOf } from './serve/directory-claim.js'
 
 export interface LastError {
   /** ISO 8601. */
@@ -27,6 +30,14 @@ export async function writeLastError(dataDir: string, error: unknown): Promise<v
   if (foreign.includes(code) || !existsSync(path.join(dataDir, 'node.json'))) return
   const last: LastError = { at: new Date().toISOString(), code, message: messageOf(error) }
   await replaceFile(pathIn(dataDir), `${JSON.stringify(last)}\n`).catch(() => undefined)
+}
+
+/** Options are checked before the directory is claimed, so `dataDir` may be invalid, or belong to a running node. */
+export async function recordFailedOpen(dataDir: unknown, error: unknown): Promise<void> {
+  if (typeof dataDir !== 'string' || !existsSync(dataDir)) return
+  const socket = localSocketOf(dataDir)
+  if (existsSync(socket) && (await isListening(formatSocketFile(socket)))) return
+  await writeLastError(dataDir, error)
 }
 
 /** Records why a step of a node's start has failed, because its program usually exits then. The record is removed if the node is

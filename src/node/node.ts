@@ -26,7 +26,7 @@ import type { HealthChecks } from '../telemetry/health.js'
 import type { MetricsRegistry } from '../telemetry/registry.js'
 import type { RunningWork } from '../telemetry/running-work.js'
 import type { ControlFeeds } from './control/control-feeds.js'
-import { clearLastError, recordingFailure } from './last-error.js'
+import { clearLastError, recordFailedOpen, recordingFailure } from './last-error.js'
 import type { NodeOptions, ThreadNodeOptions } from './node-options.js'
 import { ThreadNode } from './thread/thread-node.js'
 import { handOver } from './partitions/hand-over.js'
@@ -50,7 +50,12 @@ export class Node {
   static open(options: ThreadNodeOptions): Promise<ThreadNode>
   static open(options: NodeOptions): Promise<Node>
   static open(options: NodeOptions | ThreadNodeOptions): Promise<Node | ThreadNode> {
-    return 'thread' in options ? ThreadNode.open(options) : Node.#open(options)
+    const opening: Promise<Node | ThreadNode> =
+      'thread' in options ? ThreadNode.open(options) : Node.#open(options)
+    return opening.catch(async (error: unknown) => {
+      await recordFailedOpen(options.dataDir, error)
+      throw error
+    })
   }
 
   static async #open(options: NodeOptions): Promise<Node> {

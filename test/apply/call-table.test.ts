@@ -31,6 +31,11 @@ for (const [sql, expected] of [
     'SELECT t1.a2, "b \' 3", [c 4], ?1, :n5 FROM t1',
   ],
   ["SELECT a -- ann's\n/* 7 */ FROM t WHERE b = '--'", 'SELECT a FROM t WHERE b = ?'],
+  [
+    'INSERT INTO "t" ("a") VALUES ("this or that") RETURNING "a"',
+    'INSERT INTO "t" ("a") VALUES (?) RETURNING "a"',
+  ],
+  ['UPDATE t SET "a" = "text" WHERE "b" = "t"."c"', 'UPDATE t SET "a" = ? WHERE "b" = "t"."c"'],
   ["SELECT 'unclosed secret", 'SELECT ?'],
 ] as const) {
   test(`SQL loses its values: ${expected}`, (t) => {

@@ -4,6 +4,7 @@ import path from 'node:path'
 import ava from 'ava'
 import type { ExecutionContext } from 'ava'
 
+import { Node } from '../../src/index.js'
 import { defineDatabase, sqlClient } from '../../src/sqlite.js'
 import { TestCluster, until } from '../../src/testing.js'
 import { runInProcess } from '../cluster/in-process-command.js'
@@ -65,7 +66,7 @@ test("a library's statements are counted by their text, and why names one that k
 
   t.regex(
     (await clustor('why')).stdout.replace(/\s+/g, ' '),
-    /statement UPDATE notes SET page = \? of partition default has failed in 3 of 3 .* no such column/,
+    /statement UPDATE … notes … of partition default has failed in 3 of 3 .* no such column/,
   )
   const text = (await node.registry?.metrics()) ?? ''
   const name = 'SELECT * FROM notes WHERE id IN (?, …)'
@@ -154,4 +155,45 @@ test('why knows the error with which an embedded node has exited', async (t) => 
 
   await cluster.open('n1')
   t.regex(await why(), /n1 is not running/)
+})
+
+test('why knows the error of a failed open, unless the directory was in use', async (t) => {
+  const { cluster } = await start(t)
+  const dataDir = cluster.dataDir('n1')
+  const keysFile = path.join(dataDir, 'missing.json')
+  const why = async () => (await runInProcess(['why', '--data-dir', dataDir], {})).stdout
+
+  await t.throwsAsync(Node.open({ cluster: 'other', nodeId: '', dataDir }))
+  await cluster.stop('n1')
+  t.regex(await why(), /n1 is not running/)
+
+  await t.throwsAsync(cluster.open('n1', { keysFile }))
+  t.regex(await why(), /n1 exited at [^]*missing\.json/)
+})
+
+test('the values of a misquoted statement reach neither metrics nor diagnostics', async (t) => {
+  const { node, handle, clustor } = await start(t)
+  const file = path.join(newDirectory(t), 'diagnostics.json')
+  const client = sqlClient(handle)
+  await client.execute('CREATE VIRTUAL TABLE search USING fts5 (body)')
+
+  for (const statement of [
+    'INSERT INTO notes VALUES (1, "a secret")',
+    "INSERT INTO notes VALUES (1, 'Ann's secret from secret')",
+    "INSERT INTO notes VALUES (1, 'it's; secret; it's')",
+    'INSERT INTO notes VALUES (1, secret)',
+    'INSERT INTO notes VALUES (1, "unclosed secret)',
+    'DELETE FROM notes WHERE rowid = `secret`',
+    'SELECT "letter from secret", lower("secret") FROM notes',
+    'secret',
+    { sql: 'SELECT * FROM search(?)', args: ['secret:x'] },
+  ]) {
+    await t.throwsAsync(client.execute(statement))
+    t.notRegex(JSON.stringify(await node.why.reasons('call-failing')), /secret/)
+  }
+  await clustor('diagnostics', 'export', '--out', file)
+
+  const diagnostics = readFileSync(file, 'utf8')
+  t.regex(diagnostics, /clustor_calls_total[^}]*INSERT … notes …/)
+  t.notRegex(diagnostics, /secret/)
 })

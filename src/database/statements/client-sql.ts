@@ -1,5 +1,5 @@
 /** Classifies a statement that a library has sent, and rewrites what the engine cannot run as it is. */
-import { nameOfStatement } from '../../base/sql-values.js'
+import { nameOfInvalid, nameOfStatement } from '../../base/sql-values.js'
 import { changesRows, mayWrite } from '../../sqlite/driver/compiled-statement.js'
 import { Parameters } from '../../sqlite/driver/parameters.js'
 import { controlOf } from '../../sqlite/driver/savepoints.js'
@@ -43,6 +43,8 @@ export class RunnableSql {
   readonly drop: Statement | null
   /** The pragma that it stands for. */
   readonly pragma: PragmaQuery | undefined
+  /** Whether SQLite has accepted its text. */
+  hasCompiled = false
   readonly #text: string
   #name: string | undefined
 
@@ -65,6 +67,7 @@ export class RunnableSql {
 
   /** Under which it is counted. */
   get name(): string {
+    if (!this.hasCompiled) return nameOfInvalid(this.#text)
     return (this.#name ??= nameOfStatement(this.#text))
   }
 
@@ -233,4 +236,10 @@ export function hidingEngineTables({ text, tokens }: Statement, isRead: boolean)
   if (tokens[0]?.word !== 'WITH') return `WITH ${tables.join(', ')} ${sql}`
   const start = tokens[tokens[1]?.word === 'RECURSIVE' ? 2 : 1]?.offset ?? sql.length
   return `${sql.slice(0, start)}${tables.join(', ')}, ${sql.slice(start)}`
+}
+
+/** Names any text of a client for operators, without its values. */
+export function nameOfSql(text: string): string {
+  const sql = classify(text)
+  return sql instanceof RunnableSql ? sql.name : nameOfInvalid(text)
 }

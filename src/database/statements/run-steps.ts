@@ -2,7 +2,7 @@
 import { countByStatement } from '../../apply/call-table.js'
 import type { StatementFailure } from '../../apply/call-table.js'
 import { messageOf } from '../../base/errors.js'
-import { nameOfStatement } from '../../base/sql-values.js'
+import { nameOfInvalid, withoutEchoes } from '../../base/sql-values.js'
 import type { SqlDatabase, SqlStatement } from '../../machine/storage/sql-database.js'
 import { namesIntegrityCheck } from '../../sqlite/driver/compiled-statement.js'
 import { childLostByDrop } from '../../sqlite/guard/foreign-keys.js'
@@ -77,7 +77,7 @@ export function runSteps(
       if (isRunnable(sql) && step.wants !== 'columns') counter?.add(sql.name)
     } catch (error) {
       if (error instanceof PartialWrite) throw error
-      counter?.add(isRunnable(sql) ? sql.name : nameOfStatement(step.sql), failureOf(error))
+      counter?.add(isRunnable(sql) ? sql.name : nameOfInvalid(step.sql), failureOf(error, step.sql))
       if (error instanceof StorageFault) throw error
       runner.budget.addStep(0)
       outcomes.push(stepErrorOf(error))
@@ -115,10 +115,11 @@ const isRunnable = (sql: ClientSql): sql is RunnableSql =>
   sql.kind === 'read' || sql.kind === 'write'
 
 /** A violated constraint is a refusal of the input, and no defect of the program. */
-function failureOf(error: unknown): StatementFailure {
+function failureOf(error: unknown, sql: string): StatementFailure {
   const { code, extendedCode = code, message } = stepErrorOf(error)
   const isViolation = code === 'SQLITE_CONSTRAINT'
-  return isViolation ? { error, fault: null, violation: extendedCode } : { error, fault: message }
+  if (isViolation) return { error, fault: null, violation: extendedCode }
+  return { error, fault: error instanceof StorageFault ? message : withoutEchoes(message, sql) }
 }
 
 class StepRunner {
@@ -241,6 +242,7 @@ class StepRunner {
   #runStatement(sql: RunnableSql, { values = [], named = [], wants }: Step): StepResult {
     const { parameters } = sql
     let statement = this.#database.prepare<SqlValue[]>(parameters.portableSql)
+    sql.hasCompiled = true
     const columns = statement.columns().map(({ name, type }) => [name, type] as const)
     this.budget.addStep(columns.length)
     if (wants === 'columns') return { columns }
