@@ -172,9 +172,23 @@ export class CallTable {
   readonly #statements = new Map<string, Row>()
   #rowCount = 0
   #sweptMs = -Infinity
+  #slowestRow: Row | null = null
+  #slowestMs = 0
+
+  /** The slowest call or statement since `forgetSlowest`. Its label is that of a `SlowCall`. */
+  get slowest(): { readonly kind: CallKind; readonly label: string } | null {
+    return this.#slowestRow
+  }
+
+  forgetSlowest(): void {
+    this.#slowestRow = null
+    this.#slowestMs = 0
+  }
 
   record(kind: CallKind, name: string, durationMs: number, trace: Trace = newTrace()): void {
-    this.#rowOf(kind, name).add(durationMs, trace)
+    const row = this.#rowOf(kind, name)
+    row.add(durationMs, trace)
+    this.#noteSlowest(row, durationMs)
     if (durationMs < slowCallMsMin && !callChannel.hasSubscribers) return
     const statement = trace.statement === null ? {} : { statement: shown(trace.statement) }
     if (callChannel.hasSubscribers) {
@@ -194,6 +208,7 @@ export class CallTable {
   ): void {
     const row = this.#statements.get(name) ?? this.#newStatementRow(name)
     row.add(durationMs, failure ? { ...success, ...failure, hasFailed: true } : success, nowMs)
+    this.#noteSlowest(row, durationMs)
     if (!callChannel.hasSubscribers) return
     const call = { partition: this.partition, kind: 'statement', name, durationMs, statement: name }
     callChannel.publish(failure ? { ...call, error: failure.error } : call)
@@ -216,6 +231,12 @@ export class CallTable {
       .sort((a, b) => b.totalMs - a.totalMs)
   }
 
+  #noteSlowest(row: Row, durationMs: number): void {
+    if (durationMs < this.#slowestMs) return
+    this.#slowestRow = row
+    this.#slowestMs = durationMs
+  }
+
   /** The statements of a migration run once, and must not keep the names from those of the application. */
   #newStatementRow(name: string): Row {
     const rows = this.#statements
@@ -225,7 +246,7 @@ export class CallTable {
       for (const [old, row] of rows) if (nowMs - row.usedMs > faultMemoryMs) rows.delete(old)
     }
     const key = rows.size < namesMax ? name : otherNames
-    const row = rows.get(key) ?? new Row()
+    const row = rows.get(key) ?? new Row('statement', key)
     rows.set(key, row)
     return row
   }
@@ -234,7 +255,7 @@ export class CallTable {
     const known = this.#rows.get(kind)?.get(name)
     if (known !== undefined) return known
     if (this.#rowCount >= namesMax && name !== otherNames) return this.#rowOf(kind, otherNames)
-    const row = new Row()
+    const row = new Row(kind, name)
     this.#rows.set(kind, (this.#rows.get(kind) ?? new Map<string, Row>()).set(name, row))
     this.#rowCount += 1
     return row
@@ -242,6 +263,8 @@ export class CallTable {
 }
 
 class Row {
+  readonly kind: CallKind
+  readonly label: string
   usedMs = 0
   #violation: string | undefined
   #count = 0
@@ -255,6 +278,11 @@ class Row {
   #statementMs = 0
   #fault: { readonly message: string; readonly atMs: number } | null = null
   #faultStreak = 0
+
+  constructor(kind: CallKind, name: string) {
+    this.kind = kind
+    this.label = `${kind} ${name}`
+  }
 
   add(
     durationMs: number,

@@ -1,5 +1,5 @@
 /** The sections of a partition's page that show its calls and its database. */
-import type { CallFacts, DatabaseFacts, NodeFacts } from './facts.js'
+import type { CallFacts, DatabaseFacts, NodeFacts, WaitFacts } from './facts.js'
 import type { SectionFacts } from './page-facts.js'
 import { bytes, count, milliseconds } from './words.js'
 
@@ -40,6 +40,19 @@ function detailOf({ fault, violation, slowestStatement }: CallFacts): {
   if (fault !== null) return { detail: { text: fault, isWrong: true } }
   if (violation !== undefined) return { detail: { text: `last error: ${violation}` } }
   return slowestStatement === null ? {} : { detail: { text: `slowest: ${slowestStatement}` } }
+}
+
+export function waitSection(waits: readonly WaitFacts[]): SectionFacts {
+  const title = 'Write queue'
+  if (waits.length === 0) return { title, note: 'No write has waited lately.' }
+  const rows = waits.map(({ name, share, waitMs }) => ({
+    cells: [{ text: name, wraps: true }, count(100 * share), count(waitMs)],
+  }))
+  return {
+    title,
+    aside: 'what writes waited for in the last 5 to 10 s',
+    table: { head: ['held by', '#share, %', '#all waits, ms'], rows },
+  }
 }
 
 export function databaseSections(database: DatabaseFacts): SectionFacts[] {

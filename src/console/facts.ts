@@ -57,6 +57,16 @@ export interface PartitionFacts {
   readonly calls?: readonly CallFacts[]
   /** Only the leader reports it. */
   readonly database?: DatabaseFacts
+  /** What has lately held a database's write queue, with the largest share first. Only the leader reports it. */
+  readonly waits?: readonly WaitFacts[]
+}
+
+export interface WaitFacts {
+  readonly name: string
+  /** The waits of all writes, added up. */
+  readonly waitMs: number
+  /** From 0 to 1. */
+  readonly share: number
 }
 
 export interface CallFacts {

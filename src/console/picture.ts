@@ -188,7 +188,7 @@ function drawn(parts: readonly Part[], queueMs: number): Picture {
 }
 
 function marksOf(part: Part, to: number): Mark[] {
-  const { why, startMs, diskMs, isSlow } = part
+  const { why, startMs, diskMs, isSlow, isLeader } = part
   if (why !== null) {
     return [
       { kind: 'pencil', from: 0, to },
@@ -201,6 +201,9 @@ function marksOf(part: Part, to: number): Mark[] {
   const work: Mark = { kind: isSlow ? 'slow' : 'work', from: startMs, to: endMs }
   return [
     { kind: 'pencil', from: 0, to: startMs },
+    ...(isLeader && startMs > to / 6
+      ? [{ kind: 'label' as const, from: 0, to: null, text: `queue ${milliseconds(startMs)} ms` }]
+      : []),
     isNarrow ? work : { ...work, text: says },
     { kind: 'ink', from: endMs, to },
     ...(isNarrow ? [{ kind: 'label' as const, from: endMs, to: null, text: says }] : []),

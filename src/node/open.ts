@@ -138,6 +138,7 @@ export class NodeParts {
     }))
     const nameOf = (replica: ReplicaId): string | null => members.addressOf(replica)?.node ?? null
     const writes = new WriteTelemetry({
+      holdersOf: (name) => (this.host.get(name) as Replica | undefined)?.queueWaits?.shares(),
       node: config.nodeId,
       slowMs: config.options.slowMs,
       logger,

@@ -50,6 +50,7 @@ import { StateDigests } from './state-digests.js'
 import { changes } from './subscriptions/subscription.js'
 import type { Change } from './subscriptions/subscription.js'
 import { Subscriptions } from './subscriptions/subscriptions.js'
+import type { QueueWaits } from './proposals/queue-waits.js'
 import { retune } from './tuning.js'
 import type { Tuning } from './tuning.js'
 
@@ -361,6 +362,11 @@ export class Replica<Machine extends StateMachine = StateMachine> {
 
   get term(): number {
     return this.#loop.term
+  }
+
+  /** Null unless the partition is a database. */
+  get queueWaits(): QueueWaits | null {
+    return this.#loop.queueWaits
   }
 
   /** Whether a proposal waits behind the oldest one. */

@@ -369,6 +369,15 @@ export interface SlowWriteFacts {
   /** The node whose disk, answer or state machine it waited for. */
   readonly node: string
   readonly isDisk: boolean
+  /** What held a database's write queue at that time, with the largest share first. Present only for the stage `queue`. */
+  readonly holders?: readonly QueueHolderFacts[]
+}
+
+export interface QueueHolderFacts {
+  readonly kind: 'call' | 'transaction' | 'task' | 'replication'
+  readonly name: string
+  /** Of all time in the queue, from 0 to 1. */
+  readonly share: number
 }
 
 /** How far `_control` vouches for the log of a partition here. */

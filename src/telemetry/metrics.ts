@@ -96,6 +96,11 @@ export const metricTable = {
     'Interactive transactions that wait for the turn on this node.',
     'partition',
   ),
+  clustor_write_queue_wait_ms_total: counter(
+    "Time that all writes spent in a database's queue, by what held it: call, transaction, task or replication.",
+    'partition',
+    'holder',
+  ),
   clustor_timers_pending: gauge('Timers that have not fired yet.', 'partition'),
   clustor_database_file_bytes: gauge("Size of each of a database's files.", 'partition', 'file'),
   clustor_partitions_not_shown: gauge(

@@ -1,5 +1,6 @@
 /** Orders reasons so that a cause comes first, and folds its consequences into it. `clustor why`, `/v1/why` and the console all use this. */
 import type { Reason, ReasonRank } from './explanations.js'
+import type { QueueHolderFacts } from './facts.js'
 import { reasonCodes, reasonTable } from './reasons.js'
 import type { ReasonCode } from './reasons.js'
 import { listOf } from './remedies.js'
@@ -49,8 +50,15 @@ const blockedMsMin = 2_000
 const valuesOf = ({ evidence }: Reason, name: string): readonly unknown[] =>
   [evidence?.[name]].flat()
 
+/** What has held the write queue longest, if slow writes have waited there for anything but replication. */
+function holderOf(reason: Reason): QueueHolderFacts | undefined {
+  const [holder] = valuesOf(reason, 'holders') as readonly (QueueHolderFacts | undefined)[]
+  return reason.code === 'slow-writes' && holder?.kind !== 'replication' ? holder : undefined
+}
+
 /** The other nodes that a reason blames. */
 function blamedBy(reason: Reason): readonly unknown[] {
+  if (holderOf(reason) !== undefined) return []
   if (reason.code === 'replica-silent') return String(reason.evidence?.['value']).split(' and ')
   return valuesOf(reason, reason.code === 'quorum-lost' ? 'nodes' : 'node')
 }
@@ -68,6 +76,14 @@ const cutOff: Rule = ({ subject }, other) =>
 
 const slowsDown: Rule = ({ toldBy }, other) =>
   isOneOf(other, lagging) && blamedBy(other).includes(toldBy)
+
+/** Whether slow writes have waited for a call: in the write queue, or for the state machine that was running it. */
+const waitedForCall = (label: unknown, cause: ReportedReason, other: ReportedReason): boolean =>
+  other.code === 'slow-writes' &&
+  other.subject === cause.subject &&
+  onSameNode(cause, other) &&
+  (holderOf(other)?.name === label ||
+    (other.evidence?.['stage'] === 'apply' && /^(command|timer|method apply)/.test(String(label))))
 
 const diskTrouble: Rule = (cause, other) =>
   slowsDown(cause, other) ||
@@ -133,6 +149,7 @@ const explains: Readonly<Partial<Record<string, Rule>>> = {
     other.code === 'state-machine-behind',
   'database-busy': (cause, other) =>
     other.subject === cause.subject &&
+    (holderOf(other)?.kind ?? 'task') === 'task' &&
     isOneOf(other, cause.code, lagging, outcomes, 'state-machine-behind', 'catching-up'),
   'progress-overdue': (cause, other) =>
     repeats(cause, other) && cause.evidence?.['activity'] === other.evidence?.['activity'],
@@ -142,18 +159,23 @@ const explains: Readonly<Partial<Record<string, Rule>>> = {
     isOneOf(other, cause.code, 'leader-lost') || slowsDown(cause, other),
   'transaction-open': (cause, other) =>
     other.subject === cause.subject &&
-    (isOneOf(other, cause.code, 'slow-writes', 'overloaded') || stopsWrites(other)),
+    (isOneOf(other, cause.code, 'overloaded') ||
+      holderOf(other)?.kind === 'transaction' ||
+      stopsWrites(other)),
   'call-failing': (cause, other) =>
     repeats(cause, other) && cause.evidence?.['name'] === other.evidence?.['name'],
   'call-expensive': (cause, other) =>
-    isOneOf(other, 'leader-lost', 'slow-writes', 'overloaded', 'event-loop-lag') ||
+    isOneOf(other, 'leader-lost', 'overloaded', 'event-loop-lag') ||
+    waitedForCall(labelOfCall(cause), cause, other) ||
+    slowsDown(cause, other) ||
     (other.subject === cause.subject &&
       (other.code === cause.code
         ? cause.evidence?.['name'] === other.evidence?.['name']
         : other.code === 'slow-call' && other.evidence?.['name'] === labelOfCall(cause))),
   'slow-call': (cause, other) =>
     (repeats(cause, other) && cause.evidence?.['name'] === other.evidence?.['name']) ||
-    isOneOf(other, 'leader-lost', 'slow-writes'),
+    other.code === 'leader-lost' ||
+    waitedForCall(cause.evidence?.['name'], cause, other),
   'crash-loop': (cause, other) => other.code === 'leader-lost' || slowsDown(cause, other),
   'leader-lost': (cause, other) => other.code === cause.code,
   'client-address-unreachable': (cause, other) =>

@@ -148,17 +148,14 @@ export const reasonTable = {
   'slow-writes': row<SlowWriteFacts>({
     rank: ({ durationMs }) => (durationMs < harmfulDelayMs ? 'note' : 'symptom'),
     meaning:
-      'Writes took longer than `slowMs` in three or more different seconds, most recently within the last 10 s. It is a note below 1 s.',
+      'Writes took longer than `slowMs` in three or more different seconds, most recently within the last 10 s. It is a note below 1 s. For a database, it names what held the write queue.',
     check: null,
     errors: ['ERR_TIMEOUT'],
     find: ({ slowWrites }) =>
       slowWrites.map((evidence) => ({ subject: evidence.partition, evidence })),
     sentence: (write) => `${slowSentence(write)}; other recent writes were slow too`,
     help: 'Check the disk, network and load of that node. `clustor status --partition PARTITION` shows which replica lags, and the metric `clustor_proposal_stage_ms` which stage is slow.',
-    helpOf: ({ stage }) =>
-      stage === 'apply'
-        ? 'Make the commands cheaper: all partitions of a node share one thread. `clustor why --since 1h` names the slowest calls.'
-        : null,
+    helpOf: ({ stage, holders }) => slowWriteHelp[holders?.[0]?.kind ?? stage] ?? null,
   }),
   overloaded: row({
     meaning: 'A leader rejected writes because of overload within the last 10 s.',
@@ -361,15 +358,30 @@ const lagClassOf = ({ bytes, needsSnapshot }: LagFacts): 'Transient' | 'Structur
 
 const asSentence = (text: string): string => (text.endsWith('.') ? text : `${text}.`)
 
+/** By the kind of the write queue's main holder, or else by the slowest stage. */
+const slowWriteHelp: Readonly<Partial<Record<string, string>>> = {
+  apply:
+    'Make the commands cheaper: all partitions of a node share one thread. `clustor why --since 1h` names the slowest calls.',
+  call: 'Make that call cheaper, or let it change fewer rows at a time. `clustor why --since 1h` names the slowest calls.',
+  transaction:
+    'All writers wait for a transaction, and for its round trips to the leader. Make those transactions shorter, or send them as batches. If their node is distant, `clustor members transfer` can make it the leader.',
+  task: 'Writes go on when that task ends. Run large ones when the load is low; `clustor why --since 1h` shows earlier ones.',
+}
+
 /** `A write to orders took 412 ms, including 398 ms waiting for the disk of n2`. */
 export function slowSentence({
   partition,
   durationMs,
   stageMs,
   node,
+  holders = [],
   ...write
 }: SlowWriteFacts): string {
-  return `A write to ${partition} took ${durationMs} ms, including ${stageMs} ms waiting for ${awaited(write)} of ${node}`
+  const shares = holders
+    .slice(0, 3)
+    .map(({ name, share }) => `${name} (${Math.round(100 * share)} %)`)
+  const held = shares.length === 0 ? '' : `, which was held by ${shares.join(', ')}`
+  return `A write to ${partition} took ${durationMs} ms, including ${stageMs} ms waiting for ${awaited(write)} of ${node}${held}`
 }
 
 function awaited({ stage, isDisk }: Pick<SlowWriteFacts, 'stage' | 'isDisk'>): string {

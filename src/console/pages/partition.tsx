@@ -1,7 +1,7 @@
 import type { JSX } from 'preact'
 import { isIll } from '../cluster.js'
 import type { MemberView, PartitionView } from '../cluster.js'
-import { callSection, databaseSections } from '../database.js'
+import { callSection, databaseSections, waitSection } from '../database.js'
 import type { ClusterFacts, PartitionFacts } from '../facts.js'
 import { memory, partitions } from '../live.js'
 import type { SectionFacts } from '../page-facts.js'
@@ -48,6 +48,7 @@ export function Partition({ name, facts }: { name: string; facts: ClusterFacts }
             <Head title="A write" aside={writeCaption(view)} />
             <Tracks key={view.name} picture={writePicture(view)} />
           </section>
+{view.leader?.waits && <Section section={waitSection(view.leader.waits)} />}
           {view.leader !== null && (
             <section>
               <Head title="The log" aside="what each member has on disk, by index" />
@@ -55,7 +56,6 @@ export function Partition({ name, facts }: { name: string; facts: ClusterFacts }
             </section>
           )}
           <Section section={memberTable(members, view.leader)} />
-          {calls !== null && <Section section={calls} />}
           <StageCharts view={view} />
         </div>
         <div>
@@ -64,8 +64,9 @@ export function Partition({ name, facts }: { name: string; facts: ClusterFacts }
             databaseSections(database).map((each) => <Section key={each.title} section={each} />)}
           {view.leader !== null && <Section section={logFacts(view.leader, facts.atMs)} />}
           <Section section={happened(view.name, facts.atMs)} />
-        </div>
-      </div>
+</div>
+{calls !== null && <div class="all"><Section section={calls} /></div>}
+</div>
     </section>
   )
 }

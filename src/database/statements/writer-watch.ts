@@ -1,5 +1,5 @@
 /** Tells operators which interactive transaction keeps the other writers waiting. Each node watches those that run on its replica. */
-import { nameOfStatement } from '../../base/sql-values.js'
+import { nameOfSql } from './client-sql.js'
 import type { StepList } from './steps.js'
 import type { LossCause } from './transactions.js'
 
@@ -58,6 +58,11 @@ export class WriterWatch {
     return this.#holder === null ? 0 : Math.round(performance.now() - this.#holder.startMs)
   }
 
+  /** Of the open transaction. */
+  get client(): string | undefined {
+    return this.#holder?.client
+  }
+
   begin(client = "this node's own process"): Hold {
     const holder: Holder = { client, startMs: performance.now(), sql: undefined }
     this.#holder = holder
@@ -105,5 +110,5 @@ export class WriterWatch {
 
 const describe = ({ client, sql }: Holder): Pick<HolderReport, 'client' | 'statement'> => ({
   client,
-  statement: sql === undefined ? null : nameOfStatement(sql),
+  statement: sql === undefined ? null : nameOfSql(sql),
 })

@@ -16,6 +16,8 @@ export interface TurnWish {
   readonly id?: string
   /** Null for the leader's own transactions. */
   readonly borrower: ReplicaId | null
+  /** The caller of a transaction that the leader serves. */
+  readonly client?: string | undefined
   /** Whether the turn begins only when the whole log is applied, so that it reads nothing uncommitted. */
   readonly readsCommitted: boolean
 }
@@ -54,6 +56,10 @@ export class TurnLender implements Turns {
 
   get isLent(): boolean {
     return this.#lent !== null
+  }
+
+  get loan(): LentTurn['loan'] | undefined {
+    return this.#lent?.loan
   }
 
   /** @throws (by rejection) ERR_ABORTED after a long wait; as a proposal. */
@@ -123,7 +129,7 @@ export class TurnLender implements Turns {
 
   #lend(request: Request, leader: Parameters<Turns['next']>[1]): LentTurn {
     const ports = this.#ports
-    const { borrower } = request
+    const { borrower, client } = request
     invariant(this.#lent === null, 'P10', { borrower, holder: this.#lent?.loan.borrower })
     const [grant, term] = [leader.grant(), ports.leadingTerm()]
     const outcomeOf = async (writeId: number): Promise<FlushOutcome> => {
@@ -135,7 +141,7 @@ export class TurnLender implements Turns {
       return outcome
     }
     const turn: LentTurn = new LentTurn(
-      { log: leader.log, grant, term, borrower, outcomeOf },
+      { log: leader.log, grant, term, borrower, client, outcomeOf },
       ports,
     )
     this.#lent = request.turn = turn

@@ -15,6 +15,8 @@ export interface Loan {
   readonly term: number
   /** Null for the leader's own transactions. */
   readonly borrower: ReplicaId | null
+  /** The caller of a transaction that the leader serves. */
+  readonly client?: string | undefined
   /** Resolves when the log has decided about a write. */
   outcomeOf(writeId: number): Promise<FlushOutcome>
 }

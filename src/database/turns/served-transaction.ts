@@ -31,7 +31,8 @@ export class ServedTransaction implements RemoteWriter {
     this.#encode = encode
     let onEnd = (): void => undefined
     const hasEnded = new Promise<void>((resolve) => (onEnd = resolve))
-    this.begun = host.lender.request({ borrower: null, readsCommitted: true }).then(
+    const wish = { borrower: null, client: options.client, readsCommitted: true }
+    this.begun = host.lender.request(wish).then(
       (turn) => this.#begin(turn, { ...host, key: id }, options, onEnd),
       (error: unknown) => {
         onEnd()

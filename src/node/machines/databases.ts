@@ -1,5 +1,6 @@
 import { ClustorError } from '../../base/errors.js'
 import { asIndex } from '../../base/ids.js'
+import type { ReplicaId } from '../../base/ids.js'
 import { machineAccessOf, operateAtLeader } from '../../client/client.js'
 import { databaseOf } from '../../database/runtime/database.js'
 import { packData, sqlAccess } from '../../database/tasks/sql-operation.js'
@@ -22,10 +23,12 @@ import type { MachineProblemFacts } from '../../telemetry/facts.js'
 import { readInteger, readText } from '../../transport/wire/control-codec.js'
 import type { PeerHandlers } from '../common/peer-calls.js'
 import type { Forwarder } from '../serve/forwarder.js'
+import type { ClusterMembers } from '../members/cluster-members.js'
 import { DiskBudget } from './disk-budget.js'
 import { LogChoices } from './log-choices.js'
 import type { LogChoicePorts } from './log-choices.js'
 import { MigrationTrials } from './migration-trials.js'
+import { describeHold } from './queue-holders.js'
 import { SpaceSurvey } from './space-survey.js'
 import { Stalls } from './stalls.js'
 import { Vacuums } from './vacuums.js'
@@ -34,6 +37,7 @@ import { WatchedReplicas } from './watched-replicas.js'
 /** What databases need from their node. */
 export interface DatabasePorts extends LogChoicePorts {
   readonly forwarder: Forwarder
+  readonly members: ClusterMembers
   readonly onProblem: (error: ClustorError) => void
 }
 
@@ -103,6 +107,8 @@ export class Databases {
       tryMigration: (task) => trials.forOtherNode(task),
       vacuum: (id) => vacuums.all(id),
     })
+    if (replica.queueWaits !== null)
+      replica.queueWaits.describeHold = (payload) => describeHold(machine, payload, this.#nameOf)
     this.#watched.add({ replica, machine, trials, vacuums, stalls, migrating: null })
   }
 
@@ -130,6 +136,11 @@ export class Databases {
       ...this.#logs.problems(),
       ...this.#budget.problems(),
     ]
+  }
+
+  readonly #nameOf = (replica: ReplicaId | null): string => {
+    const { config, members } = this.#ports
+    return replica === null ? config.nodeId : (members.get(replica)?.node ?? `replica ${replica}`)
   }
 
   #turnPorts(replica: Replica, machine: TypedMachine, stalls: Stalls): TurnPorts {

@@ -14,7 +14,7 @@ import type { CallFacts, HolderFacts } from '../../telemetry/facts.js'
 import type { Sample, Samples } from '../../telemetry/metrics.js'
 import { typedMachineOf } from '../partitions/typed-replica.js'
 
-export type MachineDetails = Pick<PartitionFacts, 'calls' | 'database'>
+export type MachineDetails = Pick<PartitionFacts, 'calls' | 'database' | 'waits'>
 
 const databaseFiles = ['state.db', 'state.db-wal', 'state.db-journal']
 const shownMax = { calls: 20, tables: 40, migrations: 10 }
@@ -64,6 +64,12 @@ export function machineSamples(replicas: readonly Replica[]): Samples {
     clustor_transaction_time_ms_total: ofWriters(({ totals }) => Math.round(totals.heldMs)),
     clustor_transaction_open_ms: ofWriters(({ openMs }) => openMs),
     clustor_transactions_waiting: ofWriters(({ waitingCount }, own) => waitingCount + own),
+    clustor_write_queue_wait_ms_total: replicas.flatMap(({ name: partition, queueWaits }) =>
+      Object.entries(queueWaits?.totalsMs ?? {}).map(([holder, waitMs]) => ({
+        labels: { partition, holder },
+        value: Math.round(waitMs),
+      })),
+    ),
     clustor_calls_total: ofCalls(({ count }) => count),
     clustor_call_errors_total: ofCalls(({ errorCount }) => errorCount),
     clustor_call_time_ms_total: ofCalls(({ totalMs }) => totalMs),
@@ -88,7 +94,12 @@ export function machineDetails(replica: Replica | undefined): MachineDetails {
     .slice(0, shownMax.calls)
     .map(({ recentShare: _share, fault, ...call }) => ({ ...call, fault: fault?.message ?? null }))
   const isDescribed = replica.activity.leads && machine.state.isOnDisk
-  return { calls, ...(isDescribed && { database: describeDatabase(machine) }) }
+  const waits = replica.activity.leads ? replica.queueWaits?.shares() : undefined
+  return {
+    calls,
+    ...(waits && { waits }),
+    ...(isDescribed && { database: describeDatabase(machine) }),
+  }
 }
 
 function describeDatabase(machine: TypedMachine): DatabaseFacts {

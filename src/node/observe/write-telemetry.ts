@@ -4,7 +4,7 @@ import { noReplica } from '../../base/ids.js'
 import type { ReplicaObserver, TimedBatch } from '../../replica/proposals/proposal-times.js'
 import { Histogram, latencyBoundsMs } from '../../telemetry/histogram.js'
 import type { Throttle } from '../../flow/throttle.js'
-import type { RefusedWriteFacts, SlowWriteFacts } from '../../telemetry/facts.js'
+import type { QueueHolderFacts, RefusedWriteFacts, SlowWriteFacts } from '../../telemetry/facts.js'
 import { FailedWrites } from '../../telemetry/failed-writes.js'
 import type { Logger } from '../../telemetry/logger.js'
 import { RecentWrites } from '../../telemetry/recent-writes.js'
@@ -31,6 +31,8 @@ export interface WriteTelemetryOptions {
   readonly slowMs: number
   readonly logger: Logger | undefined
   readonly nameOf: (replica: ReplicaId) => string | null
+  /** Undefined unless the partition is a database. */
+  readonly holdersOf?: (partition: string) => readonly QueueHolderFacts[] | undefined
 }
 
 /** One sentence a second says enough of a disk that is slow for every write. */
@@ -170,9 +172,9 @@ export class WriteTelemetry {
   }
 
   #noteSlow(partition: string, batch: TimedBatch): void {
-    const write = slowWrite(partition, batch, this.#options)
     const last = this.#slow.get(partition)
-    if (last !== undefined && write.atMs - last.atMs < sentencePauseMs) return
+    if (last !== undefined && performance.now() - last.atMs < sentencePauseMs) return
+    const write = slowWrite(partition, batch, this.#options)
     const goesOn = last !== undefined && write.atMs - write.durationMs - last.atMs < slowPauseMsMax
     this.#slow.set(partition, { ...write, seconds: goesOn ? last.seconds + 1 : 1 })
     const { atMs: _, ...fields } = write
@@ -190,11 +192,12 @@ const outcome = (name: string, value: number): Sample => ({ labels: { outcome: n
 function slowWrite(
   partition: string,
   batch: TimedBatch,
-  { node, nameOf }: WriteTelemetryOptions,
+  { node, nameOf, holdersOf }: WriteTelemetryOptions,
 ): Omit<SlowWrite, 'seconds'> {
   const [stage] = stageNames.toSorted((a, b) => batch[stages[b]] - batch[stages[a]])
   const { quorumBy, quorumDiskMs, quorumMs, queueMs, diskMs, applyMs } = batch
   const byOther = stage === 'quorum' && quorumBy !== noReplica
+  const holders = stage === 'queue' ? holdersOf?.(partition) : undefined
   return {
     partition,
     index: batch.lastIndex,
@@ -203,6 +206,7 @@ function slowWrite(
     stageMs: Math.round(batch[stages[stage ?? 'queue']]),
     node: byOther ? (nameOf(quorumBy) ?? `replica ${quorumBy}`) : node,
     isDisk: stage === 'disk' || (byOther && quorumDiskMs > quorumMs / 2),
+    ...(holders && { holders }),
     atMs: performance.now(),
   }
 }

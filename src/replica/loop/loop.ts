@@ -30,6 +30,7 @@ import { ProposalAdmission } from '../proposals/proposal-admission.js'
 import { ProposalIntake } from '../proposals/proposal-intake.js'
 import { ProposalTimes } from '../proposals/proposal-times.js'
 import { ProposalQueue } from '../proposals/proposals.js'
+import type { QueueWaits } from '../proposals/queue-waits.js'
 import { ReadRounds } from './read-rounds.js'
 import { ReadQueue } from '../reads/reads.js'
 import { ReadyExecutor } from './ready-executor.js'
@@ -167,6 +168,10 @@ export class ReplicaLoop {
   /** Whether a transfer of leadership is delayed, or under way. */
   get isTransferring(): boolean {
     return !this.grace.isEmpty || !this.#transfers.isEmpty
+  }
+
+  get queueWaits(): QueueWaits | null {
+    return this.#intake.waits
   }
 
   get hasLeader(): boolean {

@@ -1,4 +1,6 @@
 import type { Applier } from '../../apply/applier.js'
+import { callTableOf } from '../../apply/call-table.js'
+import { decodeProposal } from '../../apply/command.js'
 import { executeProposals } from '../../apply/execution.js'
 import type { Executing } from '../../apply/execution.js'
 import { ClustorError } from '../../base/errors.js'
@@ -20,6 +22,7 @@ import type { FrameStage } from '../loop/frame-stage.js'
 import { membershipRefusal } from './membership-entry.js'
 import type { ProposalTimes } from './proposal-times.js'
 import type { ProposalBatch, ProposalQueue } from './proposals.js'
+import { QueueWaits, replication } from './queue-waits.js'
 import { batchWindowLimits } from '../settings.js'
 import type { ReplicaSettings } from '../settings.js'
 import { copyWith } from '../stop-errors.js'
@@ -49,6 +52,8 @@ const spaceWaitMs = 5_000
 
 /** The way of a leader's proposals from the queue into the core and, framed, to the stage from which they are written. */
 export class ProposalIntake {
+  /** Null unless the machine runs its proposals on the leader. */
+  readonly waits: QueueWaits | null
   readonly #parts: ProposalIntakeParts
   /** The batches that are not committed. */
   readonly #batches = new Fifo<{ readonly lastIndex: LogIndex; readonly count: number }>()
@@ -68,6 +73,7 @@ export class ProposalIntake {
     const execute = (parts.machine as Executing)[executeProposals]
     this.#parts = parts
     this.#executor = execute === undefined ? null : new Executor(parts, execute)
+    this.waits = execute === undefined ? null : new QueueWaits(parts.queue.arrivals, parts.ticks)
     this.#window = new BatchWindow(batchWindowLimits(parts.settings))
     this.#linger = new BatchLinger(parts.ticks, parts.wake)
   }
@@ -106,13 +112,50 @@ export class ProposalIntake {
    *  indexes, so the core's decision about the received ones comes first.
    *  @param diskError why the disk takes nothing: then everything that waits is refused; null when it does. */
   propose(diskError: ClustorError | null): void {
-    const { queue, core } = this.#parts
+    const { queue } = this.#parts
     if (diskError !== null) {
       queue.failWaiting(() => copyWith(diskError, 'not-applied'))
       this.#awaitSpace(diskError)
     }
-    if (!this.mayPropose) return
-    const term = core.leadingTerm
+    const { waits } = this
+    if (!this.mayPropose) {
+      // The proposals may have left the queue with an error.
+      if (waits?.hasWaits === true && this.#queuedCount === 0) this.#settleWaits(waits)
+    } else if (waits === null) this.#proposeNext()
+    else this.#proposeAndCharge(waits)
+  }
+
+  /** A batch that is still being appended counts as one. */
+  get #queuedCount(): number {
+    return this.#parts.queue.waitingCount + Number(this.isAppending)
+  }
+
+  /** A batch is charged to its slowest call, from its execution until its last part is appended. */
+  #proposeAndCharge(waits: QueueWaits): void {
+    const { queue, machine } = this.#parts
+    const calls = callTableOf(machine)
+    const heldBy = this.#executor?.holder ?? null
+    waits.settle(this.#queuedCount)
+    calls.forgetSlowest()
+    this.#proposeNext()
+    const holder = this.#executor?.holder ?? null
+    if (holder !== null && holder !== heldBy) {
+      waits.holder = waits.describeHold(decodeProposal(queue.nextPayload()).payload)
+    } else if (heldBy === null) {
+      const { slowest } = calls
+      if (slowest !== null)
+        waits.holder = { kind: slowest.kind === 'function' ? 'task' : 'call', name: slowest.label }
+    }
+    this.#settleWaits(waits)
+  }
+
+  #settleWaits(waits: QueueWaits): void {
+    waits.settle(this.#queuedCount)
+    if (this.#executor?.holder === null && !this.isAppending) waits.holder = replication
+  }
+
+  #proposeNext(): void {
+    const term = this.#parts.core.leadingTerm
     const executor = this.#executed === null ? this.#executorOfNext : null
     if (executor !== null && term !== null) this.#executed = executor.run(term)
     else if (this.#executed === null) this.#appendWaiting()

@@ -108,6 +108,8 @@ export interface ProposalBatch extends BlankFrames {
 export class ProposalQueue implements Settler {
   /** Where a proposal is written between `reserve` and `addReserved`. */
   readonly slab = new FrameSlab()
+  /** `QueueWaits` reads and resets it. */
+  readonly arrivals = { count: 0, timeSumMs: 0 }
   #limits: ProposalLimits
   readonly #observer: ReplicaObserver
   readonly #waiting = new Fifo<ProposalRun>()
@@ -181,6 +183,8 @@ export class ProposalQueue implements Settler {
       run.frameBytes += frameBytes
       this.#bytes += frameBytes
       this.#waitingCount += 1
+      this.arrivals.count += 1
+      this.arrivals.timeSumMs += call.queuedMs
     }
   }
 
