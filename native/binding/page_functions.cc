@@ -60,8 +60,9 @@ StatusOr<uint32_t> AsNumber(const Status& status) {
 
 Napi::Value NewHost(Call info) {
   const auto bytes = ToPosition(info[0]);
-  if (!bytes) return ThrowUsage(info, "newHost takes a byte count");
-  return ToHandle(info.Env(), std::make_shared<PageHost>(*bytes));
+  const auto patch_bytes = info[1].IsUndefined() ? bytes : ToPosition(info[1]);
+  if (!bytes || !patch_bytes) return ThrowUsage(info, "newHost takes one or two byte counts");
+  return ToHandle(info.Env(), std::make_shared<PageHost>(*bytes, *patch_bytes));
 }
 
 Napi::Value SetKeys(Call info) {

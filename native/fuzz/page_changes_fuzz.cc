@@ -23,7 +23,7 @@ struct Base {
 
 // It has no file, and memory for all pages.
 Replica EmptyReplica() {
-  const auto host = std::make_shared<PageHost>(UINT64_MAX);
+  const auto host = std::make_shared<PageHost>(UINT64_MAX, UINT64_MAX);
   return Replica(PageStore::Open({.path = "", .host = host, .is_probe = true}).value());
 }
 

@@ -48,6 +48,8 @@ class File {
   virtual void DropCache(uint64_t, uint64_t) {}
 
   // The rest is for the page store.
+  // The system may begin to read this range into its cache. Only advice.
+  virtual void Prefetch(uint64_t, uint64_t) {}
   // Makes the file so long. Durable after SyncData.
   virtual Status Truncate(uint64_t) { return Status::FromErrno(ENOSYS, "ftruncate", ""); }
   // An exclusive lock on a range of bytes, of the kind that SQLite uses. It belongs to this File,

@@ -121,6 +121,11 @@ class PosixFile final : public File {
     posix_fadvise(descriptor_.get(), static_cast<off_t>(offset), static_cast<off_t>(bytes),
                   POSIX_FADV_DONTNEED);
   }
+
+  void Prefetch(uint64_t offset, uint64_t bytes) override {
+    posix_fadvise(descriptor_.get(), static_cast<off_t>(offset), static_cast<off_t>(bytes),
+                  POSIX_FADV_WILLNEED);
+  }
 #endif
 
   Status Truncate(uint64_t bytes) override {

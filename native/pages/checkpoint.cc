@@ -10,7 +10,7 @@
 namespace clustor {
 namespace {
 
-// Neighbouring pages are written with one call.
+// Neighbouring pages are read or written with one call.
 constexpr size_t kRunBytesMax = 256 * 1024;
 
 }  // namespace
@@ -86,17 +86,14 @@ Status Checkpoint::SaveOldPages() {
   if (saved_end_ > 0) RETURN_IF_ERROR(journal_->Sync());
   const std::optional<int64_t> round_bytes = RoundBytes();
   if (round_bytes) bytes_left_ = std::min(bytes_left_, *round_bytes);
-  std::vector<std::byte> page(plan_.page_bytes);
-  std::vector<std::byte> opened;
-  for (; bytes_left_ > 0; bytes_left_ -= plan_.page_bytes) {
-    const uint32_t number = NextPage(saved_end_);
-    if (number >= plan_.old_page_count) break;
-    RETURN_IF_ERROR(plan_.file->ReadPage(number, page));
-    opened = page;
-    RETURN_IF_ERROR(Retire(number, opened));
-    // The file is cut only after the commit.
-    if (number < plan_.page_count) journal_->Add(number, page);
-    saved_end_ = number + 1;
+  const size_t page_bytes = plan_.page_bytes;
+  const std::span<const uint32_t> rest(std::ranges::lower_bound(numbers_, saved_end_),
+                                       numbers_.end());
+  plan_.file->Prefetch(rest.first(std::min<uint64_t>(rest.size(), bytes_left_ / page_bytes)),
+                       page_bytes);
+  while (bytes_left_ > 0 && NextPage(saved_end_) < plan_.old_page_count) {
+    const uint32_t first = NextPage(saved_end_);
+    RETURN_IF_ERROR(SaveRun(first, RunLength(first, plan_.old_page_count)));
   }
   RETURN_IF_ERROR(journal_->Sync());
   const uint32_t next = NextPage(saved_end_);
@@ -108,6 +105,16 @@ Status Checkpoint::SaveOldPages() {
   }
   if (round_bytes || is_last_round()) step_ = Step::kActivate;
   return Status::Ok();
+}
+
+uint32_t Checkpoint::RunLength(uint32_t first, uint32_t end) const {
+  const int64_t bytes_max = std::min<int64_t>(bytes_left_, kRunBytesMax);
+  uint32_t count = 1;
+  while (int64_t{count} * plan_.page_bytes < bytes_max && first + count < end &&
+         NextPage(first + count) == first + count) {
+    ++count;
+  }
+  return count;
 }
 
 Status Checkpoint::ReserveSpace(uint32_t page_count) {
@@ -144,48 +151,71 @@ uint32_t Checkpoint::NextPage(uint32_t number) const {
   return IsLockPage(cut, plan_.page_bytes) ? cut + 1 : cut;
 }
 
-Status Checkpoint::Retire(uint32_t number, Page stored) {
-  const MutexLock lock(&store_->mutex_);
-  // Damage in a page that is replaced does not stop the checkpoint.
-  if (!store_->seals_.Knows(number)) store_->seals_.Observe(number, sealer_.SealOf(stored));
-  PageImage::Pointer image;
-  for (PageStore::View* view : store_->views_) {
-    const auto preserved = view->preserved_.find(number);
-    if (preserved == view->preserved_.end() || preserved->second != nullptr) continue;
-    if (image == nullptr) {
-      const Status status = store_->OpenStored(number, stored);
-      StatusOr<PageImage::Pointer> made = status.ok() ? store_->NewImage(number, stored)
-                                                      : std::make_shared<const PageImage>(status);
-      RETURN_IF_ERROR(made.status());
-      image = std::move(*made);
-    }
-    preserved->second = image;
+Status Checkpoint::SaveRun(uint32_t first, uint32_t count) {
+  const size_t page_bytes = plan_.page_bytes;
+  run_.resize(count * page_bytes);
+  RETURN_IF_ERROR(plan_.file->ReadAt(uint64_t{first} * page_bytes, run_));
+  for (uint32_t number = first; number < first + count; ++number) {
+    const ConstPage page = ConstPage(run_).subspan((number - first) * page_bytes, page_bytes);
+    RETURN_IF_ERROR(Retire(number, page));
+    // The file is cut only after the commit.
+    if (number < plan_.page_count) journal_->Add(number, page);
+    saved_end_ = number + 1;
+    bytes_left_ -= plan_.page_bytes;
   }
   return Status::Ok();
 }
 
+Status Checkpoint::Retire(uint32_t number, ConstPage stored) {
+  const PageImage::Pointer planned = Find(number);
+  const MutexLock lock(&store_->mutex_);
+  if (planned && planned->patch()) {
+    opened_.assign(stored.begin(), stored.end());
+    RETURN_IF_ERROR(store_->OpenStored(number, opened_));
+  }
+  // Damage in a page that is replaced as a whole does not stop the checkpoint.
+  if (!store_->seals_.Knows(number)) store_->seals_.Observe(number, sealer_.SealOf(stored));
+  // Views are in the order of their commits, so those that share a version are neighbours.
+  PageImage::Pointer original;
+  PageImage::Pointer copy;
+  for (PageStore::View* view : store_->views_) {
+    const auto preserved = view->preserved_.find(number);
+    if (preserved == view->preserved_.end()) continue;
+    PageImage::Pointer& image = preserved->second;
+    const bool is_earlier_patch = image && image != planned && image->patch() &&
+                                  image->patch()->generation() < store_->generation_;
+    if (image != nullptr && !is_earlier_patch) continue;
+    if (copy == nullptr || image != original) {
+      StatusOr<PageImage::Pointer> made = CopyForView(number, stored, image.get());
+      RETURN_IF_ERROR(made.status());
+      copy = std::move(*made);
+    }
+    original = std::exchange(image, copy);
+  }
+  return Status::Ok();
+}
+
+StatusOr<PageImage::Pointer> Checkpoint::CopyForView(uint32_t number, ConstPage stored,
+                                                     const PageImage* patched) {
+  opened_.assign(stored.begin(), stored.end());
+  const Status status = store_->OpenStored(number, opened_);
+  if (!status.ok()) return std::make_shared<const PageImage>(status);
+  if (patched != nullptr) RETURN_IF_ERROR(patched->patch()->ApplyTo(opened_));
+  return store_->NewImage(number, opened_, PageStore::Origin::kFile);
+}
+
 Status Checkpoint::WriteNewPages() {
-  const size_t page_bytes = plan_.page_bytes;
-  std::vector<std::byte> run(kRunBytesMax);
   auto next = std::ranges::lower_bound(numbers_, written_end_);
   const auto end = std::ranges::lower_bound(numbers_, saved_end_);
   if (next != end && bytes_left_ <= 0) return Status::Ok();
+  std::vector<uint32_t> expanded;
   while (next != end && bytes_left_ > 0) {
-    const uint32_t first = *next;
-    uint32_t count = 0;
-    for (; next != end && *next == first + count; ++next, ++count) {
-      if (count * page_bytes == run.size() || bytes_left_ <= 0) break;
-      const Page page = Page(run).subspan(count * page_bytes, page_bytes);
-      RETURN_IF_ERROR(Find(*next)->Read(page));
-      RETURN_IF_ERROR(sealer_.Seal(*next, page));
-      bytes_left_ -= plan_.page_bytes;
-      const MutexLock lock(&store_->mutex_);
-      store_->seals_.Replace(*next, sealer_.SealOf(page));
-    }
-    const ConstPage sealed = ConstPage(run).first(count * page_bytes);
-    RETURN_IF_ERROR(plan_.file->get()->WriteAt(uint64_t{first} * page_bytes, sealed));
-    written_end_ = first + count;
+    const uint32_t count = RunLength(*next, *std::prev(end) + 1);
+    RETURN_IF_ERROR(WriteRun(*next, count, &expanded));
+    next += count;
+    if (expanded.size() * plan_.page_bytes >= kRunBytesMax) ReleaseExpanded(&expanded);
   }
+  ReleaseExpanded(&expanded);
   const bool is_complete = next == end && is_last_round();
   if (is_complete) RETURN_IF_ERROR(WriteFirstPage());
   if (!IsPlanted(PlantedBug::kSkipNewPagesSync)) RETURN_IF_ERROR(SyncOnce(plan_.file->get()));
@@ -198,6 +228,65 @@ Status Checkpoint::WriteNewPages() {
   return Status::Ok();
 }
 
+Status Checkpoint::WriteRun(uint32_t first, uint32_t count, std::vector<uint32_t>* expanded) {
+  const size_t page_bytes = plan_.page_bytes;
+  run_.resize(count * page_bytes);
+  bool has_old_pages = false;
+  for (uint32_t number = first; number < first + count; ++number) {
+    const Page rest = Page(run_).subspan((number - first) * page_bytes);
+    const Page page = rest.first(page_bytes);
+    const PageImage::Pointer image = Find(number);
+    if (image->patch() == nullptr) {
+      RETURN_IF_ERROR(image->Read(page));
+    } else {
+      if (!std::exchange(has_old_pages, true)) {
+        RETURN_IF_ERROR(plan_.file->ReadAt(uint64_t{number} * page_bytes, rest));
+      }
+      RETURN_IF_ERROR(Expand(number, *image, page));
+      expanded->push_back(number);
+    }
+    RETURN_IF_ERROR(sealer_.Seal(number, page));
+    const MutexLock lock(&store_->mutex_);
+    store_->seals_.Replace(number, sealer_.SealOf(page));
+  }
+  RETURN_IF_ERROR(plan_.file->get()->WriteAt(uint64_t{first} * page_bytes, run_));
+  written_end_ = first + count;
+  bytes_left_ -= std::ssize(run_);
+  return Status::Ok();
+}
+
+Status Checkpoint::Expand(uint32_t number, const PageImage& patched, Page page) {
+  {
+    const MutexLock lock(&store_->mutex_);
+    RETURN_IF_ERROR(store_->OpenStored(number, page));
+  }
+  RETURN_IF_ERROR(patched.patch()->ApplyTo(page));
+  INVARIANT(P13, PageHash(number, page) == patched.hash);
+  auto whole = std::make_shared<const PageImage>(store_->options_.host, page);
+  const MutexLock lock(&store_->mutex_);
+  Substitute(number, std::move(whole));
+  return Status::Ok();
+}
+
+void Checkpoint::ReleaseExpanded(std::vector<uint32_t>* expanded) {
+  if (expanded->empty()) return;
+  const MutexLock lock(&store_->mutex_);
+  for (const uint32_t number : *expanded) Substitute(number, nullptr);
+  ++store_->file_version_;
+  expanded->clear();
+}
+
+void Checkpoint::Substitute(uint32_t number, PageImage::Pointer image) {
+  PageImage::Pointer& planned = plan_.pages.at(number);
+  for (PageStore::View* view : store_->views_) {
+    const auto preserved = view->preserved_.find(number);
+    if (preserved != view->preserved_.end() && preserved->second == planned) {
+      preserved->second = image;
+    }
+  }
+  planned = std::move(image);
+}
+
 void Checkpoint::ReleaseWrittenPages() {
   std::vector<PageImage::Pointer> released;
   {
@@ -205,7 +294,7 @@ void Checkpoint::ReleaseWrittenPages() {
     auto next = std::ranges::lower_bound(numbers_, std::exchange(released_end_, written_end_));
     for (; next != numbers_.end() && *next < written_end_; ++next) {
       released.push_back(std::exchange(plan_.pages.at(*next), nullptr));
-      if (released.back()->is_on_disk()) temporary_bytes_ -= plan_.page_bytes;
+      if (released.back() && released.back()->is_on_disk()) temporary_bytes_ -= plan_.page_bytes;
     }
     ++store_->file_version_;
   }

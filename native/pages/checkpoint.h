@@ -12,6 +12,9 @@
 // Where space is short, steps 2 to 4 are repeated in rounds of a few pages, and each round frees
 // the temporary copies of its pages. The checkpoint then needs little more space than its pages
 // already take, but keeps other programs' readers out for longer.
+//
+// A patch needs the page that step 4 overwrites. So step 2 checks that page, and gives whole pages
+// to the views with earlier patches. Step 4 lets readers use a whole page while it is written.
 #pragma once
 
 #include <algorithm>
@@ -31,8 +34,8 @@ namespace clustor {
 class Checkpoint {
  public:
   struct Plan {
-    // Includes page 0, and every page that the file lacks. A page is null once a round has freed
-    // it.
+    // Includes page 0, and every page that the file lacks. A page is null once readers find it
+    // in the file.
     PageImages pages;
     uint32_t page_bytes;
     uint32_t page_count;
@@ -65,6 +68,17 @@ class Checkpoint {
   // These two count their bytes against `bytes_left_`.
   Status SaveOldPages();
   Status WriteNewPages();
+  // How many pages from `first` on, and before `end`, are moved with one call.
+  uint32_t RunLength(uint32_t first, uint32_t end) const;
+  Status SaveRun(uint32_t first, uint32_t count);
+  // Appends the numbers of the pages that were patches to `expanded`.
+  Status WriteRun(uint32_t first, uint32_t count, std::vector<uint32_t>* expanded);
+  // Turns the file's page into the patched one, which takes the place of the patch.
+  Status Expand(uint32_t number, const PageImage& patched, Page page);
+  // Lets readers find these pages in the file, and empties the list.
+  void ReleaseExpanded(std::vector<uint32_t>* expanded);
+  // Replaces a page with another form of the same version, also in the views that share it.
+  void Substitute(uint32_t number, PageImage::Pointer image) REQUIRES(store_->mutex_);
   // A full disk in step 4 would keep readers out until there is room again.
   Status ReserveSpace(uint32_t page_count);
   StatusOr<bool> Activate();
@@ -76,7 +90,10 @@ class Checkpoint {
   // Lets readers find the written pages in the file, and frees their temporary copies.
   void ReleaseWrittenPages();
   // Learns the page's seal, and gives its content to the views that still need it.
-  Status Retire(uint32_t number, Page stored);
+  Status Retire(uint32_t number, ConstPage stored);
+  // A whole image of the file's page, with the patch of `patched` unless that is null.
+  StatusOr<PageImage::Pointer> CopyForView(uint32_t number, ConstPage stored,
+                                           const PageImage* patched) REQUIRES(store_->mutex_);
   Status WriteFirstPage();
   Status Commit();
 
@@ -84,6 +101,9 @@ class Checkpoint {
   Plan plan_;
   // The numbers of the plan's pages, ascending. Begin sorts them, off the caller's thread.
   std::vector<uint32_t> numbers_;
+  // Buffers for neighbouring pages as the file has them, and for one page without its seal.
+  std::vector<std::byte> run_;
+  std::vector<std::byte> opened_;
   PageSealer sealer_;
   std::optional<JournalWriter> journal_;
   Step step_ = Step::kBegin;

@@ -123,10 +123,23 @@ LockedFile::~LockedFile() {
   file_->Unlock(kReservedByte, 1);
 }
 
-Status LockedFile::ReadPage(uint32_t number, Page page) const {
-  const StatusOr<size_t> bytes = file_->ReadAt(uint64_t{number} * page.size(), page);
-  if (bytes.ok()) std::memset(page.data() + *bytes, 0, page.size() - *bytes);
+Status LockedFile::ReadAt(uint64_t offset, std::span<std::byte> into) const {
+  const StatusOr<size_t> bytes = file_->ReadAt(offset, into);
+  if (bytes.ok()) std::memset(into.data() + *bytes, 0, into.size() - *bytes);
   return bytes.status();
+}
+
+void LockedFile::Prefetch(std::span<const uint32_t> ascending, uint64_t page_bytes) const {
+  // A few reads are not worth the calls, and a short gap costs less than another request.
+  constexpr size_t kPageCountMin = 4;
+  constexpr uint32_t kDistanceMax = 4;
+  if (ascending.size() < kPageCountMin) return;
+  for (auto next = ascending.begin(); next != ascending.end();) {
+    const uint32_t first = *next;
+    uint32_t last = first;
+    while (next != ascending.end() && *next - last <= kDistanceMax) last = *next++;
+    file_->Prefetch(first * page_bytes, (last - first + 1) * page_bytes);
+  }
 }
 
 StatusOr<bool> LockedFile::ExcludeReaders() {
@@ -184,7 +197,7 @@ Status JournalWriter::Sync() {
   if (records_.empty()) return Status::Ok();
   RETURN_IF_ERROR(file_->WriteAt(end_, records_));
   end_ += records_.size();
-  records_ = std::vector<std::byte>();
+  records_.clear();
   return SyncUnless(PlantedBug::kSkipOldPagesSync, file_.get());
 }
 

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -30,7 +31,12 @@ class LockedFile {
 
   File* get() const { return file_.get(); }
   // What is beyond the end of the file reads as zeros, which no seal accepts.
-  Status ReadPage(uint32_t number, Page page) const;
+  Status ReadAt(uint64_t offset, std::span<std::byte> into) const;
+  Status ReadPage(uint32_t number, Page page) const {
+    return ReadAt(uint64_t{number} * page.size(), page);
+  }
+  // Lets the disk fetch scattered pages at the same time, instead of one for each read.
+  void Prefetch(std::span<const uint32_t> ascending, uint64_t page_bytes) const;
   // False while another program reads. No further reader gets in until AdmitReaders, also then.
   StatusOr<bool> ExcludeReaders();
   void AdmitReaders();

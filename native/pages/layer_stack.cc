@@ -27,6 +27,12 @@ PageImage::Pointer FindIn(const Layer& layer, uint32_t number) {
 
 }  // namespace
 
+// Only pages in memory keep their steps, which bounds the steps of a large write.
+void Layer::NoteSteps(uint32_t number, const PageImage& image, ConstPage steps) {
+  if (!image.is_in_memory() || steps.size() > PagePatch::BytesMax(extent.page_bytes)) return;
+  small_steps[number].assign(steps.begin(), steps.end());
+}
+
 std::optional<Extent> LayerStack::NewestExtent() const {
   return call_ ? call_->extent : ExtentBelowCall();
 }

@@ -11,6 +11,8 @@
 #include <deque>
 #include <memory>
 #include <optional>
+#include <unordered_map>
+#include <vector>
 
 #include "pages/page_image.h"
 
@@ -33,6 +35,11 @@ struct Layer {
   bool is_encoded = false;
   // The checksum of the pages that its changes were encoded against.
   uint64_t base_checksum = 0;
+  // By page number, the logged steps that may become patches when the layer is committed.
+  std::unordered_map<uint32_t, std::vector<std::byte>> small_steps = {};
+
+  // Call it with the steps that lead to `image` from the previous version of its page.
+  void NoteSteps(uint32_t number, const PageImage& image, ConstPage steps);
 };
 
 class LayerStack {

@@ -152,6 +152,29 @@ bool ApplyStep(uint64_t kind, ConstPage before, ConstPage* steps, Page target) {
   return true;
 }
 
+// REQUIRES: `after` has the bytes of `before`.
+bool ApplySteps(ConstPage before, ConstPage steps, Page after) {
+  for (Page rest = after; !steps.empty();) {
+    const std::optional<uint64_t> head = TakeVarint(&steps);
+    const std::optional<uint64_t> unchanged = TakeVarint(&steps);
+    if (!head || !unchanged || *unchanged + *head / kKindCount > rest.size()) return false;
+    const Page target = rest.subspan(*unchanged, *head / kKindCount);
+    if (!ApplyStep(*head % kKindCount, before, &steps, target)) return false;
+    rest = rest.subspan(*unchanged + target.size());
+  }
+  return true;
+}
+
+bool HasMove(ConstPage steps) {
+  while (const std::optional<uint64_t> head = TakeVarint(&steps)) {
+    if (*head % kKindCount == kMove) return true;
+    TakeVarint(&steps);
+    if (*head % kKindCount != kLiteral) continue;
+    steps = steps.subspan(std::min<uint64_t>(steps.size(), *head / kKindCount));
+  }
+  return false;
+}
+
 }  // namespace
 
 void AppendVarint(uint64_t value, std::vector<std::byte>* to) {
@@ -176,15 +199,13 @@ void AppendPageDiff(ConstPage before, ConstPage after, std::vector<std::byte>* s
 
 bool ApplyPageDiff(ConstPage before, ConstPage steps, Page after) {
   std::memcpy(after.data(), before.data(), after.size());
-  for (Page rest = after; !steps.empty();) {
-    const std::optional<uint64_t> head = TakeVarint(&steps);
-    const std::optional<uint64_t> unchanged = TakeVarint(&steps);
-    if (!head || !unchanged || *unchanged + *head / kKindCount > rest.size()) return false;
-    const Page target = rest.subspan(*unchanged, *head / kKindCount);
-    if (!ApplyStep(*head % kKindCount, before, &steps, target)) return false;
-    rest = rest.subspan(*unchanged + target.size());
-  }
-  return true;
+  return ApplySteps(before, steps, after);
+}
+
+bool ApplyPageDiffInPlace(ConstPage steps, Page page) {
+  if (!HasMove(steps)) return ApplySteps(page, steps, page);
+  const std::vector<std::byte> before(page.begin(), page.end());
+  return ApplySteps(before, steps, page);
 }
 
 }  // namespace clustor

@@ -21,5 +21,7 @@ std::optional<uint64_t> TakeVarint(ConstPage* from);
 void AppendPageDiff(ConstPage before, ConstPage after, std::vector<std::byte>* steps);
 // Writes all of `after`. False for invalid steps. REQUIRES: both have the same size.
 bool ApplyPageDiff(ConstPage before, ConstPage steps, Page after);
+// As ApplyPageDiff, but copies the page only if a step moves bytes.
+bool ApplyPageDiffInPlace(ConstPage steps, Page page);
 
 }  // namespace clustor

@@ -11,17 +11,22 @@
 #include "crypto/key_ring.h"
 #include "pages/block_file.h"
 #include "pages/page_format.h"
+#include "pages/page_patch.h"
 
 namespace clustor {
 
 // What the databases of one node share.
 struct PageHost {
-  explicit PageHost(uint64_t bytes_max) : memory_bytes_max(bytes_max) {}
+  PageHost(uint64_t for_pages, uint64_t for_patches)
+      : memory_bytes_max(for_pages), patch_bytes_max(for_patches) {}
 
-  // Of all images in memory together.
+  // The limit of all whole pages in memory.
   const uint64_t memory_bytes_max;
-  // Relaxed: the limit need not be exact.
+  // Patches have a limit of their own, so whole pages never crowd them out.
+  const uint64_t patch_bytes_max;
+  // Relaxed: the limits need not be exact.
   std::atomic<uint64_t> memory_bytes{0};
+  std::atomic<uint64_t> patch_bytes{0};
   KeyHolder keys{nullptr};
 };
 
@@ -31,6 +36,8 @@ class PageImage {
 
   // In memory, which counts against the host's limit.
   PageImage(std::shared_ptr<PageHost> host, ConstPage page);
+  // Counts against the host's limit for patches, with its bookkeeping.
+  PageImage(std::shared_ptr<PageHost> host, PagePatch patch);
   // Takes over a block of the file.
   PageImage(std::shared_ptr<BlockFile> file, uint32_t index)
       : file_(std::move(file)), index_(index) {}
@@ -44,15 +51,20 @@ class PageImage {
   bool is_on_disk() const { return file_ != nullptr; }
   // Empty unless it is in memory.
   ConstPage bytes() const { return {bytes_.get(), byte_count_}; }
+  // Null for a whole page.
+  const PagePatch* patch() const { return patch_.get(); }
+  // REQUIRES: it is a whole page. Only the store can find the base of a patch.
   Status Read(Page page) const;
 
-  // Its PageHash, or 0 until that is needed. Only the thread of the PageLog uses it.
+  // Its PageHash, or 0 until that is needed. Only the thread of the PageLog uses it, except that a
+  // patch has it from the start.
   mutable uint64_t hash = 0;
 
  private:
   std::shared_ptr<PageHost> host_;
   std::unique_ptr<std::byte[]> bytes_;
   size_t byte_count_ = 0;
+  std::unique_ptr<const PagePatch> patch_;
   std::shared_ptr<BlockFile> file_;
   uint32_t index_ = 0;
   Status failure_;

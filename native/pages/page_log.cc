@@ -34,6 +34,18 @@ void PageLog::Drop() {
 }
 
 Status PageLog::Promote(ConstPage position) {
+  RETURN_IF_ERROR(CommitOldestLayer(position));
+  store_->Evict();
+  return Status::Ok();
+}
+
+Status PageLog::Publish(ConstPage position) {
+  RETURN_IF_ERROR(CommitStaged(position));
+  store_->Evict();
+  return Status::Ok();
+}
+
+Status PageLog::CommitOldestLayer(ConstPage position) {
   // Declared first: it gets the replaced versions, which are freed outside the mutex.
   std::shared_ptr<Layer> layer;
   const MutexLock lock(&store_->mutex_);
@@ -49,7 +61,7 @@ Status PageLog::Promote(ConstPage position) {
   return Status::Ok();
 }
 
-Status PageLog::Publish(ConstPage position) {
+Status PageLog::CommitStaged(ConstPage position) {
   std::optional<Decoding> staged = std::exchange(decoding_, std::nullopt);
   if (!staged || !staged->progress.has_ended) return Misuse("the changes are incomplete");
   const MutexLock lock(&store_->mutex_);
@@ -105,9 +117,9 @@ StatusOr<PageLog::Version> PageLog::VersionOf(uint32_t number, size_t layer_coun
     image = store_->ahead_.FindInLayers(layer_count, number);
     if (image == nullptr) image = store_->Newest(number);
   }
-  if (image == nullptr) {
+  if (image == nullptr || image->patch() != nullptr) {
     RETURN_IF_ERROR(committed->ReadPage(number, *room));
-    return Version{nullptr, *room, PageHash(number, *room)};
+    return Version{nullptr, *room, image ? image->hash : PageHash(number, *room)};
   }
   if (!image->is_in_memory()) {
     if (Status status = image->Read(*room); !status.ok()) {

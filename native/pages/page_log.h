@@ -143,6 +143,9 @@ class PageLog {
                               std::vector<std::byte>* room);
   Version Zeros(size_t page_bytes);
   std::optional<uint64_t> ChecksumOfNewest() const REQUIRES(store_->mutex_);
+  // These two have freed the replaced versions when they return.
+  Status CommitOldestLayer(ConstPage position);
+  Status CommitStaged(ConstPage position);
   void CommitLayer(Layer* layer, ConstPage position) REQUIRES(store_->mutex_);
 
   const std::shared_ptr<PageStore> store_;

@@ -20,6 +20,17 @@ Status Differs() {
   return Status(StatusCode::kInvalidArgument, "its pages differ from those of the writer");
 }
 
+// The numbers of the pages whose items are complete. DecodePage checks them later.
+std::vector<uint32_t> NumbersIn(ConstPage items) {
+  for (std::vector<uint32_t> numbers;;) {
+    const uint64_t tag = TakeVarint(&items).value_or(0);
+    const uint64_t byte_count = TakeVarint(&items).value_or(UINT64_MAX);
+    if (tag == 0 || byte_count > items.size()) return numbers;
+    numbers.push_back(static_cast<uint32_t>(tag - 1));
+    items = items.subspan(byte_count);
+  }
+}
+
 }  // namespace
 
 Status PageLog::Stage(ConstPage piece, bool is_first) {
@@ -58,8 +69,11 @@ Status PageLog::DecodeItems(ConstPage* from) {
     RETURN_IF_ERROR(CheckBase(*decoding_));
   }
   PageStore::View committed(store_);
-  while (!from->empty()) {
+  for (bool has_prefetched = false; !from->empty();) {
     if (decoding_->progress.has_ended) return Invalid();
+    if (decoding_->progress.old_page_count > 0 && !std::exchange(has_prefetched, true)) {
+      store_->Prefetch(NumbersIn(*from));
+    }
     ConstPage rest = *from;
     const StatusOr<bool> is_complete =
         decoding_->progress.has_head ? DecodePage(&rest, &committed) : DecodeHead(&rest);
@@ -165,9 +179,10 @@ Status PageLog::PatchPage(uint32_t number, ConstPage steps, PageStore::View* com
   const uint64_t hash = PageHash(number, after_);
   progress.checksum += hash;
   const MutexLock lock(&store_->mutex_);
-  StatusOr<PageImage::Pointer> image = store_->NewImage(number, after_);
+  StatusOr<PageImage::Pointer> image = store_->NewImage(number, after_, PageStore::Origin::kWrite);
   RETURN_IF_ERROR(image.status());
   (*image)->hash = hash;
+  if (number < progress.old_page_count) layer.NoteSteps(number, **image, steps);
   layer.pages.insert_or_assign(number, std::move(*image));
   return Status::Ok();
 }

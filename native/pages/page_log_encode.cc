@@ -105,6 +105,7 @@ Status PageLog::EncodePage(uint32_t number, PageStore::View* committed) {
   RETURN_IF_ERROR(after.status());
   steps_.clear();
   if (exists) AppendPageDiff(WithoutSeal(before->bytes), WithoutSeal(after->bytes), &steps_);
+  if (existed && after->image) encoding_->layer->NoteSteps(number, *after->image, steps_);
   if (existed && exists && steps_.empty()) return Status::Ok();
   encoding_->checksum += after->hash - before->hash;
   AppendVarint(uint64_t{number} + 1, &encoding_->output);

@@ -142,32 +142,6 @@ PageStoreStatus PageStore::status() {
           damage_};
 }
 
-// The file is read without the mutex. Meanwhile a checkpoint may begin to write that page, which
-// then has an image, or even end.
-Status PageStore::Read(const View& view, uint32_t number, Page page) {
-  std::optional<uint64_t> version_at_read;
-  for (;;) {
-    PageImage::Pointer image;
-    std::shared_ptr<LockedFile> file;
-    {
-      const MutexLock lock(&mutex_);
-      RETURN_IF_ERROR(failure_);
-      image = Find(view, number);
-      if (image == nullptr && version_at_read == file_version_) return OpenStored(number, page);
-      version_at_read = file_version_;
-      if (image == nullptr) file = file_;
-    }
-    if (image == nullptr) {
-      RETURN_IF_ERROR(file->ReadPage(number, page));
-      continue;
-    }
-    Status status = image->Read(page);
-    if (status.ok()) return status;
-    const MutexLock lock(&mutex_);
-    return Noted(std::move(status));
-  }
-}
-
 Status PageStore::OpenStored(uint32_t number, Page page) {
   const uint32_t seal = number == 0 ? 0 : sealer_->SealOf(page);
   const uint32_t epoch = sealer_->EpochOf(page);
@@ -209,6 +183,8 @@ bool PageStore::BeginCheckpoint() {
                              .old_page_count = seals_.page_count(),
                              .uniform_epoch = std::exchange(coming_epoch_, 0),
                              .file = file_});
+  ++generation_;
+  evictable_ = {};
   spill_ = nullptr;
   return true;
 }
@@ -225,9 +201,10 @@ StatusOr<PageStore::Progress> PageStore::ContinueCheckpoint(uint64_t bytes_max) 
   const StatusOr<Progress> progress = checkpoint->Continue(bytes_max);
   {
     const MutexLock lock(&mutex_);
-    if (!progress.ok() && !progress.status().IsShortage() && failure_.ok()) {
-      failure_ = Noted(progress.status());
-    }
+    const Status status = Noted(progress.status());
+    // A damaged page leaves the other pages readable.
+    const bool is_repeatable = status.IsShortage() || status.code() == StatusCode::kSnapshotCorrupt;
+    if (!is_repeatable && failure_.ok()) failure_ = status;
     if (!progress.ok() || *progress != Progress::kDone) return progress;
     checkpoint_ = nullptr;
     ++file_version_;
@@ -300,7 +277,7 @@ Status PageStore::ScanPage(uint32_t number, Page page, ScanMode mode) {
         const bool is_due = mode == ScanMode::kReencrypt && sealer_->EpochOf(page) != scan_epoch_;
         RETURN_IF_ERROR(OpenStored(number, page));
         if (!is_due || number >= extent_.page_count || Newest(number)) return Status::Ok();
-        StatusOr<PageImage::Pointer> image = NewImage(number, page);
+        StatusOr<PageImage::Pointer> image = NewImage(number, page, Origin::kFile);
         if (image.ok()) changed_[number] = std::move(*image);
         return image.status();
       }
@@ -319,6 +296,7 @@ void PageStore::Close() {
   first_page_ = nullptr;
   spill_ = nullptr;
   changed_.clear();
+  evictable_ = {};
   position_ = {};
   ahead_.Clear();
 }

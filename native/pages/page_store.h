@@ -2,7 +2,7 @@
 //
 //   transaction   the pages of a writer; a commit moves them to the next level
 //   ahead         where the Raft log carries pages, those that it has not committed (page_log.h)
-//   changed       committed pages, in memory or in a temporary file
+//   changed       committed pages: in memory, as patches (page_patch.h), or in a temporary file
 //   frozen        those that the running checkpoint writes (checkpoint.h)
 //   file          the state at some earlier commit
 //
@@ -12,6 +12,7 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <memory>
 #include <optional>
 #include <span>
@@ -141,8 +142,8 @@ class PageStore : public std::enable_shared_from_this<PageStore> {
 
   // Freezes the changed pages. False if there are none, or an earlier checkpoint has not ended.
   bool BeginCheckpoint() EXCLUDES(mutex_);
-  // Moves about so many bytes, and waits for the disk. One call at a time. After a shortage it can
-  // be repeated; any other failure is final for the store.
+  // Moves about so many bytes, and waits for the disk. One call at a time. After a shortage or
+  // damage it can be repeated; any other failure is final for the store.
   StatusOr<Progress> ContinueCheckpoint(uint64_t bytes_max) EXCLUDES(mutex_);
   // Repeats ContinueCheckpoint for as long as that keeps other programs' readers out, and waits up
   // to `reader_wait_ms` for those that are reading. A reader on the caller's own thread would
@@ -163,6 +164,25 @@ class PageStore : public std::enable_shared_from_this<PageStore> {
   friend class Draft;
   friend class PageLog;
 
+  // A version of a page is `whole`, or else the file's page, with these patches applied in order.
+  struct Sources {
+    PageImage::Pointer whole;
+    PageImage::Pointer frozen_patch;
+    PageImage::Pointer changed_patch;
+  };
+
+  // The changed pages that are whole and in memory.
+  struct Evictable {
+    // What can take their place without a write to the disk.
+    PageImages patches;
+    // Page numbers, oldest first. Those that no longer belong here are skipped.
+    std::deque<uint32_t> with_patch;
+    std::deque<uint32_t> without_patch;
+  };
+
+  // Where the bytes of a new image come from.
+  enum class Origin : uint8_t { kWrite, kFile };
+
   Status Load() EXCLUDES(mutex_);
   Status LoadFirstPage(Page start, uint64_t file_bytes) REQUIRES(mutex_);
   // Returns the page count of the file, with that page.
@@ -173,10 +193,15 @@ class PageStore : public std::enable_shared_from_this<PageStore> {
   // Puts the position page among `pages`, if there is one. Returns the page count with it.
   uint32_t AddPositionPage(PageImages* pages) const REQUIRES(mutex_);
 
+  // page_read.cc
   // The newest committed version; null if that is in the file.
   PageImage::Pointer Newest(uint32_t number) const REQUIRES(mutex_);
   PageImage::Pointer Find(const View& view, uint32_t number) const REQUIRES(mutex_);
-  Status Read(const View& view, uint32_t number, Page page) EXCLUDES(mutex_);
+  Sources SourcesOf(uint32_t number, PageImage::Pointer image) const REQUIRES(mutex_);
+  Status Read(View* view, uint32_t number, Page page) EXCLUDES(mutex_);
+  // Announces that the newest versions of these pages are about to be read.
+  void Prefetch(std::span<const uint32_t> ascending) EXCLUDES(mutex_);
+
   Status ScanPage(uint32_t number, Page page, ScanMode mode) EXCLUDES(mutex_);
   // Checks and opens a page as the file has it.
   Status OpenStored(uint32_t number, Page page) REQUIRES(mutex_);
@@ -187,7 +212,19 @@ class PageStore : public std::enable_shared_from_this<PageStore> {
   // Compacts all but `spill_`, whose free slots are used again.
   void CompactTemporaryFiles() EXCLUDES(mutex_);
 
-  StatusOr<PageImage::Pointer> NewImage(uint32_t number, ConstPage page) REQUIRES(mutex_);
+  // page_memory.cc
+  StatusOr<PageImage::Pointer> NewImage(uint32_t number, ConstPage page, Origin origin)
+      REQUIRES(mutex_);
+  StatusOr<PageImage::Pointer> Spill(ConstPage page) REQUIRES(mutex_);
+  // Call it for each page of a commit. `replaced` is its entry in `changed_`, or null.
+  void PlanEviction(const Layer& layer, uint32_t number, const PageImage& image,
+                    const PageImage* replaced) REQUIRES(mutex_);
+  // Null if the page must stay whole. `previous` is null for its first change in this generation.
+  PageImage::Pointer NewPatch(const Layer& layer, uint32_t number, const PageImage* previous) const
+      REQUIRES(mutex_);
+  // Frees memory for the next writes. REQUIRES: the thread of the PageLog.
+  void Evict() EXCLUDES(mutex_);
+
   // Whether the newest pages of its kind are others than the view has begun with or committed.
   bool IsOutdated(const View& view) const REQUIRES(mutex_);
   void Commit(View* writer) EXCLUDES(mutex_);
@@ -218,6 +255,9 @@ class PageStore : public std::enable_shared_from_this<PageStore> {
   // Every transaction reads it, and every checkpoint writes it.
   PageImage::Pointer first_page_ GUARDED_BY(mutex_);
   PageImages changed_ GUARDED_BY(mutex_);
+  Evictable evictable_ GUARDED_BY(mutex_);
+  // Counts the checkpoints that have begun.
+  uint64_t generation_ GUARDED_BY(mutex_) = 0;
   // Each checkpoint ends its use, so the system rarely has to write any of it to the disk.
   std::shared_ptr<BlockFile> spill_ GUARDED_BY(mutex_);
   std::vector<std::weak_ptr<BlockFile>> temporary_files_ GUARDED_BY(mutex_);

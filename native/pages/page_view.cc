@@ -2,7 +2,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "pages/checkpoint.h"
 #include "pages/invariant.h"
 #include "pages/page_store.h"
 #include "pages/read_from_pages.h"
@@ -56,7 +55,7 @@ Status PageStore::View::ReadPage(uint32_t number, Page page) {
   }
   if (number >= extent_.page_count || IsLockPage(number, page.size()))
     return PageImage().Read(page);
-  return store_->Read(*this, number, page);
+  return store_->Read(this, number, page);
 }
 
 bool PageStore::View::BeginWrite() {
@@ -83,7 +82,7 @@ Status PageStore::View::WriteTo(Layer* layer, uint64_t offset, ConstPage page) {
   const auto number = static_cast<uint32_t>(offset / page_bytes);
   if (!IsLockPage(number, page_bytes)) {
     const MutexLock lock(&store_->mutex_);
-    StatusOr<PageImage::Pointer> image = store_->NewImage(number, page);
+    StatusOr<PageImage::Pointer> image = store_->NewImage(number, page, Origin::kWrite);
     RETURN_IF_ERROR(image.status());
     if (is_ahead_ && store_->IsOutdated(*this)) {
       return Status(StatusCode::kLocked, "the pages have changed during the transaction");
@@ -151,7 +150,12 @@ void PageStore::CommitPages(const View* writer, Layer* layer) {
     for (uint32_t cut = extent.page_count; cut < extent_.page_count; ++cut) Preserve(writer, cut);
   }
   if (const auto first = pages.find(0); first != pages.end()) first_page_ = first->second;
-  for (auto& [number, image] : pages) changed_[number].swap(image);
+  for (auto& [number, image] : pages) {
+    PageImage::Pointer& newest = changed_[number];
+    if (number != 0) PlanEviction(*layer, number, *image, newest.get());
+    newest.swap(image);
+  }
+  Shrink(&evictable_.patches, extent_.page_count, extent.page_count);
   Shrink(&changed_, extent_.page_count, extent.page_count);
   extent_ = extent;
   ++commit_count_;
@@ -162,41 +166,6 @@ void PageStore::Preserve(const View* writer, uint32_t number) {
     if (view == writer || number >= view->extent_.page_count) continue;
     view->preserved_.try_emplace(number, Newest(number));
   }
-}
-
-PageImage::Pointer PageStore::Newest(uint32_t number) const {
-  if (number == 0) return first_page_;
-  if (const auto found = changed_.find(number); found != changed_.end()) return found->second;
-  return checkpoint_ == nullptr ? nullptr : checkpoint_->Find(number);
-}
-
-PageImage::Pointer PageStore::Find(const View& view, uint32_t number) const {
-  if (view.is_ahead_) {
-    const PageImage::Pointer image = ahead_.Find(number);
-    return image != nullptr ? image : Newest(number);
-  }
-  const auto found = view.preserved_.find(number);
-  return found != view.preserved_.end() ? found->second : Newest(number);
-}
-
-// Half of the memory is for any page. The other half is for pages that are written again and again,
-// and for all pages once the disk is full.
-StatusOr<PageImage::Pointer> PageStore::NewImage(uint32_t number, ConstPage page) {
-  RETURN_IF_ERROR(failure_);
-  const PageHost& host = *options_.host;
-  const uint64_t used_bytes = host.memory_bytes.load(std::memory_order_relaxed);
-  const bool has_memory = used_bytes < host.memory_bytes_max;
-  const auto is_hot = [](const PageImage::Pointer& old) { return old && old->is_in_memory(); };
-  if (number == 0 || used_bytes < host.memory_bytes_max / 2 ||
-      (has_memory && (is_hot(ahead_.Find(number)) || is_hot(Newest(number))))) {
-    return std::make_shared<const PageImage>(options_.host, page);
-  }
-  StatusOr<std::shared_ptr<BlockFile>> file = spill_ != nullptr ? spill_ : AddTemporaryFile();
-  if (file.ok()) spill_ = *file;
-  const StatusOr<uint32_t> index = file.ok() ? spill_->Add(page) : file.status();
-  if (index.ok()) return std::make_shared<const PageImage>(spill_, *index);
-  if (!has_memory || !index.status().IsShortage()) return index.status();
-  return std::make_shared<const PageImage>(options_.host, page);
 }
 
 }  // namespace clustor

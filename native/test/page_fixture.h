@@ -10,6 +10,7 @@
 
 #include "check.h"
 #include "fault_env.h"
+#include "os/env_wrapper.h"
 #include "pages/page_store.h"
 
 namespace clustor::test {
@@ -21,6 +22,17 @@ inline constexpr Secrecy kSecrecies[] = {Secrecy::kReadable, Secrecy::kEncrypted
 
 // A plain SQLite file, as far as the store looks into one.
 using Database = std::vector<std::byte>;
+
+inline constexpr uint64_t kFreePageCount = 8;
+
+// Reports so little free space that a checkpoint of many temporary pages runs in rounds.
+class TightEnv final : public EnvWrapper {
+ public:
+  explicit TightEnv(Env* env) : EnvWrapper(env) {}
+  StatusOr<uint64_t> FreeBytes(const std::string&) override {
+    return kFreePageCount * kDatabasePageBytes;
+  }
+};
 
 inline void SetEpochs(PageHost* host, uint32_t oldest, uint32_t active, uint32_t newest = 0) {
   const auto ring = std::make_shared<KeyRing>();
@@ -34,8 +46,9 @@ inline void SetEpochs(PageHost* host, uint32_t oldest, uint32_t active, uint32_t
 }
 
 // It has memory for a few pages, so that the others go to temporary files.
-inline std::shared_ptr<PageHost> NewHost() {
-  const auto host = std::make_shared<PageHost>(8 * kDatabasePageBytes);
+inline std::shared_ptr<PageHost> NewHost(size_t page_count = 8, size_t patch_kibibytes = 8) {
+  const auto host =
+      std::make_shared<PageHost>(page_count * kDatabasePageBytes, patch_kibibytes * 1024);
   SetEpochs(host.get(), 1, 1);
   return host;
 }

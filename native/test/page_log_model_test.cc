@@ -11,13 +11,14 @@ constexpr size_t kPageCountMax = 24;
 struct Node {
   Status Open(Secrecy secrecy) {
     replica.reset();
-    StatusOr<std::shared_ptr<PageStore>> store = OpenStore(&env, secrecy);
+    StatusOr<std::shared_ptr<PageStore>> store = OpenStore(&env, secrecy, host);
     RETURN_IF_ERROR(store.status());
     replica.emplace(std::move(*store));
     return ScanAll(replica->store.get());
   }
 
   FaultEnv env;
+  std::shared_ptr<PageHost> host;
   std::optional<Replica> replica;
 };
 
@@ -41,6 +42,8 @@ class World {
     for (Node* node : {follower_, leader_}) {
       committed_.clear();
       node->env.EndTrace();
+      // With more memory, more of the small changes become patches.
+      node->host = NewHost(8 + random_() % 56);
       CHECK_OK(node->Open(kSecrecies[random_() % 2]));
       CHECK_OK(Commit(node->replica->store, &committed_, 1 + random_() % kPageCountMax, &random_));
     }

@@ -1,20 +1,8 @@
 // The disk space of temporary pages, and checkpoints on a disk that is nearly full.
-#include "os/env_wrapper.h"
 #include "page_log_fixture.h"
 
 namespace clustor::test {
 namespace {
-
-constexpr uint64_t kFreePageCount = 8;
-
-// Reports so little free space that a checkpoint of many temporary pages runs in rounds.
-class TightEnv final : public EnvWrapper {
- public:
-  explicit TightEnv(Env* env) : EnvWrapper(env) {}
-  StatusOr<uint64_t> FreeBytes(const std::string&) override {
-    return kFreePageCount * kDatabasePageBytes;
-  }
-};
 
 // Commits another version of every page.
 Status Rewrite(const std::shared_ptr<PageStore>& store, Database* model, size_t page_count,

@@ -73,7 +73,8 @@ interface NativePageLogs {
 
 /** See native/pages/page_store.h. */
 export interface NativePages extends NativePageLogs {
-  newHost(memoryBytes: number): NativePageHost
+  /** Takes the memory for whole pages, and that for patches, which is the same by default. */
+  newHost(pageBytesMax: number, patchBytesMax?: number): NativePageHost
   setKeys(host: NativePageHost, keys: NativeKeys | null): void
   /** Recovers the file if that is needed. Closing a descriptor drops SQLite's locks, so no connection may be open. */
   inspect(path: string): number

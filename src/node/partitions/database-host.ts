@@ -10,6 +10,8 @@ import type { PartitionHostPorts } from './host-ports.js'
 
 /** For the changed pages of all databases. The rest of them wait in temporary files. */
 const memoryBytes = 16 * 1024 * 1024
+/** Holds the small changes of about 100,000 pages, with their bookkeeping. */
+const patchBytes = 24 * 1024 * 1024
 /** Half of libuv's threads. */
 const turnsMax = 2
 /** Of the time for which a machine's `close` is awaited. */
@@ -20,7 +22,7 @@ export class DatabaseHost {
   /** The active epoch of the node's data key; 0 without one. */
   keyEpoch = 0
   readonly #ports: PartitionHostPorts
-  readonly #pages: NativePageHost = loadAddon().pages.newHost(memoryBytes)
+  readonly #pages: NativePageHost = loadAddon().pages.newHost(memoryBytes, patchBytes)
   readonly #turns = new Semaphore(turnsMax)
   #keys: { readonly ring: KeyRing; readonly loaded: Promise<void> } | null = null
 

@@ -1,0 +1,78 @@
+// PageStore: finds a view's version of a page, and reads it.
+#include <utility>
+
+#include "pages/checkpoint.h"
+#include "pages/invariant.h"
+#include "pages/page_store.h"
+
+namespace clustor {
+
+PageImage::Pointer PageStore::Newest(uint32_t number) const {
+  if (number == 0) return first_page_;
+  if (const auto found = changed_.find(number); found != changed_.end()) return found->second;
+  return checkpoint_ == nullptr ? nullptr : checkpoint_->Find(number);
+}
+
+PageImage::Pointer PageStore::Find(const View& view, uint32_t number) const {
+  if (view.is_ahead_) {
+    const PageImage::Pointer image = ahead_.Find(number);
+    return image != nullptr ? image : Newest(number);
+  }
+  const auto found = view.preserved_.find(number);
+  return found != view.preserved_.end() ? found->second : Newest(number);
+}
+
+PageStore::Sources PageStore::SourcesOf(uint32_t number, PageImage::Pointer image) const {
+  Sources sources;
+  if (image && image->patch() && image->patch()->generation() == generation_) {
+    sources.changed_patch = std::exchange(image, checkpoint_ ? checkpoint_->Find(number) : nullptr);
+  }
+  (image && image->patch() ? sources.frozen_patch : sources.whole) = std::move(image);
+  return sources;
+}
+
+// The file is read without the mutex. Meanwhile a checkpoint may begin to write that page, which
+// then has a whole image, or even end.
+Status PageStore::Read(View* view, uint32_t number, Page page) {
+  Sources sources;
+  for (std::optional<uint64_t> version_at_read;;) {
+    std::shared_ptr<LockedFile> file;
+    {
+      const MutexLock lock(&mutex_);
+      RETURN_IF_ERROR(failure_);
+      sources = SourcesOf(number, Find(*view, number));
+      INVARIANT(P14, sources.frozen_patch == nullptr || checkpoint_ != nullptr);
+      if (sources.whole != nullptr) break;
+      if (std::exchange(version_at_read, file_version_) == file_version_) {
+        RETURN_IF_ERROR(OpenStored(number, page));
+        break;
+      }
+      file = file_;
+    }
+    RETURN_IF_ERROR(file->ReadPage(number, page));
+  }
+  if (Status status = sources.whole ? sources.whole->Read(page) : Status::Ok(); !status.ok()) {
+    const MutexLock lock(&mutex_);
+    return Noted(std::move(status));
+  }
+  if (sources.frozen_patch) RETURN_IF_ERROR(sources.frozen_patch->patch()->ApplyTo(page));
+  return sources.changed_patch ? sources.changed_patch->patch()->ApplyTo(page) : Status::Ok();
+}
+
+void PageStore::Prefetch(std::span<const uint32_t> ascending) {
+  std::vector<uint32_t> stored;
+  std::shared_ptr<LockedFile> file;
+  size_t page_bytes = 0;
+  {
+    const MutexLock lock(&mutex_);
+    for (const uint32_t number : ascending) {
+      // The base of a patch was read a moment ago.
+      if (number < seals_.page_count() && Newest(number) == nullptr) stored.push_back(number);
+    }
+    file = file_;
+    page_bytes = extent_.page_bytes;
+  }
+  if (file != nullptr) file->Prefetch(stored, page_bytes);
+}
+
+}  // namespace clustor
