@@ -96,6 +96,11 @@ export class Applier {
     return this.#appliedTerm
   }
 
+  /** Whether the machine is a database, whose log may have groups (groups.ts). */
+  get takesGroups(): boolean {
+    return this.#groups !== null
+  }
+
   get sessions(): SessionTable {
     return this.#sessions
   }

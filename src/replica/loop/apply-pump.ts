@@ -4,6 +4,7 @@ import type { LogIndex } from '../../base/ids.js'
 import { asIndex } from '../../base/ids.js'
 import { entryKinds } from '../../raft/entry-range.js'
 import type { FrameBatch, ReplicaLog } from '../../wal/replica-log.js'
+import { ApplyPace } from './apply-pace.js'
 import { ApplyRetry } from './apply-retry.js'
 import type { FrameSource } from './frame-source.js'
 import type { MessageSender } from './message-sender.js'
@@ -58,6 +59,8 @@ export class ApplyPump {
   readonly retry = new ApplyRetry()
   readonly #parts: PumpParts
   readonly #ports: PumpPorts
+  /** Null for any machine but a database: its `apply` may have a fixed cost, which smaller batches would multiply. */
+  readonly #pace: ApplyPace | null
   #committedIndex: LogIndex
   #pauses: Pause[] = []
   /** Its index is Infinity until the entry is found. */
@@ -76,6 +79,7 @@ export class ApplyPump {
   constructor(parts: PumpParts, ports: PumpPorts) {
     this.#parts = parts
     this.#ports = ports
+    this.#pace = parts.applier.takesGroups ? new ApplyPace(parts.batchBytesMax) : null
     this.#committedIndex = parts.applier.appliedIndex
   }
 
@@ -114,7 +118,7 @@ export class ApplyPump {
   /** Applies what is committed, as far as it is at hand. */
   run(): void {
     const { applier } = this.#parts
-    let budget = this.#parts.batchBytesMax
+    let budget = this.#roundBytes
     while (!this.#busy && !this.#stopped) {
       this.#parts.reads.serve(applier.appliedIndex, applier.seenIndex)
       if (this.#startPauses() || applier.seenIndex >= this.#committedIndex) return
@@ -138,6 +142,10 @@ export class ApplyPump {
     this.#mark?.pause.reject(error)
     this.#mark = null
     this.#pauses = []
+  }
+
+  get #roundBytes(): number {
+    return this.#pace?.roundBytes ?? this.#parts.batchBytesMax
   }
 
   /** Where the next batch ends at the latest. */
@@ -219,7 +227,13 @@ export class ApplyPump {
   #feed(batch: FrameBatch): Promise<void> | undefined {
     const { applier, proposals } = this.#parts
     this.#fedMs = this.#ports.nowMs()
-    return applier.apply(batch, proposals.expectsAnswers ? proposals : null, this.retry.run)
+    const pending = applier.apply(
+      batch,
+      proposals.expectsAnswers ? proposals : null,
+      this.retry.run,
+    )
+    this.#pace?.noteBatch(batch.bytes.length, this.#ports.nowMs() - this.#fedMs)
+    return pending
   }
 
   #start(work: Promise<void>): void {
@@ -240,8 +254,7 @@ export class ApplyPump {
 
   async #readAndApply(next: LogIndex): Promise<void> {
     try {
-      const { source, batchBytesMax } = this.#parts
-      const batch = await source.read(next, this.#lastIndex, batchBytesMax)
+      const batch = await this.#parts.source.read(next, this.#lastIndex, this.#roundBytes)
       if (!this.#stopped && !this.#superseded && !this.#passesMark(batch)) await this.#feed(batch)
     } catch (error) {
       if (!this.#superseded) throw error
