@@ -89,7 +89,7 @@ Status BlockFile::Read(uint32_t index, Page block) {
         return DamagedFile("", "a page in a temporary file does not match its checksum");
       }
     }
-    const StatusOr<size_t> bytes = file_->ReadAt(uint64_t{slot} * block.size(), block);
+    const StatusOr<size_t> bytes = file_.ReadAt(uint64_t{slot} * block.size(), block);
     RETURN_IF_ERROR(bytes.status());
     byte_count = *bytes;
   }
@@ -117,7 +117,7 @@ uint64_t BlockFile::Bytes() {
 StatusOr<uint32_t> BlockFile::Store(uint32_t index, ConstPage stored) {
   const bool is_new = !HasFreeSlot();
   const uint32_t slot = is_new ? static_cast<uint32_t>(slots_.size()) : free_slots_.back();
-  RETURN_IF_ERROR(file_->WriteAt(slot * block_bytes_, stored));
+  RETURN_IF_ERROR(file_.WriteAt(slot * block_bytes_, stored));
   if (is_new) {
     slots_.push_back(index);
   } else {
@@ -145,7 +145,7 @@ bool BlockFile::MoveLastBlock() {
   if (!HasFreeSlot()) return false;
   const uint32_t index = slots_.back();
   buffer_.resize(block_bytes_);
-  if (!file_->ReadAt(blocks_[index].slot * block_bytes_, buffer_).ok()) return false;
+  if (!file_.ReadAt(blocks_[index].slot * block_bytes_, buffer_).ok()) return false;
   const StatusOr<uint32_t> slot = Store(index, buffer_);
   if (slot.ok()) FreeSlot(std::exchange(blocks_[index].slot, *slot));
   return slot.ok();
@@ -153,7 +153,7 @@ bool BlockFile::MoveLastBlock() {
 
 void BlockFile::Shrink() {
   const uint64_t bytes = slots_.size() * block_bytes_;
-  if (bytes < file_bytes_ && file_->Truncate(bytes).ok()) file_bytes_ = bytes;
+  if (bytes < file_bytes_ && file_.Truncate(bytes).ok()) file_bytes_ = bytes;
 }
 
 }  // namespace clustor

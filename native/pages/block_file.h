@@ -13,6 +13,7 @@
 #include "crypto/aead.h"
 #include "os/env.h"
 #include "os/mutex.h"
+#include "pages/buffered_file.h"
 #include "pages/page_format.h"
 
 namespace clustor {
@@ -63,7 +64,7 @@ class BlockFile {
   bool MoveLastBlock() EXCLUDES(mutex_);
   void Shrink() REQUIRES(mutex_);
 
-  const std::unique_ptr<File> file_;
+  BufferedFile file_;
   Mutex mutex_;
   std::optional<AesGcm> cipher_ GUARDED_BY(mutex_);
   uint64_t write_count_ GUARDED_BY(mutex_) = 0;

@@ -1,4 +1,5 @@
 // PageStore: finds a view's version of a page, and reads it.
+#include <algorithm>
 #include <utility>
 
 #include "pages/checkpoint.h"
@@ -49,7 +50,7 @@ Status PageStore::Read(View* view, uint32_t number, Page page) {
       }
       file = file_;
     }
-    RETURN_IF_ERROR(file->ReadPage(number, page));
+    RETURN_IF_ERROR(view->ReadStored(*file, *version_at_read, number, page));
   }
   if (Status status = sources.whole ? sources.whole->Read(page) : Status::Ok(); !status.ok()) {
     const MutexLock lock(&mutex_);
@@ -57,6 +58,17 @@ Status PageStore::Read(View* view, uint32_t number, Page page) {
   }
   if (sources.frozen_patch) RETURN_IF_ERROR(sources.frozen_patch->patch()->ApplyTo(page));
   return sources.changed_patch ? sources.changed_patch->patch()->ApplyTo(page) : Status::Ok();
+}
+
+// A run may include pages that a checkpoint is writing. Those have images until the version
+// changes.
+Status PageStore::View::ReadStored(const LockedFile& file, uint64_t file_version, uint32_t number,
+                                   Page page) {
+  if (std::exchange(read_version_, file_version) != file_version) read_ahead_.Forget();
+  const StatusOr<size_t> bytes =
+      read_ahead_.ReadAt(file.get(), uint64_t{number} * page.size(), page);
+  if (bytes.ok()) std::ranges::fill(page.subspan(*bytes), std::byte{0});
+  return bytes.status();
 }
 
 void PageStore::Prefetch(std::span<const uint32_t> ascending) {

@@ -28,6 +28,7 @@
 #include "pages/page_format.h"
 #include "pages/page_image.h"
 #include "pages/position_page.h"
+#include "pages/read_ahead.h"
 #include "pages/seal_table.h"
 
 namespace clustor {
@@ -105,11 +106,16 @@ class PageStore : public std::enable_shared_from_this<PageStore> {
     friend class PageLog;
 
     Status ReadPage(uint32_t number, Page page);
+    // As LockedFile::ReadPage.
+    Status ReadStored(const LockedFile& file, uint64_t file_version, uint32_t number, Page page);
     Status WriteTo(Layer* layer, uint64_t offset, ConstPage page);
 
     const std::shared_ptr<PageStore> store_;
     const bool is_ahead_;
     std::optional<Layer> transaction_;
+    ReadAhead read_ahead_;
+    // The `file_version_` of what has been read ahead.
+    uint64_t read_version_ = 0;
     // The rest is changed only under the store's mutex.
     Extent extent_;
     uint64_t commit_count_ = 0;

@@ -109,6 +109,52 @@ TEST(PageSpace, AViewKeepsAtMostOneCopyOfTheDatabase) {
   CHECK(Shows(&view, seen));
 }
 
+TEST(PageRuns, ALargeWriteAndAScanTakeFewCalls) {
+  constexpr size_t kPageCount = 4096;
+  Random random(1);
+  FaultEnv env;
+  const std::shared_ptr<PageStore> store = OpenStore(&env, Secrecy::kReadable).value();
+  Database model;
+  CHECK_OK(Commit(store, &model, 3 * kPageCount, &random));
+  CHECK_OK(MakeCheckpoint(store.get()));
+
+  PageStore::View view(store);
+  CHECK(Shows(&view, model));
+
+  // The first mebibyte of a temporary file is written page by page.
+  CHECK(env.calls(Call::kWrite) < 1024 + kPageCount / 20);
+  CHECK(env.calls(Call::kRead) < kPageCount / 20);
+}
+
+TEST(PageRuns, ALargeTemporaryFileKeepsItsBlocksThroughFullDisksAndCompaction) {
+  Random random(1);
+  FaultEnv env;
+  env.EndTrace();
+  const auto file = BlockFile::CreateBeside(&env, kDatabase, Secrecy::kReadable).value();
+  std::vector<std::pair<uint32_t, Database>> blocks;
+  Database block(16 * 1024);
+  for (int round = 0; round < 30; ++round) {
+    if (random() % 3 == 0) env.FailCall(Call::kWrite, 1 + random() % 8, ENOSPC, true, 5000);
+    for (const size_t count = 70 + random() % 60; blocks.size() < count;) {
+      FillPage(block, &random);
+      const StatusOr<uint32_t> index = file->Add(block);
+      if (!index.ok()) break;
+      blocks.emplace_back(*index, block);
+    }
+    for (const auto& [index, expected] : blocks) {
+      CHECK_OK(file->Read(index, block));
+      CHECK(block == expected);
+    }
+    env.ClearFaults();
+    for (uint64_t count = random() % 20; count > 0 && !blocks.empty(); --count) {
+      const auto removed = blocks.begin() + static_cast<ptrdiff_t>(random() % blocks.size());
+      file->Remove(removed->first);
+      blocks.erase(removed);
+    }
+    if (random() % 2 == 0) file->Compact();
+  }
+}
+
 TEST(PageSpace, TheMeasureOfACallIsCloseToItsEncoding) {
   Random random(1);
   FaultEnv env;
