@@ -24,6 +24,8 @@ constexpr std::string_view kHiddenPragmas =
     " data_store_directory database_list lock_proxy_file temp_store_directory ";
 // These show raw pages, and the SQL of other callers.
 constexpr std::string_view kHiddenTables = " sqlite_dbpage sqlite_stmt pragma_database_list ";
+// The triggers of src/sqlite/guard/clock-guard.ts call these within a caller's statement.
+constexpr std::string_view kTriggerFunctions = " _clustor_reads_clock _clustor_unchecked ";
 
 std::string Lowercase(const char* text) {
   std::string lower(text == nullptr ? "" : text);
@@ -67,8 +69,9 @@ std::string RefusalOf(CallGuard* guard, int action, const char* first, const cha
     case SQLITE_PRAGMA:
       return AllowsPragma(guard, name, second != nullptr) ? "" : "PRAGMA " + name;
     case SQLITE_FUNCTION: {
-      // It returns and accepts addresses in the node's memory.
       const std::string function = Lowercase(second);
+      if (IsListed(kTriggerFunctions, function)) return "";
+      // It returns and accepts addresses in the node's memory.
       return function == "fts3_tokenizer" || IsReserved(function) ? function : "";
     }
     case SQLITE_INSERT:

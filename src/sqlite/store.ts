@@ -102,7 +102,7 @@ export class SqliteStore implements DiskStore {
 
   /** For a trial of a migration where the log carries pages. Close it afterwards. @throws StorageFault */
   openTrial(): WritingConnection {
-    return this.#own(() => new WritingConnection(this.file.open.connect(), 'discarded'))
+    return this.#own(() => new WritingConnection(this.file.connectionSource, 'discarded'))
   }
 
   /** Call it after a full disk, before the next attempt. Copies and digests keep old pages on the disk, so they give way to writes. */

@@ -82,13 +82,25 @@ export function declareUnknownFunctions(connection: SqliteConnection, target = c
 export function assertIntact(connection: SqliteConnection): void {
   const check = (pragma: string): boolean =>
     runsWithoutUserCode(() => {
-      const [finding] = prepareExact(connection, `PRAGMA ${pragma}`).get() as [string]
+      const finding = firstFinding(connection, pragma)
       if (finding !== 'ok') throw new Error(`it is damaged (${finding.replace(/\s+/g, ' ')})`)
     })
   if (check('integrity_check(1)')) return
   for (const name of columnOf(connection, "SELECT name FROM sqlite_schema WHERE type = 'table'")) {
     const table = quoteName(String(name))
     if (!check(`integrity_check(${table})`)) check(`quick_check(${table})`)
+  }
+}
+
+/** Plain SQLite cannot evaluate a CHECK constraint that reads the clock. */
+function firstFinding(connection: SqliteConnection, pragma: string): string {
+  const run = (): string => (prepareExact(connection, `PRAGMA ${pragma}`).get() as [string])[0]
+  try {
+    return run()
+  } catch (error) {
+    if (!/^non-deterministic use of .* in a CHECK/.test(messageOf(error))) throw error
+    connection.exec('PRAGMA ignore_check_constraints = ON')
+    return run()
   }
 }
 

@@ -47,7 +47,7 @@ export class PagedFile implements DatabaseFile {
     this.#ports = ports
     this.#store = store
     this.format = format
-    this.log = new PageLog(store, () => this.connect())
+    this.log = new PageLog(store, this)
     try {
       this.#inode = inodeOf(path)
       this.database = new OpenDatabase(
@@ -93,6 +93,10 @@ export class PagedFile implements DatabaseFile {
       connection.close()
       throw error
     }
+  }
+
+  connectToMemory(): SqliteConnection {
+    return this.#ports.driver.connect(':memory:')
   }
 
   noteCommit(): void {

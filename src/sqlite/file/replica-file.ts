@@ -17,6 +17,7 @@ import { inMemoryDirectory, StorageFault } from '../../machine/storage/storage.j
 import { freeBytesBeside } from './checkpoints.js'
 import type { DatabaseFile, ReadTransaction } from './database-file.js'
 import { closeConnection, Driver } from '../driver/extension.js'
+import type { ConnectionSource } from '../page-log/writing-connection.js'
 import type { Connect } from '../driver/extension.js'
 import {
   copySealed,
@@ -188,6 +189,13 @@ export class ReplicaFile implements FileCare {
   assertIntact(): void {
     const damage = this.inspect()
     if (damage !== null) throw new ClustorError('ERR_SNAPSHOT_UNAVAILABLE', damage)
+  }
+
+  get connectionSource(): ConnectionSource {
+    return {
+      connect: () => this.open.connect(),
+      connectToMemory: () => this.#driver.connect(':memory:'),
+    }
   }
 
   /** A read transaction on a connection of its own. It also ends with the signal, since its reader may never come back. */

@@ -18,6 +18,7 @@ import type { DriverStatement, RowMode } from '../driver/compiled-statement.js'
 import type { SqlDatabase } from '../../machine/storage/sql-database.js'
 import type { SqliteConnection } from '../driver/connection.js'
 import type { Authorizer } from './authorizer.js'
+import type { ClockChecks } from './clock-checks.js'
 import type { FunctionGuard } from './function-guard.js'
 import { optimizingAllTables, refreshFullTextIndexes } from './maintenance-pragmas.js'
 import type { MigrationSession } from './migration-session.js'
@@ -59,6 +60,8 @@ interface GuardParts {
   readonly writer?: WriterState
   /** Checks the user's functions on such a connection. */
   readonly functions?: FunctionGuard
+  /** For the writer of a page log. */
+  readonly clockChecks?: ClockChecks
   /** Takes the place of the rules in sql-rules.ts. */
   readonly authorizer?: Authorizer | null
 }
@@ -74,6 +77,7 @@ export class GuardedDatabase implements StatementRunner {
   readonly #connection: SqliteConnection
   readonly #writer: WriterState | undefined
   readonly #functions: FunctionGuard | undefined
+  readonly #clockChecks: ClockChecks | undefined
   readonly #authorizer: Authorizer | null
   readonly #statements = new Map<string, CompiledStatement>()
   readonly #database = userDatabase(this)
@@ -87,7 +91,11 @@ export class GuardedDatabase implements StatementRunner {
   /** Runs statements that `call` has already checked. */
   readonly #direct = { compile: this.compile.bind(this), call: this.#run.bind(this) }
 
-  constructor(connection: SqliteConnection, { writer, functions, authorizer = null }: GuardParts) {
+  constructor(
+    connection: SqliteConnection,
+    { writer, functions, clockChecks, authorizer = null }: GuardParts,
+  ) {
+    this.#clockChecks = clockChecks
     this.#writer = writer
     this.#functions = functions
     this.#authorizer = authorizer
@@ -165,6 +173,7 @@ export class GuardedDatabase implements StatementRunner {
       return new CompiledStatement(this.#connection, rewritten ?? sql, { parsed, control })
     }
     const statement = this.#guard((use) => {
+      this.#clockChecks?.beforeCompile()
       this.#writer?.refreshStatistics(this.#rules)
       // The commands of a state machine have a fingerprint, and must replay as they always have.
       if (this.#writer === undefined || use.scope?.fingerprint !== undefined) return prepare()
@@ -254,6 +263,7 @@ export class GuardedDatabase implements StatementRunner {
 
   #beforeRun(use: Use, kind: StatementKind): void {
     const [first] = kind.parsed
+    if (first !== undefined) this.#clockChecks?.beforeStatement(first)
     if (this.#functions === undefined || first === undefined) this.#prepareSchema(use, kind)
     else this.#functions.beforeStatement(first, () => this.#prepareSchema(use, kind))
   }

@@ -1,22 +1,11 @@
 /** Replaces SQLite's clock and random source with those of the command. */
 import { createHash } from 'node:crypto'
 
-import { isBytes } from '../../base/values.js'
 import type { WriteScope } from '../../machine/storage/storage.js'
 import type { SqliteConnection } from '../driver/connection.js'
-import { prepareOwn } from '../driver/own-statement.js'
+import { dateFunctionNames, DateFunctions } from './date-functions.js'
 import { RandomStream } from './random-stream.js'
 
-/** By function, the positions of its time values. The modifiers follow them. */
-const timePositions: Readonly<Record<string, readonly number[]>> = {
-  date: [0],
-  time: [0],
-  datetime: [0],
-  julianday: [0],
-  unixepoch: [0],
-  strftime: [1],
-  timediff: [0, 1],
-}
 /** By keyword, its part of `YYYY-MM-DD HH:MM:SS`. */
 const keywords = { current_date: [0, 10], current_time: [11, 19], current_timestamp: [0, 19] }
 const randomBytesMax = 1024 * 1024
@@ -42,18 +31,22 @@ export class AmbientFunctions {
   /** How often SQL has drawn a random value. */
   randomDrawCount = 0
   readonly #ports: FunctionPorts
-  readonly #statements = new Map<string, ReturnType<SqliteConnection['prepare']>>()
   #keywords: keyof typeof declarations | null = null
   #stream: RandomStream | null = null
 
   constructor(ports: FunctionPorts) {
-    const { writer } = ports
+    const { writer, calendar, scope, onClockRead } = ports
     this.#ports = ports
-    for (const name of Object.keys(timePositions)) {
-      writer.function(name, declarations.constant, (...given: unknown[]) =>
-        this.#evaluate(name, given),
-      )
-    }
+    const dates = new DateFunctions({
+      calendar,
+      rules: () => scope().rules,
+      now: () => {
+        onClockRead()
+        return this.#now()
+      },
+      onTimeZone: refuseTimeZone,
+    })
+    for (const name of dateFunctionNames) dates.define(writer, name)
     this.declareKeywords('varying')
     writer.function('random', declarations.varying, () => {
       this.randomDrawCount += 1
@@ -84,24 +77,6 @@ export class AmbientFunctions {
     this.#stream = null
   }
 
-  #evaluate(name: string, given: readonly unknown[]): unknown {
-    const { calendar, scope, onClockRead } = this.#ports
-    const isDecoded = given.some(hidesText) && scope().rules.guardsClock
-    const values = withoutClock(name, isDecoded ? given.map(asSqliteReads) : given, () => {
-      onClockRead()
-      return this.#now()
-    })
-    const sql = `SELECT ${name}(${values.map(() => '?').join()}) AS value`
-    const statement = this.#statements.get(sql) ?? prepareOwn(calendar, sql)
-    this.#statements.set(sql, statement)
-    const { value } = statement.get(...values) as { value: unknown }
-    // A driver turns every number into a REAL.
-    if (name !== 'unixepoch' || !Number.isInteger(value)) return value
-    const isReal =
-      values.some((each) => wordOf(each).startsWith('subsec')) && scope().rules.keepsSubsecondsReal
-    return isReal ? value : BigInt(value as number)
-  }
-
   #now(): string {
     this.clockReadCount += 1
     return new Date(this.#ports.scope().context.now).toISOString()
@@ -118,29 +93,11 @@ export class AmbientFunctions {
   }
 }
 
-/** SQLite also finds the word `now` in a blob, and before a NUL character. */
-const hidesText = (value: unknown): value is string | Uint8Array =>
-  typeof value === 'string' ? value.includes('\0') : isBytes(value)
-
-const asSqliteReads = (value: unknown): unknown =>
-  hidesText(value) ? Buffer.from(value).toString().split('\0')[0] : value
-
-function withoutClock(name: string, given: readonly unknown[], now: () => string): unknown[] {
-  const values = [...given]
-  const positions = timePositions[name] ?? []
-  const [first = 0] = positions
-  if (values.length === first || /^subsec(ond)?$/.test(wordOf(values[first]))) {
-    values.splice(first, 0, 'now')
-  }
-  for (const at of positions) if (wordOf(values[at]) === 'now') values[at] = now()
-  const zone = values.slice(first + 1).find((value) => /^(localtime|utc)$/.test(wordOf(value)))
-  if (zone === undefined) return values
+function refuseTimeZone(modifier: string): never {
   throw new TypeError(
-    `a command cannot use the modifier ${wordOf(zone)}: the time zone differs between replicas`,
+    `a command cannot use the modifier ${modifier}: the time zone differs between replicas`,
   )
 }
-
-const wordOf = (value: unknown): string => (typeof value === 'string' ? value.toLowerCase() : '')
 
 function blobBytesOf(count: unknown): number {
   const bytes = Math.max(1, Math.trunc(Number(count)) || 0)

@@ -14,9 +14,10 @@ export class IncomingDatabase {
   /** @param path of the file beside which its pages wait. */
   constructor(host: NativePageHost, path: string) {
     this.#store = this.#native.open(host, path, 'scratch')
-    this.log = new PageLog(this.#store, () => {
+    const refuse = (): never => {
       throw new TypeError('an incoming database runs no SQL')
-    })
+    }
+    this.log = new PageLog(this.#store, { connect: refuse, connectToMemory: refuse })
   }
 
   /** The committed database, as a peer would send it. */

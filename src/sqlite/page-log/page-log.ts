@@ -9,12 +9,12 @@ import { loadAddon } from '../../native/addon.js'
 import type { NativePageLog, NativePages, NativePageStore } from '../../native/pages.js'
 import { databaseFailed, StorageFault } from '../../machine/storage/storage.js'
 import type { FaultKind, LogPosition } from '../../machine/storage/storage.js'
-import type { SqliteConnection } from '../driver/connection.js'
 import { discardRules } from './discard-rules.js'
 import type { DiscardRule, PageEvent } from './discard-rules.js'
 import { PageWriter } from './page-writer.js'
 import type { Lease } from './page-writer.js'
 import { decodePosition, encodePosition, fileIdIn } from './position.js'
+import type { ConnectionSource } from './writing-connection.js'
 
 /** What some calls have changed. It takes effect as a whole. */
 export interface Write {
@@ -60,11 +60,11 @@ export class PageLog {
   /** The index of the last piece that the log has brought, while its write is staged. */
   #receivedIndex: number | null = null
 
-  constructor(store: NativePageStore, connect: () => SqliteConnection) {
+  constructor(store: NativePageStore, source: ConnectionSource) {
     const { position } = this.#native.status(store)
     this.#store = store
     this.#log = this.#native.openLog(store)
-    this.#writer = new PageWriter(this.#log, connect)
+    this.#writer = new PageWriter(this.#log, source)
     this.position = decodePosition(position)
     this.#fileId = fileIdIn(position)
   }

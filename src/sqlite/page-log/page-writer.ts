@@ -8,9 +8,9 @@ import { invariant } from '../../base/invariant.js'
 import { loadAddon } from '../../native/addon.js'
 import type { NativePageLog } from '../../native/pages.js'
 import { StorageFault } from '../../machine/storage/storage.js'
-import type { SqliteConnection } from '../driver/connection.js'
 import { own } from '../driver/sql-errors.js'
 import { WritingConnection } from './writing-connection.js'
+import type { ConnectionSource } from './writing-connection.js'
 
 /** What a write has changed besides rows, so that replicas know what to read again. */
 export const changeFlags = { schema: 1, header: 2, timers: 4, events: 8 } as const
@@ -74,7 +74,7 @@ class Call implements WriteCall {
 export class PageWriter {
   readonly #native = loadAddon().pages
   readonly #log: NativePageLog
-  readonly #connect: () => SqliteConnection
+  readonly #source: ConnectionSource
   #state: State = 'closed'
   #connection: WritingConnection | null = null
   #lease: { isValid: boolean } | null = null
@@ -82,9 +82,9 @@ export class PageWriter {
   /** Of the calls that were kept since the last layer; null without any. */
   #keptFlags: number | null = null
 
-  constructor(log: NativePageLog, connect: () => SqliteConnection) {
+  constructor(log: NativePageLog, source: ConnectionSource) {
     this.#log = log
-    this.#connect = connect
+    this.#source = source
   }
 
   /** Whether calls have been kept that are in no layer yet. */
@@ -146,7 +146,7 @@ export class PageWriter {
 
   #open(): WritingConnection {
     try {
-      this.#connection = own(() => new WritingConnection(this.#connect(), 'ahead'))
+      this.#connection = own(() => new WritingConnection(this.#source, 'ahead'))
     } catch (cause) {
       // For example, the process has no file descriptor left. Another replica may lead meanwhile.
       const { kind, message } = cause as StorageFault

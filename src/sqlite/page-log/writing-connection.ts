@@ -14,6 +14,7 @@ import { asFault, outcomeOf, own, resultCodeOf } from '../driver/sql-errors.js'
 import { ThreadConnection } from '../driver/thread-connection.js'
 import { withWatchdog } from '../driver/watchdog.js'
 import { Authorizer } from '../guard/authorizer.js'
+import { ClockChecks } from '../guard/clock-checks.js'
 import { deferredKeyError, findDeferredKey } from '../guard/deferred-keys.js'
 import type { KeyMode } from '../guard/foreign-keys.js'
 import { GuardedDatabase } from '../guard/guarded-database.js'
@@ -22,6 +23,14 @@ import type { SqlWriteScope } from '../guard/write-scope.js'
 
 /** How a caller's SQL runs. */
 export type CallerScope = Pick<SqlWriteScope, 'observer' | 'timeoutMs' | 'ownsTransactions'>
+
+/** Opens connections with the user's `connect`. */
+export interface ConnectionSource {
+  /** To the page store. */
+  connect(): SqliteConnection
+  /** To an empty database in memory. */
+  connectToMemory(): SqliteConnection
+}
 
 /** Its journal serves only rollbacks, so there is nothing to sync. */
 const setUp = `
@@ -44,6 +53,7 @@ export class WritingConnection {
   readonly #connection: SqliteConnection
   readonly #handle: NativeConnection
   readonly #callers: GuardedDatabase
+  readonly #clockChecks: ClockChecks
   readonly #statements = new Map<string, DriverStatement>()
   #thread: BackgroundConnection | null = null
   #nowMs = 0
@@ -54,9 +64,16 @@ export class WritingConnection {
   #hasLastRowId = false
   #hasDeferredKeys: boolean | null = null
 
-  /** @param connection of a page store; it is closed if this throws.
-   *  @param commits whether its commits are kept, as layers. Otherwise the store discards them. */
-  constructor(connection: SqliteConnection, commits: 'ahead' | 'discarded') {
+  /** @param commits whether its commits are kept, as layers. Otherwise the store discards them. */
+  constructor(source: ConnectionSource, commits: 'ahead' | 'discarded') {
+    const connection = source.connect()
+    const clockChecks = new ClockChecks({
+      writer: connection,
+      openCalendar: () => source.connectToMemory(),
+      nowMs: () => this.#nowMs,
+      asEngine: (run) => this.#asEngine(run),
+    })
+    this.#clockChecks = clockChecks
     this.#connection = connection
     this.#handle = handleOf(connection) as NativeConnection
     try {
@@ -64,10 +81,13 @@ export class WritingConnection {
         throw new TypeError('connect has left a transaction or a statement open')
       connection.exec(setUp)
       liftSizeLimit(connection)
-      this.#callers = new GuardedDatabase(connection, { authorizer: Authorizer.of(connection) })
+      clockChecks.load()
+      const authorizer = Authorizer.of(connection)
+      this.#callers = new GuardedDatabase(connection, { authorizer, clockChecks })
       // What `connect` has done belongs to no call.
       this.#native.takeActivity(this.#handle)
     } catch (error) {
+      clockChecks.close()
       connection.close()
       throw error
     }
@@ -135,11 +155,13 @@ export class WritingConnection {
       this.#callers.hasChangedSchema || (this.#activity & activities.changedSchemaCookie) !== 0
     this.#callers.hasChangedSchema = false
     if (hasChangedSchema) this.#hasDeferredKeys = null
+    if (hasChangedSchema && this.#clockChecks.hasReplacements) this.isSpent = true
     return hasChangedSchema
   }
 
   /** Its statements write no temporary file, and no page before their commit. */
   workInMemory(): void {
+    this.#clockChecks.releaseSchema()
     this.exec('PRAGMA temp_store = MEMORY; PRAGMA cache_spill = OFF')
     this.isSpent = true
   }
@@ -198,6 +220,7 @@ export class WritingConnection {
 
   /** A connection on a thread that sees and commits what this one does, which must not be used meanwhile. Null if there can be none. */
   openThread(assertWanted: BackgroundOptions['assertWanted']): BackgroundConnection | null {
+    this.#clockChecks.releaseSchema()
     // The thread takes over the clock of the last call.
     this.#setGuard(true)
     this.#setGuard(false)
@@ -263,11 +286,13 @@ export class WritingConnection {
   close(): void {
     this.#thread?.close()
     closeConnection(this.#connection)
+    this.#clockChecks.close()
   }
 
   #takeActivity(): void {
     this.#activity |= this.#native.takeActivity(this.#handle)
-    if ((this.#activity & uncleanActivities) !== 0) this.isSpent = true
+    if ((this.#activity & uncleanActivities) !== 0 || this.#clockChecks.isOutdated)
+      this.isSpent = true
   }
 
   #prepared(sql: string): DriverStatement {
