@@ -17,7 +17,7 @@ import type { ControlOutcome } from './control-outcome.js'
 import type { ControlNode, ControlState } from './control-state.js'
 import { beginEpoch } from './control-epochs.js'
 import type { KnownMember } from './known-member.js'
-import { gateClosedText, gateOfChange } from './gates.js'
+import { gateClosedText, gateOfChange, hasLegacyDatabases } from './gates.js'
 import type { Gate } from './gates.js'
 import { changeOverrides, hasExpired, isSameScope, overridesMax } from './overrides.js'
 import { noteProofs } from './proofs.js'
@@ -93,8 +93,20 @@ function applyChange(state: ControlState, { change, atMs }: ControlCommand): Con
     case 'revoke':
       return revoke(state, change, atMs)
     case 'open-gate':
-      return accept(state, { gates: [...new Set([...state.gates, change.gate])] })
+      return openGate(state, change.gate)
   }
+}
+
+function openGate(state: ControlState, gate: string): ControlOutcome {
+  const gates = [...new Set([...state.gates, gate])]
+  if (gate !== 'compatibility-marks' || !hasLegacyDatabases(state.gates))
+    return accept(state, { gates })
+  const mark = <Partition>(each: Partition): Partition => ({ ...each, isLegacy: true })
+  return accept(state, {
+    gates,
+    partitions: state.partitions.map(mark),
+    deleted: state.deleted.map(mark),
+  })
 }
 
 function found(state: ControlState, change: ChangeOf<'found'>): ControlOutcome {

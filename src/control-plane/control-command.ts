@@ -217,6 +217,7 @@ export function readControlPartition(value: unknown): ControlPartition {
       map['holders'] === undefined
         ? { replicas: founders, index: 0 }
         : readHolders(readRecord(map['holders'])),
+    ...(map['isLegacy'] === true && { isLegacy: true }),
   }
 }
 

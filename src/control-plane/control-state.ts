@@ -26,6 +26,8 @@ export interface ControlPartition {
   /** Rises whenever other nodes are to hold it. */
   readonly routingEpoch: number
   readonly holders: Holders
+  /** Set if it existed when an upgrade straight from 0.4.0 or earlier was finalized. */
+  readonly isLegacy?: true
 }
 
 /** Who belonged to a partition when its leader told it last. Whoever does keeps its copy, wanted or not. */

@@ -53,11 +53,20 @@ export const gateTable = {
     'A node asks the voters of a database for disk space before it logs a large write.',
   'transaction-limits':
     'A leader tells the node that holds the write lock whether another writer waits, and takes a large request of a library in chunks.',
+  // Gates open in alphabetical order, and this one must open before `data-origins`.
+  'compatibility-marks':
+    '`_control` records which partitions come straight from 0.4.0 or earlier, for the option `sqlCompatibility`.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type Gate = keyof typeof gateTable
 
 export const ownGates = Object.keys(gateTable) as readonly Gate[]
+
+/** Whether a cluster with these gates can have databases, and has never finalized an upgrade beyond 0.4.0. */
+export const hasLegacyDatabases = (gates: readonly string[]): boolean =>
+  gates.includes('databases') &&
+  !gates.includes('data-origins') &&
+  !gates.includes('compatibility-marks')
 
 /** Known only to nodes with the option `adopt`: `_control` may hold partitions that are older than itself. */
 export const adoptionGate = 'adoption'

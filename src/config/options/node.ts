@@ -83,6 +83,12 @@ export const nodeRows = {
     ['auto', 'encrypted', 'checksummed', 'wal'],
     'The format of SQLite files. auto: checksummed, but a new file is encrypted if the node has keys. wal: a plain file that other programs can read without lag.',
   ),
+  sqlCompatibility: choice(
+    'node',
+    'auto',
+    ['auto', 'legacy', 'current'],
+    'legacy: libraries and subscribers of a database get the behavior of 0.4.0, such as its checks of foreign keys and padded base64. auto: legacy for a database that was upgraded straight from 0.4.0 or earlier.',
+  ),
   logStatements: switched(
     'node',
     true,

@@ -9,8 +9,9 @@ import type { StepError } from '../statements/steps.js'
 import { newBaton, stateOfBaton } from './baton.js'
 import { UndecidedWrites } from '../sessions/undecided-writes.js'
 import { Connection } from '../sessions/connection.js'
+import { Compatibility } from './compatibility.js'
 import { EarlyCloseCheck } from './early-close.js'
-import { JsonWriter } from './json-writer.js'
+import { hasBlob, JsonWriter } from './json-writer.js'
 import { cursorEntriesOf, ProtocolError, readList, readObject, readText } from './messages.js'
 import type { Json } from './messages.js'
 import { RemoteDatabase } from '../sessions/remote-database.js'
@@ -60,6 +61,7 @@ export class HranaServer {
   readonly #settings: Partial<ReadSettings>
   /** By client. Those without a name cannot be told apart, and share the entry of this server. */
   readonly #undecided = new WeakMap<SharedState | HranaServer, UndecidedWrites>()
+  readonly #compatibility: Compatibility
   readonly #onlyClient: SharedState | undefined
   /** By their name in the path, with the one that was used last at the end. */
   readonly #clients = new Map<string, SharedState>()
@@ -75,6 +77,7 @@ export class HranaServer {
   constructor(partition: SqlPartition, { hasOneClient = false, ...settings }: HranaOptions = {}) {
     this.#partition = partition
     this.#settings = settings
+    this.#compatibility = new Compatibility(new RemoteDatabase(partition, settings))
     this.#onlyClient = hasOneClient ? new SharedState() : undefined
   }
 
@@ -101,6 +104,8 @@ export class HranaServer {
       const request = parse(body)
       const client = name === undefined ? this.#onlyClient : this.#clientNamed(name)
       const label = name === undefined ? sender : [name, sender].filter(Boolean).join(' at ')
+      if (client?.current.areKeysOff === true && (await this.#resetsForeignKeys(client)))
+        client.current = { ...client.current, areKeysOff: false }
       const stream = this.#take(request['baton'] ?? null, client, label)
       return { status: 200, body: await this.#serve(stream, request, route, client, clientVersion) }
     } catch (error) {
@@ -162,14 +167,37 @@ export class HranaServer {
       throw error
     } finally {
       this.#busyCount -= 1
-      if (stream.connection.mode === 'autocommit') passStateOn(stream, client)
+      if (stream.connection.mode === 'autocommit') await this.#passStateOn(stream, client)
     }
   }
 
+  /** Call it outside a transaction, whose pragmas and counters must not reach the other calls of its client before it ends. */
+  async #passStateOn(stream: Stream, client: SharedState | undefined): Promise<void> {
+    const [before, after] = [stream.settledState, stream.connection.state]
+    stream.settledState = after
+    client?.merge(before, after)
+    if (!after.areKeysOff || before.areKeysOff || (await this.#resetsForeignKeys(client))) return
+    if (client !== undefined || stream.isClosed)
+      warnOnce(keyWarnings[client === undefined ? 'ends' : 'lasts'], 'CLUSTOR_FOREIGN_KEYS')
+  }
+
+  /** Whether each stream of a client begins with foreign keys on, as in 0.4.0. A client with a name has asked to keep its pragmas. */
+  async #resetsForeignKeys(client: SharedState | undefined): Promise<boolean> {
+    if (client === undefined || client !== this.#onlyClient) return false
+    await this.#compatibility.learn()
+    return this.#compatibility.isLegacy === true
+  }
+
+  async #padsBlobsOf(result: unknown): Promise<boolean> {
+    if (this.#compatibility.isLegacy === null && hasBlob(result)) await this.#compatibility.learn()
+    return this.#compatibility.isLegacy === true
+  }
+
   async #runCursor(stream: Stream, { batch }: Json, writer: JsonWriter): Promise<void> {
-    const entries = cursorEntriesOf(await stream.runBatch(batch))
+    const outcomes = await stream.runBatch(batch)
+    writer.padsBase64 = await this.#padsBlobsOf(outcomes)
     writer.raw(`{"baton":${this.#keep(stream)},"base_url":null}\n`)
-    for (const entry of entries) {
+    for (const entry of cursorEntriesOf(outcomes)) {
       writer.value(entry)
       writer.raw('\n')
     }
@@ -188,9 +216,11 @@ export class HranaServer {
       earlyClose.check(request['type'])
       const isRefused = writer.byteCount > responseBytesMax && request['type'] !== 'close'
       if (at > 0) writer.raw(',')
-      writer.value(
-        isRefused ? { type: 'error', error: responseFull } : await stream.answer(request),
-      )
+      const result = isRefused
+        ? { type: 'error', error: responseFull }
+        : await stream.answer(request)
+      writer.padsBase64 = await this.#padsBlobsOf(result)
+      writer.value(result)
     }
     writer.raw(`],"baton":${this.#keep(stream)},"base_url":null}`)
   }
@@ -230,6 +260,7 @@ export class HranaServer {
     const undecided = this.#undecided.get(client ?? this) ?? new UndecidedWrites(this.#partition)
     this.#undecided.set(client ?? this, undecided)
     const database = new RemoteDatabase(this.#partition, this.#settings, sender, undecided)
+    database.onQuery = this.#compatibility.note
     const connection = new Connection(database, state.session)
     if (state.hasTransaction) connection.resumeLostTransaction(expired)
     return new Stream(connection)
@@ -260,15 +291,6 @@ export class HranaServer {
     }
     return `"${baton}"`
   }
-}
-
-/** Call it outside a transaction, whose pragmas and counters must not reach the other calls of its client before it ends. */
-function passStateOn(stream: Stream, client: SharedState | undefined): void {
-  const [before, after] = [stream.settledState, stream.connection.state]
-  stream.settledState = after
-  client?.merge(before, after)
-  if (after.areKeysOff && !before.areKeysOff && (client !== undefined || stream.isClosed))
-    warnOnce(keyWarnings[client === undefined ? 'ends' : 'lasts'], 'CLUSTOR_FOREIGN_KEYS')
 }
 
 export const responseOf = ({ status, code, message }: ProtocolError): HranaResponse => ({

@@ -1,5 +1,6 @@
 /** Writes a response in pieces, which leave the heap at once. As one string, a result would take several times its size there. */
 import { escapeLineSeparators } from '../../base/json-line.js'
+import { isBytes } from '../../base/values.js'
 import type { SqlValue } from '../statements/steps.js'
 
 /** A row, whose values are written as Hrana's. */
@@ -17,6 +18,8 @@ const pieceLength = 48 * 1024
 export class JsonWriter {
   /** Of the pieces that have left the heap. */
   byteCount = 0
+  /** libSQL's server sends no padding, and its Go client reads a padded blob as NULL. */
+  padsBase64 = false
   readonly #pieces: Buffer[] = []
   #text = ''
 
@@ -69,10 +72,15 @@ export class JsonWriter {
         this.raw(
           isText
             ? JSON.stringify(value.slice(at, at + pieceLength)).slice(1, -1)
-            : unpaddedBase64(value.subarray(at, at + pieceLength)),
+            : this.#base64(value.subarray(at, at + pieceLength)),
         )
       this.raw('"}')
     }
+  }
+
+  #base64(bytes: Uint8Array): string {
+    const text = Buffer.from(bytes).toString('base64')
+    return this.padsBase64 ? text : text.slice(0, Math.ceil((4 * bytes.length) / 3))
   }
 
   #flush(): void {
@@ -87,8 +95,7 @@ export class JsonWriter {
 const floatOf = (value: number): string =>
   Number.isFinite(value) ? String(value) : `${Math.sign(value)}e999`
 
-/** libSQL's server sends no padding, and its Go client reads a padded blob as NULL. */
-const unpaddedBase64 = (bytes: Uint8Array): string =>
-  Buffer.from(bytes)
-    .toString('base64')
-    .slice(0, Math.ceil((4 * bytes.length) / 3))
+export const hasBlob = (value: unknown): boolean =>
+  typeof value === 'object' &&
+  value !== null &&
+  (isBytes(value) || Object.values(value).some(hasBlob))

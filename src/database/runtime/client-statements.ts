@@ -14,6 +14,7 @@ import { readAlone, Snapshots } from './snapshots.js'
 
 interface Host extends Pick<ExecutionHost, 'isActive' | 'unavailableError'> {
   readonly statementTimeoutMs: number
+  readonly isLegacy: boolean
   readonly node: { reportsWrites(): boolean } | null
 }
 
@@ -74,7 +75,8 @@ export class ClientStatements {
     const { unavailableError } = this.#host
     if (unavailableError !== null) throw unavailableError
     try {
-      return timeCall(this.#machine, 'query', 'SQL query', () => this.#read(list, timeoutMs))
+      const reply = timeCall(this.#machine, 'query', 'SQL query', () => this.#read(list, timeoutMs))
+      return this.#host.isLegacy ? { ...reply, isLegacy: true } : reply
     } catch (cause) {
       if (cause instanceof CallStopped)
         return new ClustorError(cause.code, cause.sentenceFor('the query'))

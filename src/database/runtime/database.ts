@@ -91,6 +91,8 @@ export interface NodePorts extends Pick<SwitchHost, 'firstLog'> {
   isStopped(): boolean
   /** The least time that a command with an idempotency key gets, whatever its caller's timeout. */
   keyedTimeoutMs(): number
+  /** Whether the option `sqlCompatibility` gives this database the behavior of 0.4.0. */
+  isLegacy(): boolean
   /** Whether the gate `data-origins` is open. */
   recordsOrigins(): boolean
   /** Whether the gate `function-writes` is open. */
@@ -159,6 +161,10 @@ export class Database implements DatabasePart, StatementLogHost, PageHost, Switc
 
   get space(): PageHost['space'] {
     return this.node?.turns.space ?? null
+  }
+
+  get isLegacy(): boolean {
+    return this.node?.isLegacy() ?? false
   }
 
   get takesNotes(): boolean {

@@ -69,6 +69,8 @@ const sqliteCodes: Partial<Record<ErrorCode, string>> = {
 }
 
 export class RemoteDatabase {
+  /** Gets the reply to each query. */
+  onQuery: ((reply: StepOutcomes) => void) | undefined
   readonly #partition: SqlPartition
   readonly #settings: ReadSettings
   readonly #client: string | undefined
@@ -89,6 +91,12 @@ export class RemoteDatabase {
   }
 
   async query(list: StepList): Promise<StepOutcomes> {
+    const reply = await this.#query(list)
+    this.onQuery?.(reply)
+    return reply
+  }
+
+  async #query(list: StepList): Promise<StepOutcomes> {
     const partition = this.#partition
     const { staleMs } = this.#settings
     const options =

@@ -21,6 +21,7 @@ import {
   transactionName,
 } from '../statements/transactions.js'
 import type { LossCause } from '../statements/transactions.js'
+import { assertNoOrphans } from '../statements/orphans.js'
 import { replayWrite } from './logged-writes.js'
 import type { LoggedWrite } from '../entries/logged-write.js'
 import { StatementContext, WriteRecorder } from './write-recorder.js'
@@ -183,12 +184,3 @@ export const transactionTooLarge = (): ClustorError =>
     'ERR_TOO_LARGE',
     'the writes of the transaction exceed proposalBytesMax, so it was rolled back; split the work into several transactions',
   )
-
-function assertNoOrphans(database: SqlDatabase): void {
-  const orphan = database
-    .prepare<{ table: string; parent: string }>('SELECT * FROM pragma_foreign_key_check')
-    .get()
-  if (orphan === undefined) return
-  const message = `FOREIGN KEY constraint failed: a row of ${orphan.table} refers to a missing row of ${orphan.parent}; with foreign keys off, repair such rows within the same transaction or batch`
-  throw Object.assign(new Error(message), { code: 'SQLITE_CONSTRAINT' })
-}

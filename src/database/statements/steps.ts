@@ -70,6 +70,8 @@ export interface StepOutcomes {
   readonly wasRolledBack?: true
   /** In a transaction: SQLite has written, so it needs a commit. In a query: a function has tried to, so the steps need the leader. */
   readonly writes?: true
+  /** Only in a query: the option `sqlCompatibility` gives the database the behavior of 0.4.0. */
+  readonly isLegacy?: true
   /** Set after a failed write, or a read whose function has changed rows. Otherwise they follow from the outcomes. */
   readonly counters?: Counters
 }

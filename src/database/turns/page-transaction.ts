@@ -18,6 +18,7 @@ import {
   transactionLost,
   transactionName,
 } from '../statements/transactions.js'
+import { assertNoOrphans } from '../statements/orphans.js'
 import { writerWatchOf } from '../statements/writer-watch.js'
 import type { Hold } from '../statements/writer-watch.js'
 import { runSteps, stepErrorOf } from '../statements/run-steps.js'
@@ -125,6 +126,7 @@ export class PageTransaction {
     let refusal: ClustorError | null = null
     try {
       if (this.#write.connection.hasWritten) {
+        this.#checkForeignKeys()
         const key = this.#commitLocally()
         const admission = this.#turn.admit(this.#write)
         if (admission !== null) refusal = await this.#awaitAdmission(admission, key)
@@ -183,6 +185,12 @@ export class PageTransaction {
       return runStatements(connection, list, { ...scope, ownsTransactions: false })
     if (!connection.isInTransaction) connection.begin()
     return connection.call((database) => runSteps(database, list, 'sqlite', connection), scope)
+  }
+
+  /** Release 0.4.0 has promised this check for a transaction with foreign keys off. */
+  #checkForeignKeys(): void {
+    if (!this.#settings.areKeysOff || this.#turn.machine.database?.isLegacy !== true) return
+    this.#write.connection.call(assertNoOrphans, { timeoutMs: this.#turn.limits.transactionMsMax })
   }
 
   /** @returns the key that it has stored. */

@@ -15,6 +15,8 @@ export interface DatabasePart {
   readonly isActive: boolean
   /** Why this node's commands and queries cannot run. */
   readonly unavailableError: ClustorError | null
+  /** Whether the option `sqlCompatibility` gives it the behavior of 0.4.0. */
+  readonly isLegacy: boolean
   /** Its current migration or vacuum, in words that complete "the node …"; null without one. */
   readonly progress: string | null
   readonly applier: CallApplier

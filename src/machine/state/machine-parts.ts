@@ -10,6 +10,8 @@ export interface MachineParts {
   readonly metadata: MachineMetadata
   readonly activation: Activation
   readonly checks: ResultChecks
+  /** Null for a state machine. See DatabasePart. */
+  readonly database: { readonly isLegacy: boolean } | null
   /** While its file gets another format, the replica applies no entries. */
   readonly isConverting: boolean
   migrationFailure: string | null

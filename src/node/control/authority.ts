@@ -5,7 +5,7 @@ import type {
   ControlPartition,
   ControlState,
 } from '../../control-plane/control-state.js'
-import { gateClosedText } from '../../control-plane/gates.js'
+import { gateClosedText, hasLegacyDatabases } from '../../control-plane/gates.js'
 import type { Gate } from '../../control-plane/gates.js'
 import { membersOf } from '../../control-plane/wanted-members.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
@@ -56,6 +56,16 @@ export class Authority {
 
   partition(name: string): ControlPartition | undefined {
     return partitionIn(this.state, name)
+  }
+
+  /** Whether a database comes straight from 0.4.0 or earlier. */
+  isLegacy(name: string): boolean {
+    if (hasLegacyDatabases(this.gates)) return true
+    const partition =
+      this.currentState === null
+        ? this.#members.belonging?.partitions.find((each) => each.name === name)
+        : this.partition(name)
+    return partition?.isLegacy === true
   }
 
   /** The nodes that belong to a partition, or are to: one of them knows its leader. */

@@ -22,6 +22,7 @@ import type { Replica } from '../../replica/replica.js'
 import type { MachineProblemFacts } from '../../telemetry/facts.js'
 import { readInteger, readText } from '../../transport/wire/control-codec.js'
 import type { PeerHandlers } from '../common/peer-calls.js'
+import type { Authority } from '../control/authority.js'
 import type { Forwarder } from '../serve/forwarder.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
 import { DiskBudget } from './disk-budget.js'
@@ -36,6 +37,7 @@ import { WatchedReplicas } from './watched-replicas.js'
 
 /** What databases need from their node. */
 export interface DatabasePorts extends LogChoicePorts {
+  readonly authority: Pick<Authority, 'mayUse' | 'isLegacy'>
   readonly forwarder: Forwarder
   readonly members: ClusterMembers
   readonly onProblem: (error: ClustorError) => void
@@ -102,6 +104,7 @@ export class Databases {
       isStopped: () => replica.isStopped,
       // A sole voter keeps its leadership meanwhile, and the caller's next attempt gets the result.
       keyedTimeoutMs: () => (hasOtherVoters() ? 0 : sqlTimeoutMs || Infinity),
+      isLegacy: () => this.#isLegacy(replica.name),
       recordsOrigins: () => this.#recordsOrigins,
       reportsWrites: () => this.#ports.authority.mayUse('function-writes'),
       tryMigration: (task) => trials.forOtherNode(task),
@@ -141,6 +144,14 @@ export class Databases {
   readonly #nameOf = (replica: ReplicaId | null): string => {
     const { config, members } = this.#ports
     return replica === null ? config.nodeId : (members.get(replica)?.node ?? `replica ${replica}`)
+  }
+
+  #isLegacy(partition: string): boolean {
+    const { config, authority } = this.#ports
+    const { sqlCompatibility } = config.options
+    return sqlCompatibility === 'auto'
+      ? authority.isLegacy(partition)
+      : sqlCompatibility === 'legacy'
   }
 
   #turnPorts(replica: Replica, machine: TypedMachine, stalls: Stalls): TurnPorts {
