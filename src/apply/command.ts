@@ -146,6 +146,9 @@ export function decodeProposal(bytes: Uint8Array): Command {
 /** Whether a proposal's entry is a part of a group, which no subscriber sees. */
 export const isPart = (bytes: Uint8Array): boolean => ((bytes[flagsOffset] ?? 0) & partFlag) !== 0
 
+export const isLastPart = (bytes: Uint8Array): boolean =>
+  ((bytes[flagsOffset] ?? 0) & (partFlag | continuedFlag)) === partFlag
+
 export function encodeSessionCommand(command: SessionCommand): Uint8Array {
   const owner = command.kind === 'open-session' ? (command.owner ?? '') : ''
   const id = command.kind === 'open-session' ? command.id : undefined

@@ -3,7 +3,7 @@ import { checkedHistory } from '../base/history.js'
 import type { PartitionHistory } from '../base/history.js'
 import { asIndex } from '../base/ids.js'
 import type { LogIndex } from '../base/ids.js'
-import { copyBytes, payloadBytes } from '../base/values.js'
+import { copyBytes, payloadBytes, checkedPosition } from '../base/values.js'
 import type { Payload } from '../base/values.js'
 import { readName } from '../config/settings.js'
 import type { PartitionCalls } from '../key-value/calls.js'
@@ -72,6 +72,8 @@ export type { ClientOptions }
 export interface SubscribeOptions {
   /** The first index to deliver; by default the first one that the log has. */
   readonly from?: number | undefined
+  /** Ends the subscription once the log has reached this index, even if that entry is not one that subscribers get. */
+  readonly to?: number | undefined
   /** The `history` of the entry that `from` follows. In another history the subscription fails with ERR_HISTORY_CHANGED. */
   readonly history?: PartitionHistory | undefined
   /** Aborting it ends the subscription with ERR_ABORTED. */
@@ -84,7 +86,7 @@ export interface StatusOptions extends CallOptions {
   readonly partition?: string | undefined
 }
 
-const subscribeKeys = keysOf<SubscribeOptions>({ from: 0, history: 0, signal: 0 })
+const subscribeKeys = keysOf<SubscribeOptions>({ from: 0, to: 0, history: 0, signal: 0 })
 const statusKeys = keysOf<StatusOptions>({ partition: 0, timeoutMs: 0, signal: 0 })
 
 interface PartitionAccess {
@@ -233,11 +235,12 @@ export class Client {
     options: SubscribeOptions = {},
   ): AsyncGenerator<SubscriptionEntry, void> {
     warnUnknown('subscribe', options, subscribeKeys)
-    const { from, history, signal } = options
+    const { from, to, history, signal } = options
     if (this.#closed !== null) throw clientClosed()
     const cursor = {
       partition,
       fromIndex: asFirstIndex(from),
+      toIndex: to === undefined ? Infinity : checkedPosition(to, 'to'),
       history: history === undefined ? null : checkedHistory(history),
     }
     const subscription = new Subscription(cursor, this.#anyRoute, this.#context, () =>

@@ -27,6 +27,8 @@ export interface Cursor {
   readonly partition: string
   /** 0: the first entry that the log has. */
   readonly fromIndex: LogIndex
+  /** The last index to read; may be Infinity. */
+  readonly toIndex: number
   readonly history: PartitionHistory | null
 }
 
@@ -37,6 +39,7 @@ export class Subscription implements PendingRequest, RouteUser {
   readonly #onEnd: () => void
   readonly #entries = new Fifo<SubscriptionEntry>()
   readonly #context: ClientContext
+  readonly #toIndex: number
   #nextIndex: LogIndex
   /** The history that #nextIndex belongs to; null while it is not known. */
   #history: PartitionHistory | null
@@ -58,11 +61,12 @@ export class Subscription implements PendingRequest, RouteUser {
     this.#route = route
     this.#context = context
     this.#nextIndex = cursor.fromIndex
+    this.#toIndex = cursor.toIndex
     this.#history = cursor.history
     this.#onEnd = onEnd
   }
 
-  /** The entries in order, without gap or repetition. Ends by a throw, or when the consumer stops. */
+  /** The entries in order, without gap or repetition. Ends at its last index, by a throw, or when the consumer stops. */
   async *entries(signal: AbortSignal | undefined): AsyncGenerator<SubscriptionEntry, void> {
     const onAbort = (): void => {
       if (signal === undefined) return
@@ -71,13 +75,17 @@ export class Subscription implements PendingRequest, RouteUser {
     }
     signal?.addEventListener('abort', onAbort)
     if (signal?.aborted === true) onAbort()
+    let readIndex = Math.max(0, this.#nextIndex - 1)
     this.#route.addUser(this)
     this.#subscribe()
     try {
-      for (;;) {
+      while (readIndex < this.#toIndex) {
         const entry = this.#take()
         if (entry === undefined) await this.#nextChange()
-        else yield entry
+        else {
+          readIndex = entry.index
+          if (!this.#isProgressNotice(entry) && entry.index <= this.#toIndex) yield entry
+        }
       }
     } finally {
       signal?.removeEventListener('abort', onAbort)
@@ -154,8 +162,13 @@ export class Subscription implements PendingRequest, RouteUser {
     this.#tag = connection.begin(target, this)
     writeSubscribe(connection.writer, this.#tag, {
       fromIndex: this.#nextIndex,
+      wantsProgress: this.#toIndex !== Infinity,
       creditBytes: Math.max(0, creditBytesMax - this.#bufferedBytes),
     })
+  }
+
+  #isProgressNotice({ term }: SubscriptionEntry): boolean {
+    return this.#toIndex !== Infinity && term === 0
   }
 
   #take(): SubscriptionEntry | undefined {

@@ -47,6 +47,8 @@ export interface SessionOptions extends CallOptions {
 export interface SubscribeOptions {
   /** The first index wanted; by default the first of the log. */
   readonly from?: number
+  /** Ends the subscription once the log has reached this index, even if that entry is not one that subscribers get. */
+  readonly to?: number | undefined
   /** The `history` of the entry that `from` follows. In another history the subscription fails with ERR_HISTORY_CHANGED. */
   readonly history?: PartitionHistory | undefined
   /** How long to wait for entries while this replica has no leader, before ERR_NO_LEADER. Default: requestTimeoutMs. May be Infinity. */
@@ -68,7 +70,13 @@ export const optionKeys = {
   openSession: keysOf<SessionOptions>({ timeoutMs: 0, signal: 0, owner: 0 }),
   read: keysOf<ReadOptions>({ timeoutMs: 0, signal: 0, anywhere: 0, forward: 0, readGate: 0 }),
   readAt: keysOf<HistoryOptions>({ timeoutMs: 0, signal: 0, history: 0 }),
-  subscribe: keysOf<SubscribeOptions>({ from: 0, history: 0, leaderTimeoutMs: 0, signal: 0 }),
+  subscribe: keysOf<SubscribeOptions>({
+    from: 0,
+    to: 0,
+    history: 0,
+    leaderTimeoutMs: 0,
+    signal: 0,
+  }),
 }
 
 /** The members of a replica that programs may use. */

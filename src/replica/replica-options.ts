@@ -41,6 +41,8 @@ export interface ReplicaOptions<Machine extends StateMachine> {
   readonly onSnapshotFailed?: (error: ClustorError) => void
   /** Why no proposal for the state machine is accepted now; null if they are. */
   readonly writeRefusal?: () => ClustorError | null
+  /** Whether subscribers get the last entry of each group, with an empty payload; by default they do not. */
+  readonly showsGroupEnds?: () => boolean
   /** Whether the gate `histories` is open; closed by default. */
   readonly usesHistories?: () => boolean
   /** Whether the gate `machine-storage` is open. */

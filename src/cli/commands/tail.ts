@@ -11,6 +11,7 @@ import { valueFields } from '../value-fields.js'
 
 interface TailFlags extends ClientFlags {
   readonly from?: number
+  readonly to?: number
   readonly limit?: number
   readonly idle?: number
 }
@@ -27,6 +28,7 @@ export function addTail(program: Command, context: CommandContext): void {
     .command('tail')
     .description('stream committed entries as NDJSON until Ctrl-C')
     .option('--from <index>', 'first log index (default: the oldest retained)', readPositive)
+    .option('--to <index>', 'exit when the log has reached this index', readPositive)
     .option('--limit <count>', 'exit after this many entries', readPositive)
     .option('--idle <duration>', 'exit after this long without an entry', readDuration)
   addClientFlags(command, context).action(async (flags: TailFlags) => {
@@ -39,7 +41,11 @@ async function tail(flags: TailFlags, context: CommandContext): Promise<void> {
   using idle = new IdleTimer(flags.idle ?? null, context.signal)
   let printed = 0
   try {
-    const changes = client.subscribe(flags.partition, { from: flags.from, signal: idle.signal })
+    const changes = client.subscribe(flags.partition, {
+      from: flags.from,
+      to: flags.to,
+      signal: idle.signal,
+    })
     for await (const change of changes) {
       idle.restart()
       await context.output.write(`${jsonLine(describeChange(change))}\n`)

@@ -104,11 +104,11 @@ export class ReplicaService implements PartitionService {
     fromIndex: LogIndex,
     signal: AbortSignal,
     pace: () => Promise<void>,
-    { knowsHistories, history, checkRole }: Subscriber,
+    { knowsHistories, history, checkRole, wantsProgress = false }: Subscriber,
   ): AsyncGenerator<readonly SubscriptionEntry[], void> {
     if (checkRole !== undefined) databaseOf(this.#typed)?.assertMaySubscribe(checkRole)
     if (!knowsHistories) await this.#cursors.assertWithinLog(fromIndex, signal)
-    const start = { from: fromIndex, history: history ?? undefined, signal }
+    const start = { from: fromIndex, history: history ?? undefined, signal, wantsProgress }
     yield* this.#replica.subscriptions.remote(start, pace)
   }
 

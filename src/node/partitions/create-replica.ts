@@ -76,6 +76,7 @@ export function createReplica<Machine extends StateMachine>(
     id: members.self,
     voters: founders,
     history: () => ({ clusterId: members.clusterId, created, epoch: register.epoch }),
+    showsGroupEnds: () => machine instanceof TypedMachine && machine.database?.isLegacy === true,
     usesHistories: () => host.ports.mayUse('histories'),
     usesMachineStorage: () => host.ports.mayUse('machine-storage'),
     ...stored,

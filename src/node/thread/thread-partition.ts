@@ -107,7 +107,8 @@ export class ThreadPartition<Machine extends StateMachine = StateMachine> {
     undefined
   > {
     for (let start = options; ;) {
-      const page = await this.#call<readonly Change[]>('changes', [start], { signal })
+      const page = await this.#call<readonly Change[] | undefined>('changes', [start], { signal })
+      if (page === undefined) return
       const last = page.at(-1)
       // Each call finds the partition by name, and it may have been created again in between.
       if (last !== undefined) start = { ...start, from: last.index + 1, history: last.history }

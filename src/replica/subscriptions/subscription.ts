@@ -1,10 +1,10 @@
-import { decodeProposal, isPart } from '../../apply/command.js'
+import { decodeProposal, isLastPart, isPart } from '../../apply/command.js'
 import type { SkippedIndexes } from '../../apply/skipped-indexes.js'
 import { ClustorError } from '../../base/errors.js'
 import { assertHistory, historyChanged } from '../../base/history.js'
 import type { PartitionHistory } from '../../base/history.js'
 import type { LogIndex, Term } from '../../base/ids.js'
-import { asIndex } from '../../base/ids.js'
+import { asIndex, asTerm } from '../../base/ids.js'
 import { entryKinds } from '../../raft/entry-range.js'
 import type { FrameBatch, ReplicaLog } from '../../wal/replica-log.js'
 import { startsWithAbandoned } from './abandoned-indexes.js'
@@ -33,6 +33,8 @@ export interface ChangeFeed {
   /** Installing a snapshot replaces them, so ask again with each applied index. */
   skipped(): SkippedIndexes
   appliedIndex(): LogIndex
+  /** See ReplicaOptions. */
+  showsGroupEnds(): boolean
   /** Resolves when the applied index has moved, the replica has stopped, or somebody called `wake`. */
   nextApplied(): Promise<void>
   wake(): void
@@ -43,6 +45,10 @@ export interface ChangeFeed {
 /** Where a subscription begins, and who may end it. */
 export interface ChangeStart {
   readonly from: LogIndex
+  /** The last index to read; may be Infinity. */
+  readonly to: number
+  /** Whether a page whose last entry is left out ends with a notice instead, which has that index and the term 0. */
+  readonly wantsProgress: boolean
   /** The history that `from` belongs to, if the subscriber knows it. */
   readonly history: PartitionHistory | null
   readonly signal: AbortSignal | undefined
@@ -52,6 +58,7 @@ export interface ChangeStart {
 
 /** Frame bytes that one subscription holds at a time, about. */
 const pageBytesMax = 256 * 1024
+const noPayload = new Uint8Array(0)
 
 /** The applied proposals from an index on: those in the log first, later ones as they are applied; in order, none twice,
  *  none missing. Retries and refused proposals are left out. It reads at the pace of its consumer.
@@ -67,7 +74,7 @@ export async function* changes(
  *  @param pace is awaited before a page is decoded, so that many subscribers do not all work in one turn of the event loop. */
 export async function* changePages(
   feed: ChangeFeed,
-  { from, history, signal, stalled }: ChangeStart,
+  { from, to, wantsProgress, history, signal, stalled }: ChangeStart,
   pace?: () => Promise<void>,
 ): AsyncGenerator<readonly Change[], void, undefined> {
   const wake = (): void => {
@@ -76,10 +83,10 @@ export async function* changePages(
   signal?.addEventListener('abort', wake)
   try {
     let next = from
-    for (;;) {
+    while (next <= to) {
       throwIfAborted(signal)
       assertHistory(feed, history ?? undefined)
-      const appliedIndex = feed.appliedIndex()
+      const appliedIndex = asIndex(Math.min(feed.appliedIndex(), to))
       if (next > appliedIndex) {
         const end = feed.ended() ?? stalled()
         if (end !== null) throw end
@@ -95,8 +102,11 @@ export async function* changePages(
       if (next < skipped.knownFrom) throw compacted(next, feed.log)
       if (next === from && history === null) assertNotAbandoned(feed, batch)
       const page = changesOf(batch, feed, skipped)
+      const { lastIndex } = batch.range
+      if (wantsProgress && page.at(-1)?.index !== lastIndex)
+        page.push({ index: lastIndex, term: asTerm(0), payload: noPayload })
       if (page.length > 0) yield page
-      next = asIndex(batch.range.lastIndex + 1)
+      next = asIndex(lastIndex + 1)
     }
   } finally {
     signal?.removeEventListener('abort', wake)
@@ -110,13 +120,10 @@ function assertNotAbandoned({ name, log }: ChangeFeed, batch: FrameBatch): void 
   throw historyChanged(name, `was rolled back to before entry ${firstIndex - 1}`)
 }
 
-function changesOf(
-  batch: FrameBatch,
-  feed: ChangeFeed,
-  skipped: SkippedIndexes,
-): readonly Change[] {
+function changesOf(batch: FrameBatch, feed: ChangeFeed, skipped: SkippedIndexes): Change[] {
   const { log } = feed
   const history = feed.history()
+  const showsGroupEnds = feed.showsGroupEnds()
   const page: Change[] = []
   let position = 0
   for (const { term, kind, count } of batch.range.runs) {
@@ -124,8 +131,10 @@ function changesOf(
       const index = asIndex(batch.range.firstIndex + position)
       if (kind !== entryKinds.normal || skipped.has(index)) continue
       const bytes = log.payload(batch, position)
-      const { payload, refusal } = decodeProposal(bytes)
-      if (refusal !== null || isPart(bytes)) continue
+      const proposal = decodeProposal(bytes)
+      const isShown = !isPart(bytes) || (showsGroupEnds && isLastPart(bytes))
+      if (proposal.refusal !== null || !isShown) continue
+      const payload = isPart(bytes) ? noPayload : proposal.payload
       page.push(history === null ? { index, term, payload } : { index, term, payload, history })
     }
   }

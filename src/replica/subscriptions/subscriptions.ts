@@ -8,19 +8,21 @@ import type { ReplicaLoop } from '../loop/loop.js'
 import type { SubscribeOptions } from '../replica-api.js'
 import type { ReplicaOptions } from '../replica-options.js'
 import { changePages } from './subscription.js'
-import type { Change, ChangeFeed } from './subscription.js'
+import type { Change, ChangeFeed, ChangeStart } from './subscription.js'
 
 /** What subscriptions need of their replica. */
 export interface SubscriptionParts {
   readonly options: Pick<
     ReplicaOptions<StateMachine>,
-    'name' | 'log' | 'history' | 'settings' | 'ticks'
+    'name' | 'log' | 'history' | 'settings' | 'ticks' | 'showsGroupEnds'
   >
   readonly loop: ReplicaLoop
   readonly applier: Applier
   readonly nextChange: () => Promise<void>
   readonly wake: () => void
 }
+
+type PageOptions = SubscribeOptions & Partial<Pick<ChangeStart, 'wantsProgress'>>
 
 /** How often waiting subscriptions check their timeout while the replica has no leader. */
 const checkMs = 100
@@ -46,6 +48,7 @@ export class Subscriptions {
       history: () => options.history?.() ?? null,
       skipped: () => applier.skipped,
       appliedIndex: () => applier.appliedIndex,
+      showsGroupEnds: () => options.showsGroupEnds?.() ?? false,
       nextApplied: () => this.#nextApplied(),
       wake,
       ended: () => loop.stopError,
@@ -84,7 +87,7 @@ export class Subscriptions {
 
   /** For a subscriber that can try another node. @param pace see `changePages`. */
   remote(
-    options: SubscribeOptions,
+    options: PageOptions,
     pace?: () => Promise<void>,
   ): AsyncGenerator<readonly Change[], void, undefined> {
     return this.#pages(options, () => this.remoteRefusal(), pace)
@@ -97,13 +100,15 @@ export class Subscriptions {
   }
 
   #pages(
-    { from = 0, history, signal }: SubscribeOptions,
+    { from = 0, to, wantsProgress = false, history, signal }: PageOptions,
     stalled: () => ClustorError | null,
     pace?: () => Promise<void>,
   ): AsyncGenerator<readonly Change[], void, undefined> {
     const index = checkedPosition(from, 'from')
     const start = {
       from: index > 0 ? index : this.#feed.log.status().firstIndex,
+      to: to === undefined ? Infinity : checkedPosition(to, 'to'),
+      wantsProgress,
       history: history === undefined ? null : checkedHistory(history),
       signal,
       stalled,

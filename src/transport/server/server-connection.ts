@@ -5,6 +5,7 @@ import type { LogIndex } from '../../base/ids.js'
 import type { OptionsOf } from '../../config/options.js'
 import {
   encodeHistory,
+  asksForProgress,
   isAboutNode,
   isForLeader,
   readCredit,
@@ -301,7 +302,11 @@ export class ServerConnection {
     const { name, history } = this.#channelOf(tag.channel)
     const request = {
       fromIndex,
-      subscriber: { knowsHistories: this.#knowsHistories, history },
+      subscriber: {
+        knowsHistories: this.#knowsHistories,
+        history,
+        wantsProgress: asksForProgress(body),
+      },
       pace: () => all.turns.turn(),
       errorForClient: (error: unknown) => this.#subscriptionError(name, partition, error),
     }

@@ -147,9 +147,13 @@ export function writeOpenSession(writer: FrameWriter, tag: RequestTag): void {
 export function writeSubscribe(
   writer: FrameWriter,
   tag: RequestTag,
-  { fromIndex, creditBytes }: { fromIndex: LogIndex; creditBytes: number },
+  {
+    fromIndex,
+    creditBytes,
+    wantsProgress = false,
+  }: { fromIndex: LogIndex; creditBytes: number; wantsProgress?: boolean },
 ): void {
-  const head = { type: frameTypes.subscribe, flags: 0, tag }
+  const head = { type: frameTypes.subscribe, flags: Number(wantsProgress), tag }
   const offset = beginRequest(writer, head, requestHeadBytes + 12)
   writeUint64(writer.buffer, offset, fromIndex)
   writer.buffer.writeUInt32LE(creditBytes, offset + 8)
@@ -225,6 +229,9 @@ export function readCredit(body: Buffer): number {
   assertBodyBytes(body, requestHeadBytes + 4)
   return body.readUInt32LE(requestHeadBytes)
 }
+
+/** Whether a subscription asks for progress notices. */
+export const asksForProgress = (body: Buffer): boolean => body[1] === 1
 
 /** Whether a request for status or an operation is about the node, not about a partition. */
 export const isAboutNode = (body: Buffer): boolean => body[1] === 1

@@ -58,6 +58,8 @@ export interface Subscriber {
   /** The history of its cursor, if it has named one. */
   readonly history: PartitionHistory | null
   readonly checkRole?: RoleCheck
+  /** Whether it takes entries with the term 0, which only say how far the log has been read. */
+  readonly wantsProgress?: boolean
 }
 
 /** Something that an operator asks of one node: its name, and what else it needs. */
