@@ -129,6 +129,24 @@ Napi::Value SetLastRowId(Call info, DriverConnection* connection) {
   return info.Env().Undefined();
 }
 
+Napi::Value CommitRecording(Call info, DriverConnection* connection) {
+  const Napi::Env env = info.Env();
+  const SqliteApi api = connection->library->api;
+  sqlite3_file* const file = PagedFileOf(api, connection->database);
+  if (file == nullptr) return ThrowUsage(info, "commitRecording needs a page store");
+  WrittenPages pages;
+  RecordWrites(file, &pages);
+  const int result = api->exec(connection->database, "COMMIT", nullptr, nullptr, nullptr);
+  RecordWrites(file, nullptr);
+  if (result != SQLITE_OK) return env.Null();
+  const Napi::Object by_offset = Napi::Object::New(env);
+  for (const auto& [offset, bytes] : pages) {
+    if (IsCallAborted(env)) return env.Undefined();
+    by_offset.Set(std::to_string(offset), FromBytes(env, bytes));
+  }
+  return by_offset;
+}
+
 Napi::Value GetFullDiskCount(Call info) {
   return Napi::Number::New(info.Env(), static_cast<double>(FullDiskCount()));
 }
@@ -152,6 +170,7 @@ Napi::Object SqliteFunctions(Napi::Env env) {
       {"endResultLimit", OfConnection<EndConnectionResultLimit>},
       {"revoke", RevokeConnection},
       {"isInTransaction", OfConnection<IsInTransaction>},
+      {"commitRecording", OfConnection<CommitRecording>},
       {"setLastRowId", OfConnection<SetLastRowId>},
   };
   const Napi::Object object = Napi::Object::New(env);

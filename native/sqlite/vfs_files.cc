@@ -49,6 +49,8 @@ struct PagedFile {
   // Bits of Activity.
   uint32_t activity = 0;
   bool is_revoked = false;
+  // See RecordWrites.
+  WrittenPages* recorded = nullptr;
 };
 
 thread_local uint64_t full_disk_count = 0;
@@ -148,6 +150,10 @@ constexpr sqlite3_io_methods kPagedMethods = [] {
     if (writer == nullptr) return SQLITE_IOERR_WRITE;
     if (offset == 0 && HasOtherSchemaCookie(writer, static_cast<const std::byte*>(from))) {
       StateOf<PagedFile>(file).activity |= kChangedSchemaCookie;
+    }
+    if (WrittenPages* const recorded = StateOf<PagedFile>(file).recorded) {
+      const auto* const bytes = static_cast<const std::byte*>(from);
+      (*recorded)[offset].assign(bytes, bytes + count);
     }
     return Write(writer, from, count, offset);
   };
@@ -263,6 +269,10 @@ bool MarkFileAhead(sqlite3_file* file) {
 
 uint32_t TakeFileActivity(sqlite3_file* file) {
   return std::exchange(StateOf<PagedFile>(file).activity, 0);
+}
+
+void RecordWrites(sqlite3_file* file, WrittenPages* pages) {
+  StateOf<PagedFile>(file).recorded = pages;
 }
 
 void RevokeFile(sqlite3_file* file) {

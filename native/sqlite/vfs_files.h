@@ -1,8 +1,10 @@
 // The files of page_vfs.h, as SQLite calls them.
 #pragma once
 
+#include <map>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "pages/page_store.h"
 #include "sqlite/file_handle.h"
@@ -37,6 +39,10 @@ bool MarkFileAhead(sqlite3_file* file);
 // See activity.h. REQUIRES for both: IsPagedFile(file).
 uint32_t TakeFileActivity(sqlite3_file* file);
 void RevokeFile(sqlite3_file* file);
+// Pages by their offset in the file.
+using WrittenPages = std::map<int64_t, std::vector<std::byte>>;
+// Copies each page that SQLite writes from now on; null ends that. REQUIRES: IsPagedFile(file).
+void RecordWrites(sqlite3_file* file, WrittenPages* pages);
 // See HiddenSideFiles.
 bool IsHiddenName(const char* name);
 // SQLite does not say which database a temporary file is for.

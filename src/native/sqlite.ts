@@ -61,5 +61,7 @@ export interface NativeSqlite {
   /** Ends the connection's access to its page store. Does nothing if it is closed. */
   revoke(connection: NativeConnection): void
   isInTransaction(connection: NativeConnection): boolean
+  /** Commits on a page store. @returns the pages that the commit has written, by their offset; null if it has failed. */
+  commitRecording(connection: NativeConnection): Record<string, Uint8Array> | null
   setLastRowId(connection: NativeConnection, id: bigint): void
 }

@@ -193,7 +193,7 @@ async function download(
 ): Promise<readonly string[]> {
   await using handle = await open(file, 'wx', 0o600)
   const id = randomUUID()
-  const migrations = await send<string[]>({ step: 'begin-export', id })
+  const migrations = await send<string[]>({ step: 'begin-export', id, dropsEngineTables: true })
   try {
     for (let offset = 0; ;) {
       signal.throwIfAborted()

@@ -46,9 +46,10 @@ export type SqlRequest =
       readonly sequence: number
       readonly byteCount: number
     }
+  | { readonly step: 'begin-export'; readonly id: string; readonly dropsEngineTables?: boolean }
   | { readonly step: 'export'; readonly id: string; readonly offset: number }
   | {
-      readonly step: 'finish-import' | 'abort-import' | 'begin-export' | 'end-export'
+      readonly step: 'finish-import' | 'abort-import' | 'end-export'
       readonly id: string
     }
   | { readonly step: 'vacuum'; readonly id?: string }

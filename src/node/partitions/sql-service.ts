@@ -27,6 +27,8 @@ import { runQuery, scriptName } from '../../machine/state/run-handler.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import type { Rules } from '../../machine/storage/rules.js'
 import type { Replica } from '../../replica/replica.js'
+import { applyPatch, exportPatchOf } from '../../sqlite/page-log/export-patch.js'
+import type { ExportPatch } from '../../sqlite/page-log/export-patch.js'
 import { readInteger, readText } from '../../transport/wire/control-codec.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import { typedMachineOf } from './typed-replica.js'
@@ -34,6 +36,7 @@ import { typedMachineOf } from './typed-replica.js'
 interface Export {
   readonly id: string
   readonly pinned: PinnedState
+  readonly patch: ExportPatch
   readonly end: () => void
   readonly idle: NodeJS.Timeout
 }
@@ -112,7 +115,7 @@ export class SqlService {
       case 'vacuum':
         return this.#vacuum(machine, 'id' in request ? id() : randomUUID())
       case 'begin-export':
-        return this.#beginExport(machine, id())
+        return this.#beginExport(machine, request)
       default:
         throw invalidArgument('step', step, 'a step of the operation sql')
     }
@@ -227,19 +230,23 @@ export class SqlService {
   }
 
   /** Its result is the names of the migrations that the file includes. */
-  #beginExport(machine: TypedMachine, id: string): Promise<Uint8Array> {
+  #beginExport(machine: TypedMachine, request: ControlMap): Promise<Uint8Array> {
+    const id = readText(request, 'id')
     return this.#replica.betweenBatches((_machine, index) => {
       if (machine.metadata.database.isImporting) throw importInProgressError()
       if (this.#export?.id === id) this.#export.end()
       if (this.#export !== null) throw new ClustorError('ERR_BUSY', 'another export is running')
       const damaged = this.#damageError()
       if (damaged !== null) throw damaged
+      const database = databaseOf(machine)
+      const isWhole = database === null || request['dropsEngineTables'] === true
+      const patch = isWhole ? {} : exportPatchOf(database.file)
       const ending = new AbortController()
       const pinned = machine[pinState]({ index, signal: ending.signal })
       if (pinned === null) throw this.#mismatch('does not keep its state in SQLite')
       const end = (): void => ending.abort()
       const idle = setTimeout(end, exportIdleMs).unref()
-      this.#export = { id, pinned, end, idle }
+      this.#export = { id, pinned, patch, end, idle }
       pinned.signal.addEventListener('abort', () => {
         clearTimeout(idle)
         this.#export = null
@@ -255,13 +262,13 @@ export class SqlService {
         'the export was interrupted on its node; run it again',
       )
     }
-    this.#export.idle.refresh()
+    const { idle, pinned, patch } = this.#export
+    idle.refresh()
     // The first byte of a snapshot is its format.
-    const bytes = await this.#export.pinned
-      .read(offset + 1, exportChunkBytes)
-      .catch((error: unknown) => {
-        throw this.#damageError() ?? error
-      })
+    const bytes = await pinned.read(offset + 1, exportChunkBytes).catch((error: unknown) => {
+      throw this.#damageError() ?? error
+    })
+    applyPatch(patch, bytes, offset)
     return encodeResult(bytes)
   }
 
