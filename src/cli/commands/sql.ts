@@ -11,7 +11,6 @@ import { connect, connectToAny } from '../connect.js'
 import type { CommandContext } from '../context.js'
 import { addClientFlags, readPositive } from '../flags.js'
 import { progressNotes } from '../progress-notes.js'
-import { formatSize } from '../quantities.js'
 import { workTimeoutMs } from '../snapshot-work.js'
 import { placementOfImport, withApplicationNode } from '../sql/application-node.js'
 import { createDatabase, hostedMachine } from '../sql/hosted-database.js'
@@ -20,8 +19,10 @@ import { printRows } from '../sql/print-rows.js'
 import { defaultListen, serve } from '../sql/serve.js'
 import type { ServeFlags } from '../sql/serve.js'
 import { exportFile, importFile } from '../sql/transfer.js'
+import { vacuumDatabase } from '../sql/vacuum.js'
+import type { VacuumFlags } from '../sql/vacuum.js'
 
-interface SqlFlags extends ServeFlags {
+interface SqlFlags extends ServeFlags, VacuumFlags {
   readonly replicas?: number
   readonly clientWrites?: true
   readonly observerReads?: true
@@ -117,7 +118,11 @@ export function addSql(program: Command, context: CommandContext): void {
     ),
     evenIfStopped(exportFrom),
   )
-  add(subcommand('vacuum', 'give free pages back to the file system'), vacuum, workTimeoutMs)
+  add(
+    vacuumCommand(subcommand('vacuum', 'give free pages back to the file system')),
+    vacuum,
+    workTimeoutMs,
+  )
 }
 
 const evenIfStopped =
@@ -225,11 +230,16 @@ const exportFrom: Action = async (flags, context, file) => {
     )
 }
 
-const vacuum: Action = async (flags, context) => {
-  const { partition } = flags
-  const bytes = await withAccess(flags, context, (send) =>
-    send<number>({ step: 'vacuum', id: randomUUID() }),
-  )
-  if (flags.json) context.output.json({ partition, bytes })
-  else context.output.line(`the database of ${partition} now has ${formatSize(bytes)}`)
-}
+const vacuumCommand = (command: Command): Command =>
+  command
+    .option('--incremental', 'free pages in small steps, while writes go on')
+    .addOption(
+      new Option(
+        '--enable-incremental',
+        'rewrite the file so that --incremental works from then on',
+      ).conflicts('incremental'),
+    )
+    .option('--dry-run', 'only show the free space, and for how long writes would pause')
+
+const vacuum: Action = (flags, context) =>
+  withAccess(flags, context, (send) => vacuumDatabase(send, flags, context.output))

@@ -12,7 +12,7 @@ import type { WriteCall } from '../../sqlite/page-log/page-writer.js'
 import { sqliteStoreOf } from '../../sqlite/store.js'
 import type { MigrationTask } from '../migrations/migration.js'
 import type { LongWork } from '../tasks/long-work.js'
-import type { Task } from '../tasks/task-entry.js'
+import type { Task, VacuumTask } from '../tasks/task-entry.js'
 import { keyModeOfTask, planOf, taskRejection } from '../tasks/tasks.js'
 import type { Plan } from '../tasks/tasks.js'
 import type { CallFrame } from './call-runner.js'
@@ -121,14 +121,14 @@ export class TaskRunner {
     write.connection.commit()
   }
 
-  #suitsThread(task: Task): task is MigrationTask | { op: 'vacuum' } {
+  #suitsThread(task: Task): task is MigrationTask | VacuumTask {
     const { longWork } = this.#host
     return task.op === 'migrate'
       ? longWork.stepsOf(task) !== null
-      : task.op === 'vacuum' && longWork.isLarge
+      : task.op === 'vacuum' && task.pageCount === undefined && longWork.isLarge
   }
 
-  async #prepare(task: MigrationTask | { op: 'vacuum' }, nowMs: number): Promise<void> {
+  async #prepare(task: MigrationTask | VacuumTask, nowMs: number): Promise<void> {
     const key = keyOf(task)
     let write: WriteCall | undefined
     try {
@@ -155,14 +155,20 @@ export class TaskRunner {
   }
 }
 
-const keyOf = (task: Task): string =>
-  JSON.stringify(task.op === 'migrate' ? [task.name, task.checksum] : task.op)
+function keyOf(task: Task): string {
+  if (task.op === 'migrate') return JSON.stringify([task.name, task.checksum])
+  return JSON.stringify(task.op === 'vacuum' ? task : task.op)
+}
 
 function runSql(task: Task, { sql }: NonNullable<Plan>, { connection }: WriteCall): void {
   if (sql !== undefined) connection.migrate(keyModeOfTask(task), sql)
   if (task.op !== 'vacuum') return
+  if (task.pageCount !== undefined) {
+    connection.exec(`PRAGMA incremental_vacuum(${task.pageCount})`)
+    return
+  }
   try {
-    connection.rewrite(vacuumKeepingRowids)
+    connection.rewrite((writer) => vacuumKeepingRowids(writer, task))
   } catch (error) {
     if (outcomeOf(error) !== 'rejection' && !lacksFiles(asFault(error))) throw asFault(error)
     throw new Error('it needs free disk space of three times the data, and a temporary directory', {

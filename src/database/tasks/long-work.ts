@@ -13,6 +13,7 @@ import { CallStopped, StorageFault } from '../../machine/storage/storage.js'
 import { backgroundSteps, migrateInBackground } from './background-migration.js'
 import { keyModeOf } from './run-migration.js'
 import type { MigrationStep } from './run-migration.js'
+import type { VacuumTask } from './task-entry.js'
 import { migrationFailure, planOf, runsSql, tryMigration } from './tasks.js'
 
 interface Work {
@@ -131,12 +132,9 @@ export class LongWork {
 
   /** Where the log carries pages, runs and commits a task on a thread. @returns false if the event loop must run it.
    *  @throws a violated constraint; why it is not wanted. */
-  async commitOnThread(
-    task: MigrationTask | { readonly op: 'vacuum' },
-    open: OpenThread,
-  ): Promise<boolean> {
+  async commitOnThread(task: MigrationTask | VacuumTask, open: OpenThread): Promise<boolean> {
     const thread = open(() => this.#assertRunning())
-    if (task.op === 'vacuum') return this.#vacuum(thread)
+    if (task.op === 'vacuum') return this.#vacuum(thread, task)
     const connection = await this.#migrate('runs', task, this.stepsOf(task) ?? [], thread)
     connection?.close()
     return connection !== null
@@ -173,10 +171,12 @@ export class LongWork {
   }
 
   /** Closes the connection. @returns whether it has succeeded. @throws why it is not wanted. */
-  async #vacuum(connection: BackgroundConnection | null): Promise<boolean> {
+  async #vacuum(connection: BackgroundConnection | null, task?: VacuumTask): Promise<boolean> {
     if (connection === null) return false
     try {
-      await this.#track('vacuum', 'vacuums its database', () => vacuumInBackground(connection))
+      await this.#track('vacuum', 'vacuums its database', () =>
+        vacuumInBackground(connection, task),
+      )
       return true
     } catch (error) {
       if (error instanceof ClustorError) throw error

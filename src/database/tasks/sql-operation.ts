@@ -52,12 +52,16 @@ export type SqlRequest =
       readonly step: 'finish-import' | 'abort-import' | 'end-export'
       readonly id: string
     }
-  | { readonly step: 'vacuum'; readonly id?: string }
+  | { readonly step: 'vacuum'; readonly id?: string; readonly enablesIncremental?: boolean }
+  | { readonly step: 'measure' | 'incremental-vacuum' }
   | { readonly step: 'history'; readonly withOrigin?: boolean }
   | { readonly step: 'grant'; readonly observerReads: boolean; readonly clientWrites: boolean }
 
 /** Of all steps `hold-import` for one part. */
 export const heldBytesMax = 256 * 1024 * 1024
+
+/** One step `incremental-vacuum` frees at most so much, so that its sender can show progress, or stop. */
+export const vacuumRequestBytes = 16 * 1024 * 1024
 
 /** Sends a step. @returns its result. */
 export type SqlAccess = <Result = unknown>(request: SqlRequest) => Promise<Result>
@@ -83,6 +87,17 @@ export interface ImportPlan {
   readonly copiesShadowTables?: boolean
   /** Whether the log carries pages. The import may then use any SQL, and the steps for large rows. */
   readonly logsPages?: boolean
+}
+
+/** The result of `measure` and `incremental-vacuum`. */
+export interface DatabaseSpace {
+  readonly bytes: number
+  /** Of the unused pages among them. */
+  readonly freeBytes: number
+  readonly pageBytes: number
+  /** Whether the file has `auto_vacuum`, without which SQLite cannot move single pages. */
+  readonly isIncremental: boolean
+  readonly logsPages: boolean
 }
 
 export const sqlAccess =

@@ -12,6 +12,15 @@ export interface ImportStep {
   readonly rows: readonly (readonly unknown[])[]
 }
 
+/** Only the leader of a page log reads its optional fields. */
+export interface VacuumTask {
+  readonly op: 'vacuum'
+  /** Frees at most so many pages with `PRAGMA incremental_vacuum`, instead of rewriting the file. */
+  readonly pageCount?: number
+  /** Gives the rewritten file `auto_vacuum = INCREMENTAL`. */
+  readonly enablesIncremental?: boolean
+}
+
 /** Work with a transaction of its own. Where the log carries statements, every replica does it itself. */
 export type Task =
   | MigrationTask
@@ -28,7 +37,7 @@ export type Task =
       readonly steps: readonly ImportStep[]
     }
   | { readonly op: 'finish-import' | 'abort-import'; readonly id: string }
-  | { readonly op: 'vacuum' }
+  | VacuumTask
   | { readonly op: 'grant'; readonly grants: SqlGrants }
 
 /** An administrator's statements. The leader runs them as a command. */

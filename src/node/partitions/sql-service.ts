@@ -12,6 +12,7 @@ import type { Database, NodePorts } from '../../database/runtime/database.js'
 import { writeTimeLeft } from '../../machine/entries/caller-time.js'
 import { encodeTask } from '../../database/tasks/task-entry.js'
 import type { ImportStep, TaskEntry } from '../../database/tasks/task-entry.js'
+import { measureSpace, vacuumIncrementally } from '../../database/tasks/incremental-vacuum.js'
 import { runScript } from '../../database/tasks/script.js'
 import { unpackData } from '../../database/tasks/sql-operation.js'
 import type { ImportHistories, ImportPlan, SqlRequest } from '../../database/tasks/sql-operation.js'
@@ -113,7 +114,11 @@ export class SqlService {
         this.#databaseOf(machine).statements.assertSupported()
         return propose({ op: step, grants: grantsOf(request) })
       case 'vacuum':
-        return this.#vacuum(machine, 'id' in request ? id() : randomUUID())
+        return this.#vacuum(machine, request)
+      case 'measure':
+        return encodeResult(measureSpace(this.#databaseOf(machine).file))
+      case 'incremental-vacuum':
+        return this.#vacuumIncrementally(machine)
       case 'begin-export':
         return this.#beginExport(machine, request)
       default:
@@ -188,14 +193,28 @@ export class SqlService {
   }
 
   /** Its result is the size of the database afterwards. */
-  async #vacuum(machine: TypedMachine, id: string): Promise<Uint8Array> {
+  async #vacuum(machine: TypedMachine, request: ControlMap): Promise<Uint8Array> {
     const { rules, database } = machine.metadata
+    const id = 'id' in request ? readText(request, 'id') : randomUUID()
+    const enablesIncremental = request['enablesIncremental'] === true
+    if (enablesIncremental && !database.logsPages) {
+      const message = `${this.#replica.name} logs statements, so its replicas are vacuumed one at a time while writes go on; leave out --enable-incremental`
+      throw new ClustorError('ERR_INVALID_ARGUMENT', message)
+    }
+    const task = { op: 'vacuum', ...(enablesIncremental && { enablesIncremental }) } as const
     if (rules.vacuumsInTurn && !database.logsPages) await this.#nodeOf(machine).vacuum(id)
-    else decodeReply(await this.#propose(machine, { op: 'vacuum' }), 'vacuum')
+    else decodeReply(await this.#propose(machine, task), 'vacuum')
     const size = machine.state.disk.size()
     if (hasShrunk(size)) return encodeResult(size.bytes)
     const message = `the leader could not vacuum ${this.#replica.name}; it needs free disk space of twice the data, and a temporary directory`
     throw new ClustorError('ERR_REJECTED', message)
+  }
+
+  async #vacuumIncrementally(machine: TypedMachine): Promise<Uint8Array> {
+    const space = await vacuumIncrementally(this.#databaseOf(machine).file, async (task) =>
+      decodeReply(await this.#propose(machine, task), 'vacuum'),
+    )
+    return encodeResult(space)
   }
 
   async #beginImport(machine: TypedMachine, request: ControlMap): Promise<Uint8Array> {

@@ -10,28 +10,42 @@ const tablesSql =
 const indexesSql =
   "SELECT name FROM sqlite_schema WHERE type = 'index' AND name GLOB '_clustor_vacuum_*'"
 
+export interface VacuumOptions {
+  /** Gives the file `auto_vacuum = INCREMENTAL`. */
+  readonly enablesIncremental?: boolean
+}
+
+const vacuumSql = ({ enablesIncremental = false }: VacuumOptions): string =>
+  enablesIncremental ? 'PRAGMA auto_vacuum = INCREMENTAL; VACUUM' : 'VACUUM'
+
 const createIndex = (table: string): string =>
   `CREATE INDEX IF NOT EXISTS ${quoteName(`_clustor_vacuum_${table}`)} ON ${quoteName(table)} (0) WHERE 0`
 
 const namesOf = (connection: SqliteConnection, sql: string): string[] =>
   (prepareOwn(connection, sql).all() as { name: string }[]).map(({ name }) => name)
 
-export function vacuumKeepingRowids(connection: SqliteConnection): void {
+export function vacuumKeepingRowids(
+  connection: SqliteConnection,
+  options: VacuumOptions = {},
+): void {
   try {
     for (const table of namesOf(connection, tablesSql)) connection.exec(createIndex(table))
-    connection.exec('VACUUM')
+    connection.exec(vacuumSql(options))
   } finally {
     dropVacuumIndexes(connection)
   }
 }
 
 /** If it throws, indexes may be left. */
-export async function vacuumInBackground(connection: BackgroundConnection): Promise<void> {
+export async function vacuumInBackground(
+  connection: BackgroundConnection,
+  options: VacuumOptions = {},
+): Promise<void> {
   const select = async (sql: string): Promise<string[]> =>
     (await connection.run(sql, Number.MAX_SAFE_INTEGER)).rows.map(([name]) => name as string)
   // Even an empty index reads its whole table.
   for (const table of await select(tablesSql)) await connection.run(createIndex(table))
-  await connection.run('VACUUM')
+  await connection.run(vacuumSql(options))
   for (const index of await select(indexesSql))
     await connection.run(`DROP INDEX ${quoteName(index)}`)
   await connection.run('PRAGMA wal_checkpoint(TRUNCATE)')
