@@ -81,6 +81,27 @@ test("temporary objects, functions, attached files and VACUUM are SQLite's own",
   t.deepEqual(seen, [8, 0, 'ok', 4, 8])
 })
 
+test('an open connection follows an incremental vacuum, and the rewrite that enables it', async (t) => {
+  const vacuum = (flag: string) =>
+    clustor(['sql', 'vacuum', 'shop', flag, '--endpoints', cluster.endpoint('n1')])
+  t.like(await vacuum('--enable-incremental'), { code: 0 })
+  await inApp(({ db }) => {
+    db.exec(
+      'CREATE TABLE gone AS SELECT zeroblob(900000); INSERT INTO a VALUES (zeroblob(90000)); DROP TABLE gone',
+    )
+  })
+
+  t.like(await vacuum('--incremental'), { code: 0 })
+
+  const seen = await inApp(({ db, column }) => {
+    db.exec("INSERT INTO a VALUES ('after')")
+    return ['SELECT length(v) FROM a', 'PRAGMA freelist_count', 'PRAGMA integrity_check'].flatMap(
+      (sql) => column(sql),
+    )
+  })
+  t.deepEqual(seen, [90_000, 5, 0, 'ok'])
+})
+
 for (const [fault, code] of [
   ['lost commit', 'SQLITE_BUSY'],
   ['unknown commit', 'SQLITE_IOERR_FSYNC'],

@@ -1,8 +1,11 @@
 import test from 'ava'
 
+import { until } from '../../src/testing.js'
 import { declareScenario, openFixture } from '../releases/declare.js'
+import { currentHabits, legacyHabits, habitsOf } from '../releases/library-habits.js'
+import { defineDatabaseShop, openShopNodes } from '../releases/scenarios/database-shop.js'
 import { databaseScenario } from '../releases/scenarios/database.js'
-import { pageLogScenario } from '../releases/scenarios/page-log.js'
+import { pagedFormatOf, pageLogScenario } from '../releases/scenarios/page-log.js'
 import {
   addExpired,
   deleteExpired,
@@ -36,3 +39,42 @@ testNeeding(
   },
   test.serial,
 )
+
+for (const [release, habits] of [
+  ['a5b59fdd', legacyHabits],
+  ['2632e5ac', currentHabits],
+] as const) {
+  const title = `a database of ${release} answers libraries as that release did, and a later one as today`
+  testNeeding(
+    neededDriver,
+    hasDriver,
+    title,
+    async (t) => {
+      const { site } = await openFixture(t, release, databaseScenario.name)
+      const shop = await defineDatabaseShop(site)
+      let nodes = await openShopNodes(site, 'data', shop)
+      const close = () => Promise.all(nodes.map((node) => node.close()))
+      const observe = async (partition: string) =>
+        habitsOf(await nodes[0]!.replicate(partition, shop))
+      t.teardown(close)
+
+      // Every statement log checks for orphans.
+      const { readBlob, hasKeysAfterFailure } = habits
+      t.like(await observe('orders'), { readBlob, hasKeysAfterFailure, orphanCount: 0 })
+
+      await until(() => nodes[0]!.cluster.finalizeUpgrade())
+      await close()
+      nodes = await openShopNodes(site, 'data', shop, pagedFormatOf)
+      await until(() => nodes[0]!.partition('orders')?.status().databaseLog?.carries === 'pages', {
+        timeoutMs: 180_000,
+      })
+
+      t.deepEqual(await observe('orders'), habits)
+      t.like(await observe('later'), {
+        readBlob: currentHabits.readBlob,
+        hasKeysAfterFailure: false,
+      })
+    },
+    test.serial,
+  )
+}
