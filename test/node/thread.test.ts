@@ -56,6 +56,9 @@ test('a node in a thread of its own is proposed to, read and subscribed to as an
     if (seen.length === 5) break
   }
   t.deepEqual(seen, ['a', 'b', 'a', 'once', 'later'])
+  const bounded: string[] = []
+  for await (const { payload } of words.subscribe({ to: again.index })) bounded.push(text(payload))
+  t.deepEqual(bounded, ['a', 'b', 'a', 'once'])
 
   const client = await Client.connect({ endpoints: [(await node.status()).clientListen] })
   t.teardown(() => client.close())

@@ -118,11 +118,8 @@ export function addSql(program: Command, context: CommandContext): void {
     ),
     evenIfStopped(exportFrom),
   )
-  add(
-    vacuumCommand(subcommand('vacuum', 'give free pages back to the file system')),
-    vacuum,
-    workTimeoutMs,
-  )
+  const vacuumCommand = subcommand('vacuum', 'give free pages back to the file system')
+  add(addVacuumFlags(vacuumCommand), vacuum, workTimeoutMs)
 }
 
 const evenIfStopped =
@@ -230,7 +227,7 @@ const exportFrom: Action = async (flags, context, file) => {
     )
 }
 
-const vacuumCommand = (command: Command): Command =>
+const addVacuumFlags = (command: Command): Command =>
   command
     .option('--incremental', 'free pages in small steps, while writes go on')
     .addOption(

@@ -4,11 +4,11 @@
  *  SQLite drops the tables in a transaction that the page store discards, and the pages of that transaction replace the exported ones. */
 import { loadAddon } from '../../native/addon.js'
 import type { NativeConnection } from '../../native/sqlite.js'
-import { closeConnection, handleOf } from '../driver/extension.js'
-import { prepareOwn } from '../driver/own-statement.js'
-import { outcomeOf } from '../driver/sql-errors.js'
-import { quoteName } from '../driver/sql-statements.js'
-import type { ReplicaFile } from '../file/replica-file.js'
+import { closeConnection, handleOf } from '../../sqlite/driver/extension.js'
+import { prepareOwn } from '../../sqlite/driver/own-statement.js'
+import { outcomeOf } from '../../sqlite/driver/sql-errors.js'
+import { quoteName } from '../../sqlite/driver/sql-statements.js'
+import type { ReplicaFile } from '../../sqlite/file/replica-file.js'
 
 /** Pages by their offset in the file. */
 export type ExportPatch = Readonly<Record<string, Uint8Array>>
