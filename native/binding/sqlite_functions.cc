@@ -119,6 +119,11 @@ Napi::Value IsInTransaction(Call info, DriverConnection* connection) {
   return Napi::Boolean::New(info.Env(), api->get_autocommit(connection->database) == 0);
 }
 
+Napi::Value TotalChanges(Call info, DriverConnection* connection) {
+  const SqliteApi api = connection->library->api;
+  return Napi::Number::New(info.Env(), api->total_changes(connection->database));
+}
+
 Napi::Value SetLastRowId(Call info, DriverConnection* connection) {
   int64_t id = 0;
   bool is_exact = false;
@@ -171,6 +176,7 @@ Napi::Object SqliteFunctions(Napi::Env env) {
       {"revoke", RevokeConnection},
       {"isInTransaction", OfConnection<IsInTransaction>},
       {"commitRecording", OfConnection<CommitRecording>},
+      {"totalChanges", OfConnection<TotalChanges>},
       {"setLastRowId", OfConnection<SetLastRowId>},
   };
   const Napi::Object object = Napi::Object::New(env);

@@ -16,9 +16,13 @@ export interface Execution {
   readonly isOver: boolean
   /** Whether the next batch may run although the earlier ones have not been applied. */
   readonly mayRunAhead: boolean
-  /** @param proposal with the index that it will have. @param bytesMax of each payload.
+  /** Whether the batch's changes are lost. That ends the execution without `end`, and its proposals run again in another. */
+  readonly mustRepeat?: boolean
+  /** @param proposal with the index that it will have. @param bytesMax of each payload. @param waitingCount of proposals, with this one.
    *  @throws a ClustorError if this replica cannot run it now. */
-  run(proposal: CommittedEntry, bytesMax: number): ExecutionResult
+  run(proposal: CommittedEntry, bytesMax: number, waitingCount?: number): ExecutionResult
+  /** Called after the last proposal of a batch, unless that is pending. @returns what the whole batch must wait for. */
+  commit?(): PendingEntry | null
   /** Ends a batch. @returns the parts that make its entries a group (groups.ts); null if each entry stands by itself. */
   end(): Parts | null
 }
@@ -29,8 +33,8 @@ export type ExecutionResult = Uint8Array | PendingEntry | OwnEntries | Hold | ty
 /** Stands for a proposal that has run, and whose entry depends on other nodes. It is the last of its batch, which waits for it. */
 export interface PendingEntry {
   /** Resolves to a function that is called right before `end`. That returns the payload, an error that rejects only this proposal, or
-   *  null if the whole batch is lost. */
-  readonly decided: Promise<() => Uint8Array | ClustorError | null>
+   *  null if the whole batch is lost. The result of `commit` stands for no proposal, and gives `kept` or null. */
+  readonly decided: Promise<() => Uint8Array | ClustorError | 'kept' | null>
   /** The batch will not be appended. It is called instead of `end`, and ends the execution. */
   abandon(): void
 }

@@ -63,5 +63,7 @@ export interface NativeSqlite {
   isInTransaction(connection: NativeConnection): boolean
   /** Commits on a page store. @returns the pages that the commit has written, by their offset; null if it has failed. */
   commitRecording(connection: NativeConnection): Record<string, Uint8Array> | null
+  /** SQLite's `total_changes()`, cut to 32 bits. */
+  totalChanges(connection: NativeConnection): number
   setLastRowId(connection: NativeConnection, id: bigint): void
 }

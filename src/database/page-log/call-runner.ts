@@ -28,7 +28,7 @@ import {
 } from '../../machine/state/run-handler.js'
 import type { SqlDatabase } from '../../machine/storage/sql-database.js'
 import { CallStopped } from '../../machine/storage/storage.js'
-import type { CallSettings, WriteCall } from '../../sqlite/page-log/page-writer.js'
+import type { WriteCall } from '../../sqlite/page-log/page-writer.js'
 import { sqliteStoreOf } from '../../sqlite/store.js'
 import {
   beyondSizeLimit,
@@ -54,15 +54,17 @@ import {
   timerTotals,
 } from './engine-tables.js'
 import { callHeadBytes } from './entries.js'
+import type { LostBatches } from './lost-batches.js'
 import { noteHeadBytesMax, NoteTaker, plainEntry } from './note.js'
 import type { NoteHead } from './note.js'
-import { runStatements, watchSize } from './run-statements.js'
+import { fitsSavepoint, runStatements, watchSize } from './run-statements.js'
 import { throughFaults } from './through-faults.js'
 import type { FaultPorts } from './through-faults.js'
 
 export interface CallHost extends Pick<ExecutionHost, 'stoppedTimers' | 'keyedTimeoutMs'> {
   /** Whether the entries of calls hold their statements. */
   readonly takesNotes: boolean
+  readonly lostBatches: LostBatches
 }
 
 /** What one proposal runs with. */
@@ -71,8 +73,10 @@ export interface CallFrame {
   readonly nowMs: number
   /** Of its entry. */
   readonly bytesMax: number
-  /** @throws StorageFault */
-  readonly begin: (settings: CallSettings) => WriteCall
+  /** Whether its calls share a commit with their neighbours. */
+  isShared: boolean
+  /** @throws StorageFault; SharedCallsLost */
+  readonly begin: (call: { readonly nowMs: number; readonly isShared?: boolean }) => WriteCall
   /** Keeps the caller's own write, which must be the last of the proposal, as soon as the disks are known to have room for it. */
   readonly keep: (write: WriteCall) => void
   readonly onFault: FaultPorts['onFault']
@@ -121,7 +125,7 @@ export class CallRunner {
     if (reply !== null || handler === undefined)
       return this.#answer({ name }, reply ?? notDeployedReply('command', name), frame)
     const timeoutMsMin = keyed === undefined ? 0 : this.#host.keyedTimeoutMs
-    const run = this.#runOf(handler, input, frame, timeoutMsMin)
+    const run = this.#earlierStop(frame) ?? this.#runOf(handler, input, frame, timeoutMsMin)
     return this.#record({ name, key, keyed, run }, frame)
   }
 
@@ -146,11 +150,19 @@ export class CallRunner {
 
   statements(frame: CallFrame): Uint8Array {
     const { payload } = frame.proposal
+    const stop = this.#earlierStop(frame)
+    if (stop !== null) return this.#record({ name: 'SQL batch', run: stop }, frame)
     if (isPastDeadline(payload))
       return this.#answer({ name: 'SQL batch' }, pastDeadlineReply(), frame)
     const timeoutMs = timeoutOf(payload, this.#machine)
+    let list: StepList
+    try {
+      list = decodeStatements(payload) as StepList
+      frame.isShared &&= fitsSavepoint(list)
+    } catch (error) {
+      return this.#record({ name: 'SQL batch', run: throwing(error as Error) }, frame)
+    }
     const run: Call['run'] = ({ connection }, observer) => {
-      const list = decodeStatements(payload) as StepList
       const outcomes = runStatements(connection, list, { observer, timeoutMs })
       return packTokens(writeValue([null], outcomes, 'result'))
     }
@@ -165,6 +177,12 @@ export class CallRunner {
     const reply =
       this.#knownReply(name, keyOfTransaction(id), frame) ?? missingOutcome({ mayBeForgotten })
     return this.#answer({ name }, reply, frame)
+  }
+
+  /** Null unless the call was stopped in a batch that is being repeated. */
+  #earlierStop({ proposal }: CallFrame): Call['run'] | null {
+    const error = this.#host.lostBatches.takeStop(proposal.payload)
+    return error && throwing(error)
   }
 
   #runOf(handler: Handler, input: unknown, frame: CallFrame, timeoutMsMin: number): Call['run'] {
@@ -287,7 +305,9 @@ export class CallRunner {
   ): Value {
     const store = sqliteStoreOf(this.#machine.state)
     const ports = { name, store, onFault: frame.onFault, keep }
-    return throughFaults(() => frame.begin(frame), run, onRejected, ports)
+    const begin = (attempt: string): WriteCall =>
+      frame.begin(attempt === 'first' ? frame : { nowMs: frame.nowMs })
+    return throughFaults(begin, run, onRejected, ports)
   }
 }
 

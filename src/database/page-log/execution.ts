@@ -15,7 +15,8 @@ import { encodeFailure, encodeResult } from '../../machine/codec/replies.js'
 import { statementsFormat, timeOf } from '../../machine/entries/entries.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
 import type { PageLog, Write } from '../../sqlite/page-log/page-log.js'
-import type { CallSettings, Lease, WriteCall } from '../../sqlite/page-log/page-writer.js'
+import type { WriteCall } from '../../sqlite/page-log/page-writer.js'
+import { SharedCallsLost } from '../../sqlite/page-log/shared-transaction.js'
 import { sqliteStoreOf } from '../../sqlite/store.js'
 import type { ExecutionHost } from '../statements/execution-host.js'
 import { transactionLost } from '../statements/transactions.js'
@@ -23,8 +24,9 @@ import { decodeAny } from '../entries/recorded-entry.js'
 import type { HeldImport } from '../tasks/held-import.js'
 import { isTask } from '../tasks/task-entry.js'
 import type { TaskEntry } from '../tasks/task-entry.js'
-import { admitWrite, writeTooLarge } from './admission.js'
+import { writeTooLarge } from './admission.js'
 import type { VoterSpace } from './admission.js'
+import { BatchWriter } from './batch-writer.js'
 import { CallRunner } from './call-runner.js'
 import type { CallFrame, CallHost } from './call-runner.js'
 import type { GroupHead } from './entries.js'
@@ -77,10 +79,8 @@ interface Batch {
   startMs: number | null
   /** Whether the last proposal is that of a timer. */
   isTimer?: boolean
-  /** The last call, if it stays open until the disks are known to have room for it. */
-  unadmitted?: { readonly write: WriteCall; readonly refusal: Promise<ClustorError | null> }
   callCount: number
-  lease?: Lease
+  writer?: BatchWriter
   /** Set if a turn has made the write. */
   write?: Write
   switchesTo?: GroupHead['switchesTo']
@@ -92,8 +92,12 @@ interface Decision {
   readonly isKept: boolean
 }
 
+/** With fewer calls, their savepoints cost more than their commits. */
+const sharingCountMin = 3
+
 export class PageExecution implements Execution {
   isOver = false
+  mustRepeat = false
   readonly #machine: MachineParts
   readonly #host: PageHost
   readonly #calls: CallRunner
@@ -133,7 +137,7 @@ export class PageExecution implements Execution {
     return log !== null && log.generation === this.#generation && !log.isInvalidated
   }
 
-  run(proposal: CommittedEntry, bytesMax: number): ExecutionResult {
+  run(proposal: CommittedEntry, bytesMax: number, waitingCount = 1): ExecutionResult {
     const batch = (this.#batch ??= { startMs: performance.now(), callCount: 0 })
     const { state, isConverting } = this.#machine
     if (state.isStale || isConverting || !this.#isIntact) {
@@ -146,6 +150,7 @@ export class PageExecution implements Execution {
       proposal,
       nowMs: this.#nowMs,
       bytesMax,
+      isShared: batch.writer?.isSharing === true || this.#mayShare(waitingCount),
       begin: this.#begin,
       keep: this.#keep,
       onFault: this.#onFault,
@@ -154,13 +159,18 @@ export class PageExecution implements Execution {
     try {
       result = this.#run(frame, batch)
     } catch (error) {
+      if (error instanceof SharedCallsLost) {
+        this.#host.lostBatches.noteCause(proposal.payload, error.cause)
+        this.#loseBatch()
+        return afterApply
+      }
       if (!(error instanceof VolumeFilled) || this.#host.space === null) throw error
       return this.#pending(batch, this.#afterFullDisk(error, this.#host.space, batch))
     }
     if (!(result instanceof Uint8Array)) return result
-    if (batch.unadmitted !== undefined) {
+    const refusal = batch.writer?.unadmitted?.refusal
+    if (refusal !== undefined) {
       const payload = Buffer.from(result)
-      const { refusal } = batch.unadmitted
       return this.#pending(
         batch,
         refusal.then((error) =>
@@ -172,16 +182,38 @@ export class PageExecution implements Execution {
     return result
   }
 
+  commit(): PendingEntry | null {
+    const batch = this.#batch
+    if (batch?.writer?.isSharing !== true || this.mustRepeat) return null
+    try {
+      batch.writer.commit()
+    } catch (error) {
+      if (!(error instanceof SharedCallsLost)) throw error
+      this.#loseBatch()
+    }
+    if (batch.writer.unadmitted === null) return null
+    const { write, refusal } = batch.writer.unadmitted
+    const finish = (error: ClustorError | null) => (): 'kept' | null => {
+      if (!this.#isIntact || !write.isOpen) return null
+      // Only separate calls show which of them does not fit.
+      if (error === null) write.keep()
+      else this.#loseBatch()
+      return error === null ? 'kept' : null
+    }
+    return this.#waitFor(batch, refusal.then(finish))
+  }
+
   end(): Parts | null {
     const [batch, log] = [this.#batch, this.#log]
     if (batch !== null && log !== null) this.#noteDuration(batch)
     this.#batch = this.#calls.timerEnd = null
     this.isOver = false
     if (batch === null || log === null) return null
+    invariant(batch.writer?.isSharing !== true && !this.mustRepeat, 'P8')
     const { callCount, switchesTo } = batch
     if (batch.write === undefined && callCount === 0) {
       // A lookup has been kept, and its call was refused afterwards.
-      if (batch.lease?.isValid === true) log.cut()
+      if (batch.writer?.isValid === true) log.cut()
       return null
     }
     const write = batch.write ?? log.cut()
@@ -193,18 +225,30 @@ export class PageExecution implements Execution {
     })
   }
 
-  readonly #begin = (settings: CallSettings): WriteCall => {
+  readonly #begin: CallFrame['begin'] = ({ nowMs, isShared }) => {
     const batch = this.#batch as Batch
     invariant(!this.#host.turns.isLent, 'P10')
-    batch.lease ??= (this.#log as PageLog).lease()
-    return batch.lease.begin(settings)
+    const writer = (batch.writer ??= new BatchWriter(this.#log as PageLog, this.#host.space))
+    return isShared === true ? writer.beginShared(nowMs) : writer.beginAlone(nowMs)
   }
 
   readonly #keep = (write: WriteCall): void => {
-    const { space } = this.#host
-    const refusal = space && admitWrite(write, this.#log as PageLog, space)
-    if (refusal === null) write.keep()
-    else (this.#batch as Batch).unadmitted = { write, refusal }
+    const writer = this.#batch?.writer
+    invariant(writer !== undefined, 'P8')
+    writer.keep(write)
+  }
+
+  /** Until a database is used, each call must know whether it has written. */
+  #mayShare(waitingCount: number): boolean {
+    if (waitingCount < sharingCountMin) return false
+    return this.#machine.metadata.database.isUsed && this.#host.lostBatches.allowsSharing
+  }
+
+  #loseBatch(): void {
+    this.mustRepeat = true
+    this.#noteDuration(this.#batch as Batch)
+    this.#host.lostBatches.noteLoss()
+    this.#log?.report('lock-passed')
   }
 
   /** After a full disk, the leadership moves only if another voter has more space. */
@@ -228,17 +272,26 @@ export class PageExecution implements Execution {
   }
 
   #pending(batch: Batch, decided: Promise<Decision>): PendingEntry {
-    const write = batch.unadmitted?.write
-    const hasLease = (): boolean => (write?.isOpen ?? batch.lease?.isValid) === true
+    const write = batch.writer?.unadmitted?.write
+    const finish = ({ payload, isKept }: Decision): Decision['payload'] | null => {
+      if (!this.#isIntact || write?.isOpen === false) return null
+      if (isKept) write?.keep()
+      else write?.undo()
+      if (payload instanceof Uint8Array) batch.callCount += 1
+      return payload
+    }
+    return this.#waitFor(
+      batch,
+      decided.then((decision) => () => finish(decision)),
+    )
+  }
+
+  #waitFor(batch: Batch, decided: PendingEntry['decided']): PendingEntry {
+    const { writer } = batch
+    const hasLease = (): boolean => (writer?.unadmitted?.write.isOpen ?? writer?.isValid) === true
     this.#noteDuration(batch)
     return {
-      decided: decided.then(({ payload, isKept }) => () => {
-        if (!this.#isIntact || write?.isOpen === false) return null
-        if (isKept) write?.keep()
-        else write?.undo()
-        if (payload instanceof Uint8Array) batch.callCount += 1
-        return payload
-      }),
+      decided,
       abandon: () => {
         if (hasLease()) this.#log?.report('lock-passed')
       },
@@ -258,6 +311,7 @@ export class PageExecution implements Execution {
     const { payload } = frame.proposal
     if (payload[0] === statementsFormat) return this.#available().statements(frame)
     const entry = decodeAny(payload, this.#machine.activation)
+    frame.isShared &&= entry.kind === 'command'
     switch (entry.kind) {
       case 'command':
         return this.#available().command(entry, frame)

@@ -3,6 +3,7 @@ import { loadAddon } from '../../native/addon.js'
 import { CallStopped, StorageFault } from '../../machine/storage/storage.js'
 import { idsExhausted, lacksFiles } from '../../sqlite/driver/sql-errors.js'
 import type { WriteCall } from '../../sqlite/page-log/page-writer.js'
+import { SharedCallsLost } from '../../sqlite/page-log/shared-transaction.js'
 import type { SqliteStore } from '../../sqlite/store.js'
 
 /** The write has run out of space on the data volume. Any other SQLITE_FULL says nothing about its size, and may pass. */
@@ -22,9 +23,9 @@ export interface FaultPorts {
  *  SQLite has one error for a full data volume, a full temporary directory and a table without further row ids. The page store counts
  *  the first. Otherwise the write is repeated in memory, which cures the second.
  *  @param onRejected gets what the caller's own code or SQL has thrown, after the write has been undone.
- *  @throws a ClustorError if this replica cannot write now; a StorageFault that must stop it. */
+ *  @throws a ClustorError if this replica cannot write now; a StorageFault that must stop it; SharedCallsLost */
 export function throughFaults<Value>(
-  begin: () => WriteCall,
+  begin: (attempt: 'first' | 'again' | 'in-memory') => WriteCall,
   run: (write: WriteCall) => Value,
   onRejected: (error: unknown) => Value,
   ports: FaultPorts,
@@ -35,7 +36,7 @@ export function throughFaults<Value>(
     let write: WriteCall | undefined
     let error: unknown
     try {
-      write = begin()
+      write = begin(attempt)
       if (attempt === 'in-memory') write.connection.workInMemory()
       const value = run(write)
       if (ports.keep === undefined) write.keep()
@@ -43,6 +44,8 @@ export function throughFaults<Value>(
       return value
     } catch (thrown) {
       write?.undo()
+      if (thrown instanceof SharedCallsLost) throw thrown
+      if (write?.hasUndoneOthers === true) throw new SharedCallsLost('', { cause: thrown })
       error = ports.store.callerError(thrown)
     }
     if (error instanceof CallStopped || !(error instanceof StorageFault)) return onRejected(error)

@@ -25,6 +25,7 @@ import { PageExecution } from '../page-log/execution.js'
 import type { PageHost, Turns } from '../page-log/execution.js'
 import { SwitchingExecution } from '../page-log/log-switch.js'
 import type { SwitchHost } from '../page-log/log-switch.js'
+import { LostBatches } from '../page-log/lost-batches.js'
 import { PageApplier } from '../page-log/page-applier.js'
 import { TaskRunner } from '../page-log/task-runner.js'
 import { DatabaseExecution } from '../statement-log/execution.js'
@@ -110,6 +111,7 @@ export class Database implements DatabasePart, StatementLogHost, PageHost, Switc
   readonly statements: ClientStatements
   readonly transactions = new Map<string, InteractiveTransaction>()
   readonly stoppedTimers = new StoppedTimers()
+  readonly lostBatches = new LostBatches()
   readonly longWork: LongWork
   readonly tasks: TaskRunner
   readonly heldImport = new HeldImport()

@@ -43,8 +43,8 @@ export class PartialWrite extends Error {}
 /** With `sqlite` the steps have their own transactions, so SQLite undoes what it would undo in a file.
  *
  *  Otherwise they share one, and SQLite undoes some failed statements only by rolling that back. Such failures are rare, and savepoints
- *  are slow and enter the log. So a caller that can repeat the steps first tries without. */
-type WriteUndo = 'sqlite' | 'savepoints' | 'throw'
+ *  are slow and enter the log. So a caller that can repeat the steps first tries without, or deals with a failed write itself. */
+type WriteUndo = 'sqlite' | 'savepoints' | 'throw' | 'caller'
 
 /** A connection that no other caller uses meanwhile. A database that logs statements has none. */
 interface OwnConnection {
@@ -295,7 +295,8 @@ class StepRunner {
     if (sql.verb === 'PRAGMA' && this.#counters === undefined) throw oldClient('with a value')
     const isReadOnly = this.#isReadOnly
     if (!isReadOnly) this.#assertKeepsChildren(sql)
-    const sharesTransaction = this.mode === 'autocommit' && this.#undo !== 'sqlite'
+    const sharesTransaction =
+      this.mode === 'autocommit' && this.#undo !== 'sqlite' && this.#undo !== 'caller'
     try {
       if (isReadOnly) throw errorOf(readOnly)
       const result = sharesTransaction ? this.#writeAlone(write) : write()

@@ -104,12 +104,20 @@ export class Executor {
     const entries: ExecutedEntry[] = []
     this.#hold = 'none'
     const hold = this.#fill(chain, entries)
-    if (hold !== null && 'entry' in hold) {
-      this.#suspend({ ...hold, chain, queuedMs, entries: entries.map(copyOfEntry), finish: null })
+    const pending = typeof hold === 'object' && hold !== null ? hold : commitOf(chain.execution)
+    if (chain.execution.mustRepeat === true) return this.#repeat()
+    if (pending !== null) {
+      this.#suspend({
+        ...pending,
+        chain,
+        queuedMs,
+        entries: entries.map(copyOfEntry),
+        finish: null,
+      })
       return null
     }
     const parts = chain.execution.end()
-    if (hold !== null) {
+    if (typeof hold === 'function') {
       const release = (): void => {
         this.#hold = 'released'
         wake()
@@ -134,6 +142,13 @@ export class Executor {
     this.#suspended = null
   }
 
+  #repeat(): null {
+    this.endChain()
+    this.#parts.queue.putBack()
+    this.#parts.wake()
+    return null
+  }
+
   #suspend(batch: SuspendedBatch): void {
     const decide = (finish: SuspendedBatch['finish']): void => {
       batch.finish = finish
@@ -153,6 +168,7 @@ export class Executor {
     // The core may have ended a joint configuration, so that the entries would get other indexes than they ran with.
     const isNext = term === chain.term && core.lastIndex === chain.lastIndex
     const payload = isNext ? (finish?.() ?? null) : null
+    if (chain.execution.mustRepeat === true) return this.#repeat()
     if (payload === null) {
       this.endChain()
       queue.dropped(
@@ -162,7 +178,7 @@ export class Executor {
     }
     this.#suspended = null
     if (payload instanceof Uint8Array) entries.push({ envelope, payload, isProposal: true })
-    else {
+    else if (payload !== 'kept') {
       chain.isBroken = true
       queue.droppedLast(payload)
     }
@@ -228,7 +244,11 @@ export class Executor {
     // The applier answers such an entry without the machine.
     if (!isDue || refusal !== null || applier.fence.isFrozen) return payload
     try {
-      return execution.run({ index, term, payload }, executedLimitBytes(settings))
+      return execution.run(
+        { index, term, payload },
+        executedLimitBytes(settings),
+        queue.waitingCount,
+      )
     } catch (error) {
       if (!(error instanceof ClustorError)) throw executionFault(error)
       if (position === 0) {
@@ -238,6 +258,11 @@ export class Executor {
       return null
     }
   }
+}
+
+function commitOf(execution: Execution): PendingProposal | null {
+  const entry = execution.commit?.() ?? null
+  return entry && { entry, envelope: plainEnvelope }
 }
 
 /** It stops the replica, as it would have done if the machine had met it in a committed entry. */

@@ -164,7 +164,7 @@ export class ProposalQueue implements Settler {
 
   /** @returns where in `slab` the payload of the next entry is to be written. */
   reserve(payloadBytesMax: number): number {
-    if (this.#waiting.length === 0) this.slab.rewind()
+    if (this.#waiting.length === 0 && this.#taken.length === 0) this.slab.rewind()
     return this.slab.reserve(payloadBytesMax)
   }
 
@@ -247,6 +247,15 @@ export class ProposalQueue implements Settler {
   takeNext(): void {
     this.#taken.push(this.#waiting.shift() as ProposalRun)
     this.#waitingCount -= 1
+  }
+
+  /** Returns the proposals of `takeNext` to the head of the queue. */
+  putBack(): void {
+    const all = [...this.#taken, ...this.#waiting]
+    for (const { count } of this.#taken) this.#waitingCount += count
+    this.#taken = []
+    this.#waiting.clear()
+    for (const proposal of all) this.#waiting.push(proposal)
   }
 
   /** The oldest proposal has succeeded without an entry. */

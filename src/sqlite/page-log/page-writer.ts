@@ -37,6 +37,8 @@ export interface Lease {
 export interface WriteCall {
   /** False once it has ended, also with its lease. */
   readonly isOpen: boolean
+  /** Whether earlier calls were undone with it: see SharedTransaction. */
+  readonly hasUndoneOthers?: boolean
   /** Use it only while the call is open. */
   readonly connection: WritingConnection
   /** Of `changeFlags`. The connection knows about the schema. */

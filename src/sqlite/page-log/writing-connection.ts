@@ -39,6 +39,9 @@ const setUp = `
   PRAGMA foreign_keys = ON;
   PRAGMA trusted_schema = ON`
 
+/** Such a table may hold changes back until the commit, and need not support savepoints. */
+const findVirtualTable = "SELECT 1 FROM sqlite_schema WHERE type = 'table' AND rootpage = 0"
+
 /** SQLite's own clock and random source are used. */
 const noContext = { now: 0, random: Math.random }
 
@@ -49,6 +52,8 @@ export class WritingConnection {
   isSpent = false
   /** Whether a fault has ended a commit, and not a statement. */
   hasFailedCommit = false
+  /** Whether the current call is a savepoint of a SharedTransaction. Its `begin` and `commit` then run no SQL. */
+  isShared = false
   readonly #native = loadAddon().sqlite
   readonly #connection: SqliteConnection
   readonly #handle: NativeConnection
@@ -63,6 +68,7 @@ export class WritingConnection {
   #areKeysOn = true
   #hasLastRowId = false
   #hasDeferredKeys: boolean | null = null
+  #needsOwnCommits: boolean | null = null
 
   /** @param commits whether its commits are kept, as layers. Otherwise the store discards them. */
   constructor(source: ConnectionSource, commits: 'ahead' | 'discarded') {
@@ -97,7 +103,7 @@ export class WritingConnection {
     return this.#native.isInTransaction(this.#handle)
   }
 
-  /** Whether the current call had taken SQLite's write lock when its last `call` ended. */
+  /** Whether the current call had taken SQLite's write lock when its last `call` ended. Shared calls have one lock. */
   get hasWritten(): boolean {
     return (this.#activity & activities.wrote) !== 0
   }
@@ -105,6 +111,18 @@ export class WritingConnection {
   get hasDeferredKeys(): boolean {
     if (this.#callers.hasChangedSchema) this.#hasDeferredKeys = null
     return (this.#hasDeferredKeys ??= this.get(findDeferredKey) !== undefined)
+  }
+
+  /** Whether a savepoint would isolate the next call as a transaction does. */
+  get mayShareCommit(): boolean {
+    if (this.isSpent || this.#callers.hasChangedSchema) return false
+    try {
+      this.#needsOwnCommits ??= this.hasDeferredKeys || this.get(findVirtualTable) !== undefined
+    } catch {
+      // The call meets the fault too, and reports it.
+      return false
+    }
+    return !this.#needsOwnCommits
   }
 
   get bytes(): number {
@@ -116,11 +134,32 @@ export class WritingConnection {
 
   /** Call it outside a transaction. */
   beginCall(nowMs: number, { areKeysOff }: { readonly areKeysOff: boolean }): void {
-    this.#nowMs = nowMs
     this.#activity = 0
-    this.#native.setLastRowId(this.#handle, 0n)
-    this.#hasLastRowId = false
+    this.isShared = false
+    this.#resetCaller(nowMs)
     this.#setKeys(!areKeysOff)
+  }
+
+  /** Begins a call of a SharedTransaction. */
+  beginSavepoint(nowMs: number): void {
+    this.begin()
+    this.isShared = true
+    this.#resetCaller(nowMs)
+    this.run('SAVEPOINT _clustor_call')
+  }
+
+  releaseSavepoint(): void {
+    this.run('RELEASE _clustor_call')
+  }
+
+  rollbackToSavepoint(): void {
+    this.run('ROLLBACK TO _clustor_call')
+  }
+
+  /** @throws as `commit`. */
+  commitShared(): void {
+    this.isShared = false
+    this.commit()
   }
 
   /** Only the first id of a call counts. SQLite knows the later ones itself. */
@@ -130,7 +169,7 @@ export class WritingConnection {
   }
 
   totalChanges(): number {
-    return Number(this.get('SELECT total_changes() AS count')?.['count'])
+    return this.#native.totalChanges(this.#handle)
   }
 
   /** Sets a pragma of a caller until the call ends. */
@@ -154,8 +193,8 @@ export class WritingConnection {
     const hasChangedSchema =
       this.#callers.hasChangedSchema || (this.#activity & activities.changedSchemaCookie) !== 0
     this.#callers.hasChangedSchema = false
-    if (hasChangedSchema) this.#hasDeferredKeys = null
     if (hasChangedSchema && this.#clockChecks.hasReplacements) this.isSpent = true
+    if (hasChangedSchema) this.#hasDeferredKeys = this.#needsOwnCommits = null
     return hasChangedSchema
   }
 
@@ -239,7 +278,7 @@ export class WritingConnection {
   }
 
   begin(): void {
-    this.run('BEGIN')
+    if (!this.isShared) this.run('BEGIN')
   }
 
   /** @throws an error of the caller if its SQL has ended the transaction. */
@@ -252,6 +291,7 @@ export class WritingConnection {
 
   /** @throws an error of the caller if a deferred key is violated; as `assertInTransaction`. */
   commit(): void {
+    if (this.isShared) return
     try {
       this.#prepared('COMMIT').run()
     } catch (error) {
@@ -287,6 +327,12 @@ export class WritingConnection {
     this.#thread?.close()
     closeConnection(this.#connection)
     this.#clockChecks.close()
+  }
+
+  #resetCaller(nowMs: number): void {
+    this.#nowMs = nowMs
+    this.#native.setLastRowId(this.#handle, 0n)
+    this.#hasLastRowId = false
   }
 
   #takeActivity(): void {
