@@ -12,28 +12,30 @@ export interface ShopOrder extends Load {
 
 export type ShopResult = Pick<LoopResult, 'operations' | 'seconds' | 'failed' | 'p99Us'>
 
-type ShopRequests = Readonly<Record<ShopLoad, () => Promise<unknown>>>
+export type ShopRequest = () => Promise<unknown>
 
 const idle: ShopResult = { operations: 0, seconds: 1, failed: 0, p99Us: 0 }
 
-/** Sends the `ShopResult` to the parent process. */
-export function answerShopOrder(requests: ShopRequests, order: ShopOrder): void {
-  runShopOrder(requests, order).then(
+const requests: Partial<Record<ShopLoad, ShopRequest>> = {}
+
+/** Sends the `ShopResult` to the parent process. @param prepare is called once for each load. */
+export function answerShopOrder(prepare: (load: ShopLoad) => ShopRequest, order: ShopOrder): void {
+  runShopOrder((requests[order.load] ??= prepare(order.load)), order).then(
     (result) => process.send?.(result),
     () => process.exit(1),
   )
 }
 
 function runShopOrder(
-  requests: ShopRequests,
-  { load, clients, seconds, warmUpSeconds }: ShopOrder,
+  request: ShopRequest,
+  { clients, seconds, warmUpSeconds }: ShopOrder,
 ): Promise<ShopResult> {
   if (clients === 0) return Promise.resolve(idle)
   return runClosedLoop({
     clients,
     warmUpMs: 1_000 * warmUpSeconds,
     measuredMs: 1_000 * seconds,
-    request: requests[load],
+    request,
     signal: new AbortController().signal,
     onMeasured: () => undefined,
   })

@@ -1,6 +1,8 @@
 /** The callers of three nodes, in this process. */
 import { randomBytes } from 'node:crypto'
+import path from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
+import { pathToFileURL } from 'node:url'
 import { Client } from '../../src/client.js'
 import type { MachineHandle } from '../../src/client.js'
 import { libsql, sqlClient } from '../../src/sqlite.js'
@@ -26,7 +28,14 @@ export type Definition = BankName | 'encrypted'
 
 const fillCount = 5_000
 /** Long enough for an idle database to write its checkpoint. */
-const idleMs = 4_000
+export const idleMs = 4_000
+
+/** The program of a node in another checkout. */
+export const memberIn = (checkout: string): URL =>
+  pathToFileURL(path.resolve(checkout, 'dist/bench/sql/member.js'))
+
+const programOf = (checkout: string | undefined): string | undefined =>
+  checkout === undefined ? undefined : memberIn(checkout).href
 
 export async function startClustor(kind: Definition, settings: SystemSettings): Promise<SqlSystem> {
   const name = kind === 'encrypted' ? 'database' : kind
@@ -39,7 +48,7 @@ export async function startClustor(kind: Definition, settings: SystemSettings): 
     await nodes.kill()
   }
   try {
-    await nodes.start()
+    await nodes.start(programOf(settings.checkout))
     client = await Client.connect({ endpoints: nodes.endpoints })
     const bank = await client.machine('default', banks[name])
     await fill(bank, settings)
@@ -101,7 +110,7 @@ async function measure(
 ): Promise<Sample> {
   // A process's own counter includes the whole page-cache folio of each small write.
   const diskBytes = (): number => deviceWrittenBytes(settings.directory) ?? NaN
-  const bytesBefore = diskBytes()
+  const [bytesBefore, callsBefore] = [diskBytes(), bankNodes.countWriteCalls()]
   const before = await bankNodes.read()
   const result = sumOf(await runClients(bank, bankNodes, settings))
   const after = await bankNodes.read()
@@ -114,6 +123,7 @@ async function measure(
     p99Ms: result.p99Us / 1000,
     cpuUs: perTransaction('cpuUs'),
     writtenBytes: (diskBytes() - bytesBefore) / result.operations,
+    writeCalls: (bankNodes.countWriteCalls() - callsBefore) / result.operations,
     stallMs: most(after, 'stallMs'),
     residentBytes: most(after, 'residentBytes'),
     elections: most(after, 'term') - most(before, 'term'),
@@ -125,14 +135,14 @@ async function measure(
 async function measureRestart(
   bank: Bank,
   nodes: BankNodes,
-  { clients, seconds, scale, signal }: Omit<Load, 'load'> & SystemSettings,
+  { clients, seconds, scale, signal, checkout }: Omit<Load, 'load'> & SystemSettings,
 ): Promise<number> {
   const pay = (): Promise<unknown> => bank.commands.pay(drawPayment(scale), { timeoutMs: 120_000 })
   const restart = async (): Promise<number> => {
     await pause(1000 * seconds, undefined, { signal })
     const startMs = performance.now()
     await nodes.kill()
-    await Promise.all([nodes.start(), pay()])
+    await Promise.all([nodes.start(programOf(checkout)), pay()])
     return (performance.now() - startMs) / 1000
   }
   await pause(idleMs, undefined, { signal })

@@ -9,6 +9,7 @@ import type { Definition } from './clustor.js'
 import { formatSqlReport } from './format.js'
 import { benchMounts, formatMountReport } from './mounts.js'
 import { benchSql } from './run.js'
+import type { SystemName } from './run.js'
 import { loadNames } from './system.js'
 import type { LoadName } from './system.js'
 
@@ -21,6 +22,8 @@ interface SqlFlags extends Omit<BenchFlags, 'payload'> {
   readonly seconds: number
   readonly warmUp: number
   readonly restart: boolean
+  readonly baseline?: string
+  readonly largeScale?: number
   readonly mounts?: true
 }
 
@@ -51,13 +54,15 @@ export function addBenchSql(bench: Command, context: CommandContext): void {
       [1, 16, 64, 256],
     )
     .option('--scale <count>', 'branches of 100,000 accounts each', readPositive, 10)
+    .option('--large-scale <count>', 'also measure a database of this scale', readPositive)
+    .option('--baseline <checkout>', 'also measure the database of another built checkout')
     .option(
       '--seconds <count>',
-      'measured seconds of a load; 10 cover a checkpoint',
+      'measured seconds of a slice; 10 cover a checkpoint',
       readPositive,
       10,
     )
-    .option('--warm-up <seconds>', 'load before the first measurement of a round', readPositive, 8)
+    .option('--warm-up <seconds>', 'load before the first slice of each load', readPositive, 8)
     .option(
       '--restart',
       'also kill all nodes under load, and measure the time until a write',
@@ -70,6 +75,8 @@ export function addBenchSql(bench: Command, context: CommandContext): void {
         'load',
         'clients',
         'scale',
+        'largeScale',
+        'baseline',
         'restart',
         'rounds',
       ]),
@@ -97,9 +104,14 @@ async function measure(flags: SqlFlags, context: CommandContext): Promise<void> 
     seconds,
     warmUp: warmUpSeconds,
     restart,
+    baseline,
+    largeScale,
   } = flags
+  const variants: SystemName[] = []
+  if (baseline !== undefined) variants.push('baseline')
+  if (largeScale !== undefined) variants.push('large')
   const settings = {
-    systems: [...definition, ...against],
+    systems: [...definition, ...variants, ...against],
     loads,
     clients,
     scale,
@@ -107,6 +119,8 @@ async function measure(flags: SqlFlags, context: CommandContext): Promise<void> 
     seconds,
     warmUpSeconds,
     restart,
+    baseline,
+    largeScale,
   }
   printReport(
     await benchSql(settings, runContextOf(flags, context)),

@@ -13,6 +13,7 @@ const head = [
   'p99 ms',
   'CPU µs',
   'KiB written',
+  'write calls',
   'stall ms',
   'MiB',
   'elections',
@@ -20,53 +21,68 @@ const head = [
 
 const whole = (value: number): string => Math.round(value).toLocaleString('en-US')
 
-export function formatSqlReport({ machine, settings, measurements, restarts }: SqlReport): {
+export function formatSqlReport(report: SqlReport): {
   notes: string[]
   tables: ReportTable[]
   conclusion: string[]
 } {
+  const { machine, settings, measurements, restarts } = report
   const { systems, loads, scale, rounds, seconds } = settings
-  const groupsOf = (system: SystemName, load: LoadName): Measurement[][] =>
-    settings.clients.map((clients) =>
-      measurements.filter(
-        (each) => each.system === system && each.load === load && each.clients === clients,
-      ),
-    )
-  const ratesOf = (system: SystemName, load: LoadName): number[] =>
-    groupsOf(system, load).map((group) => median(group.map(({ perSecond }) => perSecond)))
-  const best = (system: SystemName, load: LoadName): number => Math.max(...ratesOf(system, load))
-  const quotientsOf = (system: SystemName, load: LoadName): string => {
-    const others = ratesOf('postgres', load)
-    return ratesOf(system, load)
-      .map((rate, at) => `${(rate / (others[at] ?? NaN)).toFixed(2)} (${settings.clients[at]})`)
-      .join(', ')
-  }
-  const compared = systems.includes('postgres')
-    ? systems.filter((system) => system !== 'postgres')
-    : []
   return {
     notes: [
       formatMachine(machine),
       ...new Set(measurements.map(({ system, version }) => `${system}: ${version}`)),
-      `${whole(scale * accountsPerBranch)} accounts; medians of ${rounds} × ${seconds} s. CPU time and bytes are those of all nodes for one transaction; stall and memory are the largest of any node.`,
+      `${whole(scale * accountsPerBranch)} accounts; medians of ${rounds} × ${seconds} s. A ratio is the median of those of neighbouring slices. CPU time, bytes and calls are those of all nodes for one transaction; stall and memory are the largest of any node.`,
     ],
     tables: loads.map((load) => ({
       title: load,
       head,
-      rows: systems.flatMap((system) => groupsOf(system, load).map(rowOf)),
+      rows: systems.flatMap((system) => groupsOf(report, system, load).map(rowOf)),
     })),
     conclusion: [
-      ...compared.flatMap((system) =>
-        loads.map((load) =>
-          isShopLoad(load)
-            ? `${system}, ${load}, ÷ postgres by number of clients: ${quotientsOf(system, load)}`
-            : `${system}, ${load}: ${(best(system, load) / best('postgres', load)).toFixed(2)} × the best rate of postgres`,
-        ),
-      ),
+      ...loads.flatMap((load) => comparisonLines(report, load)),
       ...systems.flatMap((system) => restartLines(system, restarts)),
     ],
   }
 }
+
+/** The slices for each number of clients. It is empty if the system has not run the load. */
+function groupsOf(report: SqlReport, system: SystemName, load: LoadName): Measurement[][] {
+  const slices = report.measurements.filter((each) => each.system === system && each.load === load)
+  if (slices.length === 0) return []
+  return report.settings.clients.map((count) => slices.filter(({ clients }) => clients === count))
+}
+
+function comparisonLines(report: SqlReport, load: LoadName): string[] {
+  const { systems, clients } = report.settings
+  const best = (system: SystemName): number =>
+    Math.max(...groupsOf(report, system, load).map((group) => median(group.map(rateOf))))
+  const compare = (system: SystemName, other: SystemName, what = '', figure = rateOf): string[] => {
+    const [groups, divisors] = [groupsOf(report, system, load), groupsOf(report, other, load)]
+    if (system === other || groups.length === 0 || divisors.length === 0) return []
+    const ratios = groups.map((group, at) => {
+      const ratio = median(group.map((each, round) => figure(each) / figure(divisors[at]?.[round])))
+      return `${Number.isNaN(ratio) ? '-' : ratio.toFixed(2)} (${clients[at]})`
+    })
+    return [`${system}, ${load}, ${what}÷ ${other} by number of clients: ${ratios.join(', ')}`]
+  }
+  const withPostgres = (system: SystemName): string[] => {
+    const lines = compare(system, 'postgres')
+    if (lines.length === 0 || isShopLoad(load)) return lines
+    const ratio = (best(system) / best('postgres')).toFixed(2)
+    return [...lines, `${system}, ${load}: ${ratio} × the best rate of postgres`]
+  }
+  return [
+    ...systems.filter((system) => system !== 'large').flatMap(withPostgres),
+    ...compare('large', 'database'),
+    ...compare('database', 'baseline'),
+    ...compare('database', 'baseline', 'CPU time ', (each) => each?.nodes?.cpuUs ?? NaN),
+    ...compare('database', 'baseline', 'write calls ', (each) => each?.nodes?.writeCalls ?? NaN),
+    ...compare('database', 'baseline', 'memory ', (each) => each?.nodes?.residentBytes ?? NaN),
+  ]
+}
+
+const rateOf = (slice: Measurement | undefined): number => slice?.perSecond ?? NaN
 
 function restartLines(system: SystemName, restarts: readonly Restart[]): string[] {
   const times = restarts.filter((each) => each.system === system).map(({ seconds }) => seconds)
@@ -82,6 +98,7 @@ function rowOf(group: readonly Measurement[]): string[] {
     median(all('p99Ms')).toFixed(1),
     whole(median(all('cpuUs'))),
     (median(all('writtenBytes')) / 1024).toFixed(1),
+    median(all('writeCalls')).toFixed(2),
     whole(Math.max(...all('stallMs'))),
     whole(Math.max(...all('residentBytes')) / 2 ** 20),
     whole(all('elections').reduce((sum, count) => sum + count)),

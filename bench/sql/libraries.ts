@@ -30,6 +30,7 @@ interface DrizzleDatabase {
 
 interface Packages {
   '@libsql/client/http': { createClient(config: LibsqlConfig): LibsqlClient }
+  '@prisma/adapter-pg': { PrismaPg: new (pool: object) => object }
   'drizzle-orm': typeof Drizzle
   'drizzle-orm/libsql/http': { drizzle(client: object): DrizzleDatabase }
   'drizzle-orm/sqlite-core': typeof SqliteCore
@@ -47,7 +48,8 @@ export function loadPackage<Name extends keyof Packages>(name: Name): Packages[N
   try {
     return createRequire(path.resolve('package.json'))(name) as Packages[Name]
   } catch (cause) {
-    const message = `this load needs ${name}; run npm install @libsql/client drizzle-orm pg in the working directory`
+    const packages = name.startsWith('@prisma') ? name : '@libsql/client drizzle-orm pg'
+    const message = `this load needs ${name}; run npm install ${packages} in the working directory`
     throw new ClustorError('ERR_INVALID_ARGUMENT', message, { cause })
   }
 }

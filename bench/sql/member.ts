@@ -3,14 +3,16 @@
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { KeyRing, Node } from '../../src/index.js'
 import type { NodeOptions } from '../../src/index.js'
-import { sqlClient } from '../../src/sqlite.js'
+import { libsql, prismaAdapter, sqlClient } from '../../src/sqlite.js'
 import { answerShopOrder } from './applications.js'
-import type { ShopOrder } from './applications.js'
+import type { ShopOrder, ShopRequest } from './applications.js'
 import { banks } from './bank.js'
 import type { BankName } from './bank.js'
 import { loadPackage } from './libraries.js'
+import { prismaPurchase } from './prisma.js'
 import { shopRequests } from './shop.js'
 import type { ShopDatabase } from './shop.js'
+import type { DrizzleLoad, ShopLoad } from './system.js'
 
 export interface Reading {
   readonly cpuUs: number
@@ -52,19 +54,21 @@ function report(): void {
   delay.reset()
 }
 
-function drizzleWith(options: { readonly staleMs?: number }): ShopDatabase {
-  const client = sqlClient(handle, options)
-  return loadPackage('drizzle-orm/libsql/http').drizzle({ client }) as unknown as ShopDatabase
+function clientFor(load: DrizzleLoad): object {
+  if (load !== 'orm-libsql' && load !== 'orm-leader')
+    return sqlClient(handle, load === 'orm-stale' ? { staleMs } : {})
+  const config = libsql(handle, load === 'orm-leader' ? { localTransactions: false } : {})
+  return loadPackage('@libsql/client/http').createClient(config)
 }
 
-let requests: ReturnType<typeof shopRequests> | undefined
+function prepare(load: ShopLoad): ShopRequest {
+  if (load === 'prisma') return prismaPurchase('sqlite', prismaAdapter(handle))
+  const db = loadPackage('drizzle-orm/libsql/http').drizzle({ client: clientFor(load) })
+  return shopRequests('sqlite', db as unknown as ShopDatabase)[load]
+}
 
 process.on('message', (order: ShopOrder | 'read') => {
   if (order === 'read') report()
-  else
-    answerShopOrder(
-      (requests ??= shopRequests('sqlite', drizzleWith({}), drizzleWith({ staleMs }))),
-      order,
-    )
+  else answerShopOrder(prepare, order)
 })
 report()

@@ -2,6 +2,7 @@
 import { fork } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { ClustorError } from '../../src/client.js'
 import { freePortRange } from '../../src/testing.js'
@@ -60,6 +61,17 @@ export class BankNodes {
   read(): Promise<Reading[]> {
     for (const child of this.#children) if (child.connected) child.send('read')
     return this.#nextMessages()
+  }
+
+  /** Of all nodes so far; NaN where the system does not tell. */
+  countWriteCalls(): number {
+    const countOf = ({ pid }: ChildProcess): number =>
+      Number(/^syscw: (\d+)/m.exec(readFileSync(`/proc/${String(pid)}/io`, 'utf8'))?.[1])
+    try {
+      return this.#children.reduce((sum, child) => sum + countOf(child), 0)
+    } catch {
+      return NaN
+    }
   }
 
   /** A lone client runs on a follower, as it does two times out of three. */

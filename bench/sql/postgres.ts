@@ -125,7 +125,7 @@ export class Postgres implements SqlSystem {
 
   #poolOptions(max: number): object {
     const login = { user: 'bench', password: this.#password, database: 'postgres' }
-    return { host: '127.0.0.1', port: this.#port, max, ...login }
+    return { host: '127.0.0.1', port: this.#port, max, idleTimeoutMillis: 0, ...login }
   }
 
   async #measureShop(order: ShopOrder): Promise<Sample> {

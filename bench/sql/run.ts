@@ -1,17 +1,21 @@
+import { existsSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
+import { setTimeout as pause } from 'node:timers/promises'
 import { ClustorError } from '../../src/client.js'
 import { describeMachine } from '../cluster/machine.js'
 import type { Machine } from '../cluster/machine.js'
 import type { RunContext } from '../flags.js'
 import { makeWorkDirectory } from '../work-directory.js'
-import { startClustor } from './clustor.js'
+import { idleMs, memberIn, startClustor } from './clustor.js'
 import type { Definition } from './clustor.js'
 import { loadPackage } from './libraries.js'
 import { findPostgres, Postgres } from './postgres.js'
+import { generatePrismaClient } from './prisma.js'
 import { isLibraryLoad, isShopLoad } from './system.js'
-import type { LoadName, Sample, SqlSystem } from './system.js'
+import type { Load, LoadName, Sample, SqlSystem } from './system.js'
 
-export type SystemName = Definition | 'postgres'
+/** `baseline` is `database` on another build, and `large` is `database` with more rows. */
+export type SystemName = Definition | 'baseline' | 'large' | 'postgres'
 
 export interface SqlSettings {
   readonly systems: readonly SystemName[]
@@ -22,6 +26,10 @@ export interface SqlSettings {
   readonly seconds: number
   readonly warmUpSeconds: number
   readonly restart: boolean
+  /** The checkout of the system `baseline`. */
+  readonly baseline?: string | undefined
+  /** Of the system `large`. */
+  readonly largeScale?: number | undefined
 }
 
 export interface Measurement extends Sample {
@@ -44,36 +52,61 @@ export interface SqlReport {
   readonly restarts: readonly Restart[]
 }
 
-type Results = Pick<SqlReport, 'measurements' | 'restarts'>
+interface Running {
+  readonly name: SystemName
+  readonly system: SqlSystem
+}
 
-/** The systems take turns, each with new tables, and only one runs at a time. */
+const warmUpClients = 16
+const readingLoads: readonly LoadName[] = ['select', 'orm-point', 'orm-stale', 'orm-join']
+/** The nodes of 0.5.0 do not have these. */
+const newLoads: readonly LoadName[] = ['orm-libsql', 'orm-leader', 'prisma']
+
+/** All systems stay up, and take each load in alternating slices, so that a change in the machine's speed affects them alike. */
 export async function benchSql(settings: SqlSettings, context: RunContext): Promise<SqlReport> {
-  assertSupported(settings)
-  if (settings.systems.includes('postgres')) findPostgres()
-  const results: Results[] = []
-  for (let round = 1; round <= settings.rounds; round++) {
-    for (const system of settings.systems) {
-      context.onProgress(`round ${round} of ${settings.rounds}: ${system}`)
+  await prepare(settings, context)
+  const directories: string[] = []
+  const all: Running[] = []
+  try {
+    for (const name of settings.systems) {
+      context.onProgress(`starting ${name}`)
       const directory = await makeWorkDirectory(context.directory)
-      try {
-        results.push(await measureSystem(system, settings, { ...context, directory }))
-      } finally {
-        await rm(directory, { recursive: true, force: true })
-      }
+      directories.push(directory)
+      all.push({ name, system: await start(name, settings, { ...context, directory }) })
     }
+    const measurements: Measurement[] = []
+    for (const load of settings.loads) {
+      const able = all.filter(({ name }) => name !== 'baseline' || !newLoads.includes(load))
+      measurements.push(...(await measureLoad(load, able, settings, context)))
+    }
+    const restarts = settings.restart ? await measureRestarts(all, settings) : []
+    return { machine: describeMachine(context.directory), settings, measurements, restarts }
+  } finally {
+    await Promise.allSettled(all.map(async ({ system }) => system[Symbol.asyncDispose]()))
+    for (const directory of directories) await rm(directory, { recursive: true, force: true })
   }
-  return {
-    machine: describeMachine(context.directory),
-    settings,
-    measurements: results.flatMap(({ measurements }) => measurements),
-    restarts: results.flatMap(({ restarts }) => restarts),
+}
+
+/** Reports what is missing before any system starts. */
+async function prepare(settings: SqlSettings, { signal }: RunContext): Promise<void> {
+  const { systems, loads, baseline } = settings
+  assertSupported(settings)
+  if (systems.includes('postgres')) findPostgres()
+  if (baseline !== undefined && !existsSync(memberIn(baseline))) {
+    const message = `--baseline ${JSON.stringify(baseline)} is not a built checkout of clustor; run npm run build there`
+    throw new ClustorError('ERR_INVALID_ARGUMENT', message)
   }
+  if (!loads.includes('prisma')) return
+  await generatePrismaClient('sqlite', signal)
+  if (!systems.includes('postgres')) return
+  loadPackage('@prisma/adapter-pg')
+  await generatePrismaClient('pg', signal)
 }
 
 function assertSupported({ systems, loads }: SqlSettings): void {
   for (const load of loads.filter((each) => isLibraryLoad(each) || isShopLoad(each))) {
     const able = load === 'drizzle' || isShopLoad(load) ? ['database', 'postgres'] : ['database']
-    const other = systems.find((system) => !able.includes(system))
+    const other = systems.find((system) => ![...able, 'baseline', 'large'].includes(system))
     if (other !== undefined) {
       const message = `the load ${load} runs on ${able.join(' and ')}, not on ${other}; pass --definition database`
       throw new ClustorError('ERR_INVALID_ARGUMENT', message)
@@ -82,30 +115,56 @@ function assertSupported({ systems, loads }: SqlSettings): void {
   }
 }
 
-async function measureSystem(
-  system: SystemName,
-  settings: SqlSettings,
-  context: RunContext,
-): Promise<Results> {
-  const { loads, scale, seconds, warmUpSeconds } = settings
-  const warmUp = { load: 'tpcb', clients: 16, seconds: warmUpSeconds } as const
-  const clientsMax = Math.max(warmUp.clients, ...settings.clients)
+function start(name: SystemName, settings: SqlSettings, context: RunContext): Promise<SqlSystem> {
+  const { loads, scale, clients, baseline: checkout, largeScale = scale } = settings
+  const clientsMax = Math.max(warmUpClients, ...clients)
   const options = { ...context, scale, clientsMax, hasShop: loads.some(isShopLoad) }
-  await using running: SqlSystem = await (system === 'postgres'
-    ? Postgres.start(options)
-    : startClustor(system, options))
-  if (!loads.every(isShopLoad)) await running.measure(warmUp)
+  if (name === 'postgres') return Postgres.start(options)
+  if (name === 'baseline') return startClustor('database', { ...options, checkout })
+  if (name === 'large') return startClustor('database', { ...options, scale: largeScale })
+  return startClustor(name, options)
+}
+
+async function measureLoad(
+  load: LoadName,
+  all: readonly Running[],
+  { rounds, seconds, warmUpSeconds, clients: counts }: SqlSettings,
+  { onProgress, signal }: RunContext,
+): Promise<Measurement[]> {
+  const runSlice = async ({ name, system }: Running, slice: Load): Promise<Sample> => {
+    const sample = await system.measure(slice)
+    // Its checkpoint must not run into the slice of the next system.
+    if (all.length > 1 && name !== 'postgres' && !readingLoads.includes(load))
+      await pause(Math.min(idleMs, 250 * slice.seconds), undefined, { signal })
+    return sample
+  }
+  onProgress(`${load}: warming up`)
+  for (const each of all)
+    await runSlice(each, { load, clients: warmUpClients, seconds: warmUpSeconds })
   const measurements: Measurement[] = []
-  for (const load of loads) {
-    // Each of these has its own code to compile.
-    if (isShopLoad(load)) await running.measure({ ...warmUp, load })
-    for (const clients of settings.clients) {
-      const sample = await running.measure({ load, clients, seconds })
-      measurements.push({ system, version: running.version, load, clients, ...sample })
+  for (const clients of counts) {
+    for (let round = 1; round <= rounds; round++) {
+      onProgress(`${load}, ${clients} clients: round ${round} of ${rounds}`)
+      for (const each of all) {
+        const sample = await runSlice(each, { load, clients, seconds })
+        const { version } = each.system
+        measurements.push({ system: each.name, version, load, clients, ...sample })
+      }
     }
   }
-  if (!settings.restart || running.measureRestart === undefined)
-    return { measurements, restarts: [] }
-  const load = { clients: Math.max(...settings.clients), seconds }
-  return { measurements, restarts: [{ system, seconds: await running.measureRestart(load) }] }
+  return measurements
+}
+
+async function measureRestarts(
+  all: readonly Running[],
+  { rounds, clients, seconds }: SqlSettings,
+): Promise<Restart[]> {
+  const restarts: Restart[] = []
+  for (let round = 1; round <= rounds; round++) {
+    for (const { name, system } of all) {
+      const measured = await system.measureRestart?.({ clients: Math.max(...clients), seconds })
+      if (measured !== undefined) restarts.push({ system: name, seconds: measured })
+    }
+  }
+  return restarts
 }

@@ -2,23 +2,23 @@
 import type * as SqliteCore from 'drizzle-orm/sqlite-core'
 
 import { loadPackage } from './libraries.js'
-import type { ShopLoad } from './system.js'
+import type { DrizzleLoad } from './system.js'
 
 export type Dialect = 'sqlite' | 'pg'
 /** PostgreSQL's has the same methods. */
 export type ShopDatabase = SqliteCore.BaseSQLiteDatabase<'async', unknown>
 type Request = () => Promise<unknown>
 
-const counts = { users: 20_000, products: 1_000, orders: 200_000 }
-const pageLength = counts.orders / counts.users
+export const shopCounts = { users: 20_000, products: 1_000, orders: 200_000 }
+const pageLength = shopCounts.orders / shopCounts.users
 
-const anyOf = (count: number): number => 1 + Math.floor(Math.random() * count)
+export const anyOf = (count: number): number => 1 + Math.floor(Math.random() * count)
 
 export function shopSchema(dialect: Dialect): string {
   const id = `id ${dialect === 'pg' ? 'serial' : 'integer'} PRIMARY KEY`
-  const fill = (table: keyof typeof counts, columns: string, values: string): string => `
+  const fill = (table: keyof typeof shopCounts, columns: string, values: string): string => `
     INSERT INTO ${table} (${columns})
-    WITH RECURSIVE s (n) AS (VALUES (1) UNION ALL SELECT n + 1 FROM s WHERE n < ${counts[table]})
+    WITH RECURSIVE s (n) AS (VALUES (1) UNION ALL SELECT n + 1 FROM s WHERE n < ${shopCounts[table]})
     SELECT ${values} FROM s`
   return `
     CREATE TABLE users (${id}, name text, email text, visits integer);
@@ -27,16 +27,12 @@ export function shopSchema(dialect: Dialect): string {
     CREATE TABLE payments (${id}, purchase integer, amount integer);
     ${fill('users', 'name, email, visits', "'user ' || n, 'user' || n || '@example.com', 0")};
     ${fill('products', 'name, price, stock', "'product ' || n, 100 + n, 1000000")};
-    ${fill('orders', 'buyer, product, total', `1 + n % ${counts.users}, 1 + n % 997, 100`)};
+    ${fill('orders', 'buyer, product, total', `1 + n % ${shopCounts.users}, 1 + n % 997, 100`)};
     CREATE INDEX orders_of_buyer ON orders (buyer, id)`
 }
 
-/** @param staleDb is for reads that may be a little old. */
-export function shopRequests(
-  dialect: Dialect,
-  db: ShopDatabase,
-  staleDb: ShopDatabase,
-): Record<ShopLoad, Request> {
+/** Loads with the same request differ in the client behind `db`. */
+export function shopRequests(dialect: Dialect, db: ShopDatabase): Record<DrizzleLoad, Request> {
   const { desc, eq, sql } = loadPackage('drizzle-orm')
   const { table, id, integer, text } = buildersOf(dialect)
   const users = table('users', { id: id(), name: text(), email: text(), visits: integer() })
@@ -49,12 +45,12 @@ export function shopRequests(
   })
   const payments = table('payments', { id: id(), purchase: integer(), amount: integer() })
 
-  const findUser = async (from: ShopDatabase): Promise<unknown> =>
+  const findUser = async (): Promise<unknown> =>
     rowsOf(
-      await from
+      await db
         .select()
         .from(users)
-        .where(eq(users.id, anyOf(counts.users))),
+        .where(eq(users.id, anyOf(shopCounts.users))),
       1,
     )
   const listOrders = async (): Promise<unknown> => {
@@ -62,7 +58,7 @@ export function shopRequests(
       .select({ id: orders.id, total: orders.total, product: products.name })
       .from(orders)
       .innerJoin(products, eq(products.id, orders.product))
-      .where(eq(orders.buyer, anyOf(counts.users)))
+      .where(eq(orders.buyer, anyOf(shopCounts.users)))
       .orderBy(desc(orders.id))
       .limit(pageLength)
     return rowsOf(page, pageLength)
@@ -71,31 +67,33 @@ export function shopRequests(
     db
       .update(users)
       .set({ visits: sql`${users.visits} + 1` })
-      .where(eq(users.id, anyOf(counts.users)))
+      .where(eq(users.id, anyOf(shopCounts.users)))
   const buy = (): Promise<unknown> =>
     db.transaction(async (tx) => {
-      const isWanted = eq(products.id, anyOf(counts.products))
+      const isWanted = eq(products.id, anyOf(shopCounts.products))
       const [{ id: product, price }] = rowsOf(await tx.select().from(products).where(isWanted), 1)
       await tx
         .update(products)
         .set({ stock: sql`${products.stock} - 1` })
         .where(isWanted)
-      const order = { buyer: anyOf(counts.users), product, total: price }
+      const order = { buyer: anyOf(shopCounts.users), product, total: price }
       const [added] = rowsOf(await tx.insert(orders).values(order).returning({ id: orders.id }), 1)
       await tx.insert(payments).values({ purchase: added.id, amount: price })
     })
   const mix = (): Promise<unknown> => {
     const percent = anyOf(100)
-    if (percent <= 70) return findUser(db)
+    if (percent <= 70) return findUser()
     if (percent <= 90) return listOrders()
     return percent <= 95 ? countVisit() : buy()
   }
   return {
-    'orm-point': () => findUser(db),
-    'orm-stale': () => findUser(staleDb),
+    'orm-point': findUser,
+    'orm-stale': findUser,
     'orm-join': listOrders,
     'orm-write': countVisit,
     'orm-transaction': buy,
+    'orm-libsql': buy,
+    'orm-leader': buy,
     'orm-mix': mix,
   }
 }

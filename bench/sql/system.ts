@@ -4,16 +4,20 @@
 const libraryLoads = ['batch', 'drizzle', 'inserts-100', 'inserts-1000'] as const
 export type LibraryLoad = (typeof libraryLoads)[number]
 
-/** Ordinary code of Drizzle (shop.ts), which runs inside the nodes. */
+/** Ordinary code of Drizzle (shop.ts) and of Prisma (prisma.ts), which runs inside the nodes. */
 const shopLoads = [
   'orm-point',
   'orm-stale',
   'orm-join',
   'orm-write',
   'orm-transaction',
+  'orm-libsql',
+  'orm-leader',
   'orm-mix',
+  'prisma',
 ] as const
 export type ShopLoad = (typeof shopLoads)[number]
+export type DrizzleLoad = Exclude<ShopLoad, 'prisma'>
 
 /** The first three are pgbench's `tpcb-like`, `simple-update` and `select-only`. */
 export const loadNames = ['tpcb', 'update', 'select', ...libraryLoads, ...shopLoads] as const
@@ -47,6 +51,8 @@ export interface NodeFigures {
   readonly cpuUs: number
   /** What the disk has written for one transaction, for all nodes and any other process. NaN where the system does not tell. */
   readonly writtenBytes: number
+  /** The system calls with which all nodes write to files and sockets, for one transaction. NaN where the system does not tell. */
+  readonly writeCalls: number
   /** The longest delay of any node's event loop. */
   readonly stallMs: number
   /** Of the largest node. */
@@ -61,6 +67,8 @@ export interface SystemSettings {
   readonly clientsMax: number
   /** Whether a load needs the shop's tables. */
   readonly hasShop: boolean
+  /** A built checkout of clustor that runs the nodes, instead of this one. */
+  readonly checkout?: string | undefined
   readonly signal: AbortSignal
 }
 
