@@ -29,7 +29,7 @@ export function libsql(
   warnUnknown('libsql', given, keysOf<SqlReadOptions>({ staleMs: 0, localTransactions: 0 }))
   const server = new HranaServer(partitionOfHandle(handle), {
     // Programs that predate that option rely on reading only commits.
-    ...readSettingsOf(given, { localTransactions: false }),
+    ...readSettingsOf(given, { localTransactions: 'after-commits' }),
     hasOneClient: true,
   })
   const client = processName()

@@ -13,7 +13,7 @@ export interface SqlReadOptions {
   readonly staleMs?: number | undefined
   /** Runs the interactive transactions of a node's own handle on that node, where they share commits. That is far faster under load,
    *  but one may read writes that are not committed yet. Its `COMMIT` or `ROLLBACK` then fails if they are lost.
-   *  Default: true for `sqlClient`, and false for `libsql`. */
+   *  With false, they run on the leader. Default: true for `sqlClient`. Those of `libsql` run on that node too, but read only commits. */
   readonly localTransactions?: boolean | undefined
 }
 
@@ -34,10 +34,10 @@ export function readSettingsOf(
   given: SqlReadOptions,
   defaults: Pick<ReadSettings, 'localTransactions'>,
 ): ReadSettings {
-  const { staleMs = 0, localTransactions = defaults.localTransactions } = given
+  const { staleMs = 0, localTransactions } = given
   if (!Number.isFinite(staleMs) || staleMs < 0)
     throw invalidArgument('staleMs', staleMs, 'a finite number of milliseconds from 0')
-  if (typeof localTransactions !== 'boolean')
+  if (localTransactions !== undefined && typeof localTransactions !== 'boolean')
     throw invalidArgument('localTransactions', localTransactions, 'true or false')
-  return { staleMs, localTransactions }
+  return { staleMs, localTransactions: localTransactions ?? defaults.localTransactions }
 }

@@ -39,7 +39,8 @@ type ReplicaTransaction = Pick<PageTransaction, 'run' | 'commit' | 'rollback' | 
 /** See SqlReadOptions. */
 export interface ReadSettings {
   readonly staleMs: number
-  readonly localTransactions: boolean
+  /** `after-commits`: a transaction runs on the caller's node, but begins only when all earlier writes are committed. */
+  readonly localTransactions: boolean | 'after-commits'
 }
 
 export class SqlFailure extends Error {
@@ -133,24 +134,26 @@ export class RemoteDatabase {
 
   /** Resolves when it is the transaction's turn. */
   begin(options: Omit<TransactionWish, 'client'>): Promise<SessionTransaction> {
-    const mayBeLocal = this.#settings.localTransactions || options.isReadOnly === true
-    return this.#begin(options, { mayBeLocal })
+    const local = options.isReadOnly === true || this.#settings.localTransactions
+    return this.#begin(options, { local })
   }
 
   async #begin(
     options: Omit<TransactionWish, 'client'>,
-    { mayBeLocal }: { readonly mayBeLocal: boolean },
+    { local }: { readonly local: ReadSettings['localTransactions'] },
   ): Promise<SessionTransaction> {
     const partition = this.#partition
     const wish = this.#client === undefined ? options : { ...options, client: this.#client }
     try {
       if (!this.#undecided.isEmpty) await this.#undecided.decide()
-      const here = mayBeLocal ? await partition.beginHere?.(wish) : null
+      const readsCommitted = local === 'after-commits'
+      const here = local === false ? null : await partition.beginHere?.({ ...wish, readsCommitted })
       if (here)
         return new LocalTransaction(
           partition.partition,
           here as ReplicaTransaction,
           this.#undecided,
+          { readsCommitted },
         )
     } catch (error) {
       throw error instanceof ClustorError ? failureOf(error) : error
@@ -162,10 +165,7 @@ export class RemoteDatabase {
 
   async #writeInTurn(list: StepList): Promise<StepOutcomes> {
     // Its caller sees no row before the commit.
-    const transaction = await this.#begin(
-      { areKeysOff: list.areKeysOff === true },
-      { mayBeLocal: true },
-    )
+    const transaction = await this.#begin({ areKeysOff: list.areKeysOff === true }, { local: true })
     try {
       const result = await transaction.run(list)
       await transaction.commit().catch((thrown: unknown) => {
@@ -188,9 +188,16 @@ class LocalTransaction implements SessionTransaction {
   readonly #partition: string
   readonly #transaction: ReplicaTransaction
   readonly #undecided: UndecidedWrites
+  readonly #readsCommitted: boolean
   #busySinceMs = performance.now()
 
-  constructor(partition: string, transaction: ReplicaTransaction, undecided: UndecidedWrites) {
+  constructor(
+    partition: string,
+    transaction: ReplicaTransaction,
+    undecided: UndecidedWrites,
+    { readsCommitted }: { readonly readsCommitted: boolean },
+  ) {
+    this.#readsCommitted = readsCommitted
     this.#undecided = undecided
     this.#partition = partition
     this.#transaction = transaction
@@ -229,7 +236,8 @@ class LocalTransaction implements SessionTransaction {
   }
 
   async finishReading(): Promise<void> {
-    await this.#transaction.commit().catch(throwWriteFailure)
+    if (this.#readsCommitted) await this.rollback()
+    else await this.#transaction.commit().catch(throwWriteFailure)
   }
 }
 

@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto'
 import { ClustorError, messageOf } from '../../base/errors.js'
 import { invariant } from '../../base/invariant.js'
 import { decodeReply } from '../../machine/codec/replies.js'
-import type { TransactionWish } from '../../machine/entries/sql-partition.js'
+import type { LocalWish } from '../../machine/entries/sql-partition.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
 import type { PageLog } from '../../sqlite/page-log/page-log.js'
 import type { Lease, WriteCall } from '../../sqlite/page-log/page-writer.js'
@@ -105,10 +105,22 @@ export class HeldTurn implements TransactionTurn {
     return this.#turn.isOpen && this.#lease.isValid
   }
 
-  /** @throws StorageFault; ERR_ABORTED */
-  begin({ areKeysOff, client }: TransactionWish): PageTransaction {
+  /** Whether the next transaction would read only commits. */
+  get isCommitted(): boolean {
+    return this.#isValid && !this.#log.isAhead
+  }
+
+  /** Submits the finished transactions, and waits for them and all earlier writes. See `isCommitted` for the result. */
+  async awaitCommits(timeoutMs: number): Promise<void> {
+    this.#submit({ isLast: false })
+    if (this.#isValid) await this.#log.whenLayersGone(timeoutMs)
+  }
+
+  /** With `readsCommitted`, the caller must have made a linearizable read on this replica. @throws StorageFault; ERR_ABORTED */
+  begin({ areKeysOff, client, readsCommitted = false }: LocalWish): PageTransaction {
     invariant(this.#open === null, 'P8')
     if (!this.#isValid) throw transactionLost(this.loss)
+    invariant(!readsCommitted || !this.#log.isAhead, 'P12')
     const nowMs = this.#turn.grant.nowMs + Math.floor(performance.now() - this.#startMs)
     const { key } = this.#use
     const write = this.#lease.begin({ nowMs, areKeysOff })
@@ -119,7 +131,7 @@ export class HeldTurn implements TransactionTurn {
         nowMs,
         areKeysOff,
         client,
-        isConfirmed: key !== undefined,
+        isConfirmed: key !== undefined || readsCommitted,
       })
       return this.#open
     } catch (error) {

@@ -1,6 +1,6 @@
 import { ClustorError } from '../../base/errors.js'
 import { Fifo } from '../../base/fifo.js'
-import type { TransactionWish } from '../../machine/entries/sql-partition.js'
+import type { LocalWish } from '../../machine/entries/sql-partition.js'
 import { Semaphore } from '../../os/semaphore.js'
 import type { PageLog } from '../../sqlite/page-log/page-log.js'
 import { sqliteStoreOf } from '../../sqlite/store.js'
@@ -18,7 +18,7 @@ export interface QueueHost extends Omit<TurnUse, 'key' | 'hasWaiters'> {
   isAvailable(): boolean
 }
 
-interface Waiter extends TransactionWish {
+interface Waiter extends LocalWish {
   readonly untilMs: number
   readonly resolve: (transaction: PageTransaction | null) => void
   readonly reject: (error: unknown) => void
@@ -53,7 +53,11 @@ export class TransactionQueue {
   }
 
   /** @returns null if it must run on the leader instead. @throws (by rejection) ERR_ABORTED after a long wait; as `asEnding`. */
-  begin({ areKeysOff, client }: TransactionWish): Promise<PageTransaction | null> {
+  begin({
+    areKeysOff,
+    client,
+    readsCommitted = false,
+  }: LocalWish): Promise<PageTransaction | null> {
     const nowMs = performance.now()
     const isLagging = nowMs < this.#laggingUntilMs && this.#host.ports.leadingTerm() === 0
     if (isLagging || this.log === null) return Promise.resolve(null)
@@ -61,6 +65,7 @@ export class TransactionQueue {
       this.#waiting.push({
         areKeysOff,
         client,
+        readsCommitted,
         untilMs: nowMs + this.#host.ports.limits.transactionWaitMs,
         resolve,
         reject,
@@ -149,6 +154,13 @@ export class TransactionQueue {
     do {
       const waiter = this.#waiting.shift()
       if (waiter === undefined) break
+      if (waiter.readsCommitted === true) {
+        await held.awaitCommits(catchUpMs)
+        if (!held.isCommitted) {
+          waiter.resolve(null)
+          break
+        }
+      }
       try {
         waiter.resolve(held.begin(waiter))
         await new Promise<void>((resolve) => (onIdle = resolve))

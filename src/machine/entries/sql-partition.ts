@@ -12,6 +12,12 @@ export interface TransactionWish {
   readonly client?: string | undefined
 }
 
+/** How a transaction begins on its caller's node. */
+export interface LocalWish extends TransactionWish {
+  /** Whether it begins only when all earlier writes are committed, as one on the leader does. */
+  readonly readsCommitted?: boolean
+}
+
 /** The operation `statements`. Every request is safe to repeat. `data` is a packed `StepList`. */
 export type StatementsRequest =
   | { readonly step: 'query'; readonly data: Uint8Array }
@@ -58,7 +64,7 @@ export interface SqlPartition {
   /** The step `query` without its encoding, for a caller on the node's thread. @returns null if this node's replica cannot answer. */
   readonly queryHere?: (list: object, options: SqlCallOptions) => Promise<object | null>
   /** Begins a transaction on this node's replica, for a caller on the node's thread. @returns null if it must run on the leader. */
-  readonly beginHere?: (wish: TransactionWish) => Promise<object | null>
+  readonly beginHere?: (wish: LocalWish) => Promise<object | null>
 }
 
 /** The key under which the handle of a database has its `SqlPartition`. */

@@ -10,10 +10,10 @@ import type { PageTransaction } from '../../database/turns/page-transaction.js'
 import type { StepList } from '../../database/statements/steps.js'
 import { unpackData } from '../../database/tasks/sql-operation.js'
 import type {
+  LocalWish,
   ReplyPage,
   SqlCallOptions,
   SqlPartition,
-  TransactionWish,
 } from '../../machine/entries/sql-partition.js'
 import type { MachineAccess, MachineQueryOptions } from '../../machine/handle.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
@@ -26,6 +26,8 @@ interface Ways<Value> {
 }
 
 const faultCodes = ['ERR_CLOSED', 'ERR_UNAVAILABLE', 'ERR_APPLY_FAULT']
+/** A transaction whose replica needs longer runs on the leader. */
+const confirmationMs = 1_000
 
 /** When the newest linearizable read began that a replica has served. It has every write that was acknowledged by then. */
 const confirmedMs = new WeakMap<Replica, number>()
@@ -79,9 +81,9 @@ export function localAccess(
   }
 }
 
-function beginOn(
+async function beginOn(
   replica: Replica | undefined,
-  wish: TransactionWish,
+  wish: LocalWish,
 ): Promise<Snapshot | PageTransaction | null> {
   if (wish.isReadOnly === true)
     return read(
@@ -92,7 +94,16 @@ function beginOn(
         elsewhere: () => null,
       },
     )
-  return databaseOf(typedMachineOf(replica))?.writer?.queue.begin(wish) ?? Promise.resolve(null)
+  const queue = databaseOf(typedMachineOf(replica))?.writer?.queue
+  if (!queue?.log) return null
+  if (wish.readsCommitted === true && !(await isCurrent(replica))) return null
+  return queue.begin(wish)
+}
+
+/** Whether the replica has every write that was acknowledged before this call. A deposed leader could grant the lock without them. */
+function isCurrent(replica: Replica | undefined): Promise<boolean> {
+  const ways = { here: () => true, elsewhere: () => false }
+  return read(replica, { timeoutMs: confirmationMs }, ways).catch(() => false)
 }
 
 async function read<Value>(

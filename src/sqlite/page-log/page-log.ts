@@ -59,6 +59,7 @@ export class PageLog {
   #skippedId = -1
   /** The index of the last piece that the log has brought, while its write is staged. */
   #receivedIndex: number | null = null
+  #onLayersGone: (() => void) | null = null
 
   constructor(store: NativePageStore, source: ConnectionSource) {
     const { position } = this.#native.status(store)
@@ -120,6 +121,20 @@ export class PageLog {
   /** The applied index passes the pieces of a write only when that is complete or abandoned. */
   noteApplied(appliedIndex: number): void {
     if (appliedIndex > (this.#receivedIndex ?? Infinity)) this.report('chunks-abandoned')
+  }
+
+  /** Resolves when all layers are committed or dropped, or after the timeout. Only the holder of the lease may call it. */
+  whenLayersGone(timeoutMs: number): Promise<void> {
+    if (this.#layers.length === 0) return Promise.resolve()
+    this.#onLayersGone?.()
+    return new Promise((resolve) => {
+      this.#onLayersGone = () => {
+        this.#onLayersGone = null
+        clearTimeout(timer)
+        resolve()
+      }
+      const timer = setTimeout(this.#onLayersGone, timeoutMs)
+    })
   }
 
   /** See PageWriter. */
@@ -193,6 +208,7 @@ export class PageLog {
     if (isOwn) this.#layers.shift()
     else if (hasPages) this.#receivedIndex = null
     this.position = position
+    if (this.#layers.length === 0) this.#onLayersGone?.()
   }
 
   /** Whether the log's next write with pages is this node's own. */
@@ -252,6 +268,7 @@ export class PageLog {
     this.#writer.takeKept()
     this.#native.dropLayers(this.#log)
     this.#layers.clear()
+    this.#onLayersGone?.()
     this.#isInvalidated = false
     this.generation += 1
   }

@@ -4,6 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { asTransaction } from '../../../../src/database/client/client-steps.js'
 import { Connection } from '../../../../src/database/sessions/connection.js'
 import { RemoteDatabase } from '../../../../src/database/sessions/remote-database.js'
+import type { ReadSettings } from '../../../../src/database/sessions/remote-database.js'
 import type { SqlPartition } from '../../../../src/machine/entries/sql-partition.js'
 import { isStepError } from '../../../../src/database/statements/steps.js'
 import type { SqlValue, Step, StepError } from '../../../../src/database/statements/steps.js'
@@ -22,7 +23,7 @@ export interface TransactionStyle {
 
 export interface TransactionResult {
   readonly outcome: Receipt | 'not-applied' | 'unknown'
-  /** What it has read, if it has ended without an error. */
+  /** What it has read, if it has ended without an error, or reads only commits. */
   readonly head: Head | null
 }
 
@@ -40,15 +41,20 @@ export async function addInTransaction(
   { id, text, throws }: Addition,
   { pauseMs, withdrawal, losesReply }: TransactionStyle,
 ): Promise<TransactionResult> {
-  const { run, errors } = connect(losesReply ? repeatingCommits(partition) : partition)
-  await run({ sql: throws && withdrawal === 'read-only' ? 'BEGIN TRANSACTION READONLY' : 'BEGIN' })
+  const readsCommitted = id % 3 === 0
+  const { run, errors } = connect(losesReply ? repeatingCommits(partition) : partition, {
+    localTransactions: readsCommitted ? 'after-commits' : true,
+  })
+  const begin = throws && withdrawal === 'read-only' ? 'BEGIN TRANSACTION READONLY' : 'BEGIN'
+  // Like libSQL's client, some send BEGIN with their first statement.
+  const together: Step[] = id % 2 === 0 ? [{ sql: begin }] : []
+  if (together.length === 0) await run({ sql: begin })
   // The partition may not be a database yet.
   if (errors.length > 0) return { outcome: 'not-applied', head: null }
   // It goes on after an error, which must not let any statement commit by itself.
-  const [latest = [], last = []] = await run(
-    { sql: 'SELECT text FROM latest' },
-    { sql: selectLastRow },
-  )
+  const rows = await run(...together, { sql: 'SELECT text FROM latest' }, { sql: selectLastRow })
+  const [latest = [], last = []] = rows.slice(together.length)
+  const certainHead = readsCommitted && errors.length === 0 ? headAt(last) : null
   await pause(pauseMs)
   let inserted: readonly SqlValue[] = []
   if (!throws || withdrawal === 'rollback') {
@@ -57,7 +63,7 @@ export async function addInTransaction(
   }
   await run({ sql: throws && withdrawal === 'rollback' ? 'ROLLBACK' : 'COMMIT' })
   const [error] = errors
-  if (error !== undefined) return { outcome: outcomeOf(id, error), head: null }
+  if (error !== undefined) return { outcome: outcomeOf(id, error), head: certainHead }
   const head = headAt(last)
   if (throws) return { outcome: 'not-applied', head }
   return { outcome: receiptOf(inserted, latest), head }
@@ -134,8 +140,8 @@ const repeatingCommits = (partition: SqlPartition): SqlPartition => ({
 })
 
 /** `run` returns the first row of each step, and collects the errors. */
-function connect(partition: SqlPartition) {
-  const connection = new Connection(new RemoteDatabase(partition))
+function connect(partition: SqlPartition, settings: Partial<ReadSettings> = {}) {
+  const connection = new Connection(new RemoteDatabase(partition, settings))
   const errors: StepError[] = []
   const run = async (...steps: Step[]): Promise<(readonly SqlValue[])[]> =>
     (await connection.run(steps)).map((outcome) => {
