@@ -31,7 +31,7 @@ export function sendStatements(
   settings: Settings,
 ): Promise<ReplyPage> {
   const timed = { ...options, timeoutMs: options.timeoutMs ?? timeoutOf(request, settings) }
-  if (!('data' in request) || request.data.length <= chunkBytesMax || request.step === 'send-pages')
+  if ((request.step !== 'query' && request.step !== 'run') || request.data.length <= chunkBytesMax)
     return sendFrame(queues, partition, { ...request }, timed)
   return sendInChunks({ ...request }, request.data, (frame) =>
     sendFrame(queues, partition, frame, timed),
@@ -60,13 +60,18 @@ async function sendFrame(
   options: CallOptions,
 ): Promise<ReplyPage> {
   const { step } = request
+  let fields = request
   const write: RepeatableRequest['write'] = (writer, tag, sent) => {
     const timeoutMs = Math.max(1, Math.ceil(sent.timeLeftMs(systemTimers.now())))
     writeOperate(writer, tag, {
-      ...request,
+      ...fields,
       ...(step === 'query' && { timeoutMs }),
       operation: 'statements',
     })
+    if (step !== 'begin') return
+    // Its statements may be what has stopped the last leader.
+    const { data: _data, ...plain } = request
+    fields = plain
   }
   const userCode = step === 'query' ? (): string => 'an SQL query' : undefined
   const queue = step === 'begin' || step === 'take-turn' ? polls : requests

@@ -52,7 +52,7 @@ export const gateTable = {
   'disk-budget':
     'A node asks the voters of a database for disk space before it logs a large write.',
   'transaction-limits':
-    'A leader tells the node that holds the write lock whether another writer waits, and takes a large request of a library in chunks.',
+    'A leader tells the node that holds the write lock whether another writer waits, takes a large request of a library in chunks, and runs a first statement with its BEGIN.',
   // Gates open in alphabetical order, and this one must open before `data-origins`.
   'compatibility-marks':
     '`_control` records which partitions come straight from 0.4.0 or earlier, for the option `sqlCompatibility`.',

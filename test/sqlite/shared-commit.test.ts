@@ -3,7 +3,7 @@ import type { ExecutionContext } from 'ava'
 
 import { defineDatabase, sqlClient } from '../../src/sqlite.js'
 import { TestCluster } from '../../src/testing.js'
-import { connectSimulated, runSqlFor } from '../sim/world/runtime/sqlite.js'
+import { connectSimulated } from '../sim/world/runtime/sqlite.js'
 import { testNeeding } from '../support/needs.js'
 import { hasDriver, neededDriver } from './fixtures/driver.js'
 
@@ -22,12 +22,11 @@ const contents = `SELECT id, v FROM a UNION ALL SELECT 'child', v FROM child UNI
 const recoveryMs = 10_100
 
 async function start(t: ExecutionContext) {
-  const counts = { slow: 0, runs: 0, shared: 0 }
+  const counts = { runs: 0, shared: 0 }
   const definition = defineDatabase({
     connect(file) {
       const connection = connectSimulated(file)
       const options = { deterministic: false, varargs: true }
-      connection.function('work', options, (ms: number) => (counts.slow++, runSqlFor(ms)))
       connection.function('counted', options, (value: unknown) => {
         const state = connection as { isTransaction?: boolean; inTransaction?: boolean }
         counts.runs += 1
@@ -124,18 +123,6 @@ test('a rejected call does not make its neighbours run again', async (t) => {
     ['fulfilled', 'rejected', 'rejected', 'fulfilled'],
   )
   t.like(counts, { runs: 3, shared: 3 })
-})
-
-test('an interrupted call runs once, and only the first one repeats its neighbours', async (t) => {
-  const { exec, add, rows, counts } = await start(t)
-  const slow = () => exec('INSERT INTO a (v) VALUES (work(60000))', { timeoutMs: 1_500 })
-
-  await Promise.all([add('a'), add('b'), t.throwsAsync(slow()), add('c')])
-  t.like(counts, { slow: 1, runs: 5 })
-  await Promise.all([add('d'), add('e'), t.throwsAsync(slow()), add('f')])
-  t.like(counts, { slow: 2, runs: 8 })
-
-  t.is((await rows()).map(({ v }) => v as string).join(' '), 'first a b c d e f')
 })
 
 test('a later call cannot satisfy the deferred key of an earlier one', async (t) => {

@@ -46,7 +46,7 @@ export class OpenTransactions {
       const reply = send(request, options)
       if (request.step === 'begin') {
         const forget = this.#addServed(request.id, send)
-        reply.then(({ bytes }) => decodeReply(bytes, 'BEGIN')).catch(forget)
+        reply.then(({ bytes, begun }) => begun ?? decodeReply(bytes, 'BEGIN')).catch(forget)
       } else if (request.step === 'commit' || request.step === 'rollback') {
         const forget = (): void => this.#forget(request.id)
         reply.then(forget, forget)

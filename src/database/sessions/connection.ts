@@ -137,7 +137,9 @@ export class Connection {
         sql === commit && this.#transaction !== null ? start : this.#endOfRequest(all, start)
       const part = steps.slice(start, end).map((each) => stepAfter(each, outcomes))
       try {
-        if (part.length === 0) outcomes.push(await this.#control(sql))
+        if (part.length === 0 && sql.kind === 'begin')
+          outcomes.push(await this.#begin(sql, this.#requestAfterBegin(steps, all, outcomes)))
+        else if (part.length === 0) outcomes.push(await this.#control(sql))
         else for (const each of await this.#send(part, all.slice(start, end))) outcomes.push(each)
       } catch (thrown) {
         if (!(thrown instanceof SqlFailure)) throw thrown
@@ -182,19 +184,25 @@ export class Connection {
 
   #endOfRequest(all: readonly ClientSql[], start: number): number {
     if (this.#transaction === null) return endOfBatch(all, start)
-    const tracksSavepoints = this.#savepoints.length > 0
-    let end = start
-    for (; end < all.length; end++) {
-      const kind = all[end]?.kind
-      if (kind === 'commit' || kind === 'rollback') break
-      if (kind === 'savepoint' && tracksSavepoints) return Math.max(end, start + 1)
-    }
-    return end
+    return endInTransaction(all, start, { tracksSavepoints: this.#savepoints.length > 0 })
+  }
+
+  /** What `run` sends next if the current step begins a write transaction; null if that is not known yet. */
+  #requestAfterBegin(
+    steps: readonly Step[],
+    all: readonly ClientSql[],
+    earlier: readonly StepOutcome[],
+  ): StepList | null {
+    const outcomes = [...earlier, {}]
+    const start = outcomes.length
+    const end = endInTransaction(all, start, { tracksSavepoints: false })
+    if (end === start || !holds(steps[start]?.condition ?? true, outcomes, 'write')) return null
+    const part = steps.slice(start, end).map((each) => stepAfter(each, outcomes))
+    return this.#listOf(part, all.slice(start, end), 'write')
   }
 
   async #control(sql: ClientSql): Promise<StepOutcome> {
     const transaction = this.#transaction
-    if (sql.kind === 'begin') return this.#begin(sql)
     if (sql.kind === 'set-keys') {
       this.state = { ...this.state, areKeysOff: sql.areOff }
       return {}
@@ -225,11 +233,18 @@ export class Connection {
   }
 
   /** As in SQLite, the failure of a deferred `BEGIN` goes to the first statement of its transaction. */
-  async #begin({ mode, isDeferred }: ClientSql & { kind: 'begin' }): Promise<StepOutcome> {
+  async #begin(
+    { mode, isDeferred }: ClientSql & { kind: 'begin' },
+    first: StepList | null = null,
+  ): Promise<StepOutcome> {
     const { areKeysOff } = this.state
     this.#savepoints = []
     try {
-      const remote = await this.#database.begin({ areKeysOff, isReadOnly: mode === 'read' })
+      const isReadOnly = mode === 'read'
+      const remote = await this.#database.begin(
+        { areKeysOff, isReadOnly },
+        isReadOnly ? null : first,
+      )
       this.#transaction = { kind: 'open', mode, remote, hasWritten: false }
       return {}
     } catch (cause) {
@@ -280,8 +295,8 @@ export class Connection {
     }
   }
 
-  #listOf(steps: readonly Step[], all: readonly ClientSql[]): StepList {
-    const { mode, state } = this
+  #listOf(steps: readonly Step[], all: readonly ClientSql[], mode = this.mode): StepList {
+    const { state } = this
     const { areKeysOff, switches, counters } = state
     const list: { -readonly [Field in keyof StepList]: StepList[Field] } = { steps, mode }
     if (areKeysOff) list.areKeysOff = true
@@ -349,6 +364,20 @@ function endOfBatch(all: readonly ClientSql[], start: number): number {
     if (sql.kind === 'commit' || sql.kind === 'rollback') begin = null
   }
   return begin ?? all.length
+}
+
+function endInTransaction(
+  all: readonly ClientSql[],
+  start: number,
+  { tracksSavepoints }: { readonly tracksSavepoints: boolean },
+): number {
+  let end = start
+  for (; end < all.length; end++) {
+    const kind = all[end]?.kind
+    if (kind === 'commit' || kind === 'rollback') break
+    if (kind === 'savepoint' && tracksSavepoints) return Math.max(end, start + 1)
+  }
+  return end
 }
 
 const stepAfter = (step: Step, outcomes: readonly StepOutcome[]): Step =>

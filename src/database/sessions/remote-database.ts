@@ -10,6 +10,7 @@ import { encodeStatements } from '../statements/statements-entry.js'
 import { stepErrorOf } from '../statements/run-steps.js'
 import { msSinceOwnWrite, noteOwnWrite } from '../../machine/entries/own-writes.js'
 import type {
+  ReplyPage,
   SqlCallOptions,
   SqlPartition,
   StatementsRequest,
@@ -57,6 +58,11 @@ const rollbackTimeoutMs = 1_000
 
 /** The statements of a transaction on this node never wait, so they would keep it from its heartbeats. */
 const busyMsMax = 20
+
+/** The leader holds the first request of every waiting transaction. */
+const firstBytesMax = 16 * 1024
+/** Their first statements may need more time than `begin` has, so they get a request of their own. */
+const timedOutPartitions = new WeakSet<SqlPartition>()
 
 const noOptions = {}
 
@@ -132,15 +138,21 @@ export class RemoteDatabase {
     }
   }
 
-  /** Resolves when it is the transaction's turn. */
-  begin(options: Omit<TransactionWish, 'client'>): Promise<SessionTransaction> {
+  /** Resolves when it is the transaction's turn. @param first must be its first request. A leader may run that without another round trip. */
+  begin(
+    options: Omit<TransactionWish, 'client'>,
+    first: StepList | null = null,
+  ): Promise<SessionTransaction> {
     const local = options.isReadOnly === true || this.#settings.localTransactions
-    return this.#begin(options, { local })
+    return this.#begin(options, { local, first })
   }
 
   async #begin(
     options: Omit<TransactionWish, 'client'>,
-    { local }: { readonly local: ReadSettings['localTransactions'] },
+    {
+      local,
+      first = null,
+    }: { readonly local: ReadSettings['localTransactions']; readonly first?: StepList | null },
   ): Promise<SessionTransaction> {
     const partition = this.#partition
     const wish = this.#client === undefined ? options : { ...options, client: this.#client }
@@ -158,9 +170,9 @@ export class RemoteDatabase {
     } catch (error) {
       throw error instanceof ClustorError ? failureOf(error) : error
     }
-    const id = randomUUID()
-    const base = await ask(partition, { step: 'begin', id, ...wish })
-    return new RemoteTransaction(partition, id, base as number, this.#undecided)
+    const transaction = new RemoteTransaction(partition, this.#undecided)
+    await transaction.begin(wish, first)
+    return transaction
   }
 
   async #writeInTurn(list: StepList): Promise<StepOutcomes> {
@@ -244,20 +256,43 @@ class LocalTransaction implements SessionTransaction {
 /** It runs on the leader, which has confirmed its leadership and applied its whole log before. */
 class RemoteTransaction implements SessionTransaction {
   readonly #partition: SqlPartition
-  readonly #id: string
-  /** The index of the last entry before it. */
-  readonly #base: number
+  readonly #id = randomUUID()
   readonly #undecided: UndecidedWrites
+  /** The index of the last entry before it. */
+  #base = 0
   #sequence = 0
+  /** The reply to the first `run`, if it has come with that to `begin`. */
+  #firstReply: ReplyPage | null = null
 
-  constructor(partition: SqlPartition, id: string, base: number, undecided: UndecidedWrites) {
+  constructor(partition: SqlPartition, undecided: UndecidedWrites) {
     this.#undecided = undecided
     this.#partition = partition
-    this.#id = id
-    this.#base = base
+  }
+
+  async begin(wish: TransactionWish, first: StepList | null): Promise<void> {
+    const partition = this.#partition
+    const data = first === null || timedOutPartitions.has(partition) ? null : packData(first)
+    const sendsData = data !== null && data.length <= firstBytesMax
+    let page: ReplyPage
+    try {
+      page = await partition.statements(
+        { step: 'begin', id: this.#id, ...wish, ...(sendsData && { data }) },
+        {},
+      )
+    } catch (error) {
+      if (!(error instanceof ClustorError)) throw error
+      if (sendsData && error.code === 'ERR_TIMEOUT') timedOutPartitions.add(partition)
+      throw failureOf(error)
+    }
+    this.#base = page.begun?.base ?? ((await collect(partition, page)) as number)
+    this.#sequence = page.begun?.sequence ?? 0
+    if (page.begun !== undefined) this.#firstReply = page
   }
 
   async run(list: StepList): Promise<StepOutcomes> {
+    const page = this.#firstReply
+    this.#firstReply = null
+    if (page !== null) return (await collect(this.#partition, page)) as StepOutcomes
     const request = { id: this.#id, sequence: ++this.#sequence, data: packSteps(list) }
     return (await ask(this.#partition, { step: 'run', ...request })) as StepOutcomes
   }
@@ -295,14 +330,23 @@ class RemoteTransaction implements SessionTransaction {
   }
 }
 
-/** Sends a request that commits nothing, and collects the pages of its reply. */
-async function ask(
+/** Sends a request that commits nothing. */
+function ask(
   partition: SqlPartition,
   request: StatementsRequest,
   options: SqlCallOptions = {},
 ): Promise<unknown> {
+  return collect(partition, partition.statements(request, options), options)
+}
+
+/** Fetches the other pages of a reply, and decodes it. */
+async function collect(
+  partition: SqlPartition,
+  first: ReplyPage | Promise<ReplyPage>,
+  options: SqlCallOptions = {},
+): Promise<unknown> {
   try {
-    let { bytes, id } = await partition.statements(request, options)
+    let { bytes, id } = await first
     const pages = [bytes]
     for (let offset = bytes.length; id !== undefined; offset += bytes.length) {
       ;({ bytes, id } = await partition.statements({ step: 'page', id, offset }, options))

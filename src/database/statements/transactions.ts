@@ -1,6 +1,7 @@
 /** The name, the key and the errors of an interactive transaction, on either kind of log. */
 import { ClustorError, messageOf } from '../../base/errors.js'
 import { encodeFailure } from '../../machine/codec/replies.js'
+import type { ReplyPage } from '../../machine/entries/sql-partition.js'
 import { digestOfCall } from '../../machine/metadata/idempotency-keys.js'
 import { CallStopped, StorageFault } from '../../machine/storage/storage.js'
 import type { StepList } from './steps.js'
@@ -13,6 +14,8 @@ export interface RemoteWriter {
   readonly ended: Promise<unknown>
   /** Why it was rolled back against its caller's will; null if it was not. */
   readonly loss: ClustorError | null
+  /** Runs the steps that came with `begin`, once. @returns their reply; null if they have not run. */
+  runFirst?(list: StepList | null): Required<Pick<ReplyPage, 'bytes' | 'begun'>> | null
   run(sequence: number, list: StepList): Uint8Array
   /** @returns null if only the log knows the outcome. */
   commit(sequence: number): Promise<Uint8Array | null>

@@ -1,6 +1,8 @@
+import { randomBytes } from 'node:crypto'
+
 import { ClustorError } from '../../base/errors.js'
 import { encodeFailure, encodeRejection, encodeResult } from '../../machine/codec/replies.js'
-import type { TransactionWish } from '../../machine/entries/sql-partition.js'
+import type { ReplyPage, TransactionWish } from '../../machine/entries/sql-partition.js'
 import { sqliteStoreOf } from '../../sqlite/store.js'
 import { asEnding, transactionLost } from '../statements/transactions.js'
 import type { RemoteWriter } from '../statements/transactions.js'
@@ -18,6 +20,9 @@ export class ServedTransaction implements RemoteWriter {
   readonly ended: Promise<unknown>
   readonly #encode: (outcomes: StepOutcomes) => Uint8Array
   #transaction: PageTransaction | null = null
+  #base = 0
+  /** The sequence number before the first request. */
+  #origin = 0
   #isWithdrawn = false
   #committed: Promise<Uint8Array | null> | null = null
   #last: { readonly sequence: number; readonly reply: Uint8Array } | null = null
@@ -46,6 +51,17 @@ export class ServedTransaction implements RemoteWriter {
   get loss(): ClustorError | null {
     const cause = this.#transaction?.loss ?? 'withdrawn'
     return cause === 'withdrawn' ? null : transactionLost(cause)
+  }
+
+  runFirst(list: StepList | null): Required<Pick<ReplyPage, 'bytes' | 'begun'>> | null {
+    if (list !== null && this.#openAfter(0) !== null) {
+      // A delayed copy of `begin` may open the transaction again. The client's later requests must not continue that one.
+      this.#origin = 2 ** 32 + randomBytes(5).readUIntLE(0, 5)
+      const sequence = this.#origin + 1
+      this.#last = { sequence, reply: this.run(sequence, list) }
+    }
+    if (this.#origin === 0 || this.#last?.sequence !== this.#origin + 1) return null
+    return { bytes: this.#last.reply, begun: { base: this.#base, sequence: this.#last.sequence } }
   }
 
   run(sequence: number, list: StepList): Uint8Array {
@@ -98,7 +114,8 @@ export class ServedTransaction implements RemoteWriter {
       if (!isUsable) throw transactionLost(turn.loss)
       held = new HeldTurn(turn, log, use, end)
       this.#transaction = held.begin(options)
-      return encodeResult(turn.grant.base)
+      this.#base = turn.grant.base
+      return encodeResult(this.#base)
     } catch (error) {
       use.ports.stopIfInvariant(error)
       end()
@@ -107,7 +124,7 @@ export class ServedTransaction implements RemoteWriter {
   }
 
   #openAfter(sequence: number): PageTransaction | null {
-    const isNext = this.#committed === null && sequence === (this.#last?.sequence ?? 0)
+    const isNext = this.#committed === null && sequence === (this.#last?.sequence ?? this.#origin)
     return isNext ? this.#transaction : null
   }
 }

@@ -22,7 +22,7 @@ export interface LocalWish extends TransactionWish {
 export type StatementsRequest =
   | { readonly step: 'query'; readonly data: Uint8Array }
   | { readonly step: 'page'; readonly id: string; readonly offset: number }
-  | ({ readonly step: 'begin'; readonly id: string } & TransactionWish)
+  | ({ readonly step: 'begin'; readonly id: string; readonly data?: Uint8Array } & TransactionWish)
   | {
       readonly step: 'run'
       readonly id: string
@@ -46,6 +46,8 @@ export interface ReplyPage {
   readonly bytes: Uint8Array
   /** Present if more follows: the step `page` fetches it. */
   readonly id?: string
+  /** Present if the leader has run the `data` of a `begin`. The bytes are then the reply to that. */
+  readonly begun?: { readonly base: number; readonly sequence: number }
 }
 
 export interface SqlCallOptions extends CallOptions {

@@ -47,6 +47,7 @@ export class StatementService {
   async answer(request: ControlMap, checkRole: RoleCheck): Promise<ReplyPage> {
     const step = readText(request, 'step') as StatementsRequest['step'] | 'chunk'
     if (step === 'chunk') return this.#addChunk(request, checkRole)
+    if (step === 'begin') return this.#beginAndRun(request, checkRole)
     if (step !== 'page')
       return this.#pages.first(await this.#reply(step, this.#withChunks(request), checkRole))
     const page = this.#pages.next(idOf(request), readInteger(request, 'offset'))
@@ -91,8 +92,6 @@ export class StatementService {
     // Only its caller knows the id of an open transaction, so the steps after `begin` need no role.
     const known = this.#transactions.get(id)
     switch (step) {
-      case 'begin':
-        return this.#begin(id, request, checkRole)
       case 'run':
         if (known !== undefined)
           return known.run(readInteger(request, 'sequence'), stepsOf(request))
@@ -122,6 +121,17 @@ export class StatementService {
       this.#replica.stopIfInvariant(error)
       throw error
     }
+  }
+
+  async #beginAndRun(request: ControlMap, checkRole: RoleCheck): Promise<ReplyPage> {
+    const id = idOf(request)
+    const list = 'data' in request ? stepsOf(request) : null
+    const bytes = await this.#begin(id, request, checkRole)
+    const transaction = this.#transactions.get(id)
+    if (transaction === undefined || transaction instanceof ServedSnapshot) return { bytes }
+    const isAllowed = this.#parts().database.writer?.ports.usesLimitsGate() === true
+    const first = transaction.runFirst?.(isAllowed ? list : null)
+    return first ? { ...this.#pages.first(first.bytes), begun: first.begun } : { bytes }
   }
 
   /** The read keeps a deposed leader from showing old rows to a transaction that never commits. */
