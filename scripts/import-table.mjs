@@ -68,7 +68,7 @@ export const rooms = {
     imports: ['base', 'config', 'security', 'transport', 'control-plane', 'telemetry'],
     // Products describe their pages in the words of the console.
     importsTypes: ['console'],
-    importsFiles: ['src/native/package-files.ts'],
+    importsFiles: ['src/native/package-files.ts', 'src/os/node-http.ts'],
     packages: ['fastify'],
   },
   replica: {
@@ -169,6 +169,7 @@ export const rooms = {
       'src/native/addon.ts',
       'src/native/package-files.ts',
       'src/os/disk-tmpdir.ts',
+      'src/os/node-http.ts',
       'src/security/certificate.ts',
       'src/security/identity.ts',
       'src/toolkit/local-cluster.ts',

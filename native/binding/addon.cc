@@ -10,12 +10,19 @@
 #include "binding/row_table_object.h"
 #include "binding/sql_functions.h"
 #include "binding/sqlite_functions.h"
+#include "os/library.h"
 
 namespace clustor {
 namespace {
 
 // Counted up when a function of the addon changes; the loader compares it with its own.
-constexpr int kInterfaceVersion = 15;
+constexpr int kInterfaceVersion = 16;
+
+// Only glibc has this function, and only glibc keeps much freed memory.
+void TrimMemory(const Napi::CallbackInfo&) {
+  void* const trim = FindSymbol(OwnProcess(), "malloc_trim");
+  if (trim != nullptr) reinterpret_cast<int (*)(size_t)>(trim)(0);
+}
 
 Napi::Object Initialize(Napi::Env env, Napi::Object exports) {
   // Node deletes it with the environment.
@@ -33,6 +40,7 @@ Napi::Object Initialize(Napi::Env env, Napi::Object exports) {
   exports.Set("salvageDirectory",
               Napi::Function::New<&SalvageDirectoryJs>(env, "salvageDirectory"));
   exports.Set("runRawBench", Napi::Function::New<&RunRawBenchJs>(env, "runRawBench"));
+  exports.Set("trimMemory", Napi::Function::New<&TrimMemory>(env, "trimMemory"));
   exports.Set("RowTable", RowTableObject::Class(env));
   exports.Set("sql", SqlFunctions(env));
   exports.Set("pages", PageFunctions(env));

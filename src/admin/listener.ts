@@ -1,8 +1,8 @@
-import { createServer } from 'node:http'
 import { createServer as createSecureServer } from 'node:https'
 import type { Server } from 'node:http'
 import type { Socket } from 'node:net'
 import { ClustorError } from '../base/errors.js'
+import { nodeHttp } from '../os/node-http.js'
 import { isLoopback, listeningAddress, parseAddress, startListening } from '../transport/sockets.js'
 import { createRegistry } from '../telemetry/registry.js'
 import type { Credentials } from '../security/credentials.js'
@@ -123,7 +123,9 @@ function listenOn(
 ): Promise<Server> {
   const parsed = parseAddress(address)
   const isPlain = credentials === undefined || serve === 'probes' || isLoopback(parsed.host)
-  const server = isPlain ? createServer(app.handle(serve)) : secureServer(app, serve, credentials)
+  const server = isPlain
+    ? nodeHttp().createServer(app.handle(serve))
+    : secureServer(app, serve, credentials)
   app.connections.watch(server)
   app.drain.watch(server)
   return startListening(server, parsed)
@@ -139,7 +141,7 @@ function secureServer(app: App, serve: Serve, credentials: Credentials): Server 
 /** Kubelets and Prometheus speak plain HTTP unless told otherwise: they get probes and metrics, one request a connection. */
 function plainProbes(app: App): (socket: Socket) => void {
   const handle = app.handle('probes')
-  const server = createServer((request, response) => {
+  const server = nodeHttp().createServer((request, response) => {
     response.setHeader('connection', 'close')
     handle(request, response)
   })

@@ -1,10 +1,11 @@
 import { randomBytes } from 'node:crypto'
-import { createServer } from 'node:http'
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import { request as ask } from 'node:https'
 import { pipeline } from 'node:stream/promises'
 import type { ConnectionOptions } from 'node:tls'
 import type { AddressInfo } from 'node:net'
+
+import { nodeHttp } from '../os/node-http.js'
 
 /** Where a node shows its console to whoever has a certificate. */
 export interface ConsolePlace {
@@ -26,7 +27,7 @@ const passedHeaders = ['accept', 'accept-encoding', 'sec-fetch-site']
  *  @returns the address. It ends with the signal. */
 export async function proxyConsole(place: ConsolePlace, signal: AbortSignal): Promise<string> {
   const secret = `/${randomBytes(12).toString('hex')}`
-  const server = createServer((incoming, outgoing) => {
+  const server = nodeHttp().createServer((incoming, outgoing) => {
     const { url = '', method, headers } = incoming
     const path = url.slice(secret.length)
     const isInvited = ownHost.test(headers.host ?? '') && url.startsWith(secret)

@@ -6,6 +6,7 @@ import type { Node, NodeProgram, NodeStatus } from '../index.js'
 import { runNode } from '../index.js'
 import type { CommandContext } from './context.js'
 import { assertSelfTest } from './self-test.js'
+import { keepMemoryTrimmed } from './trim-memory.js'
 import { compileSooner, tuneServerHeap } from './v8-flags.js'
 import { openHostedNode, sayTroubles } from './hosted-node.js'
 
@@ -77,7 +78,10 @@ async function openProgram(
     start: async () => {
       await node.ready()
       // Not earlier: compiling the code of the start itself would only delay it.
-      if (context.ownsProcess) compileSooner()
+      if (context.ownsProcess) {
+        compileSooner()
+        keepMemoryTrimmed()
+      }
       sayWhere(node.status(), config, json === true, context)
       watch = sayTroubles(node, logger)
     },

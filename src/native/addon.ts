@@ -355,10 +355,12 @@ export interface NativeAddon {
   ): Promise<NativeSalvageReport>
   /** Latency of each operation in nanoseconds, in order. */
   runRawBench(options: RawBenchOptions): Promise<Float64Array>
+  /** Returns the whole process's freed memory to the system. */
+  trimMemory(): void
 }
 
 /** Must equal kInterfaceVersion of native/binding/addon.cc. */
-const interfaceVersion = 15
+const interfaceVersion = 16
 
 let loaded: NativeAddon | null = null
 

@@ -1,7 +1,9 @@
 /** The HTTP client of programs built on clustor. Unlike `fetch`, it presents client certificates and reaches Unix sockets. */
-import http from 'node:http'
+import type { ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import https from 'node:https'
 import type { ConnectionOptions } from 'node:tls'
+
+import { nodeHttp } from '../os/node-http.js'
 
 /** One request. */
 export interface HttpRequest {
@@ -34,9 +36,9 @@ export interface HttpResponse {
   /** The HTTP status code; redirects are not followed, and error statuses do not throw. */
   readonly status: number
   /** The response headers, with lower-case names. */
-  readonly headers: http.IncomingHttpHeaders
+  readonly headers: IncomingHttpHeaders
   /** The unread response stream; `text` and `json` consume it. */
-  readonly body: http.IncomingMessage
+  readonly body: IncomingMessage
   /** @param bytesMax stops reading once this many bytes have arrived. */
   text(bytesMax?: number): Promise<string>
   /** Reads the whole body and parses it. @throws SyntaxError if it is not JSON. */
@@ -48,7 +50,7 @@ const agentOptions = { keepAlive: true, timeout: 30_000 }
 
 /** Sends requests over connections that stay open. Idle connections do not keep the process alive. */
 export class HttpClient {
-  readonly #plain = new http.Agent(agentOptions)
+  readonly #plain = new (nodeHttp().Agent)(agentOptions)
   readonly #secure = new https.Agent(agentOptions)
   readonly #tls: () => ConnectionOptions | undefined
   /** The probes under way, by server. Requests that wait for the same server share one. */
@@ -98,13 +100,13 @@ export class HttpClient {
     return probe
   }
 
-  #open(url: URL, request: HttpRequest): http.ClientRequest {
+  #open(url: URL, request: HttpRequest): ClientRequest {
     const { method = 'GET', headers = {}, body, socketPath, signal } = request
     const length = body === undefined ? {} : { 'content-length': Buffer.byteLength(body) }
     const options = { method, headers: { ...headers, ...length }, socketPath, signal }
     return url.protocol === 'https:'
       ? https.request(url, { ...(request.tls ?? this.#tls()), ...options, agent: this.#secure })
-      : http.request(url, { ...options, agent: this.#plain })
+      : nodeHttp().request(url, { ...options, agent: this.#plain })
   }
 }
 
@@ -112,7 +114,7 @@ type Probe = (timeoutMs: number) => Promise<boolean>
 
 /** Probes the server whenever a request has received nothing for a quarter of `frozenMs`. */
 function watchForFreeze(
-  outgoing: http.ClientRequest,
+  outgoing: ClientRequest,
   frozenMs: number,
   isFrozen: Probe,
   onFrozen: () => void,
@@ -132,13 +134,13 @@ function watchForFreeze(
 }
 
 function exchange(
-  outgoing: http.ClientRequest,
+  outgoing: ClientRequest,
   { body, timeoutMs = 0, deadlineMs, frozenMs }: HttpRequest,
   endMs: number,
   isFrozen: Probe,
-): Promise<http.IncomingMessage> {
+): Promise<IncomingMessage> {
   return new Promise((resolve, reject) => {
-    let incoming: http.IncomingMessage | undefined
+    let incoming: IncomingMessage | undefined
     const expire = (message: string): void => {
       // Destroying only the request would tell the reader of the body "aborted".
       const stream = incoming ?? outgoing
@@ -167,7 +169,7 @@ function exchange(
   })
 }
 
-function responseOf(body: http.IncomingMessage, { origin }: URL): HttpResponse {
+function responseOf(body: IncomingMessage, { origin }: URL): HttpResponse {
   const { statusCode: status = 0, headers } = body
   const json = async (): Promise<unknown> => {
     const text = await readText(body)
@@ -180,7 +182,7 @@ function responseOf(body: http.IncomingMessage, { origin }: URL): HttpResponse {
   return { status, headers, body, text: (bytesMax) => readText(body, bytesMax), json }
 }
 
-async function readText(body: http.IncomingMessage, bytesMax = Infinity): Promise<string> {
+async function readText(body: IncomingMessage, bytesMax = Infinity): Promise<string> {
   const chunks: Buffer[] = []
   let bytes = 0
   for await (const chunk of body as AsyncIterable<Buffer>) {

@@ -2,13 +2,13 @@
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto'
 import { once } from 'node:events'
 import { readFile } from 'node:fs/promises'
-import { createServer } from 'node:http'
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import { createServer as createSecureServer } from 'node:https'
 import { isIP } from 'node:net'
 import type { AddressInfo } from 'node:net'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
+import { nodeHttp } from '../../os/node-http.js'
 import { machineAccessOf } from '../../client/client.js'
 import { decodeReply } from '../../machine/codec/replies.js'
 import { processName } from '../../database/sessions/handle-arguments.js'
@@ -163,7 +163,7 @@ async function serverFor({ tlsCert, tlsKey }: ServeFlags, host: string): Promise
   if (tlsCert === undefined && tlsKey === undefined) {
     const isLoopback =
       ['localhost', '[::1]'].includes(host) || (isIP(host) === 4 && host.startsWith('127.'))
-    if (isLoopback) return createServer()
+    if (isLoopback) return nodeHttp().createServer()
     throw invalid(
       `${host} is not a loopback address, so the token would travel as plain text; add --tls-cert and --tls-key`,
     )
