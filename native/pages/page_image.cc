@@ -17,7 +17,7 @@ uint64_t MemoryBytesOf(const PagePatch& patch) {
 }  // namespace
 
 PageImage::PageImage(std::shared_ptr<PageHost> host, ConstPage page)
-    : host_(std::move(host)), bytes_(new std::byte[page.size()]), byte_count_(page.size()) {
+    : host_(std::move(host)), bytes_(host_->buffers.Take(page.size())), byte_count_(page.size()) {
   std::memcpy(bytes_.get(), page.data(), byte_count_);
   host_->memory_bytes.fetch_add(byte_count_, std::memory_order_relaxed);
 }
@@ -29,7 +29,10 @@ PageImage::PageImage(std::shared_ptr<PageHost> host, PagePatch patch)
 
 PageImage::~PageImage() {
   if (patch_) host_->patch_bytes.fetch_sub(MemoryBytesOf(*patch_), std::memory_order_relaxed);
-  if (bytes_ != nullptr) host_->memory_bytes.fetch_sub(byte_count_, std::memory_order_relaxed);
+  if (bytes_ != nullptr) {
+    host_->memory_bytes.fetch_sub(byte_count_, std::memory_order_relaxed);
+    host_->buffers.Return(std::move(bytes_), byte_count_);
+  }
   if (file_ != nullptr) file_->Remove(index_);
 }
 

@@ -10,6 +10,7 @@
 #include "base/status.h"
 #include "crypto/key_ring.h"
 #include "pages/block_file.h"
+#include "pages/page_buffers.h"
 #include "pages/page_format.h"
 #include "pages/page_patch.h"
 
@@ -27,6 +28,7 @@ struct PageHost {
   // Relaxed: the limits need not be exact.
   std::atomic<uint64_t> memory_bytes{0};
   std::atomic<uint64_t> patch_bytes{0};
+  PageBuffers buffers;
   KeyHolder keys{nullptr};
 };
 
