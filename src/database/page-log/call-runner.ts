@@ -189,7 +189,11 @@ export class CallRunner {
     const { metadata, code } = this.#machine
     const { proposal, nowMs } = frame
     const timeoutMs = Math.max(timeoutMsMin, timeoutOf(proposal.payload, this.#machine))
-    const seeded = { ...proposal, payload: withWholeSeed(proposal.payload) }
+    const seeded = {
+      index: proposal.index,
+      term: proposal.term,
+      payload: withWholeSeed(proposal.payload),
+    }
     return (write, observer) => {
       const pendingTimers = (): ReturnType<typeof timerTotals> => timerTotals(write)
       const trial = { nowMs, commands: code.newest.commands, pendingTimers }

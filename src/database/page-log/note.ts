@@ -42,7 +42,7 @@ const nameLengthMax = 100
 /** Runs the writing statements of one call, and notes them for as long as they fit. */
 export class NoteTaker implements WriteInterceptor {
   #hasStatements = false
-  /** Null once they are left out. */
+  /** They follow three places for the head. Null once they are left out. */
   #tokens: Token[] | null
   readonly #texts: string[] = []
   #bytesLeft: number
@@ -50,7 +50,7 @@ export class NoteTaker implements WriteInterceptor {
   /** @param bytesMax 0 notes no statement. */
   constructor(bytesMax: number) {
     this.#bytesLeft = bytesMax
-    this.#tokens = bytesMax > 0 ? [] : null
+    this.#tokens = bytesMax > 0 ? [null, null, null] : null
   }
 
   run(runner: Runner, rules: Rules, call: WriteCall): unknown {
@@ -81,8 +81,10 @@ export class NoteTaker implements WriteInterceptor {
 
   /** The payload of the call's entry. Its statements are left out unless it fits into `bytesMax`. */
   entry(head: NoteHead, nowMs: number, reply: Uint8Array, bytesMax: number): Uint8Array {
-    if (this.#tokens !== null) {
-      const payload = encodeCall(nowMs, reply, headTokens(head, 0).concat(this.#tokens))
+    const tokens = this.#tokens
+    if (tokens !== null) {
+      headTokens(head, 0).forEach((token, at) => (tokens[at] = token))
+      const payload = encodeCall(nowMs, reply, tokens)
       if (payload.length <= bytesMax) return payload
     }
     return encodeCall(nowMs, reply, headTokens(head, this.#hasStatements ? flags.omitted : 0))
@@ -93,17 +95,20 @@ export class NoteTaker implements WriteInterceptor {
     if (tokens === null) return
     const position = this.#texts.indexOf(sql)
     this.#bytesLeft -= 4 + (position < 0 ? sql.length : 0)
-    for (const value of values)
-      this.#bytesLeft -= typeof value === 'string' || isBytes(value) ? value.length : 1
+    this.#bytesLeft -= values.reduce(addValueBytes, 0)
     if (this.#bytesLeft < 0) {
       this.#tokens = null
       return
     }
     if (position < 0 && this.#texts.length < textsMax) this.#texts.push(sql)
     tokens.push(position < 0 ? toToken(sql) : position, outcome, values.length)
-    for (const value of values) tokens.push(toToken(value))
+    // Values come in arrays of several element kinds, so V8 would allocate for each step of an iterator.
+    for (let at = 0, { length } = values; at < length; at++) tokens.push(toToken(values[at]))
   }
 }
+
+const addValueBytes = (sum: number, value: unknown): number =>
+  sum + (typeof value === 'string' || isBytes(value) ? value.length : 1)
 
 /** The payload of a call that has written nothing of its own. */
 export const plainEntry = (head: NoteHead, nowMs: number, reply: Uint8Array): Uint8Array =>

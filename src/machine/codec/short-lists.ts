@@ -2,7 +2,7 @@
  *  times as much as reading such a list. The bytes are the same as msgpackr's. */
 import { allocateBytes, viewOf } from '../../base/bytes.js'
 
-type Item = null | boolean | number | string | Buffer | [tag: number, argument: number]
+type Item = null | boolean | number | string | Buffer | [tag: number, argument: number | string]
 
 const lengthMax = 255
 const stringBytesMax = 0xffff
@@ -15,20 +15,22 @@ export function packShortList(list: readonly unknown[], start: number): Buffer |
   if (length > lengthMax) return null
   let at = start + (length < 16 ? 1 : 3)
   let end = at
-  for (const item of list) {
-    const bytes = sizeOf(item)
+  // Lists have several element kinds, so V8 would allocate for each step of an iterator.
+  for (let index = 0; index < length; index++) {
+    const bytes = sizeOf(list[index])
     if (bytes === 0) return null
     end += bytes
   }
   const target = allocateBytes(end)
   if (length < 16) target[start] = 0x90 | length
   else writeThree(target, start, 0xdc, 0, length)
-  for (const item of list as Item[]) {
+  for (let index = 0; index < length; index++) {
+    const item = list[index] as Item
     if (typeof item === 'string') at = writeString(target, at, item)
     else if (typeof item === 'number') at = writeNumber(target, at, item)
     else if (typeof item === 'boolean') target[at++] = item ? 0xc3 : 0xc2
     else if (item === null) target[at++] = 0xc0
-    else if (Array.isArray(item)) at = writeThree(target, at, 0x92, item[0], item[1])
+    else if (Array.isArray(item)) at = writeMarker(target, at, item[0], item[1])
     else at = writeBinary(target, at, item)
   }
   return target
@@ -52,7 +54,13 @@ export function unpackShortList(
     if (width < 0 || at + width > sourceEnd) return null
     let value = width === 0 ? head & 0x1f : 0
     for (const end = at + width; at < end; at++) value = value * 256 + (source[at] ?? 0)
-    if (hasContents[head] === 0) {
+    if (head === 0x92 && (value & 0x80e0) === 0x00a0) {
+      // A marker with a short string, such as a BigInt.
+      const end = at + (value & 0x1f)
+      if (end > sourceEnd) return null
+      list.push([value >> 8, readString(source, at, end)])
+      at = end
+    } else if (hasContents[head] === 0) {
       const item = head === 0xcb ? source.readDoubleBE(at - width) : itemOf(head, value, width)
       if (item === undefined) return null
       list.push(item)
@@ -91,8 +99,14 @@ function sizeOf(item: unknown): number {
     return item.length + (item.length < 0x20 ? 1 : item.length < 0x100 ? 2 : 3)
   }
   if (typeof item === 'boolean' || item === null) return 1
-  if (Array.isArray(item)) return item.length === 2 && item.every(isSmallCount) ? 3 : 0
+  if (Array.isArray(item)) return item.length === 2 ? markerBytes(item[0], item[1]) : 0
   return item instanceof Buffer && item.length < 0x100 ? 2 + item.length : 0
+}
+
+function markerBytes(tag: unknown, argument: unknown): number {
+  if (!isSmallCount(tag)) return 0
+  if (typeof argument !== 'string') return isSmallCount(argument) ? 3 : 0
+  return argument.length < 0x20 && isAscii(argument) ? 3 + argument.length : 0
 }
 
 const isSmallCount = (value: unknown): boolean =>
@@ -121,6 +135,13 @@ function writeThree(
   target[at + 1] = second
   target[at + 2] = third
   return at + 3
+}
+
+function writeMarker(target: Buffer, at: number, tag: number, argument: number | string): number {
+  if (typeof argument === 'number') return writeThree(target, at, 0x92, tag, argument)
+  target[at] = 0x92
+  target[at + 1] = tag
+  return writeString(target, at + 2, argument)
 }
 
 function writeBinary(target: Buffer, at: number, bytes: Buffer): number {
@@ -153,13 +174,28 @@ function writeString(target: Buffer, offset: number, text: string): number {
   return at + length
 }
 
+/** Short strings by their hash. Most are property names, which V8 would otherwise build and look up again for each command. */
+const recentStrings = new Array<string>(512).fill('')
+
 function readString(source: Buffer, start: number, end: number): string {
-  let text = ''
+  // Concatenating beyond 12 characters would build a rope.
+  if (end - start > 12) return source.toString('utf8', start, end)
+  let slot = 0
   for (let at = start; at < end; at++) {
     const byte = source[at] ?? 0
-    // Concatenating beyond 12 characters would build a rope.
-    if (byte >= 0x80 || end - start > 12) return source.toString('utf8', start, end)
-    text += String.fromCharCode(byte)
+    if (byte >= 0x80) return source.toString('utf8', start, end)
+    slot = (31 * slot + byte) & (recentStrings.length - 1)
   }
+  const recent = recentStrings[slot] ?? ''
+  if (recent.length === end - start && isAt(source, start, recent)) return recent
+  let text = ''
+  for (let at = start; at < end; at++) text += String.fromCharCode(source[at] ?? 0)
+  recentStrings[slot] = text
   return text
+}
+
+function isAt(source: Buffer, start: number, text: string): boolean {
+  for (let at = 0; at < text.length; at++)
+    if (source[start + at] !== text.charCodeAt(at)) return false
+  return true
 }

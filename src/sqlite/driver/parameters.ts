@@ -82,12 +82,17 @@ export class Parameters {
 
   /** The values for arguments that are given by SQLite's number of each parameter, or by its name with or without the prefix.
    *  @throws RangeError if one is missing, or a positional one is left over. */
-  valuesOf(positional: readonly unknown[], named: Iterable<readonly [string, unknown]>): unknown[] {
+  valuesOf(
+    positional: readonly unknown[],
+    named: readonly (readonly [string, unknown])[],
+  ): unknown[] {
     const count = this.#distinct.at(-1)?.number ?? 0
     if (positional.length > count)
       throw new RangeError(
         `the statement has ${count} parameters, and got ${positional.length} values`,
       )
+    const isPlain = this.#keys === null && named.length === 0 && positional.length === count
+    if (isPlain) return positional.slice()
     const byName = new Map(named)
     return this.#distinct.map(({ text, number }) => {
       const key = byName.has(text) ? text : text.slice(1)

@@ -262,8 +262,9 @@ export class GuardedDatabase implements StatementRunner {
   }
 
   #beforeRun(use: Use, kind: StatementKind): void {
-    const [first] = kind.parsed
-    if (first !== undefined) this.#clockChecks?.beforeStatement(first)
+    const first = kind.parsed[0]
+    if (first !== undefined && (kind.changesSchema || this.#clockChecks?.hasReplacements === true))
+      this.#clockChecks?.beforeStatement(first)
     if (this.#functions === undefined || first === undefined) this.#prepareSchema(use, kind)
     else this.#functions.beforeStatement(first, () => this.#prepareSchema(use, kind))
   }

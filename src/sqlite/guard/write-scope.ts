@@ -7,7 +7,7 @@ import type { Method, StatementRunner } from './user-database.js'
 /** What one transaction on SQLite runs with. */
 export interface SqlWriteScope extends WriteScope {
   /** Set where the leader of a database runs a call. */
-  readonly observer?: WriteInterceptor
+  readonly observer?: WriteInterceptor | undefined
   /** Set where a statement log tries SQL that every replica will run again. */
   readonly trial?: TrialKind
   /** Set where the log carries pages, so that no other replica runs this SQL. */

@@ -216,16 +216,13 @@ export class WritingConnection {
       rules: newestRules,
       runsOnce: true,
       ownsTransactions,
+      observer,
     } as const
     let value: Value
     this.#setGuard(true)
     try {
       value = withWatchdog(this.#connection, timeoutMs, () =>
-        this.#callers.withConnection(
-          callback,
-          observer ? { ...scope, observer } : scope,
-          migration,
-        ),
+        this.#callers.withConnection(callback, scope, migration),
       )
     } finally {
       this.#setGuard(false)
