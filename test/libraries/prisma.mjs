@@ -1,21 +1,13 @@
 import assert from 'node:assert/strict'
-import { writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import path from 'node:path'
 import { test } from 'node:test'
 import { PrismaLibSql } from '@prisma/adapter-libsql'
 
 import { prismaAdapter, sqlClient } from '../../dist/lib/sqlite.js'
-import { embeddedDatabase, run, scratch, served } from './cluster.mjs'
+import { embeddedDatabase, scratch, served } from './cluster.mjs'
+import { generatePrisma } from './prisma-client.mjs'
 
 const schema = `
-generator client {
-  provider = "prisma-client-js"
-  output   = "prisma"
-}
-datasource db {
-  provider = "sqlite"
-}
 model Team {
   id      Int      @id @default(autoincrement())
   name    String   @unique
@@ -44,13 +36,7 @@ const tables = `
 const transactionOptions = { maxWait: 60_000, timeout: 60_000 }
 
 async function generateClient() {
-  const file = path.join(scratch, 'schema.prisma')
-  const program = path.join(import.meta.dirname, 'node_modules/prisma/build/index.js')
-  // Generating needs no schema engine, which Prisma would otherwise download.
-  const offline = { CHECKPOINT_DISABLE: '1', PRISMA_SCHEMA_ENGINE_BINARY: process.execPath }
-  writeFileSync(file, schema)
-  await run(program, ['generate', `--schema=${file}`], offline)
-  return createRequire(import.meta.url)(path.join(scratch, 'prisma')).PrismaClient
+  return createRequire(import.meta.url)(await generatePrisma(scratch, schema)).PrismaClient
 }
 
 test('Prisma', async (t) => {
