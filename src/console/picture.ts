@@ -198,15 +198,16 @@ function marksOf(part: Part, to: number): Mark[] {
   const says = `disk ${milliseconds(diskMs)} ms`
   const endMs = startMs + diskMs
   const isNarrow = diskMs < to / 6
+  const showsQueue = isLeader && startMs > Math.max(to / 6, diskMs)
+  const label = (from: number, text: string): Mark => ({ kind: 'label', from, to: null, text })
   const work: Mark = { kind: isSlow ? 'slow' : 'work', from: startMs, to: endMs }
   return [
     { kind: 'pencil', from: 0, to: startMs },
-    ...(isLeader && startMs > to / 6
-      ? [{ kind: 'label' as const, from: 0, to: null, text: `queue ${milliseconds(startMs)} ms` }]
-      : []),
     isNarrow ? work : { ...work, text: says },
     { kind: 'ink', from: endMs, to },
-    ...(isNarrow ? [{ kind: 'label' as const, from: endMs, to: null, text: says }] : []),
+    ...(showsQueue ? [label(0, `queue ${milliseconds(startMs)} ms`)] : []),
+    // Two labels would overlap on a small screen.
+    ...(isNarrow && !showsQueue ? [label(endMs, says)] : []),
   ]
 }
 

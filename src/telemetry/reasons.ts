@@ -364,7 +364,7 @@ const slowWriteHelp: Readonly<Partial<Record<string, string>>> = {
     'Make the commands cheaper: all partitions of a node share one thread. `clustor why --since 1h` names the slowest calls.',
   call: 'Make that call cheaper, or let it change fewer rows at a time. `clustor why --since 1h` names the slowest calls.',
   transaction:
-    'All writers wait for a transaction, and for its round trips to the leader. Make those transactions shorter, or send them as batches. If their node is distant, `clustor members transfer` can make it the leader.',
+    'All writers wait for a transaction, and for its round trips to the leader. Make those transactions shorter, or send them as batches. If their node is distant, run them nearer to the leader, which `clustor status` names.',
   task: 'Writes go on when that task ends. Run large ones when the load is low; `clustor why --since 1h` shows earlier ones.',
 }
 
