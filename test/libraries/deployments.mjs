@@ -67,7 +67,7 @@ class Deployment extends ProcessCluster {
       this.longestMs = Math.max(this.longestMs, Math.round(performance.now() - startMs))
       if (!response.ok) this.failures.push(text)
       else if (route !== 'read') this.stored.push(id)
-      await pause(50)
+      await pause(200)
     }
   }
 }
@@ -111,6 +111,7 @@ test('rolling restarts fail no request of Drizzle, Prisma or Knex', { skip }, as
       await serveMore()
       t.diagnostic(`failed under the previous leader: ${apps.failures.splice(0).length}`)
     }
+    assert.deepEqual(apps.failures, [])
     if (isUpgrade) await client.cluster.finalizeUpgrade()
   }
   await serveMore()

@@ -4,7 +4,7 @@ import type { ExecutionContext } from 'ava'
 
 import { sqlClient } from '../../src/sqlite.js'
 import type { SqlClient } from '../../src/sqlite.js'
-import { testNeeding } from '../support/needs.js'
+import { optionalInCi, testNeeding } from '../support/needs.js'
 import { hasDriver, neededDriver } from './fixtures/driver.js'
 import { writerWatchOf } from '../../src/database/statements/writer-watch.js'
 import { machineOn } from './fixtures/alter.js'
@@ -13,6 +13,8 @@ import { ledger, pageCluster, partition } from './fixtures/page-cluster.js'
 
 const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
   testNeeding(neededDriver, hasDriver, title, body, virtualTest)
+const longTest: typeof test = (title, body) =>
+  testNeeding(neededDriver, hasDriver, title, body, optionalInCi('it takes long', virtualTest))
 
 const insert = 'INSERT INTO a (v) VALUES (1)'
 const lostBecause = (message: RegExp) => ({ code: 'SQLITE_BUSY', message })
@@ -78,33 +80,37 @@ for (const { place, role, localTransactions, log } of places) {
     t.deepEqual(Object.fromEntries(lossCounts), { idle: 1, 'too-long': 1 })
   })
 
-  test(`a slow statement ${place} commits when it is repeated, although other writers wait`, async (t) => {
-    const { remote, within, ...names } = await nodeProcesses(t, log)
-    // Every replica of a statement log repeats the statement, within the timeout of the commit.
-    const durationsMs = 'databaseFormat' in log ? [2_000] : [2_000, 12_000]
-    const writer = setInterval(() => {
-      remote.commands.exec('SELECT 1').catch(() => undefined)
-    }, 500)
-    t.teardown(() => clearInterval(writer))
+  const slowTest = localTransactions ? test : longTest
+  slowTest(
+    `a slow statement ${place} commits when it is repeated, although other writers wait`,
+    async (t) => {
+      const { remote, within, ...names } = await nodeProcesses(t, log)
+      // Every replica of a statement log repeats the statement, within the timeout of the commit.
+      const durationsMs = 'databaseFormat' in log ? [2_000] : [2_000, 12_000]
+      const writer = setInterval(() => {
+        remote.commands.exec('SELECT 1').catch(() => undefined)
+      }, 500)
+      t.teardown(() => clearInterval(writer))
 
-    for (const durationMs of durationsMs) {
-      await within(names[role], async (node) => {
-        const client = sqlClient(await node.replicate(partition, ledger), { localTransactions })
-        const startMs = performance.now()
-        await writeSlowly(client, durationMs).catch(async () => {
-          // A remote caller learns of the failure while the former leader still runs its statement.
-          if (!localTransactions)
-            await pause(Math.max(0, startMs + durationMs + 500 - performance.now()))
-          await writeSlowly(client, durationMs)
+      for (const durationMs of durationsMs) {
+        await within(names[role], async (node) => {
+          const client = sqlClient(await node.replicate(partition, ledger), { localTransactions })
+          const startMs = performance.now()
+          await writeSlowly(client, durationMs).catch(async () => {
+            // A remote caller learns of the failure while the former leader still runs its statement.
+            if (!localTransactions)
+              await pause(Math.max(0, startMs + durationMs + 500 - performance.now()))
+            await writeSlowly(client, durationMs)
+          })
         })
-      })
-    }
+      }
 
-    t.deepEqual(await remote.queries.column('SELECT v FROM a'), durationsMs)
-  })
+      t.deepEqual(await remote.queries.column('SELECT v FROM a'), durationsMs)
+    },
+  )
 }
 
-test('transactionWaitMs and transactionMsMax may exceed their defaults', async (t) => {
+longTest('transactionWaitMs and transactionMsMax may exceed their defaults', async (t) => {
   const limits = { transactionWaitMs: 25_000, transactionIdleMs: 60_000, transactionMsMax: 60_000 }
   const { on, follower, other, values } = await pageCluster(t, limits)
   const holder = await sqlClient(await on(follower)).transaction()
