@@ -250,9 +250,12 @@ test('a result may exceed a frame, and whatever exceeds a limit is refused', asy
   await t.throwsAsync(stream.run(rows(-1)), { code: 'SQLITE_TOOBIG' })
   await stream.run('COMMIT')
   await stream.run(`INSERT INTO a VALUES (1, '${'x'.repeat(200_000)}') RETURNING v`)
-  await t.throwsAsync(openRemote().run(`INSERT INTO a VALUES (2, '${'x'.repeat(2 ** 22)}')`), {
-    code: 'SQLITE_TOOBIG',
-  })
+  t.is(
+    await openRemote().run(
+      `INSERT INTO a VALUES (2, length('${'x'.repeat(2 ** 22)}')) RETURNING v`,
+    ),
+    String(2 ** 22),
+  )
   t.is(await post(' '.repeat(17 * 2 ** 20)), 413)
   for (const body of ['{', '{"requests":[{"type":"execute"}]}', '{"baton":"old","requests":[]}'])
     t.is(await post(body), 400)

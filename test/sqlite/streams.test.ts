@@ -40,10 +40,10 @@ async function whileLocked<Value>(holder: TestStream, work: () => Promise<Value>
 }
 
 test('a client that describes each statement can roll back a lost transaction', async (t) => {
-  const stream = (await sqlCluster(t)).open()
+  const stream = (await sqlCluster(t, { transactionMsMax: 1_000 })).open()
   await describeAndRun(stream, 'BEGIN')
   await describeAndRun(stream, insert('lost'))
-  await pause(6_000)
+  await pause(2_000)
 
   await t.throwsAsync(describeAndRun(stream, insert('late')), busy)
   await t.throwsAsync(describeAndRun(stream, insert('later')), busy)
@@ -54,9 +54,9 @@ test('a client that describes each statement can roll back a lost transaction', 
 })
 
 test('a client that does not roll back after a failed COMMIT goes on', async (t) => {
-  const stream = (await sqlCluster(t)).open()
+  const stream = (await sqlCluster(t, { transactionMsMax: 1_000 })).open()
   await stream.runAll('BEGIN', insert('lost'))
-  await pause(6_000)
+  await pause(2_000)
 
   await t.throwsAsync(stream.run('COMMIT'), busy)
   await t.throwsAsync(stream.run('COMMIT'), busy)
@@ -264,9 +264,9 @@ test("a table cannot take a name of the engine's that is written as a string", a
 })
 
 test('a transaction that a savepoint has begun heals without ROLLBACK', async (t) => {
-  const stream = (await sqlCluster(t)).open()
+  const stream = (await sqlCluster(t, { transactionMsMax: 1_000 })).open()
   await stream.runAll('SAVEPOINT s', insert('lost'))
-  await pause(6_000)
+  await pause(2_000)
 
   await t.throwsAsync(stream.run(insert('late')), busy)
   await t.throwsAsync(stream.run('ROLLBACK TO s'), busy)

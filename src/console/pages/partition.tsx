@@ -48,7 +48,7 @@ export function Partition({ name, facts }: { name: string; facts: ClusterFacts }
             <Head title="A write" aside={writeCaption(view)} />
             <Tracks key={view.name} picture={writePicture(view)} />
           </section>
-{view.leader?.waits && <Section section={waitSection(view.leader.waits)} />}
+          {view.leader?.waits && <Section section={waitSection(view.leader.waits)} />}
           {view.leader !== null && (
             <section>
               <Head title="The log" aside="what each member has on disk, by index" />
@@ -64,9 +64,13 @@ export function Partition({ name, facts }: { name: string; facts: ClusterFacts }
             databaseSections(database).map((each) => <Section key={each.title} section={each} />)}
           {view.leader !== null && <Section section={logFacts(view.leader, facts.atMs)} />}
           <Section section={happened(view.name, facts.atMs)} />
-</div>
-{calls !== null && <div class="all"><Section section={calls} /></div>}
-</div>
+        </div>
+        {calls !== null && (
+          <div class="all">
+            <Section section={calls} />
+          </div>
+        )}
+      </div>
     </section>
   )
 }

@@ -1,10 +1,11 @@
 /** The time limits of a transaction that holds the write lock, on either kind of log. */
-import type { OptionsOf } from '../../config/options.js'
 
-export type TransactionLimits = Pick<
-  OptionsOf<'node'>,
-  'transactionWaitMs' | 'transactionIdleMs' | 'transactionMsMax'
->
+/** The node's options of these names. */
+export interface TransactionLimits {
+  readonly transactionWaitMs: number
+  readonly transactionIdleMs: number
+  readonly transactionMsMax: number
+}
 
 export interface ClockPorts {
   readonly limits: TransactionLimits
