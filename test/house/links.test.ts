@@ -52,9 +52,9 @@ test('every relative link of a page leads to a file and a heading', (t) => {
   )
 })
 
-test('docs/README.md leads to every page', (t) => {
-  const index = 'docs/README.md'
-  const listed = [index, ...linksOf(index).map(({ target }) => path.join('docs', target))]
+test('the two indexes lead to every page', (t) => {
+  const indexes = ['docs/README.md', 'docs/internals.md']
+  const listed = indexes.flatMap(linksOf).map(({ target }) => path.join('docs', target))
 
   t.deepEqual(
     projectFiles(['docs'], ['.md']).filter((page) => !listed.includes(page)),
