@@ -61,7 +61,9 @@ test('every npm script that a page names exists', (t) => {
 })
 
 test('no command stands in a block of output, where no test would type it', (t) => {
-  const command = /^\s*(\$|clustor|craton-\w+|npm|npx|curl|sudo|import|const|await) /m
+  // "clustor log append" labels a row in the output of the disk benchmark.
+  const command =
+    /^\s*(\$|clustor(?! log append)|craton-\w+|npm|npx|curl|sudo|import|const|await) /m
 
   for (const page of pages) {
     for (const { text } of blocksOf(page).filter(isOutput)) t.notRegex(text, command, page)

@@ -94,11 +94,22 @@ testNeeding(
 testNeeding('Node.js 24', isNode24, "the README's database books a seat once", async (t) => {
   const cwd = temporaryDirectory(t)
   const [address = ''] = await freeAddresses(1)
-  const example = blocksOf('README.md').find(({ language }) => language === 'js')?.text ?? ''
+  const example =
+    blocksOf('README.md').find(({ text }) => text.includes('defineDatabase'))?.text ?? ''
   writeFileSync(path.join(cwd, 'seats.mjs'), example.replace('127.0.0.1:26040', address))
   mkdirSync(path.join(cwd, 'node_modules'))
   symlinkSync(packageRoot, path.join(cwd, 'node_modules/clustor'))
 
   t.is(await shell('node seats.mjs', cwd), 'booked')
   t.is(await shell('node seats.mjs', cwd), 'already taken')
+})
+
+testNeeding('Node.js 24', isNode24, "the README's log reads what it has appended", async (t) => {
+  const cwd = temporaryDirectory(t)
+  const example = blocksOf('README.md').find(({ text }) => text.includes('DurableLog'))?.text ?? ''
+  writeFileSync(path.join(cwd, 'log.mjs'), example)
+  mkdirSync(path.join(cwd, 'node_modules'))
+  symlinkSync(packageRoot, path.join(cwd, 'node_modules/clustor'))
+
+  t.is(await shell('node log.mjs', cwd), '1 tea\n2 cake')
 })
