@@ -85,7 +85,9 @@ Status PageStore::View::WriteTo(Layer* layer, uint64_t offset, ConstPage page) {
     StatusOr<PageImage::Pointer> image = store_->NewImage(number, page, Origin::kWrite);
     RETURN_IF_ERROR(image.status());
     if (is_ahead_ && store_->IsOutdated(*this)) {
-      return Status(StatusCode::kLocked, "the pages have changed during the transaction");
+      return Status(
+          StatusCode::kLocked,
+          "cannot write a page, because the database has changed since the transaction began");
     }
     layer->pages.insert_or_assign(number, std::move(*image));
   }

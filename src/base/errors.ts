@@ -54,7 +54,10 @@ export const errorCodes = {
   ERR_INVALID_ARGUMENT: row('refused', 'an argument or option is not valid'),
   ERR_INVARIANT: row('defect', 'an internal invariant was violated'),
   ERR_CLOSED: row('ended', 'the object was closed'),
-  ERR_ABORTED: row('refused', 'the caller aborted the operation'),
+  ERR_ABORTED: row(
+    'refused',
+    'the caller aborted the operation, or the database ended a transaction or import',
+  ),
   ERR_TIMEOUT: row('open', 'the operation timed out'),
   ERR_INTERNAL: row('defect', 'an unexpected failure'),
   ERR_MALFORMED_LINE: row('refused', 'a line of an input file is malformed'),

@@ -36,7 +36,7 @@ export const gateTable = {
   databases:
     'A partition may run a definition of `defineDatabase`, whose entries hold the SQL statements that its commands wrote.',
   'exact-replays':
-    'SQLite partitions follow `rules: 3`, libraries may send SQL and open transactions, calls carry their timeouts, and an undecided dispute pauses a database.',
+    'SQLite partitions follow `rules: 3`, libraries may send SQL and open transactions, calls carry their timeouts, and an unresolved divergence pauses a database.',
   'exact-recovery':
     "`_control` records which history an operator's request is about, so that a repetition on another node has no effect. Backups record when each entry was written.",
   'page-store':

@@ -32,7 +32,7 @@ export interface NativePageStatus {
   readonly pageCount: number
   /** Empty unless the log carries pages. */
   readonly position: Buffer
-  /** Of all pages, if there is a position. */
+  /** The checksum of all pages; meaningless while `position` is empty. */
   readonly checksum: bigint
   readonly damage?: string
 }

@@ -66,7 +66,8 @@ export const machineReasons = {
   }),
   'state-outvoted': row({
     rank: 'fault',
-    meaning: 'A replica has lost a dispute, and is waiting for a copy of the state that was kept.',
+    meaning:
+      'A replica has diverged and was outvoted, and is waiting for a copy of the state that was kept.',
     check: null,
     errors: [],
     find: problemsOf('outvoted'),
@@ -81,7 +82,7 @@ export const machineReasons = {
   'state-replaced': row({
     rank: 'warning',
     canWait: true,
-    meaning: 'A replica lost a dispute and was replaced. Its previous state is still on disk.',
+    meaning: 'A replica diverged and was replaced. Its previous state is still on disk.',
     check: null,
     errors: [],
     find: problemsOf('replaced'),

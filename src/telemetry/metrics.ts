@@ -72,7 +72,7 @@ export const metricTable = {
     'name',
   ),
   clustor_transactions_total: counter(
-    'Interactive transactions that held the turn to write on this node.',
+    'Interactive transactions that held the write lock on this node.',
     'partition',
   ),
   clustor_transactions_expired_total: counter(

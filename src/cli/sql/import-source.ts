@@ -81,7 +81,7 @@ export class ImportSource implements Disposable {
     try {
       assertRepeatable(this.#connection, this.#schema)
     } catch (cause) {
-      const message = `cannot import the file while the partition's log carries statements: ${messageOf(cause)}. Correct the file, or finalize the upgrade, and run no node with the databaseFormat wal`
+      const message = `cannot import the file, because the database uses statement-based replication: ${messageOf(cause)}. Either correct the file, or let the database switch to page-based replication, which needs a finalized upgrade and no node with databaseFormat = "wal"`
       throw new ClustorError('ERR_INVALID_ARGUMENT', message, { cause })
     }
   }

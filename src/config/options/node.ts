@@ -34,7 +34,7 @@ export const nodeRows = {
     0,
     0,
     86_400_000,
-    "Interrupts the trial of a database's migration, which then fails; 0 disables this.",
+    "Interrupts the dry run of a database's migration, which then fails; 0 disables this.",
   ),
   transactionWaitMs: compared(
     milliseconds(

@@ -77,7 +77,7 @@ export interface SqlClient {
   migrate(statements: readonly SqlClientStatement[]): Promise<SqlResultSet[]>
   /** Runs the statements of a script, up to the first that fails. A transaction that it leaves open is rolled back, with an error. */
   executeMultiple(script: string): Promise<void>
-  /** Resolves when it is the transaction's turn. With `read` it reads a snapshot, and needs no turn. Default mode: `write`. */
+  /** Resolves when the transaction has the write lock. With `read` it reads a snapshot, and needs no lock. Default mode: `write`. */
   transaction(mode?: SqlTransactionMode): Promise<SqlTransaction>
   /** Fails with the code `SYNC_NOT_SUPPORTED`: there is no local copy to bring up to date. */
   sync(): Promise<never>

@@ -300,7 +300,8 @@ export class PageExecution implements Execution {
 
   #noteDuration(batch: Batch): void {
     const { timerEnd } = this.#calls
-    // A stopped timer does not run here again, and voters should not wait for a leader that repeats it.
+    // Voters delay elections by the reported duration, so that a slow call can be repeated.
+    // An interrupted timer is not reported, because this replica will not run it again.
     if (batch.startMs !== null && timerEnd !== 'stopped')
       this.#host.noteDuration(performance.now() - batch.startMs, timerEnd === 'finished')
     batch.startMs = null

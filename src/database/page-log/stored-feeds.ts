@@ -29,7 +29,8 @@ class StoredNumber {
       this.#value = Number(this.#read())
       this.#isStale = false
     } catch {
-      // The store has noted the fault, which its inspection or the next call reports.
+      // A failed read keeps the previous value. The SQLite store has recorded the storage fault,
+      // and reports it at its next inspection or call.
     }
     return this.#value
   }

@@ -13,7 +13,7 @@ export interface SqlReadOptions {
   readonly staleMs?: number | undefined
   /** Runs the interactive transactions of a node's own handle on that node, where they share commits. That is far faster under load,
    *  but one may read writes that are not committed yet. Its `COMMIT` or `ROLLBACK` then fails if they are lost.
-   *  With false, they run on the leader. Default: true for `sqlClient`. Those of `libsql` run on that node too, but read only commits. */
+   *  With false, they run on the leader. Default: true for `sqlClient`. Those of `libsql()` run on that node too, but read only commits. */
   readonly localTransactions?: boolean | undefined
 }
 

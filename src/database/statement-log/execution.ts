@@ -156,7 +156,8 @@ export class DatabaseExecution implements Execution {
 
   end(): null {
     this.#close()
-    // A stopped timer does not run here again, and voters should not wait for a leader that repeats it.
+    // Voters delay elections by the reported duration, so that a slow call can be repeated.
+    // An interrupted timer is not reported, because this replica will not run it again.
     if (this.#timerEnd !== 'stopped')
       this.#host.noteDuration(performance.now() - this.#startMs, this.#timerEnd === 'finished')
     return null

@@ -41,7 +41,7 @@ export class RunnableSql {
   readonly readsCounters: boolean
   /** Null unless it begins with DROP. */
   readonly drop: Statement | null
-  /** The pragma that it stands for. */
+  /** Set if the client sent a PRAGMA, and this statement is the query that replaces it. */
   readonly pragma: PragmaQuery | undefined
   /** Whether SQLite has accepted its text. */
   hasCompiled = false

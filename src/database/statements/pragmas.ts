@@ -24,9 +24,9 @@ export type Switches = Readonly<Partial<Record<SwitchName, boolean>>>
 export interface PragmaQuery {
   readonly kind: 'query'
   readonly sql: string
-  /** The switch that it reads, whose value the connection may know better. */
+  /** The boolean pragma that the query reads. A value that the client's connection has set takes precedence. */
   readonly reads?: SwitchName
-  /** Where the database refuses the query or its writes, the pragma has no rows. */
+  /** If set, the pragma returns no rows instead of an error when the database refuses `sql` or its writes. */
   readonly isOptional?: true
 }
 

@@ -51,4 +51,7 @@ const keyOf = ({ id, sequence }: { readonly id: string; readonly sequence: numbe
   `${sequence} ${id}`
 
 export const heldImportLost = (): ClustorError =>
-  new ClustorError('ERR_ABORTED', 'a large row was lost with its leader; repeat the import')
+  new ClustorError(
+    'ERR_ABORTED',
+    'the leader no longer has the earlier chunks of a large row, as after a change of leader; repeat the import',
+  )

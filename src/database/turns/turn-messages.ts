@@ -1,4 +1,4 @@
-/** What a node sends to the leader during its turn: docs/reference/client-protocol.md, "Turns". */
+/** What a node sends to the leader while it holds the write lock: docs/reference/client-protocol.md, "The write lock". */
 import { invalidArgument, isBytes } from '../../base/values.js'
 import { packTokens, unpackTokens } from '../../machine/codec/tokens.js'
 import { callFormat } from '../../machine/entries/entries.js'
@@ -39,7 +39,11 @@ export function unpackPiece(data: unknown, bytesMax: number): SentPiece {
     replyEndOf(entry, 0) <= entry.length
   const isValid = isBelow(sequence, 2 ** 32) && isBelow(id, 2 ** 48) && isBelow(flags, 2 ** 8)
   if (!isValid || !isBelow(marked, 2 ** 8) || !isBytes(piece) || !entries.every(isEntry))
-    throw invalidArgument('data', data, 'a piece of a write')
+    throw invalidArgument(
+      'data',
+      data,
+      'a well-formed chunk of page changes for the step send-pages',
+    )
   const has = (mark: number): boolean => (marked & mark) !== 0
   return {
     sequence,

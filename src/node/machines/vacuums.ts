@@ -96,7 +96,8 @@ export class Vacuums {
     // A leader that cannot hand over vacuums anyway, and its writes wait.
     if (longWork.isLarge) await handOver(this.#replica, { isPlanned: true }).catch(() => undefined)
     await this.#replica.betweenBatches(() => {
-      if (this.#database.logsPages) throw new Error('its log has just been switched to pages')
+      if (this.#database.logsPages)
+        throw new Error('the database switched to page-based replication before this vacuum began')
       return longWork.vacuum()
     })
     if (!hasShrunk(this.#machine.state.disk.size()))

@@ -15,7 +15,9 @@ export class IncomingDatabase {
   constructor(host: NativePageHost, path: string) {
     this.#store = this.#native.open(host, path, 'scratch')
     const refuse = (): never => {
-      throw new TypeError('an incoming database runs no SQL')
+      throw new TypeError(
+        'cannot open a SQL connection to a database whose pages are still being received',
+      )
     }
     this.log = new PageLog(this.#store, { connect: refuse, connectToMemory: refuse })
   }

@@ -30,7 +30,8 @@ const ownerRules: readonly ((party: Party) => string)[] = [
       ? JSON.stringify([party.cause.key, ownerOf(party.address)])
       : causeOrReceiver(party),
   (party) => causeOrReceiver(party),
-  // The receiver fails for many keys. One in another app is not stopped by this app's share.
+  // A receiver that fails for many keys owns their dead letters itself. That applies only within
+  // one app, because this app's share cannot stop a receiver in another app.
   (party) => (party.cause?.app === party.app ? ownerOf(party.address) : causeOrReceiver(party)),
 ]
 

@@ -52,7 +52,7 @@ export interface Message {
   readonly cause?: Cause | undefined
 }
 
-/** The key for which an invocation of another instance runs. */
+/** Identifies the keyed instance on whose behalf another instance is invoked. */
 export interface Cause {
   readonly app: string
   readonly key: string
