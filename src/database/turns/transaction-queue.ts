@@ -157,6 +157,7 @@ export class TransactionQueue {
       if (waiter.readsCommitted === true) {
         await held.awaitCommits(catchUpMs)
         if (!held.isCommitted) {
+          this.#laggingUntilMs = performance.now() + laggingMs
           waiter.resolve(null)
           break
         }
