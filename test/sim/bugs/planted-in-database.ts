@@ -62,6 +62,12 @@ export const databaseBugs: readonly PlantedBug[] = [
     text: '!this.#settings.isConfirmed',
     replacement: 'false',
   },
+  {
+    name: 'a rejected call keeps its changes in a shared commit',
+    file: 'sqlite/page-log/shared-transaction.js',
+    text: 'this.#write.connection.rollbackToSavepoint();',
+    replacement: '',
+  },
 
   // What a transaction may read.
   {
