@@ -12,6 +12,9 @@ namespace {
 
 // Neighbouring pages are read or written with one call.
 constexpr size_t kRunBytesMax = 256 * 1024;
+// Each round adds up to two sectors to the journal, which no freed page pays for. So rounds are
+// smaller than this only for lack of space.
+constexpr int64_t kRoundBytesMin = 256 * 1024;
 
 }  // namespace
 
@@ -85,7 +88,7 @@ Status Checkpoint::SaveOldPages() {
   // First what an earlier call has found no room for.
   if (saved_end_ > 0) RETURN_IF_ERROR(journal_->Sync());
   const std::optional<int64_t> round_bytes = RoundBytes();
-  if (round_bytes) bytes_left_ = std::min(bytes_left_, *round_bytes);
+  if (round_bytes) bytes_left_ = std::min(std::max(bytes_left_, kRoundBytesMin), *round_bytes);
   const size_t page_bytes = plan_.page_bytes;
   const std::span<const uint32_t> rest(std::ranges::lower_bound(numbers_, saved_end_),
                                        numbers_.end());
