@@ -35,6 +35,7 @@ export class Disk {
   #beforeChange: ((path: string) => void) | null = null
   /** What the files may take together; null unless another program has filled the disk. */
   #usableBytes: number | null = null
+  #countedName: string | null = null
   /** These have no name, and take space until their process closes them or ends. */
   #temporaryFiles: { readonly inode: Inode; readonly process: World['current'] }[] = []
 
@@ -53,20 +54,23 @@ export class Disk {
   }
 
   get #usedBytes(): number {
-    return this.root.usedBytes + this.temporaryBytes
+    const name = this.#countedName
+    return (name === null ? this.root.usedBytes : this.root.usedBytesOf(name)) + this.temporaryBytes
   }
 
   addTemporaryFile(inode: Inode): void {
     this.#temporaryFiles.push({ inode, process: this.#world.current })
   }
 
-  /** Another program takes all free space but `leftBytes`, until `free`. */
-  fill(leftBytes: number): void {
+  /** Another program takes all free space but `leftBytes`, until `free`.
+   *  @param countedName if given, only directories with this name and temporary files use up what is left. */
+  fill(leftBytes: number, countedName: string | null = null): void {
+    this.#countedName = countedName
     this.#usableBytes = this.#usedBytes + leftBytes
   }
 
   free(): void {
-    this.#usableBytes = null
+    this.#usableBytes = this.#countedName = null
   }
 
   /** Calls `interrupt` once, just before the nth change from now on. If that ends the calling process, the change fails.
