@@ -5,6 +5,7 @@ import { Fifo } from '../base/fifo.js'
 import type { LogIndex } from '../base/ids.js'
 import { LinkedList } from '../base/linked-list.js'
 import { Backoff } from '../transport/backoff.js'
+import { isListening } from '../transport/probe.js'
 import type { CallOptions } from '../transport/wire/call-options.js'
 import type { RequestTag } from '../transport/wire/client-codec.js'
 import type { FrameWriter } from '../transport/wire/frame-writer.js'
@@ -37,6 +38,8 @@ export interface RepeatableRequest {
   readonly userCode?: (() => string) | undefined
   /** It waits for a silent node until its deadline, so that it does not run a second time. */
   readonly waitsForSilentNode?: boolean
+  /** How long it may outlast its deadline, while a node that owes the answer still accepts connections. */
+  readonly overtimeMs?: number
   /** `request` tells how long the answer of this node is awaited. */
   write(writer: FrameWriter, tag: RequestTag, request: { timeLeftMs(nowMs: number): number }): void
 }
@@ -46,6 +49,7 @@ const lostNodesMax = 2
 /** The share of its remaining time for which user code waits for a silent node. The rest is for one attempt elsewhere. */
 const waitingShare = 3 / 4
 const answerMarginMs = 100
+const overtimeCheckMs = 1_000
 
 /** Sends requests over a route, each by itself: again and again until an answer, a lasting refusal or the deadline. */
 export class RequestQueue implements RouteUser, DeadlineHolder {
@@ -100,8 +104,9 @@ export class RequestQueue implements RouteUser, DeadlineHolder {
     this.#earliestDeadlineMs = Infinity
     for (const request of this.#requests.toArray()) {
       if (request.deadlineMs <= now) {
-        request.end(deadlinePassed(this.#route.explain(request.lastError), request.outcome))
-      } else {
+        request.expire(now, deadlinePassed(this.#route.explain(request.lastError), request.outcome))
+      }
+      if (!request.isOver) {
         this.#earliestDeadlineMs = Math.min(this.#earliestDeadlineMs, request.deadlineMs)
       }
     }
@@ -214,7 +219,10 @@ const isElsewhere = ({ effect, outcome }: ClustorError): boolean =>
 
 /** One request, from the call to its end. */
 class Request implements PendingRequest {
-  readonly deadlineMs: number
+  deadlineMs: number
+  readonly #overtimeEndMs: number
+  /** The nodes that have got it and have not answered; null unless it has `overtimeMs`. */
+  readonly #owingNodes: Set<string> | null
   readonly #repeatable: RepeatableRequest
   readonly #queue: RequestQueue
   readonly #resolve: (answered: Answered) => void
@@ -239,7 +247,10 @@ class Request implements PendingRequest {
     resolve: (answered: Answered) => void,
     reject: (error: ClustorError) => void,
   ) {
+    const { overtimeMs = 0 } = repeatable
     this.deadlineMs = deadlineMs
+    this.#overtimeEndMs = deadlineMs + overtimeMs
+    this.#owingNodes = overtimeMs > 0 ? new Set() : null
     this.#repeatable = repeatable
     this.#queue = queue
     this.#resolve = resolve
@@ -299,6 +310,7 @@ class Request implements PendingRequest {
     const tag = connection.begin(this.#repeatable.partition, this)
     this.#connection = connection
     this.#request = tag.request
+    this.#owingNodes?.add(connection.address)
     this.#repeatable.write(connection.writer, tag, this)
   }
 
@@ -312,7 +324,24 @@ class Request implements PendingRequest {
     const connection = this.#connection
     this.#connection = null
     this.lastError = error
+    if (connection?.ended === false) this.#owingNodes?.delete(connection.address)
     if (connection !== null) this.#queue.failed(this, error, connection)
+  }
+
+  /** Its deadline has passed. It ends with the error, unless it has overtime left and a node may still be running it. */
+  expire(nowMs: number, error: ClustorError): void {
+    if (this.#owingNodes === null || nowMs >= this.#overtimeEndMs) {
+      this.end(error)
+      return
+    }
+    this.deadlineMs = Math.min(nowMs + overtimeCheckMs, this.#overtimeEndMs)
+    const probes = Array.from(this.#owingNodes, (address) => isListening(address))
+    Promise.all(probes).then(
+      (areListening) => {
+        if (!areListening.includes(true)) this.end(error)
+      },
+      () => this.end(error),
+    )
   }
 
   /** Tells the caller why there is no answer. */

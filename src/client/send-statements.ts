@@ -19,6 +19,8 @@ interface Queues {
 /** A node's own client knows the cluster's time limits. Any other assumes the defaults. */
 type Settings = OptionsOf<'client'> & Partial<OptionsOf<'node'>>
 
+type FrameOptions = CallOptions & Pick<RepeatableRequest, 'overtimeMs'>
+
 /** The leader ends a wait for the write lock, and this allows for an election before it. */
 const electionMarginMs = 10_000
 
@@ -30,7 +32,8 @@ export function sendStatements(
   options: CallOptions,
   settings: Settings,
 ): Promise<ReplyPage> {
-  const timed = { ...options, timeoutMs: options.timeoutMs ?? timeoutOf(request, settings) }
+  const timed =
+    options.timeoutMs === undefined ? { ...options, ...timeLimitsOf(request, settings) } : options
   if ((request.step !== 'query' && request.step !== 'run') || request.data.length <= chunkBytesMax)
     return sendFrame(queues, partition, { ...request }, timed)
   return sendInChunks({ ...request }, request.data, (frame) =>
@@ -38,18 +41,19 @@ export function sendStatements(
   )
 }
 
-function timeoutOf({ step }: StatementsRequest, settings: Settings): number {
+function timeLimitsOf({ step }: StatementsRequest, settings: Settings): FrameOptions {
   const {
     requestTimeoutMs,
     transactionWaitMs = nodeRows.transactionWaitMs.default,
     transactionMsMax = nodeRows.transactionMsMax.default,
   } = settings
-  if (step === 'begin') return Math.max(requestTimeoutMs, transactionWaitMs + electionMarginMs)
+  if (step === 'begin')
+    return { timeoutMs: Math.max(requestTimeoutMs, transactionWaitMs + electionMarginMs) }
   // A statement may take its transaction's whole time, unless the program has chosen a timeout.
   const isDefault = requestTimeoutMs === clientRows.requestTimeoutMs.default
   return step === 'run' && isDefault
-    ? Math.max(requestTimeoutMs, transactionMsMax)
-    : requestTimeoutMs
+    ? { overtimeMs: Math.max(0, transactionMsMax - requestTimeoutMs) }
+    : {}
 }
 
 /** `begin` and `take-turn` wait for other transactions, so they must not hold up their requests. */
@@ -57,9 +61,10 @@ async function sendFrame(
   { requests, polls }: Queues,
   partition: string,
   request: ControlMap,
-  options: CallOptions,
+  options: FrameOptions,
 ): Promise<ReplyPage> {
   const { step } = request
+  const { overtimeMs = 0 } = options
   let fields = request
   const write: RepeatableRequest['write'] = (writer, tag, sent) => {
     const timeoutMs = Math.max(1, Math.ceil(sent.timeLeftMs(systemTimers.now())))
@@ -75,6 +80,6 @@ async function sendFrame(
   }
   const userCode = step === 'query' ? (): string => 'an SQL query' : undefined
   const queue = step === 'begin' || step === 'take-turn' ? polls : requests
-  const { payload } = await queue.send({ partition, write, userCode }, options)
+  const { payload } = await queue.send({ partition, write, userCode, overtimeMs }, options)
   return decodePlain(payload, bodyBytesMax) as ReplyPage
 }

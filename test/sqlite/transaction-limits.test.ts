@@ -147,3 +147,32 @@ test('another process may send 16 MiB in one request', async (t) => {
     code: 'SQLITE_TOOBIG',
   })
 })
+
+test('a statement gets no extra time when no leader is running it', async (t) => {
+  const { cluster, on, leader, follower, other } = await pageCluster(t)
+  const client = sqlClient(await on(follower), { localTransactions: false })
+  const transaction = await client.transaction()
+  await transaction.execute(insert)
+  await cluster.stop(other)
+  await cluster.stop(leader)
+  const startMs = performance.now()
+
+  await t.throwsAsync(transaction.execute(insert), lostBecause(/ERR_TIMEOUT/))
+
+  const durationMs = performance.now() - startMs
+  t.true(durationMs < 12_000, `${durationMs} ms`)
+})
+
+longTest(
+  "another process's slow statement commits at once if the voters wait for it",
+  async (t) => {
+    const { remote } = await nodeProcesses(t, {
+      electionPatienceMs: 15_000,
+      peerSilenceMsMax: 15_000,
+    })
+
+    await writeSlowly(sqlClient(remote), 12_000)
+
+    t.deepEqual(await remote.queries.column('SELECT v FROM a'), [12_000])
+  },
+)
