@@ -353,6 +353,6 @@ const success = newTrace()
 const rounded = (value: number): number => Math.round(value * 1_000) / 1_000
 
 function shown(sql: string): string {
-  const text = withoutValues(sql.slice(0, 50 * textLengthMax))
+  const text = withoutValues(sql.slice(0, 50 * textLengthMax), { hasCompiled: true })
   return text.length > textLengthMax ? `${text.slice(0, textLengthMax)}…` : text
 }

@@ -12,23 +12,30 @@ const listPattern =
   /\b(?:VALUES|IN) ?\((?:"[^"]*"|(?!\b(?:SELECT|RETURNING|ON|AND|OR|ORDER|GROUP|FROM)\b)[^;])*/gi
 const quotedPattern = /(?:"[^"]*(?:"|$))+/g
 const wordPattern = /[\w$\u0080-\uffff]+/g
+/** SQLite looks up the names of these statements when it compiles them, and both drivers refuse text in double quotes. */
+const resolvedPattern = /^(?:SELECT|INSERT|REPLACE|UPDATE|DELETE|WITH)\b/i
+/** The head and the body of a statement that compiles whatever its body has in double quotes. */
+const unresolvedPattern =
+  /^(CREATE (?:TEMP\w* )?(?:VIEW|TRIGGER|VIRTUAL)\b.*?\b(?:AS|WHEN|BEGIN|USING)\b)(.*)/i
 
-/** The statement on one line, without its comments, and with `?` for each literal. SQLite can take text in double quotes for one. */
-export function withoutValues(sql: string): string {
+/** The statement on one line, without its comments, and with `?` for each literal and each text in double quotes that may be one. */
+export function withoutValues(sql: string, { hasCompiled = false } = {}): string {
   const replace = (token: string): string => {
     if (/^(--|\/\*)/.test(token)) return ' '
     return /^([xX]?'|\.?\d)/.test(token) ? '?' : token
   }
-  const replaceOperand = (quoted: string, at: number, text: string): string => {
+  const line = sql.replace(tokenPattern, replace).replace(/\s+/g, ' ').trim()
+  const isResolved = hasCompiled && resolvedPattern.test(line)
+  const hide = (quoted: string): string => (isResolved && /^"\w+"$/.test(quoted) ? quoted : '?')
+  const hideAll = (text: string): string => text.replace(quotedPattern, hide)
+  const hideOperand = (quoted: string, at: number, text: string): string => {
     const isOperand = operatorPattern.test(text.slice(Math.max(0, at - 10), at))
-    return isOperand && text[at + quoted.length] !== '.' ? '?' : quoted
+    return isOperand && text[at + quoted.length] !== '.' ? hide(quoted) : quoted
   }
-  return sql
-    .replace(tokenPattern, replace)
-    .replace(/\s+/g, ' ')
-    .trim()
-    .replace(listPattern, (list) => list.replace(quotedPattern, '?'))
-    .replace(quotedPattern, replaceOperand)
+  return line
+    .replace(unresolvedPattern, (_, head: string, body: string) => head + hideAll(body))
+    .replace(listPattern, hideAll)
+    .replace(quotedPattern, hideOperand)
 }
 
 /** SQLite's messages end with a name, such as that of a missing column. It may be a parameter, or a value that lacks its quotes. So it
@@ -51,7 +58,7 @@ const nameLengthMax = 200
 /** One short text for all statements that differ only in their values, or in how many they list. Libraries name every column, so the
  *  end of a long statement says more than its middle. */
 export function nameOfStatement(sql: string): string {
-  const text = withoutValues(sql.slice(0, 50 * nameLengthMax))
+  const text = withoutValues(sql.slice(0, 50 * nameLengthMax), { hasCompiled: true })
     .replace(/^(CREATE [^(]*)\(.*/i, '$1…')
     .replace(/\?(, ?\?)+/g, '?, …')
     .replace(/(\([^()]*\))(, ?\1)+/g, '$1')

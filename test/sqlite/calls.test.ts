@@ -176,6 +176,11 @@ test('the values of a misquoted statement reach neither metrics nor diagnostics'
   const file = path.join(newDirectory(t), 'diagnostics.json')
   const client = sqlClient(handle)
   await client.execute('CREATE VIRTUAL TABLE search USING fts5 (body)')
+  await client.execute('UPDATE "search" SET "body" = "body" || 1')
+  await client.execute('CREATE VIEW shown AS SELECT "a secret", lower("secret")')
+  await client.execute(
+    'CREATE TRIGGER refusing BEFORE UPDATE ON notes BEGIN SELECT RAISE(ABORT, "secret"); END',
+  )
 
   for (const statement of [
     'INSERT INTO notes VALUES (1, "a secret")',
@@ -195,5 +200,6 @@ test('the values of a misquoted statement reach neither metrics nor diagnostics'
 
   const diagnostics = readFileSync(file, 'utf8')
   t.regex(diagnostics, /clustor_calls_total[^}]*INSERT … notes …/)
+  t.regex(diagnostics, /SET \\+"body\\+" = \\+"body\\+" \|\| \?/)
   t.notRegex(diagnostics, /secret/)
 })
