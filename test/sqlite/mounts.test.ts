@@ -342,6 +342,23 @@ test('random SQL gives the rows and errors of plain SQLite', async (t) => {
   t.deepEqual(differences, [])
 })
 
+test('a node that drains waits for the transaction of its mount', async (t) => {
+  const seen = await inApp(async ({ db, node, column, handle }) => {
+    const shop = await handle()
+    const events: unknown[] = []
+    db.exec("BEGIN IMMEDIATE; INSERT INTO a VALUES ('committed')")
+    const drained = node.drain().then(() => events.push('drained'))
+    // The node's thread takes calls in order, so a drain that did not wait would end before these.
+    for (let round = 0; round < 3; round++) await shop.queries.column('SELECT 1')
+    db.exec('COMMIT')
+    events.push(...column('SELECT v FROM a'))
+    await drained
+    return events
+  })
+
+  t.deepEqual(seen, ['committed', 'drained'])
+})
+
 test("after the node's thread has died no half transaction is stored, and connections go on with the next node", async (t) => {
   const [ok, replaced] = ['ok', 'SQLITE_IOERR_READ']
   const half = ["INSERT INTO a VALUES ('half')", replaced] as const
