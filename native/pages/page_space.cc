@@ -98,7 +98,6 @@ StatusOr<PageLog::CallSize> PageLog::MeasureCall(uint32_t first) {
   PageStore::View committed(store_);
   for (const auto& [number, is_new, before, after] : changes) {
     if (is_new) {
-      size.added_bytes += after_.size();
       std::ranges::fill(before_, std::byte{0});
     } else {
       RETURN_IF_ERROR(before ? before->Read(before_) : committed.ReadPage(number, before_));

@@ -45,8 +45,6 @@ export interface WriteSize {
   readonly logBytes: number
   /** Of the pages that are not in a temporary file of that replica yet. */
   readonly unstoredBytes: number
-  /** By how much it makes the database grow. */
-  readonly addedBytes: number
 }
 
 /** See native/pages/page_log.h. */

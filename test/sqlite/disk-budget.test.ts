@@ -168,59 +168,6 @@ test('a write waits for a disconnected voter that may have room', async (t) => {
   ])
 })
 
-for (const [where, options] of Object.entries({
-  'one node': alone,
-  'one node with long segments': { ...alone, segmentBytes: 2 * mebibyte },
-  'the followers': {},
-})) {
-  test(`small writes that fill ${where} are refused, and a DELETE makes room`, async (t) => {
-    const { cluster, commands, leader, followers, leaveFree, sizes } = await onSmallDisks(
-      t,
-      options,
-    )
-    const small = followers.length > 0 ? followers : [leader]
-    const grow = () => commands.exec(insert(1 / 32))
-    let storedCount = 0
-    const growUntilRefused = async (): Promise<void> => {
-      for (; storedCount < 500; storedCount++) await grow()
-    }
-    leaveFree(2, small)
-
-    await Promise.all([1, 2, 3, 4].map(() => t.throwsAsync(growUntilRefused, diskFull)))
-
-    t.true(storedCount >= 32)
-    t.is((await sizes()).length, storedCount)
-    for (const name of small) await cluster.node(name).partition(partition)!.snapshot()
-    await commands.exec('DELETE FROM a WHERE id <= 16')
-    for (let row = 0; row < 12; row++) await grow()
-    t.is((await sizes()).length, storedCount - 4)
-  })
-}
-
-test('small updates of more pages than the disk has room for wait for checkpoints', async (t) => {
-  const { cluster, commands, leaveFree } = await onSmallDisks(t, alone)
-  const checkpoint = () => cluster.node('n1').partition(partition)!.snapshot()
-  const ids = Array.from({ length: 64 }, (_, at) => at + 1)
-  await Promise.all(ids.map(() => commands.exec(insert(1 / 32))))
-  await checkpoint()
-  leaveFree(0.7)
-
-  for (const id of ids)
-    await commands.exec(`UPDATE a SET v = randomblob(length(v)) WHERE id = ${id}`)
-
-  await t.notThrowsAsync(checkpoint)
-})
-
-test('small writes go on while another program has filled the disk', async (t) => {
-  const { commands, leaveFree, sizes } = await onSmallDisks(t, alone)
-  await sleep(3_000)
-  leaveFree(0)
-
-  for (const text of ['a', 'bc', 'def']) await commands.add(text)
-
-  t.deepEqual(await sizes(), [1, 2, 3])
-})
-
 test('a timer whose write does not fit is reported, and waits without holding up others', async (t) => {
   const { cluster, commands, leaveFree, diskOf, sizes } = await onSmallDisks(t, alone)
   leaveFree(3)

@@ -16,8 +16,8 @@ export interface VoterSpace {
   findMore(): Promise<'here' | 'elsewhere' | 'nowhere'>
 }
 
-/** A smaller write fits into memory and into the log's preallocated segment. It waits only if a majority is known to be nearly full. */
-export const largeWriteBytesMin = 1024 * 1024
+/** Smaller writes stay in memory and in the log's preallocated segment, and one of them may be the `DELETE` that makes room. */
+const checkedBytesMin = 1024 * 1024
 
 /** Call it after the last commit of a call, and before `keep`.
  *  @returns null if the call may be kept at once. Otherwise the call must stay open until the promise resolves: to null if it may be
@@ -28,7 +28,7 @@ export function admitWrite(
   space: VoterSpace,
 ): Promise<ClustorError | null> | null {
   const pageBytes = log.callBytes
-  const isAmple = pageBytes === 0 || space.isAmple(pageBytes)
+  const isAmple = pageBytes < checkedBytesMin || space.isAmple(pageBytes)
   if (isAmple === true) return null
   const decide = async (): Promise<ClustorError | null> => {
     const size = (await isAmple) ? null : await measure(write, log)
@@ -53,14 +53,13 @@ export const writeNeedsVoter = (shortage: string): ClustorError =>
 
 /** Null if the call has ended, or its pages cannot be read. Logging them then reports that fault. */
 async function measure(write: WriteCall, log: PageLog): Promise<WriteSize | null> {
-  const total = { pageBytes: 0, logBytes: 0, unstoredBytes: 0, addedBytes: 0 }
+  const total = { pageBytes: 0, logBytes: 0, unstoredBytes: 0 }
   for (let page = 0; write.isOpen;) {
     const step = log.tryMeasureCall(page)
     if (step === null) break
     total.pageBytes += step.pageBytes
     total.logBytes += step.logBytes
     total.unstoredBytes += step.unstoredBytes
-    total.addedBytes += step.addedBytes
     page = step.nextPage
     if (page === 0) return total
     await nextTurn()

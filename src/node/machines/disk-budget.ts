@@ -8,7 +8,6 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { asIndex } from '../../base/ids.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import { formatBytes } from '../../config/units.js'
-import { largeWriteBytesMin } from '../../database/page-log/admission.js'
 import type { Database } from '../../database/runtime/database.js'
 import { loadAddon } from '../../native/addon.js'
 import type { WriteSize } from '../../native/pages.js'
@@ -24,8 +23,6 @@ import { WatchedReplicas } from './watched-replicas.js'
 interface Need {
   readonly dataBytes: number
   readonly logBytes: number
-  /** Set for a small write that adds no page. It may be the `DELETE` that makes room, so it can use the margin that others leave. */
-  readonly usesMargin?: boolean
 }
 
 /** Space for the write that follows an index. It ends when that is applied, or when the log stands still. */
@@ -47,17 +44,8 @@ const claimMs = 10_000
 /** The longest wait for earlier writes, and for space to be freed. */
 const catchUpMs = 2_000
 const reclaimMs = 6_000
-/** A log leaves this much for a round of a checkpoint, and for a snapshot's manifest. */
+/** A log leaves this much for a round of a checkpoint, and for a snapshot's manifest. A write leaves as much again to the log. */
 const keptFreeBytes = 256 * 1024
-/** A write leaves this much more on the data volume, for the log's next segment and for writes that delete rows. */
-const marginBytes = 256 * 1024
-/** If the free space suddenly falls below this, something else has filled the disk. Refusing small writes would then save no
- *  checkpoint, and they go on in memory and in the log's segment, in case the space comes back. */
-const filledByOthersBytes = 128 * 1024
-/** With more free space than this, the pages in memory do not matter, and are not worth counting. */
-const plentyBytes = 2048 * mebibyte
-/** After a small write was refused although all space had been freed, others are refused without that work for so long. */
-const exhaustedMs = 2_000
 /** A log beside the database files must leave room for their checkpoint. `logOverhead` covers frames, the unused ends of segments, and
  *  the node's reserve file. The last short segment may take `segmentShare` of the space for pages (native/wal/store/spare.cc). */
 const sharedVolume = { logOverhead: 1.2, segmentShare: 1 / 16 }
@@ -79,9 +67,6 @@ export class DiskBudget {
   readonly #accounts: WatchedReplicas<Account>
   /** Null while logs keep their spares and their usual length. */
   #economizesUntilMs: number | null = null
-  #exhaustedUntilMs = 0
-  /** Until then, small writes have come so close to the limit that their own checkpoint may take the last free space. */
-  #checksUntilMs = 0
 
   constructor({ config, tasks }: { readonly config: NodeConfig; readonly tasks: TaskGroup }) {
     this.#config = config
@@ -110,24 +95,13 @@ export class DiskBudget {
     this.#accounts.add({ replica, database, claim: null })
   }
 
-  /** @returns what the pages of small writes can take without a claim. Logs stop preallocating if they could take that space. */
-  offerRoom(): number {
-    if (this.#isFilledByOthers) return Number.MAX_SAFE_INTEGER
-    const { dataBytes, logBytes } = this.#claimed()
-    const unclaimedBytes = this.freeBytes - dataBytes - logBytes - marginBytes
-    const roomBytes = unclaimedBytes - (unclaimedBytes < plentyBytes ? this.#owedBytes() : 0)
-    if (roomBytes < this.#preallocatedBytesMax && this.#sharesVolume) this.#beginEconomy()
-    return Math.max(0, Math.floor(roomBytes))
-  }
-
   /** Claims space for the write after an index, instead of the partition's earlier claim. It frees space if that can be enough.
    *  @returns how many bytes are missing; 0 if there is room, or that cannot be told. */
   async claim(partition: string, index: number, size: WriteSize): Promise<number> {
     const account = this.#accounts.get(partition)
     if (account === undefined) return 0
     account.claim = null
-    const isSmall = size.pageBytes < largeWriteBytesMin
-    if (size.pageBytes === 0 || (isSmall && this.#isFilledByOthers)) return 0
+    if (size.pageBytes === 0) return 0
     const { replica } = account
     await replica.readAt(asIndex(index), () => null, { timeoutMs: catchUpMs }).catch(() => null)
     if (replica.isStopped) return 0
@@ -135,9 +109,6 @@ export class DiskBudget {
     const heldBytes = Math.max(0, size.pageBytes - size.unstoredBytes)
     const hopelessBytes = this.#missingBytes(need)
     if (hopelessBytes > Math.max(0, this.#reclaimableBytesMax() - heldBytes)) return hopelessBytes
-    const growsSlowly = isSmall && size.addedBytes > 0
-    if (hopelessBytes > 0 && growsSlowly && performance.now() < this.#exhaustedUntilMs)
-      return hopelessBytes
     if (this.spareBytes < need.dataBytes + need.logBytes) this.#beginEconomy()
     const isSettled = await Promise.race([
       this.#reclaim(need, heldBytes).then(() => true),
@@ -146,21 +117,17 @@ export class DiskBudget {
     const missingBytes = isSettled ? this.#missingBytes(need) : 0
     if (missingBytes === 0)
       account.claim = { ...need, index, lastIndex: index, untilMs: performance.now() + claimMs }
-    else if (growsSlowly) this.#exhaustedUntilMs = performance.now() + exhaustedMs
-    if (missingBytes === 0 && isSmall) this.#checksUntilMs = performance.now() + claimMs
     return missingBytes
   }
 
   peerHandlers(): PeerHandlers {
     return {
       'spare-space': () => Promise.resolve({ spareBytes: this.spareBytes }),
-      'offer-room': () => Promise.resolve({ roomBytes: this.offerRoom() }),
       'claim-space': async (request) => {
         const partition = readText(request, 'partition')
         const pageBytes = readInteger(request, 'pageBytes')
         const logBytes = readInteger(request, 'logBytes')
-        const addedBytes = readInteger(request, 'addedBytes')
-        const size = { pageBytes, logBytes, addedBytes, unstoredBytes: pageBytes }
+        const size = { pageBytes, logBytes, unstoredBytes: pageBytes }
         return { missingBytes: await this.claim(partition, readInteger(request, 'index'), size) }
       },
     }
@@ -174,10 +141,6 @@ export class DiskBudget {
         kind: 'lacks-space',
         error: describeBytes(this.#bytesToContinue(account)),
       }))
-  }
-
-  get #isFilledByOthers(): boolean {
-    return performance.now() >= this.#checksUntilMs && this.freeBytes < filledByOthersBytes
   }
 
   get #logFreeBytes(): number {
@@ -216,7 +179,7 @@ export class DiskBudget {
     return keptFreeBytes + this.#sum((account) => fileOf(account).unstoredBytes)
   }
 
-  #needOf(replica: Replica, { pageBytes, logBytes, unstoredBytes, addedBytes }: WriteSize): Need {
+  #needOf(replica: Replica, { pageBytes, logBytes, unstoredBytes }: WriteSize): Need {
     const { encoding, appendBytesMax, blockAlignmentBytes, segmentBytes } = this.#config.options
     const { logOverhead, segmentShare } = this.#sharesVolume
       ? sharedVolume
@@ -227,18 +190,15 @@ export class DiskBudget {
     return {
       dataBytes: unstoredBytes + (pageOverhead - 1) * pageBytes,
       logBytes: overflowBytes > 0 ? overflowBytes + segmentShare * unstoredBytes : 0,
-      usesMargin: pageBytes < largeWriteBytesMin && addedBytes === 0,
     }
   }
 
   #missingBytes(need: Need): number {
     const claimed = this.#claimed()
-    const leftBytes = this.#owedBytes() + (need.usesMargin === true ? 0 : marginBytes)
-    const dataBytes = need.dataBytes + claimed.dataBytes + leftBytes - this.freeBytes
-    const logBytes = need.logBytes + claimed.logBytes
+    const dataBytes = need.dataBytes + claimed.dataBytes + this.#owedBytes() - this.freeBytes
+    const logBytes = need.logBytes + claimed.logBytes + keptFreeBytes
     if (this.#sharesVolume) return Math.ceil(Math.max(0, dataBytes + logBytes))
-    const missingLogBytes = logBytes + keptFreeBytes - this.#logFreeBytes
-    return Math.ceil(Math.max(0, dataBytes) + Math.max(0, missingLogBytes))
+    return Math.ceil(Math.max(0, dataBytes) + Math.max(0, logBytes - this.#logFreeBytes))
   }
 
   /** An estimate for the entries that a replica knows to be committed, and for the rest of a write that it has begun to apply. */
@@ -251,7 +211,7 @@ export class DiskBudget {
     const { inflightBytesMax } = this.#config.options
     const waitingBytes = Math.min(waitingCount * partBytesMax, inflightBytesMax)
     const pageBytes = waitingBytes + (log?.unstagedBytesMax ?? 0)
-    const size = { pageBytes, logBytes: pageBytes, unstoredBytes: pageBytes, addedBytes: pageBytes }
+    const size = { pageBytes, logBytes: pageBytes, unstoredBytes: pageBytes }
     return Math.max(1, this.#missingBytes(this.#needOf(replica, size)))
   }
 

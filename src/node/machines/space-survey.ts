@@ -1,13 +1,9 @@
-/** Asks the voters of a database whether their disk budgets have room for a write. */
+/** Asks the voters of a database whether their disk budgets have room for a large write. */
 import { setTimeout as pause } from 'node:timers/promises'
 
 import type { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
-import {
-  largeWriteBytesMin,
-  writeNeedsVoter,
-  writeTooLarge,
-} from '../../database/page-log/admission.js'
+import { writeNeedsVoter, writeTooLarge } from '../../database/page-log/admission.js'
 import type { VoterSpace } from '../../database/page-log/admission.js'
 import type { WriteSize } from '../../native/pages.js'
 import type { Replica } from '../../replica/replica.js'
@@ -18,7 +14,6 @@ import type { Authority } from '../control/authority.js'
 import type { PeerNetwork } from '../members/peer-network.js'
 import { describeBytes } from './disk-budget.js'
 import type { DiskBudget } from './disk-budget.js'
-import { VoterRoom } from './voter-room.js'
 
 export interface SurveyPorts extends Pick<PeerNetwork, 'callReplica'> {
   readonly authority: Pick<Authority, 'mayUse'>
@@ -36,7 +31,7 @@ const reconnectMs = 10_000
 const reconnectPollMs = 100
 /** Less space than this is not worth running a write again. */
 const gainBytesMin = 1024 * 1024
-const noSize: WriteSize = { pageBytes: 0, logBytes: 0, unstoredBytes: 0, addedBytes: 0 }
+const noSize: WriteSize = { pageBytes: 0, logBytes: 0, unstoredBytes: 0 }
 
 /** A write is refused only on evidence: a connected voter that does not answer, or cannot be asked yet, counts as having room. */
 export class SpaceSurvey implements VoterSpace {
@@ -44,9 +39,6 @@ export class SpaceSurvey implements VoterSpace {
   readonly #budget: DiskBudget
   readonly #ports: SurveyPorts
   #credit = { bytes: 0, untilMs: 0 }
-  #rooms = new Map<ReplicaId, VoterRoom>()
-  /** When `#rooms` must be compared with the voters again. */
-  #roomsUntilMs = 0
 
   constructor(replica: Replica, budget: DiskBudget, ports: SurveyPorts) {
     this.#replica = replica
@@ -55,7 +47,6 @@ export class SpaceSurvey implements VoterSpace {
   }
 
   isAmple(pageBytes: number): boolean | Promise<boolean> {
-    if (pageBytes < largeWriteBytesMin) return this.#spendRoom(pageBytes)
     if (this.#spend(pageBytes)) return true
     const { voters, replica: self } = this.#replica.status()
     const renew = (spareBytes: number): boolean => {
@@ -65,9 +56,8 @@ export class SpaceSurvey implements VoterSpace {
     const ownBytes = this.#budget.spareBytes
     if (voters.every((id) => id === self) || !this.#mayAsk) return renew(ownBytes)
     const answers = voters.map(async (id) => (id === self ? ownBytes : this.#spareBytesOf(id)))
-    // The first majority decides, because a claim costs less than the wait for a voter that may never answer.
-    return firstMajority(answers, (bytes) => bytes !== null).then(
-      (first) => first !== null && renew(Math.min(ownBytes, ...first.map((bytes) => bytes ?? 0))),
+    return firstMajority(answers, (bytes) => creditShare * bytes >= pageBytes).then(
+      (ample) => ample !== null && renew(Math.min(ownBytes, ...ample)),
     )
   }
 
@@ -97,7 +87,7 @@ export class SpaceSurvey implements VoterSpace {
     if (freeBytes < gainBytesMin) return 'elsewhere'
     const status = this.#replica.status()
     const pageBytes = Math.ceil(freeBytes + Math.max(gainBytesMin, freeBytes / 8))
-    const size = { pageBytes, logBytes: 0, unstoredBytes: pageBytes, addedBytes: 0 }
+    const size = { pageBytes, logBytes: 0, unstoredBytes: pageBytes }
     const missing = await Promise.all(this.#claimAll(status, size))
     this.#release(status)
     if (missing[status.voters.indexOf(status.replica)] === 0) return 'here'
@@ -115,40 +105,18 @@ export class SpaceSurvey implements VoterSpace {
     return true
   }
 
-  #spendRoom(pageBytes: number): boolean {
-    const nowMs = performance.now()
-    if (nowMs >= this.#roomsUntilMs) {
-      const { voters, replica: self } = this.#replica.status()
-      const roomOf = (id: ReplicaId): VoterRoom =>
-        this.#rooms.get(id) ?? new VoterRoom(() => this.#roomBytesOf(id, self))
-      this.#rooms = new Map(voters.map((id) => [id, roomOf(id)]))
-      this.#roomsUntilMs = nowMs + creditMs
-    }
-    let roomyCount = 0
-    for (const room of this.#rooms.values()) if (room.spend(pageBytes, nowMs)) roomyCount += 1
-    return roomyCount > this.#rooms.size / 2
-  }
-
-  async #roomBytesOf(id: ReplicaId, self: ReplicaId): Promise<number> {
-    if (id === self) return this.#budget.offerRoom()
-    if (!this.#mayAsk || !this.#isConnected(id)) return Infinity
-    const reply = await this.#ports.callReplica(id, { call: 'offer-room' }, spareTimeoutMs)
-    return readInteger(reply, 'roomBytes')
-  }
-
-  /** Null without an answer. */
-  #spareBytesOf(id: ReplicaId): Promise<number | null> {
+  #spareBytesOf(id: ReplicaId): Promise<number> {
     return this.#ports
       .callReplica(id, { call: 'spare-space' }, spareTimeoutMs)
       .then((reply) => readInteger(reply, 'spareBytes'))
-      .catch(() => null)
+      .catch(() => 0)
   }
 
   /** @returns how many bytes each voter lacks; null for one that is not connected. */
   #claimAll(status: PartitionStatus, size: WriteSize): Promise<number | null>[] {
     const { partition, voters, replica: self, lastIndex: index } = status
-    const { pageBytes, logBytes, addedBytes } = size
-    const request = { call: 'claim-space', partition, index, pageBytes, logBytes, addedBytes }
+    const { pageBytes, logBytes } = size
+    const request = { call: 'claim-space', partition, index, pageBytes, logBytes }
     return voters.map(async (id) => {
       if (id === self) return this.#budget.claim(partition, index, size)
       if (!this.#mayAsk) return 0

@@ -5,12 +5,11 @@ import { eventually, expect } from '../../../campaign/violation.js'
 import type { FaultContext } from '../fault-context.js'
 import { noteReached } from '../reached.js'
 import { check } from '../workload/checks.js'
-import { typedPartition } from '../workload/tally.js'
 
-/** It just counts as a large write. A larger one only costs time. */
-const writeBytes = 1_100_000
-/** With less, the budget may refuse a small write that makes the database grow. */
-const growthBytesMin = 600_000
+/** A smaller write is not checked against the disks, and a larger one only costs time. */
+const writeBytesMin = 1_100_000
+/** The small writes of all partitions go on meanwhile, and could fill less than this by themselves. */
+const freeBytesMin = 2_000_000
 
 export async function writeOnSmallDisks({
   operator,
@@ -22,16 +21,11 @@ export async function writeOnSmallDisks({
   const percent = anyOf(random, [10, 30, 35, 45, 60, 90, 150])
   const roomy = anyOf(random, [null, anyOf(random, machines)])
   const victim = anyOf(random, [null, anyOf(random, machines)])
+  const writeBytes = Math.max(writeBytesMin, (freeBytesMin * percent) / 100)
   note(`large write: ${percent} % of the free space`)
-  // No budget limits the other partitions, whose logs would fill such a disk within seconds.
   for (const machine of machines)
-    if (machine !== roomy)
-      machine.disk.fill(Math.floor((100 * writeBytes) / percent), typedPartition)
+    if (machine !== roomy) machine.disk.fill(Math.floor((100 * writeBytes) / percent))
   victim?.disk.interruptAfter(integerBetween(random, 1, 1_500), () => victim.powerOff())
-
-  const isFull = (): boolean =>
-    machines.filter(({ disk }) => disk.space.freeBytes < growthBytesMin).length >
-    machines.length / 2
 
   const outcome = await operator.typed.writeBallast(writeBytes)
   note(`large write: ${outcome}`)
@@ -39,12 +33,12 @@ export async function writeOnSmallDisks({
     outcome !== 'refused' || percent > 10,
     `a write of ${percent} % of the free space was refused`,
   )
-  await operator.typed.checkProgress(isFull)
+  await operator.typed.checkProgress()
   await eventually('a majority frees the temporary pages of the large write', () => {
     const holding = machines.filter(({ disk }) => disk.temporaryBytes > writeBytes / 2)
     expect(holding.length < machines.length / 2, `${holding.length} nodes keep them`)
   })
-  await operator.typed.checkProgress(isFull)
+  await operator.typed.checkProgress()
   const bytes = await operator.typed.readBallast()
   const possible = { stored: [writeBytes], refused: [0], unknown: [0, writeBytes] }[outcome]
   check(possible.includes(bytes), `the large write was ${outcome}, and ${bytes} bytes are stored`)

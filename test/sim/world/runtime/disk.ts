@@ -35,7 +35,6 @@ export class Disk {
   #beforeChange: ((path: string) => void) | null = null
   /** What the files may take together; null unless another program has filled the disk. */
   #usableBytes: number | null = null
-  #countedName: string | null = null
   /** These have no name, and take space until their process closes them or ends. */
   #temporaryFiles: { readonly inode: Inode; readonly process: World['current'] }[] = []
 
@@ -54,23 +53,20 @@ export class Disk {
   }
 
   get #usedBytes(): number {
-    const name = this.#countedName
-    return (name === null ? this.root.usedBytes : this.root.usedBytesOf(name)) + this.temporaryBytes
+    return this.root.usedBytes + this.temporaryBytes
   }
 
   addTemporaryFile(inode: Inode): void {
     this.#temporaryFiles.push({ inode, process: this.#world.current })
   }
 
-  /** Another program takes all free space but `leftBytes`, until `free`.
-   *  @param countedName if given, only directories with this name and temporary files use up what is left. */
-  fill(leftBytes: number, countedName: string | null = null): void {
-    this.#countedName = countedName
+  /** Another program takes all free space but `leftBytes`, until `free`. */
+  fill(leftBytes: number): void {
     this.#usableBytes = this.#usedBytes + leftBytes
   }
 
   free(): void {
-    this.#usableBytes = this.#countedName = null
+    this.#usableBytes = null
   }
 
   /** Calls `interrupt` once, just before the nth change from now on. If that ends the calling process, the change fails.

@@ -27,14 +27,6 @@ export class Directory {
     return [...this.entries.values()].reduce((sum, { usedBytes }) => sum + usedBytes, blockBytes)
   }
 
-  /** What the entries with this name take, at any depth. */
-  usedBytesOf(name: string): number {
-    return [...this.entries].reduce((sum, [each, inode]) => {
-      if (each === name) return sum + inode.usedBytes
-      return inode instanceof Directory ? sum + inode.usedBytesOf(name) : sum
-    }, 0)
-  }
-
   /** A durable copy of everything that programs see in it. */
   copy(): Directory {
     return Directory.of([...this.entries].map(([name, inode]) => [name, inode.copy()]))

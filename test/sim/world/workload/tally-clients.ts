@@ -90,17 +90,10 @@ export class TallyClients {
   }
 
   /** Resolves when one more command has been acknowledged. */
-  async checkProgress(areDisksFull = (): boolean => false): Promise<void> {
+  async checkProgress(): Promise<void> {
     const input = { text: '', throws: false, timer: null, cancels: null }
-    // That refusal has gone through the log, so it shows progress too.
-    const acceptRefusal = (error: unknown): void => {
-      if (!describeError(error).includes('does not fit on the disks') || !areDisksFull())
-        throw error
-    }
     await eventually(`${typedPartition} accepts commands`, () =>
-      this.#send(this.#handle!, this.#model.begin(input, { hasKey: false }), timeoutMs).catch(
-        acceptRefusal,
-      ),
+      this.#send(this.#handle!, this.#model.begin(input, { hasKey: false }), timeoutMs),
     )
   }
 
