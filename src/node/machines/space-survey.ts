@@ -56,8 +56,9 @@ export class SpaceSurvey implements VoterSpace {
     const ownBytes = this.#budget.spareBytes
     if (voters.every((id) => id === self) || !this.#mayAsk) return renew(ownBytes)
     const answers = voters.map(async (id) => (id === self ? ownBytes : this.#spareBytesOf(id)))
-    return firstMajority(answers, (bytes) => creditShare * bytes >= pageBytes).then(
-      (ample) => ample !== null && renew(Math.min(ownBytes, ...ample)),
+    // The first majority decides, because a claim costs less than the wait for a voter that may never answer.
+    return firstMajority(answers, (bytes) => bytes !== null).then(
+      (first) => first !== null && renew(Math.min(ownBytes, ...first.map((bytes) => bytes ?? 0))),
     )
   }
 
@@ -105,11 +106,12 @@ export class SpaceSurvey implements VoterSpace {
     return true
   }
 
-  #spareBytesOf(id: ReplicaId): Promise<number> {
+  /** Null without an answer. */
+  #spareBytesOf(id: ReplicaId): Promise<number | null> {
     return this.#ports
       .callReplica(id, { call: 'spare-space' }, spareTimeoutMs)
       .then((reply) => readInteger(reply, 'spareBytes'))
-      .catch(() => 0)
+      .catch(() => null)
   }
 
   /** @returns how many bytes each voter lacks; null for one that is not connected. */
