@@ -166,7 +166,7 @@ slowTest('power cuts during a write that just fits lose nothing on three nodes',
 )
 
 for (const { segmentMebibytes, refused, stored } of [
-  { segmentMebibytes: 16, refused: 1.2, stored: 0.87 },
+  { segmentMebibytes: 16, refused: 1.2, stored: 0.93 },
   { segmentMebibytes: 1, refused: 0.8, stored: 0.7 },
 ]) {
   slowTest(

@@ -152,6 +152,8 @@ uint64_t SpareStore::AffordableBytes() const {
   if (!kept_free_bytes_) return next_bytes_;
   const StatusOr<uint64_t> free_bytes = env_->FreeBytes(paths_.wal);
   if (!free_bytes.ok()) return next_bytes_;
+  // No checkpoint needs this volume, and whole segments waste the least of it.
+  if (*kept_free_bytes_ == 0 && *free_bytes >= next_bytes_) return next_bytes_;
   const uint64_t share = *free_bytes / 16;
   // The end of a segment that holds only a few blocks would be wasted, so each gets its own.
   const uint64_t wanted = share >= 8 * required_bytes_ ? share : required_bytes_;

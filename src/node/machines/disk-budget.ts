@@ -49,10 +49,10 @@ const keptFreeBytes = 256 * 1024
 /** A log beside the database files must leave room for their checkpoint. `logOverhead` covers frames, the unused ends of segments, and
  *  the node's reserve file. The last short segment may take `segmentShare` of the space for pages (native/wal/store/spare.cc). */
 const sharedVolume = { logOverhead: 1.2, segmentShare: 1 / 16 }
-/** A log on its own volume needs room only for its segments. A segment ends when the next block does not fit, which wastes
- *  about an eighth of a short segment, and up to a quarter with a small `segmentBytes`. */
-const ownVolume = (segmentBytes: number): typeof sharedVolume => ({
-  logOverhead: Math.max(1.125, 1.02 / (1 - Math.min(1 / 4, mebibyte / segmentBytes))),
+/** A log on its own volume needs room only for its segments. This is a lower bound, so that no write is refused that would fit:
+ *  with their frames, one chunk less fits into a segment than without. */
+const ownVolume = (segmentBytes: number, chunkBytes: number): typeof sharedVolume => ({
+  logOverhead: 1 / (1 - Math.min(1 / 4, chunkBytes / segmentBytes)),
   segmentShare: 0,
 })
 /** The journal frames each page, and the file system needs blocks of its own. */
@@ -181,9 +181,11 @@ export class DiskBudget {
 
   #needOf(replica: Replica, { pageBytes, logBytes, unstoredBytes }: WriteSize): Need {
     const { encoding, appendBytesMax, blockAlignmentBytes, segmentBytes } = this.#config.options
+    // Small changes to many pages make short chunks.
+    const chunkBytes = 8 * logBytes < pageBytes ? 0 : Math.min(partBytesMax, appendBytesMax)
     const { logOverhead, segmentShare } = this.#sharesVolume
       ? sharedVolume
-      : ownVolume(segmentBytes)
+      : ownVolume(segmentBytes, chunkBytes)
     const base64 = encoding === 'json' ? 4 / 3 : 1
     const storedBytes = logBytes * (logOverhead * base64 + blockAlignmentBytes / appendBytesMax)
     const overflowBytes = storedBytes - replica.snapshots.tailFreeBytes
@@ -196,8 +198,8 @@ export class DiskBudget {
   #missingBytes(need: Need): number {
     const claimed = this.#claimed()
     const dataBytes = need.dataBytes + claimed.dataBytes + this.#owedBytes() - this.freeBytes
-    const logBytes = need.logBytes + claimed.logBytes + keptFreeBytes
-    if (this.#sharesVolume) return Math.ceil(Math.max(0, dataBytes + logBytes))
+    const logBytes = need.logBytes + claimed.logBytes
+    if (this.#sharesVolume) return Math.ceil(Math.max(0, dataBytes + logBytes + keptFreeBytes))
     return Math.ceil(Math.max(0, dataBytes) + Math.max(0, logBytes - this.#logFreeBytes))
   }
 
