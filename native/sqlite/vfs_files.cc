@@ -49,6 +49,9 @@ struct PagedFile {
   // Bits of Activity.
   uint32_t activity = 0;
   bool is_revoked = false;
+  // The store undoes a transaction by itself, and only SQLite's cache needs the journal. So a
+  // connection that is closed after any failure can do without.
+  bool omits_next_journal = false;
   // See RecordWrites.
   WrittenPages* recorded = nullptr;
 };
@@ -121,6 +124,7 @@ int Unlock(sqlite3_file* file, int level) {
 // `words` is the result, the name and the argument.
 int InterceptPragma(PagedFile* paged, char** words) {
   const auto is = [&](const char* name) { return paged->api->stricmp(words[1], name) == 0; };
+  if (is("_clustor_omit_journal")) paged->omits_next_journal = true;
   if (words[2] == nullptr) return SQLITE_NOTFOUND;
   // A driver that encrypts by itself must get the plain path, and must not lose its key silently.
   if (is("key") || is("hexkey") || is("textkey") || is("cipher")) return SQLITE_ERROR;
@@ -195,6 +199,13 @@ constexpr sqlite3_io_methods kScratchMethods = [] {
   return methods;
 }();
 
+// A file that stays empty.
+constexpr sqlite3_io_methods kOmittedMethods = [] {
+  sqlite3_io_methods methods = kScratchMethods;
+  methods.xWrite = [](sqlite3_file*, const void*, int, sqlite3_int64) { return SQLITE_OK; };
+  return methods;
+}();
+
 // A temporary file of the driver's VFS, which chooses its directory.
 class SystemFile final : public File {
  public:
@@ -238,7 +249,9 @@ int OpenPagedFile(SqliteApi api, sqlite3_file* file, std::shared_ptr<PageStore> 
 }
 
 int OpenJournalFile(sqlite3_file* file, sqlite3_file* database) {
-  return OpenJournalBeside(file, StateOf<PagedFile>(database).store);
+  PagedFile& paged = StateOf<PagedFile>(database);
+  if (!std::exchange(paged.omits_next_journal, false)) return OpenJournalBeside(file, paged.store);
+  return OpenWithState(file, &kOmittedMethods, new ScratchFile(0, nullptr));
 }
 
 int OpenJournalBeside(sqlite3_file* file, const std::shared_ptr<PageStore>& store) {

@@ -1,12 +1,13 @@
-/** SQLite renumbers the rows of a table without any index, and a full-text index may refer to them. So during a vacuum each table has
- *  an empty index. */
+/** SQLite renumbers the rows of a table without any index, and a full-text index may refer to them. So during a vacuum each table without
+ *  a primary key has an empty index. */
 import type { BackgroundConnection } from '../../machine/storage/background.js'
 import type { SqliteConnection } from '../driver/connection.js'
 import { prepareOwn } from '../driver/own-statement.js'
 import { quoteName } from '../driver/sql-statements.js'
 
-const tablesSql =
-  "SELECT name FROM pragma_table_list WHERE schema = 'main' AND type = 'table' AND name NOT GLOB 'sqlite_*'"
+const tablesSql = `
+  SELECT name FROM pragma_table_list AS t WHERE schema = 'main' AND type = 'table' AND name NOT GLOB 'sqlite_*'
+    AND NOT EXISTS (SELECT 1 FROM pragma_table_info(t.name, 'main') WHERE pk)`
 const indexesSql =
   "SELECT name FROM sqlite_schema WHERE type = 'index' AND name GLOB '_clustor_vacuum_*'"
 
@@ -15,8 +16,8 @@ export interface VacuumOptions {
   readonly enablesIncremental?: boolean
 }
 
-const vacuumSql = ({ enablesIncremental = false }: VacuumOptions): string =>
-  enablesIncremental ? 'PRAGMA auto_vacuum = INCREMENTAL; VACUUM' : 'VACUUM'
+const setUpSql = ({ enablesIncremental = false }: VacuumOptions): string =>
+  enablesIncremental ? 'PRAGMA auto_vacuum = INCREMENTAL;' : ''
 
 const createIndex = (table: string): string =>
   `CREATE INDEX IF NOT EXISTS ${quoteName(`_clustor_vacuum_${table}`)} ON ${quoteName(table)} (0) WHERE 0`
@@ -30,13 +31,13 @@ export function vacuumKeepingRowids(
 ): void {
   try {
     for (const table of namesOf(connection, tablesSql)) connection.exec(createIndex(table))
-    connection.exec(vacuumSql(options))
+    connection.exec(`${setUpSql(options)} VACUUM`)
   } finally {
     dropVacuumIndexes(connection)
   }
 }
 
-/** If it throws, indexes may be left. */
+/** If it throws, indexes may be left, and the connection must be closed. */
 export async function vacuumInBackground(
   connection: BackgroundConnection,
   options: VacuumOptions = {},
@@ -45,7 +46,8 @@ export async function vacuumInBackground(
     (await connection.run(sql, Number.MAX_SAFE_INTEGER)).rows.map(([name]) => name as string)
   // Even an empty index reads its whole table.
   for (const table of await select(tablesSql)) await connection.run(createIndex(table))
-  await connection.run(vacuumSql(options))
+  // On a page store, that saves a temporary copy of every page. A plain file ignores the pragma.
+  await connection.run(`${setUpSql(options)} PRAGMA _clustor_omit_journal; VACUUM`)
   for (const index of await select(indexesSql))
     await connection.run(`DROP INDEX ${quoteName(index)}`)
   await connection.run('PRAGMA wal_checkpoint(TRUNCATE)')
