@@ -41,7 +41,7 @@ TEST(Headroom, AnEconomizingLogKeepsNoSpare) {
   CHECK_OK(log.log->TruncatePrefix(last_index));
   const uint64_t used_bytes = log.env->UsedBytes();
 
-  log.log->Economize(1);
+  log.log->Economize(0);
 
   CHECK(log.env->UsedBytes() < used_bytes);
   CHECK_OK(Fill(&log));

@@ -66,6 +66,11 @@ async function writeShares(t: ExecutionContext, names: readonly string[]): Promi
   const { cluster, handle, leaveFree } = await onVolumes(t, names)
   const stored: number[] = []
   for (const share of [1.5, 1, 0.6, 0.1, 0.4]) {
+    // Pages that are still in memory would take some of the free space.
+    for (const name of names) {
+      await (await cluster.node(name).replicate('default', rounds)).queries.summary()
+      await cluster.node(name).partition('default')!.snapshot()
+    }
     leaveFree()
     await handle.commands.exec(insert(share)).then(
       () => stored.push(share),
@@ -166,8 +171,8 @@ slowTest('power cuts during a write that just fits lose nothing on three nodes',
 )
 
 for (const { segmentMebibytes, refused, stored } of [
-  { segmentMebibytes: 16, refused: 1.2, stored: 0.93 },
-  { segmentMebibytes: 1, refused: 0.8, stored: 0.7 },
+  { segmentMebibytes: 16, refused: 1.4, stored: 1 },
+  { segmentMebibytes: 1, refused: 1, stored: 0.7 },
 ]) {
   slowTest(
     `a volume with only the logs, in segments of ${segmentMebibytes} MiB, takes what fits`,
