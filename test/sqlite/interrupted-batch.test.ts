@@ -24,7 +24,9 @@ testNeeding(
           db.exec(endless)
         },
       },
-      queries: { values: (db) => db.prepare('SELECT v FROM a WHERE v NOT NULL').pluck().all() },
+      queries: {
+        values: (db) => db.prepare<unknown>('SELECT v FROM a WHERE v NOT NULL').pluck().all(),
+      },
     })
     const cluster = await TestCluster.start({ machines: { definition }, names: ['n1'] })
     t.teardown(() => cluster.remove())

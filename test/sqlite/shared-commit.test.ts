@@ -38,9 +38,12 @@ async function start(t: ExecutionContext) {
     migrations: [{ name: 'schema', sql: schema }],
     commands: {
       exec(db, sql: string) {
-        const before = db.prepare('SELECT last_insert_rowid()').pluck().get()
+        const before = db.prepare<unknown>('SELECT last_insert_rowid()').pluck().get()
         db.exec(sql)
-        return [before, db.prepare('SELECT count(*) FROM sqlite_temp_schema').pluck().get()]
+        return [
+          before,
+          db.prepare<unknown>('SELECT count(*) FROM sqlite_temp_schema').pluck().get(),
+        ]
       },
     },
   })
