@@ -18,17 +18,17 @@ export class BatchWriter {
   unadmitted: UnadmittedWrite | null = null
   readonly #log: PageLog
   readonly #space: VoterSpace | null
-  readonly #lease: Lease
+  /** Null until the first call begins. A task that has run on a thread brings its call, whose lease must last. */
+  #lease: Lease | null = null
   #shared: SharedTransaction | null = null
 
   constructor(log: PageLog, space: VoterSpace | null) {
     this.#log = log
     this.#space = space
-    this.#lease = log.lease()
   }
 
   get isValid(): boolean {
-    return this.#lease.isValid
+    return this.#lease?.isValid === true
   }
 
   /** Whether kept calls are waiting for `commit`. */
@@ -42,6 +42,7 @@ export class BatchWriter {
     this.commit()
     // A batch can wait for the disks only at its end.
     if (shared !== null && this.unadmitted !== null) throw shared.lose()
+    this.#lease ??= this.#log.lease()
     return this.#lease.begin({ nowMs })
   }
 

@@ -226,16 +226,16 @@ export class PageExecution implements Execution {
   }
 
   readonly #begin: CallFrame['begin'] = ({ nowMs, isShared }) => {
-    const batch = this.#batch as Batch
     invariant(!this.#host.turns.isLent, 'P10')
-    const writer = (batch.writer ??= new BatchWriter(this.#log as PageLog, this.#host.space))
+    const writer = this.#writer()
     return isShared === true ? writer.beginShared(nowMs) : writer.beginAlone(nowMs)
   }
 
-  readonly #keep = (write: WriteCall): void => {
-    const writer = this.#batch?.writer
-    invariant(writer !== undefined, 'P8')
-    writer.keep(write)
+  readonly #keep = (write: WriteCall): void => this.#writer().keep(write)
+
+  #writer(): BatchWriter {
+    const batch = this.#batch as Batch
+    return (batch.writer ??= new BatchWriter(this.#log as PageLog, this.#host.space))
   }
 
   /** Until a database is used, each call must know whether it has written. */
