@@ -171,8 +171,8 @@ slowTest('power cuts during a write that just fits lose nothing on three nodes',
 )
 
 for (const { segmentMebibytes, refused, stored } of [
-  { segmentMebibytes: 16, refused: 1.4, stored: 1 },
-  { segmentMebibytes: 1, refused: 1, stored: 0.7 },
+  { segmentMebibytes: 16, refused: 1.2, stored: 0.93 },
+  { segmentMebibytes: 1, refused: 0.8, stored: 0.7 },
 ]) {
   slowTest(
     `a volume with only the logs, in segments of ${segmentMebibytes} MiB, takes what fits`,

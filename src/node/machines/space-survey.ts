@@ -47,13 +47,15 @@ export class SpaceSurvey implements VoterSpace {
   }
 
   isAmple(pageBytes: number): boolean | Promise<boolean> {
+    const ownBytes = this.#budget.spareBytes
+    // Another program may have taken space since the last survey.
+    this.#credit.bytes = Math.min(this.#credit.bytes, creditShare * ownBytes)
     if (this.#spend(pageBytes)) return true
     const { voters, replica: self } = this.#replica.status()
     const renew = (spareBytes: number): boolean => {
       this.#credit = { bytes: creditShare * spareBytes, untilMs: performance.now() + creditMs }
       return this.#spend(pageBytes)
     }
-    const ownBytes = this.#budget.spareBytes
     if (voters.every((id) => id === self) || !this.#mayAsk) return renew(ownBytes)
     const answers = voters.map(async (id) => (id === self ? ownBytes : this.#spareBytesOf(id)))
     // The first majority decides, because a claim costs less than the wait for a voter that may never answer.
