@@ -116,6 +116,15 @@ test('calls in one batch have the results that they have one after the other', a
   }
 })
 
+test('a batch that SQLite rolls back keeps its error as the first of several calls', async (t) => {
+  const { handle, add, rows } = await start(t)
+  const batch = sqlClient(handle).batch(["INSERT OR ROLLBACK INTO a VALUES (1, 'odd')"], 'write')
+
+  await Promise.all([t.throwsAsync(batch, { code: 'SQLITE_CONSTRAINT' }), add('x'), add('y')])
+
+  t.like(await rows(), [{ v: 'first' }, { v: 'x' }, { v: 'y' }])
+})
+
 test('a rejected call does not make its neighbours run again', async (t) => {
   const { exec, add, counts } = await start(t)
 

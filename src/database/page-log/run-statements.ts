@@ -1,3 +1,4 @@
+import { StorageFault } from '../../machine/storage/storage.js'
 import { SharedCallsLost } from '../../sqlite/page-log/shared-transaction.js'
 import type { WritingConnection, CallerScope } from '../../sqlite/page-log/writing-connection.js'
 import { classify } from '../statements/client-sql.js'
@@ -54,7 +55,13 @@ function runInSavepoint(
   scope: CallerScope,
 ): StepOutcomes {
   const changesBefore = connection.totalChanges()
-  const reply = connection.call((database) => runSteps(database, list, 'caller', connection), scope)
+  let reply: StepOutcomes
+  try {
+    reply = connection.call((database) => runSteps(database, list, 'caller', connection), scope)
+  } catch (error) {
+    // After OR ROLLBACK, the steps fail to end their savepoint. That error would hide their own.
+    throw error instanceof StorageFault ? error : new SharedCallsLost()
+  }
   if (!connection.isInTransaction) throw new SharedCallsLost()
   if (list.steps.length > 1 || !isStepError(reply.outcomes[0])) return reply
   // A lone statement has failed. Only a transaction of its own shows which changes SQLite keeps, as it does for OR FAIL.
