@@ -37,6 +37,15 @@ async function start(t: ExecutionContext) {
     },
     migrations: [{ name: 'schema', sql: schema }],
     commands: {
+      attempt(db, sql: string) {
+        try {
+          db.exec(sql)
+          return 'done'
+        } catch {
+          return 'failed'
+        }
+      },
+      run: (db, sql: string) => db.exec(sql),
       exec(db, sql: string) {
         const before = db.prepare<unknown>('SELECT last_insert_rowid()').pluck().get()
         db.exec(sql)
@@ -123,6 +132,18 @@ test('a batch that SQLite rolls back keeps its error as the first of several cal
   await Promise.all([t.throwsAsync(batch, { code: 'SQLITE_CONSTRAINT' }), add('x'), add('y')])
 
   t.like(await rows(), [{ v: 'first' }, { v: 'x' }, { v: 'y' }])
+})
+
+test('the lock of an earlier call does not fail a command', async (t) => {
+  const { handle, add } = await start(t)
+  const { attempt, run } = handle.commands
+  const sql = 'PRAGMA wal_checkpoint'
+
+  await t.notThrowsAsync(Promise.all([add('a'), run(sql), add('b')]))
+  await new Promise((resolve) => setTimeout(resolve, recoveryMs))
+  const [, outcome] = await Promise.all([add('c'), attempt(sql), add('d')])
+
+  t.is(outcome, 'done')
 })
 
 test('a rejected call does not make its neighbours run again', async (t) => {

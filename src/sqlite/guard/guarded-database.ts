@@ -24,7 +24,7 @@ import { optimizingAllTables, refreshFullTextIndexes } from './maintenance-pragm
 import type { MigrationSession } from './migration-session.js'
 import { controlOf, Savepoints } from '../driver/savepoints.js'
 import type { TransactionControl } from '../driver/savepoints.js'
-import { asFault, isFileError, outcomeOf } from '../driver/sql-errors.js'
+import { asFault, isFileError, outcomeOf, resultCodeOf } from '../driver/sql-errors.js'
 import { assertAllowed, assertStringsAllowed } from './sql-rules.js'
 import { statementsOf } from '../driver/sql-statements.js'
 import type { Statement } from '../driver/sql-statements.js'
@@ -74,6 +74,8 @@ const tokensMax = heapUse().limit / 2048
 export class GuardedDatabase implements StatementRunner {
   /** Set by a statement that may change the schema, and reset by the owner of the transaction. */
   hasChangedSchema = false
+  /** Set by a statement that fails with SQLITE_LOCKED, and reset by the owner of the transaction. */
+  wasBlocked = false
   readonly #connection: SqliteConnection
   readonly #writer: WriterState | undefined
   readonly #functions: FunctionGuard | undefined
@@ -457,6 +459,7 @@ export class GuardedDatabase implements StatementRunner {
   #classified(use: Use, error: unknown): unknown {
     const refusal = this.#authorizer?.takeRefusal() ?? null
     if (refusal !== null) return refusal
+    if (resultCodeOf(error) === 'SQLITE_LOCKED') this.wasBlocked = true
     const outcome = outcomeOf(error)
     // Such as an attempt to write in a query. No other replica has to get the same error.
     if (outcome === 'rejection' || (outcome === 'failure' && isAlone(use) && !isFileError(error)))

@@ -1,7 +1,8 @@
 /** Lets consecutive calls share one SQLite transaction, with a savepoint each. To the page writer they are one call.
  *
- *  A savepoint cannot isolate every call. An interrupt or `OR ROLLBACK` ends the whole transaction, and a commit may fail because of any
- *  of its calls. All of them are then undone, and must run again separately. That is safe, because none has been logged or answered. */
+ *  A savepoint cannot isolate every call. An interrupt or `OR ROLLBACK` ends the whole transaction, the locks of one call may block
+ *  the next, and a commit may fail because of any of its calls. All of them are then undone, and must run again separately.
+ *  That is safe, because none has been logged or answered. */
 import { invariant } from '../../base/invariant.js'
 import type { WriteCall } from './page-writer.js'
 import type { WritingConnection } from './writing-connection.js'
@@ -58,6 +59,7 @@ export class SharedTransaction {
 
   /** @param flags of the call. @throws SharedCallsLost */
   keepCall(flags: number): void {
+    if (this.#write.connection.wasBlocked) throw this.lose()
     try {
       this.#write.connection.releaseSavepoint()
     } catch {
@@ -68,7 +70,8 @@ export class SharedTransaction {
   }
 
   undoCall(): void {
-    if (!this.#hasKeptCalls) this.#write.undo()
+    if (this.#write.connection.wasBlocked) this.lose()
+    else if (!this.#hasKeptCalls) this.#write.undo()
     else if (!this.takesCalls || !this.#tryRollback()) this.lose()
   }
 

@@ -108,6 +108,11 @@ export class WritingConnection {
     return (this.#activity & activities.wrote) !== 0
   }
 
+  /** Whether an open statement or transaction has made a statement of the current call fail, even if the call has caught that. */
+  get wasBlocked(): boolean {
+    return this.#callers.wasBlocked
+  }
+
   get hasDeferredKeys(): boolean {
     if (this.#callers.hasChangedSchema) this.#hasDeferredKeys = null
     return (this.#hasDeferredKeys ??= this.get(findDeferredKey) !== undefined)
@@ -330,6 +335,7 @@ export class WritingConnection {
     this.#nowMs = nowMs
     this.#native.setLastRowId(this.#handle, 0n)
     this.#hasLastRowId = false
+    this.#callers.wasBlocked = false
   }
 
   #takeActivity(): void {
