@@ -178,8 +178,16 @@ functionTest('a read that a function leaves open keeps no old rows', async (t) =
 functionTest('a write that a function leaves open fails its call, and no other', async (t) => {
   const { client, exec, value } = await start(t)
   const sql = draw.replace('run', 'peek')
+  const senders = [
+    exec,
+    value,
+    (each: string) => inTransaction(client, each),
+    (each: string) => exec(`BEGIN; ${each}; COMMIT`),
+    (each: string) => exec(`${each}; SAVEPOINT next`),
+    (each: string) => client.batch(['UPDATE counter SET n = 5', each], 'write'),
+  ]
 
-  for (const send of [exec, value, (each: string) => inTransaction(client, each)])
+  for (const send of senders)
     await t.throwsAsync(send(sql), { message: /left a writing statement unfinished/ })
 
   t.is(await value(draw), 1)

@@ -1,9 +1,11 @@
+import { messageOf } from '../../base/errors.js'
 import { loadAddon } from '../../native/addon.js'
 import { activities, guardModes, uncleanActivities } from '../../native/sqlite.js'
 import type { NativeConnection } from '../../native/sqlite.js'
 import type { BackgroundConnection, BackgroundOptions } from '../../machine/storage/background.js'
 import { newestRules } from '../../machine/storage/rules.js'
 import type { SqlDatabase } from '../../machine/storage/sql-database.js'
+import { StorageFault } from '../../machine/storage/storage.js'
 import type { DriverStatement } from '../driver/compiled-statement.js'
 import type { SqliteConnection } from '../driver/connection.js'
 import { prepareOwn } from '../driver/own-statement.js'
@@ -229,6 +231,8 @@ export class WritingConnection {
       value = withWatchdog(this.#connection, timeoutMs, () =>
         this.#callers.withConnection(callback, scope, migration),
       )
+    } catch (error) {
+      throw isBlockedByOwnWrite(error) ? unfinishedWrite() : error
     } finally {
       this.#setGuard(false)
       this.#takeActivity()
@@ -379,6 +383,10 @@ export class WritingConnection {
     this.#areKeysOn = areOn
   }
 }
+
+/** SQLite refuses a commit or savepoint during a write with SQLITE_BUSY. Only the message tells that from a lock, which may pass. */
+const isBlockedByOwnWrite = (error: unknown): boolean =>
+  error instanceof StorageFault && messageOf(error).endsWith('SQL statements in progress')
 
 const unfinishedWrite = (): TypeError =>
   new TypeError(
