@@ -37,7 +37,7 @@ struct ViewOwner {
   std::shared_ptr<PageStore::View> view;
 };
 
-// A view has no state of its own that a read changes, so reads may run at the same time.
+// Reads of one view may run at the same time.
 StatusOr<Bytes> ReadBytes(PageStore::View* view, uint64_t offset, uint64_t count) {
   Bytes bytes(count);
   const StatusOr<size_t> present = view->ReadAt(offset, bytes);

@@ -64,6 +64,7 @@ Status PageStore::Read(View* view, uint32_t number, Page page) {
 // changes.
 Status PageStore::View::ReadStored(const LockedFile& file, uint64_t file_version, uint32_t number,
                                    Page page) {
+  const MutexLock lock(&read_mutex_);
   if (std::exchange(read_version_, file_version) != file_version) read_ahead_.Forget();
   const StatusOr<size_t> bytes =
       read_ahead_.ReadAt(file.get(), uint64_t{number} * page.size(), page);

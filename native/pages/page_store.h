@@ -62,7 +62,8 @@ StatusOr<PageFormat> InspectDatabase(Env* env, const std::string& path);
 
 class PageStore : public std::enable_shared_from_this<PageStore> {
  public:
-  // The database at one commit, with its holder's own writes. One thread at a time.
+  // The database at one commit, with its holder's own writes. Threads may read it together, but one
+  // that writes needs it to itself.
   class View {
    public:
     enum class Kind : uint8_t {
@@ -113,9 +114,11 @@ class PageStore : public std::enable_shared_from_this<PageStore> {
     const std::shared_ptr<PageStore> store_;
     const bool is_ahead_;
     std::optional<Layer> transaction_;
-    ReadAhead read_ahead_;
+    // Several threads may read one view, as the chunks of a copy do.
+    Mutex read_mutex_;
+    ReadAhead read_ahead_ GUARDED_BY(read_mutex_);
     // The `file_version_` of what has been read ahead.
-    uint64_t read_version_ = 0;
+    uint64_t read_version_ GUARDED_BY(read_mutex_) = 0;
     // The rest is changed only under the store's mutex.
     Extent extent_;
     uint64_t commit_count_ = 0;

@@ -244,5 +244,25 @@ TEST(PageThreads, ReadersAndScansRunBesideCommitsAndCheckpoints) {
   CHECK_EQ(failure_count.load(), 0);
 }
 
+TEST(PageThreads, SeveralReadOneView) {
+  const TemporaryDirectory directory;
+  const std::string path = directory.path() + "/state.db";
+  const auto store = OpenStore(PosixEnv(), Secrecy::kReadable, NewHost(), path).value();
+  std::mt19937_64 random(1);
+  Database model;
+  CHECK_OK(Commit(store, &model, 400, &random));
+  CHECK_OK(MakeCheckpoint(store.get()));
+  PageStore::View view(store);
+  std::atomic<int> failure_count = 0;
+  const auto read = [&] {
+    for (int round = 0; round < 200; ++round) failure_count += !Shows(&view, model);
+  };
+
+  std::thread threads[] = {std::thread(read), std::thread(read), std::thread(read)};
+  for (std::thread& each : threads) each.join();
+
+  CHECK_EQ(failure_count.load(), 0);
+}
+
 }  // namespace
 }  // namespace clustor::test
