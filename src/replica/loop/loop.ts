@@ -96,6 +96,7 @@ export class ReplicaLoop {
       queue: this.proposals,
       stage: this.#stage,
       times: this.#times,
+      excuseStall: () => this.excuseStall(),
       isPaused: () => this.grace.pausesWrites || !this.#transfers.isEmpty,
       wake: () => this.#schedule(),
       notLeader: (leader) => parts.notLeader(leader, this.#term),

@@ -21,6 +21,8 @@ export interface ExecutorParts {
   readonly settings: ReplicaSettings
   readonly ticks: { nowMs(): number }
   readonly wake: () => void
+  /** Keeps the leader from stepping down for the time that the last batch has taken. */
+  readonly excuseStall: () => void
 }
 
 /** Batches of one leadership, each of which has run on the result of those before it. */
@@ -145,6 +147,8 @@ export class Executor {
   #repeat(): null {
     this.endChain()
     this.#parts.queue.putBack()
+    // The next leader would run an interrupted call again.
+    this.#parts.excuseStall()
     this.#parts.wake()
     return null
   }

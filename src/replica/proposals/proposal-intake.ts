@@ -40,6 +40,8 @@ export interface ProposalIntakeParts {
   readonly ticks: Pick<TickDriver, 'nowMs' | 'after'>
   /** Runs the loop again. */
   readonly wake: () => void
+  /** See ExecutorParts. */
+  readonly excuseStall: () => void
   /** Whether no further proposal may be executed, because the leadership is about to move. */
   isPaused(): boolean
   notLeader(leader: ReplicaId): ClustorError
