@@ -250,7 +250,9 @@ export class DiskBudget {
     for (const account of accounts) {
       const { replica, claim } = account
       const file = fileOf(account)
-      if (file.pageLog?.isReceiving) file.pageLog.noteApplied(replica.status().appliedIndex)
+      // The index in a status also counts the chunks of an incomplete write, which may be staged a second time.
+      if (file.pageLog?.isReceiving)
+        file.pageLog.noteApplied(replica.readLocal(() => null).appliedIndex)
       if (claim !== null && !renew(claim, replica)) account.claim = null
       if (file.lacksSpace) replica.snapshots.spendReserve()
     }
