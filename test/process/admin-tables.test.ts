@@ -219,7 +219,7 @@ test('a scrape has every metric of the table with its labels, and no other', asy
 
   // Those of databases need a SQLite driver; test/sqlite checks them.
   const wanted = Object.entries(metricTable)
-    .filter(([name]) => !/^clustor_(database|transaction)/.test(name))
+    .filter(([name]) => !/^clustor_(database|transaction|write_queue)/.test(name))
     .map(([name, { labels }]) => [name, labels])
   t.deepEqual(Object.fromEntries(found), Object.fromEntries(wanted))
   t.regex(await call('none', 'get', '/metrics'), /^401 /)
