@@ -132,8 +132,12 @@ testNeeding(
 
     t.true(after.filter(({ outcome }) => outcome === 'ok').length >= 90)
     t.log(before.length, nemesis.counts, [...errors])
-    for (const history of [before, after])
-      t.deepEqual(checkLinearizability(history), { kind: 'linearizable' })
+    for (const [phase, history] of Object.entries({ before, after })) {
+      const verdict = checkLinearizability(history)
+      const involved = history.filter(({ key }) => 'key' in verdict && key === verdict.key)
+      const details = `${phase} the rollback: ${JSON.stringify(involved)}`
+      t.deepEqual(verdict, { kind: 'linearizable' }, details)
+    }
     t.deepEqual(
       [...errors].filter((error) => !/^SQLITE_(BUSY|FULL|IOERR|PROTOCOL)/.test(error)),
       [],
