@@ -74,7 +74,10 @@ browserTest(
       '<b>2</b>',
     ])
       await page.getByText(text, { exact: true }).waitFor()
-    t.regex(await page.getByRole('row', { name: 'command exec' }).innerText(), /missing\s+1\s+1\s/)
+    t.regex(
+      await page.getByRole('row', { name: 'command exec ✕' }).innerText(),
+      /missing\s+1\s+1\s/,
+    )
   },
   (title, body) => testNeeding(neededDriver, hasDriver, title, body),
 )

@@ -14,7 +14,7 @@ import { temporaryDirectory } from '../support/temporary-directory.js'
 const names = ['n1', 'n2', 'n3'] as const
 const [readyNodes = '', withoutLeader = ''] = queries
 /** The only typed partitions of `clustor start` are databases, which need a SQLite driver. */
-const ofDatabases = /clustor_(call|timers|database|transaction)/
+const ofDatabases = /clustor_(call|timers|database|transaction|write_queue)/
 
 if (!hasDriver)
   test.skip(`the queries about databases have data too (needs ${neededDriver})`, () => undefined)

@@ -55,12 +55,18 @@ export function machineSamples(replicas: readonly Replica[]): Samples {
   return {
     clustor_transactions_total: ofWriters(({ totals }) => totals.count),
     clustor_transactions_expired_total: ofWriters(({ totals }) => totals.expiredCount),
-    clustor_transactions_lost_total: typed.flatMap(({ partition, machine }) =>
-      Array.from(writerWatchOf(machine).lossCounts, ([cause, value]) => ({
+    clustor_transactions_lost_total: typed.flatMap(({ partition, machine }) => {
+      if (databaseOf(machine) === null) return []
+      // Without a series of zeros, a dashboard would show no data, and would miss the first loss.
+      const counts = {
+        'leader-changed': 0,
+        ...Object.fromEntries(writerWatchOf(machine).lossCounts),
+      }
+      return Object.entries(counts).map(([cause, value]) => ({
         labels: { partition, cause },
         value,
-      })),
-    ),
+      }))
+    }),
     clustor_transaction_time_ms_total: ofWriters(({ totals }) => Math.round(totals.heldMs)),
     clustor_transaction_open_ms: ofWriters(({ openMs }) => openMs),
     clustor_transactions_waiting: ofWriters(({ waitingCount }, own) => waitingCount + own),
