@@ -99,6 +99,10 @@ for (const [damageName, damage] of Object.entries(damages)) {
       await advance(cluster)
       await sleep(11_000)
       const earlier = filesIn(directory)
+      // Otherwise the log of _control changes only if n1 happens to lead it.
+      if (damageName === 'an earlier version')
+        for (const to of ['n2', 'n3'])
+          await cluster.node('n2').cluster.transferLeadership({ partition: '_control', to })
       await advance(cluster)
       let count = keyCount
       const damaged: string[] = []
