@@ -60,7 +60,10 @@ async function record(
     let successCount = 0
     const send = async (call: Call): Promise<Result> => {
       while (!cluster.isRunning(name)) await pause(50)
-      const result = await cluster.run(name, perform, call)
+      const result = await cluster.run(name, perform, call).catch((cause: unknown) => {
+        // The outcome in that error is not about the call, which may have committed before a kill.
+        throw new Error('the application has not replied', { cause })
+      })
       if (typeof result !== 'string') {
         successCount += 1
         return result
