@@ -4,24 +4,24 @@ import type { Step, StepOutcome } from '../statements/steps.js'
 import { chained, stepOf } from './client-steps.js'
 import type { SqlClientStatement, SqlResultSet, SqlTransaction } from './client-types.js'
 import { assertSucceeded, resultSetOf, SqlClientError } from './result-set.js'
-import type { IntMode } from './result-set.js'
+import type { RowFactory } from './result-set.js'
 
 export class ClientTransaction implements SqlTransaction {
   readonly #connection: Connection
   readonly #shared: SharedState
   #mergedState: SessionState
-  readonly #intMode: IntMode
+  readonly #makeRow: RowFactory
   readonly #onEnd: () => void
   /** A connection runs one request at a time. */
   #last: Promise<unknown> = Promise.resolve()
   #isEnding = false
 
   /** @param connection has begun the transaction. */
-  constructor(connection: Connection, shared: SharedState, intMode: IntMode, onEnd: () => void) {
+  constructor(connection: Connection, shared: SharedState, makeRow: RowFactory, onEnd: () => void) {
     this.#shared = shared
     this.#mergedState = connection.state
     this.#connection = connection
-    this.#intMode = intMode
+    this.#makeRow = makeRow
     this.#onEnd = onEnd
   }
 
@@ -31,12 +31,12 @@ export class ClientTransaction implements SqlTransaction {
 
   async execute(statement: SqlClientStatement): Promise<SqlResultSet> {
     const [outcome] = await this.#run([stepOf(statement)])
-    return resultSetOf(outcome, this.#intMode)
+    return resultSetOf(outcome, this.#makeRow)
   }
 
   async batch(statements: readonly SqlClientStatement[]): Promise<SqlResultSet[]> {
     const outcomes = await this.#run(chained(statements.map((each) => stepOf(each))))
-    return outcomes.map((outcome, at) => resultSetOf(outcome, this.#intMode, at))
+    return outcomes.map((outcome, at) => resultSetOf(outcome, this.#makeRow, at))
   }
 
   async executeMultiple(script: string): Promise<void> {

@@ -9,8 +9,8 @@ import { packageRoot } from '../../native/package-files.js'
 import { keysOf, refuseUnknown } from '../../options/check.js'
 import type { SqlReadOptions } from '../sessions/handle-arguments.js'
 import type { SqlClient, SqlClientStatement, SqlTransaction } from './client-types.js'
-import { SqlClientError } from './result-set.js'
-import { sqlClient } from './sql-client.js'
+import { positionalRows, SqlClientError } from './result-set.js'
+import { openClient } from './sql-client.js'
 
 /** The options of `prismaAdapter`. */
 export interface PrismaAdapterOptions extends SqlReadOptions {
@@ -64,13 +64,13 @@ export function prismaAdapter(
   const { timestampFormat = 'iso8601', ...readOptions } = options
   if (!['iso8601', 'unixepoch-ms'].includes(timestampFormat))
     throw invalidArgument('timestampFormat', timestampFormat, "'iso8601' or 'unixepoch-ms'")
-  const openClient = (): SqlClient => sqlClient(handle, { ...readOptions, intMode: 'bigint' })
+  const open = (): SqlClient => openClient(handle, readOptions, positionalRows)
   // Prisma connects only for its first query, which is too late to report a wrong argument.
-  openClient().close()
+  open().close()
   const Factory = loadFactory()
   return {
     ...identity,
-    connect: () => Promise.resolve(adapterOn(openClient(), new Factory({}, { timestampFormat }))),
+    connect: () => Promise.resolve(adapterOn(open(), new Factory({}, { timestampFormat }))),
   }
 }
 

@@ -5,7 +5,19 @@ import type { SqlValue, StepError, StepOutcome, StepResult } from '../statements
 import type { SqlClientRow, SqlClientValue, SqlResultSet } from './client-types.js'
 
 /** The type in which a row has its integers. */
-export type IntMode = 'number' | 'bigint' | 'string'
+type IntMode = 'number' | 'bigint' | 'string'
+
+export type RowFactory = (values: readonly SqlValue[], names: readonly string[]) => SqlClientRow
+
+/** Makes libSQL's rows, which have their values by position and by name. */
+export const namedRows =
+  (intMode: IntMode): RowFactory =>
+  (values, names) =>
+    rowOf(values, names, intMode)
+
+/** For a library that reads only by position. An array is much cheaper to make. */
+export const positionalRows: RowFactory = (values) =>
+  values.map((value) => clientValueOf(value, 'bigint')) as unknown as SqlClientRow
 
 /** It has the name and the fields of libSQL's errors, by which libraries recognize them. */
 export class SqlClientError extends Error {
@@ -36,11 +48,11 @@ export function assertSucceeded(outcomes: readonly StepOutcome[]): void {
 /** @throws SqlClientError; RangeError for an integer that is no safe number. */
 export function resultSetOf(
   outcome: StepOutcome | undefined,
-  intMode: IntMode,
+  makeRow: RowFactory,
   statementIndex?: number,
 ): SqlResultSet {
   if (isStepError(outcome)) throw new SqlClientError(outcome, statementIndex)
-  return new ResultSet(outcome ?? {}, intMode)
+  return new ResultSet(outcome ?? {}, makeRow)
 }
 
 class ResultSet implements SqlResultSet {
@@ -50,10 +62,13 @@ class ResultSet implements SqlResultSet {
   rowsAffected: number
   lastInsertRowid: bigint | undefined
 
-  constructor({ columns = [], rows = [], changes = 0, lastRowId }: StepResult, intMode: IntMode) {
+  constructor(
+    { columns = [], rows = [], changes = 0, lastRowId }: StepResult,
+    makeRow: RowFactory,
+  ) {
     this.columns = columns.map(([name]) => name)
     this.columnTypes = columns.map(([, type]) => type ?? '')
-    this.rows = rows.map((values) => rowOf(values, this.columns, intMode))
+    this.rows = rows.map((values) => makeRow(values, this.columns))
     this.rowsAffected = changes
     this.lastInsertRowid = lastRowId
   }

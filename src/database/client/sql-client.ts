@@ -19,8 +19,8 @@ import type {
   SqlTransaction,
   SqlTransactionMode,
 } from './client-types.js'
-import { assertSucceeded, resultSetOf, SqlClientError } from './result-set.js'
-import type { IntMode } from './result-set.js'
+import { assertSucceeded, namedRows, resultSetOf, SqlClientError } from './result-set.js'
+import type { RowFactory } from './result-set.js'
 
 /** The options of `sqlClient`. */
 export interface SqlClientOptions extends SqlReadOptions {
@@ -41,10 +41,19 @@ export function sqlClient(
   const { intMode = 'number' } = options
   if (!['number', 'bigint', 'string'].includes(intMode))
     throw invalidArgument('intMode', intMode, "'number', 'bigint' or 'string'")
+  return openClient(handle, options, namedRows(intMode))
+}
+
+/** @throws as `sqlClient`. */
+export function openClient(
+  handle: MachineHandle<AnyDefinition>,
+  options: SqlReadOptions,
+  makeRow: RowFactory,
+): SqlClient {
   const settings = readSettingsOf(options, { localTransactions: true })
   return new DirectClient(
     new RemoteDatabase(partitionOfHandle(handle), settings, processName()),
-    intMode,
+    makeRow,
   )
 }
 
@@ -53,19 +62,19 @@ class DirectClient implements SqlClient {
   readonly protocol = 'http'
   closed = false
   readonly #database: RemoteDatabase
-  readonly #intMode: IntMode
+  readonly #makeRow: RowFactory
   readonly #transactions = new Set<SqlTransaction>()
   /** As on a file, pragmas and counters last beyond their call. */
   #shared = new SharedState()
 
-  constructor(database: RemoteDatabase, intMode: IntMode) {
+  constructor(database: RemoteDatabase, makeRow: RowFactory) {
     this.#database = database
-    this.#intMode = intMode
+    this.#makeRow = makeRow
   }
 
   async execute(statement: SqlClientStatement, args?: SqlClientParameters): Promise<SqlResultSet> {
     const [outcome] = await this.#run([stepOf(statement, args)])
-    return resultSetOf(outcome, this.#intMode)
+    return resultSetOf(outcome, this.#makeRow)
   }
 
   async batch(
@@ -92,7 +101,7 @@ class DirectClient implements SqlClient {
     const transaction: SqlTransaction = new ClientTransaction(
       connection,
       this.#shared,
-      this.#intMode,
+      this.#makeRow,
       () => this.#transactions.delete(transaction),
     )
     this.#transactions.add(transaction)
@@ -146,7 +155,7 @@ class DirectClient implements SqlClient {
   /** @param outcomes of the steps of `asTransaction`. */
   #resultsOf(outcomes: readonly StepOutcome[]): SqlResultSet[] {
     assertSucceeded(outcomes.slice(0, 1))
-    const results = outcomes.slice(1, -2).map((each, at) => resultSetOf(each, this.#intMode, at))
+    const results = outcomes.slice(1, -2).map((each, at) => resultSetOf(each, this.#makeRow, at))
     assertSucceeded(outcomes.slice(-2, -1))
     return results
   }

@@ -53,7 +53,8 @@ export class CompiledStatement {
   #parameters: Parameters | undefined
   #echo: DriverStatement | undefined
   #textHash: number | undefined
-  #hasNoColumns = false
+  /** Of `#plain`, which SQLite may compile again whenever it runs. */
+  #columns: readonly SqlColumn[] | undefined
 
   /** @throws what the driver throws. */
   constructor(
@@ -100,15 +101,18 @@ export class CompiledStatement {
   }
 
   /** Empty for a statement that returns no rows. */
-  columns(): SqlColumn[] {
-    if (this.#hasNoColumns || this.needsRun) return []
-    const columns = callDriver(this.#plain, ['columns']) as SqlColumn[]
-    this.#hasNoColumns = columns.length === 0
-    return columns
+  columns(): readonly SqlColumn[] {
+    if (this.needsRun) return []
+    return (this.#columns ??= (callDriver(this.#plain, ['columns']) as SqlColumn[]).map(
+      plainColumn,
+    ))
   }
 
   shared(mode: RowMode): DriverStatement {
-    if (mode === defaultMode) return this.#plain
+    if (mode === defaultMode) {
+      this.#columns = undefined
+      return this.#plain
+    }
     const key = keyOf(mode)
     const variant = this.#variants?.get(key) ?? this.unshared(mode)
     this.#variants = (this.#variants ?? new Map<string, DriverStatement>()).set(key, variant)
@@ -208,6 +212,9 @@ export function plainRow(row: unknown, { shape }: RowMode): unknown {
   for (const name in plain) if (isBytes(plain[name])) plain[name] = plainValue(plain[name])
   return plain
 }
+
+/** An object without a prototype is slow to copy. */
+const plainColumn = (column: SqlColumn): SqlColumn => ({ ...column })
 
 const plainValue = (value: unknown): unknown =>
   isBytes(value) ? Buffer.from(value.buffer, value.byteOffset, value.length) : value
