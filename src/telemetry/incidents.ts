@@ -45,6 +45,12 @@ function keyOf({ code, subject, evidence }: Pick<Reason, 'code' | 'subject' | 'e
 export const identityOf = ({ nodes, code, subject, startMs }: Incident): string =>
   `${nodes.join()} ${code} ${subject} ${startMs}`
 
+/** Whether 0.5.0 has recorded it during an upgrade to that release. Until such an upgrade is finalized, the data has no other trace of it. */
+export function isUpgradeToPageLogs({ code, evidence: { closedGates } }: Incident): boolean {
+  if (code !== 'upgrade-unfinished' || !Array.isArray(closedGates)) return false
+  return closedGates.includes('page-log') && !closedGates.includes('compatibility-marks')
+}
+
 /** The incidents of one node. */
 export class IncidentLog {
   #incidents: Incident[]
@@ -101,9 +107,14 @@ export class IncidentLog {
       endMs: incident.endMs,
       count: earlier.count + 1,
     }
-    const evicted = others.length < incidentsMax ? null : others.find(({ endMs }) => endMs !== null)
+    const evicted = others.length < incidentsMax ? null : oldestDisposable(others)
     this.#incidents = [...others.filter((each) => each !== evicted), folded ?? incident]
   }
+}
+
+function oldestDisposable(incidents: readonly Incident[]): Incident | undefined {
+  const needed = incidents.findLast(isUpgradeToPageLogs)
+  return incidents.find((each) => each.endMs !== null && each !== needed)
 }
 
 /** Repeated events are described by the longest, and anything else by the first. */

@@ -1,7 +1,9 @@
+import { readFileSync, writeFileSync } from 'node:fs'
 import test from 'ava'
 
 import { until } from '../../src/testing.js'
 import { declareScenario, openFixture } from '../releases/declare.js'
+import { fixturePath } from '../releases/fixtures.js'
 import { currentHabits, legacyHabits, habitsOf } from '../releases/library-habits.js'
 import { defineDatabaseShop, openShopNodes } from '../releases/scenarios/database-shop.js'
 import { databaseScenario } from '../releases/scenarios/database.js'
@@ -40,17 +42,23 @@ testNeeding(
   test.serial,
 )
 
-for (const [release, habits] of [
-  ['a5b59fdd', legacyHabits],
-  ['2632e5ac', currentHabits],
+for (const [release, lastRun, habits] of [
+  ['a5b59fdd', 'a5b59fdd', legacyHabits],
+  ['a5b59fdd', '2632e5ac', currentHabits],
+  ['2632e5ac', '2632e5ac', currentHabits],
 ] as const) {
-  const title = `a database of ${release} answers libraries as that release did, and a later one as today`
+  const title = `a database of ${release} that last ran on ${lastRun} answers libraries as it did then, and a later one as today`
   testNeeding(
     neededDriver,
     hasDriver,
     title,
     async (t) => {
       const { site } = await openFixture(t, release, databaseScenario.name)
+      if (lastRun !== release) {
+        const recorded = readFileSync(fixturePath(lastRun, 'unfinalized-incidents.json'))
+        for (const node of ['n1', 'n2', 'n3'])
+          writeFileSync(site.path('data', node, 'incidents.json'), recorded)
+      }
       const shop = await defineDatabaseShop(site)
       let nodes = await openShopNodes(site, 'data', shop)
       const close = () => Promise.all(nodes.map((node) => node.close()))

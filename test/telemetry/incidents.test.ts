@@ -35,6 +35,16 @@ test('a cause that returns soon continues its incident, and later begins another
   ])
 })
 
+test('the trace of an unfinalized upgrade to 0.5.0 is never evicted', (t) => {
+  const evidence = { closedGates: ['data-origins', 'page-log'] }
+  const cause = { ...problem('cluster').cause, code: 'upgrade-unfinished', evidence }
+  const log = suffer(new IncidentLog(), { cause, consequences: [] }, 0)
+
+  for (let at = 1; at <= incidentsMax; at++) suffer(log, problem(`p${at}`), 100 * at)
+
+  t.like(log.incidents, [{ evidence }, { subject: 'p2' }])
+})
+
 test('the record is bounded, and loses its oldest incidents', (t) => {
   const log = new IncidentLog()
 

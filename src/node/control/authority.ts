@@ -60,7 +60,7 @@ export class Authority {
 
   /** Whether a database comes straight from 0.4.0 or earlier. */
   isLegacy(name: string): boolean {
-    if (hasLegacyDatabases(this.gates)) return true
+    if (hasLegacyDatabases(this.gates)) return !this.#members.hasRunPageLogRelease
     const partition =
       this.currentState === null
         ? this.#members.belonging?.partitions.find((each) => each.name === name)

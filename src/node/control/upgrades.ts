@@ -68,10 +68,17 @@ export class Upgrades {
     const nodes = await this.#nodes()
     for (const node of nodes) assertReady(node, closedGates)
     await this.#admit(closedGates)
-    for (const gate of closedGates) {
+    for (const gate of this.#inOpeningOrder(closedGates)) {
       await control.decide({ kind: 'open-gate', gate }, { timeoutMs: options.timeoutMs })
     }
     return closedGates
+  }
+
+  /** `compatibility-marks` marks no partition once the gates of 0.5.0 are open. */
+  #inOpeningOrder(gates: readonly string[]): readonly string[] {
+    if (!this.#ports.members.hasRunPageLogRelease) return gates
+    const rankOf = (gate: string): number => (gate === 'compatibility-marks' ? 1 : 0)
+    return gates.toSorted((left, right) => rankOf(left) - rankOf(right))
   }
 
   async #admit(gates: readonly string[]): Promise<void> {
