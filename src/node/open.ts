@@ -119,7 +119,7 @@ export class NodeParts {
     const { signal } = this.#peerCalls
     const network = connectPeers(config.cluster, { ...base, transport, calls, signal })
     const events: PartitionEvents = new EventEmitter()
-    const authority = new Authority(members)
+    const authority = new Authority(members, () => this.administration.incidents)
     const ports = { ...base, ...network, transport, calls, events, authority }
     this.base = base
     this.transport = transport

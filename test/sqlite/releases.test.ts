@@ -1,6 +1,8 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import test from 'ava'
 
+import { isUpgradeToPageLogs } from '../../src/telemetry/incidents.js'
+import { readIncidents } from '../../src/telemetry/node-record.js'
 import { until } from '../../src/testing.js'
 import { declareScenario, openFixture } from '../releases/declare.js'
 import { fixturePath } from '../releases/fixtures.js'
@@ -56,7 +58,8 @@ for (const [release, lastRun, habits] of [
       const { site } = await openFixture(t, release, databaseScenario.name)
       if (lastRun !== release) {
         const recorded = readFileSync(fixturePath(lastRun, 'unfinalized-incidents.json'))
-        for (const node of ['n1', 'n2', 'n3'])
+        // n1 must learn it from its peers, like a node that has lost its disk.
+        for (const node of ['n2', 'n3'])
           writeFileSync(site.path('data', node, 'incidents.json'), recorded)
       }
       const shop = await defineDatabaseShop(site)
@@ -65,6 +68,10 @@ for (const [release, lastRun, habits] of [
       const observe = async (partition: string) =>
         habitsOf(await nodes[0]!.replicate(partition, shop))
       t.teardown(close)
+      if (lastRun !== release)
+        await until(async () =>
+          (await readIncidents(site.path('data', 'n1'))).some(isUpgradeToPageLogs),
+        )
 
       // Every statement log checks for orphans.
       const { readBlob, hasKeysAfterFailure } = habits

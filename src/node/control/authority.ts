@@ -8,6 +8,8 @@ import type {
 import { gateClosedText, hasLegacyDatabases } from '../../control-plane/gates.js'
 import type { Gate } from '../../control-plane/gates.js'
 import { membersOf } from '../../control-plane/wanted-members.js'
+import { isUpgradeToPageLogs } from '../../telemetry/incidents.js'
+import type { Incident } from '../../telemetry/incidents.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
 import { ControlMachine } from './control-machine.js'
 import { partitionIn } from './placement-source.js'
@@ -16,10 +18,13 @@ import { partitionIn } from './placement-source.js'
  *  state stays empty, and every gate counts as open, because nobody could open it. */
 export class Authority {
   readonly #members: ClusterMembers
+  readonly #incidents: () => readonly Incident[]
   #machine: ControlMachine | null = null
   #isLeaving = false
 
-  constructor(members: ClusterMembers) {
+  /** @param incidents this node's, and its copies of its peers'. */
+  constructor(members: ClusterMembers, incidents: () => readonly Incident[]) {
+    this.#incidents = incidents
     this.#members = members
   }
 
@@ -58,9 +63,14 @@ export class Authority {
     return partitionIn(this.state, name)
   }
 
+  /** Whether the cluster is known to have run 0.5.0, even if its gates are still those of an earlier release. */
+  get hasRunPageLogRelease(): boolean {
+    return this.#incidents().some(isUpgradeToPageLogs)
+  }
+
   /** Whether a database comes straight from 0.4.0 or earlier. */
   isLegacy(name: string): boolean {
-    if (hasLegacyDatabases(this.gates)) return !this.#members.hasRunPageLogRelease
+    if (hasLegacyDatabases(this.gates)) return !this.hasRunPageLogRelease
     const partition =
       this.currentState === null
         ? this.#members.belonging?.partitions.find((each) => each.name === name)

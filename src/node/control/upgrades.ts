@@ -76,7 +76,7 @@ export class Upgrades {
 
   /** `compatibility-marks` marks no partition once the gates of 0.5.0 are open. */
   #inOpeningOrder(gates: readonly string[]): readonly string[] {
-    if (!this.#ports.members.hasRunPageLogRelease) return gates
+    if (!this.#ports.authority.hasRunPageLogRelease) return gates
     const rankOf = (gate: string): number => (gate === 'compatibility-marks' ? 1 : 0)
     return gates.toSorted((left, right) => rankOf(left) - rankOf(right))
   }

@@ -6,8 +6,6 @@ import type { ClusterRules, ControlState } from '../../control-plane/control-sta
 import { adoptionGate, assertGatesKnown } from '../../control-plane/gates.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import type { NodeAddress } from '../../replica/replica-options.js'
-import { isUpgradeToPageLogs } from '../../telemetry/incidents.js'
-import { readIncidents } from '../../telemetry/node-record.js'
 import type { PeerConfig } from '../../transport/wire/handshake.js'
 import type { KnownMember } from '../../control-plane/known-member.js'
 import type { Belonging, HeldPartitions, NodeRecord } from './node-file.js'
@@ -57,7 +55,6 @@ export class ClusterMembers {
   /** The restored partitions whose backup did not name a state machine. */
   #withoutMachine: readonly string[] = []
   #start: StartKind = 'restart'
-  #hasRunPageLogRelease = false
   #changed: () => void = () => undefined
 
   /** Reads what the directory says, and decides what its configuration alone can decide.
@@ -75,8 +72,6 @@ export class ClusterMembers {
     members.#withoutMachine = (members.#restored?.partitions ?? []).flatMap(({ name, machine }) =>
       machine === null ? name : [],
     )
-    if (found !== null)
-      members.#hasRunPageLogRelease = (await readIncidents(dataDir)).some(isUpgradeToPageLogs)
     const start = (members.#start = decideStart(members.#startEvidence()))
     if (start === 'refuse') throw restoredWithOthers(dataDir)
     if (members.#restored !== null) members.#record = { ...record, rules: members.#restored.rules }
@@ -95,11 +90,6 @@ export class ClusterMembers {
   /** How this process has started. */
   get start(): StartKind {
     return this.#start
-  }
-
-  /** Whether the cluster is known to have run 0.5.0, even if its gates are still those of an earlier release. */
-  get hasRunPageLogRelease(): boolean {
-    return this.#hasRunPageLogRelease
   }
 
   /** 0 while the node belongs to no cluster. */

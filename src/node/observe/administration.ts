@@ -22,6 +22,7 @@ import { packageVersion } from '../../telemetry/package-version.js'
 import { checkNames } from '../../telemetry/reason-row.js'
 import { explain } from '../../telemetry/reasons.js'
 import { RunningWork } from '../../telemetry/running-work.js'
+import type { Incident } from '../../telemetry/incidents.js'
 import { SelfWatch, watchedSamples } from '../../telemetry/self-watch.js'
 import type { SelfWatchPorts } from '../../telemetry/self-watch.js'
 import { createRegistry, registerMetrics } from '../../telemetry/registry.js'
@@ -141,7 +142,7 @@ export class Administration {
       targets: () => clientAddresses(view),
     })
     this.watch = new ClusterWatch({
-      incidents: () => this.#self.record.incidents,
+      incidents: () => this.incidents,
       cluster: view.cluster,
       node,
       disk: this.#disk,
@@ -228,6 +229,10 @@ export class Administration {
   stopping(): void {
     if (!this.#isStopping) this.#self.stopping()
     this.#isStopping = true
+  }
+
+  get incidents(): readonly Incident[] {
+    return this.#self.record.incidents
   }
 
   #openSelfWatch(): SelfWatch {
