@@ -271,3 +271,23 @@ test('a transaction that gets its turn during a conversion stays one transaction
   t.is(await open().run('SELECT v FROM a ORDER BY id'), 'before,after')
   await assertEqualReplicas()
 })
+
+for (const log of ['pages', 'statements'] as const) {
+  test(`on a log of ${log}, a result has no column whose creation was rolled back`, async (t) => {
+    const client = sqlClient((await sqlCluster(t, { log })).handle)
+    const select = 'SELECT *, 42 AS last FROM a'
+    await client.execute(insert('first'))
+
+    for (const undo of ['ROLLBACK TO before', 'ROLLBACK']) {
+      const changing = await client.transaction()
+      for (const sql of [insert(undo), 'SAVEPOINT before', 'ALTER TABLE a ADD added', select, undo])
+        await changing.execute(sql)
+      if (!changing.closed) await changing.commit()
+
+      const reading = await client.transaction()
+      const { rows } = await reading.execute(select)
+      await reading.commit()
+      t.deepEqual({ ...rows[0] }, { id: 1, v: 'first', last: 42 }, undo)
+    }
+  })
+}

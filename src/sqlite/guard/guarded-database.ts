@@ -335,8 +335,13 @@ export class GuardedDatabase implements StatementRunner {
     const isOwn = use.scope?.ownsTransactions === true
     const sql = isOwn ? own : (use.savepoints ??= new Savepoints()).translate(control)
     if (use.scope !== null) this.#connection.exec(sql)
-    if (use.changesSchema) this.forgetStatements()
+    if (use.changesSchema || this.#mayUndoSchema(use)) this.forgetStatements()
     return { changes: 0, lastInsertRowid: 0 }
+  }
+
+  /** Whether a rollback may undo a change of the schema, which an earlier request of the transaction may have made. */
+  #mayUndoSchema({ scope }: Use): boolean {
+    return scope?.runsOnce === true && this.hasChangedSchema
   }
 
   #closeSavepoints(use: Use): void {
@@ -457,6 +462,8 @@ export class GuardedDatabase implements StatementRunner {
 
   /** Notes an error that is a fault of this replica. */
   #classified(use: Use, error: unknown): unknown {
+    // An error may have rolled the transaction back.
+    if (this.#mayUndoSchema(use)) this.forgetStatements()
     const refusal = this.#authorizer?.takeRefusal() ?? null
     if (refusal !== null) return refusal
     if (resultCodeOf(error) === 'SQLITE_LOCKED') this.wasBlocked = true
