@@ -1,6 +1,6 @@
 /** Keeps a second node out of a data directory before it writes there. Only one process can bind the directory's local socket, so a
  *  node binds it first. Where there can be no socket, the lock of each log still keeps a second writer out of that log. */
-import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
+import { readdirSync, readFileSync, statSync, unlinkSync } from 'node:fs'
 import net from 'node:net'
 import path from 'node:path'
 
@@ -33,7 +33,7 @@ export async function claimDirectory(dataDir: string): Promise<DirectoryClaim> {
     }
     try {
       // A killed node leaves its file behind. Another starting node may have replaced that file by now.
-      if (found !== null && found === identityOf(file)) rmSync(file, { force: true })
+      if (found !== null && found === identityOf(file)) unlinkSync(file)
       return { listener: await bind(file) }
     } catch (error) {
       failure = error
@@ -50,10 +50,11 @@ async function bind(file: string): Promise<net.Server> {
   })
 }
 
-/** Null for a missing file. */
+/** Null for a missing file. Without `bigint`, Node.js keeps the result in an array that its module loader reads, and which stops that from
+ *  resolving symbolic links while it describes a socket. `rmSync` would have the same effect. */
 function identityOf(file: string): string | null {
-  const found = statSync(file, { throwIfNoEntry: false })
-  return found === undefined ? null : `${found.ino} ${found.mtimeMs}`
+  const found = statSync(file, { bigint: true, throwIfNoEntry: false })
+  return found === undefined ? null : `${found.ino} ${found.mtimeNs}`
 }
 
 function isAnswered(file: string): Promise<boolean> {

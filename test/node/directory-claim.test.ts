@@ -1,0 +1,30 @@
+import { once } from 'node:events'
+import { mkdirSync, realpathSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { createServer } from 'node:net'
+import path from 'node:path'
+import test from 'ava'
+
+import { claimDirectory, localSocketOf } from '../../src/node/serve/directory-claim.js'
+import { temporaryDirectory } from '../support/temporary-directory.js'
+
+test("modules behind a symbolic link resolve as before once a killed node's socket is replaced", async (t) => {
+  const directory = realpathSync(temporaryDirectory(t))
+  const inside = (name: string) => path.join(directory, name)
+  const load = createRequire(import.meta.url)
+  mkdirSync(inside('real'))
+  symlinkSync('real', inside('link'))
+  for (const name of ['before', 'after']) writeFileSync(inside(`real/${name}.cjs`), '')
+  load.resolve(inside('link/before.cjs'))
+  const killed = createServer().listen(inside('other.sock'))
+  await once(killed, 'listening')
+  renameSync(inside('other.sock'), localSocketOf(directory))
+  await once(killed.close(), 'close')
+
+  const { listener } = await claimDirectory(directory)
+  const resolved = load.resolve(inside('link/after.cjs'))
+  listener?.close()
+
+  t.truthy(listener)
+  t.is(resolved, inside('real/after.cjs'))
+})
