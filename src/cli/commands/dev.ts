@@ -95,11 +95,14 @@ async function dev(flags: DevSettings, context: CommandContext): Promise<void> {
     await waitForLeader(cluster.endpoints, partition, signal)
     remarks.show(file === null)
     if (file === null) await stay(cluster, directory, flags, context, failure)
-    else await runTour({ cluster, partition, file, json: flags.json === true, context })
+    else {
+      const tour = { cluster, partition, file, json: flags.json === true, context }
+      await runTour({ ...tour, signal: AbortSignal.any([context.signal, failure.signal]) })
+    }
   } catch (error) {
     if (!context.signal.aborted) {
       remarks.showLast()
-      throw explained(error)
+      throw explained(failure.signal.reason ?? error)
     }
     context.exitCode = flags.once ? exitCodes.interrupted : exitCodes.ok
   } finally {
@@ -143,6 +146,8 @@ async function createCluster(
       if (cluster.pids.length <= flags.nodes / 2) {
         const message = 'too few nodes are left for a quorum'
         failure.abort(new ClustorError('ERR_UNAVAILABLE', message))
+      } else if (flags.once) {
+        failure.abort(new ClustorError('ERR_UNAVAILABLE', `the tour cannot go on without ${name}`))
       } else {
         output.note(`start it again: ${cluster.commandLine(name)}`)
       }

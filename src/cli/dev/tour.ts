@@ -22,6 +22,8 @@ export interface Tour {
   readonly file: string
   readonly json: boolean
   readonly context: CommandContext
+  /** Aborted by Ctrl-C, and when a node ends by itself. */
+  readonly signal: AbortSignal
 }
 
 /** What the tour found, as `--json` prints it. */
@@ -38,8 +40,7 @@ interface TourReport {
 /** The guided tour: load a real file, kill the leader in the middle of it, and show on every node that what was
  *  acknowledged is there, once and in order. Sets the exit code to 1 when anything is missing. */
 export async function runTour(tour: Tour): Promise<void> {
-  const { cluster, partition, context } = tour
-  const { signal } = context
+  const { cluster, partition, context, signal } = tour
   const say = new Narrator(tour)
   const leader = await waitForLeader(cluster.endpoints, partition, signal)
   say.step('Three processes replicate one log')
@@ -73,7 +74,7 @@ export async function tourFile(given: string | undefined): Promise<string> {
 export const sampleFile = (): string => join(packageRoot(), 'data/earthquakes.ndjson')
 
 async function firstLoad(
-  { file, partition, context }: Tour,
+  { file, partition, signal }: Tour,
   client: Client,
   acknowledged: AcknowledgedLine[],
   say: Narrator,
@@ -84,7 +85,7 @@ async function firstLoad(
     prefix: 'tour/00/',
     store: client.keyValue(partition),
     onAcknowledged: (line) => acknowledged.push(line),
-    signal: context.signal,
+    signal,
   })
   const { lines, seconds, linesPerSecond, p50Ms, p99Ms } = summary
   say.say(
@@ -97,7 +98,7 @@ async function firstLoad(
 
 /** Reads a line through every node: a linearizable read may be asked of any of them. */
 async function readBack(
-  { cluster, partition, context }: Tour,
+  { cluster, partition, signal }: Tour,
   acknowledged: readonly AcknowledgedLine[],
   say: Narrator,
 ): Promise<void> {
@@ -107,9 +108,9 @@ async function readBack(
   const asked = cluster.addresses.at(-1)
   await using client = await Client.connect({
     endpoints: asked === undefined ? [] : [asked.clientListen],
-    signal: context.signal,
+    signal,
   })
-  const row = await client.keyValue(partition).get(line.key, { signal: context.signal })
+  const row = await client.keyValue(partition).get(line.key, { signal })
   const text = row === null ? 'nothing' : Buffer.from(row.value).toString()
   say.say(`${line.key} through ${asked?.name ?? ''}: ${text.slice(0, 70)}…`)
 }
@@ -129,7 +130,7 @@ async function killLeader(
     store: client.keyValue(tour.partition),
     leader,
     acknowledged,
-    signal: tour.context.signal,
+    signal: tour.signal,
   })
   say.say(
     `pid ${report.pid} killed with ${report.linesBefore} lines acknowledged ` +
@@ -144,7 +145,7 @@ async function killLeader(
 }
 
 async function restart(
-  { cluster, partition, context }: Tour,
+  { cluster, partition, signal }: Tour,
   name: string,
   acknowledged: readonly AcknowledgedLine[],
   say: Narrator,
@@ -154,7 +155,7 @@ async function restart(
   const startedAt = performance.now()
   cluster.start(name)
   const shown = new Set<string>()
-  await waitForApplied(cluster.endpoints, partition, target, context.signal, (nodes) => {
+  await waitForApplied(cluster.endpoints, partition, target, signal, (nodes) => {
     for (const node of nodes) {
       if (!node.reachable || node.nodeId !== name || node.appliedIndex >= target) continue
       const text = `${name} has applied ${node.appliedIndex} of ${target} entries`
@@ -168,14 +169,14 @@ async function restart(
 }
 
 async function check(
-  { cluster, partition, context }: Tour,
+  { cluster, partition, signal }: Tour,
   acknowledged: readonly AcknowledgedLine[],
   say: Narrator,
 ): Promise<NodeCheck[]> {
   say.step(`Look for all ${acknowledged.length} acknowledged lines on every node`)
   const checks: NodeCheck[] = []
   for (const { name, clientListen } of cluster.addresses) {
-    const result = await checkNode(name, clientListen, partition, acknowledged, context.signal)
+    const result = await checkNode(name, clientListen, partition, acknowledged, signal)
     checks.push(result)
     say.say(describeCheck(result))
   }

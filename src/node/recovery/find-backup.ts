@@ -181,9 +181,9 @@ function describeCut({ callIndexes, lastIndex }: CutGroup, index: number): strin
       ? `the call in entry ${first} is`
       : `the ${others.length + 1} calls in entries ${first} to ${others.at(-1)} are`
   if (lastIndex === null)
-    return `${calls} left out, because the backup does not have the end of that group`
+    return `${calls} left out, because the backup does not have the end of that write batch`
   const lastCall = callIndexes.at(-1)
-  return `${calls} left out although acknowledged, because that group was committed as a whole after the chosen point; --index ${lastCall} includes all of it`
+  return `${calls} left out although acknowledged, because that write batch was committed as a whole after the chosen point; --index ${lastCall} includes all of it`
 }
 
 /** @param lastIndex the highest that is known of the partition. */
