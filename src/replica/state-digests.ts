@@ -30,6 +30,7 @@ export class StateDigests {
   readonly #parts: DigestParts
   #awaited: { readonly id: string; readonly digest: Promise<string | null> } | null = null
   #withdraw = new AbortController()
+  #awaitsMark = false
 
   constructor(parts: DigestParts) {
     this.#parts = parts
@@ -57,6 +58,13 @@ export class StateDigests {
       digest.catch(reject)
       this.#awaited = { id, digest }
     })
+  }
+
+  /** Lets snapshots go on, for a write that needs their space. The awaited mark may be queued behind that write. */
+  stopAwaitingMark(): void {
+    if (!this.#awaitsMark) return
+    const message = 'it had to free disk space for a large write first; compare again'
+    this.#withdraw.abort(new ClustorError('ERR_BUSY', message))
   }
 
   /** Proposes the mark, on the leader. @returns its index. @throws as `propose`. */
@@ -90,6 +98,7 @@ export class StateDigests {
     return new Promise((resolve, reject) => {
       signal.throwIfAborted()
       const stopWaiting = (): void => {
+        this.#awaitsMark = false
         clearTimeout(deadline)
         signal.removeEventListener('abort', abort)
         loop.pauseAtMark(null)
@@ -105,6 +114,7 @@ export class StateDigests {
         stopWaiting()
         return beginDigest(machine, { index, signal }).then(resolve, reject)
       }
+      this.#awaitsMark = true
       loop.pauseAtMark({ payload: markOf(id), run, reject: giveUp })
     })
   }

@@ -279,3 +279,18 @@ test('a read-only transaction keeps at most one copy, which the status shows', a
   t.true(temporaryBytes('n1') < mebibyte / 2)
   await report.commit()
 })
+
+test('a comparison whose mark waits behind a large write does not get that write admitted', async (t) => {
+  const { cluster, commands, handle, leader, leaveFree, keepWriting } = await onSmallDisks(t)
+  await commands.add('a')
+  leaveFree(4)
+  const transaction = await sqlClient(handle).transaction()
+  await transaction.execute(insert(2))
+  const comparing = cluster.node(leader).cluster.compareReplicas({ partition })
+  await sleep(200)
+
+  await t.throwsAsync(transaction.commit(), { code: 'SQLITE_FULL' })
+
+  await comparing
+  await keepWriting()
+})
