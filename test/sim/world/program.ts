@@ -108,12 +108,13 @@ export class Program {
     return leaders.sort((a, b) => b.term - a.term)[0]?.name
   }
 
-  /** Whether an I/O error of SQLite has stopped the node's replica of the typed machine. */
+  /** Whether an I/O error of SQLite, or an injected error while it reopened its file, has stopped the node's replica of the typed machine. */
   hasStoppedForIo(name: string): boolean {
     const [, node] =
       [...this.#opened].find(([{ isAlive, machine }]) => isAlive && machine.name === name) ?? []
     const status = node?.status().partitions.find((each) => each.partition === typedPartition)
-    return status?.role === 'stopped' && status.why.some((each) => each.includes('disk I/O error'))
+    const injected = /disk I\/O error|after its log was switched: database or disk is full/
+    return status?.role === 'stopped' && status.why.some((each) => injected.test(each))
   }
 
   isAnswering(name: string): boolean {
