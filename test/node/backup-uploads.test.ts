@@ -1,5 +1,5 @@
 import { test } from '../sim/world/virtual-test.js'
-import { readdirSync, statSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
@@ -51,4 +51,27 @@ test('the log reaches the backup during the upload of a snapshot, which resumes 
     early.map((file) => statSync(file).ino),
     inodes,
   )
+})
+
+test('a snapshot that has reached the backup since its last listing is not overwritten', async (t) => {
+  const cluster = await OperatedCluster.found(t, ['n1'], { backupTo, backupLagMs: 10_000 })
+  const replica = cluster.node('n1').partition('default')!
+  await replica.propose(putCommand('key', 'v'))
+  await replica.snapshots.backUp()
+  await replica.snapshot()
+  // As another leader would, which has a snapshot of the same entry.
+  const { directory, name, manifest } = replica.snapshots.copies.available!
+  const lines = `${backupTo}/test/default/lines`
+  const target = `${lines}/${readdirSync(lines)[0]}/snapshots/${name}`
+  mkdirSync(target, { recursive: true })
+  for (const file of readdirSync(directory))
+    writeFileSync(`${target}/${file}`, readFileSync(`${directory}/${file}`))
+  const inodes = () => chunksBelow(lines).map((file) => statSync(file).ino)
+  const before = inodes()
+
+  await pause(60_000)
+
+  t.is(before.length, manifest.chunks.length)
+  t.deepEqual(inodes(), before)
+  t.like(await verifyBackup(backupTo), [{ snapshots: 1, damage: null }])
 })

@@ -15,6 +15,7 @@ export interface BaseParts {
   readonly store: SnapshotStore
   readonly copies: () => StateCopies
   isLeader(): boolean
+  term(): number
   appliedIndex(): LogIndex
   /** The last verdict that the machine has applied; 0 for none. An earlier base may hold a state that was outvoted. */
   verdictIndex(): number
@@ -78,7 +79,7 @@ export class BaseUploader {
   }
 
   /** Resolves when the backup has a base that includes the last verdict, and this entry. After a failure of the archive, the next
-   *  call resumes the upload. @throws ERR_BUSY while a peer reads an older copy. */
+   *  call resumes the upload. @throws ERR_BUSY while only an older copy can be had. */
   async upload(index: number): Promise<void> {
     const newestIndex = this.#parts.store.newest?.index ?? 0
     const indexMin = Math.max(Math.min(index, newestIndex), this.#verdictIndex)
@@ -123,7 +124,8 @@ export class BaseUploader {
     const { snapshot, stored } = upload
     try {
       // Another member's snapshot of the same entry has other bytes, and must not be overwritten.
-      if (snapshot.index > this.index) {
+      if (snapshot.index > this.index && !(await backup.hasSnapshot(snapshot))) {
+        assertLeader(this.#parts)
         await backup.putSnapshot(snapshot, stored, (done) => {
           upload.progressedMs = performance.now()
           this.#progress = {
@@ -134,8 +136,9 @@ export class BaseUploader {
           }
           assertLeader(this.#parts)
         })
-        this.#base = { index: snapshot.index, takenMs: store.nowMs() }
       }
+      if (snapshot.index > this.index)
+        this.#base = { index: snapshot.index, takenMs: store.nowMs() }
       this.#endUpload()
     } catch (error) {
       const { code } = asClustorError(error)
@@ -149,6 +152,11 @@ export class BaseUploader {
     const copies = this.#parts.copies()
     const snapshot = await copies.makeSince(Math.max(this.index + 1, this.#verdictIndex))
     const release = copies.retain(snapshot)
+    // The previous leader may still be uploading under the same name, unless the entry is of this term.
+    if (snapshot === copies.streamed && snapshot.term < this.#parts.term()) {
+      release()
+      throw new ClustorError('ERR_BUSY', 'the copy is from an earlier term; a newer one follows')
+    }
     return { snapshot, release, stored: new Set(), progressedMs: performance.now() }
   }
 

@@ -63,6 +63,7 @@ function createShipper<Machine extends StateMachine>(
     verdictIndex: () => options.verdictIndex?.() ?? 0,
     hasLeader: () => loop.hasLeader,
     isLeader: () => loop.role === 'leader',
+    term: () => loop.term,
     appliedIndex: () => applier.appliedIndex,
     firstIndex: () => log.status().firstIndex,
     lastIndex: () => log.status().lastIndex,

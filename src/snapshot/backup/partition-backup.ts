@@ -315,6 +315,14 @@ export class PartitionBackup {
     await this.#put(`${this.#prefix}whole-${nowMs}`, Buffer.from(`${nowMs}\n`))
   }
 
+  /** Whether the backup has a complete snapshot of the same entry, from any member. */
+  async hasSnapshot({ name }: StoredSnapshot): Promise<boolean> {
+    const { archive, signal } = this.#options
+    const keys = await archive.list(`${this.#prefix}snapshots/${name}/`, signal)
+    const [found] = keys.flatMap(asSnapshot)
+    return found !== undefined && (await this.#damageOf(found, new Set(keys))) === null
+  }
+
   /** Stores a snapshot, its manifest last.
    *  @param stored positions of the chunks that an interrupted call has stored; this call adds its own.
    *  @param onStored gets the bytes that are stored so far; what it throws ends the call.
