@@ -76,6 +76,8 @@ export class GuardedDatabase implements StatementRunner {
   hasChangedSchema = false
   /** Set by a statement that fails with SQLITE_LOCKED, and reset by the owner of the transaction. */
   wasBlocked = false
+  /** Set by a commit that meets a fault, and reset by the owner of the transaction. */
+  hasFailedCommit = false
   readonly #connection: SqliteConnection
   readonly #writer: WriterState | undefined
   readonly #functions: FunctionGuard | undefined
@@ -334,7 +336,12 @@ export class GuardedDatabase implements StatementRunner {
     if (method !== 'run') throw new TypeError('this statement returns no rows; use run()')
     const isOwn = use.scope?.ownsTransactions === true
     const sql = isOwn ? own : (use.savepoints ??= new Savepoints()).translate(control)
-    if (use.scope !== null) this.#connection.exec(sql)
+    try {
+      if (use.scope !== null) this.#connection.exec(sql)
+    } catch (error) {
+      this.hasFailedCommit = control.action === 'release' && outcomeOf(error) !== 'rejection'
+      throw error
+    }
     if (use.changesSchema || this.#mayUndoSchema(use)) this.forgetStatements()
     return { changes: 0, lastInsertRowid: 0 }
   }

@@ -52,8 +52,6 @@ const noContext = { now: 0, random: Math.random }
 export class WritingConnection {
   /** Whether a caller's SQL has left something on it, such as a temporary table. It must not run another call then. */
   isSpent = false
-  /** Whether a fault has ended a commit, and not a statement. */
-  hasFailedCommit = false
   /** Whether the current call is a savepoint of a SharedTransaction. Its `begin` and `commit` then run no SQL. */
   isShared = false
   readonly #native = loadAddon().sqlite
@@ -113,6 +111,11 @@ export class WritingConnection {
   /** Whether an open statement or transaction has made a statement of the current call fail, even if the call has caught that. */
   get wasBlocked(): boolean {
     return this.#callers.wasBlocked
+  }
+
+  /** Whether a fault has ended a commit, and not a statement. */
+  get hasFailedCommit(): boolean {
+    return this.#callers.hasFailedCommit
   }
 
   get hasDeferredKeys(): boolean {
@@ -306,7 +309,7 @@ export class WritingConnection {
       // No other connection can hold a lock of the page store.
       if (code === 'SQLITE_BUSY') throw unfinishedWrite()
       if (code === 'SQLITE_ERROR' && outcomeOf(error) === 'rejection') this.assertInTransaction()
-      this.isSpent = this.hasFailedCommit = true
+      this.isSpent = this.#callers.hasFailedCommit = true
       throw asFault(error)
     }
   }
@@ -339,7 +342,7 @@ export class WritingConnection {
     this.#nowMs = nowMs
     this.#native.setLastRowId(this.#handle, 0n)
     this.#hasLastRowId = false
-    this.#callers.wasBlocked = false
+    this.#callers.wasBlocked = this.#callers.hasFailedCommit = false
   }
 
   #takeActivity(): void {
