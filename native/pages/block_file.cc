@@ -48,6 +48,7 @@ StatusOr<std::shared_ptr<BlockFile>> BlockFile::Create(Env* env, std::unique_ptr
 
 StatusOr<uint32_t> BlockFile::Add(ConstPage block) {
   const MutexLock lock(&mutex_);
+  AwaitShrinking();
   block_bytes_ = block.size();
   Block added;
   if (cipher_) {
@@ -99,14 +100,13 @@ void BlockFile::Remove(uint32_t index) {
   const MutexLock lock(&mutex_);
   free_indexes_.push_back(index);
   FreeSlot(blocks_[index].slot);
-  const uint64_t unused_bytes = file_bytes_ - slots_.size() * block_bytes_;
-  if (unused_bytes >= std::max(kShrinkBytesMin, file_bytes_ / 8)) Shrink();
+  Shrink(std::max(kShrinkBytesMin, file_bytes_ / 8));
 }
 
 void BlockFile::Compact() {
   while (MoveLastBlock()) continue;
   const MutexLock lock(&mutex_);
-  Shrink();
+  Shrink(1);
 }
 
 uint64_t BlockFile::Bytes() {
@@ -142,6 +142,7 @@ void BlockFile::FreeSlot(uint32_t slot) {
 // A damaged block is moved as it is, and fails its check when it is read.
 bool BlockFile::MoveLastBlock() {
   const MutexLock lock(&mutex_);
+  AwaitShrinking();
   if (!HasFreeSlot()) return false;
   const uint32_t index = slots_.back();
   buffer_.resize(block_bytes_);
@@ -151,9 +152,23 @@ bool BlockFile::MoveLastBlock() {
   return slot.ok();
 }
 
-void BlockFile::Shrink() {
-  const uint64_t bytes = slots_.size() * block_bytes_;
-  if (bytes < file_bytes_ && file_.Truncate(bytes).ok()) file_bytes_ = bytes;
+// Freeing a gigabyte takes the system up to a second, for which the event loop must not wait.
+void BlockFile::Shrink(uint64_t unused_bytes_min) {
+  while (!is_shrinking_ && file_bytes_ - slots_.size() * block_bytes_ >= unused_bytes_min) {
+    const uint64_t bytes = slots_.size() * block_bytes_;
+    is_shrinking_ = true;
+    mutex_.Unlock();
+    const Status status = file_.Truncate(bytes);
+    mutex_.Lock();
+    is_shrinking_ = false;
+    shrunk_.Broadcast();
+    if (!status.ok()) return;
+    file_bytes_ = bytes;
+  }
+}
+
+void BlockFile::AwaitShrinking() {
+  while (is_shrinking_) shrunk_.Wait(&mutex_);
 }
 
 }  // namespace clustor

@@ -62,10 +62,14 @@ class BlockFile {
   void FreeSlot(uint32_t slot) REQUIRES(mutex_);
   // False if no slot is free, or the move has failed.
   bool MoveLastBlock() EXCLUDES(mutex_);
-  void Shrink() REQUIRES(mutex_);
+  // Releases the mutex while it truncates, so only writes wait for that.
+  void Shrink(uint64_t unused_bytes_min) REQUIRES(mutex_);
+  void AwaitShrinking() REQUIRES(mutex_);
 
   BufferedFile file_;
   Mutex mutex_;
+  CondVar shrunk_;
+  bool is_shrinking_ GUARDED_BY(mutex_) = false;
   std::optional<AesGcm> cipher_ GUARDED_BY(mutex_);
   uint64_t write_count_ GUARDED_BY(mutex_) = 0;
   uint64_t block_bytes_ GUARDED_BY(mutex_) = 0;

@@ -44,9 +44,13 @@ StatusOr<size_t> BufferedFile::ReadAt(uint64_t offset, std::span<std::byte> bloc
 }
 
 Status BufferedFile::Truncate(uint64_t bytes) {
-  const MutexLock lock(&mutex_);
-  const uint64_t kept_bytes = std::min(bytes, written_bytes_);
+  uint64_t kept_bytes = 0;
+  {
+    const MutexLock lock(&mutex_);
+    kept_bytes = std::min(bytes, written_bytes_);
+  }
   RETURN_IF_ERROR(file_->Truncate(kept_bytes));
+  const MutexLock lock(&mutex_);
   written_bytes_ = kept_bytes;
   tail_.resize(bytes - kept_bytes);
   return Status::Ok();

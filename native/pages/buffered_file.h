@@ -23,7 +23,7 @@ class BufferedFile {
   Status WriteAt(uint64_t offset, std::span<const std::byte> block) EXCLUDES(mutex_);
   // It never writes, so it works on a full disk.
   StatusOr<size_t> ReadAt(uint64_t offset, std::span<std::byte> block) EXCLUDES(mutex_);
-  // REQUIRES: it makes the file shorter.
+  // Reads go on meanwhile. REQUIRES: it makes the file shorter, and nothing else changes the file.
   Status Truncate(uint64_t bytes) EXCLUDES(mutex_);
 
  private:

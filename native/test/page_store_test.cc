@@ -1,10 +1,12 @@
 // Views, seals and keys of the page store, and its temporary files.
 #include <atomic>
 #include <deque>
+#include <functional>
 #include <set>
 #include <string_view>
 #include <thread>
 
+#include "os/thread.h"
 #include "page_fixture.h"
 #include "pages/page_file_writer.h"
 #include "pages/scratch_file.h"
@@ -242,6 +244,58 @@ TEST(PageThreads, ReadersAndScansRunBesideCommitsAndCheckpoints) {
   for (std::thread& each : threads) each.join();
 
   CHECK_EQ(failure_count.load(), 0);
+}
+
+// Runs a function at the beginning of its first truncation.
+class SlowToTruncate final : public File {
+ public:
+  SlowToTruncate(const std::string& path, std::function<void()> meanwhile)
+      : file_(PosixEnv()->OpenFile(path, OpenMode::kTruncate).value()),
+        meanwhile_(std::move(meanwhile)) {}
+
+  Status WriteAt(uint64_t offset, ConstPage bytes) override {
+    return file_->WriteAt(offset, bytes);
+  }
+  StatusOr<size_t> ReadAt(uint64_t offset, Page into) override {
+    return file_->ReadAt(offset, into);
+  }
+  Status SyncData() override { return file_->SyncData(); }
+  Status Allocate(uint64_t bytes) override { return file_->Allocate(bytes); }
+  StatusOr<uint64_t> Bytes() override { return file_->Bytes(); }
+  Status Truncate(uint64_t bytes) override {
+    if (meanwhile_) std::exchange(meanwhile_, nullptr)();
+    return file_->Truncate(bytes);
+  }
+
+ private:
+  const std::unique_ptr<File> file_;
+  std::function<void()> meanwhile_;
+};
+
+TEST(PageThreads, OnlyWritesWaitWhileATemporaryFileShrinks) {
+  const TemporaryDirectory directory;
+  const Database block(256 * 1024, std::byte{7});
+  Database found(block.size());
+  std::optional<BlockFile> file;
+  std::thread writer;
+  uint32_t added = 0;
+  const auto meanwhile = [&] {
+    writer = std::thread([&] { added = file->Add(block).value(); });
+    // Time for a write that the truncation would cut off.
+    SleepMs(20);
+    CHECK_EQ(file->Bytes(), 3 * block.size());
+    CHECK_OK(file->Read(0, found));
+    file->Remove(1);
+  };
+  file.emplace(std::make_unique<SlowToTruncate>(directory.path() + "/a", meanwhile), std::nullopt);
+  for (int count = 0; count < 3; ++count) CHECK_OK(file->Add(block).status());
+
+  file->Remove(2);
+  writer.join();
+
+  CHECK_EQ(file->Bytes(), 2 * block.size());
+  CHECK_OK(file->Read(added, found));
+  CHECK(found == block);
 }
 
 TEST(PageThreads, SeveralReadOneView) {
