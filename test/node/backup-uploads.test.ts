@@ -4,6 +4,8 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
 import { listBackup, verifyBackup } from '../../src/index.js'
+import { openArchive } from '../../src/snapshot/backup/archive.js'
+import { PartitionBackup } from '../../src/snapshot/backup/partition-backup.js'
 import { until } from '../../src/testing.js'
 import { putCommand } from '../cluster/loopback-cluster.js'
 import { OperatedCluster } from '../cluster/operated-cluster.js'
@@ -74,4 +76,30 @@ test('a snapshot that has reached the backup since its last listing is not overw
   t.is(before.length, manifest.chunks.length)
   t.deepEqual(inodes(), before)
   t.like(await verifyBackup(backupTo), [{ snapshots: 1, damage: null }])
+})
+
+test('a snapshot with an emptied chunk that cannot be deleted counts as missing until it is uploaded again', async (t) => {
+  const cluster = await OperatedCluster.found(t, ['n1'])
+  const replica = cluster.node('n1').partition('default')!
+  await replica.propose(putCommand('key', 'v'))
+  await replica.snapshot()
+  const snapshot = replica.snapshots.copies.available!
+  const backup = new PartitionBackup({
+    archive: {
+      ...(await openArchive(backupTo)),
+      remove: () => Promise.reject(new Error('denied')),
+    },
+    owner: { cluster: 'test', partition: 'default' },
+    keys: () => undefined,
+    writers: () => ['n1'],
+  })
+  const upload = () => backup.putSnapshot(snapshot, new Set(), () => undefined)
+  await upload()
+
+  writeFileSync(chunksBelow(backupTo)[0]!, '')
+
+  t.deepEqual((await backup.catalogue()).snapshots, [])
+  t.false(await backup.hasSnapshot(snapshot))
+  await upload()
+  t.true(await backup.hasSnapshot(snapshot))
 })

@@ -128,6 +128,8 @@ export class PartitionBackup {
   readonly #chunkCounts = new Map<string, number>()
   /** The sizes of the objects, as this process has stored or last listed them. */
   readonly #sizes = new Map<string, number>()
+  /** The objects that the last listing found cut off. They stay in the archive if the credentials cannot delete. */
+  #cutKeys = new Set<string>()
 
   constructor(options: BackupOptions) {
     this.#options = options
@@ -224,6 +226,7 @@ export class PartitionBackup {
       } else this.#sizes.set(key, bytes)
     }
     for (const key of before.keys()) if (!sizes.has(key) || cut.has(key)) this.#sizes.delete(key)
+    this.#cutKeys = cut
     return keys.filter((key) => !cut.has(key))
   }
 
@@ -319,6 +322,7 @@ export class PartitionBackup {
   async hasSnapshot({ name }: StoredSnapshot): Promise<boolean> {
     const { archive, signal } = this.#options
     const keys = await archive.list(`${this.#prefix}snapshots/${name}/`, signal)
+    if (keys.some((key) => this.#cutKeys.has(key))) return false
     const [found] = keys.flatMap(asSnapshot)
     return found !== undefined && (await this.#damageOf(found, new Set(keys))) === null
   }
@@ -420,6 +424,7 @@ export class PartitionBackup {
   async #put(key: string, bytes: Uint8Array): Promise<void> {
     await this.#options.archive.put(key, bytes, this.#options.signal)
     this.#sizes.set(key, bytes.length)
+    this.#cutKeys.delete(key)
   }
 
   async #get(key: string): Promise<Buffer> {
