@@ -40,7 +40,7 @@ export class IncidentExchange {
       const sent = this.#sent.get(node)
       if (sent?.revision === revision && nowMs - sent.atMs < repeatMs) continue
       payload ??= Buffer.from(
-        JSON.stringify(newestIncidents(this.#record.storable, messageBytesMax)),
+        JSON.stringify(newestIncidents(this.#record.announced, messageBytesMax)),
       )
       if (this.#channel.send(node, payload)) this.#sent.set(node, { revision, atMs: nowMs })
     }

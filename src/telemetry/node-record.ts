@@ -6,7 +6,14 @@ import path from 'node:path'
 import { replaceFile } from '../os/replace-file.js'
 import type { Reason } from './explanations.js'
 import type { CrashLoopFacts } from './facts.js'
-import { IncidentLog, incidentOf, incidentsMax, isIncident, identityOf } from './incidents.js'
+import {
+  IncidentLog,
+  incidentOf,
+  incidentsMax,
+  isIncident,
+  identityOf,
+  isUpgradeToPageLogs,
+} from './incidents.js'
 import type { Incident } from './incidents.js'
 import {
   crashLoopOf,
@@ -60,8 +67,16 @@ export class NodeRecord {
   }
 
   /** Its own incidents, as they may be stored here and on its peers. */
-  get storable(): readonly Incident[] {
+  get #storable(): readonly Incident[] {
     return this.#isEncrypted ? this.#log.incidents.map(withoutData) : this.#log.incidents
+  }
+
+  /** What its peers get, the most important last. The trace of 0.5.0 is relayed, so that it outlives the nodes that recorded it. */
+  get announced(): readonly Incident[] {
+    const storable = this.#storable
+    const copy = this.#copies.find(isUpgradeToPageLogs)
+    const relayed = copy && { ...copy, endMs: copy.endMs ?? copy.startMs }
+    return withLast(storable, storable.findLast(isUpgradeToPageLogs) ?? relayed)
   }
 
   get crashLoop(): CrashLoopFacts | null {
@@ -125,7 +140,8 @@ export class NodeRecord {
   noteCopies(incidents: readonly Incident[]): void {
     const copies = new Map([...this.#copies, ...incidents].map((each) => [identityOf(each), each]))
     const endOf = ({ endMs }: Incident): number => endMs ?? Number.MAX_SAFE_INTEGER
-    this.#setCopies([...copies.values()].sort((a, b) => endOf(a) - endOf(b)).slice(-incidentsMax))
+    const sorted = [...copies.values()].sort((a, b) => endOf(a) - endOf(b))
+    this.#setCopies(withLast(sorted, sorted.findLast(isUpgradeToPageLogs)).slice(-incidentsMax))
   }
 
   /** Nothing more is known of a peer, so its open incidents end. */
@@ -197,13 +213,19 @@ export class NodeRecord {
   async #save(): Promise<void> {
     if (!this.#isUnsaved) return
     this.#isUnsaved = false
-    const stored = [...this.#copies, ...this.storable]
+    const stored = [...this.#copies, ...this.#storable]
     await replaceFile(incidentsIn(this.#dataDir), `${JSON.stringify(stored)}\n`).catch(() => {
       this.#isUnsaved = true
       this.#hasFailedToWrite = true
     })
   }
 }
+
+const withLast = (
+  incidents: readonly Incident[],
+  last: Incident | undefined,
+): readonly Incident[] =>
+  last === undefined ? incidents : [...incidents.filter((each) => each !== last), last]
 
 /** These quote errors of a state machine, which may quote its data. So may the reasons of a program. */
 const quoting = [

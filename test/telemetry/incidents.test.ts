@@ -1,5 +1,12 @@
 import test from 'ava'
-import { IncidentLog, incidentsMax, mergeIncidents } from '../../src/telemetry/incidents.js'
+import {
+  IncidentLog,
+  incidentOf,
+  incidentsMax,
+  mergeIncidents,
+  newestIncidents,
+} from '../../src/telemetry/incidents.js'
+import { NodeRecord } from '../../src/telemetry/node-record.js'
 import type { Problem } from '../../src/telemetry/ranking.js'
 
 const problem = (subject: string, toldBy = 'n1'): Problem => ({
@@ -43,6 +50,23 @@ test('the trace of an unfinalized upgrade to 0.5.0 is never evicted', (t) => {
   for (let at = 1; at <= incidentsMax; at++) suffer(log, problem(`p${at}`), 100 * at)
 
   t.like(log.incidents, [{ evidence }, { subject: 'p2' }])
+})
+
+test('a node that has only a copy of that trace keeps it and relays it, however much happens later', (t) => {
+  const evidence = { closedGates: ['page-log'] }
+  const ended = (subject: string, atMs: number) => ({
+    ...incidentOf(problem(subject), atMs),
+    endMs: atMs,
+  })
+  const record = new NodeRecord({ node: 'n4', dataDir: 'unused', isEncrypted: false })
+  record.noteCopies([{ ...ended('cluster', 0), code: 'upgrade-unfinished', evidence }])
+
+  for (let at = 1; at <= incidentsMax; at++) {
+    record.noteCopies([ended(`p${at}`, at)])
+    record.noteEvent(problem(`q${at}`).cause, at)
+  }
+
+  t.like(newestIncidents(record.announced, 1_000).at(-1), { evidence })
 })
 
 test('the record is bounded, and loses its oldest incidents', (t) => {
