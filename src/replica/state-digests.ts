@@ -31,6 +31,7 @@ export class StateDigests {
   #awaited: { readonly id: string; readonly digest: Promise<string | null> } | null = null
   #withdraw = new AbortController()
   #awaitsMark = false
+  #reclaimCount = 0
 
   constructor(parts: DigestParts) {
     this.#parts = parts
@@ -60,11 +61,11 @@ export class StateDigests {
     })
   }
 
-  /** Lets snapshots go on, for a write that needs their space. The awaited mark may be queued behind that write. */
-  stopAwaitingMark(): void {
-    if (!this.#awaitsMark) return
-    const message = 'it had to free disk space for a large write first; compare again'
-    this.#withdraw.abort(new ClustorError('ERR_BUSY', message))
+  /** Waits for no mark while a snapshot frees space for a write, because the mark may be queued behind that write. */
+  async yieldTo(reclaim: () => Promise<void>): Promise<void> {
+    if (this.#awaitsMark) this.#withdraw.abort(freeingSpace())
+    this.#reclaimCount += 1
+    await reclaim().finally(() => (this.#reclaimCount -= 1))
   }
 
   /** Proposes the mark, on the leader. @returns its index. @throws as `propose`. */
@@ -97,6 +98,7 @@ export class StateDigests {
     const { loop, machine } = this.#parts
     return new Promise((resolve, reject) => {
       signal.throwIfAborted()
+      if (this.#reclaimCount > 0) throw freeingSpace()
       const stopWaiting = (): void => {
         this.#awaitsMark = false
         clearTimeout(deadline)
@@ -144,6 +146,9 @@ async function beginDigest(machine: StateMachine, at: SnapshotMoment): Promise<B
   }
   return { digest: finish() }
 }
+
+const freeingSpace = (): ClustorError =>
+  new ClustorError('ERR_BUSY', 'it had to free disk space for a large write first; compare again')
 
 const tooFarBehind = (): ClustorError =>
   new ClustorError('ERR_TIMEOUT', 'the replica is too far behind the leader')

@@ -2,7 +2,9 @@ import { test as virtualTest } from '../sim/world/virtual-test.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
+import type { Replica } from '../../src/replica/replica.js'
 import { defineDatabase, sqlClient } from '../../src/sqlite.js'
+import { TestCluster } from '../../src/testing.js'
 import type { TestClusterOptions } from '../../src/testing.js'
 import type { Disk } from '../sim/world/runtime/disk.js'
 import type { Directory } from '../sim/world/runtime/inodes.js'
@@ -293,4 +295,42 @@ test('a comparison whose mark waits behind a large write does not get that write
 
   await comparing
   await keepWriting()
+})
+
+test('a comparison that gets its turn while space is freed holds up no snapshot', async (t) => {
+  const { cluster, assertEqualReplicas } = await pageCluster(t)
+  const { digests, snapshots } = cluster.node('n1').partition(partition) as Replica
+  void snapshots.exclusively(() => sleep(100))
+  const expecting = digests.expect('01')
+
+  await digests.yieldTo(() => expecting.then(() => snapshots.reclaim()))
+
+  await t.throwsAsync(digests.digest('01'), { code: 'ERR_BUSY' })
+  await assertEqualReplicas()
+})
+
+test("a full disk at a batch's own COMMIT is not taken for exhausted row ids", async (t) => {
+  let faultCount = 0
+  const flaky = defineDatabase({
+    connect(file) {
+      const connection = connectSimulated(file)
+      const exec = connection.exec.bind(connection)
+      connection.exec = (sql) => {
+        if (sql.toUpperCase() !== 'COMMIT' || faultCount === 0) return exec(sql)
+        faultCount -= 1
+        throw Object.assign(new Error('database or disk is full'), { code: 'SQLITE_FULL' })
+      }
+      return connection
+    },
+    migrations: [{ name: 'schema', sql: 'CREATE TABLE a (v)' }],
+  })
+  const cluster = await TestCluster.start({ machines: { flaky }, ...alone })
+  t.teardown(() => cluster.remove())
+  const client = sqlClient(await cluster.node('n1').replicate(partition, flaky))
+  faultCount = 2
+
+  await client.batch(['INSERT INTO a VALUES (1)'], 'write')
+
+  t.is(faultCount, 0)
+  t.is((await client.execute('SELECT v FROM a')).rows.length, 1)
 })

@@ -235,9 +235,7 @@ export class DiskBudget {
       await pause(lookMs, null, { ref: false })
     for (const { replica } of this.#paged()) {
       if (!isShort()) return
-      if (replica.isStopped) continue
-      replica.digests.stopAwaitingMark()
-      await replica.snapshots.reclaim()
+      if (!replica.isStopped) await replica.digests.yieldTo(() => replica.snapshots.reclaim())
     }
     if (!isShort()) return
     // A spare may have been in the making, and a file system may count a removed file for a moment.
