@@ -34,7 +34,7 @@ export class IncidentExchange {
 
   announce(nowMs: number): void {
     const { revision } = this.#record
-    if (revision === 0) return
+    if (revision === 0 && this.#record.announced.length === 0) return
     let payload: Buffer | undefined
     for (const node of this.#ports.peers()) {
       const sent = this.#sent.get(node)
