@@ -89,11 +89,11 @@ export const metricTable = {
     'partition',
   ),
   clustor_transaction_open_ms: gauge(
-    'Age of the transaction that holds the turn on this node; 0 without one.',
+    'Age of the transaction that holds the write lock on this node; 0 without one.',
     'partition',
   ),
   clustor_transactions_waiting: gauge(
-    'Interactive transactions that wait for the turn on this node.',
+    'Interactive transactions that wait for the write lock on this node.',
     'partition',
   ),
   clustor_write_queue_wait_ms_total: counter(
