@@ -30,12 +30,14 @@ example 'dev --nodes' interrupted
 rm -r data
 
 # A newcomer's cluster.
+install_sqlite
 head -c 1000 /dev/urandom >picture.png
 cp "$ROOT/data/earthquakes.ndjson" .
 printf 'name,city\nAda,London\nGrace,New York\n' >people.csv
 printf 'put user/1 Ada\nput apple red\n' >commands.txt
 example dev keep_running
-suggested=$(retry grep ' load ' "$said")
+retry grep -q Ctrl-C "$said"
+suggested=$(sed -n '/^Try/,/^$/s/^  //p' "$said")
 for _ in 1 2 3; do example put; done
 example get prints hello
 example get
@@ -67,8 +69,8 @@ example status prints leader reporting
 example status interrupted
 example console prints /console
 example wait
-# The file that `clustor dev` suggests must exist outside a checkout too.
-prints '1707 lines' bash -c "$suggested"
+# The commands that `clustor dev` suggests must work outside a checkout too.
+prints tea reporting bash -ec "$suggested"
 stop_nodes
 
 # A cluster with certificates, on the addresses of five machines.
@@ -200,7 +202,6 @@ example 'log verify'
 # A program with a database, and a SQLite file to import.
 mkdir ~/database
 cd ~/database
-install_sqlite
 { one_member; cat; } >shop.js <<'JS'
 import Database from 'better-sqlite3'
 import { Node } from 'clustor'
@@ -209,6 +210,7 @@ const sql = 'CREATE TABLE orders (item TEXT)'
 new Database('shop.db').exec(`${sql}; INSERT INTO orders VALUES ('tea')`).close()
 const shop = defineDatabase({ connect: (path) => new Database(path), migrations: [{ name: '0000_init', sql }], commands: {} })
 const node = await Node.open({ cluster: 'shop', nodeId, dataDir, members, machines: { shop } })
+process.once('SIGTERM', () => node.close())
 await node.ready()
 console.log('ready')
 JS
