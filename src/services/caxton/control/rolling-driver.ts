@@ -19,10 +19,12 @@ const stepsKept = 100
 export class RollingDriver {
   readonly #host: Host
   readonly #timer: NodeJS.Timeout
-  #busy = false
+  #busy = true
 
   constructor(host: Host) {
     this.#host = host
+    // A node that the plan has just restarted would take the record of its previous start for a restart that is still due.
+    void host.registered.then(() => (this.#busy = false))
     this.#timer = setInterval(() => this.#tick(), everyMs)
   }
 
@@ -98,10 +100,12 @@ export class RollingDriver {
   }
 
   async #restart({ kind, version, revision }: RollingPlan, node: string): Promise<void> {
-    const { startedAt } = this.#recordOf(node)
+    let startedAt = 0
     for (const hook of new Set([kind, 'restart'])) {
       if (!this.#leads() || planOf(this.#host)?.revision !== revision)
         throw new Error('the plan has changed')
+      // A start that is recorded during the installation is not the awaited one.
+      startedAt = this.#recordOf(node).startedAt
       await this.#host.peers.call(node, 'hook', { hook, version }, { timeoutMs: hookTimeoutMs })
     }
     const isBack = await waitUntil(

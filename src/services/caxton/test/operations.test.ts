@@ -1,7 +1,10 @@
+import { setTimeout as pause } from 'node:timers/promises'
 import test from 'ava'
 import { installerOf } from '../control/hooks.js'
+import { RollingDriver } from '../control/rolling-driver.js'
 import { nextStep, rollbackOf, statusOfPlan } from '../control/rolling.js'
 import type { RollingPlan } from '../control/rolling.js'
+import type { Host } from '../host/host.js'
 import { planMoves, planRebalance } from '../host/placement.js'
 import { admittedPercentage, refusalOf } from '../state/admission.js'
 import type { Agent, Message } from '../state/types.js'
@@ -20,6 +23,30 @@ const plan: RollingPlan = {
   isRollback: false,
   steps: [],
 }
+
+test('a leader that the plan has restarted runs no hook again while it records its new start', async (t) => {
+  const nodes = new Map([['n1', { startedAt: 1, version: plan.previous }]])
+  const restarting = { ...plan, nodes: ['n1'], current: { node: 'n1', startedAt: 1 } }
+  const calls: string[] = []
+
+  // The driver's first proposal readmits the node.
+  await new Promise((proposed) => {
+    const driver = new RollingDriver({
+      id: 'n1',
+      isOpen: true,
+      registered: pause(400).then(() => nodes.set('n1', { startedAt: 2, version: plan.version })),
+      nodes: () => [{ id: 'n1' }],
+      machine: { nodes, settings: { get: () => restarting } },
+      partition: { status: () => ({ role: 'leader', peers: [] }) },
+      gossip: { members: () => [] },
+      peers: { call: (_node: string, name: string) => Promise.resolve(calls.push(name)) },
+      proposals: { settle: () => new Promise(() => proposed(null)) },
+    } as unknown as Host)
+    t.teardown(() => driver.close())
+  })
+
+  t.deepEqual(calls, ['ping'])
+})
 
 test('an upgrade observes its canary before it goes on, and a rollback does not', (t) => {
   const canaryDone = { ...plan, done: ['n1'], canarySince: 5_000 }
