@@ -1,6 +1,6 @@
 import { ClustorError } from '../client.js'
 import type { ClusterAdministration } from '../client.js'
-import { connectToAny } from './connect.js'
+import { connectToAny, unlessInterrupted } from './connect.js'
 import type { CommandContext } from './context.js'
 import type { ClientFlags } from './flags.js'
 
@@ -35,7 +35,8 @@ async function ask(flags: ClientFlags, context: CommandContext): Promise<Compari
   const client = await connectToAny(flags, context)
   try {
     const { partition, timeout: timeoutMs } = flags
-    return await client.cluster.compareReplicas({ partition, timeoutMs })
+    const comparing = client.cluster.compareReplicas({ partition, timeoutMs })
+    return await unlessInterrupted(comparing, client, context)
   } finally {
     await client.close()
   }

@@ -1,3 +1,5 @@
+import { addAbortListener } from 'node:events'
+
 import { Client, ClustorError } from '../client.js'
 import { didYouMean } from '../base/near-miss.js'
 import { viewCluster } from './cluster-view.js'
@@ -36,6 +38,16 @@ async function assertPartition(
   if (all.includes(partition)) return
   const message = `there is no partition ${partition}; the cluster has ${all.join(', ')}${didYouMean(partition, all)}`
   throw new ClustorError('ERR_PARTITION_UNKNOWN', message, { fields: { partition } })
+}
+
+/** Awaits a call of `client.cluster`, which takes no signal. Ctrl-C closes the client instead. */
+export async function unlessInterrupted<Value>(
+  call: Promise<Value>,
+  client: Client,
+  { signal }: CommandContext,
+): Promise<Value> {
+  using _ = addAbortListener(signal, () => void client.close().catch(() => undefined))
+  return await call.finally(() => signal.throwIfAborted())
 }
 
 export function partitionsOf(status: unknown): readonly string[] {

@@ -200,3 +200,23 @@ testNeeding(
   },
   ava.serial,
 )
+
+test('sql create ends at its timeout or at Ctrl-C while the nodes cannot open the database', async (t) => {
+  const broken = defineDatabase({
+    connect: () => {
+      throw new Error('the driver is not compiled')
+    },
+  })
+  const machines = { closed, readable, sql: broken }
+  const { node, sql, where } = await start(t, machines)
+
+  t.regex((await sql('create', 'first', '--timeout', '2s')).stderr, /first exists.*ERR_TIMEOUT/s)
+
+  const waiting = startCommand(['sql', 'create', 'second', ...where])
+  t.teardown(() => waiting.kill('SIGKILL'))
+  await until(async () =>
+    (await node.cluster.partitions()).some((row) => row.partition === 'second'),
+  )
+  waiting.kill('SIGINT')
+  t.deepEqual(await once(waiting, 'exit'), [130, null])
+})

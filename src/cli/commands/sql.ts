@@ -31,6 +31,8 @@ interface SqlFlags extends ServeFlags, VacuumFlags {
   readonly escapeFormulas?: true
   readonly machine?: string
   readonly baseline?: string
+  /** Only a `--timeout` that was given limits the creation of a partition, which may wait for nodes to start. */
+  readonly creation: { readonly timeoutMs?: number }
 }
 
 type Action = (flags: SqlFlags, context: CommandContext, argument: string) => Promise<void>
@@ -60,7 +62,10 @@ export function addSql(program: Command, context: CommandContext): void {
   const add = (command: Command, action: Action, timeoutMs = stepTimeoutMs): void => {
     addClientFlags(command, context, timeoutMs).action(() => {
       const [partition = '', argument = ''] = command.args
-      return action({ ...command.opts<SqlFlags>(), partition }, context, argument)
+      const flags = command.opts<SqlFlags>()
+      const isDefault = command.getOptionValueSource('timeout') === 'default'
+      const creation = isDefault ? {} : { timeoutMs: flags.timeout }
+      return action({ ...flags, partition, creation }, context, argument)
     })
     command.options.find(({ long }) => long === '--partition')?.hideHelp()
   }
@@ -176,9 +181,10 @@ const create: Action = async (flags, context) => {
   await using client = await connectToAny(flags, context)
   const existing = (await client.cluster.partitions()).find((row) => row.partition === partition)
   const isNew = existing?.machine !== hostedMachine
+  const request = { partition, ...flags.creation, ...(replicas && { replicas }) }
   // For an existing database, this only checks the number of replicas.
   if (isNew || replicas !== undefined)
-    await createDatabase(client, { partition, ...(replicas && { replicas }) }, [hostedMachine])
+    await createDatabase(client, request, [hostedMachine], context)
   await withAccess(flags, context, (send) => send({ step: 'grant', clientWrites, observerReads }))
   const [writer, reader] = [clientWrites ? 'client' : 'admin', observerReads && 'observer']
   if (flags.json) context.output.json({ partition, created: isNew, clientWrites, observerReads })
@@ -195,8 +201,10 @@ const importInto: Action = async (flags, context, file) => {
   await using client = await connectToAny(flags, context)
   const exists = (await client.cluster.partitions()).some((row) => row.partition === partition)
   const machines = machine === undefined ? [partition, hostedMachine] : [machine]
-  if (!exists)
-    await createDatabase(client, { partition, ...placementOfImport(partition, context) }, machines)
+  if (!exists) {
+    const request = { partition, ...flags.creation, ...placementOfImport(partition, context) }
+    await createDatabase(client, request, machines, context)
+  }
   const onWarning = (warning: string): void => output.note(`clustor: warning: ${warning}`)
   const options = { baseline, signal, onWarning, onProgress: progressNotes(output, flags) }
   const plan = await withAccess(flags, context, (send) => importFile(send, source, options))

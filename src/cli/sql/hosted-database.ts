@@ -6,11 +6,21 @@ import type { Client } from '../../client.js'
 import type { NodeOptions } from '../../index.js'
 import { defineDatabase } from '../../sqlite.js'
 import type { SqliteConnection } from '../../sqlite.js'
+import { unlessInterrupted } from '../connect.js'
+import type { CommandContext } from '../context.js'
 import { hasCompleteNodeSqlite, loadDriver } from './sqlite-file.js'
 import type { Driver } from './sqlite-file.js'
 
 /** Its name in `machines`. */
 export const hostedMachine = 'sql'
+
+interface Creation {
+  readonly partition: string
+  readonly replicas?: number
+  readonly timeoutMs?: number
+}
+
+const slowCreationMs = 10_000
 
 const driverAdvice =
   'clustor start hosts databases only with a SQLite driver: run every node on Node.js 22.16 or later, or install better-sqlite3 beside clustor'
@@ -35,8 +45,20 @@ function isInstalled(name: string): boolean {
 
 /** Creates a partition with the first of these machines that the nodes have. @throws ERR_INVALID_ARGUMENT if they have none. */
 export async function createDatabase(
+  client: Client,
+  request: Creation,
+  machines: readonly string[],
+  context: CommandContext,
+): Promise<void> {
+  const note = `waiting for the nodes to open ${request.partition}; clustor why shows what holds them up`
+  const slow = setTimeout(() => context.output.note(note), slowCreationMs)
+  const creating = createWithFirstKnown(client, request, machines)
+  await unlessInterrupted(creating, client, context).finally(() => clearTimeout(slow))
+}
+
+async function createWithFirstKnown(
   { cluster }: Client,
-  request: { readonly partition: string; readonly replicas?: number },
+  request: Creation,
   machines: readonly string[],
 ): Promise<void> {
   let first: ClustorError | undefined
