@@ -72,7 +72,7 @@ install_sqlite() {
   local driver=$ROOT/node_modules/better-sqlite3
   {
     flock 8
-    [[ -e $driver/build/Release/better_sqlite3.node ]] || npm run build:sqlite -- --quick
+    [[ -e $driver/build/Release/better_sqlite3.node ]] || node "$ROOT/scripts/build-sqlite.mjs" --quick
   } 8<"$driver/package.json"
   ln -s "$driver" "$ROOT/node_modules/drizzle-orm" ~/node_modules/
 }
