@@ -28,7 +28,7 @@ export const releaseParts = {
     // With clang, the C++ tests share their objects with the fuzzers.
     jobs: [
       script('test-native', '--clang', '--sanitize', 'address,undefined'),
-      script('test-addon'),
+      { ...script('test-addon'), needs: ['sqlite'] },
     ],
     debian: clang,
   },
@@ -49,6 +49,7 @@ export const releaseParts = {
       (flags) => ({
         name: `sim:world ${flags.join(' ')}`,
         command: ['node', 'dist/test/sim/world/main.js', ...flags],
+        needs: ['sqlite'],
         secondsMax: 3 * secondsMax,
       }),
     ),
