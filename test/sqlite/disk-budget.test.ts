@@ -300,8 +300,8 @@ test('a comparison whose mark waits behind a large write does not get that write
 test('a comparison that gets its turn while space is freed holds up no snapshot', async (t) => {
   const { cluster, assertEqualReplicas } = await pageCluster(t)
   const { digests, snapshots } = cluster.node('n1').partition(partition) as Replica
-  void snapshots.exclusively(() => sleep(100))
-  const expecting = digests.expect('01')
+  const earlier = snapshots.exclusively(() => sleep(100))
+  const expecting = Promise.all([earlier, digests.expect('01')])
 
   await digests.yieldTo(() => expecting.then(() => snapshots.reclaim()))
 

@@ -54,6 +54,12 @@ const adviceByMessage = [
   ],
 ] as const
 
+function flagsOf(command: Command): SqlFlags {
+  const flags = command.opts<SqlFlags>()
+  const isDefault = command.getOptionValueSource('timeout') === 'default'
+  return { ...flags, creation: isDefault ? {} : { timeoutMs: flags.timeout } }
+}
+
 /** `clustor sql`: queries a partition's SQLite database, and moves data in and out. */
 export function addSql(program: Command, context: CommandContext): void {
   const sql = program
@@ -62,10 +68,7 @@ export function addSql(program: Command, context: CommandContext): void {
   const add = (command: Command, action: Action, timeoutMs = stepTimeoutMs): void => {
     addClientFlags(command, context, timeoutMs).action(() => {
       const [partition = '', argument = ''] = command.args
-      const flags = command.opts<SqlFlags>()
-      const isDefault = command.getOptionValueSource('timeout') === 'default'
-      const creation = isDefault ? {} : { timeoutMs: flags.timeout }
-      return action({ ...flags, partition, creation }, context, argument)
+      return action({ ...flagsOf(command), partition }, context, argument)
     })
     command.options.find(({ long }) => long === '--partition')?.hideHelp()
   }

@@ -24,7 +24,7 @@ export class RollingDriver {
   constructor(host: Host) {
     this.#host = host
     // A node that the plan has just restarted would take the record of its previous start for a restart that is still due.
-    void host.registered.then(() => (this.#busy = false))
+    host.registered.then(() => (this.#busy = false)).catch(console.error)
     this.#timer = setInterval(() => this.#tick(), everyMs)
   }
 
