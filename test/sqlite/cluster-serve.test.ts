@@ -201,22 +201,21 @@ testNeeding(
   ava.serial,
 )
 
-test('sql create ends at its timeout or at Ctrl-C while the nodes cannot open the database', async (t) => {
+test('sql create waits past --timeout, says so, and ends at Ctrl-C while the nodes cannot open the database', async (t) => {
   const broken = defineDatabase({
     connect: () => {
       throw new Error('the driver is not compiled')
     },
   })
   const machines = { closed, readable, sql: broken }
-  const { node, sql, where } = await start(t, machines)
+  const { where } = await start(t, machines)
 
-  t.regex((await sql('create', 'first', '--timeout', '2s')).stderr, /first exists.*ERR_TIMEOUT/s)
-
-  const waiting = startCommand(['sql', 'create', 'second', ...where])
+  const waiting = startCommand(['sql', 'create', 'late', '--timeout', '5s', ...where])
   t.teardown(() => waiting.kill('SIGKILL'))
-  await until(async () =>
-    (await node.cluster.partitions()).some((row) => row.partition === 'second'),
-  )
+  let notes = ''
+  waiting.stderr!.on('data', (chunk) => (notes += String(chunk)))
+  await until(() => notes !== '')
+  t.regex(notes, /waiting for the nodes to open late/)
   waiting.kill('SIGINT')
   t.deepEqual(await once(waiting, 'exit'), [130, null])
 })

@@ -7,7 +7,7 @@ import { operateAtLeader } from '../../client/client.js'
 import type { ScriptResult } from '../../database/tasks/script.js'
 import { sqlAccess } from '../../database/tasks/sql-operation.js'
 import type { SqlAccess } from '../../database/tasks/sql-operation.js'
-import { connect, connectToAny } from '../connect.js'
+import { connect, connectToAny, unlessInterrupted } from '../connect.js'
 import type { CommandContext } from '../context.js'
 import { addClientFlags, readPositive } from '../flags.js'
 import { progressNotes } from '../progress-notes.js'
@@ -31,8 +31,6 @@ interface SqlFlags extends ServeFlags, VacuumFlags {
   readonly escapeFormulas?: true
   readonly machine?: string
   readonly baseline?: string
-  /** Only a `--timeout` that was given limits the creation of a partition, which may wait for nodes to start. */
-  readonly creation: { readonly timeoutMs?: number }
 }
 
 type Action = (flags: SqlFlags, context: CommandContext, argument: string) => Promise<void>
@@ -54,12 +52,6 @@ const adviceByMessage = [
   ],
 ] as const
 
-function flagsOf(command: Command): SqlFlags {
-  const flags = command.opts<SqlFlags>()
-  const isDefault = command.getOptionValueSource('timeout') === 'default'
-  return { ...flags, creation: isDefault ? {} : { timeoutMs: flags.timeout } }
-}
-
 /** `clustor sql`: queries a partition's SQLite database, and moves data in and out. */
 export function addSql(program: Command, context: CommandContext): void {
   const sql = program
@@ -68,7 +60,7 @@ export function addSql(program: Command, context: CommandContext): void {
   const add = (command: Command, action: Action, timeoutMs = stepTimeoutMs): void => {
     addClientFlags(command, context, timeoutMs).action(() => {
       const [partition = '', argument = ''] = command.args
-      return action({ ...flagsOf(command), partition }, context, argument)
+      return action({ ...command.opts<SqlFlags>(), partition }, context, argument)
     })
     command.options.find(({ long }) => long === '--partition')?.hideHelp()
   }
@@ -182,9 +174,10 @@ function formatOf({ json, csv, escapeFormulas }: SqlFlags): Parameters<typeof pr
 const create: Action = async (flags, context) => {
   const { partition, replicas, clientWrites = false, observerReads = false } = flags
   await using client = await connectToAny(flags, context)
-  const existing = (await client.cluster.partitions()).find((row) => row.partition === partition)
+  const rows = await unlessInterrupted(client.cluster.partitions(), client, context)
+  const existing = rows.find((row) => row.partition === partition)
   const isNew = existing?.machine !== hostedMachine
-  const request = { partition, ...flags.creation, ...(replicas && { replicas }) }
+  const request = { partition, ...(replicas && { replicas }) }
   // For an existing database, this only checks the number of replicas.
   if (isNew || replicas !== undefined)
     await createDatabase(client, request, [hostedMachine], context)
@@ -202,10 +195,11 @@ const importInto: Action = async (flags, context, file) => {
   const { output, signal } = context
   using source = ImportSource.open(file)
   await using client = await connectToAny(flags, context)
-  const exists = (await client.cluster.partitions()).some((row) => row.partition === partition)
+  const rows = await unlessInterrupted(client.cluster.partitions(), client, context)
+  const exists = rows.some((row) => row.partition === partition)
   const machines = machine === undefined ? [partition, hostedMachine] : [machine]
   if (!exists) {
-    const request = { partition, ...flags.creation, ...placementOfImport(partition, context) }
+    const request = { partition, ...placementOfImport(partition, context) }
     await createDatabase(client, request, machines, context)
   }
   const onWarning = (warning: string): void => output.note(`clustor: warning: ${warning}`)

@@ -17,7 +17,6 @@ export const hostedMachine = 'sql'
 interface Creation {
   readonly partition: string
   readonly replicas?: number
-  readonly timeoutMs?: number
 }
 
 const slowCreationMs = 10_000
