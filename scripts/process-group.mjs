@@ -1,5 +1,7 @@
 // Time limits for commands.
 
+import { spawnSync } from 'node:child_process'
+
 /** The groups that are running. Ctrl-C does not reach them, so this process ends them before it exits. */
 const groups = new Set()
 const signals = ['SIGINT', 'SIGTERM', 'SIGHUP']
@@ -58,4 +60,6 @@ function killGroup(pid) {
   } catch (error) {
     if (error.code !== 'ESRCH') throw error
   }
+  // tini moves its command to another group, which stays in the session of the detached child.
+  spawnSync('pkill', ['-KILL', '-s', String(pid)])
 }

@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process'
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { importScript, packageRoot } from '../house/project.js'
@@ -49,6 +49,13 @@ test('a job that the run cuts off is skipped, but one that reaches its own limit
   const verdicts = verdictsOf(jobs, { deadlines: { lastStart: 0.1, cutOff: 0.1, end: 0.1 } })
 
   t.deepEqual(verdicts, ['skipped', 'failed', 'failed'])
+})
+
+test('what a job leaves running ends with it', (t) => {
+  const trace = join(temporaryDirectory(t), 'trace')
+
+  t.deepEqual(verdictsOf([job(`(sleep 10; : >'${trace}') &`)], {}), ['passed'])
+  t.false(existsSync(trace))
 })
 
 test('an interrupted run continues with the job that had not ended, and keeps its failures', (t) => {
