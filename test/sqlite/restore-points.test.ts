@@ -7,6 +7,8 @@ import { describeEntry } from '../../src/database/describe-entry.js'
 import { sqlClient } from '../../src/sqlite.js'
 import { until } from '../../src/testing.js'
 import { runInProcess } from '../cluster/in-process-command.js'
+// It loads the commands, which cannot be read from the real disk in virtual time.
+import '../sim/world/host.js'
 import { testNeeding } from '../support/needs.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { hasDriver, neededDriver } from './fixtures/driver.js'
