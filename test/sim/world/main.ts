@@ -3,6 +3,7 @@ import { accessSync, constants, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import path from 'node:path'
 import { parseArgs } from 'node:util'
+import { setFlagsFromString } from 'node:v8'
 
 import { stepKinds } from '../../campaign/step-rules.js'
 import { describeError } from '../../campaign/violation.js'
@@ -29,6 +30,12 @@ const seedFlags = ['seed', 'seeds', 'first-seed', 'step', 'repeat'] as const
 const crashPointFlags = ['procedure', 'from', 'to', 'every'] as const
 
 type Job = (thread: WorldThread) => Promise<void>
+
+// The buffers of simulated files would start several full garbage collections a second. These flags are those of Node.js 24.
+if (process.versions.v8.startsWith('13.')) {
+  setFlagsFromString('--external-memory-accounted-in-global-limit')
+  setFlagsFromString('--initial-old-space-size=512')
+}
 
 const options = readOptions()
 const report = new Report()
