@@ -57,7 +57,10 @@ test('without a journal a snapshot still splits no append, and says that it lack
   await node.append('order')
   await until(() => Date.now() > Date.parse(log.lastTime))
   await node.append('debit', 'credit')
+  await log.flush()
   log.state.remove(journalKey)
+  // The log flushes its state only after a new entry.
+  await log.state.flush()
   const output = path.join(node.folder, 'backup.tar.gz')
 
   const [earlier, newest] = [
