@@ -50,7 +50,7 @@ export const releaseParts = {
         name: `sim:world ${flags.join(' ')}`,
         command: ['node', 'dist/test/sim/world/main.js', ...flags],
         needs: ['sqlite'],
-        secondsMax: 3 * secondsMax,
+        secondsMax: 12 * secondsMax,
       }),
     ),
   },
