@@ -25,9 +25,12 @@ async function allReasons(nodes: WorldNodes): Promise<ReportedReason[]> {
   return (JSON.parse(stdout) as { reasons: ReportedReason[] }).reasons
 }
 
+/** Nodes cycle through the database formats, with or without a key. An unmet demand for encryption is listed first, but stops nothing. */
+const isIntended = ({ code }: ReportedReason): boolean => code === 'database-unencrypted'
+
 /** The current problems of the cluster, the most important first. */
 export const askWhy = async (nodes: WorldNodes): Promise<ReportedReason[]> =>
-  (await allReasons(nodes)).filter((reason) => rankOf(reason) !== 'note')
+  (await allReasons(nodes)).filter((reason) => rankOf(reason) !== 'note' && !isIntended(reason))
 
 export async function applyRemedy(nodes: WorldNodes, reason: ReportedReason): Promise<void> {
   await remedies[reason.code]?.(nodes, reason)
