@@ -93,7 +93,7 @@ if (!alive.startsWith('HTTP/1.1 200'))
   findings.push({ at: 'the end', request: '/livez', answer: alive })
 
 for (const { code, sentence } of await node.why.reasons()) {
-  if (code === 'partition-stopped' || code === 'apply-failed')
+  if (['partition-stopped', 'control-replica-stopped', 'apply-failed'].includes(code))
     findings.push({ at: 'the end', request: '/v1/why', answer: sentence })
 }
 

@@ -1,11 +1,29 @@
 import { controlState } from './control-age.js'
 import { inPartitions, row, when } from './reason-row.js'
+import { logCommand } from './remedies.js'
 
 /** Longer than any election. */
 const silentMsMin = 3_000
 
+const restartHelp = (node: string, verifyCommand: string): string =>
+  `Fix the cause, check the log on ${node} with \`${verifyCommand}\`, and restart the node with its data. Until then it has no vote in \`_control\`, and misses changes to nodes, partitions, keys and roles. Delete nothing. If the log is corrupt and no other node has a copy, save your data before the restart.`
+
 /** The rows of the table in reasons.ts that are about the control plane and what it decides. */
 export const controlReasons = {
+  'control-replica-stopped': row({
+    rank: 'fault',
+    meaning: "A node's replica of `_control` has stopped, for example after a disk error.",
+    // The node's other partitions still serve.
+    check: null,
+    errors: [],
+    find: ({ controlError: error = null, failedReplicas = [] }) => {
+      const hasOtherReason = failedReplicas.some(({ partition }) => partition === '_control')
+      return when(error !== null && !hasOtherReason, '_control', { error })
+    },
+    sentence: ({ error }, node) => `_control stopped on ${node}: ${error}`,
+    help: restartHelp('NODE', 'clustor log verify DATA_DIR/_control'),
+    helpOf: (_, { node, site }) => restartHelp(node, logCommand('verify', site, '_control')),
+  }),
   'control-plane-silent': row({
     meaning:
       'No contact with a leader of `_control` for 3 s. The local copy is `Fresh`, then `Cached` after 60 s, `Stale` after 150 s and `Expired` after 300 s.',

@@ -188,6 +188,8 @@ export interface IntactCopyFacts {
 export interface CopyFacts {
   /** Why the node has stopped all its partitions, with the remedy. */
   readonly halted?: string | null
+  /** The error that has stopped this node's replica of `_control`. */
+  readonly controlError?: string | null
   readonly failedReplicas?: readonly FailedReplicaFacts[]
   /** The rollbacks on this node that a majority does not have yet. */
   readonly rollbacks?: readonly RollbackFacts[]

@@ -108,6 +108,30 @@ test('peers keep the incidents of a failed disk, and a few missing entries are l
   t.false(codesOf(incidents).includes('node-crashed'))
 })
 
+test('a disk error that stops only the replica of _control is reported until a restart', async (t) => {
+  const nodes = await found(t)
+  const { disk } = currentWorld()!.machine('n3')
+  const reasons = async () => (await why(nodes.endpoint('n1'))).reasons
+  t.like(await clustor(['nodes', 'drain', 'n3', '-e', nodes.endpoint('n1')]), { code: 0 })
+  await pause(20_000)
+
+  disk.failing = 'changes'
+  t.like(await clustor(['nodes', 'resume', 'n3', '-e', nodes.endpoint('n1')]), { code: 0 })
+  await pause(100)
+  disk.failing = 'nothing'
+  await pause(20_000)
+
+  const stopped = await reasons()
+  t.deepEqual(codesOf(stopped), ['control-replica-stopped', 'node-idle'])
+  t.regex(stopped[0]!.sentence, /^_control stopped on n3: ERR_LOG_POISONED/)
+  t.regex(stopped[0]!.help, /on n3 with `clustor log verify \S+\/_control`/)
+
+  await nodes.kill('n3', 'SIGTERM')
+  await nodes.start('n3', three)
+  await pause(20_000)
+  t.false(codesOf(await reasons()).includes('control-replica-stopped'))
+})
+
 test('a crash loop is a problem between two crashes, until the node has stayed up', async (t) => {
   const nodes = await VirtualNodes.create(t)
   await nodes.found(['n1'])

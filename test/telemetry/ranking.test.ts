@@ -41,6 +41,17 @@ test('one dead node is one problem, before older symptoms and warnings', (t) => 
   t.is(flatten(problems).length, reasons.length)
 })
 
+test('a stopped replica of _control explains only its own loss of contact', (t) => {
+  const found = causes([
+    told('n1', 'strict-fallback', 'n1'),
+    told('n1', 'control-plane-silent', 'n1'),
+    told('n2', 'control-plane-silent', 'n2'),
+    told('n1', 'control-replica-stopped', '_control'),
+  ])
+
+  t.deepEqual(found, ['n1 control-replica-stopped _control', 'n2 control-plane-silent n2'])
+})
+
 test('two dead nodes are one lost quorum', (t) => {
   const symptoms = [told('n1', 'no-leader', 'orders'), told('n1', 'control-plane-silent', 'n1')]
 

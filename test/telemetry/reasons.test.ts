@@ -173,6 +173,10 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
     orders({ role: 'stopped', stopped: 'the disk failed' }),
     'orders stopped on n1: the disk failed.',
   ],
+  'control-replica-stopped': [
+    { controlError: 'the disk failed' },
+    '_control stopped on n1: the disk failed.',
+  ],
   'node-halted': [
     { halted: 'n1 has lost its data directory', ...orders({ role: 'stopped', stopped: 'closed' }) },
     'n1 has lost its data directory.',

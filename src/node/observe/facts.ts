@@ -18,7 +18,7 @@ export function factsOf(
   whyNotSettled: (partition: string) => string | null,
   control: PartitionStatus | undefined,
   lags: ReplicaLags,
-): Pick<Facts, 'partitions' | 'unreachable' | 'connected' | 'lostQuorums'> {
+): Pick<Facts, 'partitions' | 'unreachable' | 'connected' | 'lostQuorums' | 'controlError'> {
   const connected = new Set(peers.flatMap(({ state, node }) => (state === 'connected' ? node : [])))
   const absent = peers.filter(({ state, lastError }) => state !== 'connected' && lastError !== null)
   const all = control === undefined ? partitions : [...partitions, control]
@@ -27,6 +27,7 @@ export function factsOf(
       ...partitionFacts(status, connected, lags),
       placementWaitsFor: status.role === 'leader' ? whyNotSettled(status.partition) : null,
     })),
+    controlError: control === undefined ? null : failureOf(control),
     connected: [...connected],
     lostQuorums: absent.length === 0 ? [] : all.flatMap((each) => lostQuorumOf(each, absent)),
     unreachable: absent.map(({ node, address, lastError }) => ({
@@ -36,6 +37,11 @@ export function factsOf(
       isRejected: rejections.includes(lastError?.code ?? ''),
     })),
   }
+}
+
+/** The error that has stopped a replica; null if it runs, or was closed. */
+function failureOf({ troubles }: PartitionStatus): string | null {
+  return /^stopped: (?!ERR_CLOSED:)(.*)/s.exec(troubles[0] ?? '')?.[1] ?? null
 }
 
 function lostQuorumOf(
