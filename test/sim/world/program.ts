@@ -164,6 +164,8 @@ export class Program {
       databaseFormat: this.#formatFor(process.machine.name),
       ...(this.controlPlane === 'adopting' && { adopt: true }),
     })
+    // A kill at one of the last file operations lets the call return, after the exit listeners have run.
+    if (!process.isAlive) return node
     this.#opened.set(process, node)
     process.onExit(() => this.#opened.delete(process))
     if (this.storage === 'database') this.#offerHandle(process, node, definition)
