@@ -122,14 +122,15 @@ test('a disk error that stops only the replica of _control is reported until a r
   await pause(20_000)
 
   const stopped = await reasons()
-  t.deepEqual(codesOf(stopped), ['control-replica-stopped', 'node-idle'])
+  // The copy must age, or n3 would never fall back to strict.
+  t.deepEqual(codesOf(stopped), ['control-replica-stopped', 'control-plane-silent', 'node-idle'])
   t.regex(stopped[0]!.sentence, /^_control stopped on n3: ERR_LOG_POISONED/)
   t.regex(stopped[0]!.help, /on n3 with `clustor log verify \S+\/_control`/)
 
   await nodes.kill('n3', 'SIGTERM')
   await nodes.start('n3', three)
   await pause(20_000)
-  t.false(codesOf(await reasons()).includes('control-replica-stopped'))
+  t.false(codesOf(await reasons()).some((code) => code.startsWith('control-')))
 })
 
 test('a crash loop is a problem between two crashes, until the node has stayed up', async (t) => {

@@ -259,6 +259,7 @@ export class ReplicaLoop {
     if (this.#stopError !== null) return
     this.#stopError = error
     this.clock.stop()
+    this.leaderless.note(noReplica)
     for (const input of this.#inputs) {
       if (input.kind === 'transfer') input.request.reject(copyWith(error, 'not-applied'))
     }
