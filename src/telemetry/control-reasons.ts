@@ -6,7 +6,7 @@ import { logCommand } from './remedies.js'
 const silentMsMin = 3_000
 
 const restartHelp = (node: string, verifyCommand: string): string =>
-  `Fix the cause, check the log on ${node} with \`${verifyCommand}\`, and restart the node with its data. Until then it has no vote in \`_control\`, and misses changes to nodes, partitions, keys and roles. Delete nothing. If the log is corrupt and no other node has a copy, save your data before the restart.`
+  `Fix the cause, check the log on ${node} with \`${verifyCommand}\`, and restart the node with its data. Until then it has no vote in \`_control\`, and misses changes to nodes, partitions, keys and roles, so send commands to another node. Delete nothing. If the log is corrupt and no other node has a copy, save your data before the restart.`
 
 /** The rows of the table in reasons.ts that are about the control plane and what it decides. */
 export const controlReasons = {

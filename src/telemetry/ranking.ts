@@ -190,8 +190,10 @@ const explains: Readonly<Partial<Record<string, Rule>>> = {
     isOneOf(other, cause.code, leaderless, lagging, outcomes, 'state-machine-behind'),
   'partition-stopped': (cause, other) => other.subject === cause.subject && slowsDown(cause, other),
   'control-replica-stopped': (cause, other) =>
-    onSameNode(cause, other) &&
-    isOneOf(other, 'control-plane-silent', 'control-plane-expired', 'strict-fallback'),
+    // The node does not open the partitions that are placed on it later.
+    (other.code === 'replica-behind' && slowsDown(cause, other)) ||
+    (onSameNode(cause, other) &&
+      isOneOf(other, 'control-plane-silent', 'control-plane-expired', 'strict-fallback')),
   'partition-repairing': (cause, other) =>
     (onSameNode(cause, other) && isOneOf(other, unopened)) ||
     (other.subject === cause.subject &&

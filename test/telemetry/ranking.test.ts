@@ -52,6 +52,16 @@ test('a stopped replica of _control explains only its own loss of contact', (t) 
   t.deepEqual(found, ['n1 control-replica-stopped _control', 'n2 control-plane-silent n2'])
 })
 
+test('a stopped replica of _control explains only the lag of its own node', (t) => {
+  const found = causes([
+    told('n2', 'replica-behind', 'orders', { evidence: { node: 'n1' } }),
+    told('n2', 'replica-behind', 'users', { evidence: { node: 'n3' } }),
+    told('n1', 'control-replica-stopped', '_control'),
+  ])
+
+  t.deepEqual(found, ['n1 control-replica-stopped _control', 'n2 replica-behind users'])
+})
+
 test('two dead nodes are one lost quorum', (t) => {
   const symptoms = [told('n1', 'no-leader', 'orders'), told('n1', 'control-plane-silent', 'n1')]
 
