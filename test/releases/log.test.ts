@@ -1,4 +1,6 @@
 import { declareScenario } from './declare.js'
+import { logStateScenario } from './scenarios/log-state.js'
 import { logScenario } from './scenarios/log.js'
 
 declareScenario(logScenario)
+declareScenario(logStateScenario)

@@ -15,8 +15,10 @@ import { ceptraScenario } from './scenarios/ceptra.js'
 import { clusterScenario } from './scenarios/cluster.js'
 import { cratonScenario } from './scenarios/craton.js'
 import { databaseScenario } from './scenarios/database.js'
+import { logStateScenario } from './scenarios/log-state.js'
 import { logScenario } from './scenarios/log.js'
 import { machinesScenario } from './scenarios/machines.js'
+import { mountScenario } from './scenarios/mount.js'
 import { pageLogScenario } from './scenarios/page-log.js'
 import { memoryScenario, sqliteScenario } from './scenarios/storages.js'
 import { stopDatabase, stoppedDatabaseName } from './scenarios/stopped-database.js'
@@ -46,12 +48,14 @@ if (parts.includes(stoppedDatabaseName)) {
 }
 const engineScenarios = [
   logScenario,
+  logStateScenario,
   clusterScenario,
   machinesScenario,
   memoryScenario,
   sqliteScenario,
   databaseScenario,
   pageLogScenario,
+  mountScenario,
 ]
 for (const each of [...engineScenarios, cratonScenario, ceptraScenario, caxtonScenario]) {
   if (isWanted(each.name) && each.isIn(build)) await recordScenario(each)

@@ -9,6 +9,7 @@ import { fixturePath } from '../releases/fixtures.js'
 import { currentHabits, legacyHabits, habitsOf } from '../releases/library-habits.js'
 import { defineDatabaseShop, openShopNodes } from '../releases/scenarios/database-shop.js'
 import { databaseScenario } from '../releases/scenarios/database.js'
+import { mountScenario } from '../releases/scenarios/mount.js'
 import { pagedFormatOf, pageLogScenario } from '../releases/scenarios/page-log.js'
 import {
   addExpired,
@@ -20,7 +21,7 @@ import { sqliteScenario } from '../releases/scenarios/storages.js'
 import { testNeeding } from '../support/needs.js'
 import { hasDriver, hasStat4, neededDriver, neededForStat4 } from './fixtures/driver.js'
 
-for (const scenario of [sqliteScenario, databaseScenario, pageLogScenario]) {
+for (const scenario of [sqliteScenario, databaseScenario, pageLogScenario, mountScenario]) {
   declareScenario(scenario, (title, run) =>
     testNeeding(neededDriver, hasDriver, title, run, test.serial),
   )

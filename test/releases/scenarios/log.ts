@@ -42,10 +42,10 @@ export const logScenario: Scenario = {
   },
 }
 
-const payloads = (label: string, count: number): Buffer[] =>
+export const payloads = (label: string, count: number): Buffer[] =>
   Array.from({ length: count }, (_, at) => Buffer.from(`${label}/${at} `.padEnd(300, '.')))
 
-async function withEachLog<Result>(
+export async function withEachLog<Result>(
   site: Site,
   use: (log: Log.DurableLog) => Promise<Result>,
 ): Promise<Record<string, Result>> {
