@@ -16,6 +16,7 @@
 #include "binding/js_error.h"
 #include "binding/key_ring_value.h"
 #include "binding/open_progress.h"
+#include "binding/read_buffer.h"
 #include "os/spin.h"
 #include "wal/format/frame.h"
 
@@ -118,12 +119,6 @@ StatusOr<FrameBatch> CopyBatch(const Napi::CallbackInfo& info) {
   StatusOr<FrameBatch> batch = NewBatch(*total, *first_index, *last_term, *byte_lengths);
   if (batch.ok()) std::memcpy(batch->bytes.data(), bytes->data(), *total);
   return batch;
-}
-
-Napi::Value FromFrameRead(Napi::Env env, FrameRead& read) {
-  Napi::Object object = FromFrameRange(env, read.range);
-  object.Set("bytes", FromBytes(env, read.bytes.span()));
-  return object;
 }
 
 // Damage that a read finds twice is no accident of the moment: the log takes no more writes.
@@ -336,13 +331,17 @@ Napi::Value LogObject::Read(const Napi::CallbackInfo& info) {
   if (!first_index || !last_index || !bytes_max) {
     return Throw(env, ArgumentError("read(firstIndex, lastIndex, bytesMax)"));
   }
+  const uint64_t entry_count = *last_index < *first_index ? 0 : *last_index - *first_index + 1;
+  const auto buffer =
+      std::make_shared<ReadBuffer>(env, handle_->log().EstimateReadBytes(entry_count, *bytes_max));
   return AsyncTask<FrameRead>::Run(
       env, "clustor.read",
-      [handle = handle_, first = *first_index, last = *last_index, max = *bytes_max] {
+      [handle = handle_, first = *first_index, last = *last_index, max = *bytes_max,
+       memory = buffer->memory()] {
         return ReadTwice<FrameRead>(&handle->log(),
-                                    [&] { return handle->log().Read(first, last, max); });
+                                    [&] { return handle->log().Read(first, last, max, memory); });
       },
-      FromFrameRead);
+      [buffer](Napi::Env task_env, FrameRead& read) { return buffer->ToResult(task_env, read); });
 }
 
 Napi::Value LogObject::TruncatePrefix(const Napi::CallbackInfo& info) {

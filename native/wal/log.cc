@@ -53,7 +53,9 @@ class Log::Impl {
   uint64_t Submit(Write write);
   uint64_t SubmitQuietly(Write write);
   void CommitThrough(uint64_t sequence);
-  StatusOr<FrameRead> Read(uint64_t first_index, uint64_t last_index, uint64_t bytes_max) const;
+  StatusOr<FrameRead> Read(uint64_t first_index, uint64_t last_index, uint64_t bytes_max,
+                           std::span<std::byte> memory);
+  const LogReader& reader() const { return *reader_; }
   StatusOr<EntryProof> Prove(uint64_t index, std::optional<uint64_t> leaf_count) const;
   StatusOr<SegmentRoot> MerkleRoot(uint64_t segment_seq, std::optional<uint64_t> leaf_count) const;
   Status TruncatePrefix(uint64_t before, uint64_t keep_from_segment) EXCLUDES(close_mutex_);
@@ -87,6 +89,7 @@ class Log::Impl {
   CommitterPool* const pool_;
   CompletionSink* const sink_;
   std::unique_ptr<Committer> committer_;
+  std::optional<LogReader> reader_;
   RecoveryReport report_;
   LogIdentity identity_;
   uint64_t opened_ms_ = 0;
@@ -132,6 +135,8 @@ Status Log::Impl::Open() {
       pool_ == nullptr ? DurableWriter::Threads::kNone : DurableWriter::Threads::kCompanion;
   committer_ =
       std::make_unique<Committer>(env_, paths_, options_, std::move(*pattern), threads, sink_);
+  reader_.emplace(env_, paths_, *committer_->catalog(), committer_->keys(),
+                  ResumeCache::OfProcess());
   // From here on the committer alone holds the keys, and lets them go when they change.
   options_.keys.reset();
   RETURN_IF_ERROR(Repair(&*scan));
@@ -216,13 +221,12 @@ void Log::Impl::CommitThrough(uint64_t sequence) {
   if (pool_ != nullptr) ScheduleMaintenance();
 }
 
-StatusOr<FrameRead> Log::Impl::Read(uint64_t first_index, uint64_t last_index,
-                                    uint64_t bytes_max) const {
+StatusOr<FrameRead> Log::Impl::Read(uint64_t first_index, uint64_t last_index, uint64_t bytes_max,
+                                    std::span<std::byte> memory) {
   if (!open_.load(std::memory_order_acquire)) {
     return Status(StatusCode::kClosed, "the log is closed");
   }
-  return ReadEntries(env_, paths_, *committer_->catalog(), committer_->keys(), first_index,
-                     last_index, bytes_max);
+  return reader_->Read(first_index, last_index, bytes_max, memory);
 }
 
 StatusOr<EntryProof> Log::Impl::Prove(uint64_t index, std::optional<uint64_t> leaf_count) const {
@@ -301,6 +305,7 @@ Status Log::Impl::Close() {
     }
     committer_->Finish();
     open_.store(false, std::memory_order_release);
+    reader_->Close();
     committer_->ForgetKeys();
     lock_.reset();
   }
@@ -345,8 +350,13 @@ uint64_t Log::SubmitQuietly(Write write) { return impl_->SubmitQuietly(std::move
 
 void Log::CommitThrough(uint64_t sequence) { impl_->CommitThrough(sequence); }
 
-StatusOr<FrameRead> Log::Read(uint64_t first_index, uint64_t last_index, uint64_t bytes_max) {
-  return impl_->Read(first_index, last_index, bytes_max);
+StatusOr<FrameRead> Log::Read(uint64_t first_index, uint64_t last_index, uint64_t bytes_max,
+                              std::span<std::byte> memory) {
+  return impl_->Read(first_index, last_index, bytes_max, memory);
+}
+
+uint64_t Log::EstimateReadBytes(uint64_t entry_count, uint64_t bytes_max) const {
+  return impl_->reader().EstimateBytes(entry_count, bytes_max);
 }
 
 StatusOr<EntryProof> Log::Prove(uint64_t index, std::optional<uint64_t> leaf_count) {

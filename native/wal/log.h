@@ -13,6 +13,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <span>
 #include <vector>
 
 #include "base/slab.h"
@@ -66,10 +67,15 @@ class Log {
   void CommitThrough(uint64_t sequence);
 
   // Reads entries first_index .. last_index from disk, verified, whole frames, at most bytes_max of
-  // them but always at least one entry. Only durable entries can be read.
+  // them but always at least one entry. Only durable entries can be read. A read that begins where
+  // another has stopped may get bytes that the other has fetched and verified. The frames are put
+  // into `memory` if they fit.
   // Errors: kIndexCompacted below first_index(), kIndexOutOfRange above the last durable entry,
   // kLogCorrupt (segment, offset) when the bytes no longer verify.
-  StatusOr<FrameRead> Read(uint64_t first_index, uint64_t last_index, uint64_t bytes_max);
+  StatusOr<FrameRead> Read(uint64_t first_index, uint64_t last_index, uint64_t bytes_max,
+                           std::span<std::byte> memory = {});
+  // A guess at the bytes that a read of so many entries returns. Never waits.
+  uint64_t EstimateReadBytes(uint64_t entry_count, uint64_t bytes_max) const;
 
   // Proves that the entry is part of its segment: with the leaf, path and root of the tree over the
   // entries of that segment that are live and durable at this moment. Reads the whole segment.

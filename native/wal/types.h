@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <utility>
 #include <vector>
 
@@ -106,6 +107,7 @@ struct RecoveryReport {
 // Verified frames read back, back to back.
 struct FrameRead {
   FrameRange range;
+  std::span<const std::byte> frames;  // In the memory that the caller has given, or else `bytes`.
   Slab bytes;
 };
 

@@ -64,6 +64,12 @@ export interface NativeProgress {
   read(): Float64Array
 }
 
+/** Entries that were read. Their frames are the first `frameBytes` of `bytes`. */
+interface NativeFrameRead extends NativeFrameRange {
+  readonly bytes: Uint8Array
+  readonly frameBytes: number
+}
+
 /** Entries without their bytes; runs are term, kind, count triples. */
 export interface NativeFrameRange {
   readonly firstIndex: number
@@ -142,11 +148,7 @@ export interface NativeLog {
   /** Submits a write that drops all entries and continues at `startIndex`.
    *  @returns its sequence number; 0 when the log was closed. */
   submitReset(startIndex: number): number
-  read(
-    firstIndex: number,
-    lastIndex: number,
-    bytesMax: number,
-  ): Promise<NativeFrameRange & { readonly bytes: Uint8Array }>
+  read(firstIndex: number, lastIndex: number, bytesMax: number): Promise<NativeFrameRead>
   truncatePrefix(before: number): Promise<void>
   /** Null ends encryption and sealing of new segments. */
   setKeys(keys: NativeKeys | null): Promise<void>

@@ -170,8 +170,8 @@ export class DurableLog {
     })
   }
 
-  /** Walks through durable entries in order, verified, one batch in memory. The entries of one reader are always a sequence that
-   *  the log held at one moment.
+  /** Walks through durable entries in order, verified, and reads one batch ahead. The entries of one reader are always a
+   *  sequence that the log held at one moment.
    *  @throws (while iterating) ERR_LOG_TRUNCATED when it would continue after entries that `truncateSuffix` or `reset` has dropped;
    *  ERR_INDEX_COMPACTED below the first entry; ERR_INDEX_OUT_OF_RANGE above the last durable one; ERR_LOG_CORRUPT; ERR_ABORTED;
    *  ERR_CLOSED when the log is closed meanwhile; with `follow`, ERR_LOG_POISONED or ERR_LOG_QUARANTINED after the last entry. */

@@ -68,6 +68,10 @@ export class FrameCache {
     this.#bytes = 0
   }
 
+  has(index: LogIndex): boolean {
+    return this.#find(index) >= 0
+  }
+
   /** As many of firstIndex..lastIndex as are here, at most bytesMax but at least one entry; null without firstIndex. */
   get(firstIndex: LogIndex, lastIndex: LogIndex, bytesMax: number): FrameBatch | null {
     let position = this.#find(firstIndex)

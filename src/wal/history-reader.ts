@@ -4,6 +4,7 @@ import { PayloadCursor } from './frames.js'
 import type { ReadOptions } from './log-arguments.js'
 import { closedError, type LogDriver } from './log-driver.js'
 import { readBatch, readChunkBytes, type LogEntry } from './log-reader.js'
+import { ReadAhead, type BatchRequest } from './read-ahead.js'
 import type { FrameBatch } from './replica-log.js'
 import type { Truncations } from './truncations.js'
 import { throwIfAborted, type Waiters } from './waiters.js'
@@ -28,12 +29,13 @@ export interface ReaderPorts {
  *
  *  The addon reads each batch from one version of the log. A batch continues the earlier ones unless one of their entries was dropped
  *  in between. The addon applies a truncation before it reports it, so a batch is judged only after the truncations that could
- *  have preceded it have settled. */
+ *  have preceded it have settled. A batch that was read ahead is judged in the same way, when its turn comes. */
 export class HistoryReader {
   readonly #ports: ReaderPorts
   readonly #options: ReadOptions
   readonly #takeLowestDropped: () => number
   readonly #lastIndex: number
+  readonly #readAhead: ReadAhead
   #nextIndex: number
   /** Whether the caller relies on the entries before `#nextIndex`. One who follows the log does so from the start. */
   #hasPrefix: boolean
@@ -45,6 +47,7 @@ export class HistoryReader {
     this.#options = { ...options }
     this.#takeLowestDropped = ports.truncations.watch()
     this.#lastIndex = to
+    this.#readAhead = new ReadAhead((request) => readBatch(ports.driver, request), 1)
     this.#nextIndex = from
     this.#hasPrefix = follow
   }
@@ -68,6 +71,7 @@ export class HistoryReader {
     const { follow = false, signal } = this.#options
     // The truncations that were queued before this reader was created precede all that it reads.
     if (truncations.lowestPending <= this.#lastIndex) await truncations.settle(this.#lastIndex)
+    let batchCount = 0
     while (this.#nextIndex <= this.#lastIndex) {
       if (driver.closed) throw closedError()
       throwIfAborted(signal)
@@ -75,14 +79,25 @@ export class HistoryReader {
         await this.#waitForProgress()
         continue
       }
-      const batch = await this.#read(
-        Math.min(this.#lastIndex, follow ? driver.durableIndex : Infinity),
-      )
+      const batch = await this.#read(this.#nextRequest())
       if (batch === null) continue
       this.#nextIndex = batch.range.lastIndex + 1
       this.#hasPrefix = true
+      // Many callers take only the first batch, so reading ahead begins with the second.
+      if (++batchCount > 1) this.#startNextRead()
       yield batch
     }
+  }
+
+  #nextRequest(): BatchRequest {
+    const { follow = false, batchBytesMax = readChunkBytes } = this.#options
+    const lastIndex = Math.min(this.#lastIndex, follow ? this.#ports.driver.durableIndex : Infinity)
+    return { firstIndex: this.#nextIndex, lastIndex, bytesMax: batchBytesMax }
+  }
+
+  #startNextRead(): void {
+    const request = this.#nextRequest()
+    if (request.firstIndex <= request.lastIndex) this.#readAhead.start(request)
   }
 
   async #waitForProgress(): Promise<void> {
@@ -95,14 +110,16 @@ export class HistoryReader {
   }
 
   /** @returns null if a truncation overlapped the read, which must then be repeated. */
-  async #read(lastIndex: number): Promise<FrameBatch | null> {
-    const { batchBytesMax = readChunkBytes } = this.#options
+  async #read(request: BatchRequest): Promise<FrameBatch | null> {
     this.#checkPrefix()
+    if (!this.#readAhead.isEmpty && request.firstIndex < this.#ports.firstIndex()) {
+      this.#readAhead.discard()
+    }
     let batch: FrameBatch
     try {
-      batch = await readBatch(this.#ports.driver, this.#nextIndex, lastIndex, batchBytesMax)
+      batch = await this.#readAhead.read(request)
     } catch (error) {
-      if (await this.#wasDropped(lastIndex)) return null
+      if (await this.#wasDropped(request.lastIndex)) return null
       throw error
     }
     return (await this.#wasDropped(batch.range.lastIndex)) ? null : batch
@@ -116,6 +133,7 @@ export class HistoryReader {
   /** @returns the lowest index that was dropped since the last check. */
   #checkPrefix(): number {
     const from = this.#takeLowestDropped()
+    if (from !== Infinity) this.#readAhead.discard()
     if (this.#hasPrefix && from < this.#nextIndex) throw truncatedError(from, this.#nextIndex)
     return from
   }

@@ -1,8 +1,9 @@
 import type { LogDriver } from './log-driver.js'
+import type { BatchRequest } from './read-ahead.js'
 import { toEntryRange } from './recovered.js'
 import type { FrameBatch } from './replica-log.js'
 
-/** How much a walk through the log has in memory at once; a single larger entry still fits. */
+/** The default size of a batch; a single larger entry still fits. */
 export const readChunkBytes = 1024 * 1024
 
 /** One entry of the log. */
@@ -16,10 +17,10 @@ export interface LogEntry {
 /** Reads durable frames from disk, verified. The promise rejects with the package's errors. */
 export async function readBatch(
   driver: LogDriver,
-  firstIndex: number,
-  lastIndex: number,
-  bytesMax: number,
+  { firstIndex, lastIndex, bytesMax }: BatchRequest,
 ): Promise<FrameBatch> {
   const read = await driver.ask((native) => native.read(firstIndex, lastIndex, bytesMax))
-  return { range: toEntryRange(read), bytes: read.bytes }
+  const { bytes, frameBytes } = read
+  const frames = frameBytes === bytes.length ? bytes : bytes.subarray(0, frameBytes)
+  return { range: toEntryRange(read), bytes: frames }
 }

@@ -12,7 +12,6 @@ import { blankFrames, frameOverheadBytes, PayloadCursor, rangeOfFrames } from '.
 import { closedError, LogDriver, type LogListener, type PendingWrite } from './log-driver.js'
 import type { KeyRing } from './key-ring.js'
 import { processHost, type LogHost } from './log-host.js'
-import { readBatch } from './log-reader.js'
 import type { LogStatus } from './log-report.js'
 import {
   readLogSettings,
@@ -24,6 +23,7 @@ import {
 import { readStatus } from './log-status.js'
 import { toRecoveredLog } from './recovered.js'
 import type { BlankFrames, FrameBatch, LogWrite, RecoveredLog, ReplicaLog } from './replica-log.js'
+import { ReplicaReader } from './replica-reader.js'
 import { storablePayloadBytes } from './storable-payload.js'
 
 type Done = (error: ClustorError | null) => void
@@ -50,6 +50,7 @@ class NativeReplicaLog implements ReplicaLog {
   readonly #driver: LogDriver
   readonly #settings: LogSettings
   readonly #cache: FrameCache
+  readonly #reader: ReplicaReader
   readonly #cursor = new PayloadCursor()
   /** Writes that wait until the driver is done with a failure. */
   readonly #held: PersistedWrite[] = []
@@ -63,6 +64,7 @@ class NativeReplicaLog implements ReplicaLog {
       (writeBytesMax(settings) - trailerBytes) / storedFactorMax(settings),
     )
     this.#cache = new FrameCache(settings.recentFramesBytesMax)
+    this.#reader = new ReplicaReader(driver, this.#cache)
     this.#lastIndex = recovered.entries.lastIndex
     driver.attach({
       failed: (durableIndex) => {
@@ -113,7 +115,7 @@ class NativeReplicaLog implements ReplicaLog {
       return
     }
     this.#remember(write)
-    const persisted = new PersistedWrite(write, done)
+    const persisted = new PersistedWrite(write, this.#guardReads(write, done))
     if (this.#driver.ready) this.#submit(persisted)
     else this.#held.push(persisted)
   }
@@ -127,11 +129,16 @@ class NativeReplicaLog implements ReplicaLog {
   }
 
   async read(firstIndex: LogIndex, lastIndex: LogIndex, bytesMax: number): Promise<FrameBatch> {
-    return await readBatch(this.#driver, firstIndex, lastIndex, bytesMax)
+    return await this.#reader.read({ firstIndex, lastIndex, bytesMax })
   }
 
   async truncatePrefix(before: LogIndex): Promise<void> {
-    await this.#driver.ask((native) => native.truncatePrefix(before))
+    const resume = this.#reader.suspendReadAhead()
+    try {
+      await this.#driver.ask((native) => native.truncatePrefix(before))
+    } finally {
+      resume()
+    }
   }
 
   listen(listener: LogListener): void {
@@ -167,6 +174,7 @@ class NativeReplicaLog implements ReplicaLog {
 
   async close(): Promise<void> {
     const closing = this.#driver.close()
+    this.#reader.suspendReadAhead()
     for (const write of this.#held.splice(0)) write.settle(closedError())
     await closing
     this.#cache.clear()
@@ -180,6 +188,16 @@ class NativeReplicaLog implements ReplicaLog {
       `payload ${position} has ${bytes} bytes; payloadBytesMax is ${payloadBytesMax}`,
       { fields: { position, bytes, bytesMax: payloadBytesMax } },
     )
+  }
+
+  /** Nothing is read ahead while a truncation is under way, because the disk still shows what it drops. */
+  #guardReads({ truncateFrom }: LogWrite, done: Done): Done {
+    if (truncateFrom === undefined) return done
+    const resume = this.#reader.suspendReadAhead()
+    return (error) => {
+      resume()
+      done(error)
+    }
   }
 
   /** Makes the write visible to `cached`, durable or not. */

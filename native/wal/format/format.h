@@ -136,8 +136,13 @@ bool IsBlockOf(const SegmentHeader& segment, const BlockHeader& header);
 // its lengths and nothing else (docs/reference/wal-format.md, "Block").
 class BlockChecksummer {
  public:
+  BlockChecksummer() = default;
+  // Continues after the rows that led to these lanes().
+  explicit BlockChecksummer(const CrcLanes::State& lanes) : lanes_(lanes) {}
+
   void Add(std::span<const std::byte> bytes);
   uint32_t Value() const;
+  const CrcLanes::State& lanes() const { return lanes_.state(); }
 
  private:
   CrcLanes lanes_;

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <optional>
 #include <span>
+#include <utility>
 
 #include "base/slab.h"
 #include "base/status.h"
@@ -45,6 +46,8 @@ class StoredFrameDecoder {
   // of `stored`. Errors: kCryptoUnavailable and kOutOfMemory when leaves cannot be checked.
   StatusOr<const char*> Decode(StoredForm form, std::span<const std::byte> stored,
                                std::span<const std::byte>* frames);
+  // Gives up the memory that Decode has filled.
+  Slab TakeMemory() { return std::exchange(frames_, Slab()); }
 
  private:
   const char* DecodeAll(StoredForm form, std::span<const std::byte> stored,

@@ -51,17 +51,27 @@ const char* CheckBlock(std::span<const std::byte> bytes, BlockView* block) {
   if (why != nullptr) return why;
   const uint64_t covered = kBlockHeaderBytes + uint64_t{block->header.stored_bytes};
   if (covered + kBlockChecksumBytes > bytes.size()) return "a block is longer than its segment";
-  block->checksum = BlockChecksum(bytes.first(static_cast<size_t>(covered)));
+  block->body = bytes.subspan(kBlockHeaderBytes, block->header.stored_bytes);
+  ChunkChecksummer checksummer;
+  if (covered > kChunkBytesMin) checksummer.Split(block->header, Pieces(block->body));
+  checksummer.Add(bytes.first(static_cast<size_t>(covered)));
+  block->checksum = checksummer.Value();
   if (Load32(bytes.data() + covered) != block->checksum &&
       !IsPlanted(PlantedBug::kSkipBlockChecksum)) {
     return "the checksum of a block does not hold";
   }
-  block->body = bytes.subspan(kBlockHeaderBytes, block->header.stored_bytes);
+  block->chunks = checksummer.chunks();
   block->stored = bytes.first(static_cast<size_t>(covered + kBlockChecksumBytes));
   return nullptr;
 }
 
 StatusOr<const char*> BlockOpener::Open(BlockView* block) {
+  const size_t bytes = cipher_ == nullptr ? 0 : block->header.plaintext_bytes;
+  if (!plaintext_.Grow(bytes)) return OutOfMemory(bytes);
+  return OpenInto(block, plaintext_.mutable_span());
+}
+
+StatusOr<const char*> BlockOpener::OpenInto(BlockView* block, std::span<std::byte> plaintext) {
   block->plaintext = {};
   block->frames = {};
   if (block->header.IsEncrypted() != is_encrypted_) {
@@ -73,16 +83,13 @@ StatusOr<const char*> BlockOpener::Open(BlockView* block) {
   } else if (cipher_ == nullptr) {
     return nullptr;
   } else {
-    StatusOr<const char*> why = Decrypt(block);
+    StatusOr<const char*> why = Decrypt(block, plaintext.first(block->header.plaintext_bytes));
     if (!why.ok() || *why != nullptr) return why;
   }
-  return decoder_.Decode(form_, block->plaintext, &block->frames);
+  return Decode(block->plaintext, &block->frames);
 }
 
-StatusOr<const char*> BlockOpener::Decrypt(BlockView* block) {
-  const size_t bytes = block->header.plaintext_bytes;
-  if (!plaintext_.Grow(bytes)) return OutOfMemory(bytes);
-  const std::span<std::byte> plaintext = plaintext_.mutable_span().first(bytes);
+StatusOr<const char*> BlockOpener::Decrypt(BlockView* block, std::span<std::byte> plaintext) {
   const StatusOr<bool> holds =
       cipher_->Open(block->header, block->stored.first(kBlockHeaderBytes), block->body, plaintext);
   if (!holds.ok()) return holds.status();

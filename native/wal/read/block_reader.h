@@ -8,10 +8,12 @@
 #include <span>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "base/slab.h"
 #include "base/status.h"
 #include "os/env.h"
+#include "wal/format/block_chunks.h"
 #include "wal/format/format.h"
 #include "wal/format/segment_cipher.h"
 #include "wal/format/stored_frames.h"
@@ -27,6 +29,7 @@ struct BlockView {
   std::span<const std::byte> plaintext;  // Frames in their stored form, decrypted; valid as long.
   std::span<const std::byte> frames;     // Binary frames; valid as long.
   std::span<const std::byte> stored;     // The whole block without padding; valid as long.
+  std::vector<BlockChunk> chunks;
 };
 
 enum class BlockOutcome : uint8_t {
@@ -51,9 +54,19 @@ class BlockOpener {
   // Fills in plaintext and frames, valid until the next call. Nullptr when they are what a log
   // writes; else what is wrong with them. Errors: kOutOfMemory.
   StatusOr<const char*> Open(BlockView* block);
+  // As Open, but decrypts into `plaintext`, which may be the memory of block->body.
+  StatusOr<const char*> OpenInto(BlockView* block, std::span<std::byte> plaintext);
+  // The same for stored frames that are not encrypted.
+  StatusOr<const char*> Decode(std::span<const std::byte> stored,
+                               std::span<const std::byte>* frames) {
+    return decoder_.Decode(form_, stored, frames);
+  }
+  // Gives up the memory of the last frames. REQUIRES: their form is not plain.
+  Slab TakeDecoded() { return decoder_.TakeMemory(); }
+  StoredForm form() const { return form_; }
 
  private:
-  StatusOr<const char*> Decrypt(BlockView* block);
+  StatusOr<const char*> Decrypt(BlockView* block, std::span<std::byte> plaintext);
 
   const bool is_encrypted_;
   const StoredForm form_;

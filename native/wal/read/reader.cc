@@ -1,102 +1,155 @@
 #include "wal/read/reader.h"
 
 #include <algorithm>
-#include <cstring>
+#include <optional>
+#include <utility>
 #include <vector>
 
-#include "wal/format/frame.h"
 #include "wal/format/frame_reader.h"
+#include "wal/read/read_output.h"
 #include "wal/read/step_reader.h"
 
 namespace clustor {
 
 namespace {
 
+// Carries out one read.
 class EntryReader {
  public:
-  EntryReader(Env* env, const LogPaths& paths, const KeyHolder* keys, uint64_t bytes_max)
-      : blocks_(env, paths, keys), bytes_max_(bytes_max) {}
+  EntryReader(const void* log, const Catalog& catalog, ResumeCache* cache, StepReader* blocks,
+              ReadOutput* output)
+      : log_(log), catalog_(catalog), cache_(cache), blocks_(blocks), output_(output) {}
 
   Status Run(const std::vector<ReadStep>& steps);
-  FrameRead Take();
 
  private:
-  Status AddFrames(const BlockView& block, const ReadStep& step);
-  Status Add(std::span<const std::byte> frame);
+  Status ReadBlock(const ReadStep& step);
+  Status Resume(const ReadStep& step);
+  Status Fetch(const ReadStep& step, const BlockChunk* chunk);
+  Status AddFrames(const ReadStep& step, std::span<const std::byte>* frames);
+  void Keep(const ReadStep& step, FrameCursor cursor);
+  ResumePoint PointIn(const ReadStep& step) const {
+    return {next_index_, step.offset, step.segment_seq, log_};
+  }
+  bool IsDone(const ReadStep& step) const { return is_full_ || next_index_ > step.last_index; }
+  // Frames that are left although the read goes on were dropped by a truncation.
+  bool HasStoppedIn(std::span<const std::byte> rest) const {
+    return !rest.empty() && (is_full_ || next_index_ > last_index_);
+  }
 
-  StepReader blocks_;
-  const uint64_t bytes_max_;
-  Slab frames_;  // Of which bytes_ are taken.
-  size_t bytes_ = 0;
-  FrameRange range_;
-  bool full_ = false;
+  const void* const log_;
+  const Catalog& catalog_;
+  ResumeCache* const cache_;
+  StepReader* const blocks_;
+  ReadOutput* const output_;
+  uint64_t next_index_ = 0;
+  uint64_t last_index_ = 0;
+  bool is_full_ = false;
+  bool is_successor_ = false;  // An earlier read has stopped where this one begins.
 };
 
 Status EntryReader::Run(const std::vector<ReadStep>& steps) {
+  next_index_ = steps.front().first_index;
+  last_index_ = steps.back().last_index;
+  RETURN_IF_ERROR(Resume(steps.front()));
   for (const ReadStep& step : steps) {
-    if (full_) break;
-    BlockView block;
-    RETURN_IF_ERROR(blocks_.Read(step, &block));
-    RETURN_IF_ERROR(AddFrames(block, step));
+    if (!IsDone(step)) RETURN_IF_ERROR(ReadBlock(step));
   }
   return Status::Ok();
 }
 
-Status EntryReader::AddFrames(const BlockView& block, const ReadStep& step) {
-  FrameReader reader(block.frames);
-  while (!reader.AtEnd()) {
+Status EntryReader::Resume(const ReadStep& step) {
+  std::optional<FrameCursor> cursor = cache_->Take(PointIn(step));
+  is_successor_ = cursor.has_value();
+  if (!cursor || cursor->frames == nullptr) return Status::Ok();
+  std::span<const std::byte> rest = cursor->frames->frames.subspan(cursor->offset);
+  RETURN_IF_ERROR(AddFrames(step, &rest));
+  if (!HasStoppedIn(rest)) return Status::Ok();
+  cursor->offset = cursor->frames->frames.size() - rest.size();
+  Keep(step, std::move(*cursor));
+  return Status::Ok();
+}
+
+Status EntryReader::ReadBlock(const ReadStep& step) {
+  const std::vector<BlockChunk> chunks = catalog_.ChunksOf(step);
+  if (chunks.empty()) RETURN_IF_ERROR(Fetch(step, nullptr));
+  for (size_t i = 0; i < chunks.size() && !IsDone(step); ++i) {
+    const bool is_passed = i + 1 < chunks.size() && chunks[i + 1].first_index <= next_index_;
+    if (!is_passed) RETURN_IF_ERROR(Fetch(step, &chunks[i]));
+  }
+  return IsDone(step) ? Status::Ok() : blocks_->Corrupt(step, "an entry is missing");
+}
+
+// Adds the entries of a chunk, or of the whole block if it is null.
+Status EntryReader::Fetch(const ReadStep& step, const BlockChunk* chunk) {
+  const StatusOr<std::span<const std::byte>> frames = blocks_->ReadFrames(step, chunk);
+  if (!frames.ok()) return frames.status();
+  std::span<const std::byte> rest = *frames;
+  RETURN_IF_ERROR(AddFrames(step, &rest));
+  if (HasStoppedIn(rest)) Keep(step, {blocks_->TakeFrames(), frames->size() - rest.size()});
+  return Status::Ok();
+}
+
+void EntryReader::Keep(const ReadStep& step, FrameCursor cursor) {
+  const Successor successor =
+      is_full_ || is_successor_ ? Successor::kExpected : Successor::kPossible;
+  cache_->Put(PointIn(step), std::move(cursor), successor);
+}
+
+// Leaves in *frames those that follow the last one added.
+Status EntryReader::AddFrames(const ReadStep& step, std::span<const std::byte>* frames) {
+  FrameReader reader(*frames);
+  while (!reader.AtEnd() && !IsDone(step)) {
     FrameView frame;
     const char* why = reader.Next(&frame);
-    if (why != nullptr) return blocks_.Corrupt(step, why);
-    if (frame.is_state() || frame.index() < step.first_index) continue;
-    if (frame.index() > step.last_index) break;
-    const bool first = range_.byte_lengths.empty();
-    full_ = !first && bytes_ + frame.bytes.size() > bytes_max_;
-    if (full_) return Status::Ok();
-    if (first) range_.first_index = frame.index();
-    if (!first && frame.index() != range_.last_index + 1)
-      return blocks_.Corrupt(step, "an entry is missing");
-    range_.last_index = frame.index();
-    range_.byte_lengths.push_back(static_cast<uint32_t>(frame.bytes.size()));
-    AppendRun(&range_.runs, frame.term(), frame.kind(), 1);
-    RETURN_IF_ERROR(Add(frame.bytes));
+    if (why != nullptr) return blocks_->Corrupt(step, why);
+    const bool is_before = frame.is_state() || (output_->empty() && frame.index() < next_index_);
+    if (!is_before) {
+      if (frame.index() != next_index_) return blocks_->Corrupt(step, "an entry is missing");
+      is_full_ = !output_->HasRoomFor(frame.bytes.size());
+      if (is_full_) break;
+      RETURN_IF_ERROR(output_->Add(frame));
+      ++next_index_;
+    }
+    *frames = frames->subspan(frame.bytes.size());
   }
-  if (range_.last_index != step.last_index) return blocks_.Corrupt(step, "an entry is missing");
   return Status::Ok();
-}
-
-Status EntryReader::Add(std::span<const std::byte> frame) {
-  const size_t end = bytes_ + frame.size();
-  // By doubling, so that reading many small entries copies each byte about twice.
-  if (end > frames_.bytes() && !frames_.Grow(std::max(end, 2 * frames_.bytes()))) {
-    return OutOfMemory(end);
-  }
-  std::memcpy(frames_.data() + bytes_, frame.data(), frame.size());
-  bytes_ = end;
-  return Status::Ok();
-}
-
-FrameRead EntryReader::Take() {
-  frames_.Shrink(bytes_);
-  return {std::move(range_), std::move(frames_)};
 }
 
 }  // namespace
 
-StatusOr<FrameRead> ReadEntries(Env* env, const LogPaths& paths, const Catalog& catalog,
-                                const KeyHolder* keys, uint64_t first_index, uint64_t last_index,
-                                uint64_t bytes_max) {
-  StatusOr<std::vector<ReadStep>> steps = catalog.Plan(first_index, last_index, bytes_max);
+StatusOr<FrameRead> LogReader::Read(uint64_t first_index, uint64_t last_index, uint64_t bytes_max,
+                                    std::span<std::byte> memory) {
+  if (is_closed_) return Status(StatusCode::kClosed, "the log is closed");
+  StatusOr<std::vector<ReadStep>> steps = catalog_.Plan(first_index, last_index, bytes_max);
   if (!steps.ok()) return steps.status();
-  EntryReader reader(env, paths, keys, bytes_max);
-  const Status read = reader.Run(*steps);
-  if (read.ok()) return reader.Take();
-  // The segment was removed after planning; its file is gone, or another segment by now.
-  if (catalog.first_index() > first_index) {
-    RETURN_IF_ERROR(catalog.Plan(first_index, last_index, bytes_max).status());
+  StepReader blocks(env_, paths_, keys_);
+  ReadOutput output(bytes_max, memory);
+  const Status read = EntryReader(this, catalog_, cache_, &blocks, &output).Run(*steps);
+  if (is_closed_) cache_->Forget(this);
+  if (read.ok()) {
+    FrameRead result = output.Take();
+    const uint64_t count = result.range.byte_lengths.size();
+    mean_frame_bytes_.store((result.frames.size() + count - 1) / count, std::memory_order_relaxed);
+    return result;
   }
-  RETURN_IF_ERROR(catalog.CheckRetained(steps->front().segment_seq));
+  // The segment was removed after planning; its file is gone, or another segment by now.
+  if (catalog_.first_index() > first_index) {
+    RETURN_IF_ERROR(catalog_.Plan(first_index, last_index, bytes_max).status());
+  }
+  RETURN_IF_ERROR(catalog_.CheckRetained(steps->front().segment_seq));
   return read;
+}
+
+uint64_t LogReader::EstimateBytes(uint64_t entry_count, uint64_t bytes_max) const {
+  const uint64_t frame_bytes = mean_frame_bytes_.load(std::memory_order_relaxed);
+  if (frame_bytes == 0) return 0;
+  return entry_count > bytes_max / frame_bytes ? bytes_max : entry_count * frame_bytes;
+}
+
+void LogReader::Close() {
+  is_closed_ = true;
+  cache_->Forget(this);
 }
 
 }  // namespace clustor

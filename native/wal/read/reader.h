@@ -1,22 +1,51 @@
-// Reads durable entries back from segments.
+// LogReader: reads durable entries back from the segments of one log. Any thread.
+//
+// It needs no lock against the committer: published blocks never change; they only go, with their
+// segment. Reads that continue each other fetch and verify every byte once (resume_cache.h), and a
+// read of a few entries fetches only their chunks of a large block (format/block_chunks.h).
 #pragma once
 
+#include <atomic>
+#include <cstddef>
 #include <cstdint>
+#include <span>
 
 #include "base/status.h"
 #include "crypto/key_ring.h"
 #include "os/env.h"
-#include "wal/format/segment_cipher.h"
+#include "wal/read/resume_cache.h"
 #include "wal/store/catalog.h"
 #include "wal/store/paths.h"
 #include "wal/types.h"
 
 namespace clustor {
 
-// See Log::Read. Needs no lock against the committer: published blocks never change; they only go,
-// with their segment.
-StatusOr<FrameRead> ReadEntries(Env* env, const LogPaths& paths, const Catalog& catalog,
-                                const KeyHolder* keys, uint64_t first_index, uint64_t last_index,
-                                uint64_t bytes_max);
+class LogReader {
+ public:
+  // All outlive the reader.
+  LogReader(Env* env, const LogPaths& paths, const Catalog& catalog, const KeyHolder* keys,
+            ResumeCache* cache)
+      : env_(env), paths_(paths), catalog_(catalog), keys_(keys), cache_(cache) {}
+  ~LogReader() { Close(); }
+  LogReader(const LogReader&) = delete;
+  LogReader& operator=(const LogReader&) = delete;
+
+  // See Log::Read.
+  StatusOr<FrameRead> Read(uint64_t first_index, uint64_t last_index, uint64_t bytes_max,
+                           std::span<std::byte> memory);
+  // See Log::EstimateReadBytes.
+  uint64_t EstimateBytes(uint64_t entry_count, uint64_t bytes_max) const;
+  // Drops the frames that were kept for later reads, which fail with kClosed.
+  void Close();
+
+ private:
+  Env* const env_;
+  const LogPaths& paths_;
+  const Catalog& catalog_;
+  const KeyHolder* const keys_;
+  ResumeCache* const cache_;
+  std::atomic<bool> is_closed_{false};
+  std::atomic<uint64_t> mean_frame_bytes_{0};  // Of the latest read; relaxed, as it is only a hint.
+};
 
 }  // namespace clustor

@@ -1,26 +1,74 @@
 #include "wal/read/step_reader.h"
 
+#include <algorithm>
 #include <array>
 #include <string>
 #include <utility>
 
+#include "base/coding.h"
+
 namespace clustor {
 
 Status StepReader::Read(const ReadStep& step, BlockView* block) {
-  RETURN_IF_ERROR(OpenSegment(step));
-  if (!block_bytes_.Grow(step.bytes)) return OutOfMemory(step.bytes);
-  const std::span<std::byte> bytes = block_bytes_.mutable_span().first(step.bytes);
-  const StatusOr<size_t> got = file_->ReadAt(step.offset, bytes);
-  if (!got.ok()) return got.status();
-  if (*got < step.bytes) return Corrupt(step, "the file ends early");
-  const char* why = CheckBlock(bytes, block);
+  const StatusOr<std::span<std::byte>> bytes = ReadBytes(step, 0, step.bytes);
+  if (!bytes.ok()) return bytes.status();
+  const char* why = CheckBlock(*bytes, block);
   if (why != nullptr) return Corrupt(step, why);
   if (block->header.segment_seq != step.segment_seq) {
     return Corrupt(step, "the block belongs to another segment");
   }
-  const StatusOr<const char*> content = opener_->Open(block);
+  const StatusOr<const char*> content = opener_->OpenInto(block, bytes->subspan(kBlockHeaderBytes));
   if (!content.ok()) return content.status();
   return *content == nullptr ? Status::Ok() : Corrupt(step, *content);
+}
+
+StatusOr<std::span<const std::byte>> StepReader::ReadFrames(const ReadStep& step,
+                                                            const BlockChunk* chunk) {
+  if (chunk != nullptr) {
+    RETURN_IF_ERROR(ReadChunk(step, *chunk));
+  } else {
+    BlockView block;
+    RETURN_IF_ERROR(Read(step, &block));
+    frames_ = block.frames;
+  }
+  return frames_;
+}
+
+std::shared_ptr<const VerifiedFrames> StepReader::TakeFrames() {
+  Slab memory =
+      opener_->form().IsPlain() ? std::exchange(block_bytes_, Slab()) : opener_->TakeDecoded();
+  return std::make_shared<VerifiedFrames>(VerifiedFrames{std::move(memory), frames_, file_offset_});
+}
+
+Status StepReader::ReadChunk(const ReadStep& step, const BlockChunk& chunk) {
+  // The checksum that is stored behind the last chunk is read and compared with it.
+  const bool is_last = chunk.end + kBlockChecksumBytes == step.bytes;
+  const StatusOr<std::span<std::byte>> bytes =
+      ReadBytes(step, chunk.read_offset(), is_last ? step.bytes : chunk.end);
+  if (!bytes.ok()) return bytes.status();
+  const std::span<const std::byte> covered = bytes->first(chunk.end - chunk.read_offset());
+  if (!ChunkVerifies(chunk, covered) ||
+      (is_last && Load32(bytes->data() + covered.size()) != chunk.checksum)) {
+    return Corrupt(step, "the checksum of a block does not hold");
+  }
+  const size_t frames_begin = std::max<size_t>(chunk.begin, kBlockHeaderBytes);
+  const StatusOr<const char*> content =
+      opener_->Decode(covered.subspan(frames_begin - chunk.read_offset()), &frames_);
+  if (!content.ok()) return content.status();
+  return *content == nullptr ? Status::Ok() : Corrupt(step, *content);
+}
+
+// begin and end are positions in the block.
+StatusOr<std::span<std::byte>> StepReader::ReadBytes(const ReadStep& step, uint32_t begin,
+                                                     uint32_t end) {
+  RETURN_IF_ERROR(OpenSegment(step));
+  if (!block_bytes_.Grow(end - begin)) return OutOfMemory(end - begin);
+  const std::span<std::byte> bytes = block_bytes_.mutable_span().first(end - begin);
+  file_offset_ = step.offset + begin;
+  const StatusOr<size_t> got = file_->ReadAt(file_offset_, bytes);
+  if (!got.ok()) return got.status();
+  if (*got < bytes.size()) return Corrupt(step, "the file ends early");
+  return bytes;
 }
 
 Status StepReader::Corrupt(const ReadStep& step, const char* why) const {

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <span>
 
 #include "base/slab.h"
 #include "base/status.h"
@@ -15,6 +16,13 @@
 
 namespace clustor {
 
+// The binary frames of a block or a chunk whose checksum holds, with their memory.
+struct VerifiedFrames {
+  Slab memory;
+  std::span<const std::byte> frames;
+  uint64_t file_offset = 0;  // Where they were read in their segment.
+};
+
 class StepReader {
  public:
   // All outlive the reader. Null keys: for logs without encryption.
@@ -25,10 +33,16 @@ class StepReader {
   // the next call. Errors: kLogCorrupt with place and indexes; failed reads, kIo with ENOENT when
   // the segment is gone; kKeyUnknownEpoch, kKeyWrong, kCryptoUnavailable, kOutOfMemory.
   Status Read(const ReadStep& step, BlockView* block);
+  // As Read, for the frames of one chunk of the block, or of all of it if chunk is null.
+  StatusOr<std::span<const std::byte>> ReadFrames(const ReadStep& step, const BlockChunk* chunk);
+  // Gives up the frames of the last ReadFrames. REQUIRES: it succeeded.
+  std::shared_ptr<const VerifiedFrames> TakeFrames();
   // That the entries of a step no longer verify.
   Status Corrupt(const ReadStep& step, const char* why) const;
 
  private:
+  Status ReadChunk(const ReadStep& step, const BlockChunk& chunk);
+  StatusOr<std::span<std::byte>> ReadBytes(const ReadStep& step, uint32_t begin, uint32_t end);
   Status OpenSegment(const ReadStep& step);
   Status MakeOpener(const ReadStep& step);
 
@@ -38,6 +52,8 @@ class StepReader {
   std::unique_ptr<File> file_;
   uint64_t open_segment_ = 0;
   Slab block_bytes_;
+  uint64_t file_offset_ = 0;           // Of block_bytes_.
+  std::span<const std::byte> frames_;  // Of the last ReadFrames.
   std::optional<BlockOpener> opener_;  // Of the open segment.
 };
 

@@ -42,6 +42,7 @@ SegmentScan SegmentScanner::Run() {
   scan_.read = Read();
   Progress(scan_.file_bytes);
   scan_.spans.shrink_to_fit();
+  scan_.chunks.shrink_to_fit();
   scan_.log.byte_lengths.shrink_to_fit();
   return std::move(scan_);
 }
@@ -174,6 +175,7 @@ const char* SegmentScanner::ApplyBlock(const BlockView& block) {
   if (header.entry_count > 0) {
     scan_.spans.push_back({header.first_index, static_cast<uint32_t>(block.offset / 512),
                            static_cast<uint32_t>(block.stored.size())});
+    AppendChunks(block.chunks, block.offset, &scan_.chunks);
   }
   if (scan_.mac != nullptr) {
     scan_.mac->Stage(Pieces(block.plaintext), block.offset);

@@ -78,6 +78,7 @@ struct SegmentScan {
 
   ReplayedLog log;               // From the base index; reaches below it when it truncates.
   std::vector<BlockSpan> spans;  // Of blocks with entries that the segment leaves alive.
+  std::vector<BlockChunk> chunks;
 
   uint64_t bytes_read = 0;
   uint64_t blocks = 0;

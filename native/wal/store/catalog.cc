@@ -62,9 +62,11 @@ Status Catalog::CheckRetained(uint64_t segment_seq) const {
                 "segment " + std::to_string(segment_seq) + " was removed while it was being read");
 }
 
-void Catalog::AddBlock(const BlockSpan& block, uint64_t last_index) {
+void Catalog::AddBlock(const BlockSpan& block, uint64_t last_index,
+                       std::span<const BlockChunk> chunks) {
   const MutexLock lock(&mutex_);
   segments_.back().blocks.push_back(block);
+  AppendChunks(chunks, block.offset(), &segments_.back().chunks);
   last_index_ = last_index;
 }
 
@@ -145,6 +147,17 @@ StatusOr<std::vector<ReadStep>> Catalog::Plan(uint64_t first_index, uint64_t las
     }
   }
   return steps;
+}
+
+std::vector<BlockChunk> Catalog::ChunksOf(const ReadStep& step) const {
+  if (step.bytes <= kChunkBytesMin) return {};
+  const MutexLock lock(&mutex_);
+  for (const SegmentSpans& segment : segments_) {
+    if (segment.segment_seq != step.segment_seq) continue;
+    const std::span<const BlockChunk> chunks = ChunksOfBlock(segment.chunks, step.offset);
+    return {chunks.begin(), chunks.end()};
+  }
+  return {};
 }
 
 SegmentPlan Catalog::PlanWhole(size_t segment) const {

@@ -6,11 +6,13 @@
 #include <deque>
 #include <map>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
 #include "base/status.h"
 #include "os/mutex.h"
+#include "wal/format/block_chunks.h"
 #include "wal/format/format.h"
 
 namespace clustor {
@@ -31,6 +33,7 @@ struct SegmentSpans {
   uint32_t dek_epoch = 0;
   uint32_t mac_epoch = 0;
   std::vector<BlockSpan> blocks;
+  std::vector<BlockChunk> chunks = {};  // Of its large blocks, live or not, in their order.
 };
 
 // Epoch 0 stands for the segments without: which segment is the oldest such one, by epoch.
@@ -77,7 +80,8 @@ class Catalog {
   void AddSegment(const SegmentHeader& header) EXCLUDES(mutex_);
   // Publishes entries of the tail segment. REQUIRES: first_index is last_index() + 1 or below (a
   // truncation comes first).
-  void AddBlock(const BlockSpan& block, uint64_t last_index) EXCLUDES(mutex_);
+  void AddBlock(const BlockSpan& block, uint64_t last_index, std::span<const BlockChunk> chunks)
+      EXCLUDES(mutex_);
   // Entries at and above from are gone.
   void TruncateSuffix(uint64_t from) EXCLUDES(mutex_);
 
@@ -93,6 +97,8 @@ class Catalog {
   // Errors: kIndexCompacted, kIndexOutOfRange, kInvalidArgument.
   StatusOr<std::vector<ReadStep>> Plan(uint64_t first_index, uint64_t last_index,
                                        uint64_t bytes_max) const EXCLUDES(mutex_);
+  // The chunks of the block of a step; none if it must be read whole.
+  std::vector<BlockChunk> ChunksOf(const ReadStep& step) const EXCLUDES(mutex_);
 
   // The whole segment that holds the entry. Errors: kIndexCompacted, kIndexOutOfRange.
   StatusOr<SegmentPlan> PlanSegmentOf(uint64_t index) const EXCLUDES(mutex_);

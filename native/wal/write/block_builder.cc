@@ -137,6 +137,7 @@ StatusOr<BuiltBlock> BlockBuilder::Build(const GroupPlan& plan, const BlockPlace
     RETURN_IF_ERROR(sealer->Seal(built.header, encoded, {block + kBlockHeaderBytes, at}, at));
     at += kBlockTagBytes;
   }
+  built.checksummer.Split(built.header, frames);
   built.checksum_place = at;
   built.unpadded_bytes = BlockBytes(built.header.stored_bytes, 1);
   const uint64_t padding_bytes =

@@ -9,6 +9,7 @@
 
 #include "base/pieces.h"
 #include "base/status.h"
+#include "wal/format/block_chunks.h"
 #include "wal/format/format.h"
 #include "wal/format/stored_frames.h"
 #include "wal/write/block_sealer.h"
@@ -31,7 +32,7 @@ struct BuiltBlock {
   // Covers the rest and writes the checksum to its place: then the bytes are those of the block.
   void Complete();
 
-  BlockChecksummer checksummer;
+  ChunkChecksummer checksummer;
   uint64_t checksummed_bytes = 0;
   std::byte* checksum_place = nullptr;
 };

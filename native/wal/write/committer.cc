@@ -248,7 +248,7 @@ void Committer::Publish(const GroupPlan& plan, const BuiltBlock& block) {
     shortage_ = Status::Ok();
     catalog_.AddBlock({plan.first_index, static_cast<uint32_t>(tail_.offset() / 512),
                        static_cast<uint32_t>(block.unpadded_bytes)},
-                      plan.last_index);
+                      plan.last_index, block.checksummer.chunks());
   }
   ++chain_.block;
   chain_.checksum = block.checksum;
