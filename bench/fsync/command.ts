@@ -3,6 +3,7 @@ import type { Command } from 'commander'
 import { Option } from 'commander'
 import { ClustorError } from '../../src/base/errors.js'
 import type { CommandContext } from '../../src/cli/context.js'
+import { exitCodes } from '../../src/cli/exit-codes.js'
 import { readDuration, readPositive } from '../../src/cli/flags.js'
 import { optionTable } from '../../src/config/options.js'
 import type { BenchFlags } from '../flags.js'
@@ -17,6 +18,7 @@ interface FsyncFlags extends BenchFlags {
   readonly seconds: number
   readonly operations?: number
   readonly electionTimeout: number
+  readonly check?: true
   readonly html?: string
 }
 
@@ -40,6 +42,7 @@ export function addBenchFsync(bench: Command, context: CommandContext): void {
         .argParser(readDuration)
         .default(timeoutMs, `${timeoutMs}ms`),
     )
+    .option('--check', 'exit with 1 unless the verdict is good')
     .option('--html <file>', 'also write an HTML report', readPagePath)
   addBenchFlags(command, 5).action(async (flags: FsyncFlags) => {
     const { payload: payloadBytes, rounds, operations = null } = flags
@@ -57,6 +60,7 @@ export function addBenchFsync(bench: Command, context: CommandContext): void {
     })
     // The figures are printed first, so that a page that cannot be written does not cost the measurement.
     printReport(report, formatFsyncReport, flags, context)
+    if (flags.check && report.verdict.rating !== 'good') context.exitCode = exitCodes.failed
     if (flags.html !== undefined) await writeFile(flags.html, formatFsyncPage(report))
   })
 }
