@@ -10,6 +10,7 @@
 
 #include "pages/scratch_file.h"
 #include "sqlite/activity.h"
+#include "sqlite/system_file.h"
 
 namespace clustor {
 namespace {
@@ -206,41 +207,6 @@ constexpr sqlite3_io_methods kOmittedMethods = [] {
   return methods;
 }();
 
-// A temporary file of the driver's VFS, which chooses its directory.
-class SystemFile final : public File {
- public:
-  explicit SystemFile(const sqlite3_vfs& system)
-      : memory_(static_cast<size_t>(system.szOsFile) / sizeof(std::max_align_t) + 1) {}
-  ~SystemFile() override {
-    if (get()->pMethods != nullptr) get()->pMethods->xClose(get());
-  }
-
-  sqlite3_file* get() { return reinterpret_cast<sqlite3_file*>(memory_.data()); }
-
-  Status WriteAt(uint64_t offset, std::span<const std::byte> bytes) override {
-    return StatusOf(get()->pMethods->xWrite(get(), bytes.data(), static_cast<int>(bytes.size()),
-                                            static_cast<sqlite3_int64>(offset)));
-  }
-  StatusOr<size_t> ReadAt(uint64_t offset, std::span<std::byte> into) override {
-    RETURN_IF_ERROR(StatusOf(get()->pMethods->xRead(
-        get(), into.data(), static_cast<int>(into.size()), static_cast<sqlite3_int64>(offset))));
-    return into.size();
-  }
-  // A BlockFile needs none of these.
-  Status SyncData() override { return StatusOf(SQLITE_MISUSE); }
-  Status Allocate(uint64_t) override { return StatusOf(SQLITE_MISUSE); }
-  StatusOr<uint64_t> Bytes() override { return StatusOf(SQLITE_MISUSE); }
-
- private:
-  static Status StatusOf(int result) {
-    if (result == SQLITE_OK) return Status::Ok();
-    return Status(result == SQLITE_FULL ? StatusCode::kDiskFull : StatusCode::kIo,
-                  "a temporary file of SQLite has failed");
-  }
-
-  std::vector<std::max_align_t> memory_;
-};
-
 }  // namespace
 
 int OpenPagedFile(SqliteApi api, sqlite3_file* file, std::shared_ptr<PageStore> store,
@@ -261,8 +227,8 @@ int OpenJournalBeside(sqlite3_file* file, const std::shared_ptr<PageStore>& stor
 
 int OpenSecretFile(sqlite3_vfs* system, sqlite3_file* file, int flags) {
   file->pMethods = nullptr;
-  auto plain = std::make_unique<SystemFile>(*system);
-  const int result = system->xOpen(system, nullptr, plain->get(), flags, nullptr);
+  auto plain = std::make_unique<SystemFile>(system);
+  const int result = plain->Open(flags);
   if (result != SQLITE_OK) return result;
   const StatusOr<std::shared_ptr<BlockFile>> blocks =
       BlockFile::Create(PosixEnv(), std::move(plain), Secrecy::kEncrypted);
