@@ -27,7 +27,8 @@ int Open(sqlite3_vfs* vfs, const char* name, sqlite3_file* file, int flags, int*
   if (granted_flags != nullptr) *granted_flags = flags;
   const ConnectionScope* const scope = ConnectionScope::Current();
   if (name == nullptr) {
-    if (IsAnyEncryptedFileOpen()) return OpenSecretFile(library.system_vfs, file, flags);
+    if (TemporaryFileEncryption::IsRequired())
+      return OpenSecretFile(library.system_vfs, file, flags);
   } else if ((flags & SQLITE_OPEN_MAIN_JOURNAL) != 0) {
     sqlite3_file* const database = library.api->database_file_object(name);
     if (IsPagedFile(database)) return OpenJournalFile(file, database);

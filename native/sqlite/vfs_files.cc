@@ -35,15 +35,13 @@ std::atomic<int> encrypted_file_count{0};
 struct PagedFile {
   PagedFile(SqliteApi its_api, std::shared_ptr<PageStore> its_store, const char* its_name)
       : api(its_api), store(std::move(its_store)), side_files(its_name) {
-    if (store->secrecy() == Secrecy::kEncrypted) encrypted_file_count.fetch_add(1);
-  }
-  ~PagedFile() {
-    if (store->secrecy() == Secrecy::kEncrypted) encrypted_file_count.fetch_sub(1);
+    if (store->secrecy() == Secrecy::kEncrypted) encryption.emplace();
   }
 
   const SqliteApi api;
   const std::shared_ptr<PageStore> store;
   const HiddenSideFiles side_files;
+  std::optional<TemporaryFileEncryption> encryption;
   PageStore::View::Kind view_kind = PageStore::View::Kind::kCommitted;
   // Present while SQLite holds a lock.
   std::optional<PageStore::View> view;
@@ -281,7 +279,13 @@ bool IsHiddenName(const char* name) {
   return open.names.contains(whole.substr(0, dash));
 }
 
-bool IsAnyEncryptedFileOpen() { return encrypted_file_count.load(std::memory_order_relaxed) > 0; }
+bool TemporaryFileEncryption::IsRequired() {
+  return encrypted_file_count.load(std::memory_order_relaxed) > 0;
+}
+
+TemporaryFileEncryption::TemporaryFileEncryption() { encrypted_file_count.fetch_add(1); }
+
+TemporaryFileEncryption::~TemporaryFileEncryption() { encrypted_file_count.fetch_sub(1); }
 
 uint64_t FullDiskCount() { return full_disk_count; }
 

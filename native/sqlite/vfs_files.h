@@ -24,6 +24,18 @@ class HiddenSideFiles {
   const std::string database_name_;
 };
 
+// While one exists, every new temporary file is encrypted. SQLite does not say which database a
+// temporary file is for.
+class TemporaryFileEncryption {
+ public:
+  static bool IsRequired();
+
+  TemporaryFileEncryption();
+  ~TemporaryFileEncryption();
+  TemporaryFileEncryption(const TemporaryFileEncryption&) = delete;
+  TemporaryFileEncryption& operator=(const TemporaryFileEncryption&) = delete;
+};
+
 // These return a result code of SQLite, and initialize the file if that is SQLITE_OK.
 int OpenPagedFile(SqliteApi api, sqlite3_file* file, std::shared_ptr<PageStore> store,
                   const char* name);
@@ -45,8 +57,6 @@ using WrittenPages = std::map<int64_t, std::vector<std::byte>>;
 void RecordWrites(sqlite3_file* file, WrittenPages* pages);
 // See HiddenSideFiles.
 bool IsHiddenName(const char* name);
-// SQLite does not say which database a temporary file is for.
-bool IsAnyEncryptedFileOpen();
 // How many writes of the calling thread have found no room. SQLite gives the same result code when
 // a table has no row id left.
 uint64_t FullDiskCount();

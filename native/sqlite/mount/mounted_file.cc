@@ -1,5 +1,6 @@
 #include "sqlite/mount/mounted_file.h"
 
+#include <optional>
 #include <utility>
 
 #include "sqlite/mount/driver_call.h"
@@ -22,6 +23,9 @@ struct MountedFile {
   MountedPages pages;
   // Null if the file is attached to another database.
   sqlite3* database = nullptr;
+  // Present from the first read of encrypted pages. The connection keeps their rows even while the
+  // node has no file open.
+  std::optional<TemporaryFileEncryption> encryption = std::nullopt;
 };
 
 MountedPages& PagesOf(sqlite3_file* file) { return StateOf<MountedFile>(file).pages; }
@@ -60,8 +64,12 @@ int LockMounted(sqlite3_file* handle, int level) {
         SQLITE_CANTOPEN,
         "a mounted database cannot be attached; open it, and attach the other file");
   }
-  return level == SQLITE_LOCK_SHARED ? file.pages.BeginRead(FirstStepOf(file))
-                                     : file.pages.BeginWrite();
+  if (level != SQLITE_LOCK_SHARED) return file.pages.BeginWrite();
+  const int result = file.pages.BeginRead(FirstStepOf(file));
+  if (result != SQLITE_OK) return result;
+  const bool is_encrypted = file.pages.store()->secrecy() == Secrecy::kEncrypted;
+  if (is_encrypted && !file.encryption) file.encryption.emplace();
+  return SQLITE_OK;
 }
 
 int UnlockMounted(sqlite3_file* handle, int level) {
