@@ -31,7 +31,8 @@ const versionedFiles = ['native/os/posix_library.cc', 'native/os/posix_thread.cc
  *  replaces the others. */
 const compiledAlone = /\/(compat|windows_\w+|posix_env|posix_thread|addon|committer_pools|executor)\.cc$/
 
-main()
+module.exports = { gypEnvironment }
+if (require.main === module) main()
 
 async function main() {
   if (process.argv.includes('--check-tools')) return requireTools()
@@ -257,8 +258,9 @@ async function build(force) {
 /** @returns {Promise<boolean>} whether it succeeded; the tools' output is in the log */
 async function compile() {
   fs.writeFileSync(logPath, '')
-  const gyp = (...words) => [nodeGypPath(), ...words, '--loglevel', 'warn', ...headerOptions()]
-  if (!(await runLogged(process.execPath, gyp('configure')))) return false
+  const gyp = (...words) => [nodeGypPath(), ...words, '--loglevel', 'warn']
+  const variables = gypEnvironment(packageRoot, 'build')
+  if (!(await runLogged(process.execPath, gyp('configure'), variables))) return false
   const CXXFLAGS = [process.env.CXXFLAGS, await precompileHeader()].join(' ')
   const total = translationUnits().size
   let quarters = 0
@@ -269,7 +271,7 @@ async function compile() {
     console.log(`clustor: compiling part ${started} of ${total} of the addon`)
   }, 1_000)
   const words = gyp('build', '--jobs', String(os.availableParallelism()))
-  const isBuilt = await runLogged(process.execPath, words, { CXXFLAGS }).finally(() => clearInterval(progress))
+  const isBuilt = await runLogged(process.execPath, words, { ...variables, CXXFLAGS }).finally(() => clearInterval(progress))
   // If an edit did not affect this platform, make leaves the binary alone, and it would look outdated for good.
   if (isBuilt) fs.utimesSync(addonPath, new Date(), new Date())
   return isBuilt
@@ -324,9 +326,29 @@ function nodeGypPath() {
   }
 }
 
-/** node-gyp downloads headers unless it is told where they are; most installations carry them beside node. */
-function headerOptions() {
-  const prefix = path.resolve(process.execPath, '..', '..')
-  const headers = path.join(prefix, 'include', 'node', 'node_api.h')
-  return fs.existsSync(headers) ? ['--nodedir', prefix] : []
+/**
+ * The variables with which node-gyp compiles without a download, whatever characters the paths of Node.js and of the temporary
+ * directory have. gyp and gcc write paths into makefiles without quoting them, so they must see only relative ones.
+ * @param {string} project the folder of a binding.gyp
+ * @param {string} linkFolder where a link to the headers of Node.js may be made, relative to `project`
+ * @returns {Record<string, string>}
+ */
+function gypEnvironment(project, linkFolder) {
+  // The rule that regenerates the makefile names files of Node.js and of node-gyp. Every build configures first, so none needs it.
+  const variables = { GYP_GENERATOR_FLAGS: `${process.env.GYP_GENERATOR_FLAGS ?? ''} auto_regeneration=0` }
+  // gcc's link-time optimization writes a makefile that names its temporary files. This puts them in build/, where make runs.
+  if (process.platform === 'linux') variables.TMPDIR = '.'
+  // node-gyp downloads headers unless it is told where they are; most installations carry them beside node, and npm may be
+  // configured with another folder.
+  const name = ['npm_config_nodedir', 'NPM_CONFIG_NODEDIR'].find((each) => process.env[each])
+  const prefix = name === undefined ? path.resolve(process.execPath, '..', '..') : process.env[name]
+  const headers = path.resolve(project, prefix, 'include', 'node')
+  if (!fs.existsSync(path.join(headers, 'node_api.h'))) return variables
+  // The version in the name changes the compiler's flags, so make compiles again for another Node.js.
+  const nodedir = path.join(linkFolder, `node-${process.versions.node}`)
+  const link = path.join(project, nodedir, 'include', 'node')
+  fs.mkdirSync(path.dirname(link), { recursive: true })
+  fs.rmSync(link, { recursive: true, force: true })
+  fs.symlinkSync(headers, link, 'junction')
+  return { ...variables, [name ?? 'npm_config_nodedir']: nodedir }
 }

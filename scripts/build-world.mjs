@@ -42,6 +42,8 @@ function link() {
     .map((file) => `#include "${path.relative(path.join(packageRoot, 'native'), file)}"\n`)
   writeFileSync(`${unfinished}.cc`, includes.join(''))
   process.once('exit', () => rmSync(`${unfinished}.cc`))
+  // gcc names its temporary files in a makefile, without quotes, so their path must have no special characters.
+  if (hasGcc()) process.env.TMPDIR = 'build'
   run(compiler, [
     ...launcherArguments,
     // The flags of native/clustor.gypi that affect inline functions.
