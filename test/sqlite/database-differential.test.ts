@@ -8,14 +8,17 @@ import { SeededRandom } from '../../src/base/random.js'
 import { Client } from '../../src/client.js'
 import { defineDatabase, libsql, sqlClient } from '../../src/sqlite.js'
 import { TestCluster } from '../../src/testing.js'
+import type { TestClusterOptions } from '../../src/testing.js'
 import { connectSimulated, interruptSql } from '../sim/world/runtime/sqlite.js'
 import { testNeeding } from '../support/needs.js'
 import { CallMaker, listStatistics, schemaOf, withFunctions } from './differential/calls.js'
 import type { Call } from './differential/calls.js'
 import { differences } from './differential/differences.js'
+import { largeCalls } from './differential/large-calls.js'
 import { ClientSubject, HranaSubject, PlainSubject } from './differential/subjects.js'
 import type { Subject } from './differential/subjects.js'
 import { hasDriver, neededDriver } from './fixtures/driver.js'
+import { newKeys, smallCaches } from './fixtures/large-rows.js'
 
 type Handle = Parameters<typeof sqlClient>[0]
 
@@ -47,13 +50,17 @@ const app = defineDatabase({
   connect(file) {
     const connection = withFunctions(connectSimulated(file))
     connection.function('time_out', { deterministic: false, varargs: false }, interruptSql)
+    connection.exec(smallCaches)
     return connection
   },
 })
 
 /** The handles of a follower, of a remote client and of the leader. */
-async function start(t: ExecutionContext): Promise<[Handle, Handle, Handle]> {
-  const cluster = await TestCluster.start({ machines: { app } })
+async function start(
+  t: ExecutionContext,
+  options: TestClusterOptions = {},
+): Promise<[Handle, Handle, Handle]> {
+  const cluster = await TestCluster.start({ machines: { app }, ...options })
   t.teardown(() => cluster.remove())
   const on = (name: string): Promise<Handle> => cluster.node(name).replicate('default', app)
   await on('n1')
@@ -161,6 +168,20 @@ for (let from = firstSeed; from <= lastSeed; from += seedsPerCluster) {
     t.is(failures.length, 0, failures.join('\n\n'))
   })
 }
+
+test('with keys, a library gets the rows and errors of plain SQLite on data that exceeds the caches', async (t) => {
+  const handles = await start(t, { keys: newKeys() })
+  const subject = new HranaSubject(libsql(handles[firstSeed % handles.length]!), {
+    keepsStream: true,
+  })
+  const plain = new PlainSubject()
+  t.teardown(() => plain.close())
+  await plain.run(execute('PRAGMA temp_store = MEMORY'))
+
+  for (const call of largeCalls(new SeededRandom(firstSeed)))
+    t.deepEqual(await subject.run(call), await plain.run(call), call.statements[0]!.sql)
+  t.is(await runSeed(firstSeed, handles), null)
+})
 
 test('the manual lists exactly the known differences, and their examples differ', async (t) => {
   const [handle] = await start(t)

@@ -10,6 +10,7 @@ import { encodeTask } from '../../src/database/tasks/task-entry.js'
 import { syncState } from '../../src/index.js'
 import type { TypedMachine } from '../../src/machine/runtime/typed-machine.js'
 import type { FileFormat } from '../../src/machine/storage/file-host.js'
+import { temporaryName } from './fixtures/plaintext-watch.js'
 import { defineDatabase } from '../../src/sqlite.js'
 import type { SqliteConnection } from '../../src/sqlite.js'
 import { SmallDisk } from '../cluster/small-disk.js'
@@ -213,7 +214,7 @@ testOn(['pages', 'statements'], onLinux)(
       for (const descriptor of readdirSync('/proc/self/fd').map((fd) => `/proc/self/fd/${fd}`)) {
         try {
           const name = readlinkSync(descriptor)
-          if (!name.includes(directory) && !name.includes('etilqs_')) continue
+          if (!name.includes(directory) && !temporaryName.test(name)) continue
           if (readFileSync(descriptor).includes('hush-hush')) readable.add(name)
           if (name.endsWith('(deleted)')) temporaryCount += 1
         } catch {

@@ -8,8 +8,10 @@ import { clustor, untilOutput } from '../cluster/command.js'
 import { testNeeding } from '../support/needs.js'
 import type * as Differential from './differential/mounts.js'
 import { hasBuiltInDriver, hasDriver, neededDriver } from './fixtures/driver.js'
+import { createLarge, fillLarge, smallCaches } from './fixtures/large-rows.js'
 import type { App } from './fixtures/mounted-app.js'
 import { MountedCluster, registerUrl } from './fixtures/mounted-cluster.js'
+import { canWatch, PlaintextWatch } from './fixtures/plaintext-watch.js'
 
 let cluster: MountedCluster
 const inApp = <Result, Input>(code: (app: App, input: Input) => Result, input?: Input) =>
@@ -25,6 +27,16 @@ function test(title: string, body: (t: ExecutionContext) => Promise<void>): void
     await body(t)
   }
   testNeeding(neededDriver, hasDriver, title, onEmptyTable, ava.serial)
+}
+
+/** Also checks that the body has exceeded SQLite's caches, and that no file of the application had a readable row. */
+function testWatched(title: string, body: (t: ExecutionContext) => Promise<void>): void {
+  const watched = async (t: ExecutionContext): Promise<void> => {
+    using watch = await PlaintextWatch.start([cluster.process('n1').child.pid!], cluster.directory)
+    await body(t)
+    t.deepEqual(await watch.stop(), { readable: [], hasSpilled: true })
+  }
+  testNeeding('Linux', canWatch, title, watched, test)
 }
 
 ava.before(async () => {
@@ -342,6 +354,19 @@ test('random SQL gives the rows and errors of plain SQLite', async (t) => {
   t.deepEqual(differences, [])
 })
 
+testWatched('large sorts, temporary tables, savepoints and VACUUM are as in a file', async (t) => {
+  const seed = Number.parseInt(process.env['SQL_SEEDS'] ?? '1')
+
+  const difference = await inApp(async ({ url }, given: number) => {
+    const { compareLargeWithPlain } = (await import(
+      new URL('../differential/mounts.js', url).href
+    )) as typeof Differential
+    return compareLargeWithPlain('app.db', given)
+  }, seed)
+
+  t.is(difference, null)
+})
+
 test('a node that drains waits for the transaction of its mount', async (t) => {
   const seen = await inApp(async ({ db, node, column, handle }) => {
     const shop = await handle()
@@ -418,3 +443,29 @@ test("after the node's thread has died no half transaction is stored, and connec
     programs.map(({ steps }) => [replaced, ...steps.map(([, outcome]) => outcome), ok]),
   )
 })
+
+testNeeding(
+  `Linux, and ${neededDriver}`,
+  canWatch && hasDriver,
+  "a connection's temporary files stay encrypted while the node has no file open",
+  async (t) => {
+    const own = new MountedCluster(await MountedCluster.prepare({ names: ['n1'] }))
+    t.teardown(() => own.remove())
+    await own.startInCode('n1', { keysFile: cluster.path('keys.json') })
+    using watch = await PlaintextWatch.start([own.process('n1').child.pid!])
+
+    await own.run(
+      'n1',
+      async ({ db, node }, [setUp, fill]: string[]) => {
+        db.exec(setUp!)
+        const filling = db.prepare(fill!)
+        await node.close()
+        filling.run()
+      },
+      [`${smallCaches}; ${createLarge.replace('TABLE', 'TEMP TABLE')}`, fillLarge()],
+    )
+
+    t.deepEqual(await watch.stop(), { readable: [], hasSpilled: true })
+  },
+  ava.serial,
+)

@@ -3,8 +3,10 @@ import { isDeepStrictEqual } from 'node:util'
 
 import { SeededRandom } from '../../../src/base/random.js'
 import { connect } from '../fixtures/driver.js'
+import { smallCaches } from '../fixtures/large-rows.js'
 import { CallMaker, schemaOf } from './calls.js'
 import type { Call } from './calls.js'
+import { largeCalls } from './large-calls.js'
 import { PlainSubject } from './subjects.js'
 
 const callsPerSeed = 40
@@ -17,20 +19,41 @@ export async function compareWithPlain(path: string, seeds: string): Promise<str
   const [first = 1, last = first] = seeds.split('-').map(Number)
   const differences: string[] = []
   for (let seed = first; seed <= last; seed++) {
-    dropEverything(path)
-    const [plain, mounted] = [new PlainSubject(), new PlainSubject(path)]
-    for (const call of callsOf(seed, plain)) {
+    const plain = new PlainSubject()
+    const difference = await firstDifference(path, plain, callsOf(seed, plain))
+    if (difference !== null) differences.push(JSON.stringify({ seed, ...difference }))
+  }
+  return differences
+}
+
+/** @returns the first difference on data that exceeds the caches, or null. */
+export async function compareLargeWithPlain(path: string, seed: number): Promise<object | null> {
+  const plain = new PlainSubject()
+  // The reference must not depend on the engine's temporary files.
+  await plain.run(execute('PRAGMA temp_store = MEMORY'))
+  const calls = largeCalls(new SeededRandom(seed), [['VACUUM']])
+  return firstDifference(path, plain, [...smallCaches.split('; ').map(execute), ...calls])
+}
+
+/** Closes `plain`. */
+async function firstDifference(
+  path: string,
+  plain: PlainSubject,
+  calls: Iterable<Call>,
+): Promise<object | null> {
+  dropEverything(path)
+  const mounted = new PlainSubject(path)
+  try {
+    for (const call of calls) {
       const [expected, found] = [await plain.run(call), await mounted.run(call)]
       if (isDeepStrictEqual(found, expected)) continue
-      differences.push(
-        JSON.stringify({ seed, sql: call.statements.map(({ sql }) => sql), expected, found }),
-      )
-      break
+      return { sql: call.statements.map(({ sql }) => sql), expected, found }
     }
+    return null
+  } finally {
     plain.close()
     mounted.close()
   }
-  return differences
 }
 
 function* callsOf(seed: number, plain: PlainSubject): Generator<Call> {
