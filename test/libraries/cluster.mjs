@@ -1,4 +1,4 @@
-// A `clustor dev` of three nodes, with a database and a `clustor sql serve` for each library.
+// A `clustor dev` of three nodes with keys, and a database and a `clustor sql serve` for each library.
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -50,11 +50,12 @@ export async function run(file, words, environment = {}) {
     .stdout
 }
 
-const dev = ['dev', '--json', `--port=${await freePortRange(30)}`]
+const dev = ['dev', '--aead', '--json', `--port=${await freePortRange(30)}`]
 const { nodes } = JSON.parse(await start(main, dev, keepingLeader))
 const endpoints = nodes.map(({ client }) => client)
 const where = ['--endpoints', endpoints.join()]
 
+export const nodeProcessIds = nodes.map(({ pid }) => pid)
 export const cluster = await Client.connect({ endpoints })
 
 /** The handle of a new database. */

@@ -2,8 +2,10 @@ import assert from 'node:assert/strict'
 import path from 'node:path'
 import { test } from 'node:test'
 
+import { createKeyFile } from '../../dist/lib/log.js'
 import { until } from '../../dist/lib/testing.js'
 import { MountedCluster } from '../../dist/test/sqlite/fixtures/mounted-cluster.js'
+import { canWatch, PlaintextWatch } from '../../dist/test/sqlite/fixtures/plaintext-watch.js'
 
 const rowsPerWrite = { typeorm: 2, knex: 2, langgraph: 1 }
 
@@ -63,3 +65,20 @@ test('TypeORM, Knex and LangGraph run unchanged on three mounts, and lose nothin
     }
   }
 })
+
+test(
+  'TypeORM and Knex migrate a large table on a mount with keys',
+  { skip: !canWatch && 'it needs Linux' },
+  async (t) => {
+    const cluster = new MountedCluster(await MountedCluster.prepare({ names: ['n1'] }))
+    t.after(() => cluster.remove())
+    cluster.configure('n1', { keysFile: createKeyFile(cluster.path('keys.json')).path })
+
+    const app = cluster.register('n1', path.join(import.meta.dirname, 'large-app.mjs'))
+    using watch = await PlaintextWatch.start([app.child.pid], cluster.directory)
+    const [, found, expected] = await app.printed(/found (.+), expected (.+)\n/)
+
+    assert.equal(found, expected)
+    assert.deepEqual(await watch.stop(), { readable: [], hasSpilled: true })
+  },
+)
