@@ -158,8 +158,7 @@ function packageFolder(name) {
 }
 
 function runPrebuildify(stage, arch) {
-  const prefix = path.resolve(process.execPath, '..', '..')
-  const hasHeaders = existsSync(path.join(prefix, 'include', 'node', 'node_api.h'))
+  const { gypEnvironment } = require(path.join(packageRoot, 'scripts/build-native.cjs'))
   const binaries = path.join(packageRoot, 'node_modules', '.bin')
   const result = spawnSync(
     process.execPath,
@@ -177,7 +176,8 @@ function runPrebuildify(stage, arch) {
         ...toolsFor(arch),
         PATH: `${binaries}${path.delimiter}${process.env.PATH ?? ''}`,
         npm_config_jobs: 'max',
-        ...(hasHeaders ? { npm_config_nodedir: prefix } : {}),
+        // prebuildify removes build/, so the link to the headers goes beside it.
+        ...gypEnvironment(stage, '.'),
       },
     },
   )
