@@ -69,6 +69,8 @@ uint32_t CopyThroughCaches(uint32_t crc, std::byte* to, std::span<const std::byt
 // Bytes per stream when three streams are interleaved: the instruction has a latency of three and a
 // throughput of one.
 constexpr size_t kStreamBytes = 1024;
+// For what is left after the long streams, such as the last quarter of a frame of 4 KiB.
+constexpr size_t kShortStreamBytes = 256;
 
 using ShiftTables = std::array<std::array<uint32_t, 256>, 4>;
 
@@ -80,13 +82,13 @@ constexpr uint32_t Multiply(const std::array<uint32_t, 32>& matrix, uint32_t vec
   return product;
 }
 
-// Tables that advance a CRC state by kStreamBytes zero bytes, a byte of the state at a time. The
-// operator of one zero bit is squared until it covers kStreamBytes * 8 = 2^13 bits.
-constexpr ShiftTables MakeShiftTables() {
+// Tables that advance a CRC state by so many zero bytes, a power of two, a byte of the state at a
+// time. The operator of one zero bit is squared until it covers them.
+constexpr ShiftTables MakeShiftTables(size_t bytes) {
   std::array<uint32_t, 32> operation{};
   operation[0] = kPolynomialReflected;
   for (size_t bit = 1; bit < 32; ++bit) operation[bit] = 1u << (bit - 1);
-  for (int squarings = 0; squarings < 13; ++squarings) {
+  for (size_t bits = 1; bits < 8 * bytes; bits *= 2) {
     std::array<uint32_t, 32> squared{};
     for (size_t bit = 0; bit < 32; ++bit) squared[bit] = Multiply(operation, operation[bit]);
     operation = squared;
@@ -98,28 +100,40 @@ constexpr ShiftTables MakeShiftTables() {
   return tables;
 }
 
-constexpr ShiftTables kShiftTables = MakeShiftTables();
+template <size_t kBytes>
+constexpr ShiftTables kShiftTables = MakeShiftTables(kBytes);
 
+template <size_t kBytes = kStreamBytes>
 uint32_t ShiftOneStream(uint32_t state) {
-  return kShiftTables[0][state & 0xff] ^ kShiftTables[1][state >> 8 & 0xff] ^
-         kShiftTables[2][state >> 16 & 0xff] ^ kShiftTables[3][state >> 24];
+  const ShiftTables& tables = kShiftTables<kBytes>;
+  return tables[0][state & 0xff] ^ tables[1][state >> 8 & 0xff] ^ tables[2][state >> 16 & 0xff] ^
+         tables[3][state >> 24];
+}
+
+// Extends the state by 3 * kBytes bytes.
+template <size_t kBytes>
+__attribute__((target("sse4.2,crc32"))) uint64_t ExtendStreams(uint64_t state,
+                                                               const std::byte* at) {
+  uint64_t second = 0;
+  uint64_t third = 0;
+  for (size_t offset = 0; offset < kBytes; offset += 8) {
+    state = _mm_crc32_u64(state, Load64(at + offset));
+    second = _mm_crc32_u64(second, Load64(at + kBytes + offset));
+    third = _mm_crc32_u64(third, Load64(at + 2 * kBytes + offset));
+  }
+  state = ShiftOneStream<kBytes>(static_cast<uint32_t>(state)) ^ second;
+  return ShiftOneStream<kBytes>(static_cast<uint32_t>(state)) ^ third;
 }
 
 __attribute__((target("sse4.2,crc32"))) uint32_t ExtendHardware(uint32_t crc, const std::byte* at,
                                                                 size_t bytes) {
   uint64_t state = ~crc;
-  while (bytes >= 3 * kStreamBytes) {
-    uint64_t second = 0;
-    uint64_t third = 0;
-    for (size_t offset = 0; offset < kStreamBytes; offset += 8) {
-      state = _mm_crc32_u64(state, Load64(at + offset));
-      second = _mm_crc32_u64(second, Load64(at + kStreamBytes + offset));
-      third = _mm_crc32_u64(third, Load64(at + 2 * kStreamBytes + offset));
-    }
-    state = ShiftOneStream(static_cast<uint32_t>(state)) ^ second;
-    state = ShiftOneStream(static_cast<uint32_t>(state)) ^ third;
-    at += 3 * kStreamBytes;
-    bytes -= 3 * kStreamBytes;
+  for (; bytes >= 3 * kStreamBytes; at += 3 * kStreamBytes, bytes -= 3 * kStreamBytes) {
+    state = ExtendStreams<kStreamBytes>(state, at);
+  }
+  for (; bytes >= 3 * kShortStreamBytes;
+       at += 3 * kShortStreamBytes, bytes -= 3 * kShortStreamBytes) {
+    state = ExtendStreams<kShortStreamBytes>(state, at);
   }
   for (; bytes >= 8; at += 8, bytes -= 8) state = _mm_crc32_u64(state, Load64(at));
   for (; bytes > 0; ++at, --bytes) {
@@ -173,16 +187,40 @@ uint32_t CopyHardware(uint32_t crc, std::byte* to, std::span<const std::byte> by
   return CopyThroughCaches(crc, to + front + middle, bytes.subspan(front + middle));
 }
 
-__attribute__((target("sse4.2,crc32"))) void ExtendLanesHardware(std::array<uint32_t, 4>* crcs,
-                                                                 std::span<const std::byte> rows) {
-  std::array<uint32_t, 4> state;
-  for (size_t lane = 0; lane < 4; ++lane) state[lane] = ~(*crcs)[lane];
-  for (size_t at = 0; at < rows.size(); at += 16) {
+constexpr size_t kPairedRowsBytes = 128;
+
+// The instruction takes two words as fast as one, so the words of two rows are paired by lane.
+__attribute__((target("sse4.2,crc32"))) inline void ExtendPairedRows(std::array<uint64_t, 4>* state,
+                                                                     const std::byte* rows) {
+  alignas(16) std::array<std::byte, kPairedRowsBytes> pairs;
+  for (size_t at = 0; at < kPairedRowsBytes; at += 32) {
+    const __m128i first = _mm_loadu_si128(reinterpret_cast<const __m128i*>(rows + at));
+    const __m128i second = _mm_loadu_si128(reinterpret_cast<const __m128i*>(rows + at + 16));
+    _mm_store_si128(reinterpret_cast<__m128i*>(&pairs[at]), _mm_unpacklo_epi32(first, second));
+    _mm_store_si128(reinterpret_cast<__m128i*>(&pairs[at + 16]), _mm_unpackhi_epi32(first, second));
+  }
+  for (size_t at = 0; at < kPairedRowsBytes; at += 32) {
     for (size_t lane = 0; lane < 4; ++lane) {
-      state[lane] = _mm_crc32_u32(state[lane], Load32(rows.data() + at + 4 * lane));
+      (*state)[lane] = _mm_crc32_u64((*state)[lane], Load64(&pairs[at + 8 * lane]));
     }
   }
-  for (size_t lane = 0; lane < 4; ++lane) (*crcs)[lane] = ~state[lane];
+}
+
+__attribute__((target("sse4.2,crc32"))) void ExtendLanesHardware(std::array<uint32_t, 4>* crcs,
+                                                                 std::span<const std::byte> rows) {
+  std::array<uint64_t, 4> state;
+  for (size_t lane = 0; lane < 4; ++lane) state[lane] = ~(*crcs)[lane];
+  size_t at = 0;
+  for (; at + kPairedRowsBytes <= rows.size(); at += kPairedRowsBytes) {
+    ExtendPairedRows(&state, rows.data() + at);
+  }
+  for (; at < rows.size(); at += 16) {
+    for (size_t lane = 0; lane < 4; ++lane) {
+      state[lane] =
+          _mm_crc32_u32(static_cast<uint32_t>(state[lane]), Load32(rows.data() + at + 4 * lane));
+    }
+  }
+  for (size_t lane = 0; lane < 4; ++lane) (*crcs)[lane] = ~static_cast<uint32_t>(state[lane]);
 }
 
 // Not __builtin_cpu_supports: it needs a part of the compiler's runtime that zig lacks.
