@@ -1,5 +1,6 @@
 import { ClustorError } from '../base/errors.js'
 import { toClustorError } from '../native/native-error.js'
+import { flatten } from './flatten.js'
 import { PayloadCursor } from './frames.js'
 import type { ReadOptions } from './log-arguments.js'
 import { closedError, type LogDriver } from './log-driver.js'
@@ -41,8 +42,9 @@ export class HistoryReader {
   #hasPrefix: boolean
 
   constructor(ports: ReaderPorts, options: ReadOptions) {
-    const { firstIndex, lastIndex } = retainedRange(ports)
-    const { follow = false, from = firstIndex, to = follow ? Infinity : lastIndex } = options
+    // Each default costs a call of the addon, so it is computed only if it is needed.
+    const { follow = false, from = retainedRange(ports).firstIndex } = options
+    const { to = follow ? Infinity : retainedRange(ports).lastIndex } = options
     this.#ports = ports
     this.#options = { ...options }
     this.#takeLowestDropped = ports.truncations.watch()
@@ -52,14 +54,8 @@ export class HistoryReader {
     this.#hasPrefix = follow
   }
 
-  async *entries(): AsyncGenerator<LogEntry, void, undefined> {
-    const cursor = new PayloadCursor()
-    for await (const batch of this.#frames()) {
-      const { firstIndex, lastIndex } = batch.range
-      for (let index: number = firstIndex; index <= lastIndex; index++) {
-        yield { index, payload: cursor.payload(batch, index - firstIndex) }
-      }
-    }
+  entries(): AsyncGenerator<LogEntry, void, undefined> {
+    return flatten(this.#frames(), entriesOf)
   }
 
   async *batches(): AsyncGenerator<TermEntry[], void, undefined> {
@@ -126,7 +122,8 @@ export class HistoryReader {
   }
 
   async #wasDropped(index: number): Promise<boolean> {
-    await this.#ports.truncations.settle(index)
+    const { truncations } = this.#ports
+    if (truncations.lowestPending <= index) await truncations.settle(index)
     return this.#checkPrefix() <= index
   }
 
@@ -145,6 +142,14 @@ function retainedRange(ports: ReaderPorts): { firstIndex: number; lastIndex: num
   if (driver.closed) return { firstIndex: 1, lastIndex: 1 } // The first batch fails.
   const lastIndex = Math.min(driver.stats().durableIndex, truncations.lowestPending - 1)
   return { firstIndex: ports.firstIndex(), lastIndex }
+}
+
+function* entriesOf(batch: FrameBatch): Generator<LogEntry, void, undefined> {
+  const cursor = new PayloadCursor()
+  const { firstIndex, lastIndex } = batch.range
+  for (let index: number = firstIndex; index <= lastIndex; index++) {
+    yield { index, payload: cursor.payload(batch, index - firstIndex) }
+  }
 }
 
 function termEntriesOf(batch: FrameBatch): TermEntry[] {

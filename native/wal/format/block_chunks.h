@@ -18,8 +18,8 @@
 namespace clustor {
 
 // Every chunk but the last of a block has at least this many bytes. Reading them costs less than
-// the trip to a thread and back, and the chunks of a gigabyte take 0.6 MiB of memory.
-inline constexpr uint64_t kChunkBytesMin = 64 << 10;
+// the trip to a thread and back, and the chunks of a gigabyte take 1.3 MiB of memory.
+inline constexpr uint64_t kChunkBytesMin = 32 << 10;
 
 struct BlockChunk {
   uint64_t first_index = 0;
