@@ -146,6 +146,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
     'clustor bench append',
     'clustor bench append --against better-sqlite3,lmdb --html report.html',
   ],
+  'bench read': ['clustor bench read --against all'],
   'bench sql': ['clustor bench sql --against postgres'],
   'bench snapshot': ['clustor bench snapshot'],
   'bench disk': ['clustor bench disk --bytes 1GiB --snapshot-log-bytes 64MiB'],
