@@ -41,12 +41,13 @@ add_test(NAME rewrite_threads_test COMMAND rewrite_test Rewrite.KeepsTheLog)
 add_test(NAME page_threads_test COMMAND page_store_test PageThreads.)
 add_test(NAME page_log_threads_test COMMAND page_log_test PageLogThreads.)
 add_test(NAME page_patch_threads_test COMMAND page_patch_test PagePatchThreads.)
+add_test(NAME read_threads_test COMMAND read_test ReadThreads.)
 add_test(NAME mount_threads_test COMMAND mount_test MountThreads.)
 set_tests_properties(copy_while_open_test inspect_test mount_threads_test page_log_threads_test
-  page_patch_threads_test page_threads_test parallel_scan_test posix_test recycle_test rewrite_threads_test
-  PROPERTIES LABELS threads)
+  page_patch_threads_test page_threads_test parallel_scan_test posix_test read_threads_test recycle_test
+  rewrite_threads_test PROPERTIES LABELS threads)
 add_custom_target(threaded_tests DEPENDS copy_while_open_test inspect_test mount_test page_log_test
-  page_patch_test page_store_test parallel_scan_test posix_test recycle_test rewrite_test)
+  page_patch_test page_store_test parallel_scan_test posix_test read_test recycle_test rewrite_test)
 
 # The campaign of crash images (docs/explanation/testing.md): a program of its own, and a share of it as a test.
 add_library(clustor_crash_images STATIC crash_images.cc crash_images_disk.cc crash_images_flip.cc

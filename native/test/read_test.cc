@@ -1,0 +1,379 @@
+// Reads that continue each other, and reads of a part of a large block.
+#include <algorithm>
+#include <atomic>
+#include <random>
+#include <thread>
+
+#include "check.h"
+#include "key_fixture.h"
+#include "log_fixture.h"
+#include "os/env_wrapper.h"
+#include "wal/format/block_chunks.h"
+#include "wal/read/resume_cache.h"
+
+namespace clustor::test {
+
+namespace {
+
+constexpr uint64_t kFirstBlockOffset = kSegmentHeaderBytes;
+constexpr uint64_t kEntryCount = 300;
+constexpr size_t kPayloadBytes = 1'000;
+constexpr uint64_t kFrameBytes = FrameBytes(kPayloadBytes);
+
+// Counts the bytes that are read from files opened for reading.
+class CountingEnv final : public EnvWrapper {
+ public:
+  using EnvWrapper::EnvWrapper;
+
+  StatusOr<std::unique_ptr<File>> OpenFile(const std::string& path, OpenMode mode) override {
+    StatusOr<std::unique_ptr<File>> file = EnvWrapper::OpenFile(path, mode);
+    if (!file.ok() || mode != OpenMode::kReadOnly) return file;
+    return std::unique_ptr<File>(std::make_unique<CountingFile>(std::move(*file), &bytes_read));
+  }
+
+  uint64_t bytes_read = 0;
+
+ private:
+  class CountingFile final : public File {
+   public:
+    CountingFile(std::unique_ptr<File> file, uint64_t* count)
+        : file_(std::move(file)), count_(count) {}
+    StatusOr<size_t> ReadAt(uint64_t offset, std::span<std::byte> into) override {
+      *count_ += into.size();
+      return file_->ReadAt(offset, into);
+    }
+    Status WriteAt(uint64_t offset, std::span<const std::byte> bytes) override {
+      return file_->WriteAt(offset, bytes);
+    }
+    Status SyncData() override { return file_->SyncData(); }
+    Status Allocate(uint64_t bytes) override { return file_->Allocate(bytes); }
+    StatusOr<uint64_t> Bytes() override { return file_->Bytes(); }
+
+   private:
+    const std::unique_ptr<File> file_;
+    uint64_t* const count_;
+  };
+};
+
+// A log whose reads are counted.
+struct CountedLog {
+  explicit CountedLog(const LogOptions& options) : fixture(options) {}
+  ~CountedLog() { fixture.Close(); }
+
+  bool Open() {
+    fixture.Close();
+    fixture.recorder.completions.clear();
+    StatusOr<std::unique_ptr<Log>> log =
+        Log::Open(&env, fixture.options, nullptr, &fixture.recorder);
+    if (log.ok()) fixture.log = std::move(*log);
+    return log.ok();
+  }
+
+  LogFixture fixture;
+  CountingEnv env{fixture.env.get()};
+};
+
+LogOptions PlainOptions() {
+  LogOptions options = SmallOptions();
+  options.segment_bytes_max = 1 << 20;
+  options.durability = Durability::kGroup;
+  return options;
+}
+
+std::vector<LogOptions> UnencryptedForms() {
+  std::vector<LogOptions> forms(3, PlainOptions());
+  forms[1].merkle_leaves = true;
+  forms[2].encoding = LogEncoding::kJson;
+  return forms;
+}
+
+std::vector<LogOptions> AllForms() {
+  std::vector<LogOptions> forms = UnencryptedForms();
+  for (LogOptions options : UnencryptedForms()) {
+    options.keys = RingOf({1});
+    forms.push_back(options);
+  }
+  return forms;
+}
+
+std::vector<Entry> NumberedEntries() {
+  std::vector<Entry> entries;
+  for (uint64_t index = 1; index <= kEntryCount; ++index) {
+    entries.push_back({1, 0, std::to_string(index)});
+    entries.back().payload.resize(kPayloadBytes, '.');
+  }
+  return entries;
+}
+
+// Whether the read succeeded with entries of the model, whose first has the index model_start.
+bool Agrees(const StatusOr<FrameRead>& read, uint64_t first_index, const std::vector<Entry>& model,
+            uint64_t model_start = 1) {
+  if (!read.ok() || read->range.first_index != first_index) return false;
+  const std::vector<Entry> entries = EntriesOf(*read);
+  const auto position = static_cast<size_t>(first_index - model_start);
+  return !entries.empty() && position + entries.size() <= model.size() &&
+         std::equal(entries.begin(), entries.end(), model.data() + position);
+}
+
+StatusCode ReplayCode(Log* log, uint64_t bytes_max) {
+  for (uint64_t next = 1; next <= kEntryCount;) {
+    const StatusOr<FrameRead> read = log->Read(next, kEntryCount, bytes_max);
+    if (!read.ok()) return read.status().code();
+    next = read->range.last_index + 1;
+  }
+  return StatusCode::kOk;
+}
+
+FrameCursor CursorOf(size_t bytes, uint64_t file_offset) {
+  return {std::make_shared<VerifiedFrames>(VerifiedFrames{Slab(bytes), {}, file_offset}), 0};
+}
+
+bool HasFrames(const std::optional<FrameCursor>& cursor) { return cursor && cursor->frames; }
+
+// Appends, truncates, resets and reopens a log at random, while readers walk through it.
+class RandomHistory {
+ public:
+  RandomHistory(const LogOptions& options, uint64_t seed) : log_(options), random_(seed) {}
+
+  void Run() {
+    CHECK(log_.Open());
+    for (int step = 0; step < 25 && !CurrentTestFailed(); ++step) {
+      Change();
+      for (uint64_t& next : readers_) Read(&next);
+    }
+  }
+
+ private:
+  uint64_t next_index() const { return start_ + model_.size(); }
+  uint64_t AnyIndex() { return start_ + random_() % model_.size(); }
+
+  void Change() {
+    const uint64_t choice = model_.empty() ? 0 : random_() % 8;
+    if (choice < 3) return Replace(next_index());
+    // Where a reader is about to continue, so that the frames kept for it are dropped ones.
+    if (choice < 6) return Replace(std::clamp(readers_[0], start_, next_index()));
+    if (choice == 6) {
+      CHECK(log_.Reopen());
+      return;
+    }
+    Write write;
+    write.reset_to = start_ = std::min(readers_[0], next_index());
+    model_.clear();
+    CHECK_OK(log_.Apply(std::move(write)));
+    Replace(start_);
+  }
+
+  void Replace(uint64_t from) {
+    std::vector<Entry> entries(1 + random_() % 60);
+    ++term_;
+    for (Entry& entry : entries) {
+      const size_t bytes = random_() % 30 == 0 ? 40'000 : random_() % 3'000;
+      entry = {term_, 0, std::string(bytes, static_cast<char>('a' + random_() % 26))};
+    }
+    Write write = Frames(from, entries);
+    if (from < next_index()) write.truncate_from = from;
+    if (random_() % 2 == 0) write.hard_state = HardState{term_, 0, 0};
+    CHECK_OK(log_.Apply(std::move(write)));
+    model_.resize(static_cast<size_t>(from - start_));
+    model_.insert(model_.end(), entries.begin(), entries.end());
+  }
+
+  void Read(uint64_t* next) {
+    if (*next < start_ || *next >= next_index() || random_() % 6 == 0) *next = AnyIndex();
+    const uint64_t last_index = std::min(*next + random_() % 50, next_index() - 1);
+    const uint64_t bytes_max = random_() % 70'000;
+    const StatusOr<FrameRead> read = log_.log->Read(*next, last_index, bytes_max);
+    CHECK(Agrees(read, *next, model_, start_));
+    CHECK(read->range.last_index <= last_index);
+    CHECK(read->frames.size() <= bytes_max || read->range.last_index == *next);
+    *next = read->range.last_index + 1;
+  }
+
+  LogFixture log_;
+  std::mt19937_64 random_;
+  std::vector<Entry> model_;
+  uint64_t start_ = 1;
+  uint64_t term_ = 1;
+  std::vector<uint64_t> readers_ = std::vector<uint64_t>(4, 1);
+};
+
+}  // namespace
+
+TEST(Read, ReadsThatContinueEachOtherFetchEveryByteOnce) {
+  for (const LogOptions& options : AllForms()) {
+    CountedLog log(options);
+    CHECK(log.Open());
+    CHECK_OK(log.fixture.Append(NumberedEntries()));
+    log.env.bytes_read = 0;
+    CHECK_EQ(ReplayCode(log.fixture.log.get(), 1 << 20), StatusCode::kOk);
+    const uint64_t at_once = std::exchange(log.env.bytes_read, 0);
+
+    CHECK_EQ(ReplayCode(log.fixture.log.get(), 3 * kFrameBytes), StatusCode::kOk);
+    CHECK_EQ(std::exchange(log.env.bytes_read, 0), at_once);
+    // As a leader reads for a follower: exact ranges.
+    for (uint64_t next = 1; next <= kEntryCount; next += 10) {
+      CHECK_OK(log.fixture.log->Read(next, next + 9, 1 << 20).status());
+    }
+    CHECK_EQ(log.env.bytes_read, at_once);
+    CHECK_EQ(ResumeCache::OfProcess()->bytes(), 0u);
+  }
+}
+
+TEST(Read, OneEntryOfAnUnencryptedBlockCostsOneChunkAlsoAfterARestart) {
+  const std::vector<Entry> entries = NumberedEntries();
+  for (const LogOptions& options : UnencryptedForms()) {
+    CountedLog log(options);
+    CHECK(log.Open());
+    CHECK_OK(log.fixture.Append(entries));
+    for (int life = 0; life < 2; ++life) {
+      for (uint64_t index = kEntryCount; index > 0; index -= 3) {
+        log.env.bytes_read = 0;
+        CHECK(Agrees(log.fixture.log->Read(index, index, 1), index, entries));
+        CHECK(log.env.bytes_read < kChunkBytesMin + 2 * kFrameBytes);
+      }
+      CHECK(log.Open());
+    }
+  }
+}
+
+TEST(Read, AReplayFindsAFlippedBitAnywhereInALargeBlock) {
+  LogFixture log(PlainOptions());
+  CHECK(log.Open());
+  CHECK_OK(log.Append(NumberedEntries()));
+  const uint64_t block_bytes = BlockBytes(kEntryCount * kFrameBytes, 1);
+  std::vector<uint64_t> positions = {0, kBlockHeaderBytes - 1, block_bytes - 4, block_bytes - 1};
+  for (uint64_t at = kBlockHeaderBytes; at < block_bytes; at += 8 * kFrameBytes) {
+    positions.insert(positions.end(), {at - 1, at, at + 500});
+  }
+
+  for (const uint64_t position : positions) {
+    log.env->FlipSeenBit(log.SegmentPath(1), kFirstBlockOffset + position, 3);
+    CHECK_EQ(ReplayCode(log.log.get(), 20'000), StatusCode::kLogCorrupt);
+    log.env->FlipSeenBit(log.SegmentPath(1), kFirstBlockOffset + position, 3);
+  }
+  CHECK_EQ(ReplayCode(log.log.get(), 20'000), StatusCode::kOk);
+}
+
+// Such as a lost write leaves in a recycled segment.
+TEST(Read, AnotherValidFrameInThePlaceOfAnEntryIsCorruption) {
+  LogFixture log(PlainOptions());
+  CHECK(log.Open());
+  CHECK_OK(log.Append(NumberedEntries()));
+  std::vector<std::byte> file = log.env->Bytes(log.SegmentPath(1));
+  const std::vector<std::byte> other(kPayloadBytes, std::byte{'x'});
+  EncodeFrame(&file[kFirstBlockOffset + kBlockHeaderBytes + 149 * kFrameBytes], 1, 150, 0, other);
+  log.env->SetBytes(log.SegmentPath(1), file);
+
+  const Status read = log.log->Read(150, 150, 1).status();
+
+  CHECK_EQ(read.code(), StatusCode::kLogCorrupt);
+  CHECK_EQ(read.details().offset, static_cast<int64_t>(kFirstBlockOffset));
+}
+
+TEST(Read, ScrubsProofsAndNewReadsSeeTheDiskWhileFramesAreKept) {
+  for (const LogOptions& options : AllForms()) {
+    LogFixture log(options);
+    CHECK(log.Open());
+    CHECK_OK(log.Append(NumberedEntries()));
+    CHECK_OK(log.log->Read(1, kEntryCount, 1).status());
+    CHECK(ResumeCache::OfProcess()->bytes() > 0);
+
+    log.FlipBit(log.SegmentPath(1), kFirstBlockOffset + 3 * kFrameBytes);
+
+    CHECK_EQ(log.log->Read(1, 1, 1).status().code(), StatusCode::kLogCorrupt);
+    CHECK_EQ(log.log->Prove(2).status().code(), StatusCode::kLogCorrupt);
+    ScrubCursor cursor;
+    CHECK_EQ(log.log->Scrub(&cursor, 1 << 20).status().code(), StatusCode::kLogCorrupt);
+    log.Close();
+    CHECK_EQ(ResumeCache::OfProcess()->bytes(), 0u);
+  }
+}
+
+TEST(Read, AgreesWithAModelAcrossTruncationsResetsAndRestarts) {
+  uint64_t seed = 0;
+  for (const LogOptions& options : AllForms()) {
+    for (int run = 0; run < 3; ++run) {
+      RandomHistory(options, ++seed).Run();
+      if (CurrentTestFailed()) return Fail(__FILE__, __LINE__, "seed " + std::to_string(seed));
+    }
+  }
+}
+
+TEST(Read, UsesTheCallersMemoryOnlyIfAllFramesFit) {
+  LogFixture log(PlainOptions());
+  CHECK(log.Open());
+  CHECK_OK(log.Append(NumberedEntries()));
+  std::vector<std::byte> memory(3 * kFrameBytes);
+
+  const StatusOr<FrameRead> fitting = log.log->Read(1, 3, 1 << 20, memory);
+  CHECK(fitting.ok() && fitting->frames.data() == memory.data());
+  CHECK_EQ(ParseFrames(memory)->last_index, 3u);
+  const StatusOr<FrameRead> larger = log.log->Read(1, 4, 1 << 20, memory);
+  CHECK(Agrees(larger, 1, NumberedEntries()));
+  CHECK_EQ(larger->range.last_index, 4u);
+}
+
+TEST(ReadThreads, ShareTheKeptFrames) {
+  const std::vector<Entry> entries = NumberedEntries();
+  LogFixture log(AllForms()[3]);
+  CHECK(log.Open());
+  CHECK_OK(log.Append(entries));
+  std::atomic<int> failures{0};
+
+  std::vector<std::thread> threads;
+  for (uint64_t reader = 1; reader <= 4; ++reader) {
+    threads.emplace_back([&, reader] {
+      for (uint64_t next = 1; next <= kEntryCount;) {
+        const StatusOr<FrameRead> read = log.log->Read(next, kEntryCount, reader * kFrameBytes);
+        if (!Agrees(read, next, entries)) ++failures;
+        next += reader;
+      }
+    });
+  }
+  for (std::thread& thread : threads) thread.join();
+
+  CHECK_EQ(failures.load(), 0);
+  CHECK_EQ(ResumeCache::OfProcess()->bytes(), 0u);
+}
+
+TEST(ResumeCache, DropsTheOldestFramesBeyondItsLimits) {
+  ResumeCache cache({.bytes_max = 300, .points_max = 5, .possible_max = 1});
+
+  for (uint64_t index = 1; index <= 20; ++index) {
+    cache.Put({.next_index = index}, CursorOf(100, index), Successor::kExpected);
+  }
+
+  CHECK_EQ(cache.bytes(), 300u);
+  CHECK(HasFrames(cache.Take({.next_index = 18})));
+  const std::optional<FrameCursor> dropped = cache.Take({.next_index = 17});
+  CHECK(dropped && !dropped->frames);
+  CHECK(!cache.Take({.next_index = 1}));
+}
+
+TEST(ResumeCache, KeepsOneCopyForAllReadersOfABlock) {
+  ResumeCache cache({.bytes_max = 300, .points_max = 5, .possible_max = 1});
+
+  for (uint64_t index = 1; index <= 5; ++index) {
+    cache.Put({.next_index = index}, CursorOf(200, 0), Successor::kExpected);
+  }
+
+  for (uint64_t index = 1; index <= 5; ++index) {
+    CHECK_EQ(cache.bytes(), 200u);
+    CHECK(HasFrames(cache.Take({.next_index = index})));
+  }
+  CHECK_EQ(cache.bytes(), 0u);
+}
+
+TEST(ResumeCache, SingleReadsDoNotPushOutAReplay) {
+  ResumeCache cache({.bytes_max = 300, .points_max = 5, .possible_max = 1});
+  cache.Put({.next_index = 1}, CursorOf(100, 1), Successor::kExpected);
+
+  for (uint64_t index = 2; index <= 20; ++index) {
+    cache.Put({.next_index = index}, CursorOf(100, index), Successor::kPossible);
+  }
+
+  CHECK_EQ(cache.bytes(), 200u);
+  CHECK(HasFrames(cache.Take({.next_index = 1})));
+}
+
+}  // namespace clustor::test
