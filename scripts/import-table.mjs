@@ -228,7 +228,7 @@ export const folders = {
       'tasks',
       'entries',
       'page-log',
-      'turns',
+      'write-lock',
       'statement-log',
       'runtime',
       'mount',

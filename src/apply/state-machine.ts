@@ -128,7 +128,7 @@ export interface DatabaseFileStatus {
 /** The keys of `Refusing`. */
 export const refuseProposals = Symbol('refuse proposals')
 export const isProposingRepair = Symbol('is proposing repair')
-export const isProposingTurn = Symbol('is proposing turn')
+export const isRequestingLock = Symbol('is requesting the write lock')
 
 /** A machine of clustor's own that cannot always lead. */
 export interface Refusing {
@@ -138,7 +138,7 @@ export interface Refusing {
   [isProposingRepair]?(): boolean
   /** Whether the current proposal only waits for a `Hold`. Their number and their wait have limits of their own, so a long queue is
    *  no reason to refuse it. */
-  [isProposingTurn]?(): boolean
+  [isRequestingLock]?(): boolean
 }
 
 /** The key of `KeepingLog`. */

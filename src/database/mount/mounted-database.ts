@@ -1,7 +1,7 @@
 import { ClustorError, messageOf } from '../../base/errors.js'
 import type { PageLog } from '../../sqlite/page-log/page-log.js'
 import type { Database } from '../runtime/database.js'
-import type { FlushOutcome } from '../turns/turn.js'
+import type { BatchOutcome } from '../write-lock/grant.js'
 import type { Deadline } from './deadline.js'
 import type { SubmittedWrite } from './submitted-write.js'
 import { replicaBehind, WriteLock } from './write-lock.js'
@@ -104,7 +104,7 @@ export class MountedDatabase {
     throw unknownOutcome("this node's replica was replaced meanwhile")
   }
 
-  async #findOutcome(write: SubmittedWrite, deadline: Deadline): Promise<FlushOutcome> {
+  async #findOutcome(write: SubmittedWrite, deadline: Deadline): Promise<BatchOutcome> {
     this.#undecided.set(write, () => true)
     try {
       return write.outcomeIn(await this.read(deadline))

@@ -2,15 +2,15 @@ import { randomUUID } from 'node:crypto'
 
 import type { PageLog, Write } from '../../sqlite/page-log/page-log.js'
 import { changeFlags } from '../../sqlite/page-log/page-writer.js'
-import type { QueueHost } from '../turns/transaction-queue.js'
-import type { FlushOutcome } from '../turns/turn.js'
+import type { QueueHost } from '../write-lock/transaction-queue.js'
+import type { BatchOutcome } from '../write-lock/grant.js'
 import type { Deadline } from './deadline.js'
 
 interface Submission {
   readonly write: Write
-  /** See Grant. */
+  /** See StartingPoint. */
   readonly base: number
-  readonly reply: Promise<FlushOutcome>
+  readonly reply: Promise<BatchOutcome>
 }
 
 /** A draft on its way through the log. It stores no idempotency key, which would outdate its connection's cache at every commit.
@@ -21,7 +21,7 @@ export class SubmittedWrite {
   /** Resolves when this replica has applied it, and never after `forget`. */
   readonly applied: Promise<'committed'>
   /** Resolves with the first news of it. */
-  readonly outcome: Promise<FlushOutcome>
+  readonly outcome: Promise<BatchOutcome>
   /** Ends the watch. */
   readonly forget: () => void
   readonly #writer: QueueHost
@@ -40,7 +40,7 @@ export class SubmittedWrite {
     this.hasEngineWrite = (write.flags & changeFlags.header) !== 0
     this.applied = new Promise((resolve) => (onApplied = resolve))
     this.outcome = Promise.race([this.applied, reply])
-    this.forget = writer.lender.watchWrite(write.id, () => {
+    this.forget = writer.granter.watchWrite(write.id, () => {
       this.#isApplied = true
       onApplied('committed')
     })
@@ -55,7 +55,7 @@ export class SubmittedWrite {
   }
 
   /** @param log of a linearizable read after the fence. */
-  outcomeIn(log: PageLog): FlushOutcome {
+  outcomeIn(log: PageLog): BatchOutcome {
     if (this.#isApplied) return 'committed'
     // Another file may have come as a snapshot with the write in it.
     return log === this.#log ? 'lost' : 'unknown'

@@ -1,7 +1,7 @@
 import type { OpenTransactions } from '../runtime/open-transactions.js'
 import { writerWatchOf } from '../statements/writer-watch.js'
 import type { Hold } from '../statements/writer-watch.js'
-import { turnMs } from '../turns/held-turn.js'
+import { lockShareMs } from '../write-lock/transaction-runner.js'
 import type { Deadline } from './deadline.js'
 import type { MountedDatabase } from './mounted-database.js'
 import type { SubmittedWrite } from './submitted-write.js'
@@ -62,7 +62,7 @@ export class ThreadWriter {
   async commit(draft: Draft, deadline: Deadline): Promise<SubmittedWrite> {
     this.#endTransaction ??= this.#ports.transactions.add()
     const { lock } = this.#take()
-    const keepsLock = this.#isInLoop && lock !== null && lock.ageMs < turnMs
+    const keepsLock = this.#isInLoop && lock !== null && lock.ageMs < lockShareMs
     const write = await this.#ports.database
       .commit(draft, lock, deadline, { keepsLock })
       .catch(this.#fail)

@@ -9,8 +9,8 @@ import { unnotedEntry } from '../page-log/note.js'
 import { watchSize } from '../page-log/run-statements.js'
 import { beyondSizeLimit } from '../statements/calls.js'
 import { transactionName } from '../statements/transactions.js'
-import type { QueueHost, TransactionQueue } from '../turns/transaction-queue.js'
-import type { Turn } from '../turns/turn.js'
+import type { QueueHost, TransactionQueue } from '../write-lock/transaction-queue.js'
+import type { Grant } from '../write-lock/grant.js'
 import type { Deadline } from './deadline.js'
 import { SubmittedWrite } from './submitted-write.js'
 
@@ -28,11 +28,11 @@ const selectEngineSchema = `
   SELECT group_concat(sql) AS sql
   FROM (SELECT sql FROM sqlite_schema WHERE lower(tbl_name) GLOB '[_]clustor*' ORDER BY name)`
 
-/** A turn in which this replica has applied every earlier write, so that a draft can be written on its committed pages. */
+/** A grant under which this replica has applied every earlier write, so that a draft can be written on its committed pages. */
 export class WriteLock {
   readonly writer: ReplicaWriter
   readonly log: PageLog
-  readonly #turn: Turn
+  readonly #grant: Grant
   readonly #lease: Lease
   readonly #onEnd: () => void
   readonly #startMs = performance.now()
@@ -41,10 +41,10 @@ export class WriteLock {
   /** @throws (by rejection) ERR_ABORTED if others hold it until the deadline; why the leader has refused it. */
   static async take(writer: ReplicaWriter, deadline: Deadline): Promise<WriteLock> {
     const taking = new Promise<WriteLock>((resolve, reject) => {
-      const run = (turn: Turn, log: PageLog): Promise<void> =>
-        new Promise((onEnd) => resolve(new WriteLock(writer, turn, log, onEnd)))
+      const run = (grant: Grant, log: PageLog): Promise<void> =>
+        new Promise((onEnd) => resolve(new WriteLock(writer, grant, log, onEnd)))
       writer.queue
-        .useTurn({ readsCommitted: true, isWanted: () => !deadline.hasPassed, run })
+        .useLock({ readsCommitted: true, isWanted: () => !deadline.hasPassed, run })
         .then((isUsed) => isUsed || reject(replicaBehind()), reject)
     })
     taking.catch((error: unknown) => writer.ports.stopIfInvariant(error))
@@ -60,10 +60,10 @@ export class WriteLock {
     )
   }
 
-  private constructor(writer: ReplicaWriter, turn: Turn, log: PageLog, onEnd: () => void) {
+  private constructor(writer: ReplicaWriter, grant: Grant, log: PageLog, onEnd: () => void) {
     this.writer = writer
     this.log = log
-    this.#turn = turn
+    this.#grant = grant
     this.#lease = log.lease()
     this.#onEnd = onEnd
   }
@@ -74,7 +74,7 @@ export class WriteLock {
 
   /** Whether a draft can be submitted now, as far as this node knows. */
   get isValid(): boolean {
-    return !this.#hasEnded && this.#turn.isOpen && this.#lease.isValid && !this.log.isAhead
+    return !this.#hasEnded && this.#grant.isOpen && this.#lease.isValid && !this.log.isAhead
   }
 
   /** Hands a draft to the leader. @returns null if the lock or the time has ended before that.
@@ -85,29 +85,29 @@ export class WriteLock {
     { isLast }: { readonly isLast: boolean },
   ): Promise<SubmittedWrite | null> {
     if (!this.isValid) return null
-    const { grant } = this.#turn
-    const nowMs = grant.nowMs + Math.floor(this.ageMs)
+    const { start } = this.#grant
+    const nowMs = start.nowMs + Math.floor(this.ageMs)
     const call = this.#lease.begin({ nowMs })
     try {
       this.#adopt(draft, call)
       const refusal = await admitWrite(call, this.log, this.writer.ports.space)
       if (refusal !== null) throw refusal
-      if (!call.isOpen || !this.#turn.isOpen || deadline.hasPassed) return null
+      if (!call.isOpen || !this.#grant.isOpen || deadline.hasPassed) return null
       call.keep()
     } finally {
       call.undo()
     }
     const write = this.log.cut()
     const entries = [unnotedEntry({ name: transactionName }, nowMs, committed)]
-    const reply = this.#turn.submit({ entries, write }, { isLast })
+    const reply = this.#grant.submit({ entries, write }, { isLast })
     if (isLast) this.#release()
-    return new SubmittedWrite(this, { write, base: grant.base, reply })
+    return new SubmittedWrite(this, { write, base: start.base, reply })
   }
 
   /** What has been submitted is still logged. It can be called again. */
   end(): void {
     if (this.#hasEnded) return
-    this.#turn.end()
+    this.#grant.end()
     this.#release()
   }
 

@@ -35,8 +35,8 @@ import type { TaskRunner } from './task-runner.js'
 import { VolumeFilled } from './through-faults.js'
 import { WriteParts } from './write-parts.js'
 
-/** The state on which a node writes during its turn. */
-export interface Grant {
+/** The state on which a node writes while it holds the write lock. */
+export interface StartingPoint {
   /** The index of the last entry before it. */
   readonly base: number
   readonly checksum: bigint | null
@@ -46,23 +46,26 @@ export interface Grant {
 }
 
 /** Finished transactions: the payloads of their entries, and their changes, which are a layer of the leader. */
-export interface Flush {
+export interface WriteBatch {
   readonly entries: readonly Uint8Array[]
   readonly write: Write
 }
 
-/** What an execution needs to lend the writer (src/database/turns). */
-export interface Turns {
-  /** Whether a node has the turn. */
-  readonly isLent: boolean
-  /** What the proposal of a turn does next. @throws a ClustorError if the turn has ended. */
+/** What an execution needs to grant the write lock (src/database/write-lock). */
+export interface Granter {
+  /** Whether a node holds the lock. */
+  readonly isGranted: boolean
+  /** What the proposal of a lock request does next. @throws a ClustorError if its grant has ended. */
   next(
     id: string,
-    leader: { readonly log: PageLog; readonly isAhead: boolean; grant(): Grant },
-  ): Hold | typeof afterApply | { readonly flush: Flush | undefined; readonly isLast: boolean }
+    leader: { readonly log: PageLog; readonly isAhead: boolean; start(): StartingPoint },
+  ):
+    | Hold
+    | typeof afterApply
+    | { readonly submitted: WriteBatch | undefined; readonly isLast: boolean }
   noteWrite(id: number, hasTakenEffect: boolean): void
-  /** Ends the turn that is lent, whose proposal is being refused. */
-  recall(): void
+  /** Ends the current grant, whose proposal is being refused. */
+  revoke(): void
 }
 
 export interface PageHost
@@ -71,7 +74,7 @@ export interface PageHost
   readonly space: VoterSpace | null
   readonly tasks: TaskRunner
   readonly heldImport: HeldImport
-  readonly turns: Turns
+  readonly granter: Granter
 }
 
 interface Batch {
@@ -81,7 +84,7 @@ interface Batch {
   isTimer?: boolean
   callCount: number
   writer?: BatchWriter
-  /** Set if a turn has made the write. */
+  /** Set if a holder of the write lock has made the write. */
   write?: Write
   switchesTo?: GroupHead['switchesTo']
 }
@@ -115,7 +118,7 @@ export class PageExecution implements Execution {
   /** The whole log is applied, so whatever is still ahead of it will never be committed. */
   constructor(machine: MachineParts, host: PageHost) {
     const log = sqliteStoreOf(machine.state).file.pageLog
-    if (!host.turns.isLent) {
+    if (!host.granter.isGranted) {
       log?.report(host.tasks.hasOpenCall ? 'log-applied-during-task' : 'log-applied')
       invariant(log?.isAhead !== true, 'P8')
     }
@@ -142,7 +145,7 @@ export class PageExecution implements Execution {
     const { state, isConverting } = this.#machine
     if (state.isStale || isConverting || !this.#isIntact) {
       if (!isConverting) this.#host.noteFault()
-      this.#host.turns.recall()
+      this.#host.granter.revoke()
       throw new ClustorError('ERR_UNAVAILABLE', 'the leader cannot write to its database')
     }
     this.#nowMs = Math.max(this.#nowMs, timeOf(proposal.payload))
@@ -221,12 +224,12 @@ export class PageExecution implements Execution {
     const head = { ...write, nowMs: this.#nowMs, base: this.#base, callCount, switchesTo }
     return new WriteParts(log, head, {
       onLast: (index) => (this.#base = index),
-      onAbandoned: () => this.#host.turns.noteWrite(write.id, false),
+      onAbandoned: () => this.#host.granter.noteWrite(write.id, false),
     })
   }
 
   readonly #begin: CallFrame['begin'] = ({ nowMs, isShared }) => {
-    invariant(!this.#host.turns.isLent, 'P10')
+    invariant(!this.#host.granter.isGranted, 'P10')
     const writer = this.#writer()
     return isShared === true ? writer.beginShared(nowMs) : writer.beginAlone(nowMs)
   }
@@ -347,7 +350,7 @@ export class PageExecution implements Execution {
           tasks.run({ ...task, op: 'import', steps: this.#host.heldImport.stepsOf(task) }, frame),
         )
       case 'turn':
-        return this.#turn(task.id, frame, batch)
+        return this.#serveLock(task.id, frame, batch)
       case 'choose-log':
         if (task.log === 'pages') return { payloads: [], staysQueued: false }
         return this.#alone(batch, () => {
@@ -368,25 +371,25 @@ export class PageExecution implements Execution {
     return result
   }
 
-  #turn(id: string, { bytesMax }: CallFrame, batch: Batch): ExecutionResult {
-    const { turns } = this.#host
+  #serveLock(id: string, { bytesMax }: CallFrame, batch: Batch): ExecutionResult {
+    const { granter } = this.#host
     const log = this.#log as PageLog
-    if (!turns.isLent) this.#available()
+    if (!granter.isGranted) this.#available()
     this.#nowMs = Math.max(this.#nowMs, Date.now())
-    const grant = (): Grant => {
+    const start = (): StartingPoint => {
       log.report('lock-passed')
       return { base: this.#base, checksum: log.newestChecksum, nowMs: this.#nowMs, bytesMax }
     }
-    const step = turns.next(id, { log, isAhead: this.#isAhead || batch.callCount > 0, grant })
+    const step = granter.next(id, { log, isAhead: this.#isAhead || batch.callCount > 0, start })
     if (typeof step !== 'object') return step
-    const { flush, isLast } = step
-    if (flush !== undefined) {
-      batch.write = flush.write
-      batch.callCount = flush.entries.length
-      // The time of a turn advances even while this clock is behind the log.
-      for (const entry of flush.entries) this.#nowMs = Math.max(this.#nowMs, timeOf(entry))
+    const { submitted, isLast } = step
+    if (submitted !== undefined) {
+      batch.write = submitted.write
+      batch.callCount = submitted.entries.length
+      // The time of a grant advances even while this clock is behind the log.
+      for (const entry of submitted.entries) this.#nowMs = Math.max(this.#nowMs, timeOf(entry))
     }
-    return { payloads: flush?.entries ?? [], staysQueued: !isLast }
+    return { payloads: submitted?.entries ?? [], staysQueued: !isLast }
   }
 
   #available(): CallRunner {

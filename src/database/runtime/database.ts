@@ -22,7 +22,7 @@ import type { ReplicaFile } from '../../sqlite/file/replica-file.js'
 import { sqliteStoreOf } from '../../sqlite/store.js'
 import { ClientStatements } from './client-statements.js'
 import { PageExecution } from '../page-log/execution.js'
-import type { PageHost, Turns } from '../page-log/execution.js'
+import type { PageHost, Granter } from '../page-log/execution.js'
 import { SwitchingExecution } from '../page-log/log-switch.js'
 import type { SwitchHost } from '../page-log/log-switch.js'
 import { LostBatches } from '../page-log/lost-batches.js'
@@ -39,22 +39,22 @@ import { LongWork } from '../tasks/long-work.js'
 import { SqlApplier } from '../statement-log/sql-applier.js'
 import { StoppedTimers } from '../statements/stopped-timers.js'
 import { importInProgressError } from '../tasks/tasks.js'
-import { TurnLender } from '../turns/lender.js'
-import { ServedTransaction } from '../turns/served-transaction.js'
-import { TransactionQueue } from '../turns/transaction-queue.js'
-import type { QueueHost } from '../turns/transaction-queue.js'
-import type { TurnPorts } from '../turns/turn.js'
+import { LockGranter } from '../write-lock/granter.js'
+import { ServedTransaction } from '../write-lock/served-transaction.js'
+import { TransactionQueue } from '../write-lock/transaction-queue.js'
+import type { QueueHost } from '../write-lock/transaction-queue.js'
+import type { LockPorts } from '../write-lock/grant.js'
 
 const recentMs = 1_000
 const emptyPlan: MigrationPlan = { steps: [], refusal: null, warnings: [] }
 
-const noTurns: Turns = {
-  isLent: false,
+const noGranter: Granter = {
+  isGranted: false,
   next: () => {
     throw transactionLost('replica-stopped')
   },
   noteWrite: () => undefined,
-  recall: () => undefined,
+  revoke: () => undefined,
 }
 
 const migrationReaders = new WeakMap<MachineVersion, () => MigrationSet>()
@@ -79,7 +79,7 @@ export const databaseOf = (
 
 /** What a database needs from the node that runs it. */
 export interface NodePorts extends Pick<SwitchHost, 'firstLog'> {
-  readonly turns: TurnPorts
+  readonly lockPorts: LockPorts
   /** The option `logStatements`. */
   readonly takesNotes: boolean
   /** The option `subscribeNeedsGrant`. */
@@ -137,7 +137,7 @@ export class Database implements DatabasePart, StatementLogHost, PageHost, Switc
     this.longWork = new LongWork(machine, () => this.node?.isStopped() ?? false)
     this.applier = new SqlApplier(machine, this.longWork, () => (this.#planned = null))
     this.tasks = new TaskRunner(machine, this)
-    this.#pages = new PageApplier(machine, (id, isDone) => this.turns.noteWrite(id, isDone))
+    this.#pages = new PageApplier(machine, (id, isDone) => this.granter.noteWrite(id, isDone))
   }
 
   get logsPages(): boolean {
@@ -157,12 +157,12 @@ export class Database implements DatabasePart, StatementLogHost, PageHost, Switc
     return this.#pages.stored
   }
 
-  get turns(): Turns {
-    return this.writer?.lender ?? noTurns
+  get granter(): Granter {
+    return this.writer?.granter ?? noGranter
   }
 
   get space(): PageHost['space'] {
-    return this.node?.turns.space ?? null
+    return this.node?.lockPorts.space ?? null
   }
 
   get isLegacy(): boolean {
@@ -236,7 +236,7 @@ export class Database implements DatabasePart, StatementLogHost, PageHost, Switc
   }
 
   get statementTimeoutMs(): number {
-    return this.node?.turns.limits.transactionMsMax ?? Infinity
+    return this.node?.lockPorts.limits.transactionMsMax ?? Infinity
   }
 
   get progress(): string | null {
@@ -272,8 +272,8 @@ export class Database implements DatabasePart, StatementLogHost, PageHost, Switc
       !machine.isConverting &&
       node.isApplying() &&
       this.unavailableError === null
-    const { turns: ports, takesNotes } = node
-    const host = { machine, ports, takesNotes, lender: new TurnLender(ports), isAvailable }
+    const { lockPorts: ports, takesNotes } = node
+    const host = { machine, ports, takesNotes, granter: new LockGranter(ports), isAvailable }
     this.node = node
     this.writer = { ...host, queue: new TransactionQueue(host) }
   }
@@ -287,7 +287,7 @@ export class Database implements DatabasePart, StatementLogHost, PageHost, Switc
         this.statements.encode(outcomes),
       )
     const { machine, ports } = writer
-    const propose = ports.proposeTurn.bind(ports)
+    const propose = ports.proposeLockRequest.bind(ports)
     return new LeaderTransaction({ machine, node: ports, transactions, propose }, id, options)
   }
 

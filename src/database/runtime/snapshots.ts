@@ -44,7 +44,7 @@ export class Snapshots {
     this.#host = host
   }
 
-  /** Begins one at the last commit. @returns null if the transaction must take the turn to write instead. @throws ERR_UNAVAILABLE */
+  /** Begins one at the last commit. @returns null if the transaction must acquire the write lock instead. @throws ERR_UNAVAILABLE */
   open(): Snapshot | null {
     const machine = this.#machine
     const { unavailableError } = this.#host

@@ -19,7 +19,7 @@ import type {
 import { statementsBytesMax } from '../../machine/entries/sql-partition.js'
 import { isStepError } from '../statements/steps.js'
 import type { StepError, StepList, StepOutcomes } from '../statements/steps.js'
-import type { PageTransaction } from '../turns/page-transaction.js'
+import type { PageTransaction } from '../write-lock/page-transaction.js'
 import { UndecidedWrites } from './undecided-writes.js'
 
 /** An interactive transaction. After a failure it must be abandoned. */
@@ -34,7 +34,7 @@ export interface SessionTransaction {
   finishReading(): Promise<void>
 }
 
-/** A transaction on this node's replica, with the turn to write or on a snapshot. */
+/** A transaction on this node's replica, with the write lock or on a snapshot. */
 type ReplicaTransaction = Pick<PageTransaction, 'run' | 'commit' | 'rollback' | 'abort'>
 
 /** See SqlReadOptions. */
@@ -123,7 +123,7 @@ export class RemoteDatabase {
   /** Applies the steps exactly once, and together. */
   async write(list: StepList): Promise<StepOutcomes> {
     // Foreign keys can be turned off only for a transaction that no other call shares.
-    if (list.areKeysOff === true) return this.#writeInTurn(list)
+    if (list.areKeysOff === true) return this.#writeWithLock(list)
     try {
       const { result } = await this.#partition.propose(encodeStatements(list), {})
       noteOwnWrite(this.#partition.partition)
@@ -131,14 +131,14 @@ export class RemoteDatabase {
     } catch (error) {
       // The statements and results of a transaction need not fit into a proposal.
       if (error instanceof ClustorError && error.code === 'ERR_TOO_LARGE')
-        return this.#writeInTurn(list)
+        return this.#writeWithLock(list)
       if (error instanceof ClustorError && error.outcome === 'unknown')
         this.#undecided.addProposal()
       throw writeFailure(error)
     }
   }
 
-  /** Resolves when it is the transaction's turn. @param first must be its first request. A leader may run that without another round trip. */
+  /** Resolves when the transaction holds the write lock. @param first must be its first request. A leader may run that without another round trip. */
   begin(
     options: Omit<TransactionWish, 'client'>,
     first: StepList | null = null,
@@ -175,7 +175,7 @@ export class RemoteDatabase {
     return transaction
   }
 
-  async #writeInTurn(list: StepList): Promise<StepOutcomes> {
+  async #writeWithLock(list: StepList): Promise<StepOutcomes> {
     // Its caller sees no row before the commit.
     const transaction = await this.#begin({ areKeysOff: list.areKeysOff === true }, { local: true })
     try {

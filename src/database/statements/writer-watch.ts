@@ -3,7 +3,7 @@ import { nameOfSql } from './client-sql.js'
 import type { StepList } from './steps.js'
 import type { LossCause } from './transactions.js'
 
-/** One transaction, from its turn to its end. */
+/** One transaction, from when it gets the write lock to its end. */
 export interface Hold {
   note(request: StepList): void
   /** Only the first call counts. @param loss why it was rolled back, if that was not for its SQL. */
@@ -45,7 +45,7 @@ export function writerWatchOf(machine: object): WriterWatch {
 }
 
 export class WriterWatch {
-  /** The transactions that wait for their turn on the leader, apart from local ones. */
+  /** The transactions that wait for the write lock on the leader, apart from local ones. */
   waitingCount = 0
   /** Of the transactions that have ended. */
   readonly totals = { count: 0, expiredCount: 0, heldMs: 0 }

@@ -53,7 +53,7 @@ export type TransactionRequest =
   | { readonly op: 'find-outcome'; readonly id: string; readonly base: number }
 
 /** Where the log carries pages, it waits at the head of the leader's queue while a node writes. */
-export interface TurnRequest {
+export interface WriteLockTask {
   readonly op: 'turn'
   readonly id: string
 }
@@ -85,7 +85,7 @@ export interface TaskEntry {
     | CallWithoutKeys
     | ScriptRequest
     | TransactionRequest
-    | TurnRequest
+    | WriteLockTask
     | HeldImportRequest
     | LogRequest
 }

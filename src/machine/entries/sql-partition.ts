@@ -6,7 +6,7 @@ export const statementsBytesMax = 20 * 1024 * 1024
 /** How an interactive transaction begins. Nodes of 0.4.0 know only `areKeysOff`. */
 export interface TransactionWish {
   readonly areKeysOff: boolean
-  /** Lets it read a snapshot instead of taking the turn to write. */
+  /** Lets it read a snapshot instead of acquiring the write lock. */
   readonly isReadOnly?: boolean
   /** What the caller says about itself, for operators. */
   readonly client?: string | undefined

@@ -8,7 +8,7 @@ import { timeCall } from '../../apply/call-table.js'
 import {
   describeMachine,
   isProposingRepair,
-  isProposingTurn,
+  isRequestingLock,
   needsWholeLog,
   refuseProposals,
   stampProposal,
@@ -194,7 +194,7 @@ export class TypedMachine implements StateMachine {
     return this.#privilege === 'verdict'
   }
 
-  [isProposingTurn](): boolean {
+  [isRequestingLock](): boolean {
     return this.#privilege === 'transaction'
   }
 

@@ -14,7 +14,7 @@ import type {
 } from '../../database/migrations/migration.js'
 import { planMigrations, planWithoutHistory, stepsOf } from '../../database/migrations/plan.js'
 import type { MigrationPlan } from '../../database/migrations/plan.js'
-import type { TurnPorts } from '../../database/turns/turn.js'
+import type { LockPorts } from '../../database/write-lock/grant.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import type { Rules } from '../../machine/storage/rules.js'
 import { warnOnce } from '../../options/check.js'
@@ -95,7 +95,7 @@ export class Databases {
     const stalls = new Stalls(replica, this.#ports)
     this.#budget.add(replica, database)
     database.attach({
-      turns: this.#turnPorts(replica, machine, stalls),
+      lockPorts: this.#lockPorts(replica, machine, stalls),
       takesNotes: config.options.logStatements,
       guardsLog: config.options.subscribeNeedsGrant,
       firstLog: this.#logs.add(replica, machine, database),
@@ -154,9 +154,9 @@ export class Databases {
       : sqlCompatibility === 'legacy'
   }
 
-  #turnPorts(replica: Replica, machine: TypedMachine, stalls: Stalls): TurnPorts {
+  #lockPorts(replica: Replica, machine: TypedMachine, stalls: Stalls): LockPorts {
     const { forwarder, peers, config, authority } = this.#ports
-    let statements: TurnPorts['statements'] | undefined
+    let statements: LockPorts['statements'] | undefined
     return {
       self: replica.status().replica,
       space: new SpaceSurvey(replica, this.#budget, this.#ports),
@@ -171,7 +171,7 @@ export class Databases {
       expectedStallMs: () => stalls.expectedMs,
       isReachable: (id) =>
         peers().some((peer) => peer.replica === id && peer.state === 'connected'),
-      proposeTurn: (payload, options) =>
+      proposeLockRequest: (payload, options) =>
         machine.privileged('transaction', () => replica.propose(payload, options)),
       whenApplied: (index, timeoutMs) => replica.readAt(asIndex(index), () => null, { timeoutMs }),
       announceCommit: () => replica.announceCommit(),

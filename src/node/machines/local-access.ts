@@ -6,7 +6,7 @@ import type { ClientStatements } from '../../database/runtime/client-statements.
 import { databaseOf } from '../../database/runtime/database.js'
 import type { OpenTransactions } from '../../database/runtime/open-transactions.js'
 import type { Snapshot } from '../../database/runtime/snapshots.js'
-import type { PageTransaction } from '../../database/turns/page-transaction.js'
+import type { PageTransaction } from '../../database/write-lock/page-transaction.js'
 import type { StepList } from '../../database/statements/steps.js'
 import { unpackData } from '../../database/tasks/sql-operation.js'
 import type {

@@ -11,8 +11,8 @@ export function describeHold(
   payload: Uint8Array,
   nameOf: (replica: ReplicaId | null) => string,
 ): QueueHolder {
-  const loan = databaseOf(machine)?.writer?.lender.loan
-  if (loan !== undefined) return transactionsOf(loan.client ?? nameOf(loan.borrower))
+  const grant = databaseOf(machine)?.writer?.granter.current
+  if (grant !== undefined) return transactionsOf(grant.client ?? nameOf(grant.remoteHolder))
   const entry = decodeAny(payload, machine.activation)
   if (entry.kind !== 'task') return { kind: 'task', name: entry.kind }
   const { task } = entry

@@ -22,11 +22,11 @@ import { readInteger, readText } from '../../transport/wire/control-codec.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import { ReplyPages } from './reply-pages.js'
 import { RequestChunks } from './request-chunks.js'
-import { turnSteps } from './turn-service.js'
-import type { TurnStep } from './turn-service.js'
+import { lockSteps } from './write-lock-service.js'
+import type { LockStep } from './write-lock-service.js'
 import { typedMachineOf } from './typed-replica.js'
 
-/** Those that are open or wait for their turn. */
+/** Those that are open or wait for the write lock. */
 const transactionsMax = 1_024
 const idLengthMax = 64
 const clientLengthMax = 200
@@ -84,10 +84,10 @@ export class StatementService {
       })
     }
     const id = idOf(request)
-    const turnStep = turnSteps.get(step)
-    if (turnStep !== undefined) {
+    const lockStep = lockSteps.get(step)
+    if (lockStep !== undefined) {
       checkRole('member')
-      return this.#runTurnStep(turnStep, id, request)
+      return this.#runLockStep(lockStep, id, request)
     }
     // Only its caller knows the id of an open transaction, so the steps after `begin` need no role.
     const known = this.#transactions.get(id)
@@ -111,12 +111,12 @@ export class StatementService {
     }
   }
 
-  async #runTurnStep(step: TurnStep, id: string, request: ControlMap): Promise<Uint8Array> {
+  async #runLockStep(step: LockStep, id: string, request: ControlMap): Promise<Uint8Array> {
     const { writer } = this.#parts().database
     if (writer === null)
       throw new ClustorError('ERR_UNAVAILABLE', `${this.#replica.name} is not open yet`)
     try {
-      return await step(writer.lender, id, request)
+      return await step(writer.granter, id, request)
     } catch (error) {
       this.#replica.stopIfInvariant(error)
       throw error

@@ -10,7 +10,7 @@ import type { PackedAdmit } from '../../apply/packed-methods.js'
 import { encodeRefusal } from '../../apply/refusal.js'
 import {
   isProposingRepair,
-  isProposingTurn,
+  isRequestingLock,
   refuseProposals,
   stampBytesMax,
   stampProposal,
@@ -180,8 +180,9 @@ export class Proposer {
     if (byteCount > limitBytes) return tooLarge(byteCount, limitBytes)
     if (stopError !== null) return copyWith(stopError, 'not-applied')
     if (offer.obstacle !== null) return offer.obstacle
-    const isTurn = (this.#options.machine as Refusing)[isProposingTurn]?.() === true
-    const busy = room === null || isTurn ? null : admission.refusal(stamp, tenant, call.queuedMs)
+    const isLockRequest = (this.#options.machine as Refusing)[isRequestingLock]?.() === true
+    const busy =
+      room === null || isLockRequest ? null : admission.refusal(stamp, tenant, call.queuedMs)
     if (busy !== null) return busy
     // Clients do not know this limit, so the refusal must use up the proposal's number in its session.
     const refusal =

@@ -3,7 +3,7 @@
  *      closed --open--> idle --begin--> in a call --keep, undo--> idle or closed
  *
  *  A call may commit any number of SQLite transactions. They all stay or all go. One `Lease` at a time may begin calls: that of a
- *  batch on the leader, of a task on a thread, or of a node's turn. A new lease ends the earlier one, and undoes its call. */
+ *  batch on the leader, of a task on a thread, or of the holder of the write lock. A new lease ends the earlier one, and undoes its call. */
 import { invariant } from '../../base/invariant.js'
 import { loadAddon } from '../../native/addon.js'
 import type { NativePageLog } from '../../native/pages.js'

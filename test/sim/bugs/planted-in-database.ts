@@ -46,9 +46,9 @@ export const databaseBugs: readonly PlantedBug[] = [
   },
   {
     name: 'only the first of the transactions that share a commit keeps its update',
-    file: 'database/turns/page-transaction.js',
+    file: 'database/write-lock/page-transaction.js',
     text: 'this.#write.keep();',
-    replacement: 'if (this.#turn.wantedKey !== null) this.#write.keep();',
+    replacement: 'if (this.#host.wantedKey !== null) this.#write.keep();',
   },
   {
     name: "a query of a node's handle trusts the confirmation of an earlier one",
@@ -58,7 +58,7 @@ export const databaseBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a rollback does not confirm what its transaction has read',
-    file: 'database/turns/page-transaction.js',
+    file: 'database/write-lock/page-transaction.js',
     text: '!this.#settings.isConfirmed',
     replacement: 'false',
   },
@@ -72,7 +72,7 @@ export const databaseBugs: readonly PlantedBug[] = [
   // What a transaction may read.
   {
     name: 'a remote transaction reads uncommitted writes',
-    file: 'database/turns/served-transaction.js',
+    file: 'database/write-lock/served-transaction.js',
     text: 'readsCommitted: true',
     replacement: 'readsCommitted: false',
   },
@@ -92,19 +92,19 @@ export const databaseBugs: readonly PlantedBug[] = [
   // What a transaction may build on.
   {
     name: 'a follower begins its transactions before it has caught up',
-    file: 'database/turns/transaction-queue.js',
-    text: 'await this.#catchUp(turn, log);',
+    file: 'database/write-lock/transaction-queue.js',
+    text: 'await this.#catchUp(grant, log);',
     replacement: ';',
     also: [
       {
-        file: 'database/turns/transaction-queue.js',
-        text: 'turn.grant.checksum === log.newestChecksum &&',
+        file: 'database/write-lock/transaction-queue.js',
+        text: 'grant.start.checksum === log.newestChecksum &&',
         replacement: '',
       },
     ],
   },
   {
-    name: "a transaction goes on in a turn that has left the leader's queue",
+    name: "a transaction goes on with a lock whose request has left the leader's queue",
     file: 'database/page-log/execution.js',
     text: 'staysQueued: !isLast',
     replacement: 'staysQueued: false',
@@ -119,25 +119,25 @@ export const databaseBugs: readonly PlantedBug[] = [
   // What a transaction may report.
   {
     name: 'a transaction without writes does not confirm what it has read',
-    file: 'database/turns/page-transaction.js',
-    text: 'this.#turn.join(entry);',
-    replacement: 'entry && this.#turn.join(entry);',
+    file: 'database/write-lock/page-transaction.js',
+    text: 'this.#host.join(entry);',
+    replacement: 'entry && this.#host.join(entry);',
   },
   {
     name: 'a transaction is acknowledged when the leader has its pages',
-    file: 'database/turns/lent-turn.js',
-    text: 'return this.loan.outcomeOf(flush.write.id);',
+    file: 'database/write-lock/leader-grant.js',
+    text: 'return this.details.outcomeOf(batch.write.id);',
     replacement: "return Promise.resolve('committed');",
   },
   {
     name: 'a transaction with an unknown outcome is reported as rolled back',
-    file: 'database/turns/held-turn.js',
+    file: 'database/write-lock/transaction-runner.js',
     text: "outcome === 'lost' || key === null",
     replacement: 'true',
   },
   {
     name: 'a transaction stores no key by which its outcome is found',
-    file: 'database/turns/page-transaction.js',
+    file: 'database/write-lock/page-transaction.js',
     text: 'if (wantedKey !== null) {',
     replacement: 'if (false) {',
   },

@@ -6,7 +6,7 @@ export const databaseCases = [
   'large write',
   'mount',
   'vacuum',
-  'lent turn',
+  'remote write lock',
   'dropped layer',
   'abandoned part',
 ] as const

@@ -19,7 +19,7 @@ export function noteReached(name: DatabaseCase): void {
 const { adopt, commit, receive } = PageLog.prototype
 
 PageLog.prototype.adopt = function (this: PageLog, ...given) {
-  noteReached('lent turn')
+  noteReached('remote write lock')
   return adopt.apply(this, given)
 }
 

@@ -78,7 +78,7 @@ test('a slow transaction does not hold back a finished one, and nobody else sees
   t.deepEqual(await values(other), ['quick', 'slow'])
 })
 
-test('a node that stops loses its turn at once', async (t) => {
+test('a node that stops loses the write lock at once', async (t) => {
   const { cluster, on, leader, follower, values } = await pageCluster(t)
   const transaction = await sqlClient(await on(follower)).transaction()
   await transaction.execute(insert('lost'))

@@ -13,12 +13,12 @@ import { isMissingOutcome, transactionLost } from '../statements/transactions.js
 import type { LossCause } from '../statements/transactions.js'
 import type { TransactionLimits } from '../statements/transaction-clock.js'
 import { PageTransaction } from './page-transaction.js'
-import type { TransactionTurn } from './page-transaction.js'
-import type { FlushOutcome, Turn, TurnPorts } from './turn.js'
+import type { TransactionHost } from './page-transaction.js'
+import type { BatchOutcome, Grant, LockPorts } from './grant.js'
 
-export interface TurnUse {
+export interface RunnerHost {
   readonly machine: MachineParts
-  readonly ports: TurnPorts
+  readonly ports: LockPorts
   readonly takesNotes: boolean
   /** Set for a ServedTransaction, whose client looks for its outcome under this key. Its leader has confirmed its
    *  leadership, and applied its whole log. */
@@ -28,7 +28,7 @@ export interface TurnUse {
 }
 
 /** Finished transactions that wait for one commit. */
-interface OpenFlush {
+interface OpenBatch {
   readonly entries: Uint8Array[]
   readonly outcome: Promise<void>
   readonly settle: (outcome: Promise<void>) => void
@@ -37,60 +37,60 @@ interface OpenFlush {
 
 /** No further transaction begins after this long, so that other nodes, commands and timers get their share. Finished transactions
  *  wait no longer for a slow one. */
-export const turnMs = 20
-const flushCountMax = 256
-const flushBytesMax = 512 * 1024
-/** With the entries before it and a piece, a note must fit into a request. */
+export const lockShareMs = 20
+const batchCountMax = 256
+const batchBytesMax = 512 * 1024
+/** With the entries before it and a chunk, a note must fit into a request. */
 const noteBytesMax = 2 * 1024 * 1024
 
-/** Runs transactions one after the other during a turn, and submits those that have finished together. */
-export class HeldTurn implements TransactionTurn {
+/** Runs transactions one after the other while this node holds the write lock, and submits those that have finished together. */
+export class TransactionRunner implements TransactionHost {
   readonly machine: MachineParts
   readonly bytesMax: number
   readonly noteBytesMax: number
   readonly limits: TransactionLimits
   readonly #term: number
   readonly #leadingTerm: number
-  readonly #turn: Turn
+  readonly #grant: Grant
   readonly #log: PageLog
-  readonly #use: TurnUse
+  readonly #use: RunnerHost
   readonly #lease: Lease
   readonly #onIdle: () => void
   readonly #startMs = performance.now()
   readonly #watch: NodeJS.Timeout
   #open: PageTransaction | null = null
-  #flush: OpenFlush | null = null
+  #batch: OpenBatch | null = null
   #key: string
 
   /** @param log must be in the state of the grant. @param onIdle is called when a transaction has ended. */
-  constructor(turn: Turn, log: PageLog, use: TurnUse, onIdle: () => void) {
-    const { base, checksum } = turn.grant
+  constructor(grant: Grant, log: PageLog, use: RunnerHost, onIdle: () => void) {
+    const { base, checksum } = grant.start
     invariant(log.newestChecksum === checksum, 'P11', { base })
     invariant(use.key === undefined || !log.isAhead, 'P12', { base })
     this.machine = use.machine
-    this.bytesMax = Math.min(turn.grant.bytesMax, noteBytesMax)
+    this.bytesMax = Math.min(grant.start.bytesMax, noteBytesMax)
     this.noteBytesMax = use.takesNotes ? this.bytesMax : 0
     this.limits = use.ports.limits
     this.#term = use.ports.term()
     this.#leadingTerm = use.ports.leadingTerm()
-    this.#turn = turn
+    this.#grant = grant
     this.#log = log
     this.#use = use
     this.#lease = log.lease()
     this.#onIdle = onIdle
     this.#key = use.key ?? randomUUID()
-    this.#watch = setInterval(() => this.#check(), turnMs).unref()
+    this.#watch = setInterval(() => this.#check(), lockShareMs).unref()
   }
 
   /** Whether another transaction may begin. */
   get hasRoom(): boolean {
-    const { entries = [], byteCount = 0 } = this.#flush ?? {}
-    const isFull = entries.length >= flushCountMax || byteCount >= flushBytesMax
-    return this.#isValid && !isFull && performance.now() - this.#startMs < turnMs
+    const { entries = [], byteCount = 0 } = this.#batch ?? {}
+    const isFull = entries.length >= batchCountMax || byteCount >= batchBytesMax
+    return this.#isValid && !isFull && performance.now() - this.#startMs < lockShareMs
   }
 
   get wantedKey(): string | null {
-    return (this.#flush?.entries.length ?? 0) === 0 ? this.#key : null
+    return (this.#batch?.entries.length ?? 0) === 0 ? this.#key : null
   }
 
   get loss(): LossCause {
@@ -98,11 +98,11 @@ export class HeldTurn implements TransactionTurn {
     if (ports.isStopped()) return 'replica-stopped'
     if (performance.now() - this.#startMs > this.limits.transactionMsMax) return 'too-long'
     const hasSameLeader = ports.term() === this.#term && ports.leadingTerm() === this.#leadingTerm
-    return hasSameLeader ? this.#turn.loss : 'leader-changed'
+    return hasSameLeader ? this.#grant.loss : 'leader-changed'
   }
 
   get #isValid(): boolean {
-    return this.#turn.isOpen && this.#lease.isValid
+    return this.#grant.isOpen && this.#lease.isValid
   }
 
   /** Whether the next transaction would read only commits. */
@@ -121,7 +121,7 @@ export class HeldTurn implements TransactionTurn {
     invariant(this.#open === null, 'P8')
     if (!this.#isValid) throw transactionLost(this.loss)
     invariant(!readsCommitted || !this.#log.isAhead, 'P12')
-    const nowMs = this.#turn.grant.nowMs + Math.floor(performance.now() - this.#startMs)
+    const nowMs = this.#grant.start.nowMs + Math.floor(performance.now() - this.#startMs)
     const { key } = this.#use
     const write = this.#lease.begin({ nowMs, areKeysOff })
     try {
@@ -141,7 +141,7 @@ export class HeldTurn implements TransactionTurn {
   }
 
   isLockAwaited(): boolean {
-    return this.#turn.isAwaited || this.#use.hasWaiters?.() === true
+    return this.#grant.isAwaited || this.#use.hasWaiters?.() === true
   }
 
   noteStall(durationMs: number): void {
@@ -153,14 +153,14 @@ export class HeldTurn implements TransactionTurn {
   }
 
   join(entry: Uint8Array | null): Promise<void> {
-    const flush = (this.#flush ??= newFlush())
+    const batch = (this.#batch ??= newBatch())
     if (entry === null)
-      return flush.outcome.catch(() => {
+      return batch.outcome.catch(() => {
         throw transactionLost(this.loss)
       })
-    flush.entries.push(entry)
-    flush.byteCount += entry.length
-    return flush.outcome
+    batch.entries.push(entry)
+    batch.byteCount += entry.length
+    return batch.outcome
   }
 
   onEnd(): void {
@@ -172,7 +172,7 @@ export class HeldTurn implements TransactionTurn {
   close(): void {
     invariant(this.#open === null, 'P8')
     clearInterval(this.#watch)
-    if (!this.#submit({ isLast: true })) this.#turn.end()
+    if (!this.#submit({ isLast: true })) this.#grant.end()
     if (this.#lease.isValid) this.#log.report('lock-passed')
   }
 
@@ -184,23 +184,23 @@ export class HeldTurn implements TransactionTurn {
 
   /** @returns whether anything was submitted. */
   #submit(options: { readonly isLast: boolean }): boolean {
-    const flush = this.#flush
-    if (flush === null) return false
-    const { entries } = flush
+    const batch = this.#batch
+    if (batch === null) return false
+    const { entries } = batch
     const key = entries.length > 0 ? this.#key : null
-    this.#flush = null
+    this.#batch = null
     if (!this.#isValid) {
-      flush.settle(Promise.reject(transactionLost(this.loss)))
+      batch.settle(Promise.reject(transactionLost(this.loss)))
       return false
     }
-    const outcome = this.#turn.submit({ entries, write: this.#log.cut() }, options)
-    flush.settle(outcome.then((known) => this.#conclude(known, key)))
+    const outcome = this.#grant.submit({ entries, write: this.#log.cut() }, options)
+    batch.settle(outcome.then((known) => this.#conclude(known, key)))
     if (key !== null && !options.isLast) this.#key = randomUUID()
     return true
   }
 
-  /** Asks through the log. Once that entry is committed, the flush is either before it, or can never commit. */
-  async #conclude(outcome: FlushOutcome, key: string | null): Promise<void> {
+  /** Asks through the log. Once that entry is committed, the write batch is either before it, or can never commit. */
+  async #conclude(outcome: BatchOutcome, key: string | null): Promise<void> {
     if (outcome === 'committed') return
     if (outcome === 'lost' || key === null) throw transactionLost(this.loss)
     // The client asks the next leader. A request from here would wait for this very commit.
@@ -208,7 +208,7 @@ export class HeldTurn implements TransactionTurn {
       throw new ClustorError('ERR_PROPOSAL_LOST', 'the leadership has ended', {
         outcome: 'unknown',
       })
-    const request = { step: 'commit', id: key, sequence: 0, base: this.#turn.grant.base } as const
+    const request = { step: 'commit', id: key, sequence: 0, base: this.#grant.start.base } as const
     const { bytes } = await this.#use.ports.statements(request, {}).catch((cause: unknown) => {
       const code = cause instanceof ClustorError ? cause.code : 'ERR_UNAVAILABLE'
       throw new ClustorError(code, messageOf(cause), {
@@ -222,8 +222,8 @@ export class HeldTurn implements TransactionTurn {
   }
 }
 
-function newFlush(): OpenFlush {
-  let settle: OpenFlush['settle'] = () => undefined
+function newBatch(): OpenBatch {
+  let settle: OpenBatch['settle'] = () => undefined
   const outcome = new Promise<void>((resolve) => (settle = resolve))
   return { entries: [], byteCount: 0, outcome, settle }
 }

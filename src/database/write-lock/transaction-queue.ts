@@ -5,15 +5,15 @@ import { Semaphore } from '../../os/semaphore.js'
 import type { PageLog } from '../../sqlite/page-log/page-log.js'
 import { sqliteStoreOf } from '../../sqlite/store.js'
 import { asEnding, transactionLocked } from '../statements/transactions.js'
-import { BorrowedTurn } from './borrowed-turn.js'
-import { HeldTurn } from './held-turn.js'
-import type { TurnUse } from './held-turn.js'
-import type { TurnLender } from './lender.js'
+import { RemoteGrant } from './remote-grant.js'
+import { TransactionRunner } from './transaction-runner.js'
+import type { RunnerHost } from './transaction-runner.js'
+import type { LockGranter } from './granter.js'
 import type { PageTransaction } from './page-transaction.js'
-import type { Turn } from './turn.js'
+import type { Grant } from './grant.js'
 
-export interface QueueHost extends Omit<TurnUse, 'key' | 'hasWaiters'> {
-  readonly lender: TurnLender
+export interface QueueHost extends Omit<RunnerHost, 'key' | 'hasWaiters'> {
+  readonly granter: LockGranter
   /** Whether this replica could run a transaction on its current state. */
   isAvailable(): boolean
 }
@@ -24,25 +24,25 @@ interface Waiter extends LocalWish {
   readonly reject: (error: unknown) => void
 }
 
-/** Something that this node does during a turn. */
-export interface TurnUser {
-  /** Whether its replica must have applied every write before the turn. */
+/** Something that this node does while it holds the write lock. */
+export interface LockUser {
+  /** Whether its replica must have applied every write before the grant. */
   readonly readsCommitted: boolean
-  /** Asked before the turn is requested. */
+  /** Asked before the lock is requested. */
   isWanted(): boolean
-  /** Resolves when it has ended the turn. */
-  run(turn: Turn, log: PageLog): Promise<void>
+  /** Resolves when it has released the lock. */
+  run(grant: Grant, log: PageLog): Promise<void>
 }
 
-/** Everybody waits while a borrower catches up. One that needs longer uses the leader for a while. */
+/** Everybody waits while a follower that holds the lock catches up. One that needs longer uses the leader for a while. */
 const catchUpMs = 250
 const laggingMs = 5_000
 
-/** The interactive transactions that wait for this node's turn. */
+/** The interactive transactions that wait for this node to acquire the write lock. */
 export class TransactionQueue {
   readonly #host: QueueHost
   readonly #waiting = new Fifo<Waiter>()
-  /** A replica has one writer, so it uses one turn at a time. */
+  /** A replica has one writer, so it uses one grant at a time. */
   readonly #writer = new Semaphore(1)
   #isServing = false
   #waitTimer: NodeJS.Timeout | undefined
@@ -78,9 +78,9 @@ export class TransactionQueue {
     return this.#waiting.length
   }
 
-  /** @returns false if this replica cannot use a turn now. @throws (by rejection) why it has got none. */
-  useTurn(user: TurnUser): Promise<boolean> {
-    return this.#writer.run(() => this.#useTurn(user))
+  /** @returns false if this replica cannot use the lock now. @throws (by rejection) why the lock was not granted. */
+  useLock(user: LockUser): Promise<boolean> {
+    return this.#writer.run(() => this.#useLock(user))
   }
 
   /** Null unless transactions can run here. */
@@ -93,13 +93,13 @@ export class TransactionQueue {
   async #serve(): Promise<void> {
     this.#isServing = true
     this.#expireWaiters()
-    const user: TurnUser = {
+    const user: LockUser = {
       readsCommitted: false,
       isWanted: () => this.#waiting.length > 0,
-      run: (turn, log) => this.#run(turn, log),
+      run: (grant, log) => this.#run(grant, log),
     }
     while (this.#waiting.length > 0) {
-      const isUsed = await this.useTurn(user).catch((error: unknown) => {
+      const isUsed = await this.useLock(user).catch((error: unknown) => {
         this.#host.ports.stopIfInvariant(error)
         return error instanceof ClustorError && error.code === 'ERR_ABORTED'
       })
@@ -109,48 +109,48 @@ export class TransactionQueue {
     this.#isServing = false
   }
 
-  async #useTurn(user: TurnUser): Promise<boolean> {
+  async #useLock(user: LockUser): Promise<boolean> {
     const { readsCommitted } = user
-    const { ports, lender } = this.#host
+    const { ports, granter } = this.#host
     // A slow transaction that is repeated must find the voters prepared.
     const announcement = ports.stallAnnouncement()
     if (announcement !== null) await announcement
     const log = this.log
     if (log === null || !user.isWanted()) return false
     const leads = ports.leadingTerm() !== 0
-    const turn = await (leads
-      ? lender.request({ borrower: null, readsCommitted })
-      : BorrowedTurn.take(ports, log))
+    const grant = await (leads
+      ? granter.request({ remoteHolder: null, readsCommitted })
+      : RemoteGrant.acquire(ports, log))
     const seesUncommitted = (): boolean => readsCommitted && log.isAhead
-    if (!leads && (turn.grant.checksum !== this.log?.newestChecksum || seesUncommitted()))
-      await this.#catchUp(turn, log)
+    if (!leads && (grant.start.checksum !== this.log?.newestChecksum || seesUncommitted()))
+      await this.#catchUp(grant, log)
     const isUsable =
-      turn.isOpen &&
+      grant.isOpen &&
       this.log === log &&
       !log.isInvalidated &&
       !seesUncommitted() &&
-      turn.grant.checksum === log.newestChecksum &&
+      grant.start.checksum === log.newestChecksum &&
       // A replica that has been elected meanwhile uses its writer for other calls.
       leads === (ports.leadingTerm() !== 0)
-    if (isUsable) await user.run(turn, log)
-    else turn.end()
+    if (isUsable) await user.run(grant, log)
+    else grant.end()
     return isUsable
   }
 
-  async #catchUp({ grant }: Turn, log: PageLog): Promise<void> {
+  async #catchUp({ start }: Grant, log: PageLog): Promise<void> {
     const { ports } = this.#host
     try {
-      await ports.whenApplied(grant.base, catchUpMs)
+      await ports.whenApplied(start.base, catchUpMs)
       if (this.log === log && ports.leadingTerm() === 0) log.report('caught-up')
     } catch {
       this.#laggingUntilMs = performance.now() + laggingMs
     }
   }
 
-  async #run(turn: Turn, log: PageLog): Promise<void> {
+  async #run(grant: Grant, log: PageLog): Promise<void> {
     let onIdle = (): void => undefined
     const hasWaiters = (): boolean => this.#waiting.length + this.#writer.waitingCount > 0
-    const held = new HeldTurn(turn, log, { ...this.#host, hasWaiters }, () => onIdle())
+    const held = new TransactionRunner(grant, log, { ...this.#host, hasWaiters }, () => onIdle())
     do {
       const waiter = this.#waiting.shift()
       if (waiter === undefined) break

@@ -5,32 +5,32 @@ import { callFormat } from '../../machine/entries/entries.js'
 import type { Write } from '../../sqlite/page-log/page-log.js'
 import { callHeadBytes, replyEndOf } from '../page-log/entries.js'
 
-export interface SentPiece {
-  /** Counts the pieces of a turn from 0. */
+export interface SentChunk {
+  /** Counts the chunks of a grant from 0. */
   readonly sequence: number
   readonly write: Write
   readonly isFirst: boolean
-  readonly piece: Uint8Array
-  /** Those of the write's transactions come with its last piece. */
+  readonly chunk: Uint8Array
+  /** Those of the write's transactions come with its last chunk. */
   readonly entries: readonly Uint8Array[] | null
-  readonly endsTurn: boolean
+  readonly releasesLock: boolean
 }
 
-const marks = { hasPages: 1, first: 2, last: 4, endsTurn: 8 }
+const marks = { hasPages: 1, first: 2, last: 4, releasesLock: 8 }
 
-export function packPiece(sent: SentPiece): Uint8Array {
-  const { sequence, write, piece, entries } = sent
+export function packChunk(sent: SentChunk): Uint8Array {
+  const { sequence, write, chunk, entries } = sent
   const marked =
     (write.hasPages ? marks.hasPages : 0) |
     (sent.isFirst ? marks.first : 0) |
     (entries === null ? 0 : marks.last) |
-    (sent.endsTurn ? marks.endsTurn : 0)
-  return packTokens([sequence, write.id, write.flags, marked, piece, ...(entries ?? [])])
+    (sent.releasesLock ? marks.releasesLock : 0)
+  return packTokens([sequence, write.id, write.flags, marked, chunk, ...(entries ?? [])])
 }
 
 /** @param bytesMax of an entry. @throws ERR_INVALID_ARGUMENT */
-export function unpackPiece(data: unknown, bytesMax: number): SentPiece {
-  const [sequence, id, flags, marked, piece, ...entries] = isBytes(data) ? unpackTokens(data) : []
+export function unpackChunk(data: unknown, bytesMax: number): SentChunk {
+  const [sequence, id, flags, marked, chunk, ...entries] = isBytes(data) ? unpackTokens(data) : []
   const isEntry = (entry: unknown): entry is Uint8Array =>
     isBytes(entry) &&
     entry[0] === callFormat &&
@@ -38,7 +38,7 @@ export function unpackPiece(data: unknown, bytesMax: number): SentPiece {
     entry.length <= bytesMax &&
     replyEndOf(entry, 0) <= entry.length
   const isValid = isBelow(sequence, 2 ** 32) && isBelow(id, 2 ** 48) && isBelow(flags, 2 ** 8)
-  if (!isValid || !isBelow(marked, 2 ** 8) || !isBytes(piece) || !entries.every(isEntry))
+  if (!isValid || !isBelow(marked, 2 ** 8) || !isBytes(chunk) || !entries.every(isEntry))
     throw invalidArgument(
       'data',
       data,
@@ -49,10 +49,10 @@ export function unpackPiece(data: unknown, bytesMax: number): SentPiece {
     sequence,
     write: { id, flags, hasPages: has(marks.hasPages) },
     isFirst: has(marks.first),
-    piece,
+    chunk,
     // The request's memory may be used again before they are appended.
     entries: has(marks.last) ? entries.map((entry) => Buffer.from(entry)) : null,
-    endsTurn: has(marks.endsTurn),
+    releasesLock: has(marks.releasesLock),
   }
 }
 

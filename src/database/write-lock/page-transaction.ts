@@ -27,18 +27,18 @@ import type { ClockPorts } from '../statements/transaction-clock.js'
 import type { LossCause } from '../statements/transactions.js'
 import type { StepError, StepList, StepOutcomes } from '../statements/steps.js'
 
-/** What a transaction needs from the turn in which it runs. */
-export interface TransactionTurn extends ClockPorts {
+/** What a transaction needs from the holder of the write lock. */
+export interface TransactionHost extends ClockPorts {
   readonly machine: MachineParts
   readonly bytesMax: number
   readonly noteBytesMax: number
-  /** The key that the next commit must store, so that the outcome of its flush can be found; null if an earlier one has. */
+  /** The key that the next commit must store, so that the outcome of its write batch can be found; null if an earlier one has. */
   readonly wantedKey: string | null
-  /** Why the turn has failed, once it has. */
+  /** Why the lock was lost, once it is. */
   readonly loss: LossCause
   /** See `admitWrite`. */
   admit(write: WriteCall): Promise<ClustorError | null> | null
-  /** Joins the next flush. @param entry null only to learn whether what it has read is committed.
+  /** Joins the next write batch. @param entry null only to learn whether what it has read is committed.
    *  @throws (by rejection) a ClustorError, whose outcome may be unknown. */
   join(entry: Uint8Array | null): Promise<void>
   /** Called once, after `join` if that is called at all. */
@@ -47,7 +47,7 @@ export interface TransactionTurn extends ClockPorts {
 
 export interface TransactionSettings extends TransactionWish {
   readonly nowMs: number
-  /** Whether its state is known to be committed and current. Otherwise only an entry of its turn can show that. */
+  /** Whether its state is known to be committed and current. Otherwise only an entry that is written under the same grant can show that. */
   readonly isConfirmed: boolean
 }
 
@@ -60,7 +60,7 @@ export class PageTransaction {
   readonly clock: TransactionClock
   /** Why it was rolled back, if that was neither for its SQL nor by `rollback`. */
   loss: LossCause | null = null
-  readonly #turn: TransactionTurn
+  readonly #host: TransactionHost
   readonly #write: WriteCall
   readonly #settings: TransactionSettings
   readonly #note: NoteTaker
@@ -68,7 +68,7 @@ export class PageTransaction {
   readonly #hasGrownTooLarge: () => boolean
   #isOpen = true
   #hasRead = false
-  /** Whether its commit waits until the disks are known to have room. Only the end of its turn can stop it then. */
+  /** Whether its commit waits until the disks are known to have room. Only the loss of the lock can stop it then. */
   #isAdmitting = false
   /** What `rollback` waits for. */
   #confirmation: Promise<void> | null = null
@@ -76,15 +76,15 @@ export class PageTransaction {
   #onEnd: () => void = () => undefined
 
   /** @throws StorageFault */
-  constructor(turn: TransactionTurn, write: WriteCall, settings: TransactionSettings) {
-    this.clock = new TransactionClock(turn)
-    this.#turn = turn
+  constructor(host: TransactionHost, write: WriteCall, settings: TransactionSettings) {
+    this.clock = new TransactionClock(host)
+    this.#host = host
     this.#write = write
     this.#settings = settings
-    this.#note = new NoteTaker(turn.noteBytesMax)
-    this.#hasGrownTooLarge = watchSize(write.connection, turn.machine.state.disk.bytesMax)
-    if (lackingFiles.delete(turn.machine)) write.connection.workInMemory()
-    this.#hold = writerWatchOf(turn.machine).begin(settings.client)
+    this.#note = new NoteTaker(host.noteBytesMax)
+    this.#hasGrownTooLarge = watchSize(write.connection, host.machine.state.disk.bytesMax)
+    if (lackingFiles.delete(host.machine)) write.connection.workInMemory()
+    this.#hold = writerWatchOf(host.machine).begin(settings.client)
   }
 
   /** Sets the function that is called when the transaction has ended, and its outcome is known. */
@@ -97,7 +97,7 @@ export class PageTransaction {
   run(list: StepList): StepOutcomes {
     this.#assertOpen()
     this.#hasRead = true
-    const { machine } = this.#turn
+    const { machine } = this.#host
     let outcomes: StepOutcomes
     this.#hold.note(list)
     try {
@@ -128,12 +128,12 @@ export class PageTransaction {
       if (this.#write.connection.hasWritten) {
         this.#checkForeignKeys()
         const key = this.#commitLocally()
-        const admission = this.#turn.admit(this.#write)
+        const admission = this.#host.admit(this.#write)
         if (admission !== null) refusal = await this.#awaitAdmission(admission, key)
         if (refusal === null) entry = this.#keep()
       }
     } catch (thrown) {
-      const error = sqliteStoreOf(this.#turn.machine.state).callerError(thrown)
+      const error = sqliteStoreOf(this.#host.machine.state).callerError(thrown)
       if (error instanceof StorageFault) throw this.#fail(error)
       violation = stepErrorOf(error)
     }
@@ -143,12 +143,12 @@ export class PageTransaction {
       this.#end()
       throw refusal
     }
-    const flushed = this.#turn.join(entry)
-    this.#end(flushed)
+    const committing = this.#host.join(entry)
+    this.#end(committing)
     try {
-      await flushed
+      await committing
     } catch (error) {
-      writerWatchOf(this.#turn.machine).countLoss(lossCauseOf(error))
+      writerWatchOf(this.#host.machine).countLoss(lossCauseOf(error))
       throw error
     }
     return violation
@@ -167,11 +167,11 @@ export class PageTransaction {
     this.#undo()
   }
 
-  /** The turn may have come from a deposed leader, or after writes that are never committed. */
+  /** The lock may have come from a deposed leader, or after writes that are never committed. */
   #undo(): void {
     this.#write.undo()
     if (this.#isOpen && this.#hasRead && !this.#settings.isConfirmed) {
-      this.#confirmation = this.#turn.join(null)
+      this.#confirmation = this.#host.join(null)
       this.#confirmation.catch(() => undefined)
     }
     this.#end()
@@ -179,7 +179,7 @@ export class PageTransaction {
 
   #run(list: StepList): StepOutcomes {
     const { connection } = this.#write
-    const timeoutMs = this.#turn.limits.transactionMsMax
+    const timeoutMs = this.#host.limits.transactionMsMax
     const scope = { observer: this.#note, timeoutMs, ownsTransactions: true }
     if (list.mode === 'autocommit' && !connection.isInTransaction)
       return runStatements(connection, list, { ...scope, ownsTransactions: false })
@@ -189,14 +189,14 @@ export class PageTransaction {
 
   /** Release 0.4.0 has promised this check for a transaction with foreign keys off. */
   #checkForeignKeys(): void {
-    if (!this.#settings.areKeysOff || this.#turn.machine.database?.isLegacy !== true) return
-    this.#write.connection.call(assertNoOrphans, { timeoutMs: this.#turn.limits.transactionMsMax })
+    if (!this.#settings.areKeysOff || this.#host.machine.database?.isLegacy !== true) return
+    this.#write.connection.call(assertNoOrphans, { timeoutMs: this.#host.limits.transactionMsMax })
   }
 
   /** @returns the key that it has stored. */
   #commitLocally(): string | null {
     const write = this.#write
-    const { machine, wantedKey } = this.#turn
+    const { machine, wantedKey } = this.#host
     if (wantedKey !== null) {
       const { digest } = keyOfTransaction(wantedKey)
       rememberKey(write, wantedKey, { digest, reply: committed }, machine.activation.keysMax)
@@ -213,15 +213,15 @@ export class PageTransaction {
   ): Promise<ClustorError | null> {
     this.#isAdmitting = true
     const refusal = await admission.finally(() => (this.#isAdmitting = false))
-    if (refusal !== null || !this.#write.isOpen) return refusal ?? transactionLost(this.#turn.loss)
-    // The transactions before it may have been submitted meanwhile, so that it is the first of another flush.
-    if (this.#turn.wantedKey !== key) this.#commitLocally()
+    if (refusal !== null || !this.#write.isOpen) return refusal ?? transactionLost(this.#host.loss)
+    // The transactions before it may have been submitted meanwhile, so that it is the first of another write batch.
+    if (this.#host.wantedKey !== key) this.#commitLocally()
     return null
   }
 
   /** @returns the payload of its entry. */
   #keep(): Uint8Array {
-    const { bytesMax } = this.#turn
+    const { bytesMax } = this.#host
     const { nowMs, areKeysOff } = this.#settings
     this.#write.keep()
     return this.#note.entry({ name: transactionName, areKeysOff }, nowMs, committed, bytesMax)
@@ -231,14 +231,14 @@ export class PageTransaction {
     if (this.#isAdmitting)
       throw new ClustorError('ERR_CLOSED', 'the transaction is being committed')
     if (this.#isOpen && this.#write.isOpen) return
-    if (this.#isOpen) this.loss = this.#turn.loss
+    if (this.#isOpen) this.loss = this.#host.loss
     this.#end()
     throw transactionLost(this.loss ?? 'withdrawn')
   }
 
   /** @returns a ClustorError, or an error of the caller's SQL. */
   #fail(thrown: unknown): unknown {
-    const { machine } = this.#turn
+    const { machine } = this.#host
     const store = sqliteStoreOf(machine.state)
     const error = store.callerError(thrown)
     this.#write.undo()
@@ -254,7 +254,7 @@ export class PageTransaction {
     if (!this.#isOpen) return
     this.#isOpen = false
     this.#hold.end(this.loss)
-    this.#turn.onEnd()
+    this.#host.onEnd()
     if (outcome === null) this.#onEnd()
     else outcome.then(this.#onEnd, this.#onEnd)
   }

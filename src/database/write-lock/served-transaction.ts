@@ -7,14 +7,14 @@ import { sqliteStoreOf } from '../../sqlite/store.js'
 import { asEnding, transactionLost } from '../statements/transactions.js'
 import type { RemoteWriter } from '../statements/transactions.js'
 import type { StepList, StepOutcomes } from '../statements/steps.js'
-import { HeldTurn } from './held-turn.js'
+import { TransactionRunner } from './transaction-runner.js'
 import type { PageTransaction } from './page-transaction.js'
 import type { QueueHost } from './transaction-queue.js'
-import type { Turn } from './turn.js'
+import type { Grant } from './grant.js'
 
-/** A transaction that is not local, in a turn of its own on the leader. Each method may be called again after a lost reply. */
+/** A transaction that is not local, with a grant of the write lock of its own on the leader. Each method may be called again after a lost reply. */
 export class ServedTransaction implements RemoteWriter {
-  /** The reply to `begin`. It rejects with why the turn was refused. */
+  /** The reply to `begin`. It rejects with why the lock was refused. */
   readonly begun: Promise<Uint8Array>
   /** Resolves when it can be forgotten. */
   readonly ended: Promise<unknown>
@@ -36,9 +36,9 @@ export class ServedTransaction implements RemoteWriter {
     this.#encode = encode
     let onEnd = (): void => undefined
     const hasEnded = new Promise<void>((resolve) => (onEnd = resolve))
-    const wish = { borrower: null, client: options.client, readsCommitted: true }
-    this.begun = host.lender.request(wish).then(
-      (turn) => this.#begin(turn, { ...host, key: id }, options, onEnd),
+    const request = { remoteHolder: null, client: options.client, readsCommitted: true }
+    this.begun = host.granter.request(request).then(
+      (grant) => this.#begin(grant, { ...host, key: id }, options, onEnd),
       (error: unknown) => {
         onEnd()
         if (error instanceof ClustorError && error.code === 'ERR_ABORTED') return replyTo(error)
@@ -94,27 +94,27 @@ export class ServedTransaction implements RemoteWriter {
   }
 
   #begin(
-    turn: Turn,
+    grant: Grant,
     use: QueueHost & { readonly key: string },
     options: TransactionWish,
     onEnd: () => void,
   ): Uint8Array {
     const store = sqliteStoreOf(use.machine.state)
     const log = store.file.pageLog
-    let held: HeldTurn | undefined
+    let held: TransactionRunner | undefined
     const end = (): void => {
-      if (held === undefined) turn.end()
+      if (held === undefined) grant.end()
       else held.close()
       onEnd()
     }
     try {
       const isUsable =
-        turn.isOpen && log?.isInvalidated === false && log.newestChecksum === turn.grant.checksum
+        grant.isOpen && log?.isInvalidated === false && log.newestChecksum === grant.start.checksum
       if (this.#isWithdrawn) throw transactionLost('withdrawn')
-      if (!isUsable) throw transactionLost(turn.loss)
-      held = new HeldTurn(turn, log, use, end)
+      if (!isUsable) throw transactionLost(grant.loss)
+      held = new TransactionRunner(grant, log, use, end)
       this.#transaction = held.begin(options)
-      this.#base = turn.grant.base
+      this.#base = grant.start.base
       return encodeResult(this.#base)
     } catch (error) {
       use.ports.stopIfInvariant(error)

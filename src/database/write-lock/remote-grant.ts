@@ -4,61 +4,63 @@ import { decodeReply } from '../../machine/codec/replies.js'
 import type { StatementsRequest } from '../../machine/entries/sql-partition.js'
 import { StorageFault } from '../../machine/storage/storage.js'
 import type { PageLog } from '../../sqlite/page-log/page-log.js'
-import type { Flush, Grant } from '../page-log/execution.js'
+import type { WriteBatch, StartingPoint } from '../page-log/execution.js'
 import type { LossCause } from '../statements/transactions.js'
-import { silenceMsMax } from './turn.js'
-import type { FlushOutcome, Turn, TurnPorts } from './turn.js'
-import { packPiece } from './turn-messages.js'
+import { silenceMsMax } from './grant.js'
+import type { BatchOutcome, Grant, LockPorts } from './grant.js'
+import { packChunk } from './chunk-messages.js'
 
-const pieceBytesMax = 1024 * 1024
+const chunkBytesMax = 1024 * 1024
 const keepMs = silenceMsMax / 5
-/** Lets the leader be the one that ends a wait for the turn. */
-const takeMarginMs = 2_000
-/** The reply to a last piece waits until the whole write is applied. */
+/** Lets the leader be the one that ends a wait for the lock. */
+const acquireMarginMs = 2_000
+/** The reply to a last chunk waits until the whole write is applied. */
 const commitTimeoutMs = 10 * 60_000
 
-/** Each piece is copied into its request before the next one of any database is made. */
+/** Each chunk is copied into its request before the next one of any database is made. */
 let room: Buffer | undefined
 
-/** A follower's side of its turn. */
-export class BorrowedTurn implements Turn {
-  readonly grant: Grant
+/** A follower's side of a grant: it renews the grant, and sends its write batches to the leader in chunks. */
+export class RemoteGrant implements Grant {
+  readonly start: StartingPoint
   isOpen = true
   isAwaited = false
   loss: LossCause = 'contact-lost'
-  readonly #ports: TurnPorts
+  readonly #ports: LockPorts
   readonly #log: PageLog
   readonly #token: string
   readonly #keeper: NodeJS.Timeout
-  /** Set once a piece or the turn itself has been refused. */
+  /** Set once a chunk or the grant itself has been refused. */
   #isRefused = false
-  #pieceCount = 0
+  #chunkCount = 0
   #hasMissedReply = false
-  /** Resolves when all pieces so far have been sent. */
+  /** Resolves when all chunks so far have been sent. */
   #sent: Promise<unknown> = Promise.resolve()
 
-  /** @throws (by rejection) as `TurnLender.request`, and as any request to the leader. */
-  static async take(ports: TurnPorts, log: PageLog): Promise<BorrowedTurn> {
+  /** @throws (by rejection) as `LockGranter.request`, and as any request to the leader. */
+  static async acquire(ports: LockPorts, log: PageLog): Promise<RemoteGrant> {
     const request = { step: 'take-turn', id: randomUUID(), replica: ports.self } as const
-    const timeoutMs = ports.limits.transactionWaitMs + takeMarginMs
-    const { token, ...grant } = (await ask(ports, request, timeoutMs)) as Grant & {
+    const timeoutMs = ports.limits.transactionWaitMs + acquireMarginMs
+    const { token, ...start } = (await ask(ports, request, timeoutMs)) as StartingPoint & {
       readonly token: string
     }
-    return new BorrowedTurn(ports, log, token, grant)
+    return new RemoteGrant(ports, log, token, start)
   }
 
-  private constructor(ports: TurnPorts, log: PageLog, token: string, grant: Grant) {
+  private constructor(ports: LockPorts, log: PageLog, token: string, start: StartingPoint) {
     this.#ports = ports
     this.#log = log
     this.#token = token
-    this.grant = grant
+    this.start = start
     const intervalMs = Math.min(keepMs, ports.limits.transactionIdleMs / 2)
     this.#keeper = setInterval(() => this.#keep(), intervalMs).unref()
   }
 
-  submit(flush: Flush, { isLast }: { readonly isLast: boolean }): Promise<FlushOutcome> {
+  submit(batch: WriteBatch, { isLast }: { readonly isLast: boolean }): Promise<BatchOutcome> {
     const { generation } = this.#log
-    const sent = this.#sent.then(() => this.#sendPieces(flush, { generation, endsTurn: isLast }))
+    const sent = this.#sent.then(() =>
+      this.#sendChunks(batch, { generation, releasesLock: isLast }),
+    )
     this.#sent = sent
     if (isLast) this.#stop()
     return sent.then(({ outcome }) => outcome)
@@ -66,29 +68,29 @@ export class BorrowedTurn implements Turn {
 
   end(): void {
     this.#stop()
-    this.#sent = this.#sent.then(() => this.#giveBack())
+    this.#sent = this.#sent.then(() => this.#release())
   }
 
-  /** Resolves when the last piece is on its way. */
-  async #sendPieces(
-    { write, entries }: Flush,
-    { generation, endsTurn }: { readonly generation: number; readonly endsTurn: boolean },
-  ): Promise<{ readonly outcome: FlushOutcome | Promise<FlushOutcome> }> {
-    room ??= Buffer.allocUnsafeSlow(pieceBytesMax)
+  /** Resolves when the last chunk is on its way. */
+  async #sendChunks(
+    { write, entries }: WriteBatch,
+    { generation, releasesLock }: { readonly generation: number; readonly releasesLock: boolean },
+  ): Promise<{ readonly outcome: BatchOutcome | Promise<BatchOutcome> }> {
+    room ??= Buffer.allocUnsafeSlow(chunkBytesMax)
     try {
       for (let isFirst = true; !this.#isRefused && this.#log.generation === generation;) {
         const { byteCount, isLast } = write.hasPages
           ? this.#log.encode(room)
           : { byteCount: 0, isLast: true }
-        const piece = room.subarray(0, byteCount)
-        const sequence = this.#pieceCount++
-        const data = packPiece({
+        const chunk = room.subarray(0, byteCount)
+        const sequence = this.#chunkCount++
+        const data = packChunk({
           sequence,
           write,
           isFirst,
-          piece,
+          chunk,
           entries: isLast ? entries : null,
-          endsTurn,
+          releasesLock,
         })
         const request = { step: 'send-pages', id: this.#token, data } as const
         if (isLast) return { outcome: this.#outcomeOf(ask(this.#ports, request, commitTimeoutMs)) }
@@ -98,15 +100,15 @@ export class BorrowedTurn implements Turn {
         isFirst = false
       }
     } catch (error) {
-      // Without its last piece the write has no effect. The store has noted a fault of its own.
+      // Without its last chunk the write has no effect. The store has noted a fault of its own.
       if (error instanceof StorageFault) this.loss = 'storage-fault'
     }
     this.#refuse()
     return { outcome: 'lost' }
   }
 
-  async #outcomeOf(reply: Promise<unknown>): Promise<FlushOutcome> {
-    const outcome = (await reply.catch(() => 'unknown')) as FlushOutcome
+  async #outcomeOf(reply: Promise<unknown>): Promise<BatchOutcome> {
+    const outcome = (await reply.catch(() => 'unknown')) as BatchOutcome
     if (outcome === 'lost') this.loss = 'writes-discarded'
     if (outcome !== 'committed') this.#refuse()
     return outcome
@@ -139,19 +141,19 @@ export class BorrowedTurn implements Turn {
   }
 
   #refuse(): void {
-    if (!this.#isRefused) this.#giveBack()
+    if (!this.#isRefused) this.#release()
     this.#isRefused = true
     this.#stop()
   }
 
-  /** If this is lost, the leader ends the turn after a silence. */
-  #giveBack(): void {
+  /** Ignores errors, because the leader ends the grant of a silent node by itself. */
+  #release(): void {
     ask(this.#ports, { step: 'end-turn', id: this.#token }, keepMs).catch(() => undefined)
   }
 }
 
 async function ask(
-  ports: TurnPorts,
+  ports: LockPorts,
   request: StatementsRequest,
   timeoutMs: number,
 ): Promise<unknown> {
