@@ -119,7 +119,7 @@ test('the callers of a leader that an I/O error stops go on with the next one', 
     throw new StorageFault('failure', 'disk I/O error')
   }
   const log = sqliteStoreOf(machineOn(cluster, leader).state).file.openPageLog
-  log.lease = () => ({ isValid: true, begin })
+  log.guardConnection = () => ({ isValid: true, begin })
   const patient = { timeoutMs: 60_000 }
 
   const added = commands.add('kept', patient)

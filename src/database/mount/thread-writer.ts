@@ -1,6 +1,6 @@
 import type { OpenTransactions } from '../runtime/open-transactions.js'
 import { writerWatchOf } from '../statements/writer-watch.js'
-import type { Hold } from '../statements/writer-watch.js'
+import type { WatchedTransaction } from '../statements/writer-watch.js'
 import { lockShareMs } from '../write-lock/transaction-runner.js'
 import type { Deadline } from './deadline.js'
 import type { MountedDatabase } from './mounted-database.js'
@@ -30,7 +30,7 @@ interface ThreadPorts {
 export class ThreadWriter {
   readonly #ports: ThreadPorts
   #lock: WriteLock | null = null
-  #hold: Hold | null = null
+  #watched: WatchedTransaction | null = null
   /** The commit that has just ended. */
   #lastWrite: SubmittedWrite | null = null
   #isInLoop = false
@@ -54,7 +54,7 @@ export class ThreadWriter {
     if (!wasKept) earlier?.end()
     const lock = wasKept ? earlier : await this.#ports.database.lock(deadline).catch(this.#fail)
     this.#store(lock, () => this.#checkHolder(), readerHoldMs)
-    this.#hold = writerWatchOf(lock.writer.machine).begin(this.#ports.client)
+    this.#watched = writerWatchOf(lock.writer.machine).begin(this.#ports.client)
     return { lock, wasKept }
   }
 
@@ -91,7 +91,7 @@ export class ThreadWriter {
   #checkHolder(): void {
     const lock = this.#lock
     const hasExpired = lock !== null && lock.ageMs >= lock.writer.ports.limits.transactionMsMax
-    if (hasExpired) this.#hold?.end('too-long')
+    if (hasExpired) this.#watched?.end('too-long')
     if (hasExpired || this.#lock?.isValid !== true || !this.#ports.isWriting()) this.release()
     else this.#timer = setTimeout(() => this.#checkHolder(), readerHoldMs).unref()
   }
@@ -112,8 +112,8 @@ export class ThreadWriter {
   #take(): { readonly lock: WriteLock | null; readonly lastWrite: SubmittedWrite | null } {
     const taken = { lock: this.#lock, lastWrite: this.#lastWrite }
     clearTimeout(this.#timer)
-    this.#hold?.end()
-    this.#lock = this.#hold = this.#lastWrite = null
+    this.#watched?.end()
+    this.#lock = this.#watched = this.#lastWrite = null
     return taken
   }
 }

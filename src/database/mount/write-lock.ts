@@ -2,7 +2,7 @@ import { ClustorError, messageOf } from '../../base/errors.js'
 import { encodeResult } from '../../machine/codec/replies.js'
 import type { PageLog } from '../../sqlite/page-log/page-log.js'
 import { changeFlags } from '../../sqlite/page-log/page-writer.js'
-import type { Lease, WriteCall } from '../../sqlite/page-log/page-writer.js'
+import type { ConnectionGuard, WriteCall } from '../../sqlite/page-log/page-writer.js'
 import { admitWrite } from '../page-log/admission.js'
 import { markUsed } from '../page-log/engine-tables.js'
 import { unnotedEntry } from '../page-log/note.js'
@@ -33,7 +33,7 @@ export class WriteLock {
   readonly writer: ReplicaWriter
   readonly log: PageLog
   readonly #grant: Grant
-  readonly #lease: Lease
+  readonly #guard: ConnectionGuard
   readonly #onEnd: () => void
   readonly #startMs = performance.now()
   #hasEnded = false
@@ -64,7 +64,7 @@ export class WriteLock {
     this.writer = writer
     this.log = log
     this.#grant = grant
-    this.#lease = log.lease()
+    this.#guard = log.guardConnection()
     this.#onEnd = onEnd
   }
 
@@ -74,7 +74,7 @@ export class WriteLock {
 
   /** Whether a draft can be submitted now, as far as this node knows. */
   get isValid(): boolean {
-    return !this.#hasEnded && this.#grant.isOpen && this.#lease.isValid && !this.log.isAhead
+    return !this.#hasEnded && this.#grant.isOpen && this.#guard.isValid && !this.log.isAhead
   }
 
   /** Hands a draft to the leader. @returns null if the lock or the time has ended before that.
@@ -87,7 +87,7 @@ export class WriteLock {
     if (!this.isValid) return null
     const { start } = this.#grant
     const nowMs = start.nowMs + Math.floor(this.ageMs)
-    const call = this.#lease.begin({ nowMs })
+    const call = this.#guard.begin({ nowMs })
     try {
       this.#adopt(draft, call)
       const refusal = await admitWrite(call, this.log, this.writer.ports.space)
@@ -113,7 +113,7 @@ export class WriteLock {
 
   #release(): void {
     this.#hasEnded = true
-    if (this.#lease.isValid) this.log.report('lock-passed')
+    if (this.#guard.isValid) this.log.report('lock-passed')
     this.#onEnd()
   }
 

@@ -21,7 +21,7 @@ const checkedBytesMin = 1024 * 1024
 
 /** Call it after the last commit of a call, and before `keep`.
  *  @returns null if the call may be kept at once. Otherwise the call must stay open until the promise resolves: to null if it may be
- *  kept, or to the error for its caller. The call may have lost its lease meanwhile. */
+ *  kept, or to the error for its caller. The call may have lost its connection guard meanwhile. */
 export function admitWrite(
   write: WriteCall,
   log: PageLog,

@@ -1,5 +1,5 @@
 import type { PageLog } from '../../sqlite/page-log/page-log.js'
-import type { Lease, WriteCall } from '../../sqlite/page-log/page-writer.js'
+import type { ConnectionGuard, WriteCall } from '../../sqlite/page-log/page-writer.js'
 import { SharedTransaction } from '../../sqlite/page-log/shared-transaction.js'
 import type { ClustorError } from '../../base/errors.js'
 import { admitWrite } from './admission.js'
@@ -18,8 +18,8 @@ export class BatchWriter {
   unadmitted: UnadmittedWrite | null = null
   readonly #log: PageLog
   readonly #space: VoterSpace | null
-  /** Null until the first call begins. A task that has run on a thread brings its call, whose lease must last. */
-  #lease: Lease | null = null
+  /** Null until the first call begins. A task that has run on a thread brings its call, whose connection guard must last. */
+  #guard: ConnectionGuard | null = null
   #shared: SharedTransaction | null = null
 
   constructor(log: PageLog, space: VoterSpace | null) {
@@ -28,7 +28,7 @@ export class BatchWriter {
   }
 
   get isValid(): boolean {
-    return this.#lease?.isValid === true
+    return this.#guard?.isValid === true
   }
 
   /** Whether kept calls are waiting for `commit`. */
@@ -42,8 +42,8 @@ export class BatchWriter {
     this.commit()
     // A batch can wait for the disks only at its end.
     if (shared !== null && this.unadmitted !== null) throw shared.lose()
-    this.#lease ??= this.#log.lease()
-    return this.#lease.begin({ nowMs })
+    this.#guard ??= this.#log.guardConnection()
+    return this.#guard.begin({ nowMs })
   }
 
   /** Begins a call that shares its commit, unless the schema rules that out. */

@@ -291,12 +291,12 @@ export class PageExecution implements Execution {
 
   #waitFor(batch: Batch, decided: PendingEntry['decided']): PendingEntry {
     const { writer } = batch
-    const hasLease = (): boolean => (writer?.unadmitted?.write.isOpen ?? writer?.isValid) === true
+    const hasGuard = (): boolean => (writer?.unadmitted?.write.isOpen ?? writer?.isValid) === true
     this.#noteDuration(batch)
     return {
       decided,
       abandon: () => {
-        if (hasLease()) this.#log?.report('lock-passed')
+        if (hasGuard()) this.#log?.report('lock-passed')
       },
     }
   }

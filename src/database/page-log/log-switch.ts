@@ -77,12 +77,12 @@ export class SwitchingExecution implements Execution {
     const { state, metadata } = this.#machine
     state.openTrial?.abort()
     log.report('log-switch')
-    const lease = log.lease()
+    const guard = log.guardConnection()
     const fail = (error: unknown): never => {
       throw asFault(error)
     }
     throughFaults(
-      () => lease.begin({ nowMs }),
+      () => guard.begin({ nowMs }),
       (write) => switchToPages(write, metadata),
       fail,
       {

@@ -133,7 +133,7 @@ export class TaskRunner {
     let write: WriteCall | undefined
     try {
       const call = (write = sqliteStoreOf(this.#machine.state)
-        .file.openPageLog.lease()
+        .file.openPageLog.guardConnection()
         .begin({ nowMs }))
       const isDone = await this.#host.longWork.commitOnThread(task, (assertWanted) =>
         call.connection.openThread(assertWanted),
@@ -143,7 +143,7 @@ export class TaskRunner {
     } catch (error) {
       const wasOpen = write?.isOpen === true
       write?.undo()
-      // The event loop reports a fault. A call that has lost its lease begins again.
+      // The event loop reports a fault. A call that has lost its connection guard begins again.
       this.#prepared = wasOpen ? { key, error } : write === undefined ? { key } : null
     }
   }

@@ -2,7 +2,7 @@ import { ClustorError } from '../../base/errors.js'
 import { encodeResult } from '../../machine/codec/replies.js'
 import { encodeOutcomes } from '../statements/statements-entry.js'
 import { writerWatchOf } from '../statements/writer-watch.js'
-import type { Hold } from '../statements/writer-watch.js'
+import type { WatchedTransaction } from '../statements/writer-watch.js'
 import type { TransactionWish } from '../../machine/entries/sql-partition.js'
 import { InteractiveTransaction } from './interactive-transaction.js'
 import {
@@ -41,7 +41,7 @@ export class LeaderTransaction implements RemoteWriter {
   readonly #transaction: InteractiveTransaction
   readonly #withdrawal = new AbortController()
   #timer: NodeJS.Timeout | undefined
-  #hold: Hold | undefined
+  #watched: WatchedTransaction | undefined
   /** Null until it has the write lock. */
   #clock: TransactionClock | null = null
   #loss: LossCause | null = null
@@ -60,13 +60,13 @@ export class LeaderTransaction implements RemoteWriter {
     const onChange = (): void => {
       if (this.#transaction.phase === 'open') {
         this.#clock = new TransactionClock(node)
-        this.#hold = writerWatchOf(machine).begin(client)
+        this.#watched = writerWatchOf(machine).begin(client)
         clearTimeout(this.#timer)
         this.#timer = setInterval(() => this.#checkLimits(), watchMs).unref()
         announce(encodeResult(machine.metadata.database.lastIndex))
       } else {
         this.#loss = node.leadingTerm() === term ? this.#transaction.loss : 'leader-changed'
-        this.#hold?.end(this.#loss)
+        this.#watched?.end(this.#loss)
         announce(failureReply(transactionLocked(transactionWaitMs)))
         this.#withdrawal.abort()
       }
@@ -88,7 +88,7 @@ export class LeaderTransaction implements RemoteWriter {
     this.ended = proposed.catch(replyToFailure).finally(() => {
       clearTimeout(this.#timer)
       this.#transaction.abort('writes-discarded')
-      this.#hold?.end()
+      this.#watched?.end()
       transactions.delete(id)
     })
   }
@@ -101,7 +101,7 @@ export class LeaderTransaction implements RemoteWriter {
     if (sequence === this.#last?.sequence) return this.#last.reply
     if (this.#clock === null || !this.#isOpenAfter(sequence - 1))
       return failureReply(transactionLost(this.#loss ?? 'request-lost'))
-    this.#hold?.note(list)
+    this.#watched?.note(list)
     try {
       const outcomes = this.#clock.run(() => this.#transaction.run(list))
       this.#last = { sequence, reply: encodeOutcomes(outcomes) }

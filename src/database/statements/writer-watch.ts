@@ -4,7 +4,7 @@ import type { StepList } from './steps.js'
 import type { LossCause } from './transactions.js'
 
 /** One transaction, from when it gets the write lock to its end. */
-export interface Hold {
+export interface WatchedTransaction {
   note(request: StepList): void
   /** Only the first call counts. @param loss why it was rolled back, if that was not for its SQL. */
   end(loss?: LossCause | null): void
@@ -63,7 +63,7 @@ export class WriterWatch {
     return this.#holder?.client
   }
 
-  begin(client = "this node's own process"): Hold {
+  begin(client = "this node's own process"): WatchedTransaction {
     const holder: Holder = { client, startMs: performance.now(), sql: undefined }
     this.#holder = holder
     return {

@@ -20,7 +20,7 @@ import {
 } from '../statements/transactions.js'
 import { assertNoOrphans } from '../statements/orphans.js'
 import { writerWatchOf } from '../statements/writer-watch.js'
-import type { Hold } from '../statements/writer-watch.js'
+import type { WatchedTransaction } from '../statements/writer-watch.js'
 import { runSteps, stepErrorOf } from '../statements/run-steps.js'
 import { TransactionClock } from '../statements/transaction-clock.js'
 import type { ClockPorts } from '../statements/transaction-clock.js'
@@ -64,7 +64,7 @@ export class PageTransaction {
   readonly #write: WriteCall
   readonly #settings: TransactionSettings
   readonly #note: NoteTaker
-  readonly #hold: Hold
+  readonly #watched: WatchedTransaction
   readonly #hasGrownTooLarge: () => boolean
   #isOpen = true
   #hasRead = false
@@ -84,7 +84,7 @@ export class PageTransaction {
     this.#note = new NoteTaker(host.noteBytesMax)
     this.#hasGrownTooLarge = watchSize(write.connection, host.machine.state.disk.bytesMax)
     if (lackingFiles.delete(host.machine)) write.connection.workInMemory()
-    this.#hold = writerWatchOf(host.machine).begin(settings.client)
+    this.#watched = writerWatchOf(host.machine).begin(settings.client)
   }
 
   /** Sets the function that is called when the transaction has ended, and its outcome is known. */
@@ -99,7 +99,7 @@ export class PageTransaction {
     this.#hasRead = true
     const { machine } = this.#host
     let outcomes: StepOutcomes
-    this.#hold.note(list)
+    this.#watched.note(list)
     try {
       outcomes = this.clock.run(() =>
         timeCall(machine, 'command', transactionName, () => this.#run(list)),
@@ -253,7 +253,7 @@ export class PageTransaction {
   #end(outcome = this.#confirmation): void {
     if (!this.#isOpen) return
     this.#isOpen = false
-    this.#hold.end(this.loss)
+    this.#watched.end(this.loss)
     this.#host.onEnd()
     if (outcome === null) this.#onEnd()
     else outcome.then(this.#onEnd, this.#onEnd)

@@ -6,7 +6,7 @@ import { decodeReply } from '../../machine/codec/replies.js'
 import type { LocalWish } from '../../machine/entries/sql-partition.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
 import type { PageLog } from '../../sqlite/page-log/page-log.js'
-import type { Lease, WriteCall } from '../../sqlite/page-log/page-writer.js'
+import type { ConnectionGuard, WriteCall } from '../../sqlite/page-log/page-writer.js'
 import { admitWrite } from '../page-log/admission.js'
 import { findKey } from '../page-log/engine-tables.js'
 import { isMissingOutcome, transactionLost } from '../statements/transactions.js'
@@ -54,7 +54,7 @@ export class TransactionRunner implements TransactionHost {
   readonly #grant: Grant
   readonly #log: PageLog
   readonly #use: RunnerHost
-  readonly #lease: Lease
+  readonly #guard: ConnectionGuard
   readonly #onIdle: () => void
   readonly #startMs = performance.now()
   readonly #watch: NodeJS.Timeout
@@ -76,7 +76,7 @@ export class TransactionRunner implements TransactionHost {
     this.#grant = grant
     this.#log = log
     this.#use = use
-    this.#lease = log.lease()
+    this.#guard = log.guardConnection()
     this.#onIdle = onIdle
     this.#key = use.key ?? randomUUID()
     this.#watch = setInterval(() => this.#check(), lockShareMs).unref()
@@ -102,7 +102,7 @@ export class TransactionRunner implements TransactionHost {
   }
 
   get #isValid(): boolean {
-    return this.#grant.isOpen && this.#lease.isValid
+    return this.#grant.isOpen && this.#guard.isValid
   }
 
   /** Whether the next transaction would read only commits. */
@@ -123,7 +123,7 @@ export class TransactionRunner implements TransactionHost {
     invariant(!readsCommitted || !this.#log.isAhead, 'P12')
     const nowMs = this.#grant.start.nowMs + Math.floor(performance.now() - this.#startMs)
     const { key } = this.#use
-    const write = this.#lease.begin({ nowMs, areKeysOff })
+    const write = this.#guard.begin({ nowMs, areKeysOff })
     try {
       // A delayed copy of `begin` must not open a transaction whose outcome the log already has.
       if (key !== undefined && findKey(write, key) !== undefined) throw transactionLost('withdrawn')
@@ -173,7 +173,7 @@ export class TransactionRunner implements TransactionHost {
     invariant(this.#open === null, 'P8')
     clearInterval(this.#watch)
     if (!this.#submit({ isLast: true })) this.#grant.end()
-    if (this.#lease.isValid) this.#log.report('lock-passed')
+    if (this.#guard.isValid) this.#log.report('lock-passed')
   }
 
   #check(): void {

@@ -12,7 +12,7 @@ import type { FaultKind, LogPosition } from '../../machine/storage/storage.js'
 import { discardRules } from './discard-rules.js'
 import type { DiscardRule, PageEvent } from './discard-rules.js'
 import { PageWriter } from './page-writer.js'
-import type { Lease } from './page-writer.js'
+import type { ConnectionGuard } from './page-writer.js'
 import { decodePosition, encodePosition, fileIdIn } from './position.js'
 import type { ConnectionSource } from './writing-connection.js'
 
@@ -123,7 +123,7 @@ export class PageLog {
     if (appliedIndex > (this.#receivedIndex ?? Infinity)) this.report('chunks-abandoned')
   }
 
-  /** Resolves when all layers are committed or dropped, or after the timeout. Only the holder of the lease may call it. */
+  /** Resolves when all layers are committed or dropped, or after the timeout. Only the holder of the connection guard may call it. */
   whenLayersGone(timeoutMs: number): Promise<void> {
     if (this.#layers.length === 0) return Promise.resolve()
     this.#onLayersGone?.()
@@ -138,22 +138,22 @@ export class PageLog {
   }
 
   /** See PageWriter. */
-  lease(): Lease {
+  guardConnection(): ConnectionGuard {
     invariant(!this.#isInvalidated, 'P8')
-    return this.#writer.lease()
+    return this.#writer.guardConnection()
   }
 
   /** Discards the uncommitted pages that an event has made useless. */
   report(event: PageEvent): void {
-    const { own, endsLease, dropsStaged } = discardRules[event]
+    const { own, endsGuard, dropsStaged } = discardRules[event]
     if (dropsStaged) {
       this.#native.discardStaged(this.#log)
       this.#receivedIndex = null
     }
-    if (endsLease) this.#writer.revoke()
+    if (endsGuard) this.#writer.revoke()
     if (this.#mustDrop(own)) this.#drop()
-    // Only the lease that has kept a call can make a layer of it.
-    else if (own === 'invalidate' || (endsLease && this.#writer.hasKeptCalls)) this.#invalidate()
+    // Only the connection guard that has kept a call can make a layer of it.
+    else if (own === 'invalidate' || (endsGuard && this.#writer.hasKeptCalls)) this.#invalidate()
   }
 
   /** Call it before the store is closed. */
@@ -224,7 +224,7 @@ export class PageLog {
     { isFirst, isLast }: { readonly isFirst: boolean; readonly isLast: boolean },
   ): boolean {
     invariant(!this.#isInvalidated, 'P8', { id })
-    invariant(!this.#writer.isLeased, 'P10', { id })
+    invariant(!this.#writer.isGuarded, 'P10', { id })
     this.#receivedIndex = null
     try {
       this.#native.stage(this.#log, piece, isFirst)

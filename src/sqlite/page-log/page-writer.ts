@@ -2,8 +2,9 @@
  *
  *      closed --open--> idle --begin--> in a call --keep, undo--> idle or closed
  *
- *  A call may commit any number of SQLite transactions. They all stay or all go. One `Lease` at a time may begin calls: that of a
- *  batch on the leader, of a task on a thread, or of the holder of the write lock. A new lease ends the earlier one, and undoes its call. */
+ *  A call may commit any number of SQLite transactions. They all stay or all go. One `ConnectionGuard` at a time may begin calls:
+ *  that of a batch on the leader, of a task on a thread, or of the holder of the write lock. A new guard ends the earlier one, and
+ *  undoes its call. */
 import { invariant } from '../../base/invariant.js'
 import { loadAddon } from '../../native/addon.js'
 import type { NativePageLog } from '../../native/pages.js'
@@ -28,14 +29,14 @@ export interface CallSettings {
   readonly areKeysOff?: boolean
 }
 
-export interface Lease {
+export interface ConnectionGuard {
   readonly isValid: boolean
   /** @throws StorageFault */
   begin(settings: CallSettings): WriteCall
 }
 
 export interface WriteCall {
-  /** False once it has ended, also with its lease. */
+  /** False once it has ended, also with its connection guard. */
   readonly isOpen: boolean
   /** Whether earlier calls were undone with it: see SharedTransaction. */
   readonly hasUndoneOthers?: boolean
@@ -79,7 +80,7 @@ export class PageWriter {
   readonly #source: ConnectionSource
   #state: State = 'closed'
   #connection: WritingConnection | null = null
-  #lease: { isValid: boolean } | null = null
+  #guard: { isValid: boolean } | null = null
   #call: WriteCall | null = null
   /** Of the calls that were kept since the last layer; null without any. */
   #keptFlags: number | null = null
@@ -94,28 +95,28 @@ export class PageWriter {
     return this.#keptFlags !== null
   }
 
-  get isLeased(): boolean {
-    return this.#lease !== null
+  get isGuarded(): boolean {
+    return this.#guard !== null
   }
 
-  /** No calls of an earlier lease may have been kept. */
-  lease(): Lease {
+  /** No calls of an earlier connection guard may have been kept. */
+  guardConnection(): ConnectionGuard {
     this.revoke()
     invariant(!this.hasKeptCalls, 'P8')
-    const lease = {
+    const guard = {
       isValid: true,
       begin: (settings: CallSettings) => {
-        invariant(lease.isValid, 'P8')
+        invariant(guard.isValid, 'P8')
         return this.#begin(settings)
       },
     }
-    this.#lease = lease
-    return lease
+    this.#guard = guard
+    return guard
   }
 
   revoke(): void {
-    if (this.#lease !== null) this.#lease.isValid = false
-    this.#lease = null
+    if (this.#guard !== null) this.#guard.isValid = false
+    this.#guard = null
     this.#call?.undo()
   }
 
