@@ -27,11 +27,19 @@ export interface Execution {
   end(): Parts | null
 }
 
-/** Bytes are the payload of the proposal's entry. */
-export type ExecutionResult = Uint8Array | PendingEntry | OwnEntries | Hold | typeof afterApply
+export type ExecutionResult = ProposalEntry | PendingEntry | OwnEntries | Hold | AfterApply
+
+/** Stands for a proposal that has run, and has its entry. */
+export interface ProposalEntry {
+  readonly kind: 'entry'
+  readonly payload: Uint8Array
+}
+
+export const entryOf = (payload: Uint8Array): ProposalEntry => ({ kind: 'entry', payload })
 
 /** Stands for a proposal that has run, and whose entry depends on other nodes. It is the last of its batch, which waits for it. */
 export interface PendingEntry {
+  readonly kind: 'pending'
   /** Resolves to a function that is called right before `end`. That returns the payload, an error that rejects only this proposal, or
    *  null if the whole batch is lost. The result of `commit` stands for no proposal, and gives `kept` or null. */
   readonly decided: Promise<() => Uint8Array | ClustorError | 'kept' | null>
@@ -41,17 +49,28 @@ export interface PendingEntry {
 
 /** Payloads that no caller waits for. They are returned only for the first proposal of a batch, and end it. */
 export interface OwnEntries {
+  readonly kind: 'own-entries'
   readonly payloads: readonly Uint8Array[]
   /** Whether the proposal runs again. Otherwise it has succeeded, without an entry of its own. */
   readonly staysQueued: boolean
 }
 
-/** Stands for a proposal that needs the machine to itself for a while. It is called after `end`, if no entry precedes the proposal in
- *  its batch. No proposal runs until the promise has settled, and this one stays at the head of the queue. */
-export type Hold = () => Promise<void>
+/** Stands for a proposal that needs the machine to itself for a while. */
+export interface Hold {
+  readonly kind: 'hold'
+  /** Called after `end`, if no entry precedes the proposal in its batch. No proposal runs until the promise has settled, and this one
+   *  stays at the head of the queue. */
+  readonly start: () => Promise<void>
+}
+
+export const holdFor = (start: Hold['start']): Hold => ({ kind: 'hold', start })
 
 /** Stands for a proposal that can run only when the whole log is applied. */
-export const afterApply = Symbol('after apply')
+export interface AfterApply {
+  readonly kind: 'after-apply'
+}
+
+export const afterApply: AfterApply = { kind: 'after-apply' }
 
 /** The changes of a batch. */
 export interface Parts {

@@ -19,10 +19,10 @@ export async function executeAlone(
     throw error
   }
   const parts = execution.end()
-  if (typeof result === 'function') return result().then(() => executeAlone(execute, proposal))
-  if (typeof result === 'symbol') throw new TypeError('the whole log is applied already')
-  if ('decided' in result) throw new TypeError('there are no other nodes to wait for')
-  const payloads = result instanceof Uint8Array ? [result] : [...result.payloads]
+  if (result.kind === 'hold') return result.start().then(() => executeAlone(execute, proposal))
+  if (result.kind === 'after-apply') throw new TypeError('the whole log is applied already')
+  if (result.kind === 'pending') throw new TypeError('there are no other nodes to wait for')
+  const payloads = result.kind === 'entry' ? [result.payload] : [...result.payloads]
   for (let isDone = parts === null; parts !== null && !isDone;) {
     const { payload, isLast } = parts.next(proposal.index + payloads.length, bytesMax)
     payloads.push(Buffer.from(payload))

@@ -14,7 +14,7 @@ function surveyWithSilentVoter(): SpaceSurvey {
   const replica = { status: () => ({ voters: [1, 2, 3], replica: 1 }) }
   const budget = {
     spareBytes: freeBytes,
-    claim: () => Promise.resolve(0),
+    claim: () => Promise.resolve({ kind: 'room' }),
   }
   const ports = {
     authority: { mayUse: () => true },

@@ -1,10 +1,12 @@
 /** Runs the proposals of a leader whose log carries pages (docs/explanation/databases.md). Each runs once, on the result of those
  *  before it. The calls of a batch are followed by one write with all their changes. */
-import { afterApply } from '../../apply/execution.js'
+import { afterApply, entryOf } from '../../apply/execution.js'
 import type {
+  AfterApply,
   Execution,
   ExecutionResult,
   PendingEntry,
+  ProposalEntry,
   Hold,
   Parts,
 } from '../../apply/execution.js'
@@ -51,6 +53,14 @@ export interface WriteBatch {
   readonly write: Write
 }
 
+/** What the holder of the write lock has done since its proposal last ran. */
+export interface LockProgress {
+  readonly kind: 'progress'
+  readonly submitted: WriteBatch | undefined
+  /** Whether the grant has ended. */
+  readonly isLast: boolean
+}
+
 /** What an execution needs to grant the write lock (src/database/write-lock). */
 export interface Granter {
   /** Whether a node holds the lock. */
@@ -59,10 +69,7 @@ export interface Granter {
   next(
     id: string,
     leader: { readonly log: PageLog; readonly isAhead: boolean; start(): StartingPoint },
-  ):
-    | Hold
-    | typeof afterApply
-    | { readonly submitted: WriteBatch | undefined; readonly isLast: boolean }
+  ): Hold | AfterApply | LockProgress
   noteWrite(id: number, hasTakenEffect: boolean): void
   /** Ends the current grant, whose proposal is being refused. */
   revoke(): void
@@ -170,10 +177,10 @@ export class PageExecution implements Execution {
       if (!(error instanceof VolumeFilled) || this.#host.space === null) throw error
       return this.#pending(batch, this.#afterFullDisk(error, this.#host.space, batch))
     }
-    if (!(result instanceof Uint8Array)) return result
+    if (result.kind !== 'entry') return result
     const refusal = batch.writer?.unadmitted?.refusal
     if (refusal !== undefined) {
-      const payload = Buffer.from(result)
+      const payload = Buffer.from(result.payload)
       return this.#pending(
         batch,
         refusal.then((error) =>
@@ -294,6 +301,7 @@ export class PageExecution implements Execution {
     const hasGuard = (): boolean => (writer?.unadmitted?.write.isOpen ?? writer?.isValid) === true
     this.#noteDuration(batch)
     return {
+      kind: 'pending',
       decided,
       abandon: () => {
         if (hasGuard()) this.#log?.report('lock-passed')
@@ -313,27 +321,27 @@ export class PageExecution implements Execution {
   #run(frame: CallFrame, batch: Batch): ExecutionResult {
     batch.isTimer = false
     const { payload } = frame.proposal
-    if (payload[0] === statementsFormat) return this.#available().statements(frame)
+    if (payload[0] === statementsFormat) return entryOf(this.#available().statements(frame))
     const entry = decodeAny(payload, this.#machine.activation)
     frame.isShared &&= entry.kind === 'command'
     switch (entry.kind) {
       case 'command':
-        return this.#available().command(entry, frame)
+        return entryOf(this.#available().command(entry, frame))
       case 'timer':
         batch.isTimer = true
-        return this.#available().timer(entry.timer, frame)
+        return entryOf(this.#available().timer(entry.timer, frame))
       case 'task':
         return this.#request(entry.task, frame, batch)
       case 'activation':
-        return this.#alone(batch, () => this.#host.tasks.activate(entry, frame))
-      case 'invalid':
-        return plainEntry(
-          { name: '' },
-          frame.nowMs,
-          encodeFailure('ERR_COMMAND_INVALID', entry.reason),
-        )
-      default:
-        return plainEntry({ name: entry.kind, kind: 'task' }, frame.nowMs, encodeResult(null))
+        return this.#alone(batch, () => entryOf(this.#host.tasks.activate(entry, frame)))
+      case 'invalid': {
+        const failure = encodeFailure('ERR_COMMAND_INVALID', entry.reason)
+        return entryOf(plainEntry({ name: '' }, frame.nowMs, failure))
+      }
+      default: {
+        const head = { name: entry.kind, kind: 'task' } as const
+        return entryOf(plainEntry(head, frame.nowMs, encodeResult(null)))
+      }
     }
   }
 
@@ -342,9 +350,9 @@ export class PageExecution implements Execution {
     if (isTask(task)) return this.#alone(batch, () => tasks.run(task, frame))
     switch (task.op) {
       case 'script':
-        return this.#calls.script(task, frame)
+        return entryOf(this.#calls.script(task, frame))
       case 'find-outcome':
-        return this.#calls.findOutcome(task.id, this.#base - task.base, frame)
+        return entryOf(this.#calls.findOutcome(task.id, this.#base - task.base, frame))
       case 'held-import':
         return this.#alone(batch, () =>
           tasks.run({ ...task, op: 'import', steps: this.#host.heldImport.stepsOf(task) }, frame),
@@ -352,11 +360,11 @@ export class PageExecution implements Execution {
       case 'turn':
         return this.#serveLock(task.id, frame, batch)
       case 'choose-log':
-        if (task.log === 'pages') return { payloads: [], staysQueued: false }
+        if (task.log === 'pages') return { kind: 'own-entries', payloads: [], staysQueued: false }
         return this.#alone(batch, () => {
           const payload = tasks.logStatements(frame)
           batch.switchesTo = 'statements'
-          return payload
+          return entryOf(payload)
         })
       default:
         throw transactionLost('log-switched')
@@ -364,10 +372,10 @@ export class PageExecution implements Execution {
   }
 
   /** Runs what reads or changes the header. */
-  #alone(batch: Batch, run: () => Uint8Array | Hold): ExecutionResult {
+  #alone(batch: Batch, run: () => ProposalEntry | Hold): ExecutionResult {
     if (this.#isAhead || batch.callCount > 0) return afterApply
     const result = run()
-    if (result instanceof Uint8Array) this.isOver = this.#isLast = true
+    if (result.kind === 'entry') this.isOver = this.#isLast = true
     return result
   }
 
@@ -381,7 +389,7 @@ export class PageExecution implements Execution {
       return { base: this.#base, checksum: log.newestChecksum, nowMs: this.#nowMs, bytesMax }
     }
     const step = granter.next(id, { log, isAhead: this.#isAhead || batch.callCount > 0, start })
-    if (typeof step !== 'object') return step
+    if (step.kind !== 'progress') return step
     const { submitted, isLast } = step
     if (submitted !== undefined) {
       batch.write = submitted.write
@@ -389,7 +397,7 @@ export class PageExecution implements Execution {
       // The time of a grant advances even while this clock is behind the log.
       for (const entry of submitted.entries) this.#nowMs = Math.max(this.#nowMs, timeOf(entry))
     }
-    return { payloads: submitted?.entries ?? [], staysQueued: !isLast }
+    return { kind: 'own-entries', payloads: submitted?.entries ?? [], staysQueued: !isLast }
   }
 
   #available(): CallRunner {

@@ -1,4 +1,4 @@
-import { afterApply } from '../../apply/execution.js'
+import { afterApply, holdFor } from '../../apply/execution.js'
 import type { Execution, ExecutionResult, Parts } from '../../apply/execution.js'
 import type { CommittedEntry } from '../../apply/state-machine.js'
 import { databaseFormat, timeOf } from '../../machine/entries/entries.js'
@@ -39,7 +39,7 @@ export class SwitchingExecution implements Execution {
 
   run(proposal: CommittedEntry, bytesMax: number): ExecutionResult {
     const choice = this.#choiceAt(proposal)
-    if (typeof choice === 'function') return choice
+    if (typeof choice === 'function') return holdFor(choice)
     const log = choice === 'pages' ? this.#usableLog() : null
     if (log === null) {
       this.#hasRun = true
@@ -50,7 +50,7 @@ export class SwitchingExecution implements Execution {
       log,
       Math.max(this.#machine.metadata.nowMs, timeOf(proposal.payload)),
     )
-    return { payloads: [], staysQueued: true }
+    return { kind: 'own-entries', payloads: [], staysQueued: true }
   }
 
   end(): Parts | null {

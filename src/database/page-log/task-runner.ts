@@ -1,6 +1,7 @@
 /** Runs the migrations, imports and vacuums of a page log, once, on its leader. The whole log is applied when they begin. */
 import { noteCallError, timeCall } from '../../apply/call-table.js'
-import type { Hold } from '../../apply/execution.js'
+import { entryOf, holdFor } from '../../apply/execution.js'
+import type { Hold, ProposalEntry } from '../../apply/execution.js'
 import { ClustorError } from '../../base/errors.js'
 import { encodeResult } from '../../machine/codec/replies.js'
 import type { ActivationChange } from '../../machine/entries/entries.js'
@@ -52,7 +53,7 @@ export class TaskRunner {
     return this.#prepared?.write?.isOpen === true
   }
 
-  run(task: Task, frame: CallFrame): Uint8Array | Hold {
+  run(task: Task, frame: CallFrame): ProposalEntry | Hold {
     const head = {
       name: task.op === 'migrate' ? `migrate ${task.name}` : task.op,
       kind: 'task',
@@ -66,12 +67,13 @@ export class TaskRunner {
     try {
       plan = planOf(this.#machine.metadata, task)
     } catch (error) {
-      return reject(error)
+      return entryOf(reject(error))
     }
-    if (plan === null) return plainEntry(head, frame.nowMs, succeeded)
-    if (prepared === null && this.#suitsThread(task)) return () => this.#prepare(task, frame.nowMs)
+    if (plan === null) return entryOf(plainEntry(head, frame.nowMs, succeeded))
+    if (prepared === null && this.#suitsThread(task))
+      return holdFor(() => this.#prepare(task, frame.nowMs))
     if (prepared?.error instanceof ClustorError) throw prepared.error
-    if (prepared?.error !== undefined) return reject(prepared.error)
+    if (prepared?.error !== undefined) return entryOf(reject(prepared.error))
     const run = (write: WriteCall): Uint8Array => {
       if (write !== prepared?.write) runSql(task, plan, write)
       this.#record(write, plan)
@@ -80,9 +82,10 @@ export class TaskRunner {
       return note.entry(head, frame.nowMs, succeeded, frame.bytesMax)
     }
     const begin = (): WriteCall => (prepared?.write?.isOpen ? prepared.write : frame.begin(frame))
-    return timeCall(this.#machine, 'function', task.op, () =>
+    const payload = timeCall(this.#machine, 'function', task.op, () =>
       throughFaults(begin, run, reject, { ...this.#portsFor(head.name, frame), keep: frame.keep }),
     )
+    return entryOf(payload)
   }
 
   /** A database can change only its limit of keys. */

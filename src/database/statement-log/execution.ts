@@ -1,4 +1,5 @@
-import type { Execution, Hold } from '../../apply/execution.js'
+import { entryOf, holdFor } from '../../apply/execution.js'
+import type { Execution, Hold, ProposalEntry } from '../../apply/execution.js'
 import { timeCall } from '../../apply/call-table.js'
 import type { CommittedEntry } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
@@ -110,7 +111,7 @@ export class DatabaseExecution implements Execution {
     this.#loggedEngine = metadata.database.engine
   }
 
-  run(queued: CommittedEntry, bytesMax: number): Uint8Array | Hold {
+  run(queued: CommittedEntry, bytesMax: number): ProposalEntry | Hold {
     if (!this.#host.isActive) return this.#execute(queued, bytesMax)
     this.#timeoutMs = timeoutOf(queued.payload, this.#machine)
     this.#isPastDeadline = isPastDeadline(queued.payload)
@@ -120,7 +121,7 @@ export class DatabaseExecution implements Execution {
     return this.#execute({ index, term, payload: withWholeSeed(queued.payload) }, bytesMax)
   }
 
-  #execute(proposal: CommittedEntry, bytesMax: number): Uint8Array | Hold {
+  #execute(proposal: CommittedEntry, bytesMax: number): ProposalEntry | Hold {
     if (this.#machine.state.isStale) {
       this.#host.noteFault()
       throw new ClustorError('ERR_UNAVAILABLE', 'the leader cannot write to its database')
@@ -128,30 +129,32 @@ export class DatabaseExecution implements Execution {
     this.#bytesMax = bytesMax
     this.#nowMs = Math.max(this.#nowMs, timeOf(proposal.payload))
     if (proposal.payload[0] === statementsFormat && this.#host.isActive)
-      return this.#statements(proposal)
+      return entryOf(this.#statements(proposal))
     const entry = decodeAny(proposal.payload, this.#machine.activation)
     const isCall = entry.kind === 'command' || entry.kind === 'timer'
     if (isCall || entry.kind === 'task') this.#machine.checks.assertNoOpenDispute()
     if (isCall && this.#host.isActive) {
       this.#assertAvailable()
-      return entry.kind === 'command'
-        ? this.#command(entry, proposal)
-        : this.#timer(entry.timer, proposal)
+      return entryOf(
+        entry.kind === 'command'
+          ? this.#command(entry, proposal)
+          : this.#timer(entry.timer, proposal),
+      )
     }
     if (entry.kind === 'task' && entry.task.op === 'script')
-      return this.#script(entry.task, proposal)
+      return entryOf(this.#script(entry.task, proposal))
     if (entry.kind === 'task' && entry.task.op === 'transaction')
       return this.#transaction(entry.task.id, proposal)
     if (entry.kind === 'task' && entry.task.op === 'find-outcome')
-      return this.#findOutcome(entry.task, proposal)
+      return entryOf(this.#findOutcome(entry.task, proposal))
     if (entry.kind === 'task' && entry.task.op === 'turn') throw transactionLost('log-switched')
     if (entry.kind === 'task' && entry.task.op === 'held-import') throw heldImportLost()
     // The log carries statements already, or this leader cannot switch it.
     if (entry.kind === 'task' && entry.task.op === 'choose-log')
-      return this.#answer('', encodeResult(null), proposal)
+      return entryOf(this.#answer('', encodeResult(null), proposal))
     // Any other entry ends the batch, because its changes are known only when it has been applied.
     if (!isCall) this.isOver = true
-    return proposal.payload
+    return entryOf(proposal.payload)
   }
 
   end(): null {
@@ -228,25 +231,26 @@ export class DatabaseExecution implements Execution {
   }
 
   /** Its proposal runs twice: to get its turn, and to commit. The key lets a later leader find the outcome. */
-  #transaction(id: string, proposal: CommittedEntry): Uint8Array | Hold {
+  #transaction(id: string, proposal: CommittedEntry): ProposalEntry | Hold {
     const transaction = this.#host.transactions.get(id)
     this.#assertAvailable()
     if (transaction?.phase === 'waiting') {
       // A delayed copy of `begin` must not open a transaction whose outcome the log already has.
       const outcome = this.#knownReply(transactionName, keyOfTransaction(id))
-      if (outcome !== null) return this.#answer(transactionName, outcome, proposal)
-      return () => transaction.open(proposal.payload, this.#bytesMax)
+      if (outcome !== null) return entryOf(this.#answer(transactionName, outcome, proposal))
+      return holdFor(() => transaction.open(proposal.payload, this.#bytesMax))
     }
     if (transaction?.phase !== 'committing') throw transactionLost(transaction?.loss ?? 'withdrawn')
     const writes = transaction.finish()
     this.isOver = true
-    if ('code' in writes) return this.#answer(transactionName, encodeResult(writes), proposal)
+    if ('code' in writes)
+      return entryOf(this.#answer(transactionName, encodeResult(writes), proposal))
     const call = { name: transactionName, marks: { key: keyOfTransaction(id) } }
     const effects = { ...call.marks, timers: [], events: [] }
     const payload = this.#encode(call, { reply: encodeResult(null), writes, effects }, proposal)
-    if (!transaction.areKeysOff) return payload
+    if (!transaction.areKeysOff) return entryOf(payload)
     const wrapped = encodeWithoutKeys(payload)
-    if (wrapped.length <= this.#bytesMax) return wrapped
+    if (wrapped.length <= this.#bytesMax) return entryOf(wrapped)
     throw transactionTooLarge()
   }
 

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
 
-import { afterApply } from '../../apply/execution.js'
+import { afterApply, holdFor } from '../../apply/execution.js'
 import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import { invariant } from '../../base/invariant.js'
@@ -98,7 +98,7 @@ export class LockGranter implements Granter {
       if (request.remoteHolder !== null && !this.#ports.isReachable(request.remoteHolder))
         throw new ClustorError('ERR_UNAVAILABLE', 'the leader is not connected to this node')
       if (request.readsCommitted && leader.isAhead) return afterApply
-      return () => this.#grant(request, leader).nextChange()
+      return holdFor(() => this.#grant(request, leader).nextChange())
     }
     const { log, term } = grant.details
     if (log !== leader.log || term !== this.#ports.leadingTerm() || !grant.isIntact) {
@@ -106,10 +106,10 @@ export class LockGranter implements Granter {
       throw transactionLost(term === this.#ports.leadingTerm() ? grant.loss : 'leader-changed')
     }
     const batch = grant.batches.shift()
-    if (batch === undefined && grant.isOpen) return () => grant.nextChange()
+    if (batch === undefined && grant.isOpen) return holdFor(() => grant.nextChange())
     const isLast = !grant.isOpen && grant.batches.length === 0
     if (isLast) this.#close(id, request, null)
-    return { submitted: batch, isLast }
+    return { kind: 'progress', submitted: batch, isLast }
   }
 
   /** Calls back when this replica, whether it leads or not, applies a write. @returns a function that ends the watch. */

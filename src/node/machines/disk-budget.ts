@@ -32,6 +32,13 @@ interface Claim extends Need {
   untilMs: number
 }
 
+/** What a voter says about the space for a write. */
+export type ClaimResult =
+  | { readonly kind: 'room' }
+  | { readonly kind: 'short'; readonly missingBytes: number }
+  /** Its replica is not running, or it is still freeing space. */
+  | { readonly kind: 'unknown' }
+
 interface Account {
   readonly replica: Replica
   readonly database: Database
@@ -95,29 +102,30 @@ export class DiskBudget {
     this.#accounts.add({ replica, database, claim: null })
   }
 
-  /** Claims space for the write after an index, instead of the partition's earlier claim. It frees space if that can be enough.
-   *  @returns how many bytes are missing; 0 if there is room, or that cannot be told. */
-  async claim(partition: string, index: number, size: WriteSize): Promise<number> {
+  /** Claims space for the write after an index, instead of the partition's earlier claim. It frees space if that can be enough. */
+  async claim(partition: string, index: number, size: WriteSize): Promise<ClaimResult> {
     const account = this.#accounts.get(partition)
-    if (account === undefined) return 0
+    if (account === undefined) return { kind: 'unknown' }
     account.claim = null
-    if (size.pageBytes === 0) return 0
+    if (size.pageBytes === 0) return { kind: 'room' }
     const { replica } = account
     await replica.readAt(asIndex(index), () => null, { timeoutMs: catchUpMs }).catch(() => null)
-    if (replica.isStopped) return 0
+    if (replica.isStopped) return { kind: 'unknown' }
     const need = this.#needOf(replica, size)
     const heldBytes = Math.max(0, size.pageBytes - size.unstoredBytes)
     const hopelessBytes = this.#missingBytes(need)
-    if (hopelessBytes > Math.max(0, this.#reclaimableBytesMax() - heldBytes)) return hopelessBytes
+    if (hopelessBytes > Math.max(0, this.#reclaimableBytesMax() - heldBytes))
+      return { kind: 'short', missingBytes: hopelessBytes }
     if (this.spareBytes < need.dataBytes + need.logBytes) this.#beginEconomy()
     const isSettled = await Promise.race([
       this.#reclaim(need, heldBytes).then(() => true),
       pause(reclaimMs, false, { ref: false }),
     ])
-    const missingBytes = isSettled ? this.#missingBytes(need) : 0
-    if (missingBytes === 0)
-      account.claim = { ...need, index, lastIndex: index, untilMs: performance.now() + claimMs }
-    return missingBytes
+    const missingBytes = isSettled ? this.#missingBytes(need) : null
+    if (missingBytes !== null && missingBytes > 0) return { kind: 'short', missingBytes }
+    // The write may go ahead without evidence, so its space is claimed in that case too.
+    account.claim = { ...need, index, lastIndex: index, untilMs: performance.now() + claimMs }
+    return { kind: isSettled ? 'room' : 'unknown' }
   }
 
   peerHandlers(): PeerHandlers {
@@ -128,7 +136,9 @@ export class DiskBudget {
         const pageBytes = readInteger(request, 'pageBytes')
         const logBytes = readInteger(request, 'logBytes')
         const size = { pageBytes, logBytes, unstoredBytes: pageBytes }
-        return { missingBytes: await this.claim(partition, readInteger(request, 'index'), size) }
+        const result = await this.claim(partition, readInteger(request, 'index'), size)
+        // The protocol does not tell `room` from `unknown`.
+        return { missingBytes: result.kind === 'short' ? result.missingBytes : 0 }
       },
     }
   }

@@ -13,12 +13,14 @@ import { readInteger } from '../../transport/wire/control-codec.js'
 import type { Authority } from '../control/authority.js'
 import type { PeerNetwork } from '../members/peer-network.js'
 import { describeBytes } from './disk-budget.js'
-import type { DiskBudget } from './disk-budget.js'
+import type { ClaimResult, DiskBudget } from './disk-budget.js'
 
 export interface SurveyPorts extends Pick<PeerNetwork, 'callReplica'> {
   readonly authority: Pick<Authority, 'mayUse'>
   readonly peers: () => readonly PeerStatus[]
 }
+
+type Answer = ClaimResult | { readonly kind: 'disconnected' }
 
 /** Between two surveys, unmeasured pages may take this share of the spare space. The log takes at most as much again. */
 const creditShare = 1 / 8
@@ -69,17 +71,17 @@ export class SpaceSurvey implements VoterSpace {
     for (;;) {
       const status = this.#replica.status()
       const answers = this.#claimAll(status, size)
-      if ((await firstMajority(answers, (bytes) => bytes === 0)) !== null) {
+      if ((await firstMajority(answers, acceptsWrite)) !== null) {
         // The leader cannot log the write before its own budget has made room.
         await answers[status.voters.indexOf(status.replica)]
         return null
       }
-      const missing = await Promise.all(answers)
-      if (missing.every(mayHaveRoom)) return null
+      const results = await Promise.all(answers)
+      if (results.every(mayHaveRoom)) return null
       this.#release(status)
-      const shortage = this.#describe(status, missing)
-      if (!mayMajorityHaveRoom(missing)) return writeTooLarge(shortage)
-      const absent = status.voters.filter((_, at) => missing[at] === null)
+      const shortage = this.#describe(status, results)
+      if (!mayMajorityHaveRoom(results)) return writeTooLarge(shortage)
+      const absent = status.voters.filter((_, at) => results[at]?.kind === 'disconnected')
       if (!(await this.#awaitAny(absent, status.term, endMs))) return writeNeedsVoter(shortage)
     }
   }
@@ -91,10 +93,11 @@ export class SpaceSurvey implements VoterSpace {
     const status = this.#replica.status()
     const pageBytes = Math.ceil(freeBytes + Math.max(gainBytesMin, freeBytes / 8))
     const size = { pageBytes, logBytes: 0, unstoredBytes: pageBytes }
-    const missing = await Promise.all(this.#claimAll(status, size))
+    const results = await Promise.all(this.#claimAll(status, size))
     this.#release(status)
-    if (missing[status.voters.indexOf(status.replica)] === 0) return 'here'
-    return missing.includes(0) || mayMajorityHaveRoom(missing) ? 'elsewhere' : 'nowhere'
+    const own = results[status.voters.indexOf(status.replica)]
+    if (own !== undefined && acceptsWrite(own)) return 'here'
+    return results.some(acceptsWrite) || mayMajorityHaveRoom(results) ? 'elsewhere' : 'nowhere'
   }
 
   get #mayAsk(): boolean {
@@ -116,23 +119,23 @@ export class SpaceSurvey implements VoterSpace {
       .catch(() => null)
   }
 
-  /** @returns how many bytes each voter lacks; null for one that is not connected. */
-  #claimAll(status: PartitionStatus, size: WriteSize): Promise<number | null>[] {
+  /** @returns an answer for each voter, in their order. */
+  #claimAll(status: PartitionStatus, size: WriteSize): Promise<Answer>[] {
     const { partition, voters, replica: self, lastIndex: index } = status
     const { pageBytes, logBytes } = size
     const request = { call: 'claim-space', partition, index, pageBytes, logBytes }
-    return voters.map(async (id) => {
+    return voters.map(async (id): Promise<Answer> => {
       if (id === self) return this.#budget.claim(partition, index, size)
-      if (!this.#mayAsk) return 0
-      if (!this.#isConnected(id)) return null
+      if (!this.#mayAsk) return { kind: 'unknown' }
+      if (!this.#isConnected(id)) return { kind: 'disconnected' }
       return this.#ports
         .callReplica(id, request, claimTimeoutMs)
-        .then((reply) => readInteger(reply, 'missingBytes'))
-        .catch(() => (this.#isConnected(id) ? 0 : null))
+        .then((reply) => claimResultOf(readInteger(reply, 'missingBytes')))
+        .catch(() => ({ kind: this.#isConnected(id) ? 'unknown' : 'disconnected' }))
     })
   }
 
-  /** If this is lost, the claims expire. */
+  /** Ignores errors, because a voter's claim expires by itself. */
   #release(status: PartitionStatus): void {
     Promise.all(this.#claimAll(status, noSize)).catch(() => undefined)
   }
@@ -147,11 +150,12 @@ export class SpaceSurvey implements VoterSpace {
     return false
   }
 
-  #describe(status: PartitionStatus, missing: readonly (number | null)[]): string {
+  #describe(status: PartitionStatus, results: readonly Answer[]): string {
     const shortages = status.voters.flatMap((id, at) => {
-      const [node, bytes = null] = [this.#nameOf(id, status), missing[at]]
-      if (bytes === null) return `${node} is not connected`
-      return bytes === 0 ? [] : `${node} needs ${describeBytes(bytes)} more`
+      const [node, result] = [this.#nameOf(id, status), results[at]]
+      if (result?.kind === 'disconnected') return `${node} is not connected`
+      if (result?.kind !== 'short') return []
+      return `${node} needs ${describeBytes(result.missingBytes)} more`
     })
     return shortages.join(', and ')
   }
@@ -166,20 +170,24 @@ export class SpaceSurvey implements VoterSpace {
   }
 }
 
-const mayHaveRoom = (missingBytes: number | null): boolean =>
-  missingBytes === 0 || missingBytes === null
+const claimResultOf = (missingBytes: number): ClaimResult =>
+  missingBytes === 0 ? { kind: 'room' } : { kind: 'short', missingBytes }
 
-const mayMajorityHaveRoom = (missing: readonly (number | null)[]): boolean =>
-  missing.filter(mayHaveRoom).length > missing.length / 2
+const acceptsWrite = ({ kind }: Answer): boolean => kind === 'room' || kind === 'unknown'
+
+const mayHaveRoom = ({ kind }: Answer): boolean => kind !== 'short'
+
+const mayMajorityHaveRoom = (results: readonly Answer[]): boolean =>
+  results.filter(mayHaveRoom).length > results.length / 2
 
 /** Resolves to the accepted answers as soon as they are a majority, or to null when all have come without one. */
-function firstMajority<Answer>(
-  answers: readonly Promise<Answer>[],
-  isAccepted: (answer: Answer) => boolean,
-): Promise<Answer[] | null> {
+function firstMajority<Value>(
+  answers: readonly Promise<Value>[],
+  isAccepted: (answer: Value) => boolean,
+): Promise<Value[] | null> {
   return new Promise((resolve, reject) => {
-    const accepted: Answer[] = []
-    const count = (answer: Answer): void => {
+    const accepted: Value[] = []
+    const count = (answer: Value): void => {
       if (isAccepted(answer) && accepted.push(answer) > answers.length / 2) resolve([...accepted])
     }
     Promise.all(answers.map((answer) => answer.then(count))).then(() => resolve(null), reject)

@@ -2,7 +2,7 @@
 import type { Applier } from '../../apply/applier.js'
 import { decodeProposal } from '../../apply/command.js'
 import type { SessionStamp } from '../../apply/command.js'
-import { afterApply } from '../../apply/execution.js'
+import { entryOf } from '../../apply/execution.js'
 import type { Execution, ExecutionResult, Hold, PendingEntry } from '../../apply/execution.js'
 import { ClustorError, messageOf } from '../../base/errors.js'
 import { asIndex } from '../../base/ids.js'
@@ -43,6 +43,9 @@ interface PendingProposal {
   readonly entry: PendingEntry
   readonly envelope: Uint8Array
 }
+
+/** What a batch waits for: the `Hold` of its first proposal, or the entry of its last one. */
+type BatchWait = Hold | { readonly kind: 'pending'; readonly proposal: PendingProposal }
 
 interface SuspendedBatch extends PendingProposal {
   readonly chain: Chain
@@ -105,8 +108,8 @@ export class Executor {
     const queuedMs = queue.nextCall?.queuedMs ?? 0
     const entries: ExecutedEntry[] = []
     this.#hold = 'none'
-    const hold = this.#fill(chain, entries)
-    const pending = typeof hold === 'object' && hold !== null ? hold : commitOf(chain.execution)
+    const last = this.#fill(chain, entries)
+    const pending = last?.kind === 'pending' ? last.proposal : commitOf(chain.execution)
     if (chain.execution.mustRepeat === true) return this.#repeat()
     if (pending !== null) {
       this.#suspend({
@@ -119,14 +122,14 @@ export class Executor {
       return null
     }
     const parts = chain.execution.end()
-    if (typeof hold === 'function') {
+    if (last?.kind === 'hold') {
       const release = (): void => {
         this.#hold = 'released'
         wake()
       }
       this.#hold = 'pending'
       this.#heldBy = queue.nextCall ?? null
-      hold().then(release, release)
+      last.start().then(release, release)
     }
     if (entries.length === 0 && parts === null) return null
     return new ExecutedEntries({ term, queuedMs, entries, parts }, settings)
@@ -204,8 +207,7 @@ export class Executor {
     return this.#chain
   }
 
-  /** @returns the `Hold` of the batch's first proposal, or its last one if that is pending. */
-  #fill(chain: Chain, entries: ExecutedEntry[]): Hold | PendingProposal | null {
+  #fill(chain: Chain, entries: ExecutedEntry[]): BatchWait | null {
     const { queue, settings, ticks } = this.#parts
     const { batchBytesMax, batchCountMax } = proposalLimits(settings)
     const endMs = ticks.nowMs() + batchMsMax
@@ -214,20 +216,20 @@ export class Executor {
       const command = decodeProposal(bytes)
       const result = this.#runNext(chain, command, entries.length)
       const envelope = bytes.subarray(0, bytes.length - command.payload.length)
-      if (!(result instanceof Uint8Array)) {
-        if (typeof result === 'object' && result !== null && 'decided' in result) {
-          queue.takeNext()
-          return { entry: result, envelope: Buffer.from(envelope) }
-        }
-        chain.isBroken ||= command.stamp !== null || result === afterApply
-        if (typeof result === 'function') return entries.length === 0 ? result : null
-        if (result === null || result === afterApply) return null
+      if (result?.kind === 'pending') {
+        queue.takeNext()
+        return { kind: 'pending', proposal: { entry: result, envelope: Buffer.from(envelope) } }
+      }
+      if (result?.kind !== 'entry') {
+        chain.isBroken ||= command.stamp !== null || result?.kind === 'after-apply'
+        if (result === null || result.kind === 'after-apply') return null
+        if (result.kind === 'hold') return entries.length === 0 ? result : null
         for (const payload of result.payloads)
           entries.push({ envelope: plainEnvelope, payload, isProposal: false })
         if (!result.staysQueued) queue.finishNext()
         return null
       }
-      const entry = { envelope, payload: result, isProposal: true }
+      const entry = { envelope, payload: result.payload, isProposal: true }
       queue.takeNext()
       byteCount += frameBytesOf(entry)
       const isFull = entries.push(entry) === batchCountMax || byteCount > batchBytesMax / 2
@@ -246,7 +248,7 @@ export class Executor {
     const index = asIndex(lastIndex + 1 + position)
     const isDue = stamp === null || willApply(index, stamp)
     // The applier answers such an entry without the machine.
-    if (!isDue || refusal !== null || applier.fence.isFrozen) return payload
+    if (!isDue || refusal !== null || applier.fence.isFrozen) return entryOf(payload)
     try {
       return execution.run(
         { index, term, payload },
