@@ -215,7 +215,7 @@ export const rooms = {
 export const folders = {
   'src/node': layered([
     ...['common', 'keys', 'proofs', 'members', 'replicas', 'partitions', 'recovery', 'control'],
-    ...['observe', 'serve', 'machines', 'thread', '.'],
+    ...['observe', 'serve', 'databases', 'machines', 'thread', '.'],
   ]),
   'src/machine': layered([
     ...['codec', 'storage', 'memory', 'metadata', 'entries', 'state', 'runtime', '.'],

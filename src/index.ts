@@ -110,4 +110,4 @@ export {
   type RestoreClusterOptions,
 } from './node/recovery/restore-cluster.js'
 export type { MountOptions } from './config/mounts.js'
-export type { Mount } from './node/machines/mounts.js'
+export type { Mount } from './node/databases/mounts.js'

@@ -30,7 +30,7 @@ import { clearLastError, recordFailedOpen, recordingFailure } from './last-error
 import type { NodeOptions, ThreadNodeOptions } from './node-options.js'
 import { ThreadNode } from './thread/thread-node.js'
 import { handOver } from './partitions/hand-over.js'
-import type { Mount } from './machines/mounts.js'
+import type { Mount } from './databases/mounts.js'
 import type { ReplicateOptions } from './machines/typed-partitions.js'
 import type { Retain } from './common/option-groups.js'
 import type { NodeRepairs } from './replicas/repairs.js'

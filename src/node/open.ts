@@ -17,6 +17,7 @@ import { WriteTelemetry } from './observe/write-telemetry.js'
 import { Forwarder } from './serve/forwarder.js'
 import { openFoundation } from './foundation.js'
 import type { Foundation } from './foundation.js'
+import { sqlServicesOf } from './databases/sql-services.js'
 import { TypedPartitions } from './machines/typed-partitions.js'
 import { areOtherClusters } from './members/cluster-id.js'
 import { otherCluster } from './members/former-cluster.js'
@@ -153,6 +154,7 @@ export class NodeParts {
       peersWithout: (gate) => membership.contact.peersWithout(gate),
       voterCountOf: (name) => this.cluster.reconciler.voterCountOf(name),
       observerOf: (name) => writes.observerOf(name),
+      sqlServicesOf,
       // A proven read waits for `_control`, which is itself a partition of this host.
       readGateOf: (name) => this.cluster.reconciler.control?.proofs.gateOf(name),
     }))

@@ -5,7 +5,7 @@ import type { ExecutionContext } from 'ava'
 
 import { Deadline } from '../../src/database/mount/deadline.js'
 import type { Draft } from '../../src/database/mount/write-lock.js'
-import { mountedDatabase } from '../../src/node/machines/mounts.js'
+import { mountedDatabase } from '../../src/node/databases/mounts.js'
 import type { Replica } from '../../src/replica/replica.js'
 import { testNeeding } from '../support/needs.js'
 import { hasDriver, neededDriver } from './fixtures/driver.js'

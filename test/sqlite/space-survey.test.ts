@@ -1,8 +1,8 @@
 import test from 'ava'
 
-import type { DiskBudget } from '../../src/node/machines/disk-budget.js'
-import { SpaceSurvey } from '../../src/node/machines/space-survey.js'
-import type { SurveyPorts } from '../../src/node/machines/space-survey.js'
+import type { DiskBudget } from '../../src/node/databases/disk-budget.js'
+import { SpaceSurvey } from '../../src/node/databases/space-survey.js'
+import type { SurveyPorts } from '../../src/node/databases/space-survey.js'
 import type { Replica } from '../../src/replica/replica.js'
 
 const mebibyte = 2 ** 20

@@ -29,7 +29,7 @@ import type { PeerHandlers } from '../common/peer-calls.js'
 import type { TaskGroup } from '../common/task-group.js'
 import type { Machines } from '../control/keeper.js'
 import { typedMachineOf } from '../partitions/typed-replica.js'
-import { WatchedReplicas } from './watched-replicas.js'
+import { WatchedReplicas } from '../common/watched-replicas.js'
 
 /** What activations need from their node. */
 export interface ActivationPorts {

@@ -17,10 +17,10 @@ import type { PeerNetwork } from '../members/peer-network.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
 import { typedMachineOf } from '../partitions/typed-replica.js'
 import { setStateAside } from '../replicas/copies.js'
-import { handOver } from './hand-over.js'
+import { handOver } from '../common/hand-over.js'
 import { listOutvotedCopies, pruneOutvotedCopies } from './outvoted-copies.js'
 import type { OutvotedCopy } from './outvoted-copies.js'
-import { WatchedReplicas } from './watched-replicas.js'
+import { WatchedReplicas } from '../common/watched-replicas.js'
 
 /** What disputes need from their node. */
 export interface DisputePorts extends Pick<PeerNetwork, 'callReplica'> {

@@ -11,8 +11,8 @@ import type { PeerHandlers } from '../common/peer-calls.js'
 import type { TaskGroup } from '../common/task-group.js'
 import type { Authority } from '../control/authority.js'
 import type { PeerNetwork } from '../members/peer-network.js'
-import { handOver } from './hand-over.js'
-import { WatchedReplicas } from './watched-replicas.js'
+import { handOver } from '../common/hand-over.js'
+import { WatchedReplicas } from '../common/watched-replicas.js'
 
 /** What the watch needs from its node. */
 export interface FileWatchPorts extends Pick<PeerNetwork, 'callReplica'> {

@@ -7,8 +7,8 @@ import type { TaskGroup } from '../common/task-group.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
 import type { PeerNetwork } from '../members/peer-network.js'
 import type { Finding } from '../replicas/findings.js'
-import { handOver } from './hand-over.js'
-import { WatchedReplicas } from './watched-replicas.js'
+import { handOver } from '../common/hand-over.js'
+import { WatchedReplicas } from '../common/watched-replicas.js'
 
 /** What the watch needs from its node. */
 export interface StateWatchPorts extends Pick<PeerNetwork, 'callReplica'> {

@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
 
-import { localAccess } from './local-access.js'
+import { localAccess } from '../databases/local-access.js'
 import { migrationsOfCode } from '../../database/runtime/database.js'
 import { ClustorError } from '../../base/errors.js'
 import { machineAccessOf } from '../../client/client.js'
@@ -34,10 +34,10 @@ import { typedMachineOf } from '../partitions/typed-replica.js'
 import type { Forwarder } from '../serve/forwarder.js'
 import { Activations } from './activations.js'
 import { OpenTransactions } from '../../database/runtime/open-transactions.js'
-import { Databases } from './databases.js'
+import { Databases } from '../databases/databases.js'
 import { Disputes } from './disputes.js'
 import { FileWatch } from './file-watch.js'
-import { Mounts } from './mounts.js'
+import { Mounts } from '../databases/mounts.js'
 import { StateWatch } from './state-watch.js'
 
 /** How to create or open a typed partition. Without `timeoutMs`, `replicate` waits for as long as the cluster has no quorum. */

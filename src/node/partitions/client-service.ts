@@ -18,15 +18,20 @@ import type {
   Subscriber,
   SubscriptionEntry,
 } from '../../transport/wire/client-service.js'
+import type { ControlMap } from '../../transport/wire/control-codec.js'
 import { plainStatus } from '../../replica/status/node-status.js'
 import { CursorCheck } from './cursor-check.js'
 import { answer, RemoteReads, RemoteWaiter } from './remote-calls.js'
 import { SessionGate } from './session-gate.js'
-import { SqlService } from './sql-service.js'
-import { StatementService } from './statement-service.js'
 import { typedMachineOf } from './typed-replica.js'
 
 const noBytes = new Uint8Array(0)
+
+/** They answer the operations `sql` and `statements`, and refuse those for a partition without a SQLite database. */
+export interface SqlServices {
+  readonly sql: { answer(request: ControlMap): Promise<unknown> }
+  readonly statements: { answer(request: ControlMap, checkRole: RoleCheck): Promise<unknown> }
+}
 
 /** One partition as remote clients see it. */
 export class ReplicaService implements PartitionService {
@@ -35,10 +40,12 @@ export class ReplicaService implements PartitionService {
   readonly #sessions: SessionGate
   readonly #cursors: CursorCheck
   readonly #typed: TypedMachine | undefined
-  #sql: SqlService | undefined
-  #statements: StatementService | undefined
+  readonly #sqlServicesOf: (replica: Replica) => SqlServices
+  #knownSqlServices: SqlServices | undefined
 
-  constructor(replica: Replica) {
+  /** @param sqlServicesOf is called for the first request that needs them. */
+  constructor(replica: Replica, sqlServicesOf: (replica: Replica) => SqlServices) {
+    this.#sqlServicesOf = sqlServicesOf
     this.#replica = replica
     this.#sessions = new SessionGate(replica)
     this.#cursors = new CursorCheck(replica)
@@ -114,8 +121,8 @@ export class ReplicaService implements PartitionService {
 
   async operate({ operation, ...request }: Operation, checkRole?: RoleCheck): Promise<unknown> {
     if (operation === 'statements' && checkRole !== undefined)
-      return (this.#statements ??= new StatementService(this.#replica)).answer(request, checkRole)
-    if (operation === 'sql') return (this.#sql ??= new SqlService(this.#replica)).answer(request)
+      return this.#sqlServices.statements.answer(request, checkRole)
+    if (operation === 'sql') return this.#sqlServices.sql.answer(request)
     const run = Object.hasOwn(replicaOperations, operation)
       ? replicaOperations[operation]
       : undefined
@@ -129,6 +136,10 @@ export class ReplicaService implements PartitionService {
     const status = this.#replica.status()
     if (replica === 'leader' && status.role !== 'leader') throw this.#replica.notLeader()
     return plainStatus(status)
+  }
+
+  get #sqlServices(): SqlServices {
+    return (this.#knownSqlServices ??= this.#sqlServicesOf(this.#replica))
   }
 
   #queryLocal(request: Uint8Array, position: number, replies: Replies): void {

@@ -5,13 +5,14 @@ import type { Gate } from '../../control-plane/gates.js'
 import type { MembershipChange, MembershipConfiguration } from '../../raft/membership.js'
 import type { ReplicaObserver } from '../../replica/proposals/proposal-times.js'
 import type { ReadGate } from '../../replica/reads/read-gate.js'
-import type { Partition } from '../../replica/replica.js'
+import type { Partition, Replica } from '../../replica/replica.js'
 import type { Archive } from '../../snapshot/backup/archive.js'
 import type { PeerTransport } from '../../transport/peer/transport.js'
 import type { KeyRing } from '../../wal/key-ring.js'
 import type { TaskGroup } from '../common/task-group.js'
 import type { LifecyclePorts } from '../replicas/lifecycle.js'
 import type { RecentEvents } from '../../telemetry/recent-events.js'
+import type { SqlServices } from './client-service.js'
 
 /** What a host announces. Listeners run synchronously, in the order in which they subscribed. */
 export type PartitionEvents = EventEmitter<{
@@ -45,4 +46,5 @@ export interface PartitionHostPorts extends Omit<
   readonly forwarder: { readonly client: Client }
   readonly readGateOf: (partition: string) => ReadGate | undefined
   readonly observerOf: (partition: string) => ReplicaObserver
+  readonly sqlServicesOf: (replica: Replica) => SqlServices
 }

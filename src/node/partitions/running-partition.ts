@@ -98,7 +98,7 @@ export async function startPartition(
     attachKeyValue(machine, replica, ports, host)
     if (votesFrom !== undefined) register.noteRepair(() => !replica.status().abstains)
     const [service, proof] = [
-      new ReplicaService(replica),
+      new ReplicaService(replica, ports.sqlServicesOf),
       new PartitionProof(replica, created, register),
     ]
     return { created, log, machine, register, replica, service, proof, barrier }

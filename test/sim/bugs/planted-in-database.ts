@@ -52,7 +52,7 @@ export const databaseBugs: readonly PlantedBug[] = [
   },
   {
     name: "a query of a node's handle trusts the confirmation of an earlier one",
-    file: 'node/machines/local-access.js',
+    file: 'node/databases/local-access.js',
     text: '< ageMsMax',
     replacement: '< 2000',
   },
@@ -78,13 +78,13 @@ export const databaseBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a read-only transaction begins without a linearizable read',
-    file: 'node/machines/local-access.js',
+    file: 'node/databases/local-access.js',
     text: 'return read(replica, {}, {',
     replacement: "return read(replica, { consistency: 'local' }, {",
   },
   {
     name: 'a deposed leader begins a remote transaction',
-    file: 'node/partitions/statement-service.js',
+    file: 'node/databases/statement-service.js',
     text: 'const parts = await this.#replica.read(() => this.#parts());',
     replacement: 'this.#assertLeader(); const parts = this.#parts();',
   },

@@ -24,7 +24,7 @@ import { ReplyPages } from './reply-pages.js'
 import { RequestChunks } from './request-chunks.js'
 import { lockSteps } from './write-lock-service.js'
 import type { LockStep } from './write-lock-service.js'
-import { typedMachineOf } from './typed-replica.js'
+import { typedMachineOf } from '../partitions/typed-replica.js'
 
 /** Those that are open or wait for the write lock. */
 const transactionsMax = 1_024

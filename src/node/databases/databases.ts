@@ -33,7 +33,7 @@ import { describeHold } from './queue-holders.js'
 import { SpaceSurvey } from './space-survey.js'
 import { Stalls } from './stalls.js'
 import { Vacuums } from './vacuums.js'
-import { WatchedReplicas } from './watched-replicas.js'
+import { WatchedReplicas } from '../common/watched-replicas.js'
 
 /** What databases need from their node. */
 export interface DatabasePorts extends LogChoicePorts {

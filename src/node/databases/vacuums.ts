@@ -9,7 +9,7 @@ import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import type { Replica } from '../../replica/replica.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { PeerNetwork } from '../members/peer-network.js'
-import { handOver } from './hand-over.js'
+import { handOver } from '../common/hand-over.js'
 
 /** What a replica answers. `failure` is absent while it works, and null when it has succeeded. */
 interface Outcome extends ControlMap {

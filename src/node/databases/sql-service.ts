@@ -32,7 +32,7 @@ import { applyPatch, exportPatchOf } from '../../database/tasks/export-patch.js'
 import type { ExportPatch } from '../../database/tasks/export-patch.js'
 import { readInteger, readText } from '../../transport/wire/control-codec.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
-import { typedMachineOf } from './typed-replica.js'
+import { typedMachineOf } from '../partitions/typed-replica.js'
 
 interface Export {
   readonly id: string

@@ -17,7 +17,7 @@ import type { MachineProblemFacts } from '../../telemetry/facts.js'
 import { readInteger, readText } from '../../transport/wire/control-codec.js'
 import type { PeerHandlers } from '../common/peer-calls.js'
 import type { TaskGroup } from '../common/task-group.js'
-import { WatchedReplicas } from './watched-replicas.js'
+import { WatchedReplicas } from '../common/watched-replicas.js'
 
 /** Bytes on the volume of the database files, and on that of the logs. They may be the same volume. */
 interface Need {

@@ -17,7 +17,7 @@ import type { PeerHandlers } from '../common/peer-calls.js'
 import type { TaskGroup } from '../common/task-group.js'
 import type { Authority } from '../control/authority.js'
 import type { PeerNetwork } from '../members/peer-network.js'
-import { WatchedReplicas } from './watched-replicas.js'
+import { WatchedReplicas } from '../common/watched-replicas.js'
 
 /** What the choice needs from its node. */
 export interface LogChoicePorts extends Pick<PeerNetwork, 'callReplica'> {
