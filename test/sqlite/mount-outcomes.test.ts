@@ -4,7 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
 import { Deadline } from '../../src/database/mount/deadline.js'
-import type { Draft } from '../../src/database/mount/write-lock.js'
+import type { Draft } from '../../src/database/mount/draft.js'
 import { mountedDatabase } from '../../src/node/databases/mounts.js'
 import type { Replica } from '../../src/replica/replica.js'
 import { testNeeding } from '../support/needs.js'
@@ -68,5 +68,24 @@ test('a commit that outlasts its leadership succeeds, and is stored once', async
     pause(5_000).then(regainMajority),
   ])
 
+  t.deepEqual(await values(), ['paid'])
+})
+
+test('the write lock allows one call at a time, and none after its release (P15)', async (t) => {
+  const { database, values } = await mountOnLeader(t)
+  const lock = await database.lock(within(1_000))
+  const begin = () => lock.begin({ nowMs: lock.nowMs })
+  const refusal = { code: 'ERR_INVARIANT', message: /P15/ }
+
+  payment.adopt(lock.log, begin())
+  t.is(lock.state, 'writing')
+  t.throws(begin, refusal)
+  t.throws(() => lock.submit([], { isLast: true }), refusal)
+  lock.release()
+
+  t.is(lock.state, 'released')
+  t.throws(begin, refusal)
+  t.throws(() => lock.submit([], { isLast: false }), refusal)
+  await database.commit(payment, null, within(5_000))
   t.deepEqual(await values(), ['paid'])
 })

@@ -10,9 +10,9 @@ import type {
 } from '../../native/mounts.js'
 import type { OpenTransactions } from '../runtime/open-transactions.js'
 import { Deadline } from './deadline.js'
+import type { Draft } from './draft.js'
 import type { MountedDatabase } from './mounted-database.js'
 import { ThreadWriter } from './thread-writer.js'
-import type { Draft } from './write-lock.js'
 
 export interface ServerSettings {
   /** Absolute, and without symbolic links. */

@@ -2,10 +2,13 @@ import { ClustorError, messageOf } from '../../base/errors.js'
 import type { PageLog } from '../../sqlite/page-log/page-log.js'
 import type { Database } from '../runtime/database.js'
 import type { BatchOutcome } from '../write-lock/grant.js'
+import type { WriteLock } from '../write-lock/write-lock.js'
+import { acquireLock, replicaBehind } from './acquire-lock.js'
+import type { ReplicaWriter } from './acquire-lock.js'
 import type { Deadline } from './deadline.js'
+import { submitDraft } from './draft.js'
+import type { Draft } from './draft.js'
 import type { SubmittedWrite } from './submitted-write.js'
-import { replicaBehind, WriteLock } from './write-lock.js'
-import type { Draft, ReplicaWriter } from './write-lock.js'
 
 /** This node's replica of a database, which may come and go. */
 export interface ReplicaPorts {
@@ -42,12 +45,12 @@ export class MountedDatabase {
       if (this.#undecided.size > 0) await this.read(deadline)
       const { writer } = this.#replica()
       const [taken, read] = await Promise.allSettled([
-        WriteLock.take(writer, deadline),
+        acquireLock(writer, deadline),
         this.read(deadline),
       ])
       if (taken.status === 'fulfilled') {
-        if (read.status === 'fulfilled' && taken.value.isValid) return taken.value
-        taken.value.end()
+        if (read.status === 'fulfilled' && taken.value.readsCommitted) return taken.value
+        taken.value.release()
       }
       if (read.status === 'rejected') throw read.reason
       throw taken.status === 'rejected' ? taken.reason : replicaBehind()
@@ -55,7 +58,7 @@ export class MountedDatabase {
   }
 
   /** Resolves when Raft has committed a draft. It takes another lock if it must, which works unless somebody else has written.
-   *  @param held is ended, unless `keepsLock` is set and the first attempt succeeds.
+   *  @param held is released, unless `keepsLock` is set and the first attempt succeeds.
    *  @returns the write, which the caller must `forget`.
    *  @throws ERR_PROPOSAL_LOST if the outcome is unknown. After any other error nothing is stored. */
   async commit(
@@ -84,18 +87,18 @@ export class MountedDatabase {
     deadline: Deadline,
     options: { readonly isLast: boolean },
   ): Promise<SubmittedWrite | null> {
-    const write = await lock.submit(draft, deadline, options).catch((error: unknown) => {
-      lock.end()
-      lock.writer.ports.stopIfInvariant(error)
+    const write = await submitDraft(draft, lock, deadline, options).catch((error: unknown) => {
+      lock.release()
+      lock.host.ports.stopIfInvariant(error)
       throw error
     })
     if (write === null) {
-      lock.end()
+      lock.release()
       return null
     }
     this.#undecided.set(write, () => deadline.hasPassed)
     let outcome = (await deadline.race(write.outcome)) ?? 'unknown'
-    if (outcome !== 'committed') lock.end()
+    if (outcome !== 'committed') lock.release()
     if (outcome === 'unknown') outcome = await this.#findOutcome(write, deadline)
     this.#undecided.delete(write)
     if (outcome === 'committed') return write

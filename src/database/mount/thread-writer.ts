@@ -1,11 +1,12 @@
 import type { OpenTransactions } from '../runtime/open-transactions.js'
 import { writerWatchOf } from '../statements/writer-watch.js'
 import type { WatchedTransaction } from '../statements/writer-watch.js'
-import { lockShareMs } from '../write-lock/transaction-runner.js'
+import { lockShareMs } from '../write-lock/write-lock.js'
+import type { WriteLock } from '../write-lock/write-lock.js'
 import type { Deadline } from './deadline.js'
+import type { Draft } from './draft.js'
 import type { MountedDatabase } from './mounted-database.js'
 import type { SubmittedWrite } from './submitted-write.js'
-import type { Draft, WriteLock } from './write-lock.js'
 
 /** A transaction that has only read for this long gives up the lock. */
 const readerHoldMs = 1_000
@@ -50,11 +51,11 @@ export class ThreadWriter {
     if (earlier?.log.isAhead === true && lastWrite !== null)
       await deadline.shortenedTo(applyMs).race(lastWrite.applied)
     lastWrite?.forget()
-    const wasKept = lastWrite !== null && earlier?.isValid === true
-    if (!wasKept) earlier?.end()
+    const wasKept = lastWrite !== null && earlier?.readsCommitted === true
+    if (!wasKept) earlier?.release()
     const lock = wasKept ? earlier : await this.#ports.database.lock(deadline).catch(this.#fail)
     this.#store(lock, () => this.#checkHolder(), readerHoldMs)
-    this.#watched = writerWatchOf(lock.writer.machine).begin(this.#ports.client)
+    this.#watched = writerWatchOf(lock.host.machine).begin(this.#ports.client)
     return { lock, wasKept }
   }
 
@@ -90,9 +91,10 @@ export class ThreadWriter {
 
   #checkHolder(): void {
     const lock = this.#lock
-    const hasExpired = lock !== null && lock.ageMs >= lock.writer.ports.limits.transactionMsMax
+    const hasExpired = lock !== null && lock.ageMs >= lock.host.ports.limits.transactionMsMax
     if (hasExpired) this.#watched?.end('too-long')
-    if (hasExpired || this.#lock?.isValid !== true || !this.#ports.isWriting()) this.release()
+    if (hasExpired || this.#lock?.readsCommitted !== true || !this.#ports.isWriting())
+      this.release()
     else this.#timer = setTimeout(() => this.#checkHolder(), readerHoldMs).unref()
   }
 
@@ -105,7 +107,7 @@ export class ThreadWriter {
 
   #drop(): void {
     const { lock, lastWrite } = this.#take()
-    lock?.end()
+    lock?.release()
     lastWrite?.forget()
   }
 

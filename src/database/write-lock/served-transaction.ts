@@ -11,6 +11,14 @@ import { TransactionRunner } from './transaction-runner.js'
 import type { PageTransaction } from './page-transaction.js'
 import type { QueueHost } from './transaction-queue.js'
 import type { Grant } from './grant.js'
+import { WriteLock } from './write-lock.js'
+
+interface Opening {
+  /** Under which the client looks for the outcome. */
+  readonly key: string
+  readonly options: TransactionWish
+  readonly onEnd: () => void
+}
 
 /** A transaction that is not local, with a grant of the write lock of its own on the leader. Each method may be called again after a lost reply. */
 export class ServedTransaction implements RemoteWriter {
@@ -38,7 +46,7 @@ export class ServedTransaction implements RemoteWriter {
     const hasEnded = new Promise<void>((resolve) => (onEnd = resolve))
     const request = { remoteHolder: null, client: options.client, readsCommitted: true }
     this.begun = host.granter.request(request).then(
-      (grant) => this.#begin(grant, { ...host, key: id }, options, onEnd),
+      (grant) => this.#begin(grant, host, { key: id, options, onEnd }),
       (error: unknown) => {
         onEnd()
         if (error instanceof ClustorError && error.code === 'ERR_ABORTED') return replyTo(error)
@@ -93,18 +101,13 @@ export class ServedTransaction implements RemoteWriter {
     this.#transaction?.abort()
   }
 
-  #begin(
-    grant: Grant,
-    use: QueueHost & { readonly key: string },
-    options: TransactionWish,
-    onEnd: () => void,
-  ): Uint8Array {
-    const store = sqliteStoreOf(use.machine.state)
+  #begin(grant: Grant, host: QueueHost, { key, options, onEnd }: Opening): Uint8Array {
+    const store = sqliteStoreOf(host.machine.state)
     const log = store.file.pageLog
-    let held: TransactionRunner | undefined
+    let runner: TransactionRunner | undefined
     const end = (): void => {
-      if (held === undefined) grant.end()
-      else held.close()
+      if (runner === undefined) grant.end()
+      else runner.close()
       onEnd()
     }
     try {
@@ -112,12 +115,12 @@ export class ServedTransaction implements RemoteWriter {
         grant.isOpen && log?.isInvalidated === false && log.newestChecksum === grant.start.checksum
       if (this.#isWithdrawn) throw transactionLost('withdrawn')
       if (!isUsable) throw transactionLost(grant.loss)
-      held = new TransactionRunner(grant, log, use, end)
-      this.#transaction = held.begin(options)
+      runner = new TransactionRunner(new WriteLock(host, grant, log), { key, onIdle: end })
+      this.#transaction = runner.begin(options)
       this.#base = grant.start.base
       return encodeResult(this.#base)
     } catch (error) {
-      use.ports.stopIfInvariant(error)
+      host.ports.stopIfInvariant(error)
       end()
       return replyTo(asEnding(store.callerError(error)))
     }

@@ -1,5 +1,6 @@
 import { ClustorError } from '../../base/errors.js'
 import { Fifo } from '../../base/fifo.js'
+import { invariant } from '../../base/invariant.js'
 import type { LocalWish } from '../../machine/entries/sql-partition.js'
 import { Semaphore } from '../../os/semaphore.js'
 import type { PageLog } from '../../sqlite/page-log/page-log.js'
@@ -7,13 +8,12 @@ import { sqliteStoreOf } from '../../sqlite/store.js'
 import { asEnding, transactionLocked } from '../statements/transactions.js'
 import { RemoteGrant } from './remote-grant.js'
 import { TransactionRunner } from './transaction-runner.js'
-import type { RunnerHost } from './transaction-runner.js'
-import type { LockGranter } from './granter.js'
 import type { PageTransaction } from './page-transaction.js'
 import type { Grant } from './grant.js'
+import { WriteLock } from './write-lock.js'
+import type { LockHost } from './write-lock.js'
 
-export interface QueueHost extends Omit<RunnerHost, 'key' | 'hasWaiters'> {
-  readonly granter: LockGranter
+export interface QueueHost extends LockHost {
   /** Whether this replica could run a transaction on its current state. */
   isAvailable(): boolean
 }
@@ -31,7 +31,7 @@ export interface LockUser {
   /** Asked before the lock is requested. */
   isWanted(): boolean
   /** Resolves when it has released the lock. */
-  run(grant: Grant, log: PageLog): Promise<void>
+  run(lock: WriteLock): Promise<void>
 }
 
 /** Everybody waits while a follower that holds the lock catches up. One that needs longer uses the leader for a while. */
@@ -96,7 +96,7 @@ export class TransactionQueue {
     const user: LockUser = {
       readsCommitted: false,
       isWanted: () => this.#waiting.length > 0,
-      run: (grant, log) => this.#run(grant, log),
+      run: (lock) => this.#run(lock),
     }
     while (this.#waiting.length > 0) {
       const isUsed = await this.useLock(user).catch((error: unknown) => {
@@ -132,9 +132,14 @@ export class TransactionQueue {
       grant.start.checksum === log.newestChecksum &&
       // A replica that has been elected meanwhile uses its writer for other calls.
       leads === (ports.leadingTerm() !== 0)
-    if (isUsable) await user.run(grant, log)
-    else grant.end()
-    return isUsable
+    if (!isUsable) {
+      grant.end()
+      return false
+    }
+    const lock = new WriteLock(this.#host, grant, log)
+    await user.run(lock)
+    invariant(lock.state === 'released', 'P15', { state: lock.state })
+    return true
   }
 
   async #catchUp({ start }: Grant, log: PageLog): Promise<void> {
@@ -147,30 +152,30 @@ export class TransactionQueue {
     }
   }
 
-  async #run(grant: Grant, log: PageLog): Promise<void> {
+  async #run(lock: WriteLock): Promise<void> {
     let onIdle = (): void => undefined
     const hasWaiters = (): boolean => this.#waiting.length + this.#writer.waitingCount > 0
-    const held = new TransactionRunner(grant, log, { ...this.#host, hasWaiters }, () => onIdle())
+    const runner = new TransactionRunner(lock, { hasWaiters, onIdle: () => onIdle() })
     do {
       const waiter = this.#waiting.shift()
       if (waiter === undefined) break
       if (waiter.readsCommitted === true) {
-        await held.awaitCommits(catchUpMs)
-        if (!held.isCommitted) {
+        await runner.awaitCommits(catchUpMs)
+        if (!lock.readsCommitted) {
           this.#laggingUntilMs = performance.now() + laggingMs
           waiter.resolve(null)
           break
         }
       }
       try {
-        waiter.resolve(held.begin(waiter))
+        waiter.resolve(runner.begin(waiter))
         await new Promise<void>((resolve) => (onIdle = resolve))
       } catch (error) {
         this.#host.ports.stopIfInvariant(error)
         waiter.reject(asEnding(sqliteStoreOf(this.#host.machine.state).callerError(error)))
       }
-    } while (held.hasRoom)
-    held.close()
+    } while (runner.hasRoom)
+    runner.close()
   }
 
   #expireWaiters(): void {

@@ -5,8 +5,7 @@ import { invariant } from '../../base/invariant.js'
 import { decodeReply } from '../../machine/codec/replies.js'
 import type { LocalWish } from '../../machine/entries/sql-partition.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
-import type { PageLog } from '../../sqlite/page-log/page-log.js'
-import type { ConnectionGuard, WriteCall } from '../../sqlite/page-log/page-writer.js'
+import type { WriteCall } from '../../sqlite/page-log/page-writer.js'
 import { admitWrite } from '../page-log/admission.js'
 import { findKey } from '../page-log/engine-tables.js'
 import { isMissingOutcome, transactionLost } from '../statements/transactions.js'
@@ -14,17 +13,18 @@ import type { LossCause } from '../statements/transactions.js'
 import type { TransactionLimits } from '../statements/transaction-clock.js'
 import { PageTransaction } from './page-transaction.js'
 import type { TransactionHost } from './page-transaction.js'
-import type { BatchOutcome, Grant, LockPorts } from './grant.js'
+import type { BatchOutcome, LockPorts } from './grant.js'
+import { lockShareMs } from './write-lock.js'
+import type { WriteLock } from './write-lock.js'
 
-export interface RunnerHost {
-  readonly machine: MachineParts
-  readonly ports: LockPorts
-  readonly takesNotes: boolean
+export interface RunnerSettings {
   /** Set for a ServedTransaction, whose client looks for its outcome under this key. Its leader has confirmed its
    *  leadership, and applied its whole log. */
   readonly key?: string
   /** Whether writers of this node wait that have not asked the leader yet. */
   readonly hasWaiters?: () => boolean
+  /** Called when a transaction has ended. */
+  readonly onIdle: () => void
 }
 
 /** Finished transactions that wait for one commit. */
@@ -35,9 +35,6 @@ interface OpenBatch {
   byteCount: number
 }
 
-/** No further transaction begins after this long, so that other nodes, commands and timers get their share. Finished transactions
- *  wait no longer for a slow one. */
-export const lockShareMs = 20
 const batchCountMax = 256
 const batchBytesMax = 512 * 1024
 /** With the entries before it and a chunk, a note must fit into a request. */
@@ -51,34 +48,28 @@ export class TransactionRunner implements TransactionHost {
   readonly limits: TransactionLimits
   readonly #term: number
   readonly #leadingTerm: number
-  readonly #grant: Grant
-  readonly #log: PageLog
-  readonly #use: RunnerHost
-  readonly #guard: ConnectionGuard
-  readonly #onIdle: () => void
-  readonly #startMs = performance.now()
+  readonly #lock: WriteLock
+  readonly #ports: LockPorts
+  readonly #settings: RunnerSettings
   readonly #watch: NodeJS.Timeout
   #open: PageTransaction | null = null
   #batch: OpenBatch | null = null
   #key: string
 
-  /** @param log must be in the state of the grant. @param onIdle is called when a transaction has ended. */
-  constructor(grant: Grant, log: PageLog, use: RunnerHost, onIdle: () => void) {
-    const { base, checksum } = grant.start
-    invariant(log.newestChecksum === checksum, 'P11', { base })
-    invariant(use.key === undefined || !log.isAhead, 'P12', { base })
-    this.machine = use.machine
-    this.bytesMax = Math.min(grant.start.bytesMax, noteBytesMax)
-    this.noteBytesMax = use.takesNotes ? this.bytesMax : 0
-    this.limits = use.ports.limits
-    this.#term = use.ports.term()
-    this.#leadingTerm = use.ports.leadingTerm()
-    this.#grant = grant
-    this.#log = log
-    this.#use = use
-    this.#guard = log.guardConnection()
-    this.#onIdle = onIdle
-    this.#key = use.key ?? randomUUID()
+  constructor(lock: WriteLock, settings: RunnerSettings) {
+    const { machine, ports, takesNotes } = lock.host
+    invariant(settings.key === undefined || !lock.log.isAhead, 'P12', { base: lock.start.base })
+    this.machine = machine
+    this.bytesMax = Math.min(lock.start.bytesMax, noteBytesMax)
+    this.noteBytesMax = takesNotes ? this.bytesMax : 0
+    this.limits = ports.limits
+    this.#term = ports.term()
+    this.#leadingTerm = ports.leadingTerm()
+    this.#lock = lock
+    this.#ports = ports
+    this.#settings = settings
+    this.#key = settings.key ?? randomUUID()
+    // Finished transactions wait no longer than this for a slow one.
     this.#watch = setInterval(() => this.#check(), lockShareMs).unref()
   }
 
@@ -86,7 +77,7 @@ export class TransactionRunner implements TransactionHost {
   get hasRoom(): boolean {
     const { entries = [], byteCount = 0 } = this.#batch ?? {}
     const isFull = entries.length >= batchCountMax || byteCount >= batchBytesMax
-    return this.#isValid && !isFull && performance.now() - this.#startMs < lockShareMs
+    return this.#lock.isValid && !isFull && this.#lock.ageMs < lockShareMs
   }
 
   get wantedKey(): string | null {
@@ -94,36 +85,27 @@ export class TransactionRunner implements TransactionHost {
   }
 
   get loss(): LossCause {
-    const { ports } = this.#use
+    const ports = this.#ports
     if (ports.isStopped()) return 'replica-stopped'
-    if (performance.now() - this.#startMs > this.limits.transactionMsMax) return 'too-long'
+    if (this.#lock.ageMs > this.limits.transactionMsMax) return 'too-long'
     const hasSameLeader = ports.term() === this.#term && ports.leadingTerm() === this.#leadingTerm
-    return hasSameLeader ? this.#grant.loss : 'leader-changed'
+    return hasSameLeader ? this.#lock.loss : 'leader-changed'
   }
 
-  get #isValid(): boolean {
-    return this.#grant.isOpen && this.#guard.isValid
-  }
-
-  /** Whether the next transaction would read only commits. */
-  get isCommitted(): boolean {
-    return this.#isValid && !this.#log.isAhead
-  }
-
-  /** Submits the finished transactions, and waits for them and all earlier writes. See `isCommitted` for the result. */
+  /** Submits the finished transactions, and waits for them and all earlier writes. See the lock's `readsCommitted` for the result. */
   async awaitCommits(timeoutMs: number): Promise<void> {
     this.#submit({ isLast: false })
-    if (this.#isValid) await this.#log.whenLayersGone(timeoutMs)
+    if (this.#lock.isValid) await this.#lock.log.whenLayersGone(timeoutMs)
   }
 
   /** With `readsCommitted`, the caller must have made a linearizable read on this replica. @throws StorageFault; ERR_ABORTED */
   begin({ areKeysOff, client, readsCommitted = false }: LocalWish): PageTransaction {
     invariant(this.#open === null, 'P8')
-    if (!this.#isValid) throw transactionLost(this.loss)
-    invariant(!readsCommitted || !this.#log.isAhead, 'P12')
-    const nowMs = this.#grant.start.nowMs + Math.floor(performance.now() - this.#startMs)
-    const { key } = this.#use
-    const write = this.#guard.begin({ nowMs, areKeysOff })
+    if (!this.#lock.isValid) throw transactionLost(this.loss)
+    invariant(!readsCommitted || !this.#lock.log.isAhead, 'P12')
+    const { nowMs } = this.#lock
+    const { key } = this.#settings
+    const write = this.#lock.begin({ nowMs, areKeysOff })
     try {
       // A delayed copy of `begin` must not open a transaction whose outcome the log already has.
       if (key !== undefined && findKey(write, key) !== undefined) throw transactionLost('withdrawn')
@@ -141,15 +123,15 @@ export class TransactionRunner implements TransactionHost {
   }
 
   isLockAwaited(): boolean {
-    return this.#grant.isAwaited || this.#use.hasWaiters?.() === true
+    return this.#lock.isAwaited || this.#settings.hasWaiters?.() === true
   }
 
   noteStall(durationMs: number): void {
-    this.#use.ports.noteStall(durationMs)
+    this.#ports.noteStall(durationMs)
   }
 
   admit(write: WriteCall): Promise<ClustorError | null> | null {
-    return admitWrite(write, this.#log, this.#use.ports.space)
+    return admitWrite(write, this.#lock.log, this.#ports.space)
   }
 
   join(entry: Uint8Array | null): Promise<void> {
@@ -165,38 +147,36 @@ export class TransactionRunner implements TransactionHost {
 
   onEnd(): void {
     this.#open = null
-    this.#onIdle()
+    this.#settings.onIdle()
   }
 
-  /** Call it while no transaction is open. */
+  /** Releases the lock. Call it while no transaction is open. */
   close(): void {
     invariant(this.#open === null, 'P8')
     clearInterval(this.#watch)
-    if (!this.#submit({ isLast: true })) this.#grant.end()
-    if (this.#guard.isValid) this.#log.report('lock-passed')
+    this.#submit({ isLast: true })
+    this.#lock.release()
   }
 
   #check(): void {
     this.#submit({ isLast: false })
-    const loss = this.#isValid ? this.#open?.clock.exceeded : this.loss
+    const loss = this.#lock.isValid ? this.#open?.clock.exceeded : this.loss
     if (loss) this.#open?.abort(loss)
   }
 
-  /** @returns whether anything was submitted. */
-  #submit(options: { readonly isLast: boolean }): boolean {
+  #submit(options: { readonly isLast: boolean }): void {
     const batch = this.#batch
-    if (batch === null) return false
+    if (batch === null) return
     const { entries } = batch
     const key = entries.length > 0 ? this.#key : null
     this.#batch = null
-    if (!this.#isValid) {
+    if (!this.#lock.isValid) {
       batch.settle(Promise.reject(transactionLost(this.loss)))
-      return false
+      return
     }
-    const outcome = this.#grant.submit({ entries, write: this.#log.cut() }, options)
+    const { outcome } = this.#lock.submit(entries, options)
     batch.settle(outcome.then((known) => this.#conclude(known, key)))
     if (key !== null && !options.isLast) this.#key = randomUUID()
-    return true
   }
 
   /** Asks through the log. Once that entry is committed, the write batch is either before it, or can never commit. */
@@ -204,12 +184,12 @@ export class TransactionRunner implements TransactionHost {
     if (outcome === 'committed') return
     if (outcome === 'lost' || key === null) throw transactionLost(this.loss)
     // The client asks the next leader. A request from here would wait for this very commit.
-    if (this.#use.key !== undefined)
+    if (this.#settings.key !== undefined)
       throw new ClustorError('ERR_PROPOSAL_LOST', 'the leadership has ended', {
         outcome: 'unknown',
       })
-    const request = { step: 'commit', id: key, sequence: 0, base: this.#grant.start.base } as const
-    const { bytes } = await this.#use.ports.statements(request, {}).catch((cause: unknown) => {
+    const request = { step: 'commit', id: key, sequence: 0, base: this.#lock.start.base } as const
+    const { bytes } = await this.#ports.statements(request, {}).catch((cause: unknown) => {
       const code = cause instanceof ClustorError ? cause.code : 'ERR_UNAVAILABLE'
       throw new ClustorError(code, messageOf(cause), {
         cause,

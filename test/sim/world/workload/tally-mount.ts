@@ -5,7 +5,8 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { Deadline } from '../../../../src/database/mount/deadline.js'
 import type { MountedDatabase } from '../../../../src/database/mount/mounted-database.js'
 import { ThreadWriter } from '../../../../src/database/mount/thread-writer.js'
-import type { Draft, WriteLock } from '../../../../src/database/mount/write-lock.js'
+import type { Draft } from '../../../../src/database/mount/draft.js'
+import type { WriteLock } from '../../../../src/database/write-lock/write-lock.js'
 import type { SqlValue } from '../../../../src/database/statements/steps.js'
 import { ClustorError } from '../../../../src/index.js'
 import type { Node } from '../../../../src/index.js'
@@ -47,7 +48,7 @@ export class SimulatedMount {
     try {
       const { lock, wasKept } = await this.#writer.lock(deadline())
       if (wasKept && addition.throws) await this.#database.read(deadline())
-      const [latest, last] = lock.writer.machine.state.disk.read((database) =>
+      const [latest, last] = lock.host.machine.state.disk.read((database) =>
         ['SELECT text FROM latest', selectLastRow].map((sql) =>
           rowOf(database as SqlDatabase, sql),
         ),
