@@ -3,10 +3,12 @@
 import { createRequire } from 'node:module'
 import { resolve } from 'node:path'
 
+import { warnOnce } from '../../options/check.js'
+
 interface KnexTransaction {
   commit?: (this: KnexTransaction, ...values: unknown[]) => Promise<unknown>
-  /** Rejects `executionPromise`. */
-  _rejecter: (error: Error) => void
+  /** Rejects `executionPromise`. It is private to Knex, so another version may lack it. */
+  _rejecter?: (error: Error) => void
 }
 
 const transactionModule = /[\\/]knex[\\/]lib[\\/]execution[\\/]transaction\.js$/
@@ -25,7 +27,8 @@ export class KnexCommits {
     for (const [file, module] of Object.entries(createRequire(resolve('package.json')).cache)) {
       if (!transactionModule.test(file)) continue
       const { prototype } = module?.exports as { readonly prototype?: KnexTransaction }
-      if (prototype !== undefined) this.#guard(prototype)
+      if (prototype === undefined) warnUnguarded('commit')
+      else this.#guard(prototype)
     }
   }
 
@@ -35,12 +38,20 @@ export class KnexCommits {
 
   #guard(prototype: KnexTransaction): void {
     const { commit } = prototype
-    if (commit === undefined || this.#guarded.has(prototype)) return
+    if (this.#guarded.has(prototype)) return
     this.#guarded.add(prototype)
+    if (typeof commit !== 'function') {
+      warnUnguarded('commit')
+      return
+    }
     const failures = this.#failures
     prototype.commit = function (...values) {
+      const rejectExecution = this._rejecter
+      if (typeof rejectExecution !== 'function') {
+        warnUnguarded('_rejecter')
+        return commit.apply(this, values)
+      }
       const outcome = new Promise((onCommit, reject) => {
-        const rejectExecution = this._rejecter
         this._rejecter = (error) => {
           rejectExecution(error)
           if (failures.has(error)) reject(error)
@@ -52,4 +63,11 @@ export class KnexCommits {
       return outcome
     }
   }
+}
+
+function warnUnguarded(member: string): void {
+  warnOnce(
+    `the transactions of this version of Knex have no ${member}, so trx.commit() may resolve although a mount has refused the COMMIT; also await trx.executionPromise`,
+    'CLUSTOR_KNEX_COMMIT',
+  )
 }
