@@ -1,4 +1,5 @@
 import { ClustorError, messageOf } from '../../base/errors.js'
+import { invariant } from '../../base/invariant.js'
 import type { PageLog } from '../../sqlite/page-log/page-log.js'
 import type { Database } from '../runtime/database.js'
 import type { BatchOutcome } from '../write-lock/grant.js'
@@ -99,20 +100,26 @@ export class MountedDatabase {
     this.#undecided.set(write, () => deadline.hasPassed)
     let outcome = (await deadline.race(write.outcome)) ?? 'unknown'
     if (outcome !== 'committed') lock.release()
-    if (outcome === 'unknown') outcome = await this.#findOutcome(write, deadline)
+    if (outcome === 'unknown') outcome = await this.#findOutcome(write, lock, deadline)
     this.#undecided.delete(write)
+    assertOutcome(outcome, write, lock, options)
     if (outcome === 'committed') return write
     write.forget()
     if (outcome === 'lost') return null
     throw unknownOutcome("this node's replica was replaced meanwhile")
   }
 
-  async #findOutcome(write: SubmittedWrite, deadline: Deadline): Promise<BatchOutcome> {
+  async #findOutcome(
+    write: SubmittedWrite,
+    lock: WriteLock,
+    deadline: Deadline,
+  ): Promise<BatchOutcome> {
     this.#undecided.set(write, () => true)
     try {
       return write.outcomeIn(await this.read(deadline))
     } catch (cause) {
       write.forget()
+      lock.host.ports.stopIfInvariant(cause)
       throw unknownOutcome(`no majority has confirmed it within timeoutMs (${messageOf(cause)})`)
     }
   }
@@ -127,6 +134,24 @@ export class MountedDatabase {
       ? "this node's replica is being replaced, or cannot apply its log"
       : "a mount needs a log that carries pages, and this database's carries statements"
     throw database.unavailableError ?? new ClustorError('ERR_UNAVAILABLE', cause)
+  }
+}
+
+/** The write has been submitted, so a broken invariant leaves its outcome unknown. @throws ERR_PROPOSAL_LOST, and stops the replica. */
+function assertOutcome(
+  outcome: BatchOutcome,
+  write: SubmittedWrite,
+  lock: WriteLock,
+  { isLast }: { readonly isLast: boolean },
+): void {
+  const mayKeepLock = !isLast && outcome === 'committed'
+  try {
+    invariant(mayKeepLock || lock.state === 'released', 'P16', { outcome, state: lock.state })
+    invariant(outcome !== 'lost' || !write.isApplied, 'P17', { base: lock.start.base })
+  } catch (cause) {
+    write.forget()
+    lock.host.ports.stopIfInvariant(cause)
+    throw unknownOutcome(messageOf(cause))
   }
 }
 

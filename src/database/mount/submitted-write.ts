@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto'
 
+import { invariant } from '../../base/invariant.js'
 import type { PageLog } from '../../sqlite/page-log/page-log.js'
 import { changeFlags } from '../../sqlite/page-log/page-writer.js'
 import type { BatchOutcome } from '../write-lock/grant.js'
@@ -19,6 +20,7 @@ export class SubmittedWrite {
   readonly forget: () => void
   readonly #lock: WriteLock
   #isApplied = false
+  #isFenced = false
 
   constructor(lock: WriteLock, { write, outcome }: Submission) {
     let onApplied: (outcome: 'committed') => void = () => undefined
@@ -32,15 +34,22 @@ export class SubmittedWrite {
     })
   }
 
+  /** Whether this replica has applied it before `forget`. */
+  get isApplied(): boolean {
+    return this.#isApplied
+  }
+
   /** Commits an entry, after which the write is in the log or never will be. Its lock must have ended. */
   async fence(deadline: Deadline): Promise<void> {
     const { host, start } = this.#lock
     const request = { step: 'commit', id: randomUUID(), sequence: 0, base: start.base } as const
     await deadline.retry(() => host.ports.statements(request, { timeoutMs: deadline.leftMs }))
+    this.#isFenced = true
   }
 
   /** @param log of a linearizable read after the fence. */
   outcomeIn(log: PageLog): BatchOutcome {
+    invariant(this.#isFenced, 'P17', { base: this.#lock.start.base })
     if (this.#isApplied) return 'committed'
     // Another file may have come as a snapshot with the write in it.
     return log === this.#lock.log ? 'lost' : 'unknown'

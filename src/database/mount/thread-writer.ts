@@ -1,3 +1,10 @@
+/** Holds the write lock for the connections of one thread, which has one request at a time.
+ *
+ *      idle --lock--> in-transaction --commit--> committed --lock--> in-transaction ...
+ *
+ *  `release` leads to `idle` from every state. A request that is waiting has taken the state with it, so this object is `idle` meanwhile.
+ *  Losing the lock fails no transaction by itself, because a commit acquires it again. */
+import { invariant } from '../../base/invariant.js'
 import type { OpenTransactions } from '../runtime/open-transactions.js'
 import { writerWatchOf } from '../statements/writer-watch.js'
 import type { WatchedTransaction } from '../statements/writer-watch.js'
@@ -26,14 +33,26 @@ interface ThreadPorts {
   onIdle(): void
 }
 
-/** Holds the write lock for the connections of one thread, which has one request at a time. Losing the lock fails no transaction by
- *  itself, because a commit takes it again. */
+interface InTransaction {
+  readonly kind: 'in-transaction'
+  readonly lock: WriteLock
+  readonly watched: WatchedTransaction
+}
+
+/** A commit has just ended. The lock is kept only for a thread that is in a loop. */
+interface Committed {
+  readonly kind: 'committed'
+  readonly lock: WriteLock | null
+  readonly write: SubmittedWrite
+}
+
+type State = { readonly kind: 'idle'; readonly lock: null } | InTransaction | Committed
+
+const idle: State = { kind: 'idle', lock: null }
+
 export class ThreadWriter {
   readonly #ports: ThreadPorts
-  #lock: WriteLock | null = null
-  #watched: WatchedTransaction | null = null
-  /** The commit that has just ended. */
-  #lastWrite: SubmittedWrite | null = null
+  #state = idle
   #isInLoop = false
   /** Set from the request for the lock until the outcome is known, while a draining node waits. */
   #endTransaction: (() => void) | null = null
@@ -46,17 +65,20 @@ export class ThreadWriter {
   /** @returns the lock, and whether it was kept from the last commit. Such a lock comes without a linearizable read. */
   async lock(deadline: Deadline): Promise<{ readonly lock: WriteLock; readonly wasKept: boolean }> {
     this.#endTransaction ??= this.#ports.transactions.add()
-    const { lock: earlier, lastWrite } = this.#take()
-    this.#isInLoop = lastWrite !== null
-    if (earlier?.log.isAhead === true && lastWrite !== null)
-      await deadline.shortenedTo(applyMs).race(lastWrite.applied)
-    lastWrite?.forget()
-    const wasKept = lastWrite !== null && earlier?.readsCommitted === true
-    if (!wasKept) earlier?.release()
-    const lock = wasKept ? earlier : await this.#ports.database.lock(deadline).catch(this.#fail)
-    this.#store(lock, () => this.#checkHolder(), readerHoldMs)
-    this.#watched = writerWatchOf(lock.host.machine).begin(this.#ports.client)
-    return { lock, wasKept }
+    const earlier = this.#take()
+    this.#isInLoop = earlier.kind === 'committed'
+    if (earlier.kind === 'committed') {
+      if (earlier.lock?.log.isAhead === true)
+        await deadline.shortenedTo(applyMs).race(earlier.write.applied)
+      earlier.write.forget()
+    }
+    const kept = earlier.kind === 'committed' && earlier.lock?.readsCommitted ? earlier.lock : null
+    if (kept === null) earlier.lock?.release()
+    const lock = kept ?? (await this.#ports.database.lock(deadline).catch(this.#fail))
+    this.#drop()
+    const watched = writerWatchOf(lock.host.machine).begin(this.#ports.client)
+    this.#enter({ kind: 'in-transaction', lock, watched })
+    return { lock, wasKept: kept !== null }
   }
 
   /** @throws as `MountedDatabase.commit`. */
@@ -68,8 +90,8 @@ export class ThreadWriter {
       .commit(draft, lock, deadline, { keepsLock })
       .catch(this.#fail)
     this.#noteEnd()
-    this.#store(keepsLock ? lock : null, () => this.release(), loopGapMs)
-    this.#lastWrite = write
+    this.#drop()
+    this.#enter({ kind: 'committed', lock: keepsLock ? lock : null, write })
     return write
   }
 
@@ -89,33 +111,37 @@ export class ThreadWriter {
     this.#endTransaction = null
   }
 
-  #checkHolder(): void {
-    const lock = this.#lock
-    const hasExpired = lock !== null && lock.ageMs >= lock.host.ports.limits.transactionMsMax
-    if (hasExpired) this.#watched?.end('too-long')
-    if (hasExpired || this.#lock?.readsCommitted !== true || !this.#ports.isWriting())
-      this.release()
-    else this.#timer = setTimeout(() => this.#checkHolder(), readerHoldMs).unref()
+  #enter(state: InTransaction | Committed): void {
+    invariant(this.#state.kind === 'idle', 'P16', { from: this.#state.kind, to: state.kind })
+    this.#state = state
+    if (state.kind === 'in-transaction') this.#watchHolder(state)
+    else this.#timer = setTimeout(() => this.release(), loopGapMs).unref()
   }
 
-  #store(lock: WriteLock | null, onTimeout: () => void, delayMs: number): void {
-    // A request whose connection has stopped waiting may have overlapped with this one.
-    this.#drop()
-    this.#lock = lock
-    this.#timer = setTimeout(onTimeout, delayMs).unref()
+  #watchHolder(state: InTransaction): void {
+    const { lock, watched } = state
+    this.#timer = setTimeout(() => {
+      const hasExpired = lock.ageMs >= lock.host.ports.limits.transactionMsMax
+      if (hasExpired) watched.end('too-long')
+      if (hasExpired || !lock.readsCommitted || !this.#ports.isWriting()) this.release()
+      else this.#watchHolder(state)
+    }, readerHoldMs).unref()
   }
 
+  /** Releases what the state holds. A request also calls it at its end, because it may have overlapped with one whose connection has
+   *  stopped waiting. */
   #drop(): void {
-    const { lock, lastWrite } = this.#take()
-    lock?.release()
-    lastWrite?.forget()
+    const state = this.#take()
+    state.lock?.release()
+    if (state.kind === 'committed') state.write.forget()
   }
 
-  #take(): { readonly lock: WriteLock | null; readonly lastWrite: SubmittedWrite | null } {
-    const taken = { lock: this.#lock, lastWrite: this.#lastWrite }
+  /** @returns the state, whose lock and write now belong to the caller. */
+  #take(): State {
+    const state = this.#state
+    this.#state = idle
     clearTimeout(this.#timer)
-    this.#watched?.end()
-    this.#lock = this.#watched = this.#lastWrite = null
-    return taken
+    if (state.kind === 'in-transaction') state.watched.end()
+    return state
   }
 }

@@ -6,6 +6,7 @@ import { statSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 
 import { asIndex } from '../../base/ids.js'
+import { invariant } from '../../base/invariant.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import { formatBytes } from '../../config/units.js'
 import type { Database } from '../../database/runtime/database.js'
@@ -95,7 +96,8 @@ export class DiskBudget {
   get spareBytes(): number {
     const { dataBytes, logBytes } = this.#claimed()
     const freeBytes = Math.min(this.freeBytes, this.#logFreeBytes)
-    return Math.max(0, Math.floor(freeBytes - dataBytes - logBytes - this.#preallocatedBytesMax))
+    const spareBytes = Math.floor(freeBytes - dataBytes - logBytes - this.#preallocatedBytesMax)
+    return checkedBytes('spare', Math.max(0, spareBytes))
   }
 
   add(replica: Replica, database: Database): void {
@@ -174,7 +176,10 @@ export class DiskBudget {
   }
 
   #sum(bytesOf: (account: Account) => number): number {
-    return this.#paged().reduce((sum, account) => sum + bytesOf(account), 0)
+    return this.#paged().reduce(
+      (sum, account) => sum + checkedBytes(account.replica.name, bytesOf(account)),
+      0,
+    )
   }
 
   #claimed(): Need {
@@ -198,9 +203,9 @@ export class DiskBudget {
       : ownVolume(segmentBytes, chunkBytes)
     const base64 = encoding === 'json' ? 4 / 3 : 1
     const storedBytes = logBytes * (logOverhead * base64 + blockAlignmentBytes / appendBytesMax)
-    const overflowBytes = storedBytes - replica.snapshots.tailFreeBytes
+    const overflowBytes = checkedBytes('log', storedBytes) - replica.snapshots.tailFreeBytes
     return {
-      dataBytes: unstoredBytes + (pageOverhead - 1) * pageBytes,
+      dataBytes: checkedBytes('data', unstoredBytes + (pageOverhead - 1) * pageBytes),
       logBytes: overflowBytes > 0 ? overflowBytes + segmentShare * unstoredBytes : 0,
     }
   }
@@ -278,6 +283,7 @@ export class DiskBudget {
   }
 
   #economize(): void {
+    invariant(this.#economizesUntilMs !== null, 'P18')
     const accounts = this.#paged()
     const economy = {
       keptFreeBytes: this.#sharesVolume ? this.#owedBytes() : 0,
@@ -287,9 +293,16 @@ export class DiskBudget {
   }
 
   #endEconomy(): void {
+    invariant(this.#economizesUntilMs !== null, 'P18')
     this.#economizesUntilMs = null
     for (const { replica } of this.#accounts.running()) replica.snapshots.economize(null)
   }
+}
+
+/** Every comparison with NaN is false, and a negative amount would hide another, so either would admit a write that cannot fit. */
+function checkedBytes(subject: string, bytes: number): number {
+  invariant(Number.isFinite(bytes) && bytes >= 0, 'P18', { subject, bytes: String(bytes) })
+  return bytes
 }
 
 const fileOf = ({ database }: Account): Database['file'] => database.file

@@ -144,7 +144,7 @@ export const databaseBugs: readonly PlantedBug[] = [
   {
     name: 'a mount acknowledges a commit with an unknown outcome',
     file: 'database/mount/mounted-database.js',
-    text: 'outcome = await this.#findOutcome(write, deadline);',
+    text: 'outcome = await this.#findOutcome(write, lock, deadline);',
     replacement: "outcome = 'committed';",
   },
   {
