@@ -9,7 +9,7 @@ COPY native native
 COPY scripts/build-native.cjs scripts/
 RUN node scripts/build-native.cjs
 COPY . .
-RUN node scripts/compile.mjs . && dpkg-deb --extract "$(node scripts/package-deb.mjs)" /package
+RUN node scripts/compile.mjs . && dpkg-deb --extract "$(node scripts/release/package-deb.mjs)" /package
 
 FROM docker.io/library/debian:bookworm-slim
 RUN useradd --uid 1000 --user-group --home-dir /var/lib/clustor clustor \

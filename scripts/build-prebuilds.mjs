@@ -65,7 +65,7 @@ function stripAddon() {
 
 async function buildTargets() {
   const { parseTriple } = await import('@napi-rs/cli')
-  const { buildAddon, requireZig, zigTargets } = await import('./zig.mjs')
+  const { buildAddon, requireZig, zigTargets } = await import('./release/zig.mjs')
   const triples = wantedTriples()
   const withGcc = triples.filter((triple) => !(triple in zigTargets))
   const arches = withGcc.map((triple) => parseTriple(triple).arch)

@@ -66,9 +66,9 @@ jobs:
       - uses: actions/setup-node@v6
         with: { node-version: '${{ matrix.node }}' }
       - if: ${{ !endsWith(matrix.package, 'musl') }}
-        run: sh scripts/platforms/test-staged.sh ${{ matrix.package }}
+        run: sh scripts/release/platforms/test-staged.sh ${{ matrix.package }}
       # The actions need glibc for their own Node.js, so Alpine runs in docker and not as the job's container.
       - if: ${{ endsWith(matrix.package, 'musl') }}
         run: >
           docker run --rm -v "$PWD":/clustor -w /clustor node:${{ matrix.node }}-alpine
-          sh scripts/platforms/test-staged.sh ${{ matrix.package }}
+          sh scripts/release/platforms/test-staged.sh ${{ matrix.package }}

@@ -1,6 +1,7 @@
 // The parts of `npm run test:release`, and what each needs on the machine.
 
 import { randomInt } from 'node:crypto'
+import path from 'node:path'
 import { compiled, filesOf } from '../suite/files.mjs'
 
 /**
@@ -67,7 +68,7 @@ export const releaseParts = {
   },
   debian: {
     subject: 'the Debian packages: install, upgrade, downgrade and removal under systemd',
-    jobs: [{ ...script('try-deb'), needs: ['binaries'] }, ...fileJobs('debian')],
+    jobs: [{ ...script('release/try-deb'), needs: ['binaries'] }, ...fileJobs('debian')],
     debian: systemd,
     needsRoot: true,
   },
@@ -86,30 +87,34 @@ export const releaseParts = {
   arm: {
     subject:
       'the tarball with the binary for ARM, and the checksum instructions of ARMv8 in an emulator',
-    jobs: [...fileJobs('packaging'), script('test-arm')],
+    jobs: [...fileJobs('packaging'), script('release/test-arm')],
     debian: ['cmake', ...arm],
   },
   musl: {
     subject: 'the C++ tests and a failover with musl',
-    jobs: [script('test-platform', 'musl')],
+    jobs: [script('release/test-platform', 'musl')],
     debian: ['cmake', 'musl'],
     conda: zig,
   },
   wine: {
     subject: 'the C++ tests and a failover under Wine',
-    jobs: [script('test-platform', 'windows')],
+    jobs: [script('release/test-platform', 'windows')],
     debian: ['cmake', 'wine', 'wine64'],
     conda: { ...zig, micromamba: 'micromamba' },
   },
 }
 
 /**
- * @param {string} name of a file in scripts/
+ * @param {string} name of a file below scripts/
  * @param {string[]} flags
  * @returns {import('./jobs.mjs').Job}
  */
 function script(name, ...flags) {
-  return { name, command: ['node', `scripts/${name}.mjs`, ...flags], secondsMax }
+  return {
+    name: path.basename(name),
+    command: ['node', `scripts/${name}.mjs`, ...flags],
+    secondsMax,
+  }
 }
 
 /**

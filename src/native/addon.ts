@@ -431,7 +431,7 @@ function binaryAdvice(): string {
   )
 }
 
-/** The package that brings the addon for this platform, where a release has one (scripts/release-stage.mjs). */
+/** The package that brings the addon for this platform, where a release has one (scripts/release/release-stage.mjs). */
 function platformPackage(): string {
   const name = `clustor-${process.platform}-${process.arch}`
   if (process.platform === 'win32') return `${name}-msvc`

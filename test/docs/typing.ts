@@ -18,7 +18,7 @@ export const asUser = {
 }
 
 export const asRoot = {
-  command: ['bash', path.join(packageRoot, 'scripts', 'private-system.sh'), 'system'],
+  command: ['bash', path.join(packageRoot, 'scripts/release/private-system.sh'), 'system'],
   needs: 'root, iproute2, systemd, promtool',
   isPossible:
     asUser.isPossible &&

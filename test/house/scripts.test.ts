@@ -21,7 +21,7 @@ interface Prebuilds {
 }
 
 const { countsIn } = (await importScript('steps.mjs')) as Steps
-const { readElf, newerThanNodeNeeds } = (await importScript('elf.mjs')) as Elf
+const { readElf, newerThanNodeNeeds } = (await importScript('release/elf.mjs')) as Elf
 const { prebuildOf, tooLarge } = (await importScript('prebuilds.mjs')) as Prebuilds
 
 const closings: readonly {
@@ -108,7 +108,7 @@ test('a binary above 600 KiB is too large, and the complaint says how large', (t
 })
 
 test('the cross-compilation with zig finds its settings in native/clustor.gypi', async (t) => {
-  const { gypSettings } = (await importScript('zig.mjs')) as {
+  const { gypSettings } = (await importScript('release/zig.mjs')) as {
     gypSettings: Record<'flags' | 'fastSources', string[]>
   }
 

@@ -62,7 +62,7 @@ function stage(
     mkdirSync(path.dirname(file), { recursive: true })
     writeFileSync(file, bytes)
   }
-  const script = path.join(packageRoot, 'scripts/release-stage.mjs')
+  const script = path.join(packageRoot, 'scripts/release/release-stage.mjs')
   const run = spawnSync(process.execPath, [script, '--from', from, '--out', out, ...flags], {
     encoding: 'utf8',
   })

@@ -128,7 +128,7 @@ test('the shipped declarations compile in a strict project', (t) => {
 })
 
 test('prebuilt binaries ask for no newer C and C++ libraries than Node.js itself', async (t) => {
-  const { readElf, newerThanNodeNeeds } = (await importScript('elf.mjs')) as Elf
+  const { readElf, newerThanNodeNeeds } = (await importScript('release/elf.mjs')) as Elf
 
   for (const arch of packedArches(t.context.consumer)) {
     const binary = path.join(packageRoot, `prebuilds/linux-${arch}/clustor.glibc.node`)
@@ -154,7 +154,7 @@ test('no packed binary has more than 600 KiB', (t) => {
 test('where there is no prebuilt binary the package of the platform serves', (t) => {
   const { consumer, folder } = t.context
   const stage = path.join(folder, 'stage')
-  const staged = runNode('scripts/release-stage.mjs', '--partial', '--out', stage)
+  const staged = runNode('scripts/release/release-stage.mjs', '--partial', '--out', stage)
   t.is(staged.status, 0, staged.stderr)
   rmSync(path.join(consumer.directory, 'node_modules/clustor/prebuilds'), { recursive: true })
 

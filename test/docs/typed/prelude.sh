@@ -50,13 +50,13 @@ retry() { until "$@"; do sleep 0.2; done; }
 npx() { "$@"; }
 sudo() { "$@"; }
 
-# Pages that need root run in scripts/private-system.sh, which has a real systemd and lends the machine's network to a package manager.
+# Pages that need root run in scripts/release/private-system.sh, which has a real systemd and lends the machine's network to a package manager.
 online() { NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt nsenter --net=/dev/fd/9 "$@"; }
 
 npm() {
   case $* in
     start) clustor dev ;;
-    'run package:deb'*) node "$ROOT/scripts/package-deb.mjs" "${@:4}" --out "$PWD/artifacts" ;;
+    'run package:deb'*) node "$ROOT/scripts/release/package-deb.mjs" "${@:4}" --out "$PWD/artifacts" ;;
     install | test | 'run build' | 'run build:sqlite') echo "not run here: npm $*" ;;
     *) command npm --prefix "$ROOT" "$@" ;;
   esac

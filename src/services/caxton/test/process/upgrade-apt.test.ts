@@ -30,7 +30,7 @@ declare(
     for (const version of ['1.1.0', '1.2.0'])
       await run([
         process.execPath,
-        inPackage('../../../scripts/package-deb.mjs'),
+        inPackage('../../../scripts/release/package-deb.mjs'),
         'caxton',
         '--version',
         version,
@@ -46,7 +46,11 @@ declare(
       `systemctl restart caxton; show 'Rolled back'`,
     ]
 
-    const isolate = ['bash', inPackage('../../../scripts/private-system.sh'), `${folder}/system`]
+    const isolate = [
+      'bash',
+      inPackage('../../../scripts/release/private-system.sh'),
+      `${folder}/system`,
+    ]
     const printed = await run([...isolate, 'sh', '-ec', steps.join('\n'), folder])
 
     t.regex(

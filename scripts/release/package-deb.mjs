@@ -1,5 +1,5 @@
 // Makes a Debian package, of clustor itself or of a product, for this machine's processor:
-//   node scripts/package-deb.mjs [clustor|craton|ceptra|caxton] [--version V] [--out DIR]
+//   node scripts/release/package-deb.mjs [clustor|craton|ceptra|caxton] [--version V] [--out DIR]
 // It holds the Node.js and the packages that it was tested with, so installing the one before is a whole way back.
 
 import { execFileSync } from 'node:child_process'
@@ -19,7 +19,7 @@ import path from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { parseArgs } from 'node:util'
 import { debs } from './debs.mjs'
-import { packageRoot } from './steps.mjs'
+import { packageRoot } from '../steps.mjs'
 
 /**
  * @param {string} service one of debs.mjs

@@ -1,4 +1,4 @@
-// node scripts/try-deb.mjs [clustor|craton|ceptra|caxton …]: installs each Debian package, has systemd run it, gets a newer
+// node scripts/release/try-deb.mjs [clustor|craton|ceptra|caxton …]: installs each Debian package, has systemd run it, gets a newer
 // version, goes back, removes and purges it, and looks each time at what is there. It needs root, and leaves the machine as it was.
 
 import { spawnSync } from 'node:child_process'
@@ -9,9 +9,9 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { trials } from './deb-trials.mjs'
 import { debs } from './debs.mjs'
 import { packageDeb } from './package-deb.mjs'
-import { packageRoot } from './steps.mjs'
+import { packageRoot } from '../steps.mjs'
 
-const script = (name) => path.join(packageRoot, 'scripts', name)
+const script = (name) => path.join(packageRoot, 'scripts/release', name)
 const ownLine = '# The administrator was here.\n'
 const wanted = process.argv.slice(2)
 if (process.getuid?.() !== 0) throw new Error('dpkg needs root')

@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import path from 'node:path'
-import { packageRoot } from './steps.mjs'
+import { packageRoot } from '../steps.mjs'
 
 const clustor = path.join(packageRoot, 'dist/src/cli/main.js')
 const cratonEvents = 'http://127.0.0.1:7000/v1/tenants/1/events'

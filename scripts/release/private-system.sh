@@ -1,4 +1,4 @@
-# bash scripts/private-system.sh DIRECTORY COMMAND…: runs a command, as root, in a system with a network, processes and a systemd of its
+# bash scripts/release/private-system.sh DIRECTORY COMMAND…: runs a command, as root, in a system with a network, processes and a systemd of its
 # own. What it writes to /etc, /usr and /var goes to DIRECTORY instead, so packages can be installed without changing the machine.
 # File descriptor 9 is the machine's network, for what needs a registry: nsenter --net=/dev/fd/9 COMMAND.
 set -eu

@@ -1,6 +1,6 @@
 // Stages a release: one npm package for each platform in "napi.targets" of package.json, made of the binaries in prebuilds/,
 // the tarball of clustor that names them as optional dependencies, and a tarball of each product.
-//   node scripts/release-stage.mjs [--partial] [--from DIR] [--out DIR]
+//   node scripts/release/release-stage.mjs [--partial] [--from DIR] [--out DIR]
 // `--partial` stages the targets whose binary is there; without it every target must be. `--from` names the folder that holds
 // prebuilds/. Nothing is published.
 
@@ -21,8 +21,8 @@ import path from 'node:path'
 import { parseTriple } from '@napi-rs/cli'
 import { newerThanNodeNeeds, readElf } from './elf.mjs'
 import { readMachine } from './machine.mjs'
-import { prebuildOf, prebuildsOf, tooLarge } from './prebuilds.mjs'
-import { packageRoot } from './steps.mjs'
+import { prebuildOf, prebuildsOf, tooLarge } from '../prebuilds.mjs'
+import { packageRoot } from '../steps.mjs'
 
 const partial = process.argv.includes('--partial')
 const from = folderOption('--from', packageRoot)

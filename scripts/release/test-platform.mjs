@@ -1,14 +1,14 @@
 // Builds for another platform with zig and tests the result on Linux x64: the addon in a runtime of that platform, then the C++
 // tests. docs/guide/packaging.md lists the programs that each platform needs.
-//   node scripts/test-platform.mjs musl|windows [--addon]
+//   node scripts/release/test-platform.mjs musl|windows [--addon]
 // `--addon` leaves out the C++ tests.
 
 import { execFileSync, spawnSync } from 'node:child_process'
 import { copyFileSync, existsSync, mkdirSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
-import { packageRoot, runSteps } from './steps.mjs'
-import { buildNative, run, stop } from './toolchain.mjs'
+import { packageRoot, runSteps } from '../steps.mjs'
+import { buildNative, run, stop } from '../toolchain.mjs'
 import { requireZig, zigTargets } from './zig.mjs'
 
 /**
@@ -46,7 +46,12 @@ await runSteps([
     // Node.js under Wine cannot write to a pipe of Linux, so the output goes through a file.
     command: [
       ...['sh', '-c', '"$@" </dev/null >"$0" 2>&1; status=$?; cat "$0"; exit $status'],
-      ...[path.join(folder, 'check.log'), ...launcher, runtime, 'scripts/platforms/check.mjs'],
+      ...[
+        path.join(folder, 'check.log'),
+        ...launcher,
+        runtime,
+        'scripts/release/platforms/check.mjs',
+      ],
     ],
     // node-gyp-build would prefer build/Release, which is for this machine.
     environment: { PREBUILDS_ONLY: '1' },
@@ -54,7 +59,7 @@ await runSteps([
   ...(process.argv.includes('--addon') ? [] : [nativeTests()]),
 ])
 
-/** @returns {import('./steps.mjs').Step} */
+/** @returns {import('../steps.mjs').Step} */
 function nativeTests() {
   const compiler = `zig;c++;-target;${zigTargets[target].triple}`
   const tests = buildNative({
@@ -84,7 +89,7 @@ function prepareBun() {
   }
   // Under this name it also stands in for glibc's loader, which Debian's libstdc++ depends on.
   const shim = 'ld-linux-x86-64.so.2'
-  const source = path.join(packageRoot, 'scripts/platforms/glibc-shim.c')
+  const source = path.join(packageRoot, 'scripts/release/platforms/glibc-shim.c')
   inFolder('zig', 'cc', '-target', 'x86_64-linux-musl', '-Os', '-shared', '-o', shim, source)
   const libraries = `LD_LIBRARY_PATH=${folder}:/usr/lib/x86_64-linux-gnu`
   const launcher = ['env', 'LIBC=musl', `LD_PRELOAD=${shim}`, libraries]

@@ -7,8 +7,8 @@ import os from 'node:os'
 import path from 'node:path'
 import { promisify } from 'node:util'
 import { machOProblems } from './mach-o.mjs'
-import { packageRoot } from './steps.mjs'
-import { stop } from './toolchain.mjs'
+import { packageRoot } from '../steps.mjs'
+import { stop } from '../toolchain.mjs'
 
 /**
  * @typedef {object} ZigTarget

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Tests the packages in artifacts/ on this machine, without a compiler: first installed into an empty project, then the tests
 # of the log in the checkout, with the staged binary.
-#   sh scripts/platforms/test-staged.sh darwin-arm64
+#   sh scripts/release/platforms/test-staged.sh darwin-arm64
 set -eu
 checkout=$PWD
 package=$checkout/artifacts/npm/$1
@@ -9,7 +9,7 @@ package=$checkout/artifacts/npm/$1
 cd "$(mktemp -d)"
 npm init --yes >/dev/null
 npm install --install-links "$package" "$checkout"/artifacts/clustor-*.tgz
-cp "$checkout/scripts/platforms/check.mjs" .
+cp "$checkout/scripts/release/platforms/check.mjs" .
 node check.mjs
 
 cd "$checkout"

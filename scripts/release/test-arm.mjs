@@ -3,8 +3,8 @@
 
 import { spawnSync } from 'node:child_process'
 import path from 'node:path'
-import { runSteps } from './steps.mjs'
-import { buildNative } from './toolchain.mjs'
+import { runSteps } from '../steps.mjs'
+import { buildNative } from '../toolchain.mjs'
 
 const emulator = ['qemu-aarch64', '-L', '/usr/aarch64-linux-gnu']
 const missing = ['aarch64-linux-gnu-g++', 'qemu-aarch64'].filter(
