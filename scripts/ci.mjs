@@ -1,8 +1,9 @@
 // npm run ci: what .ci/run runs after its installs. It stops only if the static checks fail. See docs/contributing.md.
-//   npm run ci -- --all             also the jobs that it usually skips; it continues an earlier run on the same files
+//   npm run ci -- --all             also the jobs that it usually skips
+//   npm run ci -- --no-reuse        also the jobs that have passed on this machine with the same inputs
 //   npm run ci -- 2 4               the stages with these numbers
-//   npm run ci -- sim:rot tamper    the jobs with these names, also skipped ones; the beginning of a path selects test files
-//   npm run ci -- --list            prints the jobs, and runs nothing
+//   npm run ci -- sim:rot tamper    the jobs with these names, also skipped and passed ones; the beginning of a path selects test files
+//   npm run ci -- --list            prints the jobs in their order, and runs nothing
 //   npm run ci -- --seed N          begins the simulations at another seed than 1
 //   npm run ci -- --jobs N          runs N jobs at the same time in stages 3, 4 and 6
 
@@ -10,8 +11,12 @@ import path from 'node:path'
 import { readArguments } from './arguments.mjs'
 import { inMinutes, JobRunner } from './ci/jobs.mjs'
 import { changedBeyondVersion } from './ci/changed-files.mjs'
+import { differingFiles, hashFiles } from './ci/checkout.mjs'
+import { History } from './ci/history.mjs'
+import { JobInputs } from './ci/inputs.mjs'
+import { inOrder } from './ci/order.mjs'
 import { stagesOf } from './ci/plan.mjs'
-import { SavedResults, treeHash } from './ci/saved-results.mjs'
+import { SavedResults } from './ci/saved-results.mjs'
 import { packageRoot, printTotal } from './steps.mjs'
 import { stop } from './toolchain.mjs'
 
@@ -25,29 +30,53 @@ const deadlines = {
 
 const { values, positionals } = readArguments(import.meta.url, {
   all: { type: 'boolean', default: false },
+  'no-reuse': { type: 'boolean', default: false },
   list: { type: 'boolean' },
   seed: { type: 'string' },
   jobs: { type: 'string' },
 })
 const seed = countOf('seed') ?? 1
-const stages = chosenStages(positionals)
+const namesJobs = positionals.some((word) => !/^\d$/.test(word))
+const reusesResults = !values['no-reuse'] && !namesJobs
+const changedSinceRelease = changedBeyondVersion()
+const history = new History()
+const files = hashFiles(packageRoot)
+const inputs = new JobInputs(packageRoot, Object.keys(files ?? {}))
+const saved =
+  files === null ? undefined : new SavedResults(history, { root: packageRoot, files, inputs })
+const stages = inOrder(chosenStages(positionals), {
+  history,
+  changedFiles: recentChanges(),
+  entriesOf: (job) => inputs.entriesOf(job),
+})
 process.env.NODE_COMPILE_CACHE ??= path.join(packageRoot, 'build', 'compile-cache')
 
 if (values.list) list()
 else await run()
 
 async function run() {
-  const runner = new JobRunner(values.all ? { saved: savedResults() } : { deadlines })
+  if (saved === undefined) console.log('This is no git checkout, so no result is saved or reused.')
+  const runner = new JobRunner({ saved, reusesResults, ...(!values.all && { deadlines }) })
   const times = installSeconds > 0 ? [{ title: 'installs', seconds: installSeconds }] : []
   for (const stage of stages) {
     console.log(`\n> ${stage.title}`)
     const startSeconds = process.uptime()
     const hasPassed = await runner.runStage(stage)
     times.push({ title: stage.title, seconds: process.uptime() - startSeconds })
-    if (hasPassed || stage.number !== '1') continue
+    if (hasPassed || stage.endsRunOnFailure !== true) continue
     console.log(`\nThe run stops here, because ${stage.title} has failed.`)
     break
   }
+  const isGreen = runner.results.every(({ failed }) => failed === 0)
+  if (isGreen && positionals.length === 0 && files !== null) history.saveGreenFiles(files)
+  printSummary(runner, times)
+}
+
+/**
+ * @param {JobRunner} runner
+ * @param {{ title: string, seconds: number }[]} times of the stages
+ */
+function printSummary(runner, times) {
   const measured = runner.results.filter(({ cpuSeconds }) => cpuSeconds > 0)
   console.log('\nThe most expensive jobs:')
   for (const { name, cpuSeconds } of measured
@@ -60,26 +89,30 @@ async function run() {
   for (const { title, seconds } of times) console.log(`${inMinutes(seconds).padStart(9)}  ${title}`)
   // Whoever sees only the end of the output still gets every failure.
   for (const { failure } of runner.results) if (failure !== undefined) console.log(`\n${failure}`)
+  const reusedTests = runner.reused.reduce((sum, { passed }) => sum + passed, 0)
+  console.log(
+    `\nReused: ${runner.reused.length} jobs with ${reusedTests} tests, which have passed with the same inputs and are not counted below.`,
+  )
   printTotal(runner.results)
 }
 
-/** @returns {SavedResults | undefined} */
-function savedResults() {
-  const hash = treeHash(packageRoot)
-  if (hash === null) {
-    console.log('This is no git checkout, so an interrupted run cannot be continued.')
-    return undefined
-  }
-  const file = path.join('build', 'ci-results', `${hash}-${process.version}-seed${seed}.json`)
-  console.log(`Jobs whose results are in ${file} do not run again.`)
-  return new SavedResults(path.join(packageRoot, file))
+/** @returns {string[]} the files that differ from the last green run on this machine, or else from the last release */
+function recentChanges() {
+  const green = history.lastGreenFiles
+  return green === null || files === null
+    ? (changedSinceRelease ?? [])
+    : differingFiles(green, files)
 }
 
 function list() {
+  const runner = new JobRunner({ saved, reusesResults })
   for (const { title, jobs } of stages) {
     console.log(title)
-    for (const { name, skip } of jobs)
-      console.log(`  ${name}${skip === undefined ? '' : ` (skipped: ${skip})`}`)
+    for (const job of jobs) {
+      const skip = runner.skipOf(job)
+      if (skip !== undefined) console.log(`  ${job.name} (skipped: ${skip})`)
+      else console.log(`  ${job.name}${runner.isReused(job) ? ' (reused)' : ''}`)
+    }
   }
 }
 
@@ -88,8 +121,7 @@ function list() {
  * @returns {(import('./ci/jobs.mjs').Stage & { title: string })[]}
  */
 function chosenStages(words) {
-  const namesJobs = words.some((word) => !/^\d$/.test(word))
-  const scope = { seed, runsAll: values.all || namesJobs, changedFiles: changedBeyondVersion() }
+  const scope = { seed, runsAll: values.all || namesJobs, changedFiles: changedSinceRelease }
   const all = stagesOf(scope).map((stage, position) => ({ ...stage, number: String(position + 1) }))
   const selects = (word, { number }, { name }) =>
     word === number || word === name || (word.includes('/') && name.startsWith(word))

@@ -43,6 +43,7 @@ const closingLines = [
  */
 
 /** @typedef {{ passed: number, failed: number, skipped: number, failure?: string }} Counts `failure` is what a quiet step has printed about it */
+/** @typedef {Counts & { name: string, seconds: number, cpuSeconds: number, isOutOfTime?: boolean }} StepResult `isOutOfTime` if it was skipped at its limit */
 /** @typedef {{ exitCode: number, text: string, cpuSeconds?: number, isCutOff?: true }} Ended how a command ended, and all that it printed */
 
 /**
@@ -87,7 +88,7 @@ export function printTotal(results) {
 
 /**
  * @param {Step} step
- * @returns {Promise<Counts & { name: string, seconds: number, cpuSeconds: number }>}
+ * @returns {Promise<StepResult>}
  */
 export async function runStep(step) {
   const startedAtMs = performance.now()
@@ -101,6 +102,7 @@ export async function runStep(step) {
     name: step.name,
     seconds,
     cpuSeconds: ended.cpuSeconds ?? 0,
+    isOutOfTime: isSkipped === true,
   }
 }
 

@@ -7,6 +7,9 @@ import { reportSkip, runCommand, runPool, runStep } from '../steps.mjs'
  * @property {(keyof typeof builds)[]} [needs] what must be built before it, besides the addons and the TypeScript
  * @property {string} [skip] why the job does not run
  * @property {boolean} [ifTimeAllows] the job is skipped once the run is short of time
+ * @property {boolean} [isNeverReused] the job runs even if it has passed with the same inputs
+ * @property {boolean} [packsCheckout] every file is one of its inputs
+ * @property {string[]} [testCode] how the paths of its test code begin, if its command names no file of a `test` folder
  * @typedef {import('../steps.mjs').Step & JobParts} Job
  */
 
@@ -15,6 +18,7 @@ import { reportSkip, runCommand, runPool, runStep } from '../steps.mjs'
  * @property {string} name
  * @property {Job[]} jobs in the order in which they start
  * @property {boolean} [buildsItself] its jobs build what they need, so that they can begin at once
+ * @property {boolean} [endsRunOnFailure] no other stage runs unless it passes
  * @property {number} atOnce how many of them run at the same time
  */
 
@@ -28,6 +32,7 @@ import { reportSkip, runCommand, runPool, runStep } from '../steps.mjs'
 /** @type {Deadlines} */
 const noDeadlines = { lastStart: Infinity, cutOff: Infinity, end: Infinity }
 const noTimeLeft = 'the run has no time left for it; --all runs it'
+const noTimeBefore = 'an earlier run with the same inputs had no time left for it; --all runs it'
 
 const builds = {
   addon: { name: 'build the addon', command: ['node', 'scripts/build-native.cjs'] },
@@ -65,15 +70,24 @@ const jobSecondsMax = 20 * 60
 export class JobRunner {
   /** @type {import('../steps.mjs').Counts[]} */
   results = []
+  /** @type {import('./history.mjs').Run[]} the earlier passes that have replaced a job */
+  reused = []
   #built = new Set()
   #environment = {}
   #deadlines
   #saved
+  #reusesResults
 
-  /** @param {{ deadlines?: Deadlines, saved?: import('./saved-results.mjs').SavedResults }} options */
-  constructor({ deadlines = noDeadlines, saved } = {}) {
+  /**
+   * @param {object} options
+   * @param {Deadlines} [options.deadlines]
+   * @param {import('./saved-results.mjs').SavedResults} [options.saved] gets the result of each job
+   * @param {boolean} [options.reusesResults] whether a saved result can replace a job
+   */
+  constructor({ deadlines = noDeadlines, saved, reusesResults = true } = {}) {
     this.#deadlines = deadlines
     this.#saved = saved
+    this.#reusesResults = reusesResults
   }
 
   /**
@@ -83,12 +97,10 @@ export class JobRunner {
    */
   async runStage({ jobs, atOnce, buildsItself = false }) {
     const first = this.results.length
-    const pending = jobs.filter(
-      (job) => this.#skipOf(job) === undefined && this.#saved?.find(job.name) === undefined,
-    )
+    const pending = jobs.filter((job) => this.skipOf(job) === undefined && !this.isReused(job))
     const needs = ['addon', 'world', 'typescript', ...pending.flatMap((job) => job.needs ?? [])]
     if (!buildsItself && pending.length > 0 && !(await this.#build(needs))) return false
-    await runPool(jobs, atOnce, async (job) => this.results.push(await this.#resultOf(job)))
+    await runPool(jobs, atOnce, (job) => this.#settle(job))
     return this.results.slice(first).every(({ failed }) => failed === 0)
   }
 
@@ -111,31 +123,59 @@ export class JobRunner {
    * @param {Job} job
    * @returns {string | undefined} why it does not run
    */
-  #skipOf({ skip, ifTimeAllows }) {
-    const isLate = ifTimeAllows && process.uptime() >= this.#deadlines.lastStart
-    return skip ?? (isLate ? noTimeLeft : undefined)
+  skipOf(job) {
+    if (job.skip !== undefined || !job.ifTimeAllows) return job.skip
+    const verdict = this.#earlierRunOf(job)?.verdict
+    if (verdict === 'passed') return undefined
+    // Otherwise a change to a page would fill the run with the jobs that an earlier change to the engine has left.
+    if (verdict === 'out-of-time') return noTimeBefore
+    return process.uptime() >= this.#deadlines.lastStart ? noTimeLeft : undefined
   }
 
   /**
    * @param {Job} job
-   * @returns {Promise<import('../steps.mjs').Counts>}
+   * @returns {boolean} whether an earlier pass replaces it
    */
-  async #resultOf(job) {
-    const skip = this.#skipOf(job)
-    if (skip !== undefined) return reportSkip(job.name, skip)
-    const earlier = this.#saved?.find(job.name)
-    if (earlier !== undefined) {
-      console.log(`${earlier.failed === 0 ? 'ok  ' : 'FAIL'} ${job.name} (in an earlier run)`)
-      return earlier
+  isReused(job) {
+    return this.#earlierRunOf(job)?.verdict === 'passed'
+  }
+
+  /**
+   * @param {Job} job
+   * @returns {import('./history.mjs').Run | undefined} its last run with the same inputs, if that may count
+   */
+  #earlierRunOf(job) {
+    return this.#reusesResults && !job.isNeverReused ? this.#saved?.find(job) : undefined
+  }
+
+  /**
+   * Skips the job, reuses its pass, or runs it.
+   * @param {Job} job
+   */
+  async #settle(job) {
+    const skip = this.skipOf(job)
+    if (skip !== undefined) {
+      if (skip === noTimeLeft) this.#saved?.add(job, { verdict: 'out-of-time', passed: 0 })
+      this.results.push(reportSkip(job.name, skip))
+      return
+    }
+    const earlier = this.#earlierRunOf(job)
+    if (earlier?.verdict === 'passed') {
+      console.log(`same ${job.name} (passed with these inputs at ${timeOf(earlier)})`)
+      this.reused.push(earlier)
+      return
     }
     const result = await this.#run(job)
-    this.#saved?.add(result)
-    return result
+    const verdict = verdictOf(result)
+    if (verdict === 'passed' && earlier?.verdict === 'failed')
+      console.log(`note: ${job.name} is flaky: it failed with these inputs at ${timeOf(earlier)}`)
+    this.#saved?.add(job, { verdict, passed: result.passed })
+    this.results.push(result)
   }
 
   /**
    * @param {Job} job
-   * @returns {Promise<import('./saved-results.mjs').Result>}
+   * @returns {Promise<import('../steps.mjs').StepResult>}
    */
   async #run(job) {
     const { name, ifTimeAllows, secondsMax = jobSecondsMax } = job
@@ -152,6 +192,23 @@ export class JobRunner {
       environment: { ...this.#environment, ...job.environment },
     })
   }
+}
+
+/**
+ * @param {import('../steps.mjs').StepResult} result
+ * @returns {import('./history.mjs').Run['verdict']}
+ */
+function verdictOf({ failed, isOutOfTime }) {
+  if (failed > 0) return 'failed'
+  return isOutOfTime ? 'out-of-time' : 'passed'
+}
+
+/**
+ * @param {import('./history.mjs').Run} run
+ * @returns {string}
+ */
+function timeOf({ endedAtMs }) {
+  return `${new Date(endedAtMs).toISOString().slice(0, 16).replace('T', ' ')} UTC`
 }
 
 /**

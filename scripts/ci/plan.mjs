@@ -23,6 +23,7 @@ const cores = os.availableParallelism()
 const productClientTests = ['craton', 'caxton'].map(
   (name) => `src/services/${name}/test/client.test.ts`,
 )
+const nativeTests = ['native/test/']
 const deliveryTest = 'src/services/caxton/test/simulation/delivery.test.ts'
 
 /** Its failovers must end within the ten seconds for which an alert holds, so it does not run among the other process tests. */
@@ -49,9 +50,12 @@ const needsSyncs = /kill|history|full-|disks|storage|stall|bench|sync-mode|tour|
 /** Process tests that download a package from npm. */
 const usesRegistry = /\/mcp\.test/
 
-/** Process tests of the products and of the console. They take 55 CPU minutes, so a run has only those whose subject has changed. */
+/** Process tests of the products and of the console. They take 55 CPU minutes, so they get only the time that the other jobs leave. */
 const extendedProcessFiles =
   /^src\/services\/|^test\/process\/(browser-.*|console-proxy|dashboard|input-commands)\.test/
+
+/** A change to the engine can break any product. */
+const engine = [/^src\/(?!services\/)/, /^native\/(?!test\/|fuzz\/)/, /^package(-lock)?\.json$/]
 
 /** One failover under load runs all the same. safety-lifecycle upgrades, kills and recovers each product. */
 const productFailoverTest = 'src/services/craton/test/process/cluster.test.ts'
@@ -71,7 +75,13 @@ const ofBetterSqlite = /^examples\/|\/(kills|mounts|planned-time|releases)\.test
  */
 export function stagesOf(scope) {
   const stages = [
-    { name: 'static checks', jobs: [verify(scope)], atOnce: 1, buildsItself: true },
+    {
+      name: 'static checks',
+      jobs: [verify(scope)],
+      atOnce: 1,
+      buildsItself: true,
+      endsRunOnFailure: true,
+    },
     // Each of these jobs uses all cores by itself.
     { name: 'tests', jobs: tests(scope), atOnce: 1 },
     { name: 'simulations', jobs: simulations(scope), atOnce: cores },
@@ -109,7 +119,8 @@ function optional({ runsAll }, reason, job) {
  * @returns {Job}
  */
 function verify({ runsAll }) {
-  return nodeJob('verify', 'scripts/verify.mjs', ...(runsAll ? [] : ['--changed']))
+  const flags = runsAll ? [] : ['--changed']
+  return { ...nodeJob('verify', 'scripts/verify.mjs', ...flags), isNeverReused: true }
 }
 
 /**
@@ -118,10 +129,26 @@ function verify({ runsAll }) {
  */
 function tests(scope) {
   return [
-    { name: 'test', command: ['bash', 'scripts/ci/as-user.sh', 'npm', 'test'], needs: ['sqlite'] },
-    { ...nodeJob('test:native', 'scripts/test-native.mjs'), needs: ['native'] },
-    nodeJob('conformance', 'dist/test/conformance/main.js', '--mode', 'exact'),
-    { ...extendedJob(scope, timedFailoverTest), environment: lateOptimizer },
+    {
+      name: 'test',
+      command: ['bash', 'scripts/ci/as-user.sh', 'npm', 'test'],
+      needs: ['sqlite'],
+      isNeverReused: true,
+    },
+    {
+      ...nodeJob('test:native', 'scripts/test-native.mjs'),
+      needs: ['native'],
+      testCode: nativeTests,
+    },
+    // Its scripts are outside the checkout, and it takes only seconds.
+    {
+      ...nodeJob('conformance', 'dist/test/conformance/main.js', '--mode', 'exact'),
+      isNeverReused: true,
+    },
+    {
+      ...extendedJob(scope, timedFailoverTest, subjectOf(timedFailoverTest)),
+      environment: lateOptimizer,
+    },
   ]
 }
 
@@ -168,8 +195,9 @@ function simulations(scope) {
     {
       name: 'crash-images',
       command: ['build/native/test/crash_images', '--images', '20000', '--seed', String(seed)],
+      testCode: nativeTests,
     },
-    { name: 'tamper', command: ['build/native/test/tamper'] },
+    { name: 'tamper', command: ['build/native/test/tamper'], testCode: nativeTests },
   ]
   return jobs.map((job) => ({ ...job, needs: ['native', 'sqlite'] }))
 }
@@ -231,53 +259,56 @@ function withProcessSettings(job) {
 }
 
 /**
- * A run may end before all of these have started. So changed test files come first, and then the subjects take turns.
+ * A run may end before all of these have started. order.mjs sorts them; among equals, the products take turns.
  * @param {Scope} scope
  * @returns {Job[]}
  */
 function extendedProcesses(scope) {
   const files = filesOf('process').filter((file) => isExtended(file) && file !== timedFailoverTest)
   const turnOf = (/** @type {string} */ file) =>
-    scope.changedFiles?.includes(file)
-      ? -1
-      : files.filter((other) => path.dirname(other) === path.dirname(file)).indexOf(file)
+    files.filter((other) => path.dirname(other) === path.dirname(file)).indexOf(file)
   return files
     .toSorted((left, right) => turnOf(left) - turnOf(right))
-    .map((file) => ({ ...extendedJob(scope, file), ifTimeAllows: !scope.runsAll }))
+    .map((file) => ({
+      ...extendedJob(scope, file, [...subjectOf(file), ...engine]),
+      ifTimeAllows: !scope.runsAll,
+    }))
     .map(withProcessSettings)
 }
 
 /**
  * @param {Scope} scope
  * @param {string} file
+ * @param {RegExp[]} subject it runs if a file has changed whose path matches
  * @returns {Job}
  */
-function extendedJob(scope, file) {
+function extendedJob(scope, file, subject) {
   const job = processStep(file)
-  if (scope.changedFiles?.some((changed) => affects(changed, file)) ?? true) return job
+  if (scope.changedFiles?.some((changed) => affects(changed, file, subject)) ?? true) return job
   return optional(scope, `its subject has not changed since ${lastRelease()}`, job)
 }
 
 /**
  * @param {string} changed any file
  * @param {string} testFile a process test of a product or of the console
+ * @param {RegExp[]} subject
  * @returns {boolean}
  */
-function affects(changed, testFile) {
+function affects(changed, testFile, subject) {
   if (changed.endsWith('.test.ts')) return changed === testFile
-  return !changed.endsWith('.md') && subjectOf(testFile).some((each) => changed.startsWith(each))
+  return !changed.endsWith('.md') && subject.some((pattern) => pattern.test(changed))
 }
 
 /**
  * @param {string} testFile a process test of a product or of the console
- * @returns {string[]} how the paths of the sources that it tests begin
+ * @returns {RegExp[]} the paths of the sources that it tests, apart from the engine
  */
 function subjectOf(testFile) {
   const [product] = /^src\/services\/\w+\//.exec(testFile) ?? []
-  if (product !== undefined) return [product, 'src/toolkit/']
-  if (testFile.includes('/input-commands.')) return ['src/services/', 'src/toolkit/']
-  if (testFile.includes('/dashboard.')) return ['deploy/grafana/', 'deploy/prometheus/']
-  return ['src/console/']
+  if (product !== undefined) return [new RegExp(`^${product}`), /^src\/toolkit\//]
+  if (testFile.includes('/input-commands.')) return [/^src\/(services|toolkit)\//]
+  if (testFile.includes('/dashboard.')) return [/^deploy\/(grafana|prometheus)\//]
+  return [/^src\/console\//]
 }
 
 /** @returns {Job[]} the jobs of `npm run test:release` that CI never runs, so that they are counted */
@@ -317,6 +348,7 @@ function packageAndDrivers(scope) {
     ),
     needs: ['sqlite'],
   })
+  const firstStart = 'scripts/ci/first-start.sh'
   const repeated = testJob('node-24', ['test/process/readme.test.ts', ...logTests()])
   return [
     nodeSqlite('node-sqlite-clusters', isOfSqliteCluster),
@@ -334,7 +366,7 @@ function packageAndDrivers(scope) {
       skip: 'it repeats node-sqlite-clusters with the other driver; on Node.js 20, npm test -- test/sqlite/cluster runs it',
     },
     withLibraries('examples/accounts'),
-    onNode24({ name: 'first-start', command: ['bash', 'scripts/ci/first-start.sh'] }),
+    onNode24({ name: 'first-start', command: ['bash', firstStart], testCode: [firstStart] }),
     optional(scope, 'it repeats the tests of the log and the README', onNode24(repeated)),
   ]
 }
@@ -349,10 +381,15 @@ function packaging({ runsAll }) {
     name: 'packaging',
     command: ['sh', '-c', script, 'sh', ...filesOf('packaging')],
     needs: ['binary'],
+    packsCheckout: true,
   }
   if (runsAll) return [all]
   return [
-    { ...testJob('packaging', ['test/packaging/tarball.test.ts']), needs: ['binary'] },
+    {
+      ...testJob('packaging', ['test/packaging/tarball.test.ts']),
+      needs: ['binary'],
+      packsCheckout: true,
+    },
     {
       ...all,
       name: 'the rest of packaging',
@@ -378,6 +415,7 @@ function withLibraries(folder) {
   const install = 'npm ci --prefer-offline --no-progress --loglevel=error'
   return onNode24({
     name: folder,
+    testCode: [`${folder}/`],
     command: ['bash', '-c', `cd ${folder} && ${install} && npm test`],
   })
 }

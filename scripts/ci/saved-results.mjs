@@ -1,55 +1,72 @@
-// The results of the jobs that have ended, so that an interrupted `npm run ci -- --all` continues where it stopped.
+// Saves the result of each job under a hash of its inputs, and finds it again in a later run.
 
-import { spawnSync } from 'node:child_process'
-import { createHash } from 'node:crypto'
-import { existsSync, mkdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
-import path from 'node:path'
+import { differingFiles, hashFiles, hashOf } from './checkout.mjs'
+import { hashMachine } from './machine.mjs'
 
-/** @typedef {import('../steps.mjs').Counts & { name: string, seconds: number, cpuSeconds: number }} Result */
+/** @typedef {import('./jobs.mjs').Job} Job */
+/** @typedef {import('./history.mjs').Run} Run */
 
-/** Failures are saved too: a second try on the same files could only hide one. */
+/**
+ * @typedef {object} Checkout as it was when the run began
+ * @property {string} root
+ * @property {import('./checkout.mjs').FileHashes} files
+ * @property {import('./inputs.mjs').JobInputs} inputs
+ */
+
 export class SavedResults {
-  #file
-  /** @type {Result[]} */
-  #results
+  #history
+  #checkout
+  #machine = hashMachine()
+  /** @type {Map<Job, string>} */
+  #hashes = new Map()
 
-  /** @param {string} file */
-  constructor(file) {
-    this.#file = file
-    this.#results = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : []
+  /**
+   * @param {import('./history.mjs').History} history
+   * @param {Checkout} checkout
+   */
+  constructor(history, checkout) {
+    this.#history = history
+    this.#checkout = checkout
   }
 
   /**
-   * @param {string} name of a job
-   * @returns {Result | undefined}
+   * @param {Job} job
+   * @returns {Run | undefined} its last run with the same inputs
    */
-  find(name) {
-    return this.#results.find((result) => result.name === name)
+  find(job) {
+    return this.#history.find(job.name, this.#hashOf(job))
   }
 
-  /** @param {Result} result */
-  add(result) {
-    this.#results.push(result)
-    mkdirSync(path.dirname(this.#file), { recursive: true })
-    writeFileSync(`${this.#file}.new`, JSON.stringify(this.#results, null, 2), { flush: true })
-    renameSync(`${this.#file}.new`, this.#file)
+  /**
+   * @param {Job} job
+   * @param {Pick<Run, 'verdict' | 'passed'>} result
+   */
+  add(job, { verdict, passed }) {
+    const { root, files, inputs } = this.#checkout
+    // If somebody has edited an input during the run, it is unknown which version the job has tested.
+    const isUnchanged = !differingFiles(files, hashFiles(root) ?? {}).some(inputs.filterFor(job))
+    const hash = isUnchanged ? this.#hashOf(job) : 'unknown'
+    this.#history.add(job.name, { inputs: hash, verdict, passed, endedAtMs: Date.now() })
   }
-}
 
-/**
- * @param {string} folder the root of a git repository
- * @returns {string | null} a hash of all files that git does not ignore, committed or not; null without git
- */
-export function treeHash(folder) {
-  const words = ['ls-files', '-z', '--cached', '--others', '--exclude-standard']
-  const listed = spawnSync('git', words, { cwd: folder, encoding: 'utf8', maxBuffer: 2 ** 30 })
-  if (listed.status !== 0 || listed.stdout === '') return null
-  const hash = createHash('sha256')
-  for (const name of listed.stdout.split('\0').sort()) {
-    const file = path.join(folder, name)
-    const status = statSync(file, { throwIfNoEntry: false })
-    if (status?.isFile() !== true) continue
-    hash.update(`${name}\0${status.mode}\0${status.size}\0`).update(readFileSync(file))
+  /**
+   * @param {Job} job
+   * @returns {string}
+   */
+  #hashOf(job) {
+    const known = this.#hashes.get(job)
+    if (known !== undefined) return known
+    const { root, files, inputs } = this.#checkout
+    const isInput = inputs.filterFor(job)
+    // npm puts folders of the clone on the PATH. `hashMachine` covers the programs in the others.
+    const { PATH, ...variables } = job.environment ?? {}
+    const call = JSON.stringify([job.command, variables, PATH?.split(':')[0]])
+    const hash = hashOf(
+      this.#machine,
+      call.replaceAll(root, ''),
+      JSON.stringify(Object.entries(files).filter(([file]) => isInput(file))),
+    )
+    this.#hashes.set(job, hash)
+    return hash
   }
-  return hash.digest('hex').slice(0, 16)
 }

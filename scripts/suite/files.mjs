@@ -6,8 +6,8 @@ import { packageRoot, workspaces } from '../steps.mjs'
 
 /** The first set with a matching pattern takes a file. */
 const patternsBySet = {
-  /** `npm run verify`: rules about the repository itself, and agreement between docs and code. */
-  house: [/^test\/(house|docs)\//],
+  /** `npm run verify`: rules about the repository itself, the tests of its scripts, and agreement between docs and code. */
+  house: [/^test\/(house|docs|scripts)\//],
   /** `npm run test:release`, as the parts of the same names. */
   runtimes: [/^test\/runtimes\//],
   containers: [/^test\/process\/containers\./],
@@ -50,7 +50,7 @@ const patternsBySet = {
     /^test\/raft\/(forwarded-reads|high-round-trip|lease|quiescence)\./,
     /^test\/replica\/(batch-window|chaos|replacement)\./,
     /^test\/toolkit\/input-forms\./,
-    /^test\/(releases|scripts)\//,
+    /^test\/releases\//,
   ],
   /** CI: the products' tests in worker threads. */
   products: [/^src\/services\//],

@@ -1,15 +1,9 @@
-import { projectFiles, readProjectFile } from '../house/project.js'
+import { readProjectFile } from '../house/project.js'
 
 export interface Block {
   readonly language: string
   readonly text: string
 }
-
-/** ceptra and caxton test their own pages. */
-export const pages = [
-  'README.md',
-  ...projectFiles(['docs', 'examples', 'src/services/craton'], ['.md']),
-]
 
 /** Blocks in these languages are diagrams, or show what a program prints or stores. */
 export const isOutput = ({ language }: Block): boolean =>

@@ -5,7 +5,8 @@ import { CommandContext } from '../../src/cli/context.js'
 import { createProgram } from '../../src/cli/program.js'
 import { run } from '../../src/cli/run.js'
 import { projectFiles, readProjectFile } from '../house/project.js'
-import { blocksOf, isOutput, pages } from './blocks.js'
+import { blocksOf, isOutput } from './blocks.js'
+import { pages } from './pages.js'
 
 const program = createProgram(CommandContext.of(process), run, [addBench])
 

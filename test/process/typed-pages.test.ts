@@ -1,8 +1,9 @@
 // Every block of every page is typed as it stands, unless it shows output. test/docs/typed has what happens between the blocks.
 import path from 'node:path'
 
-import { blocksOf, isOutput, pages } from '../docs/blocks.js'
+import { blocksOf, isOutput } from '../docs/blocks.js'
 import type { Block } from '../docs/blocks.js'
+import { pages } from '../docs/pages.js'
 import { asRoot, asUser, type } from '../docs/typing.js'
 import { testNeeding } from '../support/needs.js'
 

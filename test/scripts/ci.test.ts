@@ -92,7 +92,7 @@ test("every run of CI has the engine's safety tests, drills and upgrade, and the
 
 const jobsOf = (scope: Scope): Job[] => stagesOf(scope).flatMap(({ jobs }) => jobs)
 
-test("a product's process tests run if its source has changed, or if nobody can tell", (t) => {
+test("a product's process tests run if it or the engine has changed, or if nobody can tell", (t) => {
   const all = filesOf('process').filter((file) => file.startsWith('src/services/'))
   const run = (changed: string[] | null): string[] =>
     filesIn(stagesOf({ ...usual, changedFiles: changed })).filter((file) => all.includes(file))
@@ -100,24 +100,26 @@ test("a product's process tests run if its source has changed, or if nobody can 
   const sql = 'src/services/craton/test/process/sql.test.ts'
   const ofCeptra = all.filter((file) => file.includes('/ceptra/'))
 
-  t.deepEqual(run(['src/services/craton/README.md', 'src/index.ts']), [failover])
+  t.deepEqual(run(['src/services/craton/README.md', 'test/cluster/command.ts']), [failover])
+  t.deepEqual(
+    run(['src/raft/core.ts']),
+    all.filter((file) => !file.endsWith('/failover.test.ts')),
+  )
   t.deepEqual(run([sql]), [failover, sql])
   t.deepEqual(run(['src/services/ceptra/index.ts']), [...ofCeptra, failover])
   t.deepEqual(run(['src/toolkit/index.ts']), all)
   t.deepEqual(run(null), all)
 })
 
-test('jobs that need spare time come last, changed files first, and --all has none', (t) => {
-  const sql = 'src/services/craton/test/process/sql.test.ts'
-  const scope = { ...usual, changedFiles: ['src/toolkit/index.ts', sql] }
+test('jobs that need spare time come last, the products take turns, and --all has none', (t) => {
+  const scope = { ...usual, changedFiles: ['src/toolkit/index.ts'] }
   const jobs = jobsOf(scope).filter(({ skip }) => skip === undefined)
 
   const last = jobs.slice(jobs.findIndex(({ ifTimeAllows }) => ifTimeAllows))
 
   t.true(last.every(({ ifTimeAllows }) => ifTimeAllows))
-  t.is(last[0]?.name, sql)
   t.deepEqual(
-    last.slice(1, 4).map(({ name }) => name.split('/')[2]),
+    last.slice(0, 3).map(({ name }) => name.split('/')[2]),
     ['caxton', 'ceptra', 'craton'],
   )
   t.false(jobsOf({ ...scope, runsAll: true }).some(({ ifTimeAllows }) => ifTimeAllows))

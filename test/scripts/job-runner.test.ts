@@ -1,34 +1,56 @@
 import { execFileSync } from 'node:child_process'
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
-import { importScript, packageRoot } from '../house/project.js'
+import type { ExecutionContext } from 'ava'
+import { packageRoot } from '../house/project.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
 interface Options {
   readonly deadlines?: Readonly<Record<'lastStart' | 'cutOff' | 'end', number>>
-  readonly savedFile?: string
-}
-
-const { treeHash } = (await importScript('ci/saved-results.mjs')) as {
-  treeHash: (folder: string) => string | null
+  /** The checkout whose files are the inputs, and the folder of the history. */
+  readonly root?: string
+  readonly historyFolder?: string
+  readonly reusesResults?: boolean
+  readonly variables?: Readonly<Record<string, string>>
 }
 
 /** A process of its own keeps the runner's verdicts out of this test's output. Its clock stands at zero. */
 const program = `
+  import { hashFiles } from './scripts/ci/checkout.mjs'
+  import { History } from './scripts/ci/history.mjs'
+  import { JobInputs } from './scripts/ci/inputs.mjs'
   import { JobRunner } from './scripts/ci/jobs.mjs'
   import { SavedResults } from './scripts/ci/saved-results.mjs'
-  const { jobs, deadlines, savedFile } = JSON.parse(process.argv[1])
+  const { jobs, root, historyFolder, variables, ...options } = JSON.parse(process.argv[1])
   process.uptime = () => 0
-  const runner = new JobRunner({ deadlines, saved: savedFile && new SavedResults(savedFile) })
-  await runner.runStage({ jobs, atOnce: 1, buildsItself: true })
-  const verdictOf = (result) => ['failed', 'skipped', 'passed'].find((name) => result[name] > 0)
-  console.log(runner.results.map(verdictOf).join())`
+  Object.assign(process.env, variables)
+  const files = root && hashFiles(root)
+  const checkout = root && { root, files, inputs: new JobInputs(root, Object.keys(files)) }
+  const saved = root && new SavedResults(new History(historyFolder), checkout)
+  const runner = new JobRunner({ ...options, saved })
+  const verdicts = []
+  for (const job of jobs) {
+    const count = runner.results.length
+    await runner.runStage({ jobs: [job], atOnce: 1, buildsItself: true })
+    const result = runner.results[count]
+    verdicts.push(result ? ['failed', 'skipped', 'passed'].find((name) => result[name] > 0) : 'reused')
+  }
+  console.log(verdicts.join())`
 
 function verdictsOf(jobs: readonly object[], options: Options): string[] | undefined {
   const words = ['--input-type=module', '--eval', program, JSON.stringify({ jobs, ...options })]
   const output = execFileSync(process.execPath, words, { cwd: packageRoot, encoding: 'utf8' })
   return output.trim().split('\n').at(-1)?.split(',')
+}
+
+/** A checkout with one file, `source`, on a machine without a history. */
+function newCheckout(t: ExecutionContext): Required<Pick<Options, 'root' | 'historyFolder'>> {
+  const root = temporaryDirectory(t)
+  execFileSync('git', ['init', '-q'], { cwd: root })
+  writeFileSync(join(root, '.gitignore'), 'build\n')
+  writeFileSync(join(root, 'source'), 'one')
+  return { root, historyFolder: temporaryDirectory(t) }
 }
 
 const job = (script: string): object => ({ name: script, command: ['sh', '-c', script] })
@@ -58,29 +80,64 @@ test('what a job leaves running ends with it', (t) => {
   t.false(existsSync(trace))
 })
 
-test('an interrupted run continues with the job that had not ended, and keeps its failures', (t) => {
-  const folder = temporaryDirectory(t)
-  const [savedFile, trace] = [join(folder, 'results.json'), join(folder, 'trace')]
-  const jobs = ['printf a', '! printf b', 'printf c'].map((each) => job(`${each} >>'${trace}'`))
-  verdictsOf(jobs.slice(0, 2), { savedFile })
+test('another clone reuses a pass, but runs a failed job and one that is never reused', (t) => {
+  const first = newCheckout(t)
+  const trace = join(temporaryDirectory(t), 'trace')
+  const traced = (script: string): object => job(`${script} >>'${trace}'`)
+  const always = { ...traced('printf c'), isNeverReused: true }
+  const jobs = [traced('printf a'), traced('! printf b'), always]
+  verdictsOf(jobs, first)
 
-  t.deepEqual(verdictsOf(jobs, { savedFile }), ['passed', 'failed', 'passed'])
-  t.is(readFileSync(trace, 'utf8'), 'abc')
+  const verdicts = verdictsOf(jobs, { ...first, root: newCheckout(t).root })
+
+  t.deepEqual(verdicts, ['reused', 'failed', 'passed'])
+  t.is(readFileSync(trace, 'utf8'), 'abcbc')
 })
 
-test("a tree's hash changes with its sources, and not with its index or ignored files", (t) => {
-  const folder = temporaryDirectory(t)
-  t.is(treeHash(folder), null)
-  execFileSync('git', ['init', '-q'], { cwd: folder })
-  writeFileSync(join(folder, '.gitignore'), 'build\n')
-  writeFileSync(join(folder, 'source'), 'one')
-  const first = treeHash(folder)
+test('a pass is reused only with the same files, command and variables', (t) => {
+  const checkout = newCheckout(t)
+  const passing = job('true')
+  verdictsOf([passing], checkout)
+  execFileSync('git', ['add', 'source'], { cwd: checkout.root })
+  mkdirSync(join(checkout.root, 'build'))
+  writeFileSync(join(checkout.root, 'build', 'output'), '')
+  const variants = [
+    passing,
+    { ...passing, command: ['sh', '-c', ':'] },
+    { ...passing, environment: { RAFT_SEED: '2' } },
+  ]
 
-  execFileSync('git', ['add', 'source'], { cwd: folder })
-  mkdirSync(join(folder, 'build'))
-  writeFileSync(join(folder, 'build', 'output'), '')
-  t.is(treeHash(folder), first)
+  t.deepEqual(verdictsOf(variants, checkout), ['reused', 'passed', 'passed'])
+  t.deepEqual(verdictsOf([passing], { ...checkout, variables: { SQL_SEEDS: '9' } }), ['passed'])
+  t.deepEqual(verdictsOf([passing], { ...checkout, reusesResults: false }), ['passed'])
+  writeFileSync(join(checkout.root, 'source'), 'two')
+  t.deepEqual(verdictsOf([passing], checkout), ['passed'])
+})
 
-  writeFileSync(join(folder, 'source'), 'two')
-  t.not(treeHash(folder), first)
+test('a pass is not reused if an input was edited during its run', (t) => {
+  const checkout = newCheckout(t)
+  const source = join(checkout.root, 'source')
+  const editing = job(`printf two >'${source}'`)
+  verdictsOf([editing], checkout)
+  writeFileSync(source, 'one')
+
+  t.deepEqual(verdictsOf([editing], checkout), ['passed'])
+})
+
+test('a job that had no time waits for a change of its inputs, or for --all', (t) => {
+  const checkout = newCheckout(t)
+  const jobs = [extraJob('true')]
+  verdictsOf(jobs, { ...checkout, deadlines: { lastStart: 0, cutOff: 600, end: 600 } })
+
+  t.deepEqual(verdictsOf(jobs, checkout), ['skipped'])
+  t.deepEqual(verdictsOf([job('true')], checkout), ['passed'])
+})
+
+test('a damaged history only makes a job run again', (t) => {
+  const checkout = newCheckout(t)
+  verdictsOf([job('true')], checkout)
+  for (const name of readdirSync(checkout.historyFolder))
+    writeFileSync(join(checkout.historyFolder, name), '[{"inputs":')
+
+  t.deepEqual(verdictsOf([job('true'), job('true')], checkout), ['passed', 'reused'])
 })
