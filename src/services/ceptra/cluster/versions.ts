@@ -9,9 +9,11 @@ import {
   fleetGate,
   isolationGate,
   lifecycleGate,
+  overlapsGate,
   runsGate,
 } from '../engine/installed.js'
 import { openAlertWarnings } from '../engine/open-alerts.js'
+import { overlapWarnings } from '../engine/overlap-warnings.js'
 import { assertNewer } from '../engine/partition.js'
 import type { Definition } from '../engine/partition.js'
 import { CeptraError, hasCode, messageOf } from '../errors.js'
@@ -82,8 +84,7 @@ export class Versions {
       return { ...known, state: 'active' }
     }
     assertNewer(bundle, inForce)
-    const before = await all[0]?.ask('versionInForce', name)
-    if (before) warnings.push(...openAlertWarnings(compileVersion(before), bundle))
+    if (all[0] !== undefined) warnings.push(...(await this.#changeWarnings(all[0], bundle)))
     await this.#raise(name, id)
     const starts = await this.#logStarts()
     const lacking = all.filter((partition) => !stages(partition, id))
@@ -139,6 +140,7 @@ export class Versions {
     const partitioned = fleet && partitions.names.length > 1
     const isolated = fleet && node.usesGate(isolationGate)
     const runs = isolated && node.usesGate(runsGate)
+    const edits = runs && node.usesGate(editsGate)
     const flags = {
       bounded: node.usesGate(boundedGate),
       ordered,
@@ -146,9 +148,23 @@ export class Versions {
       partitioned,
       isolated,
       runs,
-      edits: runs && node.usesGate(editsGate),
+      edits,
+      overlaps: edits && node.usesGate(overlapsGate),
     }
     return flagsOf((name) => flags[name])
+  }
+
+  /** What a new version changes in ways that its author may not expect. */
+  async #changeWarnings(partition: PartitionService, bundle: Bundle): Promise<string[]> {
+    const versions = await Promise.all(
+      partition.view.bundles.map(({ name }) => partition.ask('versionInForce', name)),
+    )
+    const inForce = versions.flatMap((version) => (version ? compileVersion(version) : []))
+    const before = inForce.find(({ name }) => name === bundle.name)
+    if (before === undefined) return []
+    const after = compileVersion({ text: bundle.text, ...this.#flags })
+    const others = inForce.filter((each) => each !== before)
+    return [...openAlertWarnings(before, after, others), ...overlapWarnings(before, after)]
   }
 
   #raise(id: string, bundle: string): Promise<void> {

@@ -32,6 +32,9 @@ export const runsGate = 'ceptra-runs'
 /** Behind this gate new versions have the flag `edits` (format 9). */
 export const editsGate = 'ceptra-rule-edits'
 
+/** Behind this gate new versions have the flag `overlaps` (format 10). */
+export const overlapsGate = 'ceptra-overlapping-matches'
+
 /** A version of a bundle. Its proposer sets the flags, so that all replicas treat it alike. */
 export interface Version {
   readonly text: string
@@ -48,6 +51,8 @@ export interface Version {
   readonly runs?: true
   /** See `Dialect.edits`. Only set beside `runs`. */
   readonly edits?: true
+  /** See `Dialect.overlaps`. Only set beside `edits`. */
+  readonly overlaps?: true
 }
 
 /** The flags that a version can have. */
@@ -59,6 +64,7 @@ export const versionFlags = [
   'isolated',
   'runs',
   'edits',
+  'overlaps',
 ] as const
 
 /** The flags of a version that is defined with all gates open. */
@@ -69,6 +75,7 @@ export const currentFlags = {
   isolated: true,
   runs: true,
   edits: true,
+  overlaps: true,
 } as const
 
 /** Picks the flags that are set, always in the same order. */
@@ -78,13 +85,22 @@ export const flagsOf = (
   Object.fromEntries(versionFlags.filter(isSet).map((name) => [name, true]))
 
 /** @throws BundleError */
-export const compileVersion = ({ text, ordered, fleet, isolated, runs, edits }: Version): Bundle =>
+export const compileVersion = ({
+  text,
+  ordered,
+  fleet,
+  isolated,
+  runs,
+  edits,
+  overlaps,
+}: Version): Bundle =>
   compileBundle(text, {
     legacy: ordered !== true,
     fleet: fleet === true,
     isolated: isolated === true,
     runs: runs === true,
     edits: edits === true,
+    overlaps: overlaps === true,
   })
 
 interface InstalledPorts {

@@ -12,6 +12,9 @@ export interface Dialect {
   /** Defined after the gate `ceptra-rule-edits` opened: at its activation, alerts follow a change of a rule's channel, name, `by` or
    *  deadline. */
   readonly edits?: boolean
+  /** Defined after the gate `ceptra-overlapping-matches` opened: in a sequence whose steps read earlier steps, a match ends only the
+   *  unfinished matches that share an event with it. */
+  readonly overlaps?: boolean
 }
 
 /** The dialect of a version that is defined with all gates open. */
@@ -21,4 +24,5 @@ export const currentDialect: Dialect = {
   isolated: true,
   runs: true,
   edits: true,
+  overlaps: true,
 }

@@ -1,5 +1,5 @@
 /** Reads the option `sequence` of a rule. */
-import { keysNamed } from './analysis.js'
+import { keysNamed, readsVariable } from './analysis.js'
 import type { Expression } from './cel.js'
 import { requireFleetGate } from './compile.js'
 import type { Dialect } from './dialect.js'
@@ -17,6 +17,8 @@ export interface Pattern {
   readonly steps: readonly Step[]
   /** No event may match one of these between the last step and the end of `within`. */
   readonly forbiddenAfter: readonly Expression[]
+  /** Whether a match ends only the unfinished matches that share an event with it. Otherwise it ends all that began before it ended. */
+  readonly keepsOverlaps: boolean
 }
 
 export interface Step {
@@ -49,7 +51,7 @@ export function readSequence(field: Field, compile: Compile, dialect: Dialect): 
   const withinMs = field.get('within').duration()
   const detailed = items.find(({ isMap }) => isMap)
   if (detailed !== undefined) requireFleetGate(detailed, dialect, 'a step with options')
-  const pattern = readPattern(items, compile)
+  const pattern = readPattern(items, compile, dialect)
   const steps = pattern.steps.map(({ when }) => when)
   return { withinMs, steps, pattern: detailed === undefined ? null : pattern }
 }
@@ -62,13 +64,15 @@ export function assertStepsKnown(field: Field, { ast }: Expression, steps: reado
   field.fail(`no earlier step is named ${unknown}; there are ${names.join(', ') || 'none'}`)
 }
 
-function readPattern(items: readonly Field[], compile: Compile): Pattern {
+function readPattern(items: readonly Field[], compile: Compile, dialect: Dialect): Pattern {
   const steps: Step[] = []
   const forbidden: Expression[] = []
   const isNamed = items.some((item) => item.get('name').present)
+  const conditions: Expression[] = []
   const condition = (field: Field): Expression => {
     const expression = compile(field, 'bool')
     if (isNamed) assertStepsKnown(field, expression, steps)
+    conditions.push(expression)
     return expression
   }
   for (const item of items) {
@@ -87,7 +91,12 @@ function readPattern(items: readonly Field[], compile: Compile): Pattern {
     }
     steps.push({ name, when, isNext, forbiddenBefore: forbidden.splice(0) })
   }
-  return { steps, forbiddenAfter: forbidden }
+  const readsSteps = isNamed && conditions.some(({ ast }) => readsVariable(ast, ['steps']))
+  return {
+    steps,
+    forbiddenAfter: forbidden,
+    keepsOverlaps: readsSteps && dialect.overlaps === true,
+  }
 }
 
 function readName(field: Field, earlier: readonly Step[]): string | null {

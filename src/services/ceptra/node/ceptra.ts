@@ -20,6 +20,7 @@ import {
   fleetGate,
   isolationGate,
   lifecycleGate,
+  overlapsGate,
   runsGate,
 } from '../engine/installed.js'
 import { routes } from '../http/routes.js'
@@ -75,7 +76,15 @@ export class Ceptra {
       retainLogMs: bootSettings.values.log_retention_ms,
       retainLogBytes: Math.floor(bootSettings.values.log_retention_bytes / partitionCount),
       ...options.node,
-      gates: [boundedGate, lifecycleGate, fleetGate, isolationGate, runsGate, editsGate],
+      gates: [
+        boundedGate,
+        lifecycleGate,
+        fleetGate,
+        isolationGate,
+        runsGate,
+        editsGate,
+        overlapsGate,
+      ],
       machines: { ceptra: partitions.makeMachine },
       partitions: partitions.names,
       admin: { listen: adminBind, routes: [(app) => routes(services)(app as never)] },

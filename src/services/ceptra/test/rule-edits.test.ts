@@ -259,6 +259,7 @@ test('a definition warns exactly if a change of sinks leaves an alert open', (t)
       const warnings = openAlertWarnings(
         compileBundle(textOf(2, lasting, onTickets)),
         compileBundle(textOf(3, { ...lasting, ...change }, sinks)),
+        [],
       )
       site.edit(change, { sinks })
       site.report(0, 10)
@@ -268,6 +269,20 @@ test('a definition warns exactly if a change of sinks leaves an alert open', (t)
       t.regex(warnings.join(), expected, JSON.stringify({ sinks, change }))
     }
   }
+})
+
+test("a definition warns of another bundle's alerts, unless that bundle has the same sink", (t) => {
+  const quiet = { when: 'false', emit: { channel: 'unused' } }
+  const routing = (version: number, sinks: Sinks) => compileBundle(textOf(version, quiet, sinks))
+  const rules = (sinks: Sinks) =>
+    compileBundle(textOf(1, lasting, sinks).replace('name: echo', 'name: rules'))
+  const warningsFor = (after: Sinks, other: Sinks = []): string =>
+    openAlertWarnings(routing(2, onTickets), routing(3, after), [rules(other)]).join()
+
+  for (const after of [[], onPager, [['out', 'tickets', 'other']]] satisfies Sinks[])
+    t.regex(warningsFor(after), /^sink out: .* alerts of r \(bundle rules\) /)
+  t.is(warningsFor(onBoth), '')
+  t.is(warningsFor([], onTickets), '')
 })
 
 test('the backlog of a moved sink outlasts a renaming, a removal and a snapshot', (t) => {
@@ -299,7 +314,11 @@ test('an event of its former channel that a sink refuses is set aside once', (t)
 })
 
 test('a version from before the gate changes its channel without an event', (t) => {
-  const site = new Site(lasting, separate, { ...currentFlags, edits: undefined })
+  const site = new Site(lasting, separate, {
+    ...currentFlags,
+    edits: undefined,
+    overlaps: undefined,
+  })
   site.report(9, 40)
 
   site.edit(toPager)

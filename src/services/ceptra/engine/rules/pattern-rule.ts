@@ -116,8 +116,7 @@ export class PatternRule implements RuleRunner {
     }
     const run = lane.runs.findLast(({ length }) => length === steps.length)
     if (run !== undefined) {
-      // A match uses up the earlier events. Its last event may begin the next match.
-      lane.runs = lane.runs.filter((each) => each !== run && isSame(each[0], arrival))
+      lane.runs = lane.runs.filter((each) => each !== run && this.#outlasts(each, run, arrival))
       this.#complete(lane, run, cut)
     }
     this.#prune(lane, arrival)
@@ -136,6 +135,13 @@ export class PatternRule implements RuleRunner {
     const successors = stays ? [run] : []
     if (this.#matchesAny([when], run)) successors.push([...run, this.#keep(arrival, run.length)])
     return successors
+  }
+
+  /** Whether a run goes on after another has become a match. The match's last event may begin the next one. */
+  #outlasts(run: Run, match: Run, last: Arrival): boolean {
+    if (isSame(run[0], last)) return true
+    if (!this.#pattern.keepsOverlaps) return false
+    return !run.some((event) => match.some((used) => isSame(event, used)))
   }
 
   #matchesAny(conditions: readonly Expression[], run: Run): boolean {
@@ -226,5 +232,7 @@ export class PatternRule implements RuleRunner {
   }
 }
 
-const isSame = (kept: KeptEvent | undefined, { index, offset }: Arrival): boolean =>
-  kept?.index === index && kept.offset === offset
+const isSame = (
+  kept: KeptEvent | undefined,
+  { index, offset }: Pick<KeptEvent, 'index' | 'offset'>,
+): boolean => kept?.index === index && kept.offset === offset
