@@ -6,9 +6,11 @@ import { frameOverheadBytes } from './frames.js'
 import { invalid, type AppendOptions } from './log-arguments.js'
 import { checkChange, pendingChange, submitChange } from './log-change.js'
 import { closedError, type LogDriver, type PendingWrite } from './log-driver.js'
-import { writeBytesMax, type LogSettings } from './log-settings.js'
+import type { LogSettings } from './log-settings.js'
 import type { LogChange, LogHardState, LogState } from './log-state.js'
 import { StagedWrite, type Appended, type AppendedRange } from './staged-write.js'
+import { safeFrameBytes } from './storable-payload.js'
+import { sizeRefusal } from './write-size.js'
 
 /** The native calls of an append: those after which a thread commits, or those of a caller who commits himself. */
 type NativeAppends = Pick<NativeLog, 'append' | 'appendPayloads'>
@@ -22,15 +24,17 @@ const directPayloadBytesMin = 8 * 1024
 /** Payloads of callers, collected for one turn of the event loop and submitted in one native call; large ones in a call of
  *  their own, at once.
  *
- *  `strict` makes a write, so a block and a sync, of every append; `group` makes as few writes as groupBytesMax and
- *  groupEntriesMax allow, and the committer joins writes that wait while it syncs. */
+ *  `strict` makes a write, so a block and a sync, of every append; `group` makes as few writes as groupBytesMax,
+ *  groupEntriesMax and the size of a segment allow, and the committer joins writes that wait while it syncs. */
 export class AppendQueue {
   readonly #driver: LogDriver
   readonly #settings: LogSettings
   readonly #buffer = new AppendBuffer()
   #staged: StagedWrite[] = []
   #flushScheduled = false
-  readonly #writeBytesMax: number
+  /** A write of up to so many frame bytes needs no check of its stored size. */
+  readonly #safeBytes: number
+  readonly #joinedBytesMax: number
   /** The log after the writes that have succeeded. */
   readonly #durable: LogState
   /** The log after the writes that were submitted, if they all succeed. */
@@ -48,7 +52,8 @@ export class AppendQueue {
     this.#durable = recovered
     this.#expected = recovered.copy()
     this.#term = recovered.lastTerm
-    this.#writeBytesMax = writeBytesMax(settings)
+    this.#safeBytes = safeFrameBytes(settings)
+    this.#joinedBytesMax = Math.min(settings.groupBytesMax, this.#safeBytes)
     driver.attach({
       failed: (_durableIndex, error) => {
         this.#failure ??= error
@@ -86,7 +91,7 @@ export class AppendQueue {
   /** Copies a payload and queues it. The caller may re-use its memory at once. */
   add(payload: Uint8Array, options?: AppendOptions): Promise<Appended> {
     const bytes = payload.length + frameOverheadBytes
-    const refusal = this.#refusal(payload.length, bytes) ?? this.#place(bytes, options)
+    const refusal = this.#refusal(payload, bytes, options) ?? this.#place(bytes, options)
     if (refusal !== null) return Promise.reject(refusal)
     const { native } = this.#driver
     if (this.#goesDirectly(bytes, 1, native)) {
@@ -104,12 +109,8 @@ export class AppendQueue {
   /** The same for payloads that are one unit; at least one. */
   addBatch(payloads: readonly Uint8Array[], options?: AppendOptions): Promise<AppendedRange> {
     let bytes = 0
-    let largestBytes = 0
-    for (const { length } of payloads) {
-      bytes += length + frameOverheadBytes
-      largestBytes = Math.max(largestBytes, length)
-    }
-    const refusal = this.#refusal(largestBytes, bytes) ?? this.#place(bytes, options)
+    for (const { length } of payloads) bytes += length + frameOverheadBytes
+    const refusal = this.#refusal(payloads, bytes, options) ?? this.#place(bytes, options)
     if (refusal !== null) return Promise.reject(refusal)
     const { native } = this.#driver
     if (this.#goesDirectly(bytes, payloads.length, native)) {
@@ -130,7 +131,7 @@ export class AppendQueue {
     // The news of an earlier failure may be under way: afterwards appends go on.
     if (!this.#driver.closed && !this.#driver.ready) this.#driver.commitAll()
     const bytes = payload.length + frameOverheadBytes
-    const refusal = this.#refusal(payload.length, bytes) ?? this.#place(bytes, options)
+    const refusal = this.#refusal(payload, bytes, options) ?? this.#place(bytes, options)
     if (refusal !== null) throw refusal
     const appends = quietly(this.#driver.native)
     const isDirect = this.#goesDirectly(bytes, 1, appends)
@@ -247,14 +248,19 @@ export class AppendQueue {
     if (error === null) this.#durable.append(write.entries, write.term)
   }
 
-  #refusal(largestBytes: number, bytes: number): ClustorError | null {
+  #refusal(
+    payloads: Uint8Array | readonly Uint8Array[],
+    bytes: number,
+    options: AppendOptions | undefined,
+  ): ClustorError | null {
     if (this.#driver.closed) return closedError()
     const { payloadBytesMax, appendQueueBytesMax } = this.#settings
-    if (largestBytes > payloadBytesMax) {
-      return tooLarge('payload', largestBytes, 'payloadBytesMax', payloadBytesMax)
-    }
-    if (bytes > this.#writeBytesMax) {
-      return tooLarge('append', bytes, 'segment', this.#writeBytesMax)
+    if (bytes > payloadBytesMax || bytes > this.#safeBytes) {
+      const term = options?.term ?? this.#term
+      const entries = [payloads].flat().map((payload) => ({ payload, term, type: 0 }))
+      const place = { firstIndex: this.nextIndex, isSealed: this.#driver.isSealing }
+      const tooLarge = sizeRefusal(this.#settings, entries, place)
+      if (tooLarge !== null) return tooLarge
     }
     // One append is always taken, so that the limit may be smaller than a batch.
     if (this.#queuedBytes === 0 || this.#queuedBytes + bytes <= appendQueueBytesMax) return null
@@ -287,11 +293,11 @@ export class AppendQueue {
   #writeFor(bytes: number, entries: number, options: AppendOptions | undefined): StagedWrite {
     this.#buffer.reserve(bytes)
     const open = this.#staged.at(-1)
-    const { durability, groupBytesMax, groupEntriesMax } = this.#settings
+    const { durability, groupEntriesMax } = this.#settings
     const joins =
       open?.isClosed === false &&
       durability !== 'strict' &&
-      open.bytes + bytes <= groupBytesMax &&
+      open.bytes + bytes <= this.#joinedBytesMax &&
       open.entries + entries <= groupEntriesMax
     const write = joins ? open : this.#stageWrite()
     if (options !== undefined) write.isConditional = true
@@ -345,8 +351,3 @@ const indexMismatch = (expectedIndex: number, nextIndex: number): ClustorError =
     `the append expects index ${expectedIndex}, but the log continues at ${nextIndex}; nothing was stored`,
     { fields: { expectedIndex, nextIndex } },
   )
-
-const tooLarge = (what: string, bytes: number, limit: string, bytesMax: number): ClustorError =>
-  new ClustorError('ERR_TOO_LARGE', `${what} of ${bytes} bytes; ${limit} allows ${bytesMax}`, {
-    fields: { bytes, bytesMax },
-  })
