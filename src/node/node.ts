@@ -9,6 +9,7 @@ import { checkClusterRequest } from '../client/cluster-requests.js'
 import { administrationCalls } from '../control-plane/administration.js'
 import type { AdministrationCall, ClusterAdministration } from '../control-plane/administration.js'
 import { warnUnknown } from '../options/check.js'
+import { withAbsolutePaths } from '../config/absolute-paths.js'
 import type { MountOptions } from '../config/mounts.js'
 import { readName, readPartitionName } from '../config/settings.js'
 import type { KeyValueClient } from '../key-value/client.js'
@@ -49,7 +50,8 @@ export class Node {
    *  @param options with `thread` the node runs in a thread of its own, whatever the event loop here does. */
   static open(options: ThreadNodeOptions): Promise<ThreadNode>
   static open(options: NodeOptions): Promise<Node>
-  static open(options: NodeOptions | ThreadNodeOptions): Promise<Node | ThreadNode> {
+  static open(given: NodeOptions | ThreadNodeOptions): Promise<Node | ThreadNode> {
+    const options = withAbsolutePaths(given)
     const opening: Promise<Node | ThreadNode> =
       'thread' in options ? ThreadNode.open(options) : Node.#open(options)
     return opening.catch(async (error: unknown) => {

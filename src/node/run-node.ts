@@ -1,5 +1,6 @@
 /** The lifetime of a node in a server process (docs/guide/production.md). */
 import { ClustorError } from '../base/errors.js'
+import { withAbsolutePaths } from '../config/absolute-paths.js'
 import { keysOf, warnUnknown } from '../options/check.js'
 import { clearLastError, writeLastError } from './last-error.js'
 import { Node } from './node.js'
@@ -59,8 +60,9 @@ const runKeys = keysOf<RunNodeOptions>({
 /** Runs a node until it is told to stop. A node that was left behind has its data set aside, and joins its cluster again.
  *  An error that ends it is kept in the data directory, for `clustor why`.
  *  @throws what `open`, `start` or a task throws, and the error given to `fail`. */
-export async function runNode(options: RunNodeOptions): Promise<void> {
-  warnUnknown('runNode', options, runKeys)
+export async function runNode(given: RunNodeOptions): Promise<void> {
+  warnUnknown('runNode', given, runKeys)
+  const options = withAbsolutePaths(given)
   const open: RunNodeOptions['open'] = async (run) => {
     const program = await options.open(run)
     await clearLastError(options.dataDir)

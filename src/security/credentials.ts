@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import tls from 'node:tls'
 import { ClustorError, messageOf } from '../base/errors.js'
+import { withAbsolutePaths } from '../config/absolute-paths.js'
 import type { TlsSettings } from '../config/tls-settings.js'
 import type { Admitted, AdmissionRules, LegacyRules } from './admission.js'
 import { admitSocket } from './admission.js'
@@ -76,15 +77,16 @@ export class Credentials {
     cluster: string,
     onProblem: (error: ClustorError) => void = () => undefined,
   ): Promise<Credentials> {
-    return Credentials.openSync(await Promise.resolve(files), cluster, onProblem)
+    return Credentials.openSync(await Promise.resolve(withAbsolutePaths(files)), cluster, onProblem)
   }
 
   /** @throws as `open` */
   static openSync(
-    files: CredentialFiles,
+    given: CredentialFiles,
     cluster: string,
     onProblem: (error: ClustorError) => void,
   ): Credentials {
+    const files = withAbsolutePaths(given)
     completeRenewal(files)
     return new Credentials(files, cluster, onProblem, readMaterial(files))
   }

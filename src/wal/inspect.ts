@@ -2,7 +2,7 @@ import type { ClustorError } from '../base/errors.js'
 import { loadAddon, type NativeDumpItem, type NativeVerifyReport } from '../native/addon.js'
 import { toClustorError } from '../native/native-error.js'
 import { keysOf, warnUnknown } from '../options/check.js'
-import { currentLogDirectory } from './current-log.js'
+import { logDirectories } from './current-log.js'
 import { withKeys, type KeyRing } from './key-ring.js'
 import { checkedLeafCount, type ProofOptions } from './log-arguments.js'
 import type { RecoveryReport } from './log-report.js'
@@ -124,14 +124,8 @@ export async function* dumpDirectory(
   warnUnknown('dumpDirectory', options, dumpKeys)
   const { walDirectory, keys: ring, from = 0 } = options
   try {
-    const next = await withKeys(ring, (keys) =>
-      loadAddon().dumpDirectory(
-        directory,
-        walDirectory ?? currentLogDirectory(directory),
-        keys,
-        from,
-      ),
-    )
+    const paths = logDirectories(directory, walDirectory)
+    const next = await withKeys(ring, (keys) => loadAddon().dumpDirectory(...paths, keys, from))
     for (;;) {
       const items = await next(dumpItemsPerCall)
       if (items.length === 0) return
@@ -153,14 +147,9 @@ export async function proveEntry(
   const count = checkedLeafCount('proveEntry', { count: options.count })
   const { walDirectory, keys: ring } = options
   try {
+    const paths = logDirectories(directory, walDirectory)
     const proof = await withKeys(ring, (keys) =>
-      loadAddon().proveDirectory(
-        directory,
-        walDirectory ?? currentLogDirectory(directory),
-        keys,
-        index,
-        count,
-      ),
+      loadAddon().proveDirectory(...paths, keys, index, count),
     )
     return toEntryProof(proof)
   } catch (error) {
@@ -173,9 +162,8 @@ async function nativeReport(
   { walDirectory, keys: ring }: InspectOptions,
 ): Promise<NativeVerifyReport> {
   try {
-    return await withKeys(ring, (keys) =>
-      loadAddon().verifyDirectory(directory, walDirectory ?? currentLogDirectory(directory), keys),
-    )
+    const paths = logDirectories(directory, walDirectory)
+    return await withKeys(ring, (keys) => loadAddon().verifyDirectory(...paths, keys))
   } catch (error) {
     throw toClustorError(error)
   }

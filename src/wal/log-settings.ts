@@ -5,7 +5,7 @@ import type { OptionsOf, RetiredOptions } from '../config/options.js'
 import { resolveGroup, retiredWarnings } from '../config/resolve.js'
 import type { NativeAnchor, NativeLogOptions } from '../native/addon.js'
 import { toClustorError } from '../native/native-error.js'
-import { currentLogDirectory } from './current-log.js'
+import { logDirectories } from './current-log.js'
 import { KeyRing, withKeys } from './key-ring.js'
 import type { OpenProgress } from './open-progress.js'
 import type { Stall } from './stall-watch.js'
@@ -27,7 +27,7 @@ export type LogOptions = {
 
 /** Where a log lives and how it behaves. */
 export interface OpenLogOptions extends LogOptions {
-  /** Made when missing; one process at a time. */
+  /** Made when missing; one process at a time. A relative path is resolved when the log is opened. */
   readonly directory: string
   /** Where segments and ledger live; by default where `current.json` says, else `wal` inside the directory. */
   readonly walDirectory?: string | undefined
@@ -93,23 +93,27 @@ const segmentBytesFirst = 256 * 1024
  *  @param source names the caller in refusals, for example `DurableLog.open`.
  *  @throws ERR_INVALID_ARGUMENT naming the option and its bounds. */
 export function readLogSettings(options: OpenLogOptions, source: string): LogSettings {
-  const { directory, walDirectory: given, identity = localIdentity, ...rest } = options
+  const {
+    directory: givenDirectory,
+    walDirectory: givenWal,
+    identity = localIdentity,
+    ...rest
+  } = options
   const { keys, anchor: givenAnchor, startIndex = 1, incarnation = 0, ...others } = rest
   const { onProgress, onStall, onQuarantine, ...values } = others
   const callbacks = { onProgress, onStall, onQuarantine }
   if (keys !== undefined && !(keys instanceof KeyRing)) {
     throw new ClustorError('ERR_INVALID_ARGUMENT', `keys in ${source} must be a KeyRing`)
   }
-  if (typeof directory !== 'string' || directory === '' || directory.includes('\0')) {
-    throw new ClustorError('ERR_INVALID_ARGUMENT', `directory in ${source} must be a path`)
-  }
+  checkPath('directory', givenDirectory, source)
+  if ((givenWal ?? '') !== '') checkPath('walDirectory', givenWal, source)
   checkIdentity(identity, source)
   if (!Number.isSafeInteger(startIndex) || startIndex < 1) {
     throw new ClustorError('ERR_INVALID_ARGUMENT', `startIndex in ${source} must be at least 1`)
   }
   if (!isPosition(incarnation)) throw invalidArgument('incarnation', incarnation, 'a whole number')
   const anchor = givenAnchor === undefined ? null : checkedAnchor(givenAnchor, source)
-  const walDirectory = given ?? currentLogDirectory(directory)
+  const [directory, walDirectory] = logDirectories(givenDirectory, givenWal)
   for (const warning of retiredWarnings({ source, values })) {
     process.emitWarning(warning, 'DeprecationWarning')
   }
@@ -185,6 +189,11 @@ function toNativeOptions(settings: LogSettings, details: OpenDetails): NativeLog
     startIndex: settings.startIndex,
     ...details,
   }
+}
+
+function checkPath(name: string, path: unknown, source: string): void {
+  if (typeof path === 'string' && path !== '' && !path.includes('\0')) return
+  throw new ClustorError('ERR_INVALID_ARGUMENT', `${name} in ${source} must be a path`)
 }
 
 function checkedAnchor(anchor: LogAnchor, source: string): NativeAnchor {

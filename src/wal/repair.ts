@@ -1,7 +1,8 @@
+import { resolve } from 'node:path'
 import { ClustorError } from '../base/errors.js'
 import { loadAddon, type NativeRewriteReport, type NativeSalvageReport } from '../native/addon.js'
 import { toClustorError } from '../native/native-error.js'
-import { currentLogDirectory } from './current-log.js'
+import { logDirectories } from './current-log.js'
 import { withKeys, type KeyRing } from './key-ring.js'
 import { readLogSettings, withNativeOptions, type OpenLogOptions } from './log-settings.js'
 
@@ -54,8 +55,10 @@ export async function salvageDirectory(
     )
   }
   try {
+    const [source, sourceWal] = logDirectories(from, undefined)
+    const target = resolve(to)
     return await withKeys(options.keys, (keys) =>
-      loadAddon().salvageDirectory(from, to, keys, currentLogDirectory(from)),
+      loadAddon().salvageDirectory(source, target, keys, sourceWal),
     )
   } catch (error) {
     throw toClustorError(error)

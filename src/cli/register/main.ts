@@ -5,7 +5,7 @@ import { basename, join, resolve } from 'node:path'
 import { isMainThread } from 'node:worker_threads'
 
 import { ClustorError } from '../../base/errors.js'
-import type { NodeConfig } from '../../config/node-config.js'
+import { withAbsolutePaths } from '../../config/absolute-paths.js'
 import { attachDrivers } from '../../database/mount/drivers.js'
 import { claimMountPath } from '../../database/mount/placeholder.js'
 import { packageRoot } from '../../native/package-files.js'
@@ -41,28 +41,6 @@ function startNode(): void {
     path: claimMountPath(mount.path, mount.partition),
   }))
   startNodeThread({ node: withAbsolutePaths(config.node), mounts })
-}
-
-/** The application may change its working directory. */
-function withAbsolutePaths(config: NodeConfig): NodeConfig {
-  const { dataDir, walDir, snapshotDir, keysFile, backupTo, tls } = config
-  const absolute = (path: string | null): string | null =>
-    path === null || path.includes('://') ? path : resolve(path)
-  return {
-    ...config,
-    dataDir: resolve(dataDir),
-    walDir: absolute(walDir),
-    snapshotDir: absolute(snapshotDir),
-    keysFile: absolute(keysFile),
-    backupTo: absolute(backupTo),
-    tls: tls && {
-      ...tls,
-      certFile: resolve(tls.certFile),
-      keyFile: resolve(tls.keyFile),
-      caFile: resolve(tls.caFile),
-      ...(tls.revokedFile !== undefined && { revokedFile: resolve(tls.revokedFile) }),
-    },
-  }
 }
 
 if (!isMainThread) attachDrivers()
