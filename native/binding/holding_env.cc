@@ -5,8 +5,8 @@
 #include <span>
 #include <string>
 #include <utility>
-#include <vector>
 
+#include "os/env_wrapper.h"
 #include "os/thread.h"
 
 namespace clustor {
@@ -42,41 +42,17 @@ class HoldingFile final : public File {
   const std::string& hold_;
 };
 
-class HoldingEnv final : public Env {
+class HoldingEnv final : public EnvWrapper {
  public:
-  HoldingEnv(Env* env, std::string hold) : env_(env), hold_(std::move(hold)) {}
+  HoldingEnv(Env* env, std::string hold) : EnvWrapper(env), hold_(std::move(hold)) {}
 
   StatusOr<std::unique_ptr<File>> OpenFile(const std::string& path, OpenMode mode) override {
-    StatusOr<std::unique_ptr<File>> file = env_->OpenFile(path, mode);
+    StatusOr<std::unique_ptr<File>> file = base()->OpenFile(path, mode);
     if (!file.ok()) return file.status();
     return std::unique_ptr<File>(new HoldingFile(std::move(file.value()), hold_));
   }
-  Status RemoveFile(const std::string& path) override { return env_->RemoveFile(path); }
-  Status RenameFile(const std::string& from, const std::string& to) override {
-    return env_->RenameFile(from, to);
-  }
-  StatusOr<bool> FileExists(const std::string& path) override { return env_->FileExists(path); }
-  Status CreateDirectories(const std::string& path) override {
-    return env_->CreateDirectories(path);
-  }
-  StatusOr<std::vector<std::string>> ListDirectory(const std::string& path) override {
-    return env_->ListDirectory(path);
-  }
-  Status SyncDirectory(const std::string& path) override { return env_->SyncDirectory(path); }
-  StatusOr<std::unique_ptr<FileLock>> LockFile(const std::string& path) override {
-    return env_->LockFile(path);
-  }
-  StatusOr<bool> IsLocked(const std::string& path) override { return env_->IsLocked(path); }
-  StatusOr<uint64_t> FreeBytes(const std::string& path) override { return env_->FreeBytes(path); }
-  StatusOr<FileSystem> FileSystemKind(const std::string& path) override {
-    return env_->FileSystemKind(path);
-  }
-  Status RandomBytes(std::span<std::byte> into) override { return env_->RandomBytes(into); }
-  uint64_t MonotonicNs() override { return env_->MonotonicNs(); }
-  uint64_t WallClockMs() override { return env_->WallClockMs(); }
 
  private:
-  Env* const env_;
   const std::string hold_;
 };
 

@@ -64,6 +64,13 @@ class FileLock {
   virtual ~FileLock() = default;
 };
 
+// Tells a file or directory from all others that exist at the same time.
+struct FileId {
+  uint64_t device = 0;
+  uint64_t number = 0;
+  friend bool operator==(const FileId&, const FileId&) = default;
+};
+
 enum class OpenMode : uint8_t {
   kReadOnly,
   kReadWrite,  // Must exist.
@@ -81,6 +88,11 @@ class Env {
   // replaced: on Windows, outside of NTFS.
   virtual Status RenameFile(const std::string& from, const std::string& to) = 0;
   virtual StatusOr<bool> FileExists(const std::string& path) = 0;
+  // Which file or directory the path names at present. Errors: as OpenFile; ENOSYS from an Env
+  // whose files nobody else can replace.
+  virtual StatusOr<FileId> IdentifyFile(const std::string& path) {
+    return Status::FromErrno(ENOSYS, "stat", path);
+  }
   // Makes the directory and missing parents.
   virtual Status CreateDirectories(const std::string& path) = 0;
   // Names of files in the directory, sorted.

@@ -24,6 +24,9 @@ class EnvWrapper : public Env {
     return base_->RenameFile(from, to);
   }
   StatusOr<bool> FileExists(const std::string& path) override { return base_->FileExists(path); }
+  StatusOr<FileId> IdentifyFile(const std::string& path) override {
+    return base_->IdentifyFile(path);
+  }
   Status CreateDirectories(const std::string& path) override {
     return base_->CreateDirectories(path);
   }

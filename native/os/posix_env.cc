@@ -4,6 +4,7 @@
 #include <sys/random.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <sys/syscall.h>
 #include <sys/uio.h>
 #include <time.h>
 #include <unistd.h>
@@ -55,6 +56,16 @@ Descriptor OpenRetrying(const std::string& path, int flags) {
     fd = open(path.c_str(), flags | O_CLOEXEC, kFileMode);
   } while (fd < 0 && errno == EINTR);
   return Descriptor(fd);
+}
+
+// The symbol `stat` of glibc dates from 2.33, and the addon must load on 2.28. On these processors
+// the C library's structure is the kernel's.
+int StatPath(const std::string& path, struct stat* info) {
+#if defined(__linux__) && (defined(__x86_64__) || defined(__aarch64__))
+  return static_cast<int>(syscall(SYS_newfstatat, AT_FDCWD, path.c_str(), info, 0));
+#else
+  return stat(path.c_str(), info);
+#endif
 }
 
 class PosixFile final : public File {
@@ -289,6 +300,12 @@ class PosixEnvImpl final : public Env {
     if (access(path.c_str(), F_OK) == 0) return true;
     if (errno == ENOENT || errno == ENOTDIR) return false;
     return Status::FromErrno(errno, "access", path);
+  }
+
+  StatusOr<FileId> IdentifyFile(const std::string& path) override {
+    struct stat info;
+    if (StatPath(path, &info) != 0) return Status::FromErrno(errno, "stat", path);
+    return FileId{static_cast<uint64_t>(info.st_dev), static_cast<uint64_t>(info.st_ino)};
   }
 
   Status CreateDirectories(const std::string& path) override {

@@ -257,6 +257,18 @@ class WindowsEnv final : public Env {
     return why;
   }
 
+  StatusOr<FileId> IdentifyFile(const std::string& path) override {
+    const Handle handle =
+        OpenHandle(path, FILE_READ_ATTRIBUTES, OPEN_EXISTING, FILE_FLAG_BACKUP_SEMANTICS);
+    if (!handle.valid()) return LastError("CreateFileW", path);
+    BY_HANDLE_FILE_INFORMATION info;
+    if (!GetFileInformationByHandle(handle.get(), &info)) {
+      return LastError("GetFileInformationByHandle", path);
+    }
+    return FileId{info.dwVolumeSerialNumber,
+                  uint64_t{info.nFileIndexHigh} << 32 | info.nFileIndexLow};
+  }
+
   Status CreateDirectories(const std::string& path) override {
     if (IsDirectory(path)) return Status::Ok();
     const std::string parent = ParentPath(path);

@@ -12,6 +12,7 @@
 #include "wal/recover/rewrite_flip.h"
 #include "wal/recover/scan.h"
 #include "wal/recover/settle.h"
+#include "wal/store/directory_guard.h"
 #include "wal/write/committer.h"
 
 namespace clustor {
@@ -43,7 +44,8 @@ bool IsDamage(const Status& verdict) {
 class Log::Impl {
  public:
   Impl(Env* env, LogOptions options, LogPaths paths, CommitterPool* pool, CompletionSink* sink)
-      : env_(env),
+      : guard_(env, paths),
+        env_(&guard_),
         options_(std::move(options)),
         paths_(std::move(paths)),
         pool_(pool),
@@ -83,7 +85,8 @@ class Log::Impl {
   void ScheduleMaintenance();
 
   // Constant after Open.
-  Env* const env_;
+  DirectoryGuard guard_;
+  DirectoryGuard* const env_;
   LogOptions options_;  // Without the keys.
   const LogPaths paths_;
   CommitterPool* const pool_;
@@ -108,6 +111,7 @@ Status Log::Impl::Open() {
   if (!options_.unsafe_file_system) RETURN_IF_ERROR(CheckFileSystems(env_, paths_));
   StatusOr<std::unique_ptr<FileLock>> lock = ClaimDirectories(env_, paths_);
   if (!lock.ok()) return lock.status();
+  guard_.Arm();
   if (options_.anchor) RETURN_IF_ERROR(CheckAnchorExists(env_, *options_.anchor, paths_));
   const StatusOr<LogIdentity> identity =
       ClaimIdentity(env_, paths_, options_.identity, &report_.created);

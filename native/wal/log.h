@@ -56,7 +56,7 @@ class Log {
   // the other shortages: this write and all that were submitted before its failure was heard of
   // (Write::shortages_heard) fail, the log continues after its last good entry; kLogPoisoned: an
   // earlier write or sync failed for good; kReadOnlyFilesystem: likewise, for the file system takes
-  // no more writes.
+  // no more writes; kDirectoryLost: likewise, for the log's files were removed or replaced.
   uint64_t Submit(Write write);
   // As Submit, but nobody is woken for it: CommitThrough follows.
   uint64_t SubmitQuietly(Write write);

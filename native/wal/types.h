@@ -121,6 +121,7 @@ inline Status Poisoned(const Status& why) {
   if (why.code() == StatusCode::kLogPoisoned) return why;
   // As final, and its own code says more: the kernel gave the file system up.
   if (why.code() == StatusCode::kReadOnlyFilesystem) return why;
+  if (why.code() == StatusCode::kDirectoryLost) return why;
   StatusDetails details = why.details();
   details.message = "the log takes no more writes: " + details.message;
   return Status(StatusCode::kLogPoisoned, std::move(details));

@@ -1,4 +1,8 @@
+import { cpSync, readdirSync, renameSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
 import test from 'ava'
+import { DurableLog } from '../../src/log.js'
+import { collect } from '../support/collect.js'
 import { runFixture } from '../support/run-fixture.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
@@ -8,4 +12,58 @@ test('a log stays in its directories when the working directory changes', async 
   const { stdout } = await runFixture(program, [temporaryDirectory(t)])
 
   t.deepEqual(JSON.parse(stdout), { indexes: [1, 2, 3, 4], strays: [], verdict: null })
+})
+
+const sizes = { segmentBytes: 64 * 1024, ledgerBytesMax: 64 * 1024 }
+const lost = { code: 'ERR_DIRECTORY_LOST' }
+/** Windows refuses to remove or move the files of an open log. */
+const posixTest = process.platform === 'win32' ? test.skip : test
+
+const losses: Record<string, (directory: string) => void> = {
+  'its directory is removed': (directory) => rmSync(directory, { recursive: true }),
+  'its lock is removed': (directory) => rmSync(join(directory, 'LOCK')),
+  'its newest segment is removed': (directory) =>
+    rmSync(join(directory, 'wal', 'segment-0000000001.log')),
+  'a copy takes the place of its segments': (directory) => {
+    renameSync(join(directory, 'wal'), join(directory, 'old'))
+    cpSync(join(directory, 'old'), join(directory, 'wal'), { recursive: true })
+  },
+}
+
+for (const [name, lose] of Object.entries(losses)) {
+  posixTest(`a log acknowledges nothing after ${name}`, async (t) => {
+    const directory = join(temporaryDirectory(t), 'log')
+    const { log } = await DurableLog.open({ directory, ...sizes, ledger: 'inline' })
+    t.teardown(() => log.close())
+    await log.append(Buffer.from('kept'))
+
+    lose(directory)
+
+    await t.throwsAsync(log.append(Buffer.from('refused')), lost)
+    await t.throwsAsync(log.saveHardState({ term: 1 }), lost)
+    t.like(log.stats().poisoned, lost)
+  })
+}
+
+posixTest('a log neither reads nor changes the log that has replaced it', async (t) => {
+  const directory = join(temporaryDirectory(t), 'log')
+  const { log: old } = await DurableLog.open({ directory, ...sizes })
+  t.teardown(() => old.close())
+  for (let count = 0; count < 3; count++) await old.append(Buffer.alloc(40_000))
+  renameSync(directory, `${directory}.moved`)
+  const { log: fresh } = await DurableLog.open({ directory, ...sizes })
+  await fresh.append(Buffer.from('new'))
+  await fresh.close()
+  const names = readdirSync(join(directory, 'wal'))
+
+  await t.throwsAsync(collect(old.read()), lost)
+  await t.throwsAsync(old.scrub(), lost)
+  await t.throwsAsync(old.truncatePrefix({ before: 3 }), lost)
+  await t.throwsAsync(old.append(Buffer.alloc(40_000)), lost)
+  await old.close()
+
+  t.deepEqual(readdirSync(join(directory, 'wal')), names)
+  const { log, recovery } = await DurableLog.open({ directory, ...sizes })
+  await log.close()
+  t.like(recovery, { outcome: 'clean', lastIndex: 1 })
 })

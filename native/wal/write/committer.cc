@@ -26,7 +26,7 @@ constexpr uint64_t kTailReserveBytesMax = 64 << 10;
 
 }  // namespace
 
-Committer::Committer(Env* env, LogPaths paths, const LogOptions& options, SegmentHeader pattern,
+Committer::Committer(DirectoryGuard* env, LogPaths paths, const LogOptions& options, SegmentHeader pattern,
                      DurableWriter::Threads threads, CompletionSink* sink)
     : env_(env),
       paths_(paths),
@@ -135,6 +135,7 @@ Status Committer::Execute(Group* group, GroupPlan* plan, StageTimes* times) {
   RETURN_IF_ERROR(room);
   RETURN_IF_ERROR(BuildBlock(*plan, times));
   RETURN_IF_ERROR(writer_.Write(&built_, ProofOf(*plan), times));
+  RETURN_IF_ERROR(env_->CheckSegment(tail_.segment_seq()));
   Publish(*plan, built_);
   return Status::Ok();
 }

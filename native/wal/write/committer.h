@@ -17,6 +17,7 @@
 #include "os/mutex.h"
 #include "wal/stats.h"
 #include "wal/store/catalog.h"
+#include "wal/store/directory_guard.h"
 #include "wal/store/ledger.h"
 #include "wal/store/segment_index.h"
 #include "wal/store/spare.h"
@@ -36,7 +37,7 @@ namespace clustor {
 class Committer final : public CommitTask {
  public:
   // threads: whether it may start one of its own.
-  Committer(Env* env, LogPaths paths, const LogOptions& options, SegmentHeader pattern,
+  Committer(DirectoryGuard* env, LogPaths paths, const LogOptions& options, SegmentHeader pattern,
             DurableWriter::Threads threads, CompletionSink* sink);
 
   // For recovery, before Start.
@@ -110,7 +111,7 @@ class Committer final : public CommitTask {
   Completion Complete(uint64_t through_sequence, Status status) const REQUIRES(commit_mutex_);
 
   // Constant after construction.
-  Env* const env_;
+  DirectoryGuard* const env_;
   const LogPaths paths_;
   const GroupLimits group_limits_;
   std::atomic<Durability> durability_;                // Constant but for SetDurability.

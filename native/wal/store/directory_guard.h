@@ -1,0 +1,49 @@
+// DirectoryGuard: the Env of an open log. It keeps the log out of directories that it has not
+// locked. A path can come to name another directory while the log runs, and files that were removed
+// still take writes and syncs. So the guard remembers which files the lock and the directory of the
+// segments are, and compares before each change by name and before each acknowledgement.
+//
+// It holds no descriptors of the directories: a node may have thousands of logs.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "base/status.h"
+#include "os/env_wrapper.h"
+#include "wal/store/paths.h"
+
+namespace clustor {
+
+class DirectoryGuard final : public EnvWrapper {
+ public:
+  DirectoryGuard(Env* base, LogPaths paths)
+      : EnvWrapper(base), paths_(std::move(paths)), lock_path_(paths_.Lock()) {}
+
+  // Starts guarding. REQUIRES: the lock is held, and no other thread uses this object yet.
+  void Arm();
+  // Whether the next open would find what was written to this segment. Errors: kDirectoryLost.
+  Status CheckSegment(uint64_t segment_seq);
+
+  // These also fail with kDirectoryLost.
+  StatusOr<std::unique_ptr<File>> OpenFile(const std::string& path, OpenMode mode) override;
+  Status RemoveFile(const std::string& path) override;
+  Status RenameFile(const std::string& from, const std::string& to) override;
+  Status SyncDirectory(const std::string& path) override;
+
+ private:
+  Status CheckDirectories();
+  Status CheckSame(const std::string& path, const std::optional<FileId>& expected);
+  Status Lost(const std::string& path) const;
+
+  const LogPaths paths_;
+  const std::string lock_path_;
+  // Constant after Arm. Empty before, and where the Env cannot identify files.
+  std::optional<FileId> lock_id_;
+  std::optional<FileId> wal_id_;
+};
+
+}  // namespace clustor
