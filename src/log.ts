@@ -16,7 +16,14 @@ export {
 export { createKeyFile, rotateKeyFile, type KeyFileSummary } from './wal/key-file.js'
 export { KeyRing, type KeyRingOptions } from './wal/key-ring.js'
 export type { KeyRingKeys } from './wal/keys.js'
-export type { AppendOptions, ProofOptions, ReadOptions } from './wal/log-arguments.js'
+export type {
+  AppendOptions,
+  ProofOptions,
+  ReadOptions,
+  ResetOptions,
+  TruncatePrefixOptions,
+  ValueChanges,
+} from './wal/log-arguments.js'
 export type { LogHardState } from './wal/log-state.js'
 export type { LogEntry } from './wal/log-reader.js'
 export type {
@@ -36,4 +43,5 @@ export {
 export type { ScrubReport, ScrubStatus } from './wal/scrubber.js'
 export type { OpenProgress } from './wal/open-progress.js'
 export type { Stall } from './wal/stall-watch.js'
+export type { NewEntry, WriteRequest } from './wal/write-request.js'
 export type { LogAnchor, LogIdentity, LogOptions, OpenLogOptions } from './wal/log-settings.js'

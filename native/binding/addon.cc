@@ -16,7 +16,7 @@ namespace clustor {
 namespace {
 
 // Counted up when a function of the addon changes; the loader compares it with its own.
-constexpr int kInterfaceVersion = 16;
+constexpr int kInterfaceVersion = 17;
 
 // Only glibc has this function, and only glibc keeps much freed memory.
 void TrimMemory(const Napi::CallbackInfo&) {

@@ -86,6 +86,15 @@ LedgerSetting ToLedgerSetting(const std::string& name) {
   return name == "inline" ? LedgerSetting::kInline : LedgerSetting::kOrdered;
 }
 
+Napi::Value FromMetadata(Napi::Env env, const std::optional<LogMetadata>& metadata) {
+  if (!metadata) return env.Null();
+  Napi::Object object = Napi::Object::New(env);
+  SetCount(object, "firstIndex", metadata->first_index);
+  SetCount(object, "previousTerm", metadata->previous_term);
+  object.Set("values", FromBytes(env, metadata->values));
+  return object;
+}
+
 const char* DumpTypeName(DumpItem::Type type) {
   switch (type) {
     case DumpItem::Type::kSegment:
@@ -98,6 +107,8 @@ const char* DumpTypeName(DumpItem::Type type) {
       return "hard-state";
     case DumpItem::Type::kTruncate:
       return "truncate";
+    case DumpItem::Type::kMetadata:
+      return "metadata";
     case DumpItem::Type::kLedger:
       return "ledger";
     case DumpItem::Type::kInvalid:
@@ -239,6 +250,7 @@ Napi::Object FromProof(Napi::Env env, const EntryProof& proof) {
 Napi::Object FromRecovery(Napi::Env env, const RecoveryReport& report) {
   Napi::Object object = Napi::Object::New(env);
   object.Set("hardState", FromHardState(env, report.hard_state));
+  object.Set("metadata", FromMetadata(env, report.metadata));
   object.Set("entries", FromFrameRange(env, report.entries));
   object.Set("created", report.created);
   SetCount(object, "provenIndex", report.proven_index);

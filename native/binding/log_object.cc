@@ -121,6 +121,21 @@ StatusOr<FrameBatch> CopyBatch(const Napi::CallbackInfo& info) {
   return batch;
 }
 
+// Adds the metadata to a write, unless the value is undefined.
+Status AddMetadata(const Napi::Value& value, Write* write) {
+  if (value.IsUndefined()) return Status::Ok();
+  if (!value.IsObject()) return ArgumentError("metadata is an object");
+  const Napi::Object object = value.As<Napi::Object>();
+  const auto first_index = ToPosition(object.Get("firstIndex"));
+  const auto previous_term = ToPosition(object.Get("previousTerm"));
+  const auto values = ToBytes(object.Get("values"));
+  if (!first_index || !previous_term || !values) {
+    return ArgumentError("metadata has firstIndex, previousTerm and values");
+  }
+  write->metadata = LogMetadata{*first_index, *previous_term, {values->begin(), values->end()}};
+  return Status::Ok();
+}
+
 // Damage that a read finds twice is no accident of the moment: the log takes no more writes.
 template <typename Result>
 StatusOr<Result> ReadTwice(Log* log, const std::function<StatusOr<Result>()>& read) {
@@ -151,6 +166,7 @@ Napi::Function LogObject::Class(Napi::Env env, std::vector<PropertyDescriptor> m
                      InstanceMethod<&LogObject::AppendPayloadsQuietly>("appendPayloadsQuietly"),
                      InstanceMethod<&LogObject::Submit>("submit"),
                      InstanceMethod<&LogObject::SubmitReset>("submitReset"),
+                     InstanceMethod<&LogObject::QueuedFrames>("queuedFrames"),
                      InstanceMethod<&LogObject::CommitThrough>("commitThrough"),
                      InstanceMethod<&LogObject::Read>("read"),
                      InstanceMethod<&LogObject::TruncatePrefix>("truncatePrefix"),
@@ -307,6 +323,8 @@ Napi::Value LogObject::Submit(const Napi::CallbackInfo& info) {
     if (!batch.ok()) return Throw(env, batch.status());
     write.frames = std::move(batch.value());
   }
+  const Status added = AddMetadata(info[6], &write);
+  if (!added.ok()) return Throw(env, added);
   return Submitted(env, handle_->log().Submit(std::move(write)));
 }
 
@@ -315,7 +333,19 @@ Napi::Value LogObject::SubmitReset(const Napi::CallbackInfo& info) {
   write.shortages_heard = handle_->completions().shortages_heard();
   write.reset_to = ToPosition(info[0]);
   if (!write.reset_to) return Throw(info.Env(), ArgumentError("submitReset(startIndex)"));
+  const Status added = AddMetadata(info[1], &write);
+  if (!added.ok()) return Throw(info.Env(), added);
   return Submitted(info.Env(), handle_->log().Submit(std::move(write)));
+}
+
+Napi::Value LogObject::QueuedFrames(const Napi::CallbackInfo& info) {
+  const Napi::Env env = info.Env();
+  const auto sequence = ToPosition(info[0]);
+  if (!sequence) return Throw(env, ArgumentError("queuedFrames(sequence)"));
+  Napi::Value copy = env.Null();
+  handle_->log().WithQueuedFrames(
+      *sequence, [&](std::span<const std::byte> frames) { copy = FromBytes(env, frames); });
+  return copy;
 }
 
 Napi::Value LogObject::Submitted(Napi::Env env, uint64_t sequence) {

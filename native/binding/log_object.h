@@ -38,6 +38,7 @@ class LogObject final : public Napi::ObjectWrap<LogObject> {
                                  uint64_t (Log::*submit)(Write write));
   Napi::Value Submit(const Napi::CallbackInfo& info);
   Napi::Value SubmitReset(const Napi::CallbackInfo& info);
+  Napi::Value QueuedFrames(const Napi::CallbackInfo& info);
   Napi::Value CommitThrough(const Napi::CallbackInfo& info);
   Napi::Value Read(const Napi::CallbackInfo& info);
   Napi::Value TruncatePrefix(const Napi::CallbackInfo& info);

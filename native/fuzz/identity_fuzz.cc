@@ -24,7 +24,8 @@ void Run(std::span<const std::byte> input) {
           identity.status().code() == StatusCode::kFormatNewer);
     return;
   }
-  HOLDS(FormatIdentity(*identity, CreatedMs(text)) == text);
+  HOLDS(FormatIdentity(*identity, CreatedMs(text)) == text ||
+        FormatIdentity(*identity, CreatedMs(text), IdentityFormat::kWithMetadata) == text);
 }
 
 std::vector<Bytes> Seeds() {

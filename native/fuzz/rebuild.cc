@@ -6,6 +6,7 @@
 #include "wal/format/format.h"
 #include "wal/format/frame.h"
 #include "wal/format/frame_reader.h"
+#include "wal/format/metadata.h"
 #include "wal/write/block_builder.h"
 
 namespace clustor::fuzz {
@@ -34,6 +35,10 @@ bool PlanOf(const BlockView& block, FrameBatch* batch, GroupPlan* plan) {
       case StateRecordType::kTruncate:
         HOLDS(!plan->truncate_from);
         plan->truncate_from = Load64(body + 1);
+        break;
+      case StateRecordType::kMetadata:
+        HOLDS(!plan->metadata);
+        plan->metadata = DecodeMetadata(frame.body);
         break;
       case StateRecordType::kSnapshotMark:
         return false;

@@ -18,6 +18,7 @@ StatusOr<FoundLog> ReadFound(Log* log) {
   const LogStats stats = log->Stats();
   FoundLog found;
   found.hard_state = log->recovery().hard_state;
+  found.metadata = log->recovery().metadata;
   found.first_index = stats.first_index;
   found.last_index = stats.last_index;
   for (uint64_t next = stats.first_index; next <= stats.last_index;) {
@@ -35,6 +36,8 @@ StatusOr<FoundLog> ReadFound(Log* log) {
 
 bool IsState(const FoundLog& found, const LogState& state) {
   if (!(found.hard_state == state.hard_state)) return false;
+  if (found.metadata != state.metadata) return false;
+  if (state.metadata && found.first_index != state.metadata->first_index) return false;
   if (state.exact_first_index && found.first_index != *state.exact_first_index) return false;
   if (found.last_index != state.frames.size()) return false;
   for (uint64_t index = found.first_index; index <= found.last_index; ++index) {

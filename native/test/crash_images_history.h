@@ -18,6 +18,7 @@ namespace clustor::test {
 // The log after a write.
 struct LogState {
   HardState hard_state;
+  std::optional<LogMetadata> metadata;
   // frames[i] is entry i + 1, as EncodeFrame made it; null before the start index of a reset.
   std::vector<const std::string*> frames;
   // Where the log must begin, in workloads that cut no prefix.
@@ -46,6 +47,7 @@ struct History {
 // A log as it was found: everything it can read.
 struct FoundLog {
   HardState hard_state;
+  std::optional<LogMetadata> metadata;
   uint64_t first_index = 1;
   uint64_t last_index = 0;
   std::vector<std::string> frames;

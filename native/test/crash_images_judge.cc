@@ -119,7 +119,7 @@ Judgement ImageJudge::JudgeLifeGoesOn(FaultEnv* image, Opened opened) const {
   }
   const StatusOr<FoundLog> found = ReadFound(again->get());
   Judgement judgement;
-  if (!found.ok() || found->frames != expected.frames ||
+  if (!found.ok() || found->frames != expected.frames || found->metadata != expected.metadata ||
       !(found->hard_state == expected.hard_state)) {
     judgement.finding = Finding::kLostAcknowledged;
     judgement.why = "what recovery settled on, or a write after it, is gone after a crash";

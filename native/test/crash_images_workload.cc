@@ -7,6 +7,7 @@
 
 #include "crash_images_disk.h"
 #include "crypto/key_ring.h"
+#include "wal/format/metadata.h"
 #include "wal/offline/rewrite.h"
 
 namespace clustor::test {
@@ -27,7 +28,8 @@ constexpr const char* kNames[kWorkloads] = {"first open",
                                             "rewrite",
                                             "a bit of all",
                                             "mixed",
-                                            "reset"};
+                                            "reset",
+                                            "metadata"};
 
 // So much of the ledger is left when the workload that switches it is looked at.
 constexpr uint64_t kLedgerBytesLeft = 8 * 2 * 192;
@@ -174,6 +176,13 @@ void CrashRun::Submit(Write write, LogState next) {
 }
 
 void CrashRun::Append(size_t count, size_t payload_bytes_max) {
+  LogState next = last_state();
+  Write write;
+  AddEntries(count, payload_bytes_max, &write, &next);
+  Submit(std::move(write), std::move(next));
+}
+
+void CrashRun::AddEntries(size_t count, size_t payload_bytes_max, Write* write, LogState* next) {
   std::vector<Entry> entries;
   for (size_t i = 0; i < count; ++i) {
     const size_t any_bytes = static_cast<size_t>(random_() % (payload_bytes_max + 1));
@@ -183,15 +192,12 @@ void CrashRun::Append(size_t count, size_t payload_bytes_max) {
     if (!uniform_ && random_() % 8 == 0) payload.append(700, '\0');
     entries.push_back({term_, static_cast<uint8_t>(random_() % 2), std::move(payload)});
   }
-  LogState next = last_state();
-  Write write;
-  write.frames = BatchOf(next.frames.size() + 1, entries);
-  const char* at = reinterpret_cast<const char*>(write.frames->bytes.data());
-  for (const uint32_t bytes : write.frames->byte_lengths) {
-    next.frames.push_back(&history_.frames.emplace_back(at, bytes));
+  write->frames = BatchOf(next->frames.size() + 1, entries);
+  const char* at = reinterpret_cast<const char*>(write->frames->bytes.data());
+  for (const uint32_t bytes : write->frames->byte_lengths) {
+    next->frames.push_back(&history_.frames.emplace_back(at, bytes));
     at += bytes;
   }
-  Submit(std::move(write), std::move(next));
 }
 
 void CrashRun::Vote() {
@@ -236,10 +242,31 @@ void CrashRun::Reset() {
   first_index_max_ = std::max(first_index_max_, start_index);
   Write write;
   write.reset_to = start_index;
+  if (next.metadata) {
+    next.metadata->first_index = start_index;
+    next.metadata->previous_term = term_;
+    write.metadata = next.metadata;
+  }
   Submit(std::move(write), std::move(next));
   if (random_() % 2 == 0) Append(2, 300);
   Commit();
   first_index_min_ = first_index_max_ = start_index;
+}
+
+void CrashRun::SaveMetadata(uint64_t first_index) {
+  LogState next = last_state();
+  const size_t bytes = random_() % 4 == 0 ? kMetadataValuesBytesMax : random_() % 200;
+  next.metadata = LogMetadata{first_index, term_, {bytes, static_cast<std::byte>(random_())}};
+  next.exact_first_index.reset();
+  first_index_max_ = std::max(first_index_max_, first_index);
+  Write write;
+  write.metadata = next.metadata;
+  if (random_() % 2 == 0) {
+    next.hard_state.term = ++term_;
+    write.hard_state = next.hard_state;
+    AddEntries(2, 300, &write, &next);
+  }
+  Submit(std::move(write), std::move(next));
 }
 
 // Not so far that the newest block is confirmed: Idle does that.
@@ -384,6 +411,13 @@ void CrashRun::RunRewrite() {
   if (Open()) Fill(2, 300);
 }
 
+void CrashRun::RunGroups() {
+  for (int i = 0; i < 6; ++i) {
+    for (int j = 0; j < 4; ++j) Append(1 + random_() % 3, 900);
+    Commit();
+  }
+}
+
 void CrashRun::RunHardStates() {
   for (int i = 0; i < 8; ++i) {
     Vote();
@@ -401,6 +435,22 @@ void CrashRun::RunResets() {
     Reset();
     if (random_() % 3 == 0) Idle();
   }
+}
+
+// The first record, exact truncations with the removal of segments, a reset, and a rewrite.
+void CrashRun::RunMetadata() {
+  Fill(random_() % 3, 300);
+  for (int i = 0; i < 3; ++i) {
+    SaveMetadata(first_index_max_);
+    Fill(4, 20'000);
+    if (random_() % 2 == 0) TruncateSuffix(true);
+    const uint64_t next_index = last_state().frames.size() + 1;
+    SaveMetadata(next_index - random_() % std::min<uint64_t>(3, next_index - first_index_max_ + 1));
+    Commit();
+    if (!log_->TruncatePrefix(first_index_max_).ok()) return;
+    if (random_() % 3 == 0) Reset();
+  }
+  if (random_() % 3 == 0) RunRewrite();
 }
 
 void CrashRun::RunWhole() {
@@ -426,10 +476,7 @@ void CrashRun::Run(Workload workload) {
       Fill(10, 1'500);
       break;
     case Workload::kGroups:
-      for (int i = 0; i < 6; ++i) {
-        for (int j = 0; j < 4; ++j) Append(1 + random_() % 3, 900);
-        Commit();
-      }
+      RunGroups();
       break;
     case Workload::kHardStates:
       RunHardStates();
@@ -471,6 +518,9 @@ void CrashRun::Run(Workload workload) {
       break;
     case Workload::kReset:
       RunResets();
+      break;
+    case Workload::kMetadata:
+      RunMetadata();
       break;
     case Workload::kWhole:
       RunWhole();

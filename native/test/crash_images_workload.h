@@ -46,8 +46,9 @@ enum class Workload : uint8_t {
   kWhole,
   kMixed,
   kReset,
+  kMetadata,
 };
-inline constexpr size_t kWorkloads = 15;
+inline constexpr size_t kWorkloads = 16;
 const char* NameOf(Workload workload);
 
 // A log at work over a FaultEnv. Before every call that changes the disk a crash point is taken.
@@ -79,10 +80,13 @@ class CrashRun {
   // Submits a write and takes the state after it down.
   void Submit(Write write, LogState next);
   void Append(size_t count, size_t payload_bytes_max);
+  void AddEntries(size_t count, size_t payload_bytes_max, Write* write, LogState* next);
   void Vote();
   void TruncateSuffix(bool replace);
   void CutPrefix();
   void Reset();
+  // Stores new values and this first index, sometimes with a vote and entries in the same write.
+  void SaveMetadata(uint64_t first_index);
   void Commit();
   // Lets the log idle, as long as it waits before it confirms its newest block.
   void Idle();
@@ -93,8 +97,10 @@ class CrashRun {
   void CrashInRecovery();
   void RunLedgerSwitch();
   void RunRewrite();
+  void RunGroups();
   void RunHardStates();
   void RunResets();
+  void RunMetadata();
   void RunWhole();
   // What the next write stands on: everything before it that was not refused.
   const LogState& last_state() const;

@@ -80,8 +80,8 @@ std::string PartOf(const std::string& name) {
 }
 
 bool SameContent(const FoundLog& a, const FoundLog& b) {
-  return a.hard_state == b.hard_state && a.first_index == b.first_index &&
-         a.last_index == b.last_index && a.frames == b.frames;
+  return a.hard_state == b.hard_state && a.metadata == b.metadata &&
+         a.first_index == b.first_index && a.last_index == b.last_index && a.frames == b.frames;
 }
 
 enum class Opening : uint8_t { kRefused, kSame, kOther };

@@ -71,6 +71,7 @@ class Log::Impl {
   void Economize(std::optional<uint64_t> kept_free_bytes) {
     committer_->Economize(kept_free_bytes);
   }
+  const WriteQueue& queue() const { return *committer_->queue(); }
   LogStats Stats() const { return committer_->Stats(); }
   Status Close() EXCLUDES(close_mutex_);
   bool Pump();
@@ -361,6 +362,11 @@ StatusOr<FrameRead> Log::Read(uint64_t first_index, uint64_t last_index, uint64_
 
 uint64_t Log::EstimateReadBytes(uint64_t entry_count, uint64_t bytes_max) const {
   return impl_->reader().EstimateBytes(entry_count, bytes_max);
+}
+
+void Log::WithQueuedFrames(uint64_t sequence,
+                           const std::function<void(std::span<const std::byte>)>& use) const {
+  impl_->queue().WithFrames(sequence, use);
 }
 
 StatusOr<EntryProof> Log::Prove(uint64_t index, std::optional<uint64_t> leaf_count) {

@@ -11,6 +11,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -77,6 +78,11 @@ class Log {
   // A guess at the bytes that a read of so many entries returns. Never waits.
   uint64_t EstimateReadBytes(uint64_t entry_count, uint64_t bytes_max) const;
 
+  // Calls `use` with the frames of a submitted write, unless it has completed. Submit waits
+  // meanwhile, and the frames are valid for that call only.
+  void WithQueuedFrames(uint64_t sequence,
+                        const std::function<void(std::span<const std::byte>)>& use) const;
+
   // Proves that the entry is part of its segment: with the leaf, path and root of the tree over the
   // entries of that segment that are live and durable at this moment. Reads the whole segment.
   // With leaf_count, the tree covers only so many of them, from the first on.
@@ -88,7 +94,8 @@ class Log {
   StatusOr<SegmentRoot> MerkleRoot(uint64_t segment_seq, std::optional<uint64_t> leaf_count = {});
 
   // Removes whole segments whose entries all lie below `before`; durable on return. Entries of a
-  // segment that is only partly below stay readable, and so do all from keep_from_segment on.
+  // segment that is only partly below stay readable, and so do all from keep_from_segment on. A log
+  // with metadata keeps the entries from its first index on, and the segment of the newest record.
   Status TruncatePrefix(uint64_t before, uint64_t keep_from_segment = UINT64_MAX);
 
   // Verifies about bytes_max bytes of what the disk holds of the durable log, at least one block,

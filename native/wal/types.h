@@ -1,6 +1,7 @@
 // The values that the parts of the log exchange with each other and with its caller.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <span>
@@ -18,6 +19,14 @@ struct HardState {
   uint64_t vote = 0;  // Replica id, 0: none.
   uint64_t commit_index = 0;
   friend bool operator==(const HardState&, const HardState&) = default;
+};
+
+// Where a log begins exactly, and the values of its owner.
+struct LogMetadata {
+  uint64_t first_index = 1;       // Entries below are gone, even where a segment still holds them.
+  uint64_t previous_term = 0;     // Of the entry before first_index; 0: unknown.
+  std::vector<std::byte> values;  // Not interpreted here.
+  friend bool operator==(const LogMetadata&, const LogMetadata&) = default;
 };
 
 // A run of neighbouring entries of one term and one kind.
@@ -53,8 +62,11 @@ struct Write {
       truncate_from;                 // Entries at and above go (truncateSuffix). Must lie above
                                      // the durable commit index and not above last index + 1.
   std::optional<FrameBatch> frames;  // First index = last index + 1 after the truncation.
+  // Replaces the log's metadata. Its first index is at most the last index + 1 after this write.
+  std::optional<LogMetadata> metadata;
   // Drops all entries and keeps the hard state; the next entry gets this index, which must lie
-  // above the commit index. Such a write has no other part.
+  // above the commit index. Such a write has no other part than metadata that begins there, which
+  // it must have if the log has any.
   std::optional<uint64_t> reset_to;
   // Completion::shortages of the newest completion that the submitter had heard of. One that is
   // on its way is about a write that this one was built on: then this one fails with it.
@@ -82,6 +94,7 @@ class CompletionSink {
 // What recovery found and did.
 struct RecoveryReport {
   HardState hard_state;
+  std::optional<LogMetadata> metadata;
   // All readable entries; first_index > last_index when none. Without LogOptions::recover_entries
   // it has no lengths.
   FrameRange entries;

@@ -78,9 +78,19 @@ export interface NativeFrameRange {
   readonly byteLengths: Uint32Array
 }
 
+/** The newest metadata record of a log (native/wal/format/metadata.h). */
+export interface NativeMetadata {
+  readonly firstIndex: number
+  /** 0: unknown. */
+  readonly previousTerm: number
+  /** Encoded by src/wal/log-values.ts. */
+  readonly values: Uint8Array
+}
+
 /** What recovery found (native/wal/log.h, RecoveryReport). */
 export interface NativeRecovery {
   readonly hardState: { readonly term: number; readonly vote: number; readonly commitIndex: number }
+  readonly metadata: NativeMetadata | null
   readonly entries: NativeFrameRange
   readonly created: boolean
   readonly provenIndex: number
@@ -144,10 +154,13 @@ export interface NativeLog {
     byteLengths: Uint32Array | null,
     firstIndex: number,
     lastTerm: number,
+    metadata?: NativeMetadata,
   ): number
   /** Submits a write that drops all entries and continues at `startIndex`.
    *  @returns its sequence number; 0 when the log was closed. */
-  submitReset(startIndex: number): number
+  submitReset(startIndex: number, metadata?: NativeMetadata): number
+  /** A copy of the frames of a submitted write; null once it has completed. */
+  queuedFrames(sequence: number): Uint8Array | null
   read(firstIndex: number, lastIndex: number, bytesMax: number): Promise<NativeFrameRead>
   truncatePrefix(before: number): Promise<void>
   /** Null ends encryption and sealing of new segments. */
@@ -200,7 +213,8 @@ export interface NativeVerifyReport {
 /** One thing in the files of a log (native/wal/offline/inspect.h, DumpItem). */
 export interface NativeDumpItem {
   /** What the item describes; numeric fields that do not apply to the type are 0. */
-  readonly type: 'segment' | 'block' | 'entry' | 'hard-state' | 'truncate' | 'ledger' | 'invalid'
+  readonly type:
+    'segment' | 'block' | 'entry' | 'hard-state' | 'truncate' | 'metadata' | 'ledger' | 'invalid'
   /** The sequence number of the item's segment; for `ledger`, the record's `segment_seq`. */
   readonly segment: number
   /** The byte offset in the segment file, or for `ledger` in the ledger file. */
@@ -209,13 +223,13 @@ export interface NativeDumpItem {
   readonly bytes: number
   /** The number of the block that it is in or refers to; for `segment`, its first block. */
   readonly block: number
-  /** For `segment`, its base index; for `block`, its first entry; for `entry`, its index. */
+  /** For `segment`, its base index; for `block`, its first entry; for `entry`, its index; for `metadata`, the log's first index. */
   readonly firstIndex: number
   /** For `block`: the last index of the log after that block. */
   readonly lastIndex: number
   /** For `block`: the number of entries in it. */
   readonly entryCount: number
-  /** The Raft term of an `entry` or `hard-state`; for `ledger`, it depends on `kind`. */
+  /** The Raft term of an `entry` or `hard-state`; for `metadata`, the previous term; for `ledger`, it depends on `kind`. */
   readonly term: number
   /** For `entry`, its index; for `hard-state`, the commit index; for `truncate`, the first index
    *  removed; for `ledger`, it depends on `kind`. */
@@ -226,7 +240,7 @@ export interface NativeDumpItem {
   readonly kind: number
   /** When a `segment` was created or a `ledger` record written, in ms since 1970. */
   readonly timestampMs: number
-  /** For `entry`: the size of its payload, without the frame. */
+  /** For `entry`: the size of its payload, without the frame; for `metadata`, that of the values. */
   readonly payloadBytes: number
   /** For `invalid`, the reason; for `segment`, its encoding, cipher and owner; otherwise empty. */
   readonly detail: string
@@ -362,7 +376,7 @@ export interface NativeAddon {
 }
 
 /** Must equal kInterfaceVersion of native/binding/addon.cc. */
-const interfaceVersion = 16
+const interfaceVersion = 17
 
 let loaded: NativeAddon | null = null
 

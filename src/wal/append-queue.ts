@@ -3,14 +3,15 @@ import type { NativeLog } from '../native/addon.js'
 import { toClustorError } from '../native/native-error.js'
 import { AppendBuffer } from './append-buffer.js'
 import { frameOverheadBytes } from './frames.js'
-import { invalid, type AppendOptions } from './log-arguments.js'
-import { checkChange, pendingChange, submitChange } from './log-change.js'
+import { indexMismatch, termDecrease, type AppendOptions } from './log-arguments.js'
+import { checkChange, submitChange } from './log-change.js'
 import { closedError, type LogDriver, type PendingWrite } from './log-driver.js'
 import type { LogSettings } from './log-settings.js'
-import type { LogChange, LogHardState, LogState } from './log-state.js'
+import type { LogChange, LogHardState, LogMetadata, LogState, WriteChange } from './log-state.js'
+import { QueuedEntries, type QueuedWrite } from './queued-entries.js'
 import { StagedWrite, type Appended, type AppendedRange } from './staged-write.js'
 import { safeFrameBytes } from './storable-payload.js'
-import { sizeRefusal } from './write-size.js'
+import { sizeRefusal, type UnframedEntry } from './write-size.js'
 
 /** The native calls of an append: those after which a thread commits, or those of a caller who commits himself. */
 type NativeAppends = Pick<NativeLog, 'append' | 'appendPayloads'>
@@ -27,6 +28,8 @@ const directPayloadBytesMin = 8 * 1024
  *  `strict` makes a write, so a block and a sync, of every append; `group` makes as few writes as groupBytesMax,
  *  groupEntriesMax and the size of a segment allow, and the committer joins writes that wait while it syncs. */
 export class AppendQueue {
+  /** The entries that were submitted and are not settled. */
+  readonly queued: QueuedEntries
   readonly #driver: LogDriver
   readonly #settings: LogSettings
   readonly #buffer = new AppendBuffer()
@@ -47,6 +50,7 @@ export class AppendQueue {
   #queuedBytes = 0
 
   constructor(driver: LogDriver, settings: LogSettings, recovered: LogState) {
+    this.queued = new QueuedEntries(driver)
     this.#driver = driver
     this.#settings = settings
     this.#durable = recovered
@@ -55,8 +59,9 @@ export class AppendQueue {
     this.#safeBytes = safeFrameBytes(settings)
     this.#joinedBytesMax = Math.min(settings.groupBytesMax, this.#safeBytes)
     driver.attach({
-      failed: (_durableIndex, error) => {
+      failed: (durableIndex, error) => {
         this.#failure ??= error
+        if (durableIndex < this.submittedIndex) this.queued.failures.begin(durableIndex + 1)(null)
         this.#rollBack()
       },
       resumed: () => {
@@ -77,6 +82,10 @@ export class AppendQueue {
 
   get hardState(): LogHardState {
     return this.#expected.hardState
+  }
+
+  get metadata(): LogMetadata | null {
+    return this.#expected.metadata
   }
 
   get queuedBytes(): number {
@@ -144,25 +153,58 @@ export class AppendQueue {
     return write.lastEntry()
   }
 
-  /** Submits a write without entries behind everything that is queued.
+  /** Submits a write of its own behind everything that is queued.
+   *  @param prepare makes the change for the log after the earlier writes.
+   *  @returns the indexes of its entries.
    *  @throws if it is refused at once; `settle` is not called then. */
-  change(change: LogChange, settle: PendingWrite['settle']): void {
+  change(prepare: (state: LogState) => LogChange, settle: PendingWrite['settle']): AppendedRange {
     const driver = this.#driver
     if (driver.closed) throw closedError()
     if (driver.shortage !== null) throw driver.shortage
     // Staged appends wait until a failure is settled, and the change must not overtake them.
     if (!driver.ready) driver.commitAll()
     this.flush()
+    const change = prepare(this.#expected)
     checkChange(change, this.#expected)
-    const sequence = submitChange(driver.native, change)
+    const { truncateFrom, entries = [] }: Omit<WriteChange, 'kind'> = change
+    const firstIndex = truncateFrom ?? this.#expected.nextIndex
+    const bytes = this.#admittedBytes(entries, firstIndex, change.metadata)
+    const { sequence, effect } = submitChange(driver.native, change, firstIndex)
     if (sequence === 0) throw closedError()
-    this.#expected.apply(change)
+    this.#expected.apply(effect)
     this.#term = this.#expected.lastTerm
-    const pending = pendingChange((error) => {
-      if (error === null) this.#durable.apply(change)
-      settle(error)
-    })
-    driver.submitted(pending, sequence)
+    this.#queuedBytes += bytes
+    const write: PendingWrite & QueuedWrite = {
+      sequence,
+      firstIndex,
+      entries: entries.length,
+      bytes,
+      settle: (error) => {
+        this.#queuedBytes -= bytes
+        this.queued.remove(write)
+        if (error === null) this.#durable.apply(effect)
+        settle(error)
+      },
+    }
+    driver.submitted(write, sequence)
+    if (write.entries > 0) this.queued.add(write)
+    return { firstIndex, lastIndex: firstIndex + write.entries - 1 }
+  }
+
+  /** @returns the frame bytes of a change's entries.
+   *  @throws ERR_TOO_LARGE; ERR_BUSY. */
+  #admittedBytes(
+    entries: readonly UnframedEntry[],
+    firstIndex: number,
+    metadata: LogMetadata | undefined,
+  ): number {
+    if (entries.length === 0) return 0
+    const bytes = entries.reduce((sum, { payload }) => sum + payload.length + frameOverheadBytes, 0)
+    const { isSealing: isSealed } = this.#driver
+    const place = { firstIndex, isSealed, valuesBytes: metadata?.values.length }
+    const refusal = sizeRefusal(this.#settings, entries, place) ?? this.#busyRefusal(bytes)
+    if (refusal !== null) throw refusal
+    return bytes
   }
 
   /** Submits what is queued, unless the log still clears up after a failure. */
@@ -195,6 +237,7 @@ export class AppendQueue {
     write.term = this.#term
     this.#expected.append(write.entries, this.#term)
     this.#driver.submitted(write, sequence)
+    this.queued.add(write)
   }
 
   /** Whether an append is submitted at once; what was collected before it then has been. */
@@ -245,6 +288,7 @@ export class AppendQueue {
 
   readonly #release = (write: StagedWrite, error: ClustorError | null): void => {
     this.#queuedBytes -= write.bytes
+    this.queued.remove(write)
     if (error === null) this.#durable.append(write.entries, write.term)
   }
 
@@ -254,14 +298,18 @@ export class AppendQueue {
     options: AppendOptions | undefined,
   ): ClustorError | null {
     if (this.#driver.closed) return closedError()
-    const { payloadBytesMax, appendQueueBytesMax } = this.#settings
-    if (bytes > payloadBytesMax || bytes > this.#safeBytes) {
+    if (bytes > this.#settings.payloadBytesMax || bytes > this.#safeBytes) {
       const term = options?.term ?? this.#term
       const entries = [payloads].flat().map((payload) => ({ payload, term, type: 0 }))
       const place = { firstIndex: this.nextIndex, isSealed: this.#driver.isSealing }
       const tooLarge = sizeRefusal(this.#settings, entries, place)
       if (tooLarge !== null) return tooLarge
     }
+    return this.#busyRefusal(bytes)
+  }
+
+  #busyRefusal(bytes: number): ClustorError | null {
+    const { appendQueueBytesMax } = this.#settings
     // One append is always taken, so that the limit may be smaller than a batch.
     if (this.#queuedBytes === 0 || this.#queuedBytes + bytes <= appendQueueBytesMax) return null
     return new ClustorError(
@@ -280,11 +328,7 @@ export class AppendQueue {
     const { nextIndex } = this
     const { expectedIndex = nextIndex, term = this.#term } = options
     if (expectedIndex !== nextIndex) return indexMismatch(expectedIndex, nextIndex)
-    if (term < this.#term) {
-      return invalid(
-        `entry ${nextIndex} cannot have term ${term} after an entry of term ${this.#term}; truncate the conflicting entries first`,
-      )
-    }
+    if (term < this.#term) return termDecrease(nextIndex, term, this.#term)
     this.#term = term
     return null
   }
@@ -344,10 +388,3 @@ const quietly = (native: NativeLog): NativeAppends => ({
   append: (...args) => native.appendQuietly(...args),
   appendPayloads: (...args) => native.appendPayloadsQuietly(...args),
 })
-
-const indexMismatch = (expectedIndex: number, nextIndex: number): ClustorError =>
-  new ClustorError(
-    'ERR_INDEX_MISMATCH',
-    `the append expects index ${expectedIndex}, but the log continues at ${nextIndex}; nothing was stored`,
-    { fields: { expectedIndex, nextIndex } },
-  )

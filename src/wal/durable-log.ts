@@ -1,3 +1,4 @@
+import { toClustorError } from '../native/native-error.js'
 import { warnUnknown } from '../options/check.js'
 import { AppendQueue } from './append-queue.js'
 import { AppendRoom } from './append-room.js'
@@ -5,6 +6,7 @@ import { frameOverheadBytes } from './frames.js'
 import { HistoryReader, type ReaderPorts, type TermEntry } from './history-reader.js'
 import { KeyRing } from './key-ring.js'
 import {
+  checkBoolean,
   checkedAppendOptions,
   checkedLeafCount,
   checkedPayload,
@@ -16,22 +18,36 @@ import {
   invalid,
   mergedHardState,
   outOfRange,
+  resetKeys,
+  truncatePrefixKeys,
   type AppendOptions,
   type ProofOptions,
   type ReadOptions,
+  type ResetOptions,
+  type TruncatePrefixOptions,
 } from './log-arguments.js'
-import { closedError, LogDriver } from './log-driver.js'
+import { closedError, LogDriver, type PendingWrite } from './log-driver.js'
 import type { LogEntry } from './log-reader.js'
 import type { LogStatus, RecoveryReport } from './log-report.js'
 import { readLogSettings, type LogSettings, type OpenLogOptions } from './log-settings.js'
-import { LogState, type LogHardState } from './log-state.js'
+import { LogState, type LogChange, type LogHardState } from './log-state.js'
 import { readStatus } from './log-status.js'
+import { decodeValues } from './log-values.js'
 import { toEntryProof, type EntryProof } from './proof.js'
+import { QueuedReader } from './queued-reader.js'
 import { toReport } from './recovered.js'
 import type { ScrubReport } from './scrubber.js'
 import type { Appended, AppendedRange } from './staged-write.js'
 import { Truncations } from './truncations.js'
 import { Waiters } from './waiters.js'
+import {
+  changeOf,
+  checkRequest,
+  prefixTruncationOf,
+  resetOf,
+  typedRequest,
+  type WriteRequest,
+} from './write-request.js'
 
 export type { Appended, AppendedRange }
 
@@ -39,7 +55,7 @@ export type { Appended, AppendedRange }
  *  recorded and synced in the durability ledger (docs/reference/wal-ledger.md).
  *
  *  Entries are numbered 1, 2, 3, … in the order of the calls, and resolve in that order. Small appends of one turn of
- *  the event loop travel in one native call. Truncations, resets and hard states take their place in the same order.
+ *  the event loop travel in one native call. Truncations, resets, hard states and values take their place in the same order.
  *  Close it: an open log holds the lock of its directory. */
 export class DurableLog {
   readonly #driver: LogDriver
@@ -61,6 +77,7 @@ export class DurableLog {
       followers: new Waiters(),
     }
     driver.wakeOnProgress(this.#readers.followers)
+    driver.wakeOnProgress(this.#appends.queued.readers)
   }
 
   /** Opens the log of a directory, or creates it, and recovers what a crash left behind.
@@ -80,7 +97,23 @@ export class DurableLog {
 
   /** The index of the oldest entry; `nextIndex` if the log is empty. It includes the effect of queued writes. */
   get firstIndex(): number {
-    return this.#pendingStarts.at(-1) ?? this.#driver.stats().firstIndex
+    const storedIndex = this.#pendingStarts.at(-1) ?? this.#driver.stats().firstIndex
+    return Math.max(storedIndex, this.#appends.metadata?.firstIndex ?? 0)
+  }
+
+  /** The term of the entry before `firstIndex`, as `reset` or an exact `truncatePrefix` has recorded it. It is 0 if the log begins at
+   *  index 1, and otherwise undefined if none was recorded. It includes the effect of queued writes. */
+  get previousTerm(): number | undefined {
+    const { firstIndex } = this
+    if (firstIndex === 1) return 0
+    const { metadata } = this.#appends
+    const isKnown = metadata?.firstIndex === firstIndex && metadata.previousTerm > 0
+    return isKnown ? metadata.previousTerm : undefined
+  }
+
+  /** Copies of the values that `write` and `reset` have stored, by name. It includes the effect of queued writes. */
+  get values(): ReadonlyMap<string, Uint8Array> {
+    return decodeValues(this.#appends.metadata?.values ?? new Uint8Array())
   }
 
   /** The index that the next append gets. It includes the effect of queued writes, and moves back if one fails. */
@@ -106,11 +139,15 @@ export class DurableLog {
    *  @param payload 0 to payloadBytesMax bytes.
    *  @throws (rejects) ERR_TOO_LARGE; ERR_BUSY when appendQueueBytesMax bytes wait already, nothing was appended;
    *  ERR_INDEX_MISMATCH when `expectedIndex` is not `nextIndex`; ERR_INVALID_ARGUMENT when `term` decreases;
-   *  ERR_DISK_FULL, nothing was appended and later appends may succeed; ERR_LOG_POISONED after a failed sync, the entry
+   *  ERR_DISK_FULL, nothing was appended and later appends may succeed; ERR_DIRECTORY_LOST when the log's files were removed or replaced;
+   *  ERR_LOG_POISONED after a failed sync, the entry
    *  may or may not be found when the log is opened again (`outcome` says which errors leave that open); ERR_CLOSED. */
   append(payload: Uint8Array, options?: AppendOptions): Promise<Appended> {
     try {
-      return this.#appends.add(checkedPayload(payload), checkedAppendOptions('append', options))
+      checkedPayload(payload)
+      const checked = checkedAppendOptions('append', options)
+      if (!hasType(checked)) return this.#appends.add(payload, checked)
+      return this.write(typedRequest([payload], checked)).then(toAppended)
     } catch (error) {
       return rejected(error)
     }
@@ -121,10 +158,14 @@ export class DurableLog {
    *  was appended before is durable first, and its promises resolve after the call returns.
    *  @throws what `append` rejects with. */
   appendSync(payload: Uint8Array, options?: AppendOptions): Appended {
-    return this.#appends.addNow(
-      checkedPayload(payload),
-      checkedAppendOptions('appendSync', options),
-    )
+    checkedPayload(payload)
+    const checked = checkedAppendOptions('appendSync', options)
+    if (!hasType(checked)) return this.#appends.addNow(payload, checked)
+    const outcome: { error: Error | null } = { error: closedError() }
+    const range = this.#submit(typedRequest([payload], checked), (error) => (outcome.error = error))
+    this.#driver.commitAll()
+    if (outcome.error !== null) throw outcome.error
+    return toAppended(range)
   }
 
   /** Appends entries as one unit: they become durable together, or none of them does. Otherwise as `append`.
@@ -132,13 +173,27 @@ export class DurableLog {
   appendBatch(payloads: readonly Uint8Array[], options?: AppendOptions): Promise<AppendedRange> {
     try {
       if (payloads.length === 0) throw invalid('a batch needs at least one payload')
-      return this.#appends.addBatch(
-        payloads.map(checkedPayload),
-        checkedAppendOptions('appendBatch', options),
-      )
+      const list = payloads.map(checkedPayload)
+      const checked = checkedAppendOptions('appendBatch', options)
+      if (hasType(checked)) return this.write(typedRequest(list, checked))
+      return this.#appends.addBatch(list, checked)
     } catch (error) {
       return rejected(error)
     }
+  }
+
+  /** Stores a truncation, entries of any terms and types, the hard state and values, or any part of these, atomically and with one
+   *  sync. Resolves when they are durable.
+   *  @returns the indexes of the entries; without any, `lastIndex` is `firstIndex - 1`.
+   *  @throws (rejects) as `append`, `truncateSuffix` and `saveHardState`; ERR_INVALID_ARGUMENT for an unknown field. */
+  write(request: WriteRequest): Promise<AppendedRange> {
+    return new Promise((resolve, reject) => {
+      checkRequest(request)
+      const range = this.#submit(request, (error) => {
+        if (error === null) resolve(range)
+        else reject(error)
+      })
+    })
   }
 
   /** Resolves when the queue has room for a payload or a batch; callers take turns. Append it before awaiting anything else.
@@ -157,40 +212,49 @@ export class DurableLog {
   }
 
   /** Stores the term, vote and commit index atomically, and resolves when they are durable. An omitted field keeps its value, except
-   *  that a new term begins without a vote.
+   *  that a new term begins without a vote. The log does not refuse a second vote in one term.
    *  @throws (rejects) ERR_INVALID_ARGUMENT when the term or the commit index decreases; ERR_INDEX_OUT_OF_RANGE for a commit index
    *  beyond the last entry; and as `append`. */
   saveHardState(state: Partial<LogHardState>): Promise<void> {
     return new Promise((resolve, reject) => {
       const hardState = mergedHardState(this.#appends.hardState, state)
-      this.#appends.change({ kind: 'hard-state', hardState }, (error) => {
+      this.#submit({ hardState }, (error) => {
         if (error === null) resolve()
         else reject(error)
       })
     })
   }
 
-  /** Walks through durable entries in order, verified, and reads one batch ahead. The entries of one reader are always a
+  /** Walks through durable entries, or with `queued` all entries, in order, verified, and reads one batch ahead. The entries of one reader are always a
    *  sequence that the log held at one moment.
-   *  @throws (while iterating) ERR_LOG_TRUNCATED when it would continue after entries that `truncateSuffix` or `reset` has dropped;
-   *  ERR_INDEX_COMPACTED below the first entry; ERR_INDEX_OUT_OF_RANGE above the last durable one; ERR_LOG_CORRUPT; ERR_ABORTED;
+   *  @throws (while iterating) ERR_LOG_TRUNCATED when it would continue after entries that a truncation, a reset or a failed write has dropped;
+   *  ERR_INDEX_COMPACTED below the first entry; ERR_INDEX_OUT_OF_RANGE for a `to` above the last one, without `follow`
+   *  (a `from` above it yields nothing); ERR_LOG_CORRUPT; ERR_ABORTED;
    *  ERR_CLOSED when the log is closed meanwhile; with `follow`, ERR_LOG_POISONED or ERR_LOG_QUARANTINED after the last entry. */
   read(options: ReadOptions = {}): AsyncGenerator<LogEntry, void, undefined> {
     checkReadOptions('read', options)
-    return new HistoryReader(this.#readers, options).entries()
+    return this.#reader(options).entries()
   }
 
   /** As `read`, but yields non-empty batches of entries with their terms, such as a leader sends to a follower. */
   readBatches(options: ReadOptions = {}): AsyncGenerator<TermEntry[], void, undefined> {
     checkReadOptions('readBatches', options)
-    return new HistoryReader(this.#readers, options).batches()
+    return this.#reader(options).batches()
   }
 
-  /** Lets go of entries below `before`. Whole segments are removed, so some of them may stay readable.
-   *  @throws (rejects) ERR_INVALID_ARGUMENT; ERR_INDEX_OUT_OF_RANGE beyond the durable entries; ERR_CLOSED; ERR_IO. */
-  async truncatePrefix({ before }: { readonly before: number }): Promise<void> {
+  /** Lets go of entries below `before`. Whole segments are removed, so without `exact` some of them may stay readable.
+   *  @throws (rejects) ERR_INVALID_ARGUMENT; ERR_INDEX_OUT_OF_RANGE beyond the durable entries, or if it is exact beyond the queued
+   *  ones; ERR_CLOSED; ERR_IO; if it is exact, as `append`. */
+  async truncatePrefix(options: TruncatePrefixOptions): Promise<void> {
+    warnUnknown('truncatePrefix', options, truncatePrefixKeys)
+    const { before, exact = false } = options
     checkIndex('before', before)
+    checkBoolean('exact', exact)
     if (this.#driver.closed) throw closedError()
+    if (exact || this.#appends.metadata !== null) {
+      await this.#truncateExactly(before)
+      return
+    }
     // Entries are durable before their appends hear of it; `stats` counts them as well.
     const { durableIndex } = this.#driver.stats()
     if (before > durableIndex + 1) throw outOfRange(before, durableIndex)
@@ -202,17 +266,27 @@ export class DurableLog {
    *  @throws (rejects) ERR_INDEX_COMPACTED; ERR_INDEX_OUT_OF_RANGE; ERR_INVALID_ARGUMENT for committed entries; ERR_CLOSED; and as `append`. */
   async truncateSuffix({ from }: { readonly from: number }): Promise<void> {
     checkIndex('from', from)
-    this.#checkRetained(from)
-    await this.#dropEntries('truncate-suffix', from)
+    await this.write({ truncateFrom: from })
   }
 
-  /** Drops all entries and continues at `startIndex`, as after installing a snapshot; resolves when that is durable. The hard state and
-   *  the keys stay. A crash leaves either the whole old log or the new one.
+  /** Drops all entries and continues at `startIndex`, as after installing a snapshot; resolves when that is durable. The hard state, the
+   *  values and the keys stay. A crash leaves either the whole old log or the new one.
    *  @throws (rejects) ERR_INVALID_ARGUMENT unless `startIndex` is above the commit index; and as `append`. */
-  async reset(options: { readonly startIndex: number }): Promise<void> {
-    warnUnknown('reset', options, ['startIndex'])
-    const { startIndex } = { ...options }
-    await this.#dropEntries('reset', checkedPositive('startIndex', startIndex))
+  reset(options: ResetOptions): Promise<void> {
+    return new Promise((resolve, reject) => {
+      warnUnknown('reset', options, resetKeys)
+      const { startIndex, ...rest } = { ...options }
+      checkedPositive('startIndex', startIndex)
+      const prepare = (state: LogState): LogChange => resetOf({ startIndex, ...rest }, state)
+      this.#appends.change(prepare, (error) => {
+        this.#pendingStarts.shift()
+        tellReaders(error)
+        if (error === null) resolve()
+        else reject(error)
+      })
+      this.#pendingStarts.push(startIndex)
+      const tellReaders = this.#readers.truncations.begin(0)
+    })
   }
 
   /** Proves that an entry is part of its segment, to a verifier that trusts the segment's root. Reads the whole segment.
@@ -291,19 +365,49 @@ export class DurableLog {
     if (index < firstIndex) throw compacted(index, firstIndex)
   }
 
-  #dropEntries(kind: 'truncate-suffix' | 'reset', nextIndex: number): Promise<void> {
-    return new Promise((resolve, reject) => {
-      this.#appends.change({ kind, nextIndex }, (error) => {
-        if (kind === 'reset') this.#pendingStarts.shift()
-        tellReaders(error)
+  #reader(options: ReadOptions): Pick<HistoryReader, 'entries' | 'batches'> {
+    return options.queued === true
+      ? new QueuedReader(this.#readers, this.#appends, options)
+      : new HistoryReader(this.#readers, options)
+  }
+
+  /** @throws if the write is refused at once; `settle` is not called then. */
+  #submit(request: WriteRequest, settle: PendingWrite['settle']): AppendedRange {
+    const { truncateFrom } = request
+    if (truncateFrom !== undefined) this.#checkRetained(truncateFrom)
+    const prepare = (state: LogState): LogChange => changeOf(request, state, () => this.firstIndex)
+    const range = this.#appends.change(prepare, (error) => {
+      tellReaders?.(error)
+      settle(error)
+    })
+    const { truncations } = this.#readers
+    const tellReaders = truncateFrom === undefined ? null : truncations.begin(truncateFrom)
+    return range
+  }
+
+  /** Records the first index, and then removes the segments below it. A later call removes those that a crash or `close` has left. */
+  async #truncateExactly(before: number): Promise<void> {
+    const { firstIndex } = this
+    if (before <= firstIndex && this.#appends.metadata === null) return
+    await new Promise<void>((resolve, reject) => {
+      const prepare = (state: LogState): LogChange => prefixTruncationOf(before, state, firstIndex)
+      this.#appends.change(prepare, (error) => {
         if (error === null) resolve()
         else reject(error)
       })
-      if (kind === 'reset') this.#pendingStarts.push(nextIndex)
-      const tellReaders = this.#readers.truncations.begin(kind === 'reset' ? 0 : nextIndex)
     })
+    try {
+      await this.#driver.ask((native) => native.truncatePrefix(before))
+    } catch (error) {
+      if (toClustorError(error).code !== 'ERR_CLOSED') throw error
+    }
   }
 }
+
+const hasType = (options?: AppendOptions): options is AppendOptions & { readonly type: number } =>
+  (options?.type ?? 0) !== 0
+
+const toAppended = ({ firstIndex }: AppendedRange): Appended => ({ index: firstIndex })
 
 const rejected = (error: unknown): Promise<never> =>
   Promise.reject(error instanceof Error ? error : new Error(String(error)))

@@ -146,25 +146,30 @@ function retainedRange(ports: ReaderPorts): { firstIndex: number; lastIndex: num
 
 function* entriesOf(batch: FrameBatch): Generator<LogEntry, void, undefined> {
   const cursor = new PayloadCursor()
-  const { firstIndex, lastIndex } = batch.range
-  for (let index: number = firstIndex; index <= lastIndex; index++) {
-    yield { index, payload: cursor.payload(batch, index - firstIndex) }
+  const { firstIndex, runs } = batch.range
+  let index: number = firstIndex
+  for (const { kind: type, count } of runs) {
+    for (const end = index + count; index < end; index++) {
+      const payload = cursor.payload(batch, index - firstIndex)
+      yield type === 0 ? { index, payload } : { index, payload, type }
+    }
   }
 }
 
-function termEntriesOf(batch: FrameBatch): TermEntry[] {
+export function termEntriesOf(batch: FrameBatch): TermEntry[] {
   const cursor = new PayloadCursor()
   const entries: TermEntry[] = []
-  for (const { term, count } of batch.range.runs) {
+  for (const { term, kind: type, count } of batch.range.runs) {
     for (let remaining = count; remaining > 0; remaining--) {
       const index = batch.range.firstIndex + entries.length
-      entries.push({ index, term, payload: cursor.payload(batch, entries.length) })
+      const payload = cursor.payload(batch, entries.length)
+      entries.push(type === 0 ? { index, term, payload } : { index, term, payload, type })
     }
   }
   return entries
 }
 
-function truncatedError(truncatedFrom: number, nextIndex: number): ClustorError {
+export function truncatedError(truncatedFrom: number, nextIndex: number): ClustorError {
   const cause = truncatedFrom === 0 ? 'reset' : `truncated from index ${truncatedFrom}`
   return new ClustorError(
     'ERR_LOG_TRUNCATED',

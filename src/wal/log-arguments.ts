@@ -8,8 +8,10 @@ import type { LogHardState } from './log-state.js'
 export interface AppendOptions {
   /** The index that the entry, or the first of a batch, must get. Otherwise nothing is stored. */
   readonly expectedIndex?: number | undefined
-  /** The term, or epoch, of the entries. It is at least that of the last entry, which is also the default; 1 in an empty log. */
+  /** The term, or epoch, of the entries. It is at least that of the last entry, which is also the default; `previousTerm` or 1 in an empty log. */
   readonly term?: number | undefined
+  /** A number from 0 to 255 that readers get with the entries. Default: 0. After any other, versions without types refuse the log. */
+  readonly type?: number | undefined
 }
 
 /** What to read; both ends are included. */
@@ -18,12 +20,38 @@ export interface ReadOptions {
   readonly from?: number | undefined
   /** Default: the last entry that is durable at the call; with `follow`, there is no end. */
   readonly to?: number | undefined
-  /** Waits for entries that are not durable yet. A waiting reader does not keep the process alive. */
+  /** Also reads the entries that are appended but not durable yet, so that a leader can send them during its own sync. A crash or a
+   *  failed write may drop them. The default of `to` is then the last appended entry. */
+  readonly queued?: boolean | undefined
+  /** Waits for further entries. A waiting reader does not keep the process alive. */
   readonly follow?: boolean | undefined
   /** The most bytes to read at once, counting 33 more for each entry. A larger entry is read alone. Default: 1 MiB. */
   readonly batchBytesMax?: number | undefined
   /** Ends the reader with ERR_ABORTED, while it waits or before its next batch. */
   readonly signal?: AbortSignal | undefined
+}
+
+/** Values to store, by name; null removes one, and the others stay. A name has 1 to 255 bytes of UTF-8. All names and values of a log
+ *  together take at most 16 KiB, counting 3 more bytes for each. */
+export type ValueChanges = Readonly<Record<string, Uint8Array | null>>
+
+/** How to restart a log. */
+export interface ResetOptions {
+  /** The index of the next entry. */
+  readonly startIndex: number
+  /** The term of the entry before it, which is the snapshot's last. Versions without `previousTerm` then refuse the log. */
+  readonly previousTerm?: number | undefined
+  /** Changes `log.values` atomically with the reset, as `write` does. */
+  readonly values?: ValueChanges | undefined
+}
+
+/** Which entries to let go. */
+export interface TruncatePrefixOptions {
+  /** The lowest index to keep. */
+  readonly before: number
+  /** Makes `before` the first index, and records `previousTerm`. Versions without this option then refuse the log. A log that has
+   *  ever stored a previous term, a value or a type always truncates exactly. */
+  readonly exact?: boolean | undefined
 }
 
 /** Which version of a segment's Merkle tree to use. */
@@ -32,8 +60,17 @@ export interface ProofOptions {
   readonly count?: number | undefined
 }
 
-const appendKeys = keysOf<AppendOptions>({ expectedIndex: 0, term: 0 })
-const readKeys = keysOf<ReadOptions>({ from: 0, to: 0, follow: 0, batchBytesMax: 0, signal: 0 })
+const appendKeys = keysOf<AppendOptions>({ expectedIndex: 0, term: 0, type: 0 })
+const readKeys = keysOf<ReadOptions>({
+  from: 0,
+  to: 0,
+  queued: 0,
+  follow: 0,
+  batchBytesMax: 0,
+  signal: 0,
+})
+export const resetKeys = keysOf<ResetOptions>({ startIndex: 0, previousTerm: 0, values: 0 })
+export const truncatePrefixKeys = keysOf<TruncatePrefixOptions>({ before: 0, exact: 0 })
 const proofKeys = keysOf<ProofOptions>({ count: 0 })
 const hardStateKeys = keysOf<LogHardState>({ term: 0, vote: 0, commitIndex: 0 })
 /** Looking up the global would cost each append as much as its copy. */
@@ -66,19 +103,30 @@ export function checkedAppendOptions(
 ): AppendOptions | undefined {
   if (options === undefined || options === null) return undefined
   warnUnknown(call, options, appendKeys)
-  const { expectedIndex, term } = options
-  if (expectedIndex === undefined && term === undefined) return undefined
+  const { expectedIndex, term, type = 0 } = options
+  if (expectedIndex === undefined && term === undefined && type === 0) return undefined
+  checkType(type)
   if (expectedIndex !== undefined) checkIndex('expectedIndex', expectedIndex)
   if (term !== undefined) checkedPositive('term', term)
-  return { expectedIndex, term }
+  return { expectedIndex, term, type }
+}
+
+export function checkType(type: number): void {
+  if (Number.isInteger(type) && type >= 0 && type <= 255) return
+  throw invalidArgument('type', type, 'an integer from 0 to 255')
+}
+
+export function checkBoolean(name: string, value: unknown): void {
+  if (typeof value !== 'boolean') throw invalidArgument(name, value, 'true or false')
 }
 
 export function checkReadOptions(call: string, options: ReadOptions): void {
   warnUnknown(call, options, readKeys)
-  const { from = 0, to = 0, follow = false, batchBytesMax = 1, signal } = options
+  const { from = 0, to = 0, queued = false, follow = false, batchBytesMax = 1, signal } = options
   checkIndex('from', from)
   checkIndex('to', to)
-  if (typeof follow !== 'boolean') throw invalidArgument('follow', follow, 'true or false')
+  checkBoolean('queued', queued)
+  checkBoolean('follow', follow)
   checkedPositive('batchBytesMax', batchBytesMax)
   checkSignal(signal)
 }
@@ -126,6 +174,18 @@ export function checkedPositive(name: string, value: unknown): number {
 
 export const invalid = (message: string): ClustorError =>
   new ClustorError('ERR_INVALID_ARGUMENT', message)
+
+export const indexMismatch = (expectedIndex: number, nextIndex: number): ClustorError =>
+  new ClustorError(
+    'ERR_INDEX_MISMATCH',
+    `the append expects index ${expectedIndex}, but the log continues at ${nextIndex}; nothing was stored`,
+    { fields: { expectedIndex, nextIndex } },
+  )
+
+export const termDecrease = (index: number, term: number, lastTerm: number): ClustorError =>
+  invalid(
+    `entry ${index} cannot have term ${term} after an entry of term ${lastTerm}; truncate the conflicting entries first`,
+  )
 
 export const compacted = (index: number, firstIndex: number): ClustorError =>
   new ClustorError('ERR_INDEX_COMPACTED', `index ${index}; the log begins at ${firstIndex}`, {

@@ -12,6 +12,8 @@ export interface LogEntry {
   readonly index: number
   /** A view into the batch that was read, whose memory the log does not reuse; keeping it keeps the batch. */
   readonly payload: Uint8Array
+  /** The `type` of its append; absent if that was 0. */
+  readonly type?: number
 }
 
 /** Reads durable frames from disk, verified. The promise rejects with the package's errors. */

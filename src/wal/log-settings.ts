@@ -131,10 +131,6 @@ export function readLogSettings(options: OpenLogOptions, source: string): LogSet
   }
 }
 
-/** The most frame bytes that one write may have: it must fit into an empty segment. */
-export const writeBytesMax = (settings: LogSettings): number =>
-  settings.segmentBytes - segmentOverheadBytes
-
 /** What only one opening needs to know. */
 export type OpenDetails = Pick<NativeLogOptions, 'recoverEntries' | 'progress' | 'keys'>
 

@@ -1,6 +1,7 @@
-import { assertNever } from '../base/invariant.js'
-import type { NativeRecovery } from '../native/addon.js'
+import type { NativeMetadata, NativeRecovery } from '../native/addon.js'
+import type { EntryRun } from '../raft/entry-range.js'
 import { toEntryRange } from './recovered.js'
+import type { UnframedEntry } from './write-size.js'
 
 /** What a replication node must remember besides its entries. All fields are 0 in a new log. */
 export interface LogHardState {
@@ -12,11 +13,31 @@ export interface LogHardState {
   readonly commitIndex: number
 }
 
-/** A write without entries. */
-export type LogChange =
-  | { readonly kind: 'hard-state'; readonly hardState: LogHardState }
-  | { readonly kind: 'truncate-suffix'; readonly nextIndex: number }
-  | { readonly kind: 'reset'; readonly nextIndex: number }
+/** Where a log begins exactly, and its values (docs/reference/wal-format.md, "Metadata"). */
+export type LogMetadata = NativeMetadata
+
+/** An atomic write of any of these parts, which take effect in this order. */
+export interface WriteChange {
+  readonly kind: 'write'
+  readonly truncateFrom?: number | undefined
+  readonly entries?: readonly UnframedEntry[] | undefined
+  readonly hardState?: LogHardState | undefined
+  readonly metadata?: LogMetadata | undefined
+}
+
+interface ResetChange {
+  readonly kind: 'reset'
+  readonly nextIndex: number
+  readonly metadata: LogMetadata | undefined
+}
+
+/** A write that is not joined with others before it is submitted. */
+export type LogChange = WriteChange | ResetChange
+
+/** What a change does to the state: it needs no payloads, which are the caller's again. */
+export type ChangeEffect =
+  | ResetChange
+  | (Omit<WriteChange, 'entries'> & { readonly runs: readonly Pick<EntryRun, 'term' | 'count'>[] })
 
 interface TermRun {
   readonly firstIndex: number
@@ -26,10 +47,11 @@ interface TermRun {
 /** The term of all entries of a program that names none. */
 const firstTerm = 1
 
-/** The end, the terms and the hard state of a log after a sequence of writes. */
+/** The end, the terms, the hard state and the metadata of a log after a sequence of writes. */
 export class LogState {
   #nextIndex: number
   #hardState: LogHardState
+  #metadata: LogMetadata | null = null
   /** In ascending order. */
   #runs: TermRun[] = []
 
@@ -38,8 +60,10 @@ export class LogState {
     this.#hardState = hardState
   }
 
-  static recovered({ entries, hardState }: NativeRecovery): LogState {
+  static recovered({ entries, hardState, metadata }: NativeRecovery): LogState {
     const state = new LogState(entries.firstIndex, hardState)
+    state.#metadata = metadata
+    state.#restartAt(entries.firstIndex)
     for (const { count, term } of toEntryRange(entries).runs) state.append(count, term)
     return state
   }
@@ -52,9 +76,23 @@ export class LogState {
     return this.#hardState
   }
 
+  /** Null while the log has never stored any. */
+  get metadata(): LogMetadata | null {
+    return this.#metadata
+  }
+
   /** The lowest term that the next entry may have. */
   get lastTerm(): number {
-    return Math.max(firstTerm, this.termAt(this.#nextIndex - 1))
+    return this.lowestTermAt(this.#nextIndex)
+  }
+
+  lowestTermAt(index: number): number {
+    return Math.max(firstTerm, this.termAt(index - 1))
+  }
+
+  /** @param firstIndex returns where a log without metadata begins. */
+  metadataOrDefault(firstIndex: () => number): LogMetadata {
+    return this.#metadata ?? { firstIndex: firstIndex(), previousTerm: 0, values: new Uint8Array() }
   }
 
   /** The term of an entry below `nextIndex`; 0 if it is unknown. */
@@ -67,27 +105,31 @@ export class LogState {
     this.#nextIndex += count
   }
 
-  apply(change: LogChange): void {
-    switch (change.kind) {
-      case 'hard-state':
-        this.#hardState = change.hardState
-        return
-      case 'truncate-suffix':
-        this.#runs = this.#runs.filter(({ firstIndex }) => firstIndex < change.nextIndex)
-        this.#nextIndex = change.nextIndex
-        return
-      case 'reset':
-        this.#runs = []
-        this.#nextIndex = change.nextIndex
-        return
-      default:
-        assertNever(change)
+  apply(effect: ChangeEffect): void {
+    this.#metadata = effect.metadata ?? this.#metadata
+    if (effect.kind === 'reset') {
+      this.#restartAt(effect.nextIndex)
+      return
     }
+    const { truncateFrom, runs, hardState = this.#hardState } = effect
+    if (truncateFrom !== undefined) {
+      this.#runs = this.#runs.filter(({ firstIndex }) => firstIndex < truncateFrom)
+      this.#nextIndex = truncateFrom
+    }
+    for (const { count, term } of runs) this.append(count, term)
+    this.#hardState = hardState
   }
 
   copy(): LogState {
     const copy = new LogState(this.#nextIndex, this.#hardState)
+    copy.#metadata = this.#metadata
     copy.#runs = [...this.#runs]
     return copy
+  }
+
+  #restartAt(nextIndex: number): void {
+    const term = this.#metadata?.firstIndex === nextIndex ? this.#metadata.previousTerm : 0
+    this.#runs = term === 0 ? [] : [{ firstIndex: nextIndex - 1, term }]
+    this.#nextIndex = nextIndex
   }
 }

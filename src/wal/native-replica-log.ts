@@ -13,25 +13,14 @@ import { closedError, LogDriver, type LogListener, type PendingWrite } from './l
 import type { KeyRing } from './key-ring.js'
 import { processHost, type LogHost } from './log-host.js'
 import type { LogStatus } from './log-report.js'
-import {
-  readLogSettings,
-  trailerBytes,
-  writeBytesMax,
-  type LogSettings,
-  type OpenLogOptions,
-} from './log-settings.js'
+import { readLogSettings, type LogSettings, type OpenLogOptions } from './log-settings.js'
 import { readStatus } from './log-status.js'
 import { toRecoveredLog } from './recovered.js'
 import type { BlankFrames, FrameBatch, LogWrite, RecoveredLog, ReplicaLog } from './replica-log.js'
 import { ReplicaReader } from './replica-reader.js'
-import { storablePayloadBytes } from './storable-payload.js'
+import { safeFrameBytes, storablePayloadBytes } from './storable-payload.js'
 
 type Done = (error: ClustorError | null) => void
-
-/** How much longer than in memory frames can be on disk, at most: base64 and the names of fields around short payloads, and
- *  leaves of 32 bytes beside frames of 33 and more. */
-const storedFactorMax = ({ encoding, merkleLeaves }: LogSettings): number =>
-  (encoding === 'json' ? 3 : 1) + (merkleLeaves ? 1 : 0)
 
 /** Opens the log of one replica. Refusals as `DurableLog.open`.
  *  @param host what it runs on: this process, unless a simulation says otherwise. */
@@ -60,9 +49,7 @@ class NativeReplicaLog implements ReplicaLog {
     this.#driver = driver
     this.#settings = settings
     this.recovered = recovered
-    this.writeBytesMax = Math.floor(
-      (writeBytesMax(settings) - trailerBytes) / storedFactorMax(settings),
-    )
+    this.writeBytesMax = safeFrameBytes(settings)
     this.#cache = new FrameCache(settings.recentFramesBytesMax)
     this.#reader = new ReplicaReader(driver, this.#cache)
     this.#lastIndex = recovered.entries.lastIndex

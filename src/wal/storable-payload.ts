@@ -16,6 +16,8 @@ export interface EntryShape {
 /** What a block with JSON or Merkle leaves needs beyond a plain one (BlockOverheadBytesMax). */
 const extraBlockBytes = 256
 const merkleLeafBytes = 32
+/** kJsonEntryBytesMax of native/wal/format/json_body.h. */
+const jsonEntryBytesMax = 96
 /** A frame's header and checksum, and a JSON entry without its values. */
 const jsonFrameBytes = 16 + '{"term":"","index":"","kind":,"payload":""}'.length
 
@@ -41,6 +43,16 @@ export function storedEntryBytes(
   if (encoding !== 'json') return frameOverheadBytes + payloadBytes + leafBytes
   const base64Bytes = Math.ceil(payloadBytes / 3) * 4
   return jsonFrameBytes + `${term}${index}${type}`.length + base64Bytes + leafBytes
+}
+
+/** What the committer sets aside for a metadata record (StoredMetadataBytesMax). */
+export function storedMetadataBytes(
+  { encoding, merkleLeaves }: StoredForm,
+  valuesBytes: number,
+): number {
+  const frameBytes = frameOverheadBytes + valuesBytes
+  const jsonBytes = encoding === 'json' ? Math.floor(frameBytes / 3) + jsonEntryBytesMax : 0
+  return frameBytes + jsonBytes + (merkleLeaves ? merkleLeafBytes : 0)
 }
 
 /** Binary frames of up to this many bytes fit into a segment, whatever their number, their position and the keys.

@@ -1,7 +1,7 @@
 /** Refuses a write that is too large before it is queued. If the committer refused it, the appends behind it would fail too. */
 import { ClustorError } from '../base/errors.js'
 import type { LogSettings } from './log-settings.js'
-import { segmentRoomBytes, storedEntryBytes } from './storable-payload.js'
+import { segmentRoomBytes, storedEntryBytes, storedMetadataBytes } from './storable-payload.js'
 
 /** An entry before it is framed. */
 export interface UnframedEntry {
@@ -14,6 +14,8 @@ interface WritePlace {
   readonly firstIndex: number
   /** Whether new segments end with a trailer. */
   readonly isSealed: boolean
+  /** The size of the log's encoded values, if the write has a metadata record. */
+  readonly valuesBytes?: number | undefined
 }
 
 /** @returns ERR_TOO_LARGE, or null if the write fits. */
@@ -24,7 +26,8 @@ export function sizeRefusal(
 ): ClustorError | null {
   const { payloadBytesMax } = settings
   let index = place.firstIndex
-  let storedBytes = 0
+  const { valuesBytes } = place
+  let storedBytes = valuesBytes === undefined ? 0 : storedMetadataBytes(settings, valuesBytes)
   for (const { payload, term, type } of entries) {
     const payloadBytes = payload.length
     if (payloadBytes > payloadBytesMax) {

@@ -1,6 +1,7 @@
 // Mixes writes that nobody awaits with readers and restarts, and compares the log with a list.
 // Each entry names the one that it was appended after, so a reader that joins two histories shows a broken link.
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import test from 'ava'
@@ -10,9 +11,12 @@ import {
   createKeyFile,
   DurableLog,
   KeyRing,
+  type LogHardState,
   type OpenLogOptions,
   type TermEntry,
+  type ValueChanges,
 } from '../../src/log.js'
+import { storablePayloadBytes } from '../../src/wal/storable-payload.js'
 import { collect } from '../support/collect.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
@@ -26,6 +30,9 @@ interface ModelEntry extends TermEntry {
 
 class Model {
   readEntryCount = 0
+  /** Whether the log has stored something that needs a metadata record. */
+  hasMetadata = false
+  readonly #usesMetadata: boolean
   readonly #random: SeededRandom
   /** Every entry that was ever appended; its position here is the start of its payload. */
   readonly #created: ModelEntry[] = []
@@ -33,9 +40,19 @@ class Model {
   readonly #truncations: number[] = []
   #entries: ModelEntry[] = []
   #firstIndex = 1
+  #previousTerm: number | undefined = 0
+  /** The entry before the first, if it was dropped with a prefix. */
+  #beforeFirst: ModelEntry | undefined
+  /** The default term of an append to an empty log. */
+  #emptyTerm = 1
+  readonly #values = new Map<string, Uint8Array>()
+  #segmentBytes = 0
+  #payloadBytesMax = 0
+  #isStrict = false
   #hardState = { term: 0, vote: 0, commitIndex: 0 }
 
-  constructor(seed: number) {
+  constructor(seed: number, { usesMetadata }: { readonly usesMetadata: boolean }) {
+    this.#usesMetadata = usesMetadata
     this.#random = new SeededRandom(seed)
   }
 
@@ -43,9 +60,35 @@ class Model {
     return this.#firstIndex + this.#entries.length
   }
 
+  get #lastTerm(): number {
+    return this.#entries.at(-1)?.term ?? this.#emptyTerm
+  }
+
+  #drawOptions(): Omit<OpenLogOptions, 'directory'> {
+    const form = {
+      segmentBytes: this.#pick([64, 128, 512]) * 1024,
+      encoding: this.#pick(['binary', 'binary', 'json'] as const),
+      merkleLeaves: this.#oneIn(3),
+    }
+    this.#segmentBytes = form.segmentBytes
+    this.#payloadBytesMax = storablePayloadBytes(form)
+    this.#isStrict = this.#oneIn(3)
+    return {
+      ...form,
+      durability: this.#isStrict ? 'strict' : 'group',
+      ledger: this.#pick(['ordered', 'overlapped', 'inline'] as const),
+      groupBytesMax: this.#pick([64, 4096]) * 1024,
+      groupEntriesMax: this.#pick([50, 16_384]),
+      groupWaitMsMax: this.#pick([0, 0, 1]),
+      blockAlignmentBytes: this.#pick([512, 4096]),
+      startSmall: this.#oneIn(2),
+      ledgerBytesMax: 64 * 1024,
+    }
+  }
+
   /** Opens the log, uses it, and closes it while writes and readers are under way. */
   async runRound(options: OpenLogOptions): Promise<void> {
-    const { log } = await DurableLog.open(options)
+    const { log } = await DurableLog.open({ ...options, ...this.#drawOptions() })
     const writes: Promise<void>[] = []
     const readers: Promise<void>[] = []
     try {
@@ -69,33 +112,87 @@ class Model {
     if (this.#oneIn(20)) return this.#reset(log)
     if (this.#oneIn(6)) return this.#truncateSuffix(log)
     if (this.#oneIn(10)) return this.#saveHardState(log)
+    if (this.#oneIn(5)) return this.#writeAtomically(log)
+    if (this.#oneIn(25)) return this.#appendBurst(log)
+    if (this.#usesMetadata && this.#oneIn(15)) return this.#truncateExactly(log)
     return this.#oneIn(10) ? this.#appendElsewhere(log) : this.#append(log)
   }
 
   async #append(log: DurableLog): Promise<void> {
     const firstIndex = this.#nextIndex
     const isPlain = this.#oneIn(3)
-    const term = (this.#entries.at(-1)?.term ?? 1) + (isPlain ? 0 : this.#between(0, 1))
-    const options = isPlain ? undefined : { expectedIndex: firstIndex, term }
+    const term = this.#lastTerm + (isPlain ? 0 : this.#between(0, 1))
+    const type = isPlain ? 0 : this.#drawType()
+    const options = isPlain ? undefined : { expectedIndex: firstIndex, term, type }
     if (this.#oneIn(2)) {
-      const payloads = Array.from({ length: this.#between(1, 6) }, () => this.#add(term, 3_000))
+      const payloads = Array.from(
+        { length: this.#between(1, 6) },
+        () => this.#add(term, 3_000, type).payload,
+      )
       assert.equal((await log.appendBatch(payloads, options)).firstIndex, firstIndex)
       return
     }
-    const payload = this.#add(term, this.#oneIn(3) ? 100_000 : 100)
+    const largeBytes = Math.min(100_000, this.#payloadBytesMax - 200)
+    const { payload } = this.#add(term, this.#oneIn(3) ? largeBytes : 100, type)
     const appended = this.#oneIn(8)
       ? log.appendSync(payload, options)
       : log.append(payload, options)
     assert.equal((await appended).index, firstIndex)
   }
 
-  #add(term: number, bytesMax: number): Buffer {
+  /** Appends more than a segment in one turn, and among it a payload that no segment holds. */
+  async #appendBurst(log: DurableLog): Promise<void> {
+    const appends: Promise<unknown>[] = []
+    const bytesMax = this.#isStrict ? this.#payloadBytesMax : this.#segmentBytes / 128
+    for (let bytes = 0; bytes < 1.2 * this.#segmentBytes;) {
+      const { index, payload } = this.#add(this.#lastTerm, bytesMax, 0)
+      appends.push(log.append(payload).then((appended) => assert.equal(appended.index, index)))
+      if (bytes === 0) {
+        const tooLarge = log.append(Buffer.alloc(this.#payloadBytesMax + 4_200))
+        appends.push(assert.rejects(tooLarge, { code: 'ERR_TOO_LARGE' }))
+      }
+      bytes += payload.length
+    }
+    await Promise.all(appends)
+  }
+
+  async #writeAtomically(log: DurableLog): Promise<void> {
+    const truncateFrom = this.#oneIn(3) ? this.#dropSuffix() : undefined
+    const firstIndex = this.#nextIndex
+    const entries = Array.from({ length: this.#between(0, 5) }, () => {
+      return this.#add(this.#lastTerm + this.#between(0, 1), 3_000, this.#drawType())
+    })
+    const hardState = this.#oneIn(2) ? this.#nextHardState() : undefined
+    const range = await log.write({ truncateFrom, entries, hardState, values: this.#drawValues() })
+    assert.deepEqual(range, { firstIndex, lastIndex: firstIndex + entries.length - 1 })
+  }
+
+  #drawType(): number {
+    if (!this.#usesMetadata || !this.#oneIn(4)) return 0
+    this.hasMetadata = true
+    return this.#between(1, 255)
+  }
+
+  #drawValues(): ValueChanges | undefined {
+    if (!this.#usesMetadata || this.#oneIn(2)) return undefined
+    this.hasMetadata = true
+    const name = this.#pick(['offset', 'members', 'größe'])
+    const value = this.#oneIn(4)
+      ? null
+      : Buffer.alloc(this.#between(0, 5_000), this.#between(0, 255))
+    if (value === null) this.#values.delete(name)
+    else this.#values.set(name, value)
+    return { [name]: value }
+  }
+
+  #add(term: number, bytesMax: number, type: number): TermEntry {
     const payload = Buffer.alloc(this.#between(4, bytesMax), this.#between(0, 255))
     payload.writeUInt32LE(this.#created.length)
-    const entry = { index: this.#nextIndex, term, payload, previous: this.#entries.at(-1) }
+    const visible = { index: this.#nextIndex, term, payload, ...(type !== 0 && { type }) }
+    const entry = { ...visible, previous: this.#entries.at(-1) ?? this.#beforeFirst }
     this.#created.push(entry)
     this.#entries.push(entry)
-    return payload
+    return visible
   }
 
   async #appendElsewhere(log: DurableLog): Promise<void> {
@@ -104,43 +201,75 @@ class Model {
   }
 
   async #truncateSuffix(log: DurableLog): Promise<void> {
-    const lowest = Math.max(this.#firstIndex + 1, this.#hardState.commitIndex + 1)
+    await log.truncateSuffix({ from: this.#dropSuffix() })
+  }
+
+  #dropSuffix(): number {
+    // A log that is emptied remembers the term before it only if that was recorded.
+    const keptCount = this.#previousTerm === undefined ? 1 : 0
+    const lowest = Math.max(this.#firstIndex + keptCount, this.#hardState.commitIndex + 1)
     const from = Math.min(this.#nextIndex, Math.max(lowest, this.#nextIndex - this.#between(0, 8)))
     this.#entries.length = from - this.#firstIndex
     this.#truncations.push(from)
-    await log.truncateSuffix({ from })
+    return from
   }
 
   async #reset(log: DurableLog): Promise<void> {
     this.#firstIndex = this.#between(this.#hardState.commitIndex + 1, this.#nextIndex + 10)
     this.#entries = []
+    this.#beforeFirst = undefined
     this.#truncations.push(0)
-    await log.reset({ startIndex: this.#firstIndex })
+    const hasTerm = this.#usesMetadata && this.#firstIndex > 1 && this.#oneIn(2)
+    const previousTerm = hasTerm ? this.#between(1, 9) : undefined
+    this.hasMetadata ||= hasTerm
+    this.#previousTerm = this.#firstIndex === 1 ? 0 : previousTerm
+    this.#emptyTerm = previousTerm ?? 1
+    await log.reset({ startIndex: this.#firstIndex, previousTerm, values: this.#drawValues() })
   }
 
   async #saveHardState(log: DurableLog): Promise<void> {
+    await log.saveHardState(this.#nextHardState())
+  }
+
+  #nextHardState(): LogHardState {
     const commitIndex = Math.max(this.#hardState.commitIndex, this.#nextIndex - 20)
     this.#hardState = { term: this.#hardState.term + 1, vote: this.#between(0, 3), commitIndex }
-    await log.saveHardState(this.#hardState)
+    return this.#hardState
   }
 
   async #truncatePrefix(log: DurableLog): Promise<void> {
     const before = Math.max(this.#firstIndex, this.#nextIndex - this.#between(1, 10))
     await log.truncatePrefix({ before })
     assert.ok(log.firstIndex >= this.#firstIndex && log.firstIndex <= before)
-    this.#entries.splice(0, log.firstIndex - this.#firstIndex)
-    this.#firstIndex = log.firstIndex
+    this.#dropPrefix(this.hasMetadata ? before : log.firstIndex)
+  }
+
+  async #truncateExactly(log: DurableLog): Promise<void> {
+    const before = this.#between(this.#firstIndex, this.#nextIndex)
+    this.hasMetadata ||= before > this.#firstIndex
+    this.#dropPrefix(before)
+    await log.truncatePrefix({ before, exact: true })
+  }
+
+  #dropPrefix(before: number): void {
+    const last = this.#entries.splice(0, before - this.#firstIndex).at(-1)
+    if (last === undefined) return
+    this.#firstIndex = before
+    this.#previousTerm = this.hasMetadata ? last.term : undefined
+    this.#emptyTerm = last.term
+    this.#beforeFirst = last
   }
 
   async #read(log: DurableLog): Promise<void> {
     const earlierTruncationCount = this.#truncations.length
     const follow = this.#oneIn(2)
+    const queued = this.#oneIn(2)
     const from = this.#between(this.#firstIndex, this.#nextIndex)
-    const batchBytesMax = this.#between(1, 5_000)
+    const batchBytesMax = this.#between(1, 20_000)
     let previous: ModelEntry | undefined
     let nextIndex = from
     try {
-      for await (const batch of log.readBatches({ from, follow, batchBytesMax })) {
+      for await (const batch of log.readBatches({ from, follow, queued, batchBytesMax })) {
         for (const found of batch) {
           const entry = this.#identify(found)
           assert.equal(entry.index, nextIndex++)
@@ -164,7 +293,7 @@ class Model {
   #identify(found: TermEntry): ModelEntry {
     const entry = this.#created[Buffer.from(found.payload).readUInt32LE()]
     assert.ok(entry !== undefined)
-    assert.deepEqual(found, { index: entry.index, term: entry.term, payload: entry.payload })
+    assert.deepEqual({ ...found, previous: null }, { ...entry, previous: null })
     return entry
   }
 
@@ -172,7 +301,10 @@ class Model {
     assert.equal(log.firstIndex, this.#firstIndex)
     assert.equal(log.nextIndex, this.#nextIndex)
     assert.deepEqual(log.hardState, this.#hardState)
-    for (const { index, term } of this.#entries) assert.equal(log.termAt(index), term)
+    assert.equal(log.previousTerm, this.#previousTerm)
+    assert.deepEqual(log.values, this.#values)
+    for (const { index, term } of this.#entries.slice(-30)) assert.equal(log.termAt(index), term)
+    assert.throws(() => log.termAt(this.#firstIndex - 1), { code: 'ERR_INDEX_COMPACTED' })
   }
 
   async #compareEntries(log: DurableLog): Promise<void> {
@@ -180,11 +312,16 @@ class Model {
     const found = (await collect(log.readBatches())).flat()
     assert.equal(found.length, this.#entries.length)
     assert.ok(found.every((entry, at) => this.#identify(entry) === this.#entries[at]))
+    assert.ok(found.every(({ index, term }) => log.termAt(index) === term))
     await log.scrub()
   }
 
   #between(min: number, max: number): number {
     return integerBetween(this.#random, min, max)
+  }
+
+  #pick<Choice>(choices: readonly Choice[]): Choice {
+    return choices[this.#between(0, choices.length - 1)] as Choice
   }
 
   #oneIn(count: number): boolean {
@@ -197,19 +334,17 @@ for (let seed = 1; seed <= seedCount; seed++) {
     const directory = temporaryDirectory(t)
     const keyFile = join(directory, 'keys.json')
     createKeyFile(keyFile)
-    const model = new Model(seed)
+    const model = new Model(seed, { usesMetadata: seed % 3 !== 0 })
 
     for (let round = 0; round < roundsPerSeed; round++) {
       await model.runRound({
         directory,
         keys: seed % 2 === 0 ? KeyRing.fromFile(keyFile) : undefined,
-        ledger: (['ordered', 'overlapped', 'inline'] as const)[seed % 3],
-        durability: round % 2 === 0 ? 'group' : 'strict',
-        segmentBytes: 128 * 1024,
-        ledgerBytesMax: 64 * 1024,
       })
     }
 
     t.true(model.readEntryCount > 0)
+    const identity: unknown = JSON.parse(readFileSync(join(directory, 'identity.json'), 'utf8'))
+    t.like(identity, { format: model.hasMetadata ? 2 : 1 })
   })
 }

@@ -195,7 +195,7 @@ test('durable bytes that rotted are refused, and nothing is changed', async (t) 
 test('a segment of a newer format is refused before anything is touched', async (t) => {
   const directory = await written(t)
   overwrite(join(directory, 'identity.json'), (text) =>
-    Buffer.from(text.toString().replace('"format": 1', '"format": 2')),
+    Buffer.from(text.toString().replace('"format": 1', '"format": 3')),
   )
 
   const { code } = await refusal(t, { directory })

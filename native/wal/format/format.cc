@@ -48,18 +48,6 @@ Status CheckSegmentHeader(const SegmentHeader& header, uint32_t crypto_block_byt
   return Status::Ok();
 }
 
-// Header and CRC around a body of body_bytes that is in its place already.
-size_t FinishFrame(std::byte* to, uint16_t flags, uint32_t body_bytes) {
-  to[0] = std::byte{kFrameVersion};
-  to[1] = std::byte{kFrameCodecBinary};
-  Store16(to + 2, flags);
-  Store32(to + 4, body_bytes);
-  Store32(to + 8, kFrameTrailerBytes);
-  const size_t covered = kFrameHeaderBytes + body_bytes;
-  Store32(to + covered, Crc32c({to, covered}));
-  return covered + kFrameTrailerBytes;
-}
-
 }  // namespace
 
 void EncodeSegmentHeader(const SegmentHeader& header, std::span<std::byte> into) {
@@ -224,20 +212,31 @@ bool IsBlockOf(const SegmentHeader& segment, const BlockHeader& header) {
          (encrypted || header.key_salt == segment.salt);
 }
 
+size_t FinishStateFrame(std::byte* to, uint32_t body_bytes) {
+  to[0] = std::byte{kFrameVersion};
+  to[1] = std::byte{kFrameCodecBinary};
+  Store16(to + 2, kFrameFlagState);
+  Store32(to + 4, body_bytes);
+  Store32(to + 8, kFrameTrailerBytes);
+  const size_t covered = kFrameHeaderBytes + body_bytes;
+  Store32(to + covered, Crc32c({to, covered}));
+  return covered + kFrameTrailerBytes;
+}
+
 size_t EncodeHardStateFrame(std::byte* to, const HardState& state) {
   std::byte* body = to + kFrameHeaderBytes;
   body[0] = static_cast<std::byte>(StateRecordType::kHardState);
   Store64(body + 1, state.term);
   Store64(body + 9, state.vote);
   Store64(body + 17, state.commit_index);
-  return FinishFrame(to, kFrameFlagState, 25);
+  return FinishStateFrame(to, 25);
 }
 
 size_t EncodeTruncateFrame(std::byte* to, uint64_t from_index) {
   std::byte* body = to + kFrameHeaderBytes;
   body[0] = static_cast<std::byte>(StateRecordType::kTruncate);
   Store64(body + 1, from_index);
-  return FinishFrame(to, kFrameFlagState, 9);
+  return FinishStateFrame(to, 9);
 }
 
 void EncodeLedgerRecord(const LedgerRecord& record, std::byte* into) {

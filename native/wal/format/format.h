@@ -5,7 +5,7 @@
 // number, previous checksum) and its checksum over header and frames all hold. Torn writes: any
 // subset of the 512-byte sectors of an unsynced block may be new, old, zero or garbage, so a block
 // is valid whole or not at all. Versions: a magic with a higher version is refused before anything
-// is changed; every change of a byte here raises kFormatVersion.
+// is changed; every change of a byte here raises kFormatVersion, or the format of identity.json.
 #pragma once
 
 #include <array>
@@ -168,7 +168,12 @@ inline constexpr uint32_t kFrameTrailerBytes = 4;
 inline constexpr uint32_t kFrameTrailerMerkleBytes = 36;
 inline constexpr size_t kEntryHeadBytes = 17;  // term, index, kind
 
-enum class StateRecordType : uint8_t { kHardState = 1, kTruncate = 2, kSnapshotMark = 3 };
+enum class StateRecordType : uint8_t {
+  kHardState = 1,
+  kTruncate = 2,
+  kSnapshotMark = 3,
+  kMetadata = 4
+};
 
 inline constexpr size_t kHardStateFrameBytes = 12 + 25 + 4;
 inline constexpr size_t kTruncateFrameBytes = 12 + 9 + 4;
@@ -178,6 +183,9 @@ static_assert(kBlockHeaderBytes + kBlockTagBytes + kBlockChecksumBytes + kHardSt
                   kTruncateFrameBytes <=
               kBlockOverheadBytesMax);
 
+// Writes header and CRC around a state record's body, which is in its place already. Returns the
+// frame's bytes.
+size_t FinishStateFrame(std::byte* to, uint32_t body_bytes);
 // Each writes its frame at `to` and returns the frame's bytes.
 size_t EncodeHardStateFrame(std::byte* to, const HardState& state);
 size_t EncodeTruncateFrame(std::byte* to, uint64_t from_index);

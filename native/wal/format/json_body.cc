@@ -8,6 +8,7 @@
 #include "base/coding.h"
 #include "wal/format/format.h"
 #include "wal/format/frame.h"
+#include "wal/format/metadata.h"
 
 namespace clustor {
 
@@ -22,12 +23,19 @@ constexpr std::string_view kHardStateText = R"({"record":"hard-state","term":")"
 constexpr std::string_view kVoteText = R"(","vote":")";
 constexpr std::string_view kCommitText = R"(","commit":")";
 constexpr std::string_view kTruncateText = R"({"record":"truncate-suffix","from":")";
+constexpr std::string_view kMetadataText = R"({"record":"metadata","first":")";
+constexpr std::string_view kPreviousTermText = R"(","previous-term":")";
+constexpr std::string_view kValuesText = R"(","values":")";
 
 constexpr size_t kEntryTextBytes =
     kTermText.size() + kIndexText.size() + kKindText.size() + kPayloadText.size() + kEndText.size();
 constexpr size_t kDigitsMax = 20;  // Of 2^64 - 1.
 static_assert(kEntryTextBytes + 2 * 16 + 3 + 4 <= kJsonEntryBytesMax);
 static_assert(kEntryTextBytes + 3 >= kEntryHeadBytes, "a text is longer than its binary body");
+// So StoredBytesMax may count a metadata record as one entry.
+static_assert(kMetadataText.size() + kPreviousTermText.size() + kValuesText.size() +
+                  kEndText.size() + 2 * 16 + 4 <=
+              kJsonEntryBytesMax + kMetadataHeadBytes);
 
 constexpr std::string_view kBase64Digits =
     "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
@@ -178,6 +186,21 @@ bool DecodeBase64(std::span<const std::byte> text, std::byte* to, size_t* bytes)
   return of_last != 0;
 }
 
+bool DecodeJsonMetadata(std::span<const std::byte> text, LogMetadata* metadata) {
+  TextReader reader(text);
+  if (!reader.Text(kMetadataText) || !reader.Decimal(&metadata->first_index) ||
+      !reader.Text(kPreviousTermText) || !reader.Decimal(&metadata->previous_term) ||
+      !reader.Text(kValuesText) || reader.left() < kEndText.size()) {
+    return false;
+  }
+  const std::span<const std::byte> base64 = reader.AllBut(kEndText.size());
+  metadata->values.resize(base64.size());
+  size_t bytes;
+  if (!DecodeBase64(base64, metadata->values.data(), &bytes)) return false;
+  metadata->values.resize(bytes);
+  return reader.Text(kEndText);
+}
+
 }  // namespace
 
 uint64_t JsonEntryBytes(uint64_t term, uint64_t index, uint8_t kind, uint64_t payload_bytes) {
@@ -207,6 +230,13 @@ size_t EncodeJsonState(std::byte* to, std::span<const std::byte> body) {
     text.Decimal(Load64(body.data() + 9));
     text.Text(kCommitText);
     text.Decimal(Load64(body.data() + 17));
+  } else if (IsMetadataBody(body)) {
+    text.Text(kMetadataText);
+    text.Decimal(Load64(body.data() + 1));
+    text.Text(kPreviousTermText);
+    text.Decimal(Load64(body.data() + 9));
+    text.Text(kValuesText);
+    text.Base64(body.subspan(kMetadataHeadBytes));
   } else {
     text.Text(kTruncateText);
     text.Decimal(Load64(body.data() + 1));
@@ -251,6 +281,11 @@ const char* DecodeJsonState(std::span<const std::byte> text, std::byte* to, size
   if (truncation.Text(kTruncateText) && truncation.Decimal(&from) && truncation.Text(kEndText) &&
       truncation.left() == 0) {
     *frame_bytes = EncodeTruncateFrame(to, from);
+    return nullptr;
+  }
+  LogMetadata metadata;
+  if (DecodeJsonMetadata(text, &metadata)) {
+    *frame_bytes = EncodeMetadataFrame(to, metadata);
     return nullptr;
   }
   return "the text of a state record is not in its canonical form";

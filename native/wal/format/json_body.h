@@ -17,7 +17,7 @@ inline constexpr uint64_t kJsonEntryBytesMax = 96;
 uint64_t JsonEntryBytes(uint64_t term, uint64_t index, uint8_t kind, uint64_t payload_bytes);
 
 // Each writes the text of a binary body at `to` and returns its bytes. REQUIRES: the body is that
-// of an entry, or of a hard state or a truncation.
+// of an entry, or of a hard state, a truncation or metadata.
 size_t EncodeJsonEntry(std::byte* to, std::span<const std::byte> body);
 size_t EncodeJsonState(std::byte* to, std::span<const std::byte> body);
 

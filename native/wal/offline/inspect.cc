@@ -5,6 +5,7 @@
 
 #include "base/coding.h"
 #include "wal/format/frame_reader.h"
+#include "wal/format/metadata.h"
 #include "wal/read/block_reader.h"
 #include "wal/recover/recovery.h"
 #include "wal/recover/rewrite_flip.h"
@@ -261,6 +262,11 @@ std::optional<DumpItem> DumpIterator::Impl::NextFrame() {
     item.first_index = frame.index();
     item.kind = frame.kind();
     item.payload_bytes = frame.payload().size();
+  } else if (const std::optional<LogMetadata> metadata = DecodeMetadata(frame.body)) {
+    item.type = DumpItem::Type::kMetadata;
+    item.first_index = metadata->first_index;
+    item.term = metadata->previous_term;
+    item.payload_bytes = metadata->values.size();
   } else if (frame.body.size() == 25) {
     item.type = DumpItem::Type::kHardState;
     item.term = Load64(body + 1);

@@ -34,21 +34,31 @@ StatusOr<VerifyReport> VerifyDirectory(Env* env, const std::string& directory,
 
 // One thing found in the files, in file order: all segments by segment_seq, then the ledger.
 struct DumpItem {
-  enum class Type : uint8_t { kSegment, kBlock, kEntry, kHardState, kTruncate, kLedger, kInvalid };
+  enum class Type : uint8_t {
+    kSegment,
+    kBlock,
+    kEntry,
+    kHardState,
+    kTruncate,
+    kMetadata,
+    kLedger,
+    kInvalid
+  };
   Type type = Type::kInvalid;
   uint64_t segment = 0;  // segment_seq.
   uint64_t offset = 0;   // In its file; for a record inside a block: of the frame.
   uint64_t bytes = 0;    // Of the item, padding included for blocks.
   uint64_t block = 0;    // Block number, for blocks, their records and block proofs of the ledger.
-  uint64_t first_index = 0;   // kSegment: base index; kBlock: first entry; kEntry: its index.
+  uint64_t first_index = 0;   // kSegment: base index; kBlock: first entry; kEntry: its index;
+                              // kMetadata: that of the log.
   uint64_t last_index = 0;    // kBlock: last index of the log after it.
   uint64_t entry_count = 0;   // kBlock.
-  uint64_t term = 0;          // kEntry, kHardState, kLedger.
+  uint64_t term = 0;          // kEntry, kHardState, kLedger; kMetadata: before first_index.
   uint64_t index = 0;         // kEntry: index; kTruncate: from; kHardState: commit; kLedger: index.
   uint64_t vote = 0;          // kHardState.
   uint8_t kind = 0;           // kEntry: entry kind; kLedger: io_mode.
   uint64_t timestamp_ms = 0;  // kLedger.
-  uint64_t payload_bytes = 0;  // kEntry.
+  uint64_t payload_bytes = 0;  // kEntry; kMetadata: of its values.
   std::string detail;          // kInvalid: why; kSegment: encoding, cipher, partition.
 };
 

@@ -6,6 +6,7 @@
 
 #include "base/coding.h"
 #include "wal/format/frame_reader.h"
+#include "wal/format/metadata.h"
 
 namespace clustor {
 
@@ -21,7 +22,8 @@ const char* ReadState(const FrameView& frame, Write* write) {
     write->truncate_from = Load64(body + 1);
     return nullptr;
   }
-  return "a state record has an unknown form";
+  write->metadata = DecodeMetadata(frame.body);
+  return write->metadata ? nullptr : "a state record has an unknown form";
 }
 
 }  // namespace

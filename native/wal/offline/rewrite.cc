@@ -255,10 +255,10 @@ Status Rewriter::CheckCopy() {
   const ReplayedLog& log = there->log;
   if (there->end.block != scan_.end.block || there->ledger->proven_block != scan_.end.block ||
       log.first_index != old.first_index || log.last_index != old.last_index ||
-      log.hard_state != old.hard_state || log.runs != old.runs) {
+      log.hard_state != old.hard_state || log.metadata != old.metadata || log.runs != old.runs) {
     return Status(StatusCode::kInternal, "the rewritten log is not the old one; it was dropped");
   }
-  report_ = {old.first_index,
+  report_ = {old.FirstVisibleIndex(),
              old.last_index,
              there->blocks,
              scan_.segments.size(),

@@ -355,10 +355,11 @@ Status Salvager::Finish() {
   const StatusOr<DirectoryScan> there = ScanDirectory(env_, to_, report_.identity, options);
   if (!there.ok()) return there.status();
   RETURN_IF_ERROR(there->verdict);
-  if (there->log.first_index != log_.first_index || there->log.last_index != log_.last_index) {
+  if (there->log.first_index != log_.first_index || there->log.last_index != log_.last_index ||
+      there->log.metadata != log_.metadata) {
     return Status(StatusCode::kInternal, "the new log does not hold what was written into it");
   }
-  report_.first_index = log_.first_index;
+  report_.first_index = log_.FirstVisibleIndex();
   report_.last_index = log_.last_index;
   report_.hard_state = log_.hard_state.value_or(HardState());
   return Status::Ok();

@@ -60,7 +60,8 @@ StatusOr<CommitterStart> Recovery::Run() {
   for (size_t i = 0; i + 1 < scan_->segments.size(); ++i) {
     parts_.indexer->Add(scan_->segments[i].segment_seq);
   }
-  parts_.catalog->Reset(std::move(scan_->segments), scan_->log.first_index, scan_->log.last_index);
+  parts_.catalog->Reset(std::move(scan_->segments), scan_->log.FirstVisibleIndex(),
+                        scan_->log.last_index);
   return Start();
 }
 
@@ -219,10 +220,25 @@ CommitterStart Recovery::Start() {
     start.end.terms.Append(index, run.term);
     index += run.count;
   }
+  start.end.metadata = scan_->log.metadata;
+  start.end.metadata_segment = scan_->log.metadata_segment;
   start.chain = scan_->end;
   start.end_segment = scan_->end_position.segment_seq;
   start.next_counter = scan_->tail_next_counter;
   return start;
+}
+
+void DropEntriesBelow(uint64_t index, FrameRange* range) {
+  uint64_t count = index - range->first_index;
+  range->first_index = index;
+  std::vector<uint32_t>& lengths = range->byte_lengths;
+  if (!lengths.empty()) {
+    lengths.erase(lengths.begin(), lengths.begin() + static_cast<std::ptrdiff_t>(count));
+  }
+  auto run = range->runs.begin();
+  for (; run != range->runs.end() && run->count <= count; ++run) count -= run->count;
+  if (run != range->runs.end()) run->count -= count;
+  range->runs.erase(range->runs.begin(), run);
 }
 
 }  // namespace
@@ -238,6 +254,8 @@ void FillReport(DirectoryScan* scan, RecoveryReport* report) {
   report->entries.last_index = scan->log.last_index;
   report->entries.runs = std::move(scan->log.runs);
   if (scan->log.keep_lengths) report->entries.byte_lengths = std::move(scan->log.byte_lengths);
+  DropEntriesBelow(scan->log.FirstVisibleIndex(), &report->entries);
+  report->metadata = scan->log.metadata;
   if (!scan->segments.empty()) {
     report->segments = scan->segments.size();
     report->tail_segment = scan->tail_header.segment_seq;

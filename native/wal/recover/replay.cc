@@ -1,7 +1,10 @@
 #include "wal/recover/replay.h"
 
+#include <algorithm>
+
 #include "base/coding.h"
 #include "wal/format/frame_reader.h"
+#include "wal/format/metadata.h"
 
 namespace clustor {
 
@@ -11,13 +14,24 @@ namespace {
 struct Seen {
   bool hard_state = false;
   bool truncation = false;
+  bool metadata = false;
   uint64_t entries = 0;
 };
 
-const char* ApplyState(const FrameView& frame, Seen* seen, ReplayedLog* log) {
+const char* ApplyMetadata(const FrameView& frame, const BlockHeader& header, ReplayedLog* log) {
+  std::optional<LogMetadata> metadata = DecodeMetadata(frame.body);
+  if (!metadata || !IsPossible(*metadata, header.last_index)) return "the metadata is impossible";
+  log->metadata = std::move(metadata);
+  log->metadata_segment = header.segment_seq;
+  return nullptr;
+}
+
+const char* ApplyState(const FrameView& frame, const BlockHeader& header, Seen* seen,
+                       ReplayedLog* log) {
   const std::span<const std::byte> body = frame.body;
   if (body.empty()) return "a state record is empty";
   if (seen->entries > 0) return "a state record stands behind entries";
+  if (seen->metadata) return "a state record stands behind the metadata";
   switch (static_cast<StateRecordType>(body[0])) {
     case StateRecordType::kHardState:
       if (body.size() != 25) return "a hard state has a wrong length";
@@ -35,6 +49,9 @@ const char* ApplyState(const FrameView& frame, Seen* seen, ReplayedLog* log) {
       log->Truncate(from);
       return nullptr;
     }
+    case StateRecordType::kMetadata:
+      seen->metadata = true;
+      return ApplyMetadata(frame, header, log);
     case StateRecordType::kSnapshotMark:
       return body.size() == 17 ? nullptr : "a snapshot mark has a wrong length";
   }
@@ -54,6 +71,10 @@ const char* ApplyEntry(const FrameView& frame, const BlockView& block, ReplayedL
 }
 
 }  // namespace
+
+uint64_t ReplayedLog::FirstVisibleIndex() const {
+  return metadata ? std::clamp(metadata->first_index, first_index, last_index + 1) : first_index;
+}
 
 uint64_t ReplayedLog::TermAt(uint64_t index) const {
   if (index < first_index || index > last_index) return 0;
@@ -98,7 +119,8 @@ const char* ReplayBlock(const BlockView& block, ReplayedLog* log) {
     FrameView frame;
     const char* why = reader.Next(&frame);
     if (why == nullptr) {
-      why = frame.is_state() ? ApplyState(frame, &seen, log) : ApplyEntry(frame, block, log);
+      why =
+          frame.is_state() ? ApplyState(frame, header, &seen, log) : ApplyEntry(frame, block, log);
     }
     if (why != nullptr) return why;
     if (!frame.is_state() && seen.entries++ == 0) first_index = frame.index();
@@ -117,6 +139,10 @@ const char* ReplayBlock(const BlockView& block, ReplayedLog* log) {
 
 const Junction* ReplaySegment(const ReplayedLog& segment, ReplayedLog* log) {
   if (segment.hard_state) log->hard_state = segment.hard_state;
+  if (segment.metadata) {
+    log->metadata = segment.metadata;
+    log->metadata_segment = segment.metadata_segment;
+  }
   for (const Junction& junction : segment.junctions) {
     log->Truncate(junction.index);
     if (junction.term < log->last_term()) return &junction;

@@ -22,8 +22,10 @@ struct Junction {
 
 struct ReplayedLog {
   std::optional<HardState> hard_state;  // Nothing before the first one.
-  uint64_t first_index = 1;
-  uint64_t last_index = 0;  // first_index - 1 when there is no entry.
+  std::optional<LogMetadata> metadata;
+  uint64_t metadata_segment = 0;  // That holds the newest metadata record.
+  uint64_t first_index = 1;       // Of the entries that the segments hold.
+  uint64_t last_index = 0;        // first_index - 1 when there is no entry.
   std::vector<EntryRun> runs;
   bool keep_lengths = true;
   std::vector<uint32_t> byte_lengths;  // Empty when they are not kept.
@@ -31,6 +33,8 @@ struct ReplayedLog {
 
   // Term of the last entry, 0 when none is there.
   uint64_t last_term() const { return runs.empty() ? 0 : runs.back().term; }
+  // Where the log begins for its readers.
+  uint64_t FirstVisibleIndex() const;
   // Term of the entry at index, 0 when it is not there.
   uint64_t TermAt(uint64_t index) const;
   // Removes the entries at and above from. REQUIRES: from <= last_index + 1.

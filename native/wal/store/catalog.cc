@@ -70,6 +70,11 @@ void Catalog::AddBlock(const BlockSpan& block, uint64_t last_index,
   last_index_ = last_index;
 }
 
+void Catalog::HideBelow(uint64_t index) {
+  const MutexLock lock(&mutex_);
+  first_index_ = std::max(first_index_, index);
+}
+
 void Catalog::TruncateSuffix(uint64_t from) {
   const MutexLock lock(&mutex_);
   for (SegmentSpans& segment : segments_) {
@@ -100,7 +105,7 @@ std::vector<uint64_t> Catalog::RemovableSegments(uint64_t before, uint64_t keep_
 
 uint64_t Catalog::RemoveOldest(size_t count) {
   const MutexLock lock(&mutex_);
-  first_index_ = FirstIndexFrom(count);
+  first_index_ = std::max(first_index_, FirstIndexFrom(count));
   segments_.erase(segments_.begin(), segments_.begin() + static_cast<std::ptrdiff_t>(count));
   return first_index_;
 }

@@ -82,6 +82,8 @@ class Catalog {
   // truncation comes first).
   void AddBlock(const BlockSpan& block, uint64_t last_index, std::span<const BlockChunk> chunks)
       EXCLUDES(mutex_);
+  // Entries below this index are gone, although their segment stays.
+  void HideBelow(uint64_t index) EXCLUDES(mutex_);
   // Entries at and above from are gone.
   void TruncateSuffix(uint64_t from) EXCLUDES(mutex_);
 

@@ -1,6 +1,7 @@
 #include "wal/store/identity.h"
 
 #include <optional>
+#include <utility>
 #include <vector>
 
 #include "base/coding.h"
@@ -11,7 +12,7 @@ namespace clustor {
 
 namespace {
 
-constexpr uint64_t kIdentityFormat = 1;
+constexpr auto kIdentityFormatMax = static_cast<uint64_t>(IdentityFormat::kWithMetadata);
 // Two names of 255 bytes, each byte escaped to six, and the rest.
 constexpr size_t kIdentityBytesMax = 8192;
 
@@ -89,25 +90,21 @@ std::string Describe(const LogIdentity& identity) {
                                     : ", incarnation " + std::to_string(identity.incarnation));
 }
 
-}  // namespace
+struct IdentityFile {
+  LogIdentity identity;
+  uint64_t created_ms = 0;
+  IdentityFormat format = IdentityFormat::kPlain;
+};
 
-std::string FormatIdentity(const LogIdentity& identity, uint64_t created_ms) {
-  return "{\n  \"format\": " + std::to_string(kIdentityFormat) +
-         ",\n  \"cluster\": " + QuoteJson(identity.cluster) +
-         ",\n  \"partition\": " + QuoteJson(identity.partition) + ",\n  \"replica\": \"" +
-         std::to_string(identity.replica) + "\",\n  \"incarnation\": \"" +
-         std::to_string(identity.incarnation) + "\",\n  \"createdMs\": \"" +
-         std::to_string(created_ms) + "\"\n}\n";
-}
-
-StatusOr<LogIdentity> ParseIdentity(std::string_view text) {
+StatusOr<IdentityFile> ParseIdentityFile(std::string_view text) {
   LogIdentity identity;
   Cursor cursor(text);
   cursor.Expect("{\n  \"format\": ");
   const uint64_t format = cursor.Number();
-  if (cursor.ok() && format > kIdentityFormat) {
-    return Status(StatusCode::kFormatNewer,
-                  "identity.json has format " + std::to_string(format) + ", this version reads 1");
+  if (cursor.ok() && format > kIdentityFormatMax) {
+    return Status(StatusCode::kFormatNewer, "identity.json has format " + std::to_string(format) +
+                                                ", this version reads up to " +
+                                                std::to_string(kIdentityFormatMax));
   }
   cursor.Expect(",\n  \"cluster\": ");
   identity.cluster = cursor.String();
@@ -120,29 +117,65 @@ StatusOr<LogIdentity> ParseIdentity(std::string_view text) {
   cursor.Expect(",\n  \"createdMs\": ");
   const uint64_t created_ms = cursor.QuotedNumber();
   cursor.Expect("\n}\n");
+  const IdentityFormat known =
+      format == kIdentityFormatMax ? IdentityFormat::kWithMetadata : IdentityFormat::kPlain;
   // Whatever is accepted is what would be written, so no byte of the file is left unchecked.
-  if (!cursor.AtEnd() || FormatIdentity(identity, created_ms) != text) {
+  if (!cursor.AtEnd() || FormatIdentity(identity, created_ms, known) != text) {
     return Status(StatusCode::kLogCorrupt, "identity.json does not have its fixed form");
   }
-  return identity;
+  return IdentityFile{std::move(identity), created_ms, known};
 }
 
-StatusOr<LogIdentity> ReadIdentity(Env* env, const LogPaths& paths) {
+StatusOr<IdentityFile> ReadIdentityFile(Env* env, const LogPaths& paths) {
   StatusOr<std::unique_ptr<File>> file = env->OpenFile(paths.Identity(), OpenMode::kReadOnly);
   if (!file.ok()) return file.status();
   std::vector<std::byte> bytes(kIdentityBytesMax);
   const StatusOr<size_t> got = (*file)->ReadAt(0, bytes);
   if (!got.ok()) return got.status();
-  StatusOr<LogIdentity> identity =
-      ParseIdentity({reinterpret_cast<const char*>(bytes.data()), *got});
+  StatusOr<IdentityFile> identity =
+      ParseIdentityFile({reinterpret_cast<const char*>(bytes.data()), *got});
   if (identity.ok()) return identity;
   Status failure = identity.status();
   failure.mutable_details().path = paths.Identity();
   return failure;
 }
 
+}  // namespace
+
+std::string FormatIdentity(const LogIdentity& identity, uint64_t created_ms,
+                           IdentityFormat format) {
+  return "{\n  \"format\": " + std::to_string(static_cast<int>(format)) +
+         ",\n  \"cluster\": " + QuoteJson(identity.cluster) +
+         ",\n  \"partition\": " + QuoteJson(identity.partition) + ",\n  \"replica\": \"" +
+         std::to_string(identity.replica) + "\",\n  \"incarnation\": \"" +
+         std::to_string(identity.incarnation) + "\",\n  \"createdMs\": \"" +
+         std::to_string(created_ms) + "\"\n}\n";
+}
+
+StatusOr<LogIdentity> ParseIdentity(std::string_view text) {
+  const StatusOr<IdentityFile> file = ParseIdentityFile(text);
+  if (!file.ok()) return file.status();
+  return file->identity;
+}
+
+StatusOr<LogIdentity> ReadIdentity(Env* env, const LogPaths& paths) {
+  const StatusOr<IdentityFile> file = ReadIdentityFile(env, paths);
+  if (!file.ok()) return file.status();
+  return file->identity;
+}
+
 Status WriteIdentity(Env* env, const LogPaths& paths, const LogIdentity& identity) {
   const std::string text = FormatIdentity(identity, env->WallClockMs());
+  return ReplaceFile(env, paths.directory, paths.IdentityNext(), paths.Identity(), text);
+}
+
+Status AllowMetadata(Env* env, const LogPaths& paths) {
+  const StatusOr<IdentityFile> file = ReadIdentityFile(env, paths);
+  if (!file.ok()) return file.status();
+  // An earlier attempt may have ended between its rename and its sync.
+  if (file->format == IdentityFormat::kWithMetadata) return env->SyncDirectory(paths.directory);
+  const std::string text =
+      FormatIdentity(file->identity, file->created_ms, IdentityFormat::kWithMetadata);
   return ReplaceFile(env, paths.directory, paths.IdentityNext(), paths.Identity(), text);
 }
 

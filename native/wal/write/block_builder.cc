@@ -4,6 +4,7 @@
 #include <array>
 #include <cstdlib>
 #include <cstring>
+#include <vector>
 
 #include "base/coding.h"
 #include "base/crc32c.h"
@@ -21,13 +22,14 @@ constexpr uint64_t kBufferAlignment = 4096;
 // of a write.
 constexpr uint64_t kLeftInPlaceBytesMin = 16 << 10;
 
-// Hard state and truncation as in the plan, then its batches, those below in_place_bytes_min copied
+// The state records of the plan, then its batches, those below in_place_bytes_min copied
 // to `at`. Returns the end of what was written there.
 std::byte* PutFrames(const GroupPlan& plan, uint64_t in_place_bytes_min, std::byte* at,
                      Pieces* frames) {
   const std::byte* run = at;
   if (plan.hard_state) at += EncodeHardStateFrame(at, *plan.hard_state);
   if (plan.truncate_from) at += EncodeTruncateFrame(at, *plan.truncate_from);
+  if (plan.metadata) at += EncodeMetadataFrame(at, *plan.metadata);
   for (const FrameBatch* batch : plan.batches) {
     const std::span<const std::byte> bytes = batch->bytes.span();
     if (bytes.size() < in_place_bytes_min) {
@@ -68,7 +70,8 @@ uint64_t BlockBuilder::BytesMax(const GroupPlan& plan, uint32_t alignment, Store
   const uint64_t stored_bytes = form == plan.form
                                     ? plan.stored_bytes
                                     : StoredBytesMax(form, plan.frame_bytes, plan.entry_count);
-  return AlignUp(stored_bytes + BlockOverheadBytesMax(form), alignment);
+  const uint64_t metadata_bytes = StoredMetadataBytesMax(form, plan.metadata);
+  return AlignUp(stored_bytes + metadata_bytes + BlockOverheadBytesMax(form), alignment);
 }
 
 std::byte* BlockBuilder::Reserve(uint64_t bytes) {
@@ -95,6 +98,10 @@ StatusOr<std::byte*> BlockBuilder::PutStoredFrames(const GroupPlan& plan, Stored
   if (plan.hard_state) put({state.data(), EncodeHardStateFrame(state.data(), *plan.hard_state)});
   if (plan.truncate_from) {
     put({state.data(), EncodeTruncateFrame(state.data(), *plan.truncate_from)});
+  }
+  if (plan.metadata) {
+    std::vector<std::byte> frame(MetadataFrameBytes(*plan.metadata));
+    put({frame.data(), EncodeMetadataFrame(frame.data(), *plan.metadata)});
   }
   for (const FrameBatch* batch : plan.batches) {
     const std::byte* frame = batch->bytes.data();

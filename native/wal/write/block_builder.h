@@ -53,7 +53,7 @@ class BlockBuilder {
   // Bytes the block of this plan takes at most in such a segment, with padding.
   static uint64_t BytesMax(const GroupPlan& plan, uint32_t alignment, StoredForm form);
 
-  // Hard state and truncation as in the plan, then its batches; encrypted, unless sealer is null.
+  // The state records of the plan, then its batches; encrypted, unless sealer is null.
   // Large batches that are stored as they are stay where they are. REQUIRES: the plan fits a
   // segment. Errors: of the sealer; kCryptoUnavailable and kOutOfMemory when leaves cannot be made.
   StatusOr<BuiltBlock> Build(const GroupPlan& plan, const BlockPlace& place, BlockSealer* sealer);

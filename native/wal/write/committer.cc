@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "wal/store/identity.h"
+
 namespace clustor {
 
 namespace {
@@ -26,8 +28,8 @@ constexpr uint64_t kTailReserveBytesMax = 64 << 10;
 
 }  // namespace
 
-Committer::Committer(DirectoryGuard* env, LogPaths paths, const LogOptions& options, SegmentHeader pattern,
-                     DurableWriter::Threads threads, CompletionSink* sink)
+Committer::Committer(DirectoryGuard* env, LogPaths paths, const LogOptions& options,
+                     SegmentHeader pattern, DurableWriter::Threads threads, CompletionSink* sink)
     : env_(env),
       paths_(paths),
       group_limits_{options.group_bytes_max, options.group_writes_max},
@@ -90,6 +92,7 @@ bool Committer::Step() {
     sink_->OnComplete(std::move(*completion));
     completed_through_.store(through, std::memory_order_release);
   }
+  queue_.ReleaseTaken();
   const MutexLock lock(&commit_mutex_);
   AddToSeal();
   return !queue_.IsEmpty();
@@ -160,6 +163,7 @@ Proof Committer::ProofOf(const GroupPlan& plan) const {
 // Everything that may need space from the file system happens here, before a byte is written.
 Status Committer::EnsureRoom(GroupPlan* plan) {
   const RoomFor what = plan->entry_count > 0 ? RoomFor::kEntries : RoomFor::kState;
+  RETURN_IF_ERROR(EnsureFormat(*plan));
   RETURN_IF_ERROR(writer_.EnsureRoom(what));
   const uint64_t block_bytes = BlockBuilder::BytesMax(*plan, tail_.block_alignment(), tail_.form());
   if (!TailHasRoom(block_bytes, what) || !tail_.HasCurrentKeys()) {
@@ -169,10 +173,28 @@ Status Committer::EnsureRoom(GroupPlan* plan) {
                     BlockBuilder::BytesMax(*plan, next.block_alignment, next.form()));
     RETURN_IF_ERROR(Rotate(what));
   }
+  if (tail_.IsEmpty() && !plan->metadata) RepeatMetadata(plan);
   if (sealer_.is_on()) RETURN_IF_ERROR(EnsureNonces(*plan, what));
   // The first block of a segment repeats the hard state, so that older segments can go.
   if (tail_.IsEmpty() && !plan->hard_state) plan->hard_state = end_.hard_state;
   return Status::Ok();
+}
+
+// A version that does not know metadata records must refuse the log before it holds one.
+Status Committer::EnsureFormat(const GroupPlan& plan) {
+  if (!plan.metadata || allows_metadata_) return Status::Ok();
+  RETURN_IF_ERROR(AllowMetadata(env_, paths_));
+  allows_metadata_ = true;
+  return Status::Ok();
+}
+
+// The first block of a segment repeats the metadata, so that older segments can go. An entry that
+// fills the segment comes first: TruncatePrefix then keeps the segment of the newest record.
+void Committer::RepeatMetadata(GroupPlan* plan) const {
+  plan->metadata = end_.metadata;
+  if (!tail_.HasRoom(BlockBuilder::BytesMax(*plan, tail_.block_alignment(), tail_.form()))) {
+    plan->metadata.reset();
+  }
 }
 
 // While nothing is ready to follow the tail, entries leave its end to votes. And they never go into
@@ -250,6 +272,11 @@ void Committer::Publish(const GroupPlan& plan, const BuiltBlock& block) {
     catalog_.AddBlock({plan.first_index, static_cast<uint32_t>(tail_.offset() / 512),
                        static_cast<uint32_t>(block.unpadded_bytes)},
                       plan.last_index, block.checksummer.chunks());
+  }
+  if (plan.metadata) {
+    end_.metadata = plan.metadata;
+    end_.metadata_segment = tail_.segment_seq();
+    catalog_.HideBelow(plan.metadata->first_index);
   }
   ++chain_.block;
   chain_.checksum = block.checksum;

@@ -93,6 +93,8 @@ class Committer final : public CommitTask {
   Proof ProofOf(const GroupPlan& plan) const REQUIRES(commit_mutex_);
   bool KeepStateWrites(Group* group) REQUIRES(commit_mutex_);
   Status EnsureRoom(GroupPlan* plan) REQUIRES(commit_mutex_);
+  Status EnsureFormat(const GroupPlan& plan) REQUIRES(commit_mutex_);
+  void RepeatMetadata(GroupPlan* plan) const REQUIRES(commit_mutex_);
   bool ConfirmDueBy(uint64_t now_ns) EXCLUDES(commit_mutex_);
   Status Confirm() REQUIRES(commit_mutex_);
   bool TailHasRoom(uint64_t block_bytes, RoomFor what) const REQUIRES(commit_mutex_);
@@ -139,6 +141,7 @@ class Committer final : public CommitTask {
   LogEnd end_ GUARDED_BY(commit_mutex_);
   ChainEnd chain_ GUARDED_BY(commit_mutex_);
   uint64_t end_segment_ GUARDED_BY(commit_mutex_) = 0;
+  bool allows_metadata_ GUARDED_BY(commit_mutex_) = false;  // identity.json says so, durably.
   Status poison_ GUARDED_BY(commit_mutex_);
   Status quarantine_ GUARDED_BY(commit_mutex_);
   // The shortage that failed the last group, until an entry is appended again: writes that were

@@ -66,6 +66,10 @@ Status Committer::TruncatePrefix(uint64_t before, uint64_t keep_from_segment) {
     const MutexLock lock(&commit_mutex_);
     if (!poison_.ok()) return poison_;
     if (!quarantine_.ok()) return quarantine_;
+    if (end_.metadata) {
+      before = std::min(before, end_.metadata->first_index);
+      keep_from_segment = std::min(keep_from_segment, end_.metadata_segment);
+    }
     // The newest block holds the hard state chain: its segment stays.
     removable = catalog_.RemovableSegments(before, std::min(keep_from_segment, end_segment_));
     if (removable.empty()) return Status::Ok();

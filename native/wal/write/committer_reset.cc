@@ -2,7 +2,7 @@
 // (docs/reference/wal-recovery.md, "Resetting a log"), so recovery needs no rule of its own:
 //
 // 1. The new segment gets a `rewrite-` name, which recovery deletes, and one synced block with the
-//    hard state.
+//    hard state and the metadata.
 // 2. A new ledger, which begins the log with that segment and proves that block, is renamed over
 //    the old one. This is the commit point; from here on recovery completes the other steps.
 // 3. The segment gets its final name, and the old segments are removed.
@@ -16,6 +16,7 @@
 namespace clustor {
 
 Status Committer::ExecuteReset(const GroupPlan& plan, StageTimes* times) {
+  RETURN_IF_ERROR(EnsureFormat(plan));
   // Both files are obtained first, so that a full disk leaves the log usable.
   RETURN_IF_ERROR(ledger_.EnsureNext());
   RETURN_IF_ERROR(RotateTail(RoomFor::kState, {chain_, *plan.reset_to, SegmentName::kStaged}));

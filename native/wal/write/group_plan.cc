@@ -26,6 +26,9 @@ Status CheckTruncation(const GroupPlan& plan, const LogEnd& end, uint64_t from) 
                       " are committed; they cannot be truncated from " + std::to_string(from),
                   from);
   }
+  if (end.metadata && from < end.metadata->first_index) {
+    return Refuse(StatusCode::kInvalidArgument, "the truncation begins before the log", from);
+  }
   if (from > plan.last_index + 1) {
     return Refuse(StatusCode::kInvalidArgument, "the truncation begins behind the log", from);
   }
@@ -131,14 +134,26 @@ Status AddBatch(const FrameBatch& batch, const PlanLimits& limits, GroupPlan* pl
   return Status::Ok();
 }
 
+uint64_t LastIndexAfter(const Write& write, uint64_t last_index) {
+  if (write.frames) return write.frames->last_index;
+  return write.truncate_from ? *write.truncate_from - 1 : last_index;
+}
+
+Status CheckMetadata(const LogMetadata& metadata, uint64_t last_index) {
+  if (IsPossible(metadata, last_index)) return Status::Ok();
+  return Refuse(StatusCode::kInvalidArgument,
+                "a log that ends at " + std::to_string(last_index) + " cannot begin at " +
+                    std::to_string(metadata.first_index) + " with " +
+                    std::to_string(metadata.values.size()) + " bytes of values",
+                metadata.first_index);
+}
+
 // A log that ends before what it says is committed has lost entries, and no recovery takes it.
 Status CheckHardState(const Write& write, const HardState& before, uint64_t last_index) {
   if (write.hard_state->term < before.term) {
     return Refuse(StatusCode::kInvalidArgument,
                   "the hard state's term falls below " + std::to_string(before.term), 0);
   }
-  if (write.truncate_from) last_index = *write.truncate_from - 1;
-  if (write.frames) last_index = write.frames->last_index;
   const uint64_t commit_index = write.hard_state->commit_index;
   if (commit_index <= last_index) return Status::Ok();
   return Refuse(StatusCode::kInvalidArgument,
@@ -159,6 +174,13 @@ Status AddReset(const Write& write, const LogEnd& end, GroupPlan* plan) {
                       "; its commit index is " + std::to_string(end.hard_state.commit_index),
                   start_index);
   }
+  if (write.metadata ? write.metadata->first_index != start_index : end.metadata.has_value()) {
+    return Refuse(StatusCode::kInvalidArgument,
+                  "a reset of a log with metadata needs a record with its start index",
+                  start_index);
+  }
+  if (write.metadata) RETURN_IF_ERROR(CheckMetadata(*write.metadata, start_index - 1));
+  plan->metadata = write.metadata;
   plan->reset_to = start_index;
   plan->hard_state = end.hard_state;
   plan->last_index = start_index - 1;
@@ -172,14 +194,18 @@ Status AddWrite(const Write& write, const LogEnd& end, const PlanLimits& limits,
   const uint64_t last_index = plan->last_index;
   const uint64_t last_term = plan->last_term;
   const HardState& before = plan->hard_state ? *plan->hard_state : end.hard_state;
-  if (write.hard_state) RETURN_IF_ERROR(CheckHardState(write, before, last_index));
+  const uint64_t last_index_after = LastIndexAfter(write, last_index);
+  if (write.hard_state) RETURN_IF_ERROR(CheckHardState(write, before, last_index_after));
+  if (write.metadata) RETURN_IF_ERROR(CheckMetadata(*write.metadata, last_index_after));
   if (write.truncate_from) {
     RETURN_IF_ERROR(CheckTruncation(*plan, end, *write.truncate_from));
     plan->last_index = *write.truncate_from - 1;
     plan->last_term = end.terms.At(plan->last_index);
   }
   if (write.frames) {
-    Status added = AddBatch(*write.frames, limits, plan);
+    PlanLimits left = limits;
+    left.frame_bytes_max -= StoredMetadataBytesMax(limits.form, write.metadata);
+    Status added = AddBatch(*write.frames, left, plan);
     if (!added.ok()) {
       plan->last_index = last_index;
       plan->last_term = last_term;
@@ -188,6 +214,7 @@ Status AddWrite(const Write& write, const LogEnd& end, const PlanLimits& limits,
   }
   if (write.truncate_from) plan->truncate_from = write.truncate_from;
   if (write.hard_state) plan->hard_state = write.hard_state;
+  if (write.metadata) plan->metadata = write.metadata;
   return Status::Ok();
 }
 
@@ -208,6 +235,10 @@ uint64_t TermRuns::At(uint64_t index) const {
   return above == runs_.begin() ? 0 : (above - 1)->term;
 }
 
+uint64_t StoredMetadataBytesMax(StoredForm form, const std::optional<LogMetadata>& metadata) {
+  return metadata ? StoredBytesMax(form, MetadataFrameBytes(*metadata), 1) : 0;
+}
+
 GroupPlan PlanGroup(std::span<const QueuedWrite> group, const LogEnd& end,
                     const PlanLimits& limits) {
   GroupPlan plan;
@@ -215,8 +246,10 @@ GroupPlan PlanGroup(std::span<const QueuedWrite> group, const LogEnd& end,
   plan.last_term = end.last_term;
   plan.form = limits.form;
   for (const QueuedWrite& queued : group) {
-    const uint64_t bytes =
-        plan.stored_bytes + StoredBytesMax(limits.form, queued.frame_bytes(), queued.entry_count());
+    const std::optional<LogMetadata>& metadata =
+        queued.write.metadata ? queued.write.metadata : plan.metadata;
+    const uint64_t bytes = plan.stored_bytes + StoredMetadataBytesMax(limits.form, metadata) +
+                           StoredBytesMax(limits.form, queued.frame_bytes(), queued.entry_count());
     if (plan.writes > 0 && bytes > limits.frame_bytes_max) return plan;
     plan.refused = AddWrite(queued.write, end, limits, &plan);
     if (!plan.refused.ok()) return plan;

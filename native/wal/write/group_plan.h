@@ -8,6 +8,7 @@
 
 #include "base/status.h"
 #include "wal/format/format.h"
+#include "wal/format/metadata.h"
 #include "wal/types.h"
 #include "wal/write/write_queue.h"
 
@@ -36,6 +37,8 @@ struct LogEnd {
   uint64_t last_index = 0;
   uint64_t last_term = 0;
   TermRuns terms;
+  std::optional<LogMetadata> metadata;
+  uint64_t metadata_segment = 0;  // That holds the newest metadata record.
 };
 
 struct GroupPlan {
@@ -44,6 +47,7 @@ struct GroupPlan {
   std::optional<HardState> hard_state;
   std::optional<uint64_t> reset_to;
   std::optional<uint64_t> truncate_from;
+  std::optional<LogMetadata> metadata;
   std::vector<const FrameBatch*> batches;
   std::vector<TermRuns::Run> terms;  // Runs that the batches add.
   uint64_t frame_bytes = 0;          // Of entries.
@@ -60,6 +64,9 @@ struct PlanLimits {
   uint32_t payload_bytes_max = 0;  // Of one entry.
   StoredForm form;                 // Of fresh segments.
 };
+
+// What the record takes at most in this form; 0 without one.
+uint64_t StoredMetadataBytesMax(StoredForm form, const std::optional<LogMetadata>& metadata);
 
 // Plans the longest prefix of the group whose writes follow `end` and each other.
 GroupPlan PlanGroup(std::span<const QueuedWrite> group, const LogEnd& end,

@@ -23,6 +23,8 @@ std::vector<QueuedWrite> WriteQueue::TakeGroup(const GroupLimits& limits) {
     if (!first && (next.write.truncate_from || bytes + next_bytes > limits.bytes_max)) break;
     if (!first && (next.write.reset_to || group.front().write.reset_to)) break;
     bytes += next_bytes;
+    if (first) first_taken_sequence_ = next.sequence;
+    taken_frames_.push_back(next.frames());
     group.push_back(std::move(next));
     writes_.pop_front();
   }
@@ -35,6 +37,8 @@ std::vector<QueuedWrite> WriteQueue::TakeAll() {
   std::vector<QueuedWrite> all(std::make_move_iterator(writes_.begin()),
                                std::make_move_iterator(writes_.end()));
   writes_.clear();
+  // Some of these may have been taken and put back.
+  taken_frames_.clear();
   bytes_ = 0;
   return all;
 }
@@ -46,6 +50,23 @@ void WriteQueue::PutBack(std::vector<QueuedWrite>* group, size_t from) {
     writes_.push_front(std::move((*group)[i - 1]));
   }
   group->resize(from);
+}
+
+void WriteQueue::ReleaseTaken() {
+  const MutexLock lock(&mutex_);
+  taken_frames_.clear();
+}
+
+void WriteQueue::WithFrames(uint64_t sequence,
+                            const std::function<void(std::span<const std::byte>)>& use) const {
+  const MutexLock lock(&mutex_);
+  if (sequence > last_sequence_) return;
+  if (!writes_.empty() && sequence >= writes_.front().sequence) {
+    use(writes_[static_cast<size_t>(sequence - writes_.front().sequence)].frames());
+  } else if (sequence >= first_taken_sequence_ &&
+             sequence - first_taken_sequence_ < taken_frames_.size()) {
+    use(taken_frames_[static_cast<size_t>(sequence - first_taken_sequence_)]);
+  }
 }
 
 void WriteQueue::Close() {

@@ -3,6 +3,8 @@
 
 #include <cstdint>
 #include <deque>
+#include <functional>
+#include <span>
 #include <vector>
 
 #include "os/mutex.h"
@@ -17,6 +19,9 @@ struct QueuedWrite {
   uint64_t queued_ns = 0;
 
   uint64_t frame_bytes() const { return write.frames ? write.frames->bytes.bytes() : 0; }
+  std::span<const std::byte> frames() const {
+    return write.frames ? write.frames->bytes.span() : std::span<const std::byte>();
+  }
   uint64_t entry_count() const { return write.frames ? write.frames->byte_lengths.size() : 0; }
 };
 
@@ -40,7 +45,15 @@ class WriteQueue {
   std::vector<QueuedWrite> TakeAll() EXCLUDES(mutex_);
   // Puts writes [from, end) of a taken group back in front.
   void PutBack(std::vector<QueuedWrite>* group, size_t from) EXCLUDES(mutex_);
+  // Must be called before a taken group is destroyed.
+  void ReleaseTaken() EXCLUDES(mutex_);
   void Close() EXCLUDES(mutex_);
+
+  // Calls `use` with the frames of a write that waits or is being committed, and otherwise does
+  // nothing. The queue is locked meanwhile.
+  void WithFrames(uint64_t sequence,
+                  const std::function<void(std::span<const std::byte>)>& use) const
+      EXCLUDES(mutex_);
 
   bool IsEmpty() const EXCLUDES(mutex_);
   void Depth(uint64_t* writes, uint64_t* bytes) const EXCLUDES(mutex_);
@@ -48,6 +61,9 @@ class WriteQueue {
  private:
   mutable Mutex mutex_;
   std::deque<QueuedWrite> writes_ GUARDED_BY(mutex_);
+  // The frames of the group that is being committed. Moving a write does not move its frames.
+  std::vector<std::span<const std::byte>> taken_frames_ GUARDED_BY(mutex_);
+  uint64_t first_taken_sequence_ GUARDED_BY(mutex_) = 0;
   uint64_t bytes_ GUARDED_BY(mutex_) = 0;
   uint64_t last_sequence_ GUARDED_BY(mutex_) = 0;
   bool closed_ GUARDED_BY(mutex_) = false;

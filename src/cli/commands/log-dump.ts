@@ -21,6 +21,7 @@ const itemTypes: readonly DumpItem['type'][] = [
   'entry',
   'hard-state',
   'truncate',
+  'metadata',
   'ledger',
   'invalid',
 ]
@@ -80,6 +81,8 @@ function formatDetails(item: DumpItem): string {
       return `term ${term}, vote ${vote}, commit ${index}`
     case 'truncate':
       return `entries from ${index} on are gone`
+    case 'metadata':
+      return `first index ${firstIndex}, previous term ${term}, ${item.payloadBytes} bytes of values`
     case 'ledger':
       return `${ledgerRecord(item)} at ${new Date(item.timestampMs).toISOString()}`
     case 'invalid':
