@@ -1,6 +1,5 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { packageRoot } from '../../src/cli/package-root.js'
@@ -13,6 +12,7 @@ interface Side {
   type(lines: readonly string[]): void
   /** Waits for a line of output that matches the pattern. */
   prints(pattern: string): Promise<void>
+  output(): string
   kill(): Promise<void>
 }
 
@@ -29,6 +29,7 @@ function start(t: ExecutionContext, ...words: readonly string[]): Side {
   t.teardown(kill)
   return {
     kill,
+    output: () => output,
     type: (lines) => child.stdin.write(`${lines.join('\n')}\n`),
     prints: async (pattern) => {
       const line = new RegExp(`^${pattern}\n`, 'm')
@@ -40,16 +41,23 @@ function start(t: ExecutionContext, ...words: readonly string[]): Side {
 const lines = (prefix: string, length: number): string[] =>
   Array.from({ length }, (_, at) => `${prefix} ${at}`)
 
-async function contentsOf(directory: string, from: number): Promise<TermEntry[]> {
+async function contentsOf(directory: string): Promise<{ entries: TermEntry[]; values: unknown }> {
   const keys = KeyRing.fromFile(join(directory, 'keys.json'))
   const { log } = await DurableLog.open({ directory, keys })
-  const batches = await collect(log.readBatches({ from }))
+  const entries = (await collect(log.readBatches())).flat()
   await log.close()
-  return batches.flat()
+  return { entries, values: log.values }
 }
 
-test('docs/examples/replicated-log.mjs ends with equal logs after kills, a failover and a snapshot', async (t) => {
-  const [first, second] = [temporaryDirectory(t), temporaryDirectory(t)]
+const lastReplicated = (side: Side): number =>
+  Number([...side.output().matchAll(/^replicated (\d+)\n/gm)].at(-1)?.[1])
+
+test('docs/examples/replicated-log.mjs keeps what it calls replicated through kills, a failover and a snapshot', async (t) => {
+  const [first, second, third] = [
+    temporaryDirectory(t),
+    temporaryDirectory(t),
+    temporaryDirectory(t),
+  ]
   const port = String((await freePorts(1))[0])
 
   // The follower catches up and is killed, so only the primary has the entries from 21 on.
@@ -57,42 +65,45 @@ test('docs/examples/replicated-log.mjs ends with equal logs after kills, a failo
   primary.type(lines('shared', 20))
   await primary.prints('durable 20')
   let follower = start(t, 'follower', second, port)
-  await follower.prints('durable 20')
+  await primary.prints('replicated 20')
   await follower.kill()
   primary.type(lines('lost', 500))
   await primary.prints('durable 30')
   await primary.kill()
+  t.is(lastReplicated(primary), 20)
 
   // They change roles, and both are killed while entries flow.
   primary = start(t, 'primary', second, port, '2')
   follower = start(t, 'follower', first, port)
   await follower.prints('truncated from 21')
   primary.type(lines('flowing', 3_000))
-  await follower.prints('durable \\d{3,}')
+  await primary.prints('replicated \\d{3,}')
   await Promise.all([primary.kill(), follower.kill()])
-  const copied = await contentsOf(first, 1)
-  const written = await contentsOf(second, 1)
-  t.true(copied.length >= 100)
-  t.deepEqual(copied, written.slice(0, copied.length))
+  const replicated = lastReplicated(primary)
+  const { entries: copied } = await contentsOf(first)
+  const { entries: written } = await contentsOf(second)
+  t.true(Math.min(copied.length, written.length) >= replicated)
+  t.deepEqual(copied.slice(0, replicated), written.slice(0, replicated))
 
   // The follower falls behind a snapshot, and then outlives a restart of the primary.
   const snapshotIndex = written.length + 1
-  primary = start(t, 'primary', second, port, '2')
-  primary.type(['missed', '/snapshot', ...lines('late', 10)])
+  primary = start(t, 'primary', second, port, '3')
+  const other = start(t, 'follower', third, port)
+  primary.type(['missed'])
+  await primary.prints(`replicated ${snapshotIndex}`)
+  await other.kill()
+  primary.type(['/snapshot', ...lines('late', 10)])
   await primary.prints(`durable ${snapshotIndex + 10}`)
   follower = start(t, 'follower', first, port)
   await follower.prints(`installed snapshot ${snapshotIndex}`)
   await primary.kill()
-  primary = start(t, 'primary', second, port, '2')
+  primary = start(t, 'primary', second, port, '4')
   primary.type(lines('last', 10))
-  await follower.prints(`durable ${snapshotIndex + 20}`)
+  await primary.prints(`replicated ${snapshotIndex + 20}`)
   await Promise.all([primary.kill(), follower.kill()])
 
-  const snapshotOf = (directory: string): string =>
-    readFileSync(join(directory, 'snapshot.json'), 'utf8')
-  const entries = await contentsOf(first, snapshotIndex + 1)
-  t.is(entries.length, 20)
-  t.deepEqual(entries, await contentsOf(second, snapshotIndex + 1))
-  t.is(snapshotOf(first), snapshotOf(second))
+  const contents = await contentsOf(first)
+  t.is(contents.entries.length, 20)
+  t.deepEqual(contents, await contentsOf(second))
   await t.throwsAsync(DurableLog.open({ directory: first }), { code: 'ERR_KEY_UNKNOWN_EPOCH' })
 })
