@@ -168,6 +168,7 @@ export const rooms = {
       'src/database/mount/placeholder.ts',
       'src/native/addon.ts',
       'src/native/package-files.ts',
+      'src/os/absolute-paths.ts',
       'src/os/disk-tmpdir.ts',
       'src/os/node-http.ts',
       'src/security/certificate.ts',

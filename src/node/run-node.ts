@@ -1,6 +1,6 @@
 /** The lifetime of a node in a server process (docs/guide/production.md). */
 import { ClustorError } from '../base/errors.js'
-import { withAbsolutePaths } from '../config/absolute-paths.js'
+import { withAbsolutePaths } from '../os/absolute-paths.js'
 import { keysOf, warnUnknown } from '../options/check.js'
 import { clearLastError, writeLastError } from './last-error.js'
 import { Node } from './node.js'

@@ -5,7 +5,7 @@ import { basename, join, resolve } from 'node:path'
 import { isMainThread } from 'node:worker_threads'
 
 import { ClustorError } from '../../base/errors.js'
-import { withAbsolutePaths } from '../../config/absolute-paths.js'
+import { withAbsolutePaths } from '../../os/absolute-paths.js'
 import { attachDrivers } from '../../database/mount/drivers.js'
 import { claimMountPath } from '../../database/mount/placeholder.js'
 import { packageRoot } from '../../native/package-files.js'

@@ -1,6 +1,6 @@
 import { resolve } from 'node:path'
 import test from 'ava'
-import { withAbsolutePaths } from '../../src/config/absolute-paths.js'
+import { withAbsolutePaths } from '../../src/os/absolute-paths.js'
 
 test('every path of a node becomes absolute, and nothing else changes', (t) => {
   const paths = { dataDir: 'd', walDir: 'w', snapshotDir: 's', keysFile: 'k', identity: 'i' }
