@@ -73,8 +73,8 @@ export async function callTool(
       { receiver: tool.agent, content: tool.contentOf(given) },
       ({ content, performative }) => ({
         content: partsOf(content),
-        ...(performative === 'failure' ? structuredOf(content) : outputOf(tool, content)),
         isError: performative === 'failure' || (isRecord(content) && content.isError === true),
+        ...(performative === 'failure' ? structuredOf(content) : outputOf(tool, content)),
       }),
     )
   } catch (error) {
@@ -83,13 +83,17 @@ export async function callTool(
   }
 }
 
-/** A client requires structured content from a tool with an output schema, so an object or its JSON text is sent as that too. */
-function outputOf(tool: Tool, answer: unknown): Pick<CallToolResult, 'structuredContent'> {
+/** A client requires structured content from a tool with an output schema, so an object or its JSON text is sent as that too. Any
+ *  other answer is marked as an error, because the client would throw instead of delivering it. */
+function outputOf(
+  tool: Tool,
+  answer: unknown,
+): Pick<CallToolResult, 'structuredContent' | 'isError'> {
   const given = structuredOf(answer)
   const isError = isRecord(answer) && answer.isError === true
   if (tool.outputSchema === undefined || isError || 'structuredContent' in given) return given
   const output = isRecord(answer) && !isParts(answer.content) ? answer : jsonIn(partsOf(answer))
-  return isRecord(output) && !isTooDeep(output) ? { structuredContent: output } : {}
+  return isRecord(output) && !isTooDeep(output) ? { structuredContent: output } : { isError: true }
 }
 
 /** The value of the first text part; undefined if that is not JSON. */

@@ -36,6 +36,7 @@ test.before(async (t) => {
     old: { inputSchema: old.object({ amount: old.number() }), validateInput: true, run },
     text: { outputSchema: { amount: z.number() }, run: (given) => JSON.stringify(given) },
     parts: { outputSchema: { amount: z.number() }, run: (given) => ({ content: [{ type: 'text', text: JSON.stringify(given) }] }) },
+    missing: { outputSchema: { amount: z.number() }, run: () => 'no such item' },
     mixed: { inputSchema: { type: 'object', properties: { amount: z.number() } }, validateInput: true, run },
     odd: { execute: run, title: 5, annotations: { readOnlyHint: 'yes' }, outputSchema: { type: 'object', $ref: '#/nowhere' } }`)
   warnings = (await node.http('/v1/agents', { agents: [agent] })).warnings as string[]
@@ -93,6 +94,12 @@ test('a tool with an output schema may return its object as JSON text', async (t
 
   for (const tool of ['text', 'parts'])
     t.like(await call(tool, 5), { isError: false, structuredContent: { amount: 5 } })
+})
+
+test('a tool with an output schema may answer with other text, which the client gets as an error', async (t) => {
+  await client.listTools()
+
+  t.like(await call('missing', 5), { isError: true, content: [{ text: 'no such item' }] })
 })
 
 test('a deployment warns about each field that has no effect', async (t) => {
