@@ -1,4 +1,5 @@
 import type { IntlRequest } from './guest/bridge.js'
+import { primaryWeightOf } from './primary-weights.js'
 
 type Formatter = Record<string, (...values: readonly unknown[]) => unknown>
 
@@ -18,6 +19,7 @@ const cached = new Map<string, Formatter>()
 /** Serves the agent's `Intl` with the ICU data of Node.js, which is too large for a sandbox. */
 export function callIntl(request: IntlRequest, timeZone: string | undefined): unknown {
   const { type, locales, method, values } = request
+  if (type === 'Collator' && method === 'primaryWeight') return primaryWeightOf(values[0])
   if (!types.test(type) || !methods.test(method))
     throw new TypeError(`Intl.${type}.${method} is not available`)
   const options =

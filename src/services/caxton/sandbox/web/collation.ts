@@ -20,3 +20,26 @@ export function compareAscii(left: string, right: string): number | null {
     ? -1
     : 1
 }
+
+/** Compares two strings by their first letters that differ in more than case and accents.
+ *  @param weightOf gives the rank of a character, or null if it has none (../primary-weights.ts).
+ *  @returns null if there are no such letters, or a character without a rank is involved. */
+export function compareLetters(
+  left: string,
+  right: string,
+  weightOf: (character: string) => number | null,
+): number | null {
+  // The end of a string sorts first.
+  const weightAt = (text: string, at: number): number | null =>
+    at < text.length ? weightOf(text.charAt(at)) : 0
+  for (let at = 0; at < left.length || at < right.length; at++) {
+    if (left.charCodeAt(at) === right.charCodeAt(at)) continue
+    const leftWeight = weightAt(left, at)
+    const rightWeight = weightAt(right, at)
+    if (leftWeight === null || rightWeight === null) return null
+    // A mark can make another letter of the one before it.
+    if (weightAt(left, at + 1) === null || weightAt(right, at + 1) === null) return null
+    if (leftWeight !== rightWeight) return leftWeight < rightWeight ? -1 : 1
+  }
+  return null
+}

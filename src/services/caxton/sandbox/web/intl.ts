@@ -1,4 +1,4 @@
-import { compareAscii } from './collation.js'
+import { compareAscii, compareLetters } from './collation.js'
 import { bridge, install } from './install.js'
 
 type Options = Readonly<Record<string, unknown>> | undefined
@@ -42,6 +42,22 @@ function portable(value: unknown): unknown {
   if (Object.is(value, -0)) return '-0'
   const isSpecial = typeof value === 'number' && !Number.isFinite(value)
   return isSpecial || typeof value === 'bigint' || value === undefined ? String(value) : value
+}
+
+const weights = new Map<string, number | null>()
+
+/** Asks the host once for each character. */
+function weightOf(character: string): number | null {
+  let weight = weights.get(character)
+  if (weight !== undefined) return weight
+  try {
+    weight = call('Collator', [], 'primaryWeight', [character]) as number | null
+  } catch {
+    // A node of release 0.6.0 has no such method, and compares each pair instead.
+    weight = null
+  }
+  weights.set(character, weight)
+  return weight
 }
 
 function constructorOf(type: keyof typeof methods): unknown {
@@ -102,7 +118,10 @@ String.prototype.localeCompare = function (
 ): number {
   const left = String(this)
   const right = String(other)
-  const order = locales === undefined && options === undefined ? compareAscii(left, right) : null
+  const isDefault = locales === undefined && options === undefined
+  const order = isDefault
+    ? (compareAscii(left, right) ?? compareLetters(left, right, weightOf))
+    : null
   return order ?? (call('Collator', [locales, options], 'compare', [left, right]) as number)
 }
 localize(Array.prototype, 'toLocaleString', (value, given) =>
