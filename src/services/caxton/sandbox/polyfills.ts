@@ -15,11 +15,15 @@ const globalsByFile: Readonly<Record<string, string>> = {
     'CountQueuingStrategy ByteLengthQueuingStrategy',
   crypto: 'crypto',
   intl: 'Intl',
+  dates: 'Date',
   blob: 'Blob File',
   'form-data': 'FormData',
   fetch: 'fetch Headers Request Response',
 }
 const localeMethods = /\b(toLocale\w*(String|Case)|localeCompare)\b/
+/** A script that only reads the clock needs no corrected dates. */
+const clockReading = /\bDate\.now\(\)|\bnew Date\(\)/g
+const dateSetters = /\bset(FullYear|Year|Month|Date|Hours|Minutes|Seconds|Milliseconds)\b/
 const globalObject = /(?<![\w$.])(globalThis|self)\b/
 
 const built = new Map<string, Promise<string>>()
@@ -39,11 +43,13 @@ export function polyfillsFor(source: string): Promise<string> {
  *  object. */
 function filesFor(source: string): string[] {
   const before = globalObject.test(source) ? '(?<![\\w$])' : '(?<![\\w$]|[^.]\\.)'
+  const code = source.replace(clockReading, '')
   return Object.entries(globalsByFile)
     .filter(
       ([file, names]) =>
-        new RegExp(`${before}(${names.replaceAll(' ', '|')})(?![\\w$])`).test(source) ||
-        (file === 'intl' && localeMethods.test(source)),
+        new RegExp(`${before}(${names.replaceAll(' ', '|')})(?![\\w$])`).test(code) ||
+        (file === 'intl' && localeMethods.test(code)) ||
+        (file === 'dates' && dateSetters.test(code)),
     )
     .map(([file]) => file)
 }

@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process'
 import test from 'ava'
 import { startsOf } from '../agents/turns.js'
 import { WorkerPool } from '../sandbox/pool.js'
+import { packScript } from '../sandbox/script-format.js'
 import { processTimeZone } from '../sandbox/time-zone.js'
 import { originEntries } from '../state/call-answers.js'
 import type { Format } from '../state/commands.js'
@@ -54,6 +55,66 @@ for (const timeZone of ['Europe/Berlin', 'America/St_Johns']) {
     t.deepEqual(await playTurn(pool, plan), local)
   })
 }
+
+/** Converts local times in every way, each half hour around the changes of the clocks in some years, and at other times. */
+const convertLocalTimes = `(years) => {
+  const hourMs = 3_600_000
+  const offsetAt = (ms) => new Date(ms).getTimezoneOffset()
+  const days = years.flatMap((year) => Array.from({ length: 365 }, (_, day) => Date.UTC(year, 0, 1 + day))
+    .filter((ms, day) => day === 100 || offsetAt(ms) !== offsetAt(ms + 24 * hourMs)))
+  const results = days.flatMap((day) => Array.from({ length: 104 }, (_, at) => {
+    const ms = day + (at - 26) * hourMs / 2
+    const iso = new Date(ms).toISOString().slice(0, 16)
+    const fields = iso.split(/\\D/).map(Number)
+    const [year, month, date, hours, minutes] = fields
+    const spoken = new Date(ms).toUTCString().slice(5, -4)
+    class Subclass extends Date {}
+    return [
+      new Date(year, month - 1, date, hours, minutes), new Subclass(iso), new Date(iso.slice(0, 10)), new Date(ms),
+      ...[iso + 'Z', iso + '-08:00', iso.replace('T', ' '), spoken, spoken + ' GMT', spoken + ' PST', spoken + ' +0530',
+        month + '/' + date + '/' + year, String(new Date(ms))].map(Date.parse),
+      new Date(day).setHours(hours, minutes), new Date(ms).setMinutes(90), new Date(ms).setSeconds(1), new Date(ms).setMilliseconds(1),
+      new Date(ms - 24 * hourMs).setDate(date), new Date(ms + 1e10).setMonth(month - 1, date), new Date(NaN).setFullYear(year, month - 1, date),
+    ].map(Number).concat(new Date(ms).getHours()).join(' ')
+  }))
+  const odd = [new Date(99, 0), new Date(2030, NaN), new Date('soon'), new Date(NaN).setHours(1), new Date(0).setHours(), new Date(0).setYear(85)]
+  return [...results, odd.map(Number).join(' '), typeof Date(), new Date(0).constructor === Date, new Date(0) instanceof Date]
+}`
+
+for (const [timeZone, years] of Object.entries({
+  'America/Los_Angeles': [1975, 2030],
+  'Europe/Berlin': [2030, 2100],
+  'America/Sao_Paulo': [2017],
+  'America/St_Johns': [2006],
+  'Australia/Lord_Howe': [2030],
+  'Pacific/Apia': [2011],
+  'Asia/Kolkata': [2030],
+})) {
+  test.serial(`local times in ${timeZone} are those of Node.js`, async (t) => {
+    const call = `(${convertLocalTimes})([${years.join()}])`
+    const plan = await deployScript(pool, `export default () => ${call}`, {
+      limits: { turnMs: 60_000 },
+    })
+
+    const { reply, error } = await playTurn(pool, { ...plan, timeZone })
+
+    t.is(error, undefined)
+    const expected = runWith(timeZone, `console.log(JSON.stringify(${call}))`) as unknown[]
+    const pairs = expected.map((row, at) => [(reply as unknown[])[at], row])
+    t.deepEqual(pairs.filter(([own, ofNode]) => own !== ofNode).slice(0, 3), [])
+  })
+}
+
+test.serial(
+  'a script that was deployed earlier, as that of a waiting turn, keeps its results',
+  async (t) => {
+    const script = "export default () => new Date('2030-03-10T09:00').getHours()"
+    const plan = { ...(await deployScript(pool, script)), timeZone: 'America/Los_Angeles' }
+
+    t.like(await playTurn(pool, plan), { reply: 9 })
+    t.like(await playTurn(pool, { ...plan, code: packScript('', script, 3) }), { reply: 10 })
+  },
+)
 
 test.serial('a TZ that is no IANA name is recorded as its offset', (t) => {
   const program = `const { processTimeZone } = await import('../sandbox/time-zone.js')
