@@ -62,7 +62,7 @@ export interface CheckedAgent {
 
 const namePattern = /^[a-zA-Z0-9][a-zA-Z0-9._-]{0,62}$/
 /** By format. */
-const scriptVersions = { 2: 1, 3: 2, 4: 3, 5: 3, 6: 3, 7: 3 } as const
+const scriptVersions = { 2: 1, 3: 2, 4: 3, 5: 3, 6: 3, 7: 3, 8: 3 } as const
 const codeBytesMax = 100 * MiB
 
 /** Checks an agent as far as that is possible without a message: it must load, and say what it can do.
@@ -71,7 +71,7 @@ const codeBytesMax = 100 * MiB
 export async function checkAgent(
   pool: WorkerPool,
   given: GivenAgent,
-  { format }: { readonly format: Format } = { format: 7 },
+  { format }: { readonly format: Format } = { format: 8 },
 ): Promise<CheckedAgent> {
   checkFields(given)
   checkGate(given, format)

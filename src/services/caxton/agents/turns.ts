@@ -11,13 +11,13 @@ import { isAtLeast } from '../state/commands.js'
 import type { Format, Turn } from '../state/commands.js'
 import type { InvocationRecords } from '../state/invocation-records.js'
 import { indexOf } from '../state/journal.js'
-import type { Journal, StartEntry } from '../state/journal.js'
+import type { Journal, StartEntry, TimeRules } from '../state/journal.js'
 import type { Deployment, Message, RetryPolicy, Waiting } from '../state/types.js'
 import type { Served } from './calls.js'
 import { messagesOf, newSeeds } from './effects.js'
 
 /** What a run begins with. */
-export type Start = Origin & Pick<StartEntry, 'keySeed' | 'masksDerivedTimes' | 'intlVersion'>
+export type Start = Origin & TimeRules & Pick<StartEntry, 'keySeed' | 'intlVersion'>
 
 export interface Stamp {
   /** The real time at which the run began. */
@@ -50,7 +50,7 @@ export function turnOf(place: Place, message: Message, ended: Served, stamp: Sta
             (names ??= new EffectNames(
               keySeed,
               [start.at, ...indexOf(journal).times.values()],
-              start.masksDerivedTimes,
+              start,
             )),
   }
   return {
@@ -98,8 +98,8 @@ export function startsOf(
   const ofNode = isAtLeast(format, 7) && { timeZone: processTimeZone(), intlVersion }
   return batch.map(({ message, tries, answers, journal }, position) => {
     if (journal !== undefined) {
-      const { times, seed, keySeed, masksDerivedTimes, timeZone, intlVersion } = indexOf(journal)
-      return { at: times.get(0) ?? 0, seed, keySeed, masksDerivedTimes, timeZone, intlVersion }
+      const { times, seed, keySeed, timeRules, timeZone, intlVersion } = indexOf(journal)
+      return { at: times.get(0) ?? 0, seed, keySeed, ...timeRules, timeZone, intlVersion }
     }
     const keySeed = records && seedOf(records, message)
     const seed = keySeed === undefined ? drawn[position] : randomSeedOf(keySeed, tries)
@@ -108,6 +108,7 @@ export function startsOf(
       seed,
       keySeed,
       masksDerivedTimes: isAtLeast(format, 5) || undefined,
+      ...(isAtLeast(format, 8) && { masksEncodedAndEarlierTimes: true }),
       ...ofNode,
       ...originOf(answers),
     }

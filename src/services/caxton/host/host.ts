@@ -28,6 +28,7 @@ import {
   outcomesGate,
   portableTurnsGate,
   recordsGate,
+  stableKeysGate,
 } from '../state/commands.js'
 import type { Format } from '../state/commands.js'
 import type { AppliedEvent } from '../state/events.js'
@@ -157,6 +158,7 @@ export class Host {
         outcomesGate,
         causesGate,
         portableTurnsGate,
+        stableKeysGate,
       ],
       adopt: true,
       rejoinWhenStale: true,
@@ -212,7 +214,7 @@ export class Host {
 
   /** The newest format of entries that every node can apply. */
   get format(): Format {
-    if (this.#format === 7) return 7
+    if (this.#format === 8) return 8
     // Unlike `node.usesGate`, `features` holds right after a restart, while `_control` is still replayed.
     const features = this.node.hasControl ? this.node.control.features() : []
     const isOpen = (name: string): boolean =>
@@ -225,7 +227,8 @@ export class Host {
     else if (!has(4, recordsGate)) this.#format = 3
     else if (!has(5, outcomesGate)) this.#format = 4
     else if (!has(6, causesGate)) this.#format = 5
-    else this.#format = has(7, portableTurnsGate) ? 7 : 6
+    else if (!has(7, portableTurnsGate)) this.#format = 6
+    else this.#format = has(8, stableKeysGate) ? 8 : 7
     return this.#format
   }
 

@@ -31,10 +31,10 @@ export class Cursor {
   constructor(
     startedAt: number,
     read: () => Journal | undefined,
-    { keySeed, masksDerivedTimes }: Partial<StartEntry> = {},
+    { keySeed, ...timeRules }: Partial<StartEntry> = {},
   ) {
     this.#names =
-      keySeed === undefined ? undefined : new EffectNames(keySeed, [startedAt], masksDerivedTimes)
+      keySeed === undefined ? undefined : new EffectNames(keySeed, [startedAt], timeRules)
     this.#clock = startedAt
     this.#read = read
   }

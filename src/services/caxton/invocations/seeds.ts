@@ -4,6 +4,7 @@ import { hash } from 'node:crypto'
 import type { Call } from '../sandbox/protocol.js'
 import { askPrefix } from '../state/call-answers.js'
 import type { InvocationRecords } from '../state/invocation-records.js'
+import type { TimeRules } from '../state/journal.js'
 import type { Message } from '../state/types.js'
 import { identityOf } from './describe-call.js'
 import { TimeMask } from './time-mask.js'
@@ -30,8 +31,8 @@ export class EffectNames {
   readonly #taken = new Set<string>()
   readonly #times: TimeMask
 
-  constructor(seed: string, clockReadings: Iterable<number>, masksDerivedTimes = false) {
-    this.#times = new TimeMask(masksDerivedTimes)
+  constructor(seed: string, clockReadings: Iterable<number>, timeRules: TimeRules = {}) {
+    this.#times = new TimeMask(timeRules)
     this.#seed = seed
     for (const at of clockReadings) this.noteClock(at)
   }

@@ -62,7 +62,7 @@ export class LocalHarness implements Harness {
     const { pool, delivery } = await this.#current()
     const { proposals } = delivery
     const given = agents.map((agent) => ({ ...agent, env: { ...agent.env, ...env } }))
-    await deploy({ pool, proposals, machine: this.#machine, format: 7 }, given, {
+    await deploy({ pool, proposals, machine: this.#machine, format: 8 }, given, {
       warn: (warning) => console.error(`warning: ${warning}`),
     })
     const moves = this.#machine
@@ -176,7 +176,7 @@ export class LocalHarness implements Harness {
   async #cluster(): Promise<Parameters<typeof cancelInvocation>[0]> {
     await delay(pollMs)
     const { delivery } = await this.#current()
-    return { machine: this.#machine, proposals: delivery.proposals, format: 7 }
+    return { machine: this.#machine, proposals: delivery.proposals, format: 8 }
   }
 
   async #current(): Promise<LocalNode> {

@@ -49,7 +49,7 @@ export function startLocalNode({ machine, logs, respond, onApplied }: Parts): Lo
     callers: new Callers(peers),
     fetch: (agent, call, key, options) => fetchGranted(agent, call, key, { ...options, transport }),
     transport,
-    format: () => 7,
+    format: () => 8,
     isStopped: () => closed.signal.aborted,
     hasEnded: () => false,
   })

@@ -22,6 +22,8 @@ export const outcomesGate = 'caxton-outcomes'
 export const causesGate = 'caxton-causes'
 /** The feature gate of format 7. */
 export const portableTurnsGate = 'caxton-portable-turns'
+/** The feature gate of format 8. */
+export const stableKeysGate = 'caxton-stable-keys'
 
 /** The rules under which a command is applied; entries without it keep the rules under which they were written. Format 2 has keys,
  *  ids per receiver, the table of timers, journals that outlast a failure, and refuses ask cycles and the agents of other apps.
@@ -29,8 +31,9 @@ export const portableTurnsGate = 'caxton-portable-turns'
  *  Format 4 has a record for each invocation, derived seeds, and interruptions. Its rules hold from the command `start-records` on.
  *  Format 5 keeps cancelled turns that had an effect, limits dead letters by key, and lets those of a `FinalError` expire.
  *  Format 6 notes the key that has caused an invocation, and charges it for the dead letter.
- *  Format 7 records the time zone of a turn, the source map of a script, and the whole declaration of a tool. */
-export type Format = 2 | 3 | 4 | 5 | 6 | 7 | undefined
+ *  Format 7 records the time zone of a turn, the source map of a script, and the whole declaration of a tool.
+ *  Format 8 leaves two further kinds of time out of idempotency keys. */
+export type Format = 2 | 3 | 4 | 5 | 6 | 7 | 8 | undefined
 
 export const isAtLeast = (format: Format, wanted: NonNullable<Format>): boolean =>
   format !== undefined && format >= wanted

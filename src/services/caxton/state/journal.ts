@@ -50,11 +50,21 @@ export interface StartEntry {
   readonly keySeed?: string | undefined
   /** See `TimeMask`. Since format 5. */
   readonly masksDerivedTimes?: true | undefined
+  /** See `TimeMask`. Since format 8. */
+  readonly masksEncodedAndEarlierTimes?: true | undefined
   /** The time zone of the node on which the turn began. Since format 7. */
   readonly timeZone?: string | undefined
   /** The versions of that node's locale and time zone data, which can explain a divergence. Since format 7. */
   readonly intlVersion?: string | undefined
 }
+
+/** Which times the idempotency keys of a turn ignore. */
+export type TimeRules = Pick<StartEntry, 'masksDerivedTimes' | 'masksEncodedAndEarlierTimes'>
+
+const timeRulesOf = ({ masksDerivedTimes, masksEncodedAndEarlierTimes }: TimeRules): TimeRules => ({
+  masksDerivedTimes,
+  ...(masksEncodedAndEarlierTimes && { masksEncodedAndEarlierTimes }),
+})
 
 /** An attempt that failed and that the agent does not see. */
 export interface RetryEntry {
@@ -117,7 +127,7 @@ export class JournalIndex {
   readonly times = new Map<number, number>()
   seed: string | undefined
   keySeed: string | undefined
-  masksDerivedTimes: true | undefined
+  timeRules: TimeRules = {}
   timeZone: string | undefined
   intlVersion: string | undefined
   bytes = 0
@@ -164,7 +174,7 @@ export class JournalIndex {
     if (entry.kind === 'start') {
       this.seed = entry.seed
       this.keySeed = entry.keySeed
-      this.masksDerivedTimes = entry.masksDerivedTimes
+      this.timeRules = timeRulesOf(entry)
       this.timeZone = entry.timeZone
       this.intlVersion = entry.intlVersion
       this.times.set(position, entry.at)

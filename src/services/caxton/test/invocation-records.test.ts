@@ -1,4 +1,7 @@
 import test from 'ava'
+import { startsOf } from '../agents/turns.js'
+import type { TimeRules } from '../state/journal.js'
+import { questionOf } from './support/script.js'
 import { EffectNames, seedOf } from '../invocations/seeds.js'
 import type { InvocationRecord } from '../state/invocation-record.js'
 import { InvocationRecords, resultBytesMax } from '../state/invocation-records.js'
@@ -103,8 +106,12 @@ test('the dead letters of a FinalError use no share, and are bounded like result
 
 const firstRunAt = Date.UTC(2026, 0, 1, 9, 41, 17, 123)
 const secondsOf = (at: number): number => Math.floor(at / 1_000)
-const nameOf = (at: number, content: unknown, masksDerivedTimes = true): string =>
-  new EffectNames('seed', [at], masksDerivedTimes).messageIdOf('bank', content)
+const format5: TimeRules = { masksDerivedTimes: true }
+const format8: TimeRules = { ...format5, masksEncodedAndEarlierTimes: true }
+/** The turn has made a call before, whose duration differs from run to run. */
+const earlierReading = (now: number): number => now - 1 - (now % 997)
+const nameOf = (at: number, content: unknown, rules = format8): string =>
+  new EffectNames('seed', [earlierReading(at), at], rules).messageIdOf('bank', content)
 
 for (const [form, write] of Object.entries<(now: number) => unknown>({
   'the clock in seconds': secondsOf,
@@ -116,28 +123,58 @@ for (const [form, write] of Object.entries<(now: number) => unknown>({
   test(`${form} does not change the name of an effect`, (t) => {
     const later = firstRunAt + 7_654_321
 
-    t.is(nameOf(later, write(later)), nameOf(firstRunAt, write(firstRunAt)))
+    for (const rules of [format5, format8])
+      t.is(nameOf(later, write(later), rules), nameOf(firstRunAt, write(firstRunAt), rules))
   })
 }
 
 for (const [form, write] of Object.entries<(now: number) => unknown>({
   'a percent-encoded time': (now) => encodeURIComponent(new Date(now).toISOString()),
-  'a due date from an earlier reading of the clock': (now) => new Date(now - (now % 997) + 864e5),
-  'a time in microseconds': (now) => now * 1_000,
+  'a time in a form body': (now) =>
+    String(
+      new URLSearchParams({
+        http: new Date(now).toUTCString(),
+        sql: new Date(now).toISOString().slice(0, 19).replace('T', ' '),
+        json: JSON.stringify({ at: String(now) }),
+      }),
+    ),
+  'a due date from an earlier reading of the clock': (now) => new Date(earlierReading(now) + 864e5),
 })) {
-  test(`${form} changes the name of an effect, as the docs say`, (t) => {
+  test(`${form} changes the name of an effect only before format 8`, (t) => {
     const later = firstRunAt + 7_654_321
 
-    t.not(nameOf(later, write(later)), nameOf(firstRunAt, write(firstRunAt)))
+    t.is(nameOf(later, write(later)), nameOf(firstRunAt, write(firstRunAt)))
+    t.not(nameOf(later, write(later), format5), nameOf(firstRunAt, write(firstRunAt), format5))
   })
 }
+
+test('microseconds, and another distance to a due date, change the name of an effect', (t) => {
+  const later = firstRunAt + 7_654_321
+  const dueIn = (days: number): Date => new Date(earlierReading(firstRunAt) + days * 864e5)
+
+  t.not(nameOf(later, later * 1_000), nameOf(firstRunAt, firstRunAt * 1_000))
+  t.not(nameOf(firstRunAt, dueIn(1)), nameOf(firstRunAt, dueIn(2)))
+})
+
+test('a waiting turn keeps the rules for times under which it began', (t) => {
+  const rulesOf = (history: object, format: 7 | 8): unknown => {
+    const waiting = { message: questionOf(null), at: 0, tries: 0, notBefore: 0, ...history }
+    return startsOf([waiting], undefined, { at: 5, format })[0]?.masksEncodedAndEarlierTimes
+  }
+  const begunUnder = (rules: TimeRules) => ({
+    journal: [{ kind: 'start', at: 1, seed: 's', ...rules }],
+  })
+
+  t.deepEqual([rulesOf({}, 7), rulesOf({}, 8)], [undefined, true])
+  t.deepEqual([rulesOf(begunUnder(format5), 8), rulesOf(begunUnder(format8), 8)], [undefined, true])
+})
 
 test('accounts and appointments change the name of an effect, and so do seconds before format 5', (t) => {
   const contents = [1234567890, 1234567891, '2026-01-02T15:00:00Z', '2026-01-02T15:30:00Z']
 
   t.is(new Set(contents.map((content) => nameOf(firstRunAt, content))).size, contents.length)
   t.not(
-    nameOf(firstRunAt, secondsOf(firstRunAt), false),
-    nameOf(firstRunAt + 1_000, secondsOf(firstRunAt) + 1, false),
+    nameOf(firstRunAt, secondsOf(firstRunAt), {}),
+    nameOf(firstRunAt + 1_000, secondsOf(firstRunAt) + 1, {}),
   )
 })

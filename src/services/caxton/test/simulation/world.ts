@@ -23,14 +23,14 @@ export class World {
   /** Some clusters have the newest format from the start, some get it in the middle, and some never. */
   gateOpensAt: number
   /** What the gates allow once they are open. */
-  readonly newestFormat: 2 | 3 | 4 | 5 | 6 | 7
+  readonly newestFormat: 2 | 3 | 4 | 5 | 6 | 7 | 8
   onAppend: () => void = () => undefined
 
   constructor(seed: number) {
     this.seed = seed
     this.random = seeded(Math.imul(seed, 0x9e3779b1))
     this.gateOpensAt = Date.now() + ([0, 10_000, 0, Infinity][seed % 4] as number)
-    this.newestFormat = ([7, 5, 2, 3, 4, 6] as const)[seed % 6] ?? 7
+    this.newestFormat = ([8, 5, 2, 3, 4, 6] as const)[seed % 6] ?? 8
     this.truth.onApplied = (events) => this.events.push(...events)
   }
 
