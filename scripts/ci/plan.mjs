@@ -67,7 +67,7 @@ const isExtended = (file) => extendedProcessFiles.test(file) && file !== product
 const isOfSqliteCluster = (file) => file.startsWith('test/sqlite/cluster')
 
 /** The tests that need better-sqlite3, or that check its files. The others would only repeat what has run with node:sqlite. */
-const ofBetterSqlite = /^examples\/|\/(kills|mounts|planned-time|releases)\.test/
+const ofBetterSqlite = /^examples\/|\/(encrypted-tasks|kills|mounts|planned-time|releases)\.test/
 
 /**
  * @param {Scope} scope
