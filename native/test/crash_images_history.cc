@@ -36,7 +36,7 @@ StatusOr<FoundLog> ReadFound(Log* log) {
 
 bool IsState(const FoundLog& found, const LogState& state) {
   if (!(found.hard_state == state.hard_state)) return false;
-  if (found.metadata != state.metadata) return false;
+  if (state.metadata ? found.metadata != *state.metadata : found.metadata.has_value()) return false;
   if (state.metadata && found.first_index != state.metadata->first_index) return false;
   if (state.exact_first_index && found.first_index != *state.exact_first_index) return false;
   if (found.last_index != state.frames.size()) return false;

@@ -18,7 +18,7 @@ namespace clustor::test {
 // The log after a write.
 struct LogState {
   HardState hard_state;
-  std::optional<LogMetadata> metadata;
+  const LogMetadata* metadata = nullptr;
   // frames[i] is entry i + 1, as EncodeFrame made it; null before the start index of a reset.
   std::vector<const std::string*> frames;
   // Where the log must begin, in workloads that cut no prefix.
@@ -41,7 +41,9 @@ struct CrashPoint {
 struct History {
   std::vector<LogState> states = {LogState()};
   std::deque<CrashPoint> points;
-  std::deque<std::string> frames;  // Owns what states name.
+  // These own what states name.
+  std::deque<std::string> frames;
+  std::deque<LogMetadata> metadata;
 };
 
 // A log as it was found: everything it can read.

@@ -243,9 +243,9 @@ void CrashRun::Reset() {
   Write write;
   write.reset_to = start_index;
   if (next.metadata) {
-    next.metadata->first_index = start_index;
-    next.metadata->previous_term = term_;
-    write.metadata = next.metadata;
+    history_.metadata.push_back({start_index, term_, next.metadata->values});
+    next.metadata = &history_.metadata.back();
+    write.metadata = *next.metadata;
   }
   Submit(std::move(write), std::move(next));
   if (random_() % 2 == 0) Append(2, 300);
@@ -256,11 +256,12 @@ void CrashRun::Reset() {
 void CrashRun::SaveMetadata(uint64_t first_index) {
   LogState next = last_state();
   const size_t bytes = random_() % 4 == 0 ? kMetadataValuesBytesMax : random_() % 200;
-  next.metadata = LogMetadata{first_index, term_, {bytes, static_cast<std::byte>(random_())}};
+  history_.metadata.push_back({first_index, term_, {bytes, static_cast<std::byte>(random_())}});
+  next.metadata = &history_.metadata.back();
   next.exact_first_index.reset();
   first_index_max_ = std::max(first_index_max_, first_index);
   Write write;
-  write.metadata = next.metadata;
+  write.metadata = *next.metadata;
   if (random_() % 2 == 0) {
     next.hard_state.term = ++term_;
     write.hard_state = next.hard_state;

@@ -56,9 +56,9 @@ void FillFirstPart(LogFixture* log, char first) {
 
 void FillLastPart(LogFixture* log) {
   Write write;
+  write.hard_state = HardState{4, 1, 9};
   write.metadata = LogMetadata{log->log->Stats().first_index, 1, {40, std::byte{'v'}}};
   Must(log->Apply(std::move(write)));
-  Must(log->SaveHardState({4, 1, 9}));
   log->term = 4;
   for (int i = 0; i < 9; ++i) Must(log->Append(std::string(6'000, static_cast<char>('0' + i))));
   for (int i = 0; i < 4; ++i) Must(log->Append("small " + std::to_string(i)));
