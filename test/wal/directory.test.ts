@@ -21,7 +21,6 @@ const posixTest = process.platform === 'win32' ? test.skip : test
 
 const losses: Record<string, (directory: string) => void> = {
   'its directory is removed': (directory) => rmSync(directory, { recursive: true }),
-  'its lock is removed': (directory) => rmSync(join(directory, 'LOCK')),
   'its newest segment is removed': (directory) =>
     rmSync(join(directory, 'wal', 'segment-0000000001.log')),
   'a copy takes the place of its segments': (directory) => {
@@ -44,6 +43,20 @@ for (const [name, lose] of Object.entries(losses)) {
     t.like(log.stats().poisoned, lost)
   })
 }
+
+posixTest(
+  'a log whose segments are on another volume notices the loss of its own directory',
+  async (t) => {
+    const [directory, walDirectory] = [join(temporaryDirectory(t), 'log'), temporaryDirectory(t)]
+    const { log } = await DurableLog.open({ directory, walDirectory, ...sizes })
+    t.teardown(() => log.close())
+    await log.append(Buffer.from('kept'))
+
+    rmSync(directory, { recursive: true })
+
+    await t.throwsAsync(log.append(Buffer.from('refused')), lost)
+  },
+)
 
 posixTest('a log neither reads nor changes the log that has replaced it', async (t) => {
   const directory = join(temporaryDirectory(t), 'log')

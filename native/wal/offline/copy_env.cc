@@ -83,6 +83,10 @@ StatusOr<bool> CopyEnv::FileExists(const std::string& path) {
   return base()->FileExists(Map(path));
 }
 
+StatusOr<FileId> CopyEnv::IdentifyFile(const std::string& path) {
+  return base()->IdentifyFile(path == paths_.wal ? path : Map(path));
+}
+
 StatusOr<std::vector<std::string>> CopyEnv::ListDirectory(const std::string& path) {
   StatusOr<std::vector<std::string>> names = base()->ListDirectory(path);
   if (!names.ok() || names_ == Names::kTheirOwn || path != paths_.wal) return names;

@@ -29,6 +29,7 @@ class CopyEnv final : public EnvWrapper {
   StatusOr<std::unique_ptr<File>> OpenFile(const std::string& path, OpenMode mode) override;
   Status RemoveFile(const std::string& path) override;
   Status RenameFile(const std::string& from, const std::string& to) override;
+  StatusOr<FileId> IdentifyFile(const std::string& path) override;
   StatusOr<bool> FileExists(const std::string& path) override;
   StatusOr<std::vector<std::string>> ListDirectory(const std::string& path) override;
   // The maker of the copy syncs directories when it is complete.

@@ -11,14 +11,24 @@ void DirectoryGuard::Arm() {
   if (wal_id.ok()) wal_id_ = *wal_id;
 }
 
-// The segment is not identified, because asking for a file's attributes makes Linux record a finer
-// modification time, and so a journal entry, at its next write.
+// Runs at every commit, so it usually makes one system call: while the path names the same segment,
+// the directories above it are there too.
 Status DirectoryGuard::CheckSegment(uint64_t segment_seq) {
   if (!wal_id_) return Status::Ok();
-  RETURN_IF_ERROR(CheckDirectories());
+  if (segment_seq != segment_seq_) return WatchSegment(segment_seq);
+  if (!is_wal_inside_) RETURN_IF_ERROR(CheckSame(lock_path_, lock_id_));
+  return CheckSame(segment_path_, segment_id_);
+}
+
+Status DirectoryGuard::WatchSegment(uint64_t segment_seq) {
   const std::string path = paths_.Segment(segment_seq);
-  const StatusOr<bool> exists = base()->FileExists(path);
-  return exists.ok() && !*exists ? Lost(path) : Status::Ok();
+  const StatusOr<FileId> id = base()->IdentifyFile(path);
+  RETURN_IF_ERROR(CheckDirectories());
+  if (!id.ok()) return LostIfMissing(path, id.status());
+  segment_seq_ = segment_seq;
+  segment_path_ = path;
+  segment_id_ = *id;
+  return Status::Ok();
 }
 
 StatusOr<std::unique_ptr<File>> DirectoryGuard::OpenFile(const std::string& path, OpenMode mode) {
@@ -53,8 +63,12 @@ Status DirectoryGuard::CheckSame(const std::string& path, const std::optional<Fi
   if (!expected) return Status::Ok();
   const StatusOr<FileId> found = base()->IdentifyFile(path);
   if (found.ok()) return *found == *expected ? Status::Ok() : Lost(path);
-  // Other failures say nothing about the file: a process may have dropped its privileges.
-  const int os_errno = found.status().details().os_errno;
+  return LostIfMissing(path, found.status());
+}
+
+// Other failures say nothing about the file: a process may have dropped its privileges.
+Status DirectoryGuard::LostIfMissing(const std::string& path, const Status& failure) const {
+  const int os_errno = failure.details().os_errno;
   return os_errno == ENOENT || os_errno == ENOTDIR ? Lost(path) : Status::Ok();
 }
 

@@ -1,7 +1,8 @@
 // DirectoryGuard: the Env of an open log. It keeps the log out of directories that it has not
 // locked. A path can come to name another directory while the log runs, and files that were removed
-// still take writes and syncs. So the guard remembers which files the lock and the directory of the
-// segments are, and compares before each change by name and before each acknowledgement.
+// still take writes and syncs. So the guard remembers which files the lock, the directory of the
+// segments and the newest segment are. It compares the first two before each change by name, and
+// the segment before each acknowledgement.
 //
 // It holds no descriptors of the directories: a node may have thousands of logs.
 #pragma once
@@ -21,11 +22,17 @@ namespace clustor {
 class DirectoryGuard final : public EnvWrapper {
  public:
   DirectoryGuard(Env* base, LogPaths paths)
-      : EnvWrapper(base), paths_(std::move(paths)), lock_path_(paths_.Lock()) {}
+      : EnvWrapper(base),
+        paths_(std::move(paths)),
+        lock_path_(paths_.Lock()),
+        is_wal_inside_(paths_.wal.starts_with(paths_.directory) &&
+                       paths_.wal.find_first_of("/\\", paths_.directory.size()) ==
+                           paths_.directory.size()) {}
 
   // Starts guarding. REQUIRES: the lock is held, and no other thread uses this object yet.
   void Arm();
   // Whether the next open would find what was written to this segment. Errors: kDirectoryLost.
+  // One thread at a time.
   Status CheckSegment(uint64_t segment_seq);
 
   // These also fail with kDirectoryLost.
@@ -35,15 +42,23 @@ class DirectoryGuard final : public EnvWrapper {
   Status SyncDirectory(const std::string& path) override;
 
  private:
+  Status WatchSegment(uint64_t segment_seq);
   Status CheckDirectories();
   Status CheckSame(const std::string& path, const std::optional<FileId>& expected);
+  Status LostIfMissing(const std::string& path, const Status& failure) const;
   Status Lost(const std::string& path) const;
 
   const LogPaths paths_;
   const std::string lock_path_;
+  const bool is_wal_inside_;
   // Constant after Arm. Empty before, and where the Env cannot identify files.
   std::optional<FileId> lock_id_;
   std::optional<FileId> wal_id_;
+
+  // Of CheckSegment: the segment that was written last.
+  uint64_t segment_seq_ = 0;
+  std::string segment_path_;
+  FileId segment_id_;
 };
 
 }  // namespace clustor
