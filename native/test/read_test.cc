@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <atomic>
 #include <random>
+#include <string_view>
 #include <thread>
 
 #include "check.h"
@@ -9,6 +10,7 @@
 #include "log_fixture.h"
 #include "os/env_wrapper.h"
 #include "wal/format/block_chunks.h"
+#include "wal/format/frame_reader.h"
 #include "wal/read/resume_cache.h"
 
 namespace clustor::test {
@@ -109,15 +111,23 @@ std::vector<Entry> NumberedEntries() {
 bool Agrees(const StatusOr<FrameRead>& read, uint64_t first_index, const std::vector<Entry>& model,
             uint64_t model_start = 1) {
   if (!read.ok() || read->range.first_index != first_index) return false;
-  const std::vector<Entry> entries = EntriesOf(*read);
-  const auto position = static_cast<size_t>(first_index - model_start);
-  return !entries.empty() && position + entries.size() <= model.size() &&
-         std::equal(entries.begin(), entries.end(), model.data() + position);
+  uint64_t index = first_index;
+  for (FrameReader reader(read->frames); !reader.AtEnd(); ++index) {
+    FrameView frame;
+    if (reader.Next(&frame) != nullptr || index - model_start >= model.size()) return false;
+    const Entry& entry = model[static_cast<size_t>(index - model_start)];
+    const std::string_view payload(reinterpret_cast<const char*>(frame.payload().data()),
+                                   frame.payload().size());
+    if (frame.index() != index || frame.term() != entry.term || payload != entry.payload)
+      return false;
+  }
+  return index > first_index && index == read->range.last_index + 1;
 }
 
 StatusCode ReplayCode(Log* log, uint64_t bytes_max) {
+  std::vector<std::byte> memory(static_cast<size_t>(bytes_max));
   for (uint64_t next = 1; next <= kEntryCount;) {
-    const StatusOr<FrameRead> read = log->Read(next, kEntryCount, bytes_max);
+    const StatusOr<FrameRead> read = log->Read(next, kEntryCount, bytes_max, memory);
     if (!read.ok()) return read.status().code();
     next = read->range.last_index + 1;
   }
@@ -164,7 +174,7 @@ class RandomHistory {
   }
 
   void Replace(uint64_t from) {
-    std::vector<Entry> entries(1 + random_() % 60);
+    std::vector<Entry> entries(1 + random_() % 80);
     ++term_;
     for (Entry& entry : entries) {
       const size_t bytes = random_() % 30 == 0 ? 40'000 : random_() % 3'000;
@@ -180,9 +190,10 @@ class RandomHistory {
 
   void Read(uint64_t* next) {
     if (*next < start_ || *next >= next_index() || random_() % 6 == 0) *next = AnyIndex();
-    const uint64_t last_index = std::min(*next + random_() % 50, next_index() - 1);
-    const uint64_t bytes_max = random_() % 70'000;
-    const StatusOr<FrameRead> read = log_.log->Read(*next, last_index, bytes_max);
+    const uint64_t last_index = std::min(*next + random_() % 70, next_index() - 1);
+    const uint64_t bytes_max = random_() % 150'000;
+    std::vector<std::byte> memory(random_() % 200'000);
+    const StatusOr<FrameRead> read = log_.log->Read(*next, last_index, bytes_max, memory);
     CHECK(Agrees(read, *next, model_, start_));
     CHECK(read->range.last_index <= last_index);
     CHECK(read->frames.size() <= bytes_max || read->range.last_index == *next);
@@ -206,15 +217,16 @@ TEST(Read, ReadsThatContinueEachOtherFetchEveryByteOnce) {
     CHECK_OK(log.fixture.Append(NumberedEntries()));
     log.env.bytes_read = 0;
     CHECK_EQ(ReplayCode(log.fixture.log.get(), 1 << 20), StatusCode::kOk);
-    const uint64_t at_once = std::exchange(log.env.bytes_read, 0);
+    // The checksum of a chunk may need a few bytes of the one before it.
+    const uint64_t bytes_max = std::exchange(log.env.bytes_read, 0) + 200;
 
     CHECK_EQ(ReplayCode(log.fixture.log.get(), 3 * kFrameBytes), StatusCode::kOk);
-    CHECK_EQ(std::exchange(log.env.bytes_read, 0), at_once);
+    CHECK(std::exchange(log.env.bytes_read, 0) <= bytes_max);
     // As a leader reads for a follower: exact ranges.
     for (uint64_t next = 1; next <= kEntryCount; next += 10) {
       CHECK_OK(log.fixture.log->Read(next, next + 9, 1 << 20).status());
     }
-    CHECK_EQ(log.env.bytes_read, at_once);
+    CHECK(log.env.bytes_read <= bytes_max);
     CHECK_EQ(ResumeCache::OfProcess()->bytes(), 0u);
   }
 }
@@ -249,6 +261,7 @@ TEST(Read, AReplayFindsAFlippedBitAnywhereInALargeBlock) {
   for (const uint64_t position : positions) {
     log.env->FlipSeenBit(log.SegmentPath(1), kFirstBlockOffset + position, 3);
     CHECK_EQ(ReplayCode(log.log.get(), 20'000), StatusCode::kLogCorrupt);
+    CHECK_EQ(ReplayCode(log.log.get(), 1 << 20), StatusCode::kLogCorrupt);
     log.env->FlipSeenBit(log.SegmentPath(1), kFirstBlockOffset + position, 3);
   }
   CHECK_EQ(ReplayCode(log.log.get(), 20'000), StatusCode::kOk);
@@ -266,6 +279,7 @@ TEST(Read, AnotherValidFrameInThePlaceOfAnEntryIsCorruption) {
 
   const Status read = log.log->Read(150, 150, 1).status();
 
+  CHECK_EQ(ReplayCode(log.log.get(), 1 << 20), StatusCode::kLogCorrupt);
   CHECK_EQ(read.code(), StatusCode::kLogCorrupt);
   CHECK_EQ(read.details().offset, static_cast<int64_t>(kFirstBlockOffset));
 }

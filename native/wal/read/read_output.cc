@@ -8,11 +8,17 @@
 
 namespace clustor {
 
+std::span<std::byte> ReadOutput::room() const {
+  const auto end = static_cast<size_t>(std::min<uint64_t>(memory_.size(), bytes_max_));
+  return memory_.subspan(bytes_, end - std::min(end, bytes_));
+}
+
 Status ReadOutput::Add(const FrameView& frame) {
   const size_t end = bytes_ + frame.bytes.size();
   // By doubling, so that reading many small entries copies each byte about twice.
   if (end > memory_.size()) RETURN_IF_ERROR(Grow(std::max(end, 2 * memory_.size())));
-  std::memcpy(memory_.data() + bytes_, frame.bytes.data(), frame.bytes.size());
+  std::byte* const place = memory_.data() + bytes_;
+  if (frame.bytes.data() != place) std::memcpy(place, frame.bytes.data(), frame.bytes.size());
   FrameRange& range = read_.range;
   if (empty()) range.first_index = frame.index();
   range.last_index = frame.index();

@@ -22,7 +22,9 @@ class ReadOutput {
   bool HasRoomFor(size_t frame_bytes) const {
     return empty() || bytes_ + frame_bytes <= bytes_max_;
   }
-  // Copies the frame of the next entry. Errors: kOutOfMemory.
+  // The memory behind the frames so far, as far as further frames may use it.
+  std::span<std::byte> room() const;
+  // Copies the frame of the next entry, unless it is at the start of room(). Errors: kOutOfMemory.
   Status Add(const FrameView& frame);
   FrameRead Take();
 

@@ -13,6 +13,9 @@ namespace clustor {
 
 namespace {
 
+// So much is read at once, and is still in the processor's cache when it is verified.
+constexpr size_t kDirectBytesMax = 256 << 10;
+
 // Carries out one read.
 class EntryReader {
  public:
@@ -24,6 +27,9 @@ class EntryReader {
 
  private:
   Status ReadBlock(const ReadStep& step);
+  Status ReadChunks(const ReadStep& step, std::span<const BlockChunk> chunks);
+  size_t CountDirectChunks(const ReadStep& step, std::span<const BlockChunk> chunks) const;
+  Status FetchDirectly(const ReadStep& step, std::span<const BlockChunk> chunks);
   Status Resume(const ReadStep& step);
   Status Fetch(const ReadStep& step, const BlockChunk* chunk);
   Status AddFrames(const ReadStep& step, std::span<const std::byte>* frames);
@@ -72,12 +78,41 @@ Status EntryReader::Resume(const ReadStep& step) {
 
 Status EntryReader::ReadBlock(const ReadStep& step) {
   const std::vector<BlockChunk> chunks = catalog_.ChunksOf(step);
-  if (chunks.empty()) RETURN_IF_ERROR(Fetch(step, nullptr));
-  for (size_t i = 0; i < chunks.size() && !IsDone(step); ++i) {
-    const bool is_passed = i + 1 < chunks.size() && chunks[i + 1].first_index <= next_index_;
-    if (!is_passed) RETURN_IF_ERROR(Fetch(step, &chunks[i]));
-  }
+  RETURN_IF_ERROR(chunks.empty() ? Fetch(step, nullptr) : ReadChunks(step, chunks));
   return IsDone(step) ? Status::Ok() : blocks_->Corrupt(step, "an entry is missing");
+}
+
+Status EntryReader::ReadChunks(const ReadStep& step, std::span<const BlockChunk> chunks) {
+  while (chunks.size() > 1 && chunks[1].first_index <= next_index_) chunks = chunks.subspan(1);
+  while (!chunks.empty() && !IsDone(step)) {
+    const size_t direct_count = CountDirectChunks(step, chunks);
+    RETURN_IF_ERROR(direct_count > 0 ? FetchDirectly(step, chunks.first(direct_count))
+                                     : Fetch(step, &chunks.front()));
+    chunks = chunks.subspan(std::max<size_t>(direct_count, 1));
+  }
+  return Status::Ok();
+}
+
+// How many chunks can be read straight into the output: those that are returned whole and as they
+// are stored, and that follow a frame of their block there.
+size_t EntryReader::CountDirectChunks(const ReadStep& step,
+                                      std::span<const BlockChunk> chunks) const {
+  const bool follows = next_index_ > step.first_index && next_index_ == chunks.front().first_index;
+  if (!follows || !step.form.IsPlain()) return 0;
+  const size_t bytes_max = std::min(output_->room().size(), kDirectBytesMax);
+  size_t count = 0;
+  while (count + 1 < chunks.size() && chunks[count + 1].first_index <= step.last_index + 1 &&
+         chunks[count].end - chunks.front().begin <= bytes_max) {
+    ++count;
+  }
+  return count;
+}
+
+Status EntryReader::FetchDirectly(const ReadStep& step, std::span<const BlockChunk> chunks) {
+  const std::span<std::byte> into = output_->room().first(chunks.back().end - chunks.front().begin);
+  RETURN_IF_ERROR(blocks_->ReadChunksInto(step, chunks, into));
+  std::span<const std::byte> frames = into;
+  return AddFrames(step, &frames);
 }
 
 // Adds the entries of a chunk, or of the whole block if it is null.

@@ -34,6 +34,19 @@ StatusOr<std::span<const std::byte>> StepReader::ReadFrames(const ReadStep& step
   return frames_;
 }
 
+Status StepReader::ReadChunksInto(const ReadStep& step, std::span<const BlockChunk> chunks,
+                                  std::span<std::byte> into) {
+  RETURN_IF_ERROR(ReadFully(step, chunks.front().begin, into));
+  for (const BlockChunk& chunk : chunks) {
+    // The checksum resumes up to 15 bytes before the chunk, inside the previous frame.
+    const std::byte* const end = into.data() + (chunk.end - chunks.front().begin);
+    if (!ChunkVerifies(chunk, {end - (chunk.end - chunk.read_offset()), end})) {
+      return Corrupt(step, "the checksum of a block does not hold");
+    }
+  }
+  return Status::Ok();
+}
+
 std::shared_ptr<const VerifiedFrames> StepReader::TakeFrames() {
   Slab memory =
       opener_->form().IsPlain() ? std::exchange(block_bytes_, Slab()) : opener_->TakeDecoded();
@@ -61,14 +74,18 @@ Status StepReader::ReadChunk(const ReadStep& step, const BlockChunk& chunk) {
 // begin and end are positions in the block.
 StatusOr<std::span<std::byte>> StepReader::ReadBytes(const ReadStep& step, uint32_t begin,
                                                      uint32_t end) {
-  RETURN_IF_ERROR(OpenSegment(step));
   if (!block_bytes_.Grow(end - begin)) return OutOfMemory(end - begin);
   const std::span<std::byte> bytes = block_bytes_.mutable_span().first(end - begin);
   file_offset_ = step.offset + begin;
-  const StatusOr<size_t> got = file_->ReadAt(file_offset_, bytes);
-  if (!got.ok()) return got.status();
-  if (*got < bytes.size()) return Corrupt(step, "the file ends early");
+  RETURN_IF_ERROR(ReadFully(step, begin, bytes));
   return bytes;
+}
+
+Status StepReader::ReadFully(const ReadStep& step, uint32_t begin, std::span<std::byte> into) {
+  RETURN_IF_ERROR(OpenSegment(step));
+  const StatusOr<size_t> got = file_->ReadAt(step.offset + begin, into);
+  if (!got.ok()) return got.status();
+  return *got == into.size() ? Status::Ok() : Corrupt(step, "the file ends early");
 }
 
 Status StepReader::Corrupt(const ReadStep& step, const char* why) const {

@@ -35,6 +35,11 @@ class StepReader {
   Status Read(const ReadStep& step, BlockView* block);
   // As Read, for the frames of one chunk of the block, or of all of it if chunk is null.
   StatusOr<std::span<const std::byte>> ReadFrames(const ReadStep& step, const BlockChunk* chunk);
+  // Reads and verifies neighbouring chunks of a block in the plain form, straight into `into`,
+  // which has their size. REQUIRES: they are neither its first nor its last, and the block's
+  // previous frame is in the memory right before `into`.
+  Status ReadChunksInto(const ReadStep& step, std::span<const BlockChunk> chunks,
+                        std::span<std::byte> into);
   // Gives up the frames of the last ReadFrames. REQUIRES: it succeeded.
   std::shared_ptr<const VerifiedFrames> TakeFrames();
   // That the entries of a step no longer verify.
@@ -43,6 +48,7 @@ class StepReader {
  private:
   Status ReadChunk(const ReadStep& step, const BlockChunk& chunk);
   StatusOr<std::span<std::byte>> ReadBytes(const ReadStep& step, uint32_t begin, uint32_t end);
+  Status ReadFully(const ReadStep& step, uint32_t begin, std::span<std::byte> into);
   Status OpenSegment(const ReadStep& step);
   Status MakeOpener(const ReadStep& step);
 
