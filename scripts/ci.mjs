@@ -89,9 +89,10 @@ function printSummary(runner, times) {
   for (const { title, seconds } of times) console.log(`${inMinutes(seconds).padStart(9)}  ${title}`)
   // Whoever sees only the end of the output still gets every failure.
   for (const { failure } of runner.results) if (failure !== undefined) console.log(`\n${failure}`)
-  const reusedTests = runner.reused.reduce((sum, { passed }) => sum + passed, 0)
+  const passed = runner.reused.reduce((sum, run) => sum + run.passed, 0)
+  const skipped = runner.reused.flatMap(({ skips = [] }) => skips).length
   console.log(
-    `\nReused: ${runner.reused.length} jobs with ${reusedTests} tests, which have passed with the same inputs and are not counted below.`,
+    `\nReused: ${runner.reused.length} jobs whose inputs are unchanged. Their tests (${passed} passed and ${skipped} skipped) are not counted below.`,
   )
   printTotal(runner.results)
 }
@@ -136,7 +137,9 @@ function chosenStages(words) {
     .map((stage) => ({
       ...stage,
       title: `stage ${stage.number} (${stage.name})`,
-      jobs: stage.jobs.filter((job) => isChosen(stage, job)),
+      jobs: stage.jobs
+        .filter((job) => isChosen(stage, job))
+        .map((job) => (words.length > 0 ? { ...job, ifTimeAllows: false } : job)),
       ...(atOnce !== undefined && ['3', '4', '6'].includes(stage.number) && { atOnce }),
     }))
     .filter(({ jobs }) => jobs.length > 0)

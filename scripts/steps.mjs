@@ -43,7 +43,7 @@ const closingLines = [
  */
 
 /** @typedef {{ passed: number, failed: number, skipped: number, failure?: string }} Counts `failure` is what a quiet step has printed about it */
-/** @typedef {Counts & { name: string, seconds: number, cpuSeconds: number, isOutOfTime?: boolean }} StepResult `isOutOfTime` if it was skipped at its limit */
+/** @typedef {Counts & { name: string, seconds: number, cpuSeconds: number, skips?: string[], isOutOfTime?: boolean }} StepResult `isOutOfTime` if it was skipped at its limit */
 /** @typedef {{ exitCode: number, text: string, cpuSeconds?: number, isCutOff?: true }} Ended how a command ended, and all that it printed */
 
 /**
@@ -102,6 +102,7 @@ export async function runStep(step) {
     name: step.name,
     seconds,
     cpuSeconds: ended.cpuSeconds ?? 0,
+    skips: skipsIn(ended.text),
     isOutOfTime: isSkipped === true,
   }
 }

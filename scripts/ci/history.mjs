@@ -9,6 +9,7 @@ import path from 'node:path'
  * @property {string} inputs the hash of its inputs
  * @property {'passed' | 'failed' | 'out-of-time'} verdict
  * @property {number} passed how many tests
+ * @property {string[]} [skips] the line of each skipped test, with its reason
  * @property {number} endedAtMs
  */
 

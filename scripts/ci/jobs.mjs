@@ -162,6 +162,7 @@ export class JobRunner {
     const earlier = this.#earlierRunOf(job)
     if (earlier?.verdict === 'passed') {
       console.log(`same ${job.name} (passed with these inputs at ${timeOf(earlier)})`)
+      for (const line of earlier.skips ?? []) console.log(`     ${line}`)
       this.reused.push(earlier)
       return
     }
@@ -169,7 +170,7 @@ export class JobRunner {
     const verdict = verdictOf(result)
     if (verdict === 'passed' && earlier?.verdict === 'failed')
       console.log(`note: ${job.name} is flaky: it failed with these inputs at ${timeOf(earlier)}`)
-    this.#saved?.add(job, { verdict, passed: result.passed })
+    this.#saved?.add(job, { verdict, passed: result.passed, skips: result.skips })
     this.results.push(result)
   }
 
@@ -182,7 +183,15 @@ export class JobRunner {
     const leftSeconds = this.#deadlines[ifTimeAllows ? 'cutOff' : 'end'] - process.uptime()
     if (leftSeconds <= 0 && !ifTimeAllows) {
       console.log(`FAIL ${name} (the run has reached its time limit)`)
-      return { name, passed: 0, failed: 1, skipped: 0, seconds: 0, cpuSeconds: 0 }
+      return {
+        name,
+        passed: 0,
+        failed: 1,
+        skipped: 0,
+        seconds: 0,
+        cpuSeconds: 0,
+        isOutOfTime: true,
+      }
     }
     return runStep({
       ...job,
@@ -199,8 +208,8 @@ export class JobRunner {
  * @returns {import('./history.mjs').Run['verdict']}
  */
 function verdictOf({ failed, isOutOfTime }) {
-  if (failed > 0) return 'failed'
-  return isOutOfTime ? 'out-of-time' : 'passed'
+  if (isOutOfTime) return 'out-of-time'
+  return failed > 0 ? 'failed' : 'passed'
 }
 
 /**

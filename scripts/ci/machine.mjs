@@ -1,27 +1,51 @@
-// What a job's result depends on outside the checkout: the machine, its programs, and the variables that steer tests and compilers.
+// What a job's result depends on besides the checkout's files: the machine, its programs, the installed packages, and the variables that steer tests and compilers.
 
+import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
 import { hashOf } from './checkout.mjs'
 
 const inputVariable =
-  /^(CLUSTOR_|CRATON_|CEPTRA_|CAXTON_|MOUNT_|AWS_|LC_|LD_)|_SEEDS?$|^(NODE_24|NODE_OPTIONS|RELEASE_CHECKOUT|CC|CXX|C(XX)?FLAGS|LANG|TMPDIR|TZ)$/
+  /^(CLUSTOR_|CRATON_|CEPTRA_|CAXTON_|MOUNT_|SQL_|AWS_|LC_|LD_)|(^|_)SEEDS?$|^(NODE_24|NODE_OPTIONS|RELEASE_CHECKOUT|CC|CXX|C(XX)?FLAGS|LANG|TMPDIR|TZ)$/
 /** It has the versions of the libraries, and of the programs that are not on the PATH. */
 const debianPackages = '/var/lib/dpkg/status'
 
-/** @returns {string} a hash that is the same for all clones on this machine */
-export function hashMachine() {
+/**
+ * @param {string} root of the checkout
+ * @returns {string} a hash that is the same for all complete clones on this machine that have the same packages
+ */
+export function hashMachine(root) {
   const system = [os.hostname(), os.release(), os.cpus()[0]?.model, os.availableParallelism()]
   const variables = Object.entries(process.env).filter(([name]) => inputVariable.test(name))
   const programs = [process.execPath, process.env.NODE_24 ?? '', ...programsOnPath()]
   return hashOf(
     JSON.stringify([system, process.getuid?.(), variables.sort(), programs.map(describeFile)]),
+    JSON.stringify([installedPackages(root), isShallowClone(root)]),
     existsSync(debianPackages) ? readFileSync(debianPackages) : '',
   )
 }
 
-/** @returns {string[]} without those of npm packages, which package-lock.json determines */
+/**
+ * @param {string} root
+ * @returns {string[]} with their versions, which can lag behind package-lock.json
+ */
+function installedPackages(root) {
+  const file = path.join(root, 'node_modules', '.package-lock.json')
+  const { packages = {} } = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : {}
+  return Object.entries(packages).map(([name, { version }]) => `${name} ${version}`)
+}
+
+/**
+ * @param {string} root
+ * @returns {boolean} whether the tests that build an earlier release must be skipped
+ */
+function isShallowClone(root) {
+  const words = ['rev-parse', '--is-shallow-repository']
+  return spawnSync('git', words, { cwd: root, encoding: 'utf8' }).stdout.trim() !== 'false'
+}
+
+/** @returns {string[]} without those of npm packages */
 function programsOnPath() {
   return [...new Set((process.env.PATH ?? '').split(path.delimiter))]
     .filter((folder) => !folder.includes('node_modules'))

@@ -16,6 +16,9 @@ import { productOf } from './inputs.mjs'
  * @property {(job: Job) => string[]} entriesOf the files of test code that a job starts
  */
 
+/** A fault in shared code can fail all the jobs that get the remaining time. These few show whether it is repaired. */
+const earlySpareTimeJobsMax = 4
+
 const databaseFolders = [
   ...['src/database/', 'src/sqlite/', 'src/node/databases/'],
   ...['native/pages/', 'native/sqlite/'],
@@ -43,9 +46,13 @@ const coveredFolders = {
  */
 export function inOrder(stages, evidence) {
   const rounds = [', last failures', ', changed folders', '']
+  const failed = stages
+    .flatMap(({ jobs }) => jobs)
+    .filter(({ name, skip }) => skip === undefined && evidence.history.hasFailed(name))
+  const late = failed.filter(({ ifTimeAllows }) => ifTimeAllows).slice(earlySpareTimeJobsMax)
   const roundOf = (/** @type {Job} */ job) => {
     if (job.skip !== undefined) return 2
-    if (evidence.history.hasFailed(job.name)) return 0
+    if (failed.includes(job) && !late.includes(job)) return 0
     // Jobs that get the remaining time stay last, or they would take that of the others.
     if (job.ifTimeAllows === true) return 2
     return job.isNeverReused === true || testsChange(job, evidence) ? 1 : 2
@@ -55,7 +62,6 @@ export function inOrder(stages, evidence) {
     return {
       ...stage,
       title: `${stage.title}${rounds[round]}`,
-      // A run cannot become green by skipping a job that has failed.
       jobs: round === 0 ? jobs.map(withoutTimeLimit) : sortSpareTimeJobs(jobs, evidence),
     }
   }
@@ -75,7 +81,7 @@ function withoutTimeLimit(job) {
 }
 
 /**
- * Changed test files go first, then the tests of changed folders, and then those that passed longest ago.
+ * Failed jobs go first, then changed test files, then the tests of changed folders, and then those that passed longest ago.
  * @param {Job[]} jobs
  * @param {Evidence} evidence
  * @returns {Job[]}
@@ -86,7 +92,9 @@ function sortSpareTimeJobs(jobs, evidence) {
     .filter(({ ifTimeAllows }) => ifTimeAllows === true)
     .map((job) => ({
       job,
-      relevance: Number(changedFiles.includes(job.name)) + Number(testsChange(job, evidence)),
+      relevance: history.hasFailed(job.name)
+        ? 3
+        : Number(changedFiles.includes(job.name)) + Number(testsChange(job, evidence)),
       passedAtMs: history.passedAtMs(job.name),
     }))
     .sort((left, right) => right.relevance - left.relevance || left.passedAtMs - right.passedAtMs)

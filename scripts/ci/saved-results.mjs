@@ -16,7 +16,7 @@ import { hashMachine } from './machine.mjs'
 export class SavedResults {
   #history
   #checkout
-  #machine = hashMachine()
+  #machine
   /** @type {Map<Job, string>} */
   #hashes = new Map()
 
@@ -27,26 +27,29 @@ export class SavedResults {
   constructor(history, checkout) {
     this.#history = history
     this.#checkout = checkout
+    this.#machine = hashMachine(checkout.root)
   }
 
   /**
    * @param {Job} job
-   * @returns {Run | undefined} its last run with the same inputs
+   * @returns {Run | undefined} its last run with the same inputs, unless a later run with others has failed
    */
   find(job) {
-    return this.#history.find(job.name, this.#hashOf(job))
+    const run = this.#history.find(job.name, this.#hashOf(job))
+    // The failure may be on these very files, as when the job was run by its name or with another seed.
+    return run?.verdict === 'failed' || !this.#history.hasFailed(job.name) ? run : undefined
   }
 
   /**
    * @param {Job} job
-   * @param {Pick<Run, 'verdict' | 'passed'>} result
+   * @param {Pick<Run, 'verdict' | 'passed' | 'skips'>} result
    */
-  add(job, { verdict, passed }) {
+  add(job, result) {
     const { root, files, inputs } = this.#checkout
     // If somebody has edited an input during the run, it is unknown which version the job has tested.
     const isUnchanged = !differingFiles(files, hashFiles(root) ?? {}).some(inputs.filterFor(job))
     const hash = isUnchanged ? this.#hashOf(job) : 'unknown'
-    this.#history.add(job.name, { inputs: hash, verdict, passed, endedAtMs: Date.now() })
+    this.#history.add(job.name, { ...result, inputs: hash, endedAtMs: Date.now() })
   }
 
   /**

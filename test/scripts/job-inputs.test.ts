@@ -125,6 +125,14 @@ test('the last failures run first, then the tests of changed folders, and every 
   t.deepEqual(names.toSorted(), jobs.map(nameOf).toSorted())
 })
 
+test('many failures of the products do not take the time of the other jobs', (t) => {
+  const failed = jobs.filter(({ ifTimeAllows }) => ifTimeAllows).map(nameOf)
+
+  const names = jobsInOrder({ failed }).map(nameOf)
+
+  t.is(names.indexOf('test'), 5)
+})
+
 test('spare time goes to changed tests, then to a changed product, then to the oldest pass', (t) => {
   const own = 'src/services/craton/test/process/sql.test.ts'
   const stale = 'src/services/ceptra/test/process/why.test.ts'

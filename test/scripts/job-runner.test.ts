@@ -114,6 +114,14 @@ test('a pass is reused only with the same files, command and variables', (t) => 
   t.deepEqual(verdictsOf([passing], checkout), ['passed'])
 })
 
+test('a pass is not reused after a failure with other variables', (t) => {
+  const checkout = newCheckout(t)
+  const usual = job('test -z "$FAILS"')
+  const jobs = [usual, { ...usual, environment: { FAILS: 'yes' } }, usual, usual]
+
+  t.deepEqual(verdictsOf(jobs, checkout), ['passed', 'failed', 'passed', 'reused'])
+})
+
 test('a pass is not reused if an input was edited during its run', (t) => {
   const checkout = newCheckout(t)
   const source = join(checkout.root, 'source')
