@@ -25,9 +25,9 @@ const payloadsOf = (letters: string): Buffer[] => Array.from(letters, (text) => 
 const textOf = (entries: LogEntry[]): string =>
   Buffer.concat(entries.map(({ payload }) => payload)).toString()
 
-/** A reader that has returned two entries, and has read the third ahead. */
+/** A reader that has returned two entries, and has read the third ahead. It waits for entries that replace others. */
 async function readerAtThree(log: DurableLog): Promise<ReturnType<DurableLog['read']>> {
-  const reader = log.read({ batchBytesMax: 1 })
+  const reader = log.read({ follow: true, to: 4, batchBytesMax: 1 })
   await reader.next()
   await reader.next()
   await collect(log.read({ from: 3, to: 3 }))
