@@ -6,7 +6,7 @@ import type { LogSettings } from './log-settings.js'
 type StoredForm = Pick<LogSettings, 'segmentBytes' | 'encoding' | 'merkleLeaves'>
 
 /** What the stored size of an entry depends on. */
-export interface EntryShape {
+interface EntryShape {
   readonly term: number
   readonly index: number
   readonly type: number
