@@ -160,10 +160,28 @@ std::optional<LogAnchor> ToAnchor(const Napi::Value& value) {
                    NumberProperty(object, "firstIndex", 0)};
 }
 
+namespace {
+
+std::vector<DirectoryAlias> ToAliases(const Napi::Value& value) {
+  std::vector<DirectoryAlias> aliases;
+  if (!value.IsArray()) return aliases;
+  const Napi::Array list = value.As<Napi::Array>();
+  for (uint32_t at = 0; at < list.Length(); ++at) {
+    const Napi::Value item = list.Get(at);
+    if (!item.IsObject()) continue;
+    const Napi::Object alias = item.As<Napi::Object>();
+    aliases.push_back({TextProperty(alias, "directory"), TextProperty(alias, "walDirectory")});
+  }
+  return aliases;
+}
+
+}  // namespace
+
 StatusOr<LogOptions> ToLogOptions(Napi::Object object) {
   LogOptions options;
   options.directory = TextProperty(object, "directory");
   options.wal_directory = TextProperty(object, "walDirectory");
+  options.aliases = ToAliases(object.Get("aliases"));
   options.identity.cluster = TextProperty(object, "cluster");
   options.identity.partition = TextProperty(object, "partition");
   options.identity.replica = NumberProperty(object, "replica", 0);

@@ -44,7 +44,7 @@ bool IsDamage(const Status& verdict) {
 class Log::Impl {
  public:
   Impl(Env* env, LogOptions options, LogPaths paths, CommitterPool* pool, CompletionSink* sink)
-      : guard_(env, paths),
+      : guard_(env, paths, options.aliases),
         env_(&guard_),
         options_(std::move(options)),
         paths_(std::move(paths)),

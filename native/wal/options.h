@@ -6,6 +6,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "crypto/key_ring.h"
 
@@ -60,9 +61,17 @@ struct LogStart {
   uint64_t block = 1;
 };
 
+// Other paths that name the directories of a log when it is opened.
+struct DirectoryAlias {
+  std::string directory;
+  std::string wal_directory;
+};
+
 struct LogOptions {
   std::string directory;      // Directory of the partition; made when missing.
   std::string wal_directory;  // Where segments and ledger live; empty: directory + "/wal".
+  // For when those two no longer name the directories that the log has locked. The best first.
+  std::vector<DirectoryAlias> aliases;
   LogIdentity identity;
   Durability durability = Durability::kStrict;
   uint64_t segment_bytes_max = 64ull << 20;  // Multiple of 4096, 64 KiB .. 1 GiB.

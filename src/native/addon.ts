@@ -25,6 +25,8 @@ export interface NativeLogOptions {
   readonly directory: string
   /** Empty: `wal` inside the directory. */
   readonly walDirectory: string
+  /** Other paths of these two, for when they stop naming the directories that the log has locked. */
+  readonly aliases?: readonly { readonly directory: string; readonly walDirectory: string }[]
   readonly cluster: string
   readonly partition: string
   readonly replica: number

@@ -5,6 +5,7 @@ import path from 'node:path'
 import type { ClustorError } from '../base/errors.js'
 import type { NodeConfig } from '../config/node-config.js'
 import { adoptionGate, ownGates } from '../control-plane/gates.js'
+import { absolutePlace } from '../os/absolute-paths.js'
 import { Credentials } from '../security/credentials.js'
 import { openArchive } from '../snapshot/backup/archive.js'
 import type { Archive } from '../snapshot/backup/archive.js'
@@ -45,6 +46,8 @@ export interface Foundation {
   /** What the node gives up when a log is out of date. */
   readonly staleScope: () => 'replica' | 'node'
   readonly recentEvents: RecentEvents
+  /** Nodes compare this instead of the absolute path, because their working directories may differ. */
+  readonly givenBackupTo: string | null
   readonly tasks: TaskGroup
   /** Aborted when the node closes or halts. */
   readonly signal: AbortSignal
@@ -72,7 +75,8 @@ export async function openFoundation(
     recentEvents.addProblem(error)
     report(error)
   }
-  const config = readConfig(rest)
+  const { backupTo: givenBackupTo, ...settings } = readConfig(rest)
+  const config = { ...settings, backupTo: absolutePlace(givenBackupTo) }
   const keys = new NodeKeys({ config, given })
   assertControlOptions(options, config)
   assertProtected(config)
@@ -98,6 +102,7 @@ export async function openFoundation(
       ...{ config, claim, keys, members, anchorTable, credentials, archive, machines, votersMax },
       ...{ logger, onProblem, leftBehind, leaveCluster, tasks, signal: tasks.signal },
       recentEvents,
+      givenBackupTo,
       staleScope: () => (members.hasControl && !rejoinWhenStale ? 'replica' : 'node'),
     }
   } catch (error) {

@@ -280,11 +280,14 @@ export class NodeParts {
       probe: (address) => this.forwarder.probe(address),
       tasks,
       logger,
-      settings: comparedSettings(config, {
-        hasKeys: keys.ringOf() !== undefined,
-        hasCertificates: credentials !== undefined,
-        votersMax: votersMax ?? defaultVotersMax,
-      }),
+      settings: comparedSettings(
+        { ...config, backupTo: this.base.givenBackupTo },
+        {
+          hasKeys: keys.ringOf() !== undefined,
+          hasCertificates: credentials !== undefined,
+          votersMax: votersMax ?? defaultVotersMax,
+        },
+      ),
       resources: () => [
         ...this.host.resources(),
         ...(this.#clients?.resources(config.options) ?? []),

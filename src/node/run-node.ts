@@ -64,7 +64,7 @@ export async function runNode(given: RunNodeOptions): Promise<void> {
   warnUnknown('runNode', given, runKeys)
   const options = withAbsolutePaths(given)
   const open: RunNodeOptions['open'] = async (run) => {
-    const program = await options.open(run)
+    const program = await given.open(run)
     await clearLastError(options.dataDir)
     return program
   }

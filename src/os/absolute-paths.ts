@@ -1,13 +1,14 @@
 /** Resolves the paths among options when they are given, because the program may change its working directory later. */
-import { resolve } from 'node:path'
+import { realpathSync, statSync } from 'node:fs'
+import { isAbsolute, resolve } from 'node:path'
 
-/** The settings of a node that name a file or a directory, and those of its `tls` table. */
+/** The settings of a node that name a file or a directory, and those of its `tls` table. `backupTo` is resolved apart from them,
+ *  because nodes compare it as it was given. */
 const pathNames = [
   'dataDir',
   'walDir',
   'snapshotDir',
   'keysFile',
-  'backupTo',
   'identity',
   'certFile',
   'keyFile',
@@ -15,18 +16,50 @@ const pathNames = [
   'revokedFile',
 ]
 
+/** A path that names the same file as the given one does now, also after a change of the working directory. */
+export function absolutePath(path: string): string {
+  if (process.platform === 'win32') return resolve(path)
+  const base = isAbsolute(path) ? '/' : workingDirectory()
+  if (base === null) return path
+  // `resolve` would remove `link/..` as text, whereas the system follows the link first.
+  const names = path.replace(/^(\.\.?\/)+/, '').split('/')
+  if (!names.includes('..')) return resolve(base, path)
+  return isAbsolute(path) ? path : `${base}/${path}`
+}
+
+/** The same for the place of a backup, which may be the URL of a bucket. */
+export function absolutePlace(
+  place: string | null,
+  makeAbsolute: (path: string) => string = absolutePath,
+): string | null {
+  return place === null || place.includes('://') ? place : makeAbsolute(place)
+}
+
 /** A copy of a node's settings, or of a `tls` table, with absolute paths. A value that is no path stays as it is, so that its
  *  check can name it. */
-export function withAbsolutePaths<Settings extends object>(settings: Settings): Settings {
+export function withAbsolutePaths<Settings extends object>(
+  settings: Settings,
+  makeAbsolute: (path: string) => string = absolutePath,
+): Settings {
   const entries = Object.entries(settings).map(([name, value]: [string, unknown]) => {
-    if (name === 'tls' && isTable(value)) return [name, withAbsolutePaths(value)]
-    return [name, pathNames.includes(name) && isPath(value) ? resolve(value) : value]
+    if (name === 'tls' && isTable(value)) return [name, withAbsolutePaths(value, makeAbsolute)]
+    return [name, pathNames.includes(name) && isPath(value) ? makeAbsolute(value) : value]
   })
-  return Object.fromEntries(entries) as Settings
+  return { ...settings, ...(Object.fromEntries(entries) as Settings) }
+}
+
+/** Asks the system, because `process.cwd()` keeps the old name of a directory that was renamed.
+ *  @returns null if it has no path that this process can use, as after the process has dropped its privileges. */
+function workingDirectory(): string | null {
+  try {
+    const path = realpathSync.native('.')
+    statSync(path)
+    return path
+  } catch {
+    return null
+  }
 }
 
 const isTable = (value: unknown): value is object => typeof value === 'object' && value !== null
 
-/** `backupTo` may be the URL of a bucket. */
-const isPath = (value: unknown): value is string =>
-  typeof value === 'string' && value !== '' && !value.includes('://')
+const isPath = (value: unknown): value is string => typeof value === 'string' && value !== ''

@@ -1,6 +1,6 @@
 /** `current.json` of a partition: which log and which snapshot count. docs/reference/data-directory.md */
 import { readFileSync } from 'node:fs'
-import { isAbsolute, join, resolve } from 'node:path'
+import { isAbsolute, join } from 'node:path'
 
 import { ClustorError } from '../base/errors.js'
 
@@ -35,16 +35,6 @@ export function currentLogDirectory(directory: string): string {
     if (code === 'ENOENT' || code === 'ENOTDIR') return join(directory, firstLog)
     throw error
   }
-}
-
-/** The paths of a log's directory and of its segments. They are absolute, because the program may change its working directory
- *  while they are in use. */
-export function logDirectories(
-  directory: string,
-  walDirectory: string | undefined,
-): [directory: string, walDirectory: string] {
-  const wal = walDirectory ?? currentLogDirectory(directory)
-  return [resolve(directory), wal === '' ? resolve(directory, firstLog) : resolve(wal)]
 }
 
 /** @throws ERR_LOG_CORRUPT when the file has not its form; ERR_FORMAT_NEWER. */

@@ -5,7 +5,7 @@ import type { OptionsOf, RetiredOptions } from '../config/options.js'
 import { resolveGroup, retiredWarnings } from '../config/resolve.js'
 import type { NativeAnchor, NativeLogOptions } from '../native/addon.js'
 import { toClustorError } from '../native/native-error.js'
-import { logDirectories } from './current-log.js'
+import { directoryAliases, logDirectories, type LogDirectories } from './log-directories.js'
 import { KeyRing, withKeys } from './key-ring.js'
 import type { OpenProgress } from './open-progress.js'
 import type { Stall } from './stall-watch.js'
@@ -69,6 +69,7 @@ export type LogCallbacks = Pick<OpenLogOptions, 'onProgress' | 'onStall' | 'onQu
 export interface LogSettings extends OptionsOf<'log'> {
   readonly directory: string
   readonly walDirectory: string
+  readonly aliases: readonly LogDirectories[]
   readonly identity: LogIdentity
   readonly keys: KeyRing | undefined
   readonly anchor: NativeAnchor | null
@@ -122,6 +123,7 @@ export function readLogSettings(options: OpenLogOptions, source: string): LogSet
     ...resolved,
     directory,
     walDirectory,
+    aliases: directoryAliases(givenDirectory, givenWal),
     identity,
     keys,
     anchor,
@@ -157,6 +159,7 @@ function toNativeOptions(settings: LogSettings, details: OpenDetails): NativeLog
   return {
     directory: settings.directory,
     walDirectory: settings.walDirectory,
+    aliases: settings.aliases,
     cluster,
     partition,
     replica,

@@ -1,8 +1,8 @@
-import { resolve } from 'node:path'
 import { ClustorError } from '../base/errors.js'
 import { loadAddon, type NativeRewriteReport, type NativeSalvageReport } from '../native/addon.js'
 import { toClustorError } from '../native/native-error.js'
-import { logDirectories } from './current-log.js'
+import { absolutePath } from '../os/absolute-paths.js'
+import { logDirectories } from './log-directories.js'
 import { withKeys, type KeyRing } from './key-ring.js'
 import { readLogSettings, withNativeOptions, type OpenLogOptions } from './log-settings.js'
 
@@ -56,7 +56,7 @@ export async function salvageDirectory(
   }
   try {
     const [source, sourceWal] = logDirectories(from, undefined)
-    const target = resolve(to)
+    const target = absolutePath(to)
     return await withKeys(options.keys, (keys) =>
       loadAddon().salvageDirectory(source, target, keys, sourceWal),
     )

@@ -1,4 +1,12 @@
-import { cpSync, readdirSync, renameSync, rmSync } from 'node:fs'
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { DurableLog } from '../../src/log.js'
@@ -18,6 +26,44 @@ const sizes = { segmentBytes: 64 * 1024, ledgerBytesMax: 64 * 1024 }
 const lost = { code: 'ERR_DIRECTORY_LOST' }
 /** Windows refuses to remove or move the files of an open log. */
 const posixTest = process.platform === 'win32' ? test.skip : test
+
+posixTest('a log with a relative path goes on when the working directory is renamed', async (t) => {
+  const program = new URL('fixtures/rename-working-directory.js', import.meta.url)
+
+  const { stdout } = await runFixture(program, [temporaryDirectory(t)])
+
+  t.deepEqual(JSON.parse(stdout), { indexes: [1, 2, 3, 4], strays: [], lastIndex: 4 })
+})
+
+posixTest('a log stays in its directory when a symbolic link in its path changes', async (t) => {
+  const temporary = temporaryDirectory(t)
+  const path = (name: string): string => join(temporary, name)
+  for (const name of ['first', 'second']) mkdirSync(path(name))
+  symlinkSync('first', path('current'))
+  const { log } = await DurableLog.open({ directory: path('current/log'), ...sizes })
+  t.teardown(() => log.close())
+
+  rmSync(path('current'))
+  await log.append(Buffer.alloc(40_000))
+  symlinkSync('second', path('current'))
+  for (let count = 0; count < 3; count++) await log.append(Buffer.alloc(40_000))
+
+  t.is((await collect(log.read())).length, 4)
+  t.deepEqual(readdirSync(path('second')), [])
+})
+
+posixTest('a path with .. after a symbolic link names what the system takes it for', async (t) => {
+  const temporary = temporaryDirectory(t)
+  mkdirSync(join(temporary, 'releases/1'), { recursive: true })
+  symlinkSync('releases/1', join(temporary, 'current'))
+  const [directory, walDirectory] = [`${temporary}/current/../log`, `${temporary}/current/../wal`]
+
+  const { log } = await DurableLog.open({ directory, walDirectory, ...sizes })
+  await log.close()
+
+  t.true(existsSync(join(temporary, 'releases/wal/durability.log')))
+  t.deepEqual(readdirSync(temporary).sort(), ['current', 'releases'])
+})
 
 const losses: Record<string, (directory: string) => void> = {
   'its directory is removed': (directory) => rmSync(directory, { recursive: true }),

@@ -22,7 +22,8 @@ Status DirectoryGuard::CheckSegment(uint64_t segment_seq) {
 
 Status DirectoryGuard::WatchSegment(uint64_t segment_seq) {
   const std::string path = paths_.Segment(segment_seq);
-  const StatusOr<FileId> id = base()->IdentifyFile(path);
+  RETURN_IF_ERROR(CheckDirectories());
+  const StatusOr<FileId> id = base()->IdentifyFile(Current(path));
   RETURN_IF_ERROR(CheckDirectories());
   if (!id.ok()) return LostIfMissing(path, id.status());
   segment_seq_ = segment_seq;
@@ -33,25 +34,73 @@ Status DirectoryGuard::WatchSegment(uint64_t segment_seq) {
 
 StatusOr<std::unique_ptr<File>> DirectoryGuard::OpenFile(const std::string& path, OpenMode mode) {
   if (mode != OpenMode::kReadOnly) RETURN_IF_ERROR(CheckDirectories());
-  StatusOr<std::unique_ptr<File>> file = base()->OpenFile(path, mode);
+  const DirectoryAlias* const alias = alias_.load();
+  StatusOr<std::unique_ptr<File>> file = base()->OpenFile(Translate(path, alias), mode);
   // A file that was opened while the directory changed may be another log's.
   RETURN_IF_ERROR(CheckSame(paths_.wal, wal_id_));
-  return file;
+  if (alias_.load() == alias) return file;
+  if (mode != OpenMode::kReadOnly && file.ok()) return Lost(path);
+  return OpenFile(path, mode);
 }
 
 Status DirectoryGuard::RemoveFile(const std::string& path) {
   RETURN_IF_ERROR(CheckDirectories());
-  return base()->RemoveFile(path);
+  return base()->RemoveFile(Current(path));
 }
 
 Status DirectoryGuard::RenameFile(const std::string& from, const std::string& to) {
   RETURN_IF_ERROR(CheckDirectories());
-  return base()->RenameFile(from, to);
+  return base()->RenameFile(Current(from), Current(to));
 }
 
 Status DirectoryGuard::SyncDirectory(const std::string& path) {
   RETURN_IF_ERROR(CheckDirectories());
-  return base()->SyncDirectory(path);
+  return base()->SyncDirectory(Current(path));
+}
+
+StatusOr<bool> DirectoryGuard::FileExists(const std::string& path) {
+  RETURN_IF_ERROR(CheckSame(paths_.wal, wal_id_));
+  return base()->FileExists(Current(path));
+}
+
+StatusOr<std::vector<std::string>> DirectoryGuard::ListDirectory(const std::string& path) {
+  RETURN_IF_ERROR(CheckSame(paths_.wal, wal_id_));
+  return base()->ListDirectory(Current(path));
+}
+
+StatusOr<uint64_t> DirectoryGuard::FreeBytes(const std::string& path) {
+  RETURN_IF_ERROR(CheckSame(paths_.wal, wal_id_));
+  return base()->FreeBytes(Current(path));
+}
+
+std::string DirectoryGuard::Translate(const std::string& path, const DirectoryAlias* alias) const {
+  if (alias == nullptr) return path;
+  const auto is_below = [&path](const std::string& directory) {
+    return path.starts_with(directory) &&
+           (path.size() == directory.size() || path[directory.size()] == '/');
+  };
+  // One directory may contain the other, and the inner one decides.
+  const bool is_of_wal = is_below(paths_.wal) && (!is_below(paths_.directory) ||
+                                                  paths_.wal.size() >= paths_.directory.size());
+  if (is_of_wal) return alias->wal_directory + path.substr(paths_.wal.size());
+  if (!is_below(paths_.directory)) return path;
+  return alias->directory + path.substr(paths_.directory.size());
+}
+
+bool DirectoryGuard::FindDirectories() {
+  const DirectoryAlias* found = nullptr;
+  for (size_t at = 0; !NamesLockedFiles(found); ++at) {
+    if (at == aliases_.size()) return false;
+    found = &aliases_[at];
+  }
+  alias_.store(found);
+  return true;
+}
+
+bool DirectoryGuard::NamesLockedFiles(const DirectoryAlias* alias) {
+  const StatusOr<FileId> lock_id = base()->IdentifyFile(Translate(lock_path_, alias));
+  const StatusOr<FileId> wal_id = base()->IdentifyFile(Translate(paths_.wal, alias));
+  return lock_id.ok() && wal_id.ok() && *lock_id == lock_id_ && *wal_id == wal_id_;
 }
 
 Status DirectoryGuard::CheckDirectories() {
@@ -61,8 +110,14 @@ Status DirectoryGuard::CheckDirectories() {
 
 Status DirectoryGuard::CheckSame(const std::string& path, const std::optional<FileId>& expected) {
   if (!expected) return Status::Ok();
-  const StatusOr<FileId> found = base()->IdentifyFile(path);
-  if (found.ok()) return *found == *expected ? Status::Ok() : Lost(path);
+  Status status = Compare(path, *expected);
+  if (status.ok() || !FindDirectories()) return status;
+  return Compare(path, *expected);
+}
+
+Status DirectoryGuard::Compare(const std::string& path, const FileId& expected) {
+  const StatusOr<FileId> found = base()->IdentifyFile(Current(path));
+  if (found.ok()) return *found == expected ? Status::Ok() : Lost(path);
   return LostIfMissing(path, found.status());
 }
 

@@ -4,26 +4,32 @@
 // segments and the newest segment are. It compares the first two before each change by name, and
 // the segment before each acknowledgement.
 //
-// It holds no descriptors of the directories: a node may have thousands of logs.
+// It holds no descriptors of the directories: a node may have thousands of logs. Instead, when its
+// paths stop naming the locked files, it continues under an alias that still does. So a log
+// survives the change of a symbolic link, and with a relative path a renamed working directory.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "base/status.h"
 #include "os/env_wrapper.h"
+#include "wal/options.h"
 #include "wal/store/paths.h"
 
 namespace clustor {
 
 class DirectoryGuard final : public EnvWrapper {
  public:
-  DirectoryGuard(Env* base, LogPaths paths)
+  DirectoryGuard(Env* base, LogPaths paths, std::vector<DirectoryAlias> aliases)
       : EnvWrapper(base),
         paths_(std::move(paths)),
+        aliases_(std::move(aliases)),
         lock_path_(paths_.Lock()),
         is_wal_inside_(paths_.wal.starts_with(paths_.directory) &&
                        paths_.wal.find_first_of("/\\", paths_.directory.size()) ==
@@ -40,20 +46,34 @@ class DirectoryGuard final : public EnvWrapper {
   Status RemoveFile(const std::string& path) override;
   Status RenameFile(const std::string& from, const std::string& to) override;
   Status SyncDirectory(const std::string& path) override;
+  StatusOr<bool> FileExists(const std::string& path) override;
+  StatusOr<std::vector<std::string>> ListDirectory(const std::string& path) override;
+  StatusOr<uint64_t> FreeBytes(const std::string& path) override;
 
  private:
+  // What a path below paths_ is called under an alias; null stands for paths_ itself.
+  std::string Translate(const std::string& path, const DirectoryAlias* alias) const;
+  std::string Current(const std::string& path) const { return Translate(path, alias_.load()); }
+  // Continues under the first paths that name the locked files. Returns whether there are any.
+  bool FindDirectories();
+  bool NamesLockedFiles(const DirectoryAlias* alias);
   Status WatchSegment(uint64_t segment_seq);
   Status CheckDirectories();
   Status CheckSame(const std::string& path, const std::optional<FileId>& expected);
+  Status Compare(const std::string& path, const FileId& expected);
   Status LostIfMissing(const std::string& path, const Status& failure) const;
   Status Lost(const std::string& path) const;
 
   const LogPaths paths_;
+  const std::vector<DirectoryAlias> aliases_;
   const std::string lock_path_;
   const bool is_wal_inside_;
   // Constant after Arm. Empty before, and where the Env cannot identify files.
   std::optional<FileId> lock_id_;
   std::optional<FileId> wal_id_;
+
+  // The alias in use, or null. Any thread may change it.
+  std::atomic<const DirectoryAlias*> alias_ = nullptr;
 
   // Of CheckSegment: the segment that was written last.
   uint64_t segment_seq_ = 0;

@@ -5,7 +5,7 @@ import { basename, join, resolve } from 'node:path'
 import { isMainThread } from 'node:worker_threads'
 
 import { ClustorError } from '../../base/errors.js'
-import { withAbsolutePaths } from '../../os/absolute-paths.js'
+import { absolutePlace, withAbsolutePaths } from '../../os/absolute-paths.js'
 import { attachDrivers } from '../../database/mount/drivers.js'
 import { claimMountPath } from '../../database/mount/placeholder.js'
 import { packageRoot } from '../../native/package-files.js'
@@ -40,7 +40,8 @@ function startNode(): void {
     ...mount,
     path: claimMountPath(mount.path, mount.partition),
   }))
-  startNodeThread({ node: withAbsolutePaths(config.node), mounts })
+  const backupTo = absolutePlace(config.node.backupTo, resolve)
+  startNodeThread({ node: { ...withAbsolutePaths(config.node, resolve), backupTo }, mounts })
 }
 
 if (!isMainThread) attachDrivers()
