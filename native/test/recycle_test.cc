@@ -169,7 +169,8 @@ TEST(Recycling, IsNotFooledByAPayloadThatLooksLikeTheNextBlock) {
   CHECK_EQ(newest.number, block);
   const uint32_t checksum = Load32(end.bytes.data() + at + 96 + newest.stored_bytes);
   log.Close();
-  const LogEnd log_end{.hard_state = {}, .last_index = last_index, .last_term = 1, .terms = {}};
+  const LogEnd log_end{
+      .hard_state = {}, .last_index = last_index, .last_term = 1, .terms = {}, .metadata = {}};
   const QueuedWrite forged{Frames(last_index + 1, {{1, 1, "forged"}}), 1, 0};
   const GroupPlan plan = PlanGroup({&forged, 1}, log_end, {60'000, 60'000, {}});
   BlockBuilder builder;
