@@ -1,7 +1,7 @@
-import { toClustorError } from '../native/native-error.js'
 import { warnUnknown } from '../options/check.js'
 import { AppendQueue } from './append-queue.js'
 import { AppendRoom } from './append-room.js'
+import { truncateExactly } from './exact-truncation.js'
 import { frameOverheadBytes } from './frames.js'
 import { HistoryReader, type ReaderPorts, type TermEntry } from './history-reader.js'
 import { KeyRing } from './key-ring.js'
@@ -43,7 +43,6 @@ import { Waiters } from './waiters.js'
 import {
   changeOf,
   checkRequest,
-  prefixTruncationOf,
   resetOf,
   typedRequest,
   type WriteRequest,
@@ -101,14 +100,13 @@ export class DurableLog {
     return Math.max(storedIndex, this.#appends.metadata?.firstIndex ?? 0)
   }
 
-  /** The term of the entry before `firstIndex`, as `reset` or an exact `truncatePrefix` has recorded it. It is 0 if the log begins at
+  /** The term of the entry before `firstIndex`, as the log's metadata has recorded it. It is 0 if the log begins at
    *  index 1, and otherwise undefined if none was recorded. It includes the effect of queued writes. */
   get previousTerm(): number | undefined {
     const { firstIndex } = this
     if (firstIndex === 1) return 0
-    const { metadata } = this.#appends
-    const isKnown = metadata?.firstIndex === firstIndex && metadata.previousTerm > 0
-    return isKnown ? metadata.previousTerm : undefined
+    const term = this.#appends.metadata === null ? 0 : this.#appends.termAt(firstIndex - 1)
+    return term === 0 ? undefined : term
   }
 
   /** Copies of the values that `write` and `reset` have stored, by name. It includes the effect of queued writes. */
@@ -244,7 +242,7 @@ export class DurableLog {
 
   /** Lets go of entries below `before`. Whole segments are removed, so without `exact` some of them may stay readable.
    *  @throws (rejects) ERR_INVALID_ARGUMENT; ERR_INDEX_OUT_OF_RANGE beyond the durable entries, or if it is exact beyond the queued
-   *  ones; ERR_CLOSED; ERR_IO; if it is exact, as `append`. */
+   *  ones; ERR_CLOSED; ERR_IO; if it is exact, as `append`. After ERR_DISK_FULL, whole segments below `before` may be gone. */
   async truncatePrefix(options: TruncatePrefixOptions): Promise<void> {
     warnUnknown('truncatePrefix', options, truncatePrefixKeys)
     const { before, exact = false } = options
@@ -252,7 +250,12 @@ export class DurableLog {
     checkBoolean('exact', exact)
     if (this.#driver.closed) throw closedError()
     if (exact || this.#appends.metadata !== null) {
-      await this.#truncateExactly(before)
+      const log = {
+        driver: this.#driver,
+        appends: this.#appends,
+        firstIndex: () => this.firstIndex,
+      }
+      await truncateExactly(log, before)
       return
     }
     // Entries are durable before their appends hear of it; `stats` counts them as well.
@@ -383,24 +386,6 @@ export class DurableLog {
     const { truncations } = this.#readers
     const tellReaders = truncateFrom === undefined ? null : truncations.begin(truncateFrom)
     return range
-  }
-
-  /** Records the first index, and then removes the segments below it. A later call removes those that a crash or `close` has left. */
-  async #truncateExactly(before: number): Promise<void> {
-    const { firstIndex } = this
-    if (before <= firstIndex && this.#appends.metadata === null) return
-    await new Promise<void>((resolve, reject) => {
-      const prepare = (state: LogState): LogChange => prefixTruncationOf(before, state, firstIndex)
-      this.#appends.change(prepare, (error) => {
-        if (error === null) resolve()
-        else reject(error)
-      })
-    })
-    try {
-      await this.#driver.ask((native) => native.truncatePrefix(before))
-    } catch (error) {
-      if (toClustorError(error).code !== 'ERR_CLOSED') throw error
-    }
   }
 }
 

@@ -90,9 +90,10 @@ export class LogState {
     return Math.max(firstTerm, this.termAt(index - 1))
   }
 
-  /** @param firstIndex returns where a log without metadata begins. */
-  metadataOrDefault(firstIndex: () => number): LogMetadata {
-    return this.#metadata ?? { firstIndex: firstIndex(), previousTerm: 0, values: new Uint8Array() }
+  /** The metadata of this log if it begins at an index. */
+  metadataFrom(firstIndex: number): LogMetadata {
+    const values = this.#metadata?.values ?? new Uint8Array()
+    return { firstIndex, previousTerm: this.termAt(firstIndex - 1), values }
   }
 
   /** The term of an entry below `nextIndex`; 0 if it is unknown. */

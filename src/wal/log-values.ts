@@ -22,6 +22,12 @@ export function decodeValues(encoded: Uint8Array): Map<string, Uint8Array> {
   return values
 }
 
+/** An empty change counts as none, so that it adds no metadata to a log. An invalid one is left for `changedValues` to refuse. */
+export function changesValues(changes: ValueChanges | undefined): boolean {
+  if (changes === undefined) return false
+  return !isPlainObject(changes) || Object.keys(changes).length > 0
+}
+
 /** @returns the encoded values after the changes.
  *  @throws ERR_INVALID_ARGUMENT; ERR_TOO_LARGE. */
 export function changedValues(encoded: Uint8Array, changes: ValueChanges): Uint8Array {

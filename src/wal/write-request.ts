@@ -16,7 +16,7 @@ import {
   type ValueChanges,
 } from './log-arguments.js'
 import type { LogChange, LogHardState, LogState, WriteChange } from './log-state.js'
-import { changedValues } from './log-values.js'
+import { changedValues, changesValues } from './log-values.js'
 import type { UnframedEntry } from './write-size.js'
 
 /** An entry to write. Those that `readBatches` yields have this form. */
@@ -58,8 +58,8 @@ export function changeOf(
   const entries = placedEntries(request.entries ?? [], truncateFrom ?? state.nextIndex, state)
   // A version that ignores types must not open the log, and the metadata record keeps it out.
   const isFirstType = state.metadata === null && entries.some(({ type }) => type !== 0)
-  const hasMetadata = values !== undefined || isFirstType
-  const base = hasMetadata ? state.metadataOrDefault(firstIndex) : undefined
+  const hasMetadata = changesValues(values) || isFirstType
+  const base = hasMetadata ? state.metadataFrom(firstIndex()) : undefined
   const isEmpty = truncateFrom === undefined && entries.length === 0 && !hasMetadata
   return {
     kind: 'write',
@@ -87,13 +87,13 @@ export function typedRequest(
 
 export function resetOf(options: ResetOptions, state: LogState): LogChange {
   const { startIndex: nextIndex, previousTerm, values } = options
-  if (state.metadata === null && previousTerm === undefined && values === undefined) {
+  if (state.metadata === null && previousTerm === undefined && !changesValues(values)) {
     return { kind: 'reset', nextIndex, metadata: undefined }
   }
   const metadata = {
     firstIndex: nextIndex,
     previousTerm: checkedPosition(previousTerm ?? 0, 'previousTerm'),
-    values: changedValues(state.metadataOrDefault(() => nextIndex).values, values ?? {}),
+    values: changedValues(state.metadataFrom(nextIndex).values, values ?? {}),
   }
   if (nextIndex === 1 && metadata.previousTerm !== 0) {
     throw invalid('no entry precedes index 1, so previousTerm must be 0 or absent')
@@ -104,10 +104,7 @@ export function resetOf(options: ResetOptions, state: LogState): LogChange {
 /** The record is written even if the first index stays, so that the segment of the last one can be removed. */
 export function prefixTruncationOf(before: number, state: LogState, firstIndex: number): LogChange {
   if (before > state.nextIndex) throw outOfRange(before, state.nextIndex - 1)
-  const metadata = state.metadataOrDefault(() => firstIndex)
-  if (before <= firstIndex) return { kind: 'write', metadata }
-  const previousTerm = state.termAt(before - 1)
-  return { kind: 'write', metadata: { ...metadata, firstIndex: before, previousTerm } }
+  return { kind: 'write', metadata: state.metadataFrom(Math.max(before, firstIndex)) }
 }
 
 /** Checks what does not depend on the log. An unknown field is an error, because it would not be stored. */

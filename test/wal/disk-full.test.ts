@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import type { ExecutionContext } from 'ava'
 import { asIndex, asTerm } from '../../src/base/ids.js'
 import type { ClustorError } from '../../src/log.js'
-import { DurableLog } from '../../src/log.js'
+import { DurableLog, type OpenLogOptions } from '../../src/log.js'
 import { entryKinds } from '../../src/raft/entry-range.js'
 import { openReplicaLog } from '../../src/wal/native-replica-log.js'
 import { mountingTest } from '../support/mounting.js'
@@ -143,3 +143,106 @@ mountingTest(
     ])
   },
 )
+
+async function openSmall(
+  t: ExecutionContext,
+  disk: string,
+  more: Partial<OpenLogOptions> = {},
+): Promise<DurableLog> {
+  const directory = join(disk, 'log')
+  const { log } = await DurableLog.open({
+    directory,
+    ...options,
+    headroomBytes: 64 * 1024,
+    ...more,
+  })
+  t.teardown(() => log.close())
+  return log
+}
+
+async function repeatUntilFull(t: ExecutionContext, write: () => Promise<unknown>): Promise<void> {
+  const repeat = async (): Promise<void> => {
+    for (let round = 0; round < 5_000; round++) await write()
+  }
+  await t.throwsAsync(repeat, { code: 'ERR_DISK_FULL' })
+}
+
+function takeFreeSpace(t: ExecutionContext, disk: string): void {
+  t.throws(() => writeFileSync(join(disk, 'filler'), Buffer.alloc(2 << 20)), { code: 'ENOSPC' })
+}
+
+const offset = Buffer.from('4711')
+
+/** Two calls fill a segment. The term of each entry is its index. */
+const appendLarge = (log: DurableLog): Promise<unknown> =>
+  log.append(Buffer.alloc(100_000), { term: log.nextIndex })
+
+/** Leaves no room for any block, the headroom included. */
+async function openExhausted(t: ExecutionContext, disk: string): Promise<DurableLog> {
+  const log = await openSmall(t, disk)
+  await log.write({ values: { offset } })
+  await repeatUntilFull(t, () => appendLarge(log))
+  await repeatUntilFull(t, () => log.write({ values: { offset } }))
+  return log
+}
+
+mountingTest('a truncation frees a log whose values have used up the headroom', async (t) => {
+  const disk = smallDisk(t)
+  const log = await openExhausted(t, disk)
+
+  await t.throwsAsync(log.truncatePrefix({ before: 2 }), { code: 'ERR_DISK_FULL' })
+  await log.truncatePrefix({ before: 6 })
+  await appendLarge(log)
+
+  await log.close()
+  const reopened = await openSmall(t, disk)
+  t.deepEqual([reopened.firstIndex, reopened.previousTerm], [6, 5])
+  t.deepEqual(reopened.values.get('offset'), offset)
+})
+
+mountingTest('the previous term survives when segments go without a metadata record', async (t) => {
+  const disk = smallDisk(t)
+  await (await openExhausted(t, disk)).close()
+  const log = await openSmall(t, disk)
+
+  // Entry 5 begins a segment, so no block follows the removal: the files are as after a crash.
+  await log.truncatePrefix({ before: 5 })
+
+  t.deepEqual([log.firstIndex, log.previousTerm, log.stats().segmentSyncs], [5, 4, 0])
+  await log.close()
+  const reopened = await openSmall(t, disk)
+  t.deepEqual([reopened.firstIndex, reopened.previousTerm], [5, 4])
+  t.deepEqual(reopened.values.get('offset'), offset)
+})
+
+mountingTest('values leave room in the ledger for a truncation', async (t) => {
+  const disk = smallDisk(t)
+  // The headroom holds more blocks than the ledger holds records.
+  const log = await openSmall(t, disk, { headroomBytes: 1024 * 1024, blockAlignmentBytes: 512 })
+  await log.write({ values: { offset } })
+  await repeatUntilFull(t, () => appendLarge(log))
+  takeFreeSpace(t, disk)
+  await repeatUntilFull(t, () => log.write({ values: { offset } }))
+
+  await log.truncatePrefix({ before: 3 })
+
+  t.deepEqual([log.firstIndex, log.previousTerm], [3, 2])
+})
+
+mountingTest('the first value needs a free block, and its error says what works', async (t) => {
+  const disk = smallDisk(t)
+  const log = await openSmall(t, disk)
+  await repeatUntilFull(t, () => appendLarge(log))
+  takeFreeSpace(t, disk)
+  const refusal = { code: 'ERR_DISK_FULL', message: /first use.*truncatePrefix without exact/ }
+
+  await t.throwsAsync(log.write({ values: { offset } }), refusal)
+  await t.throwsAsync(log.truncatePrefix({ before: 6, exact: true }), refusal)
+
+  t.is(log.firstIndex, 1)
+  await log.saveHardState({ term: 99 })
+  await log.truncatePrefix({ before: 3 })
+  rmSync(join(disk, 'filler'))
+  await log.truncatePrefix({ before: 6, exact: true })
+  t.is(log.previousTerm, 5)
+})

@@ -40,7 +40,8 @@ class Model {
   readonly #truncations: number[] = []
   #entries: ModelEntry[] = []
   #firstIndex = 1
-  #previousTerm: number | undefined = 0
+  /** Without metadata, the log remembers it only until it is closed. */
+  #termBeforeFirst: number | undefined = 0
   /** The entry before the first, if it was dropped with a prefix. */
   #beforeFirst: ModelEntry | undefined
   /** The default term of an append to an empty log. */
@@ -58,6 +59,10 @@ class Model {
 
   get #nextIndex(): number {
     return this.#firstIndex + this.#entries.length
+  }
+
+  get #previousTerm(): number | undefined {
+    return this.hasMetadata || this.#firstIndex === 1 ? this.#termBeforeFirst : undefined
   }
 
   get #lastTerm(): number {
@@ -89,6 +94,7 @@ class Model {
   /** Opens the log, uses it, and closes it while writes and readers are under way. */
   async runRound(options: OpenLogOptions): Promise<void> {
     const { log } = await DurableLog.open({ ...options, ...this.#drawOptions() })
+    this.#termBeforeFirst = this.#previousTerm
     const writes: Promise<void>[] = []
     const readers: Promise<void>[] = []
     try {
@@ -222,7 +228,7 @@ class Model {
     const hasTerm = this.#usesMetadata && this.#firstIndex > 1 && this.#oneIn(2)
     const previousTerm = hasTerm ? this.#between(1, 9) : undefined
     this.hasMetadata ||= hasTerm
-    this.#previousTerm = this.#firstIndex === 1 ? 0 : previousTerm
+    this.#termBeforeFirst = this.#firstIndex === 1 ? 0 : previousTerm
     this.#emptyTerm = previousTerm ?? 1
     await log.reset({ startIndex: this.#firstIndex, previousTerm, values: this.#drawValues() })
   }
@@ -246,7 +252,7 @@ class Model {
 
   async #truncateExactly(log: DurableLog): Promise<void> {
     const before = this.#between(this.#firstIndex, this.#nextIndex)
-    this.hasMetadata ||= before > this.#firstIndex
+    this.hasMetadata ||= before > this.#firstIndex || (this.#termBeforeFirst ?? 0) > 0
     this.#dropPrefix(before)
     await log.truncatePrefix({ before, exact: true })
   }
@@ -255,7 +261,7 @@ class Model {
     const last = this.#entries.splice(0, before - this.#firstIndex).at(-1)
     if (last === undefined) return
     this.#firstIndex = before
-    this.#previousTerm = this.hasMetadata ? last.term : undefined
+    this.#termBeforeFirst = last.term
     this.#emptyTerm = last.term
     this.#beforeFirst = last
   }

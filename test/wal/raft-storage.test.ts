@@ -102,6 +102,31 @@ test('a value is copied when it is stored and when it is read', async (t) => {
   t.deepEqual(log.values, new Map([['id', Buffer.from('n1')]]))
 })
 
+test('an empty change of values adds no metadata', async (t) => {
+  const directory = temporaryDirectory(t)
+  const log = await open(t, { directory })
+
+  await log.write({ entries: [{ payload }], values: {} })
+  await log.write({ values: {} })
+  await log.reset({ startIndex: 9, values: {} })
+
+  t.like(JSON.parse(readFileSync(join(directory, 'identity.json'), 'utf8')), { format: 1 })
+})
+
+test('an exact truncation records the term before a first index that it does not move', async (t) => {
+  const directory = temporaryDirectory(t)
+  const log = await open(t, { directory })
+  for (let term = 1; term <= 4; term++) await log.append(Buffer.alloc(40_000), { term })
+  await log.truncatePrefix({ before: 3 })
+  t.deepEqual([log.firstIndex, log.previousTerm], [3, undefined])
+
+  await log.truncatePrefix({ before: 3, exact: true })
+
+  t.is(log.previousTerm, 2)
+  await log.close()
+  t.is((await open(t, { directory })).previousTerm, 2)
+})
+
 test('the offline tools keep the metadata, and no file shows a value of a log with keys', async (t) => {
   const [directory, salvaged] = [temporaryDirectory(t), temporaryDirectory(t)]
   const keyFile = join(temporaryDirectory(t), 'keys.json')

@@ -13,6 +13,19 @@ namespace clustor {
 
 namespace {
 
+// On a full disk, segments are removed before a record states the new first index. Until one does,
+// the prefix record of the ledger has the previous term.
+std::optional<LogMetadata> CurrentMetadata(const DirectoryScan& scan) {
+  std::optional<LogMetadata> metadata = scan.log.metadata;
+  if (!metadata || !scan.ledger) return metadata;
+  const uint64_t first_index = scan.log.FirstVisibleIndex();
+  if (first_index > metadata->first_index && first_index == scan.ledger->prefix_index) {
+    metadata->first_index = first_index;
+    metadata->previous_term = scan.ledger->prefix_term;
+  }
+  return metadata;
+}
+
 class Recovery {
  public:
   Recovery(Env* env, const LogPaths& paths, DirectoryScan* scan, const LogParts& parts)
@@ -78,7 +91,8 @@ Status Recovery::RemoveFiles() {
 // process, and no later sync would bring it to the disk. So it is written again first.
 Status Recovery::RemovePrefix() {
   if (scan_->below_prefix.empty()) return Status::Ok();
-  const LogPrefix prefix = {scan_->ledger->prefix_segment, scan_->ledger->prefix_index};
+  const LedgerScan& ledger = *scan_->ledger;
+  const LogPrefix prefix = {ledger.prefix_segment, ledger.prefix_index, ledger.prefix_term};
   const Status recorded = parts_.ledger->RecordPrefix(prefix);
   if (recorded.IsShortage()) {
     // They can go at the next open as well.
@@ -220,7 +234,7 @@ CommitterStart Recovery::Start() {
     start.end.terms.Append(index, run.term);
     index += run.count;
   }
-  start.end.metadata = scan_->log.metadata;
+  start.end.metadata = CurrentMetadata(*scan_);
   start.end.metadata_segment = scan_->log.metadata_segment;
   start.chain = scan_->end;
   start.end_segment = scan_->end_position.segment_seq;
@@ -255,7 +269,7 @@ void FillReport(DirectoryScan* scan, RecoveryReport* report) {
   report->entries.runs = std::move(scan->log.runs);
   if (scan->log.keep_lengths) report->entries.byte_lengths = std::move(scan->log.byte_lengths);
   DropEntriesBelow(scan->log.FirstVisibleIndex(), &report->entries);
-  report->metadata = scan->log.metadata;
+  report->metadata = CurrentMetadata(*scan);
   if (!scan->segments.empty()) {
     report->segments = scan->segments.size();
     report->tail_segment = scan->tail_header.segment_seq;

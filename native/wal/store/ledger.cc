@@ -78,7 +78,7 @@ Status Ledger::Adopt(const LedgerScan& scan) {
   recorded_block_ = scan.proof_is_exact ? scan.proven_block : 0;
   newest_entry_ = scan.newest_entry;
   recorded_settings_ = scan.settings;
-  prefix_ = {scan.prefix_segment, scan.prefix_index};
+  prefix_ = {scan.prefix_segment, scan.prefix_index, scan.prefix_term};
   nonces_.Adopt(scan.nonces);
   if (scan.nonzero_end > offset_) {
     RETURN_IF_ERROR(WriteZeros(file_.get(), offset_, scan.nonzero_end));
@@ -88,9 +88,17 @@ Status Ledger::Adopt(const LedgerScan& scan) {
 }
 
 Status Ledger::EnsureRoom(RoomFor what) {
-  const bool spares_rest =
-      what == RoomFor::kEntries && next_state_.load(std::memory_order_relaxed) != kReady;
-  const uint64_t rest = spares_rest ? std::min(kReserveBytesMax, file_bytes_ / 4) : 0;
+  return EnsureRoomLeaving(what == RoomFor::kEntries ? ReserveBytes() : 0);
+}
+
+Status Ledger::EnsureRoomForPrefix() { return EnsureRoomLeaving(ReserveBytes() / 2); }
+
+uint64_t Ledger::ReserveBytes() const {
+  if (next_state_.load(std::memory_order_relaxed) == kReady) return 0;
+  return std::min(kReserveBytesMax, file_bytes_ / 4);
+}
+
+Status Ledger::EnsureRoomLeaving(uint64_t rest) {
   const size_t nonce_records = nonces_.IsIdle() ? 0 : NoncePlan::kTogetherMax;
   return HasRoomFor(kRoomRecords + nonce_records, rest) ? Status::Ok() : Switch();
 }
@@ -121,7 +129,8 @@ void Ledger::AddOpening() {
     Add(Record(LedgerTag::kTransition, static_cast<uint64_t>(recorded_settings_->ledger),
                static_cast<uint64_t>(recorded_settings_->durability), 0));
   }
-  Add(Record(LedgerTag::kPrefix, 0, prefix_.first_index, prefix_.first_segment));
+  Add(Record(LedgerTag::kPrefix, prefix_.previous_term, prefix_.first_index,
+             prefix_.first_segment));
   for (const NonceRange& range : nonces_.Live()) Add(Record(range));
   if (newest_entry_) Add(*newest_entry_);
   if (newest_.block == 0) return;
@@ -303,8 +312,8 @@ Status Ledger::RecordNonces() {
 
 Status Ledger::RecordPrefix(const LogPrefix& prefix) {
   if (IsPlanted(PlantedBug::kSkipPrefixRecord)) return Status::Ok();
-  RETURN_IF_ERROR(
-      WriteAlone(Record(LedgerTag::kPrefix, 0, prefix.first_index, prefix.first_segment)));
+  RETURN_IF_ERROR(WriteAlone(
+      Record(LedgerTag::kPrefix, prefix.previous_term, prefix.first_index, prefix.first_segment)));
   prefix_ = prefix;
   return Status::Ok();
 }

@@ -33,6 +33,7 @@ struct Proof {
 struct LogPrefix {
   uint64_t first_segment = 1;
   uint64_t first_index = 1;
+  uint64_t previous_term = 0;  // Of the entry before first_index; 0 in a log without metadata.
 };
 
 // The ledger of an open log. All methods are called under the commit lock, except PrepareNext.
@@ -73,6 +74,8 @@ class Ledger {
   void StartPage();
   // Writes and syncs a prefix record.
   Status RecordPrefix(const LogPrefix& prefix);
+  // As EnsureRoom for state, but leaves half of the reserve to prefix records.
+  Status EnsureRoomForPrefix();
   // Reservations of crypto counters. Every write above takes along what the plan proposes; they
   // count with it, and stand on a page that no later write touches.
   NoncePlan* nonces() { return &nonces_; }
@@ -106,6 +109,9 @@ class Ledger {
   void AddEntry(LedgerTag tag, const Proof& proof);
   LedgerRecord Record(const NonceRange& range);
   void AddNonces();
+  // What writes with entries leave of the file; 0 while the next one is ready.
+  uint64_t ReserveBytes() const;
+  Status EnsureRoomLeaving(uint64_t rest);
   bool HasRoomFor(uint64_t records, uint64_t rest) const;
   Status Switch() EXCLUDES(next_mutex_);
   void NoteFileBytes(uint64_t file_bytes);

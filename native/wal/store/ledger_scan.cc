@@ -102,6 +102,7 @@ void ApplyLedgerRecord(const LedgerRecord& record, LedgerScan* scan) {
       break;
     case LedgerTag::kPrefix:
       scan->prefix_segment = std::max(scan->prefix_segment, record.segment_seq);
+      if (record.index >= scan->prefix_index) scan->prefix_term = record.term;
       scan->prefix_index = std::max(scan->prefix_index, record.index);
       break;
     default:

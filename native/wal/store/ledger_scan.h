@@ -39,7 +39,8 @@ struct LedgerScan {
   std::optional<LedgerSettings> settings;  // Of the newest transition record.
   uint64_t prefix_segment = 1;             // No segment below this one belongs to the log.
   uint64_t prefix_index = 1;
-  NonceEnds nonces;  // Of reservations; what is given up stays reserved.
+  uint64_t prefix_term = 0;  // Of the entry before prefix_index; 0 when it is not recorded.
+  NonceEnds nonces;          // Of reservations; what is given up stays reserved.
 };
 
 // Takes the next record, in the order of slots, into account.

@@ -164,6 +164,8 @@ Proof Committer::ProofOf(const GroupPlan& plan) const {
 Status Committer::EnsureRoom(GroupPlan* plan) {
   const RoomFor what = plan->entry_count > 0 ? RoomFor::kEntries : RoomFor::kState;
   RETURN_IF_ERROR(EnsureFormat(*plan));
+  // Values may change without end, and must not take the room of the record that frees space.
+  if (plan->metadata && what == RoomFor::kState) RETURN_IF_ERROR(ledger_.EnsureRoomForPrefix());
   RETURN_IF_ERROR(writer_.EnsureRoom(what));
   const uint64_t block_bytes = BlockBuilder::BytesMax(*plan, tail_.block_alignment(), tail_.form());
   if (!TailHasRoom(block_bytes, what) || !tail_.HasCurrentKeys()) {
@@ -183,9 +185,16 @@ Status Committer::EnsureRoom(GroupPlan* plan) {
 // A version that does not know metadata records must refuse the log before it holds one.
 Status Committer::EnsureFormat(const GroupPlan& plan) {
   if (!plan.metadata || allows_metadata_) return Status::Ok();
-  RETURN_IF_ERROR(AllowMetadata(env_, paths_));
-  allows_metadata_ = true;
-  return Status::Ok();
+  Status allowed = AllowMetadata(env_, paths_);
+  allows_metadata_ = allowed.ok();
+  if (allowed.code() == StatusCode::kDiskFull) {
+    allowed.mutable_details().message =
+        "the first use of values, an entry type, previousTerm or an exact truncation replaces " +
+        paths_.Identity() +
+        ", and the disk has no free block for that; nothing was stored. Free some space, or do "
+        "without them for now: saveHardState and truncatePrefix without exact need none";
+  }
+  return allowed;
 }
 
 // The first block of a segment repeats the metadata, so that older segments can go. An entry that

@@ -7,6 +7,17 @@
 
 namespace clustor {
 
+namespace {
+
+// The term before an index, for the prefix record. A log without metadata records none.
+uint64_t PreviousTerm(const LogEnd& end, uint64_t first_index) {
+  if (!end.metadata) return 0;
+  if (first_index == end.metadata->first_index) return end.metadata->previous_term;
+  return end.terms.At(first_index - 1);
+}
+
+}  // namespace
+
 // A spare is made once the tail is a quarter full: a log that hardly grows needs none. A small one
 // is made quickly, and a few elections fill a quarter of a small tail.
 void Committer::UpdateMaintenance() {
@@ -67,13 +78,15 @@ Status Committer::TruncatePrefix(uint64_t before, uint64_t keep_from_segment) {
     if (!poison_.ok()) return poison_;
     if (!quarantine_.ok()) return quarantine_;
     if (end_.metadata) {
-      before = std::min(before, end_.metadata->first_index);
+      // Without space for a record of the new first index, the segments have to go first.
+      if (shortage_.ok()) before = std::min(before, end_.metadata->first_index);
       keep_from_segment = std::min(keep_from_segment, end_.metadata_segment);
     }
     // The newest block holds the hard state chain: its segment stays.
     removable = catalog_.RemovableSegments(before, std::min(keep_from_segment, end_segment_));
     if (removable.empty()) return Status::Ok();
-    const LogPrefix prefix = {removable.back() + 1, catalog_.FirstIndexWithout(removable.size())};
+    const uint64_t first_index = catalog_.FirstIndexWithout(removable.size());
+    const LogPrefix prefix = {removable.back() + 1, first_index, PreviousTerm(end_, first_index)};
     // The segments that go are followed by one whose end is proven.
     RETURN_IF_ERROR(Confirm());
     const WatchedSync watched(env_, &sync_watch_);
@@ -85,6 +98,10 @@ Status Committer::TruncatePrefix(uint64_t before, uint64_t keep_from_segment) {
       return poison_;
     }
     catalog_.RemoveOldest(removable.size());
+    if (end_.metadata && first_index > end_.metadata->first_index) {
+      end_.metadata->first_index = first_index;
+      end_.metadata->previous_term = prefix.previous_term;
+    }
     NoteState();
   }
   for (const uint64_t segment_seq : removable) RETURN_IF_ERROR(RemoveSegment(segment_seq));
