@@ -27,6 +27,8 @@ export async function truncateExactly(log: TruncatedLog, before: number): Promis
     if (!isDurable || appends.termAt(before - 1) !== previousTerm) throw error
     await driver.ask((native) => native.truncatePrefix(before))
     if (driver.stats().firstIndex >= before) return
+    // Until the writes behind the failed one are settled, a new one would share their error.
+    if (!driver.closed && !driver.ready) driver.commitAll()
     await recordFirstIndex(log, before)
   }
   try {
