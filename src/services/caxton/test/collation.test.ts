@@ -40,7 +40,8 @@ test('letters of any script are ordered as ICU orders them, or left to ICU', (t)
 
   const wrong = alphabets.flatMap((alphabet) => {
     const letters = Array.from(alphabet)
-    const letter = (): string => (below(6) === 0 ? anyCharacter() : letters[below(letters.length)]!)
+    const letter = (): string =>
+      below(6) === 0 ? anyCharacter() : (letters[below(letters.length)] ?? '')
     const word = (): string => Array.from({ length: below(4) }, letter).join('')
     return Array.from({ length: 40_000 }, word).flatMap((prefix) => {
       const [left, right] = [prefix + word(), prefix + word()]

@@ -27,35 +27,38 @@ const ruleOf = (steps: readonly string[]): string =>
 const lostOrder = ruleOf([placed, sameOrder('shipped'), `{not: ${sameOrder('delivered')}}`])
 const deliveredOrder = ruleOf([placed, sameOrder('shipped'), sameOrder('delivered')])
 
+/** The events of the first and the last step, and all of them. */
+interface Match {
+  readonly first: Event
+  readonly last: Event
+  readonly events: readonly Event[]
+}
+
 /** Searches all earlier events instead of keeping state. Each event of a match is used up, and the match that began last wins. */
-function matchesOf(events: readonly Event[], kinds: readonly string[]): Event[][] {
+function matchesOf(events: readonly Event[], kinds: readonly string[]): Match[] {
   const used = new Set<Event>()
-  const chainsEndingAt = (last: Event, step: number): Event[][] => {
+  const endingAt = (last: Event, step: number): Match[] => {
     if (used.has(last) || last.kind !== kinds[step]) return []
-    if (step === 0) return [[last]]
+    if (step === 0) return [{ first: last, last, events: [last] }]
     return events
       .filter(({ n, order }) => n < last.n && order === last.order)
-      .flatMap((earlier) => chainsEndingAt(earlier, step - 1))
-      .filter(([first]) => last.n - first!.n <= withinSeconds)
-      .map((chain) => [...chain, last])
+      .flatMap((earlier) => endingAt(earlier, step - 1))
+      .filter(({ first }) => last.n - first.n <= withinSeconds)
+      .map((begun) => ({ ...begun, last, events: [...begun.events, last] }))
   }
   return events.flatMap((last) => {
-    const chains = chainsEndingAt(last, kinds.length - 1)
-    const [match] = chains.sort((a, b) => b[0]!.n - a[0]!.n || a[1]!.n - b[1]!.n)
-    for (const event of match ?? []) used.add(event)
+    const [match] = endingAt(last, kinds.length - 1).sort((a, b) => b.first.n - a.first.n)
+    for (const event of match?.events ?? []) used.add(event)
     return match === undefined ? [] : [match]
   })
 }
 
-const describe = (match: readonly Event[]): string => `${match[0]!.n}-${match.at(-1)!.n}`
+const describe = ({ first, last }: Match): string => `${first.n}-${last.n}`
 
-const isLost = (events: readonly Event[], [first, last]: readonly Event[]): boolean =>
+const isLost = (events: readonly Event[], { first, last }: Match): boolean =>
   !events.some(
     ({ kind, order, n }) =>
-      kind === 'delivered' &&
-      order === first!.order &&
-      n > last!.n &&
-      n <= first!.n + withinSeconds,
+      kind === 'delivered' && order === first.order && n > last.n && n <= first.n + withinSeconds,
   )
 
 const linesOf = (events: readonly Event[]): object[] => [
@@ -77,7 +80,7 @@ test('interleaved orders give the alerts of a search through all events', (t) =>
     const random = randomNumbers(seed)
     const below = (count: number): number => Math.floor(random() * count)
     const events = Array.from({ length: 40 }, (_, n) => ({
-      kind: kinds[below(3)]!,
+      kind: kinds[below(3)] ?? '',
       order: below(3),
       n,
     }))

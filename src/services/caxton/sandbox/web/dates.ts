@@ -3,7 +3,8 @@
 import { install } from './install.js'
 
 const NativeDate = Date
-const { parse: parseNatively, prototype, UTC } = NativeDate
+const { prototype } = NativeDate
+const parseNatively = NativeDate.parse.bind(NativeDate)
 const minuteMs = 60_000
 const dayMs = 86_400_000
 const timeMsMax = 8.64e15
@@ -38,7 +39,7 @@ function parse(given: unknown): number {
 }
 
 function argumentsOf(given: unknown[]): unknown[] {
-  if (given.length > 1) return [utcOf(Reflect.apply(UTC, null, given) as number)]
+  if (given.length > 1) return [utcOf(NativeDate.UTC(...(given as [number, number])))]
   return typeof given[0] === 'string' || given[0] instanceof String ? [parse(given[0])] : given
 }
 
