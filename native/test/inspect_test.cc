@@ -36,7 +36,7 @@ TEST(Dump, ListsSegmentsBlocksRecordsAndLedger) {
     StatusOr<std::optional<DumpItem>> item = (*dump)->Next();
     CHECK_OK(item.status());
     if (!item->has_value()) break;
-    seen += "SBEHTLI"[static_cast<size_t>((*item)->type)];
+    seen += "SBEHTMLI"[static_cast<size_t>((*item)->type)];
   }
 
   // Ledger: transition, prefix; block 1; entry and block 2; block 3.
