@@ -22,7 +22,7 @@ import path from 'node:path'
  */
 
 const products = ['craton', 'ceptra', 'caxton']
-const testFile = /\.test\.ts$/
+const testFile = /\.test\.ts$|^native\/test\/\w+_test\.cc$/
 /** ceptra's manifests hold a hash of each specification, so those are no mere pages. */
 const pageFile = /(^|\/)(README\.md|CHANGELOG\.md|docs\/(?!specification\.md).*\.md)$/
 const codeFile = /\.(tsx?|[cm]?js|sh|cc|h)$/

@@ -37,6 +37,7 @@ const others = {
   'docs/guide/log.md': '',
   'docs/guide/keys.md': '',
   'test/other.test.ts': '',
+  'native/test/other_test.cc': '',
 }
 
 /** @returns which of `others` are no inputs of the job that runs `test/own.test.ts`. */
@@ -69,6 +70,7 @@ test('what a helper or a child program names is an input', (t) => {
     'src/services/caxton/index.ts',
     'docs/guide/keys.md',
     'test/other.test.ts',
+    'native/test/other_test.cc',
   ])
 })
 
