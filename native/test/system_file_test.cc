@@ -148,7 +148,8 @@ TEST(SystemFile, HoldsALargeScratchFileAndKeepsItSecret) {
   CHECK_EQ(file.ReadAt(0, read).value(), model.size());
   CHECK(read == model);
   CHECK(vfs.contents.size() > 2 * kMebibyte);
-  CHECK(std::ranges::search(vfs.contents, secret).empty());
+  CHECK(std::search(vfs.contents.begin(), vfs.contents.end(), secret.begin(), secret.end()) ==
+        vfs.contents.end());
   CHECK_EQ(vfs.oversized_call_count, 0);
 }
 
