@@ -430,7 +430,7 @@ TEST(Dump, ListsBlocksWithoutKeysAndEntriesWithThem) {
       const StatusOr<std::optional<DumpItem>> item = (*dump)->Next();
       if (!item.ok() || !item->has_value()) return types;
       const DumpItem::Type type = (*item)->type;
-      if (type != DumpItem::Type::kLedger) types += "SBEHTLI"[static_cast<size_t>(type)];
+      if (type != DumpItem::Type::kLedger) types += "SBEHTMLI"[static_cast<size_t>(type)];
     }
   };
 

@@ -114,7 +114,7 @@ TEST(Identity, OfAnotherFormIsRefused) {
   CHECK_EQ(ParseIdentity(text + " ").status().code(), StatusCode::kLogCorrupt);
   CHECK_EQ(ParseIdentity(text.substr(0, 40)).status().code(), StatusCode::kLogCorrupt);
   CHECK_EQ(ParseIdentity("").status().code(), StatusCode::kLogCorrupt);
-  text.replace(text.find("1,"), 1, "2");
+  text.replace(text.find("1,"), 1, "3");
   CHECK_EQ(ParseIdentity(text).status().code(), StatusCode::kFormatNewer);
 }
 
