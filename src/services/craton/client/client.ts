@@ -69,7 +69,8 @@ export interface ReadOptions {
   readonly stream?: string
   /** Streams whose name begins with this. */
   readonly streamPrefix?: string
-  readonly type?: string
+  /** Events of this type, or of any of these. */
+  readonly type?: string | readonly string[]
   /** With `stream`: this version and later ones. */
   readonly fromVersion?: number
   /** Positions above this one. */
@@ -454,7 +455,6 @@ function query(options: ReadOptions): string {
   const renamed = { stream_prefix: options.streamPrefix, from_version: options.fromVersion }
   const all = {
     stream,
-    type,
     after,
     origin,
     before,
@@ -466,6 +466,11 @@ function query(options: ReadOptions): string {
   }
   const given = Object.entries(all)
     .filter(([, value]) => value !== undefined)
-    .map(([name, value]) => [name, String(value)])
-  return new URLSearchParams(Object.fromEntries(given) as Record<string, string>).toString()
+    .map(([name, value]): [string, string] => [name, String(value)])
+  // No event has the empty type, so an empty list selects none.
+  const types = type === undefined ? [] : [type].flat()
+  if (type !== undefined && types.length === 0) types.push('')
+  const parameters = new URLSearchParams(given)
+  for (const each of types) parameters.append('type', each)
+  return parameters.toString()
 }

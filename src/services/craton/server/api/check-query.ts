@@ -7,9 +7,8 @@ import { operations } from './operations.js'
 export function checkQuery({ method, routeOptions: { url = '' }, query }: FastifyRequest): void {
   if (!url.startsWith('/v1/')) return
   for (const [name, value] of Object.entries(query as object)) {
-    const known = Object.keys(
-      operations[`${method === 'HEAD' ? 'GET' : method} ${url}`]?.query ?? {},
-    )
+    const operation = operations[`${method === 'HEAD' ? 'GET' : method} ${url}`]
+    const known = Object.keys(operation?.query ?? {})
     // Clients may set it for all their requests.
     if (name !== 'consistency' && !known.includes(name)) {
       const help = known.length === 0 ? 'this route takes none' : `use ${known.join(', ')}`
@@ -18,7 +17,7 @@ export function checkQuery({ method, routeOptions: { url = '' }, query }: Fastif
         `unknown query parameter ${JSON.stringify(name)}; ${help}`,
       )
     }
-    if (Array.isArray(value))
+    if (Array.isArray(value) && operation?.repeatable?.includes(name) !== true)
       throw new CratonError(
         'invalid_request',
         `the query parameter ${name} is given more than once`,

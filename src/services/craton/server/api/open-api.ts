@@ -49,7 +49,10 @@ function describe(path: string, { config }: RouteOptions, operation: Operation):
         name,
         in: 'query',
         description,
-        schema: { type: 'string' },
+        schema:
+          operation.repeatable?.includes(name) === true
+            ? { type: 'array', items: { type: 'string' } }
+            : { type: 'string' },
       })),
     ],
     ...(body === undefined

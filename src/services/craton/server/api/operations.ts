@@ -5,6 +5,8 @@ export interface Operation {
   readonly path?: string
   /** Parameters behind the question mark, and what they mean. */
   readonly query?: Readonly<Record<string, string>>
+  /** Those of them that may be given several times. */
+  readonly repeatable?: readonly string[]
   readonly body?: object
   readonly answer?: object
   /** JSON when absent. */
@@ -95,12 +97,13 @@ export const operations: Readonly<Record<string, Operation>> = {
       annotate: 'true: each event gets the attributes cratonorigin and cratonpseudonym',
       before: 'positions below this one',
       stream_prefix: 'streams whose name begins with this',
-      type: 'events of this type',
+      type: 'events of this type; repeat it for several types',
       from_version: 'with stream: this version and later ones',
       direction: 'forward (the default), or backward from the newest event',
       limit: 'at most so many; 100 when absent',
       consistency,
     },
+    repeatable: ['type'],
     answer: object({
       events: list(object({ ...event, position, version: whole })),
       next: position,

@@ -54,7 +54,7 @@ export class EventIndex {
   }
 
   /** The positions of a term, in the order of the range. Those of a type may include others. */
-  async *find(term: Term, range: PositionRange): AsyncGenerator<number[]> {
+  async *find(term: Term, range: PositionRange): AsyncGenerator<number[], void> {
     const { size } = this
     const parts = [
       this.#postings?.find(term, { ...range, last: Math.min(range.last, size - 1) }) ?? [],

@@ -4,7 +4,9 @@ import { erasedPrefix } from '../../core/retention.js'
 import { erasedMark, keys, originOf, readHead } from '../../core/state.js'
 import type { TenantKeys } from '../../keys/tenant-keys.js'
 import type { EventLog } from '../../store/event-log.js'
+import type { PositionRange } from '../../store/postings.js'
 import type { EventIndex } from './event-index.js'
+import { mergePositions } from './merge-positions.js'
 import { openRecord, readRecords, streamPositions } from './records.js'
 import type { Tenants } from './tenants.js'
 
@@ -18,7 +20,8 @@ export interface EventQuery {
   /** All streams when absent. */
   readonly stream?: string | undefined
   readonly streamPrefix?: string | undefined
-  readonly type?: string | undefined
+  /** Events of any of these types; all when absent. */
+  readonly types?: readonly string[] | undefined
   /** With `stream`: this version and later ones. */
   readonly fromVersion?: number | undefined
   /** Positions above this one. */
@@ -59,10 +62,9 @@ export class Reader {
     const { stream, after, before = Infinity, limit, bytesMax = Infinity } = query
     const isBackward = query.direction === 'backward'
     const range = { first: after + 1, last: Math.min(before, this.#log.size) - 1, isBackward }
-    const typeTag = query.type === undefined ? undefined : tenantKeys.typeTag(query.type)
     const positions =
       stream === undefined
-        ? this.#index.find({ tenant, typeTag }, range)
+        ? this.#find(tenant, tenantKeys, query, range)
         : streamPositions(
             this.#log.state,
             { tenant, stream: logName(tenantKeys, stream) },
@@ -101,13 +103,26 @@ export class Reader {
     if (this.#log.state.get(keys.streamKeys(tenant, pseudonym)) !== erasedMark) return null
     return new CratonError('erased', `stream ${stream} was erased`, { pseudonym })
   }
+
+  /** The positions that may match a query of several streams. */
+  #find(
+    tenant: number,
+    tenantKeys: TenantKeys,
+    { types }: EventQuery,
+    range: PositionRange,
+  ): AsyncIterable<number[]> {
+    const typeTags = types?.map((type) => tenantKeys.typeTag(type)) ?? [undefined]
+    const lists = typeTags.map((typeTag) => this.#index.find({ tenant, typeTag }, range))
+    const [first] = lists
+    return first !== undefined && lists.length === 1 ? first : mergePositions(lists, range)
+  }
 }
 
 /** What erased events retain is read under the name that the log has for their stream. */
 export const logName = (tenantKeys: TenantKeys, stream: string): string =>
   stream.startsWith(erasedPrefix) ? stream.slice(erasedPrefix.length) : tenantKeys.streamId(stream)
 
-const matches = (event: CloudEvent, { stream, type, streamPrefix = '' }: EventQuery): boolean =>
+const matches = (event: CloudEvent, { stream, types, streamPrefix = '' }: EventQuery): boolean =>
   (stream === undefined || event.subject === stream) &&
-  (type === undefined || event.type === type) &&
+  (types === undefined || types.includes(event.type)) &&
   event.subject.startsWith(streamPrefix)

@@ -10,14 +10,15 @@ export class Subscription {
   /** As the log knows it. */
   readonly stream: string | undefined
   readonly streamPrefix: string
-  readonly typeTag: string | undefined
+  /** Undefined for all types. */
+  readonly typeTags: readonly string[] | undefined
   readonly #woken = new Signal()
   #firstMatch: number | null = null
 
-  constructor(tenantKeys: TenantKeys, { stream, streamPrefix = '', type }: EventQuery) {
+  constructor(tenantKeys: TenantKeys, { stream, streamPrefix = '', types }: EventQuery) {
     this.stream = stream === undefined ? undefined : logName(tenantKeys, stream)
     this.streamPrefix = streamPrefix
-    this.typeTag = type === undefined ? undefined : tenantKeys.typeTag(type)
+    this.typeTags = types?.map((type) => tenantKeys.typeTag(type))
   }
 
   /** The first position that may match since the last call; null if none comes within the timeout. */
@@ -50,15 +51,18 @@ export class TenantSubscriptions {
   }
 
   add(subscription: Subscription): void {
-    const [groups, name] = this.#placeOf(subscription)
-    groups.set(name, (groups.get(name) ?? new Set<Subscription>()).add(subscription))
+    const [groups, names] = this.#placeOf(subscription)
+    for (const name of names)
+      groups.set(name, (groups.get(name) ?? new Set<Subscription>()).add(subscription))
     this.all.add(subscription)
   }
 
   remove(subscription: Subscription): void {
-    const [groups, name] = this.#placeOf(subscription)
-    groups.get(name)?.delete(subscription)
-    if (groups.get(name)?.size === 0) groups.delete(name)
+    const [groups, names] = this.#placeOf(subscription)
+    for (const name of names) {
+      groups.get(name)?.delete(subscription)
+      if (groups.get(name)?.size === 0) groups.delete(name)
+    }
     this.all.delete(subscription)
   }
 
@@ -73,7 +77,7 @@ export class TenantSubscriptions {
     const { position, stream, typeTag } = label
     const wakeGroup = (group: Iterable<Subscription> = []): void => {
       for (const each of group)
-        if (each.typeTag === undefined || each.typeTag === typeTag) each.wake(position)
+        if (each.typeTags?.some((tag) => tag === typeTag) ?? true) each.wake(position)
     }
     wakeGroup(this.#byStream.get(stream))
     wakeGroup(this.#byType.get(''))
@@ -83,8 +87,8 @@ export class TenantSubscriptions {
       wakeGroup(this.#byPrefix.get(subject.slice(0, end)))
   }
 
-  #placeOf({ stream, streamPrefix, typeTag = '' }: Subscription): [Groups, string] {
-    if (stream !== undefined) return [this.#byStream, stream]
-    return streamPrefix === '' ? [this.#byType, typeTag] : [this.#byPrefix, streamPrefix]
+  #placeOf({ stream, streamPrefix, typeTags = [''] }: Subscription): [Groups, readonly string[]] {
+    if (stream !== undefined) return [this.#byStream, [stream]]
+    return streamPrefix === '' ? [this.#byType, typeTags] : [this.#byPrefix, [streamPrefix]]
   }
 }

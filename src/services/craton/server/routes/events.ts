@@ -15,13 +15,15 @@ import { originOfBareIds, parseFeedId } from '../events/feed-ids.js'
 
 const limitDefault = 100
 const limitMax = 10_000
+/** Each type of a read is a search of its own. */
+const typesMax = 100
 /** What is read ahead for a client, however large its events are and however slowly it reads. */
 const bytesMax = 256 * 1024
 
 interface EventsQuery extends ReadQuery {
   readonly stream?: string
   readonly stream_prefix?: string
-  readonly type?: string
+  readonly type?: string | readonly string[]
   readonly from_version?: string
   readonly direction?: string
   readonly after?: string
@@ -119,6 +121,11 @@ function readQuery(given: EventsQuery, resumed: string | undefined): EventQuery 
   if (limit > limitMax) {
     throw new CratonError('limit_exceeded', `limit is ${limit}; at most ${limitMax} events at once`)
   }
+  const types = type === undefined ? undefined : [...new Set([type].flat())]
+  if (types !== undefined && types.length > typesMax) {
+    const message = `${types.length} types are given; at most ${typesMax} at once`
+    throw new CratonError('limit_exceeded', message)
+  }
   if (direction !== 'forward' && direction !== 'backward')
     throw invalid(`direction is ${JSON.stringify(direction)}; it must be forward or backward`)
   if (stream !== undefined && streamPrefix !== undefined)
@@ -128,7 +135,7 @@ function readQuery(given: EventsQuery, resumed: string | undefined): EventQuery 
   if (annotate !== 'true' && annotate !== 'false')
     throw invalid(`annotate is ${JSON.stringify(annotate)}; it must be true or false`)
   const [before, fromVersion] = [optional('before'), optional('from_version')]
-  const filter = { stream, streamPrefix, type, fromVersion, after, before }
+  const filter = { stream, streamPrefix, types, fromVersion, after, before }
   return { ...filter, direction, limit, bytesMax, isAnnotated: annotate === 'true' }
 }
 
