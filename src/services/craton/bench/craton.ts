@@ -9,7 +9,7 @@ import { CratonClient } from '../index.js'
 import type { Load, Sample, Store } from './load.js'
 import { runHttpClients } from './load.js'
 import { pidOf, startPostgres, stopPostgres } from './postgres.js'
-import { cpuSecondsOf } from './processes.js'
+import { cpuSecondsOf, residentBytesOf } from './processes.js'
 
 export const binDirectory = fileURLToPath(new URL('../../bin', import.meta.url))
 
@@ -91,6 +91,11 @@ export class CratonStore implements Store {
       cpuSecondsOf(this.#server.pid ?? 0) +
       (this.#postgres === null ? 0 : cpuSecondsOf(this.#postgres.pid))
     )
+  }
+
+  /** Of the node and of its embedded databases. */
+  get residentBytes(): number {
+    return residentBytesOf(this.#server.pid ?? 0)
   }
 
   get endpoint(): string {

@@ -25,7 +25,7 @@ const byKey = `SELECT cents FROM spent WHERE customer = 'customer-7'`
 const embedded = (directory: string): Promise<CratonStore> => CratonStore.start(directory, null)
 const parts = new Map<string, () => Promise<void>>([
   ['throughput', throughput],
-  ['embedded-tenants', () => withStore(embedded, (store) => askInTurn(store, 7, 3))],
+  ['embedded-tenants', () => withStore(embedded, (store) => askInTurn(store, 20, 3))],
   [
     'server-tenants',
     () =>
@@ -90,6 +90,7 @@ async function askInTurn(store: CratonStore, tenants: number, rounds: number): P
     `CPU of a query when ${tenants} tenants are asked in turn (${store.name})`,
     `${ms.toFixed(0)} ms`,
   )
+  print('memory of the node meanwhile', `${(store.residentBytes / 1e9).toFixed(2)} GB`)
 }
 
 async function size(store: CratonStore, directory: string): Promise<void> {

@@ -12,8 +12,8 @@ export function adoptCopy(directory: string, tenantKey: Buffer, key: Buffer): vo
   const copied = path.join(directory, copiedName)
   if (!existsSync(copied)) return
   const oldKey = decrypt(tenantKey, readFileSync(path.join(copied, 'key')))
-  const source = new EncryptedFiles(path.join(copied, 'data'), oldKey)
-  copyFolder(source, new EncryptedFiles(path.join(directory, 'data'), key), '/')
+  const source = EncryptedFiles.at(path.join(copied, 'data'), oldKey)
+  copyFolder(source, EncryptedFiles.at(path.join(directory, 'data'), key), '/')
   rmSync(copied, { recursive: true })
 }
 

@@ -1,6 +1,5 @@
-import { createHash, randomBytes } from 'node:crypto'
+import { randomBytes } from 'node:crypto'
 import {
-  cpSync,
   existsSync,
   mkdirSync,
   readFileSync,
@@ -11,22 +10,24 @@ import {
   writeFileSync,
 } from 'node:fs'
 import path from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { PGlite } from '@electric-sql/pglite'
+import { unpackTar } from 'modern-tar'
 import { decrypt, encrypt } from '../keys/cipher.js'
 import { adoptCopy } from './copied-files.js'
 import type { Engine, Rows } from './database.js'
+import { setupHash } from './embedded-setup.js'
 import { EncryptedFiles } from './encrypted-files.js'
-import { addExtensions } from './extensions.js'
-import { readerSetupSql } from './reading.js'
+import type { Installation } from './installation.js'
+import { startPGlite } from './installation.js'
+import { MovingDirectory } from './moving-directory.js'
 import { literal } from './quoting.js'
-import { setupSql } from './setup.js'
 import { syncPaths } from '../store/durable.js'
 
 /** Settings of PostgreSQL for a database of one session that can be made again from the log. What a killed process had not
  *  written yet is taken from there again, since the position is written with it. */
 const settings = [
-  'shared_buffers=32MB',
+  // No transaction is serializable.
+  'max_pred_locks_per_transaction=10',
   'fsync=off',
   'full_page_writes=off',
   'synchronous_commit=off',
@@ -45,41 +46,53 @@ const ordinaryExits = [99, 100]
 
 export interface Place {
   readonly directory: string
+  /** A rebuild renames the directory to this while its database is open. */
+  readonly liveDirectory: string
   /** What `current_database()` returns. */
   readonly name: string
+  /** PostgreSQL's `shared_buffers`. */
+  readonly bufferBytes: number
+}
+
+/** What all databases of a node share. */
+interface SharedParts {
+  readonly installation: Installation
+  /** Returns the files of an empty database, as a tar archive. */
+  readonly readTemplate: () => Promise<Uint8Array>
 }
 
 export interface Embedded {
   readonly pglite: PGlite
+  readonly files: EncryptedFiles
   /** Its files are as the last `close` left them. */
   readonly wasClosed: boolean
   /** Ends the database so that the next start trusts its files. */
   readonly close: () => Promise<void>
 }
 
-/** Opens a tenant's database, and makes it when it is missing. PostgreSQL runs inside this process, as WebAssembly, and its files are
+/** Opens a tenant's database, and makes it when it is missing. PostgreSQL runs inside this thread, as WebAssembly, and its files are
  *  encrypted with a key of their own, which the tenant's key wraps. */
 export async function openDatabase(
-  { directory, name }: Place,
+  { directory, liveDirectory, name, bufferBytes }: Place,
   tenantKey: Buffer,
+  { installation, readTemplate }: SharedParts,
 ): Promise<Embedded> {
-  const files = path.join(directory, 'data')
+  const data = path.join(directory, 'data')
   const state = enter(directory)
-  if (state === 'lost') rmSync(files, { recursive: true, force: true })
+  if (state === 'lost') rmSync(data, { recursive: true, force: true })
   const key = openKey(path.join(directory, 'key'), tenantKey)
   adoptCopy(directory, tenantKey, key)
-  const isNew = !existsSync(files)
+  const isNew = !existsSync(data)
   const wasClosed = state === 'closed' && !isNew
-  if (isNew) await copyTemplate(files, key)
-  // A rebuild renames the directory of an open database, so from here on its files are found through the working directory.
-  process.chdir(directory)
-  const synced = wasClosed ? changeTimes() : new Map<string, number>()
-  const database = await PGlite.create({
-    fs: new EncryptedFiles('data', key),
+  if (isNew) await copyTemplate(await readTemplate(), data, key)
+  const home = new MovingDirectory(directory, liveDirectory)
+  const synced = wasClosed ? changeTimes(directory) : new Map<string, number>()
+  const files = new EncryptedFiles(home, 'data', key)
+  const database = await startPGlite(installation, {
+    fs: files,
     database: isNew ? 'postgres' : name,
-    startParams: startParams(),
+    startParams: [...startParams(), '-c', `shared_buffers=${bufferBytes}B`],
   })
-  await addExtensions(database)
   // ALTER DATABASE cannot rename the one that it runs in.
   if (isNew)
     await database.exec(
@@ -87,17 +100,18 @@ export async function openDatabase(
     )
   const close = async (): Promise<void> => {
     await database.close()
-    const changed = [...changeTimes()].filter(([file, ms]) => synced.get(file) !== ms)
-    await syncPaths(changed.map(([file]) => file))
-    writeFileSync('state', `${setupHash} closed`)
-    process.chdir('/')
+    await home.use(async (present) => {
+      const changed = [...changeTimes(present)].filter(([file, ms]) => synced.get(file) !== ms)
+      await syncPaths(changed.map(([file]) => path.join(present, file)))
+      writeFileSync(path.join(present, 'state'), `${setupHash} closed`)
+    })
   }
-  return { pglite: database, wasClosed, close }
+  return { pglite: database, files, wasClosed, close }
 }
 
-function changeTimes(): Map<string, number> {
-  const names = ['.', ...readdirSync('.', { recursive: true, encoding: 'utf8' })]
-  return new Map(names.map((file) => [file, statSync(file).ctimeMs]))
+function changeTimes(directory: string): Map<string, number> {
+  const names = ['.', ...readdirSync(directory, { recursive: true, encoding: 'utf8' })]
+  return new Map(names.map((file) => [file, statSync(path.join(directory, file)).ctimeMs]))
 }
 
 /** PGlite has no checkpointer, so without this its WAL grows until the database is closed. */
@@ -110,9 +124,8 @@ export async function checkpointIfDue(database: PGlite): Promise<void> {
 }
 
 /** Moves on until every present segment of the WAL is deleted. @returns whether they are. */
-export async function discardWal(database: PGlite): Promise<boolean> {
-  const list = (): string[] =>
-    readdirSync('data/pg_wal').filter((name) => /^[0-9A-F]{24}$/.test(name))
+export async function discardWal({ pglite: database, files }: Embedded): Promise<boolean> {
+  const list = (): string[] => files.readdir('pg_wal').filter((name) => /^[0-9A-F]{24}$/.test(name))
   const old = new Set(list())
   for (let round = 0; round <= old.size; round += 1) {
     await database.exec('SELECT pg_switch_wal(); CHECKPOINT')
@@ -134,17 +147,19 @@ export function onCrash({ Module: module }: PGlite, crash: (error: unknown) => n
   }
 }
 
+/** The size of PostgreSQL's memory, including what it has never touched. */
+export const memoryBytesOf = (database: PGlite): number =>
+  (database.Module as unknown as { HEAPU8: Uint8Array }).HEAPU8.length
+
 /** PGlite behind the interface that both back ends share. */
-export function engineOf(database: PGlite): Engine {
+export function engineOf(database: PGlite, warn: Engine['warn']): Engine {
   const exec = async (sql: string, options = {}): Promise<Rows[]> => database.exec(sql, options)
   return {
     query: (sql, params, options) => database.query(sql, params, options),
     exec,
     copy: (statements, lines) =>
       exec(statements.replace('FROM STDIN', `FROM '/dev/blob'`), { blob: new Blob([lines]) }),
-    warn: (message) => {
-      console.error(message)
-    },
+    warn,
   }
 }
 
@@ -176,72 +191,19 @@ function openKey(file: string, tenantKey: Buffer): Buffer {
   return key
 }
 
-/** Making a database takes seconds, copying one does not. So the first one of an installation is kept beside the code, where
- *  that is allowed. It holds no event. */
-async function copyTemplate(files: string, key: Buffer): Promise<void> {
-  const template = fileURLToPath(new URL(`../template-${setupHash}`, import.meta.url))
-  const plain = existsSync(template) ? template : `${files}.template`
-  if (plain !== template) {
-    rmSync(plain, { recursive: true, force: true })
-    await createDatabase(plain)
-    keepTemplate(plain, template)
-  }
-  const building = `${files}.building`
+async function copyTemplate(archive: Uint8Array, data: string, key: Buffer): Promise<void> {
+  const building = `${data}.building`
   rmSync(building, { recursive: true, force: true })
   mkdirSync(building)
-  encryptFolder(plain, '/', new EncryptedFiles(building, key))
-  if (plain !== template) rmSync(plain, { recursive: true, force: true })
-  renameSync(building, files)
-}
-
-function encryptFolder(source: string, folder: string, target: EncryptedFiles): void {
-  for (const entry of readdirSync(path.join(source, folder), { withFileTypes: true })) {
-    const name = path.join(folder, entry.name)
-    if (entry.isDirectory()) {
-      target.mkdir(name, { mode: 0o700 })
-      encryptFolder(source, name, target)
-    } else target.writeFile(name, readFileSync(path.join(source, name)), { mode: 0o600 })
+  const target = EncryptedFiles.at(building, key)
+  for (const { header, data: bytes } of await unpackTar(archive)) {
+    if (header.type === 'directory') target.mkdir(header.name, { mode: 0o700 })
+    else target.writeFile(header.name, bytes ?? '', { mode: 0o600 })
   }
+  renameSync(building, data)
 }
 
-/** Advisory locks would belong to the one session that all clients share. No other database is ever made, so the templates go. */
-const embeddedSetupSql = `${setupSql};
-${readerSetupSql}
-CREATE ROLE reader;
-GRANT pg_read_all_data TO reader;
-REVOKE EXECUTE ON FUNCTION set_config(text, text, boolean) FROM PUBLIC;
-DO $$ DECLARE lock regprocedure; BEGIN
-  FOR lock IN SELECT oid FROM pg_proc WHERE proname ~ '^pg_(try_)?advisory_(?!unlock_all)' LOOP
-    EXECUTE format('REVOKE EXECUTE ON FUNCTION %s FROM PUBLIC', lock);
-  END LOOP;
-END $$;
-DELETE FROM pg_database WHERE datistemplate`
-
-const setupHash = createHash('sha256').update(embeddedSetupSql).digest('hex').slice(0, 12)
-
-async function createDatabase(directory: string): Promise<void> {
-  const initDbStartParams = ['--wal-segsize=1']
-  const database = await PGlite.create(directory, { startParams: startParams(), initDbStartParams })
-  const { rows } = await database.query<{ oid: number }>(
-    'SELECT oid FROM pg_database WHERE datistemplate',
-  )
-  await database.exec(embeddedSetupSql)
-  await database.close()
-  for (const { oid } of rows) rmSync(path.join(directory, 'base', String(oid)), { recursive: true })
-}
-
-function keepTemplate(database: string, template: string): void {
-  const copy = `${template}.${process.pid}`
-  try {
-    cpSync(database, copy, { recursive: true })
-    renameSync(copy, template)
-  } catch {
-    // Another process was faster, or the installation is read-only: the next database takes seconds again.
-    rmSync(copy, { recursive: true, force: true })
-  }
-}
-
-const startParams = (): string[] => [
+export const startParams = (): string[] => [
   ...PGlite.defaultStartParams,
   ...settings.flatMap((setting) => ['-c', setting]),
 ]

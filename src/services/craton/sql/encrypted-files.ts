@@ -19,6 +19,7 @@ import type { Stats } from 'node:fs'
 import path from 'node:path'
 import type { FsStats } from '@electric-sql/pglite/basefs'
 import { BaseFilesystem, ERRNO_CODES } from '@electric-sql/pglite/basefs'
+import type { MovingDirectory } from './moving-directory.js'
 
 /** A file begins with its own random id, so that equal blocks of two files look different. */
 const idBytes = 16
@@ -34,22 +35,29 @@ interface OpenFile {
 
 /** The files of a database, encrypted block by block as disks are (AES-256-XTS). PostgreSQL sees plain ones. */
 export class EncryptedFiles extends BaseFilesystem {
-  readonly #directory: string
+  readonly #parent: Pick<MovingDirectory, 'use'>
+  readonly #folder: string
   readonly #blockKey: Buffer
   readonly #tailKey: Buffer
   readonly #open = new Map<number, OpenFile>()
 
+  /** The files in a directory that stays where it is. */
+  static at(directory: string, key: Buffer): EncryptedFiles {
+    return new EncryptedFiles({ use: (work) => work(directory) }, '.', key)
+  }
+
   /** @param key 32 random bytes. */
-  constructor(directory: string, key: Buffer) {
-    super(directory)
-    this.#directory = directory
+  constructor(parent: Pick<MovingDirectory, 'use'>, folder: string, key: Buffer) {
+    super(folder)
+    this.#parent = parent
+    this.#folder = folder
     this.#blockKey = Buffer.from(hkdfSync('sha256', key, '', 'blocks', 64))
     this.#tailKey = Buffer.from(hkdfSync('sha256', key, '', 'tails', 32))
   }
 
   chmod(file: string, mode: number): void {
-    this.#run(() => {
-      chmodSync(this.#path(file), mode)
+    this.#run((pathOf) => {
+      chmodSync(pathOf(file), mode)
     })
   }
 
@@ -63,16 +71,16 @@ export class EncryptedFiles extends BaseFilesystem {
   }
 
   lstat(file: string): FsStats {
-    return this.#run(() => toStats(lstatSync(this.#path(file))))
+    return this.#run((pathOf) => toStats(lstatSync(pathOf(file))))
   }
 
   mkdir(file: string, options?: { recursive?: boolean; mode?: number }): void {
-    this.#run(() => mkdirSync(this.#path(file), options))
+    this.#run((pathOf) => mkdirSync(pathOf(file), options))
   }
 
   open(file: string): number {
-    return this.#run(() => {
-      const descriptor = openSync(this.#path(file), 'r+')
+    return this.#run((pathOf) => {
+      const descriptor = openSync(pathOf(file), 'r+')
       const id = Buffer.alloc(idBytes)
       readSync(descriptor, id, 0, idBytes, 0)
       this.#open.set(descriptor, { descriptor, id })
@@ -81,7 +89,7 @@ export class EncryptedFiles extends BaseFilesystem {
   }
 
   readdir(file: string): string[] {
-    return this.#run(() => ['.', '..', ...readdirSync(this.#path(file))])
+    return this.#run((pathOf) => ['.', '..', ...readdirSync(pathOf(file))])
   }
 
   read(
@@ -104,14 +112,14 @@ export class EncryptedFiles extends BaseFilesystem {
   }
 
   rename(from: string, to: string): void {
-    this.#run(() => {
-      renameSync(this.#path(from), this.#path(to))
+    this.#run((pathOf) => {
+      renameSync(pathOf(from), pathOf(to))
     })
   }
 
   rmdir(file: string): void {
-    this.#run(() => {
-      rmdirSync(this.#path(file))
+    this.#run((pathOf) => {
+      rmdirSync(pathOf(file))
     })
   }
 
@@ -125,20 +133,20 @@ export class EncryptedFiles extends BaseFilesystem {
   }
 
   unlink(file: string): void {
-    this.#run(() => {
-      unlinkSync(this.#path(file))
+    this.#run((pathOf) => {
+      unlinkSync(pathOf(file))
     })
   }
 
   utimes(file: string, accessed: number, modified: number): void {
-    this.#run(() => {
-      utimesSync(this.#path(file), accessed / 1000, modified / 1000)
+    this.#run((pathOf) => {
+      utimesSync(pathOf(file), accessed / 1000, modified / 1000)
     })
   }
 
   writeFile(file: string, data: string | Uint8Array, options?: { mode?: number }): void {
-    this.#run(() => {
-      const created = openSync(this.#path(file), 'w', options?.mode)
+    this.#run((pathOf) => {
+      const created = openSync(pathOf(file), 'w', options?.mode)
       writeSync(created, randomBytes(idBytes))
       closeSync(created)
     })
@@ -222,14 +230,10 @@ export class EncryptedFiles extends BaseFilesystem {
     return file
   }
 
-  #path(file: string): string {
-    return path.join(this.#directory, file)
-  }
-
   /** Errors in the numbers of Emscripten. */
-  #run<Value>(work: () => Value): Value {
+  #run<Value>(work: (pathOf: (file: string) => string) => Value): Value {
     try {
-      return work()
+      return this.#parent.use((parent) => work((file) => path.join(parent, this.#folder, file)))
     } catch (error) {
       const codes: Readonly<Record<string, number>> = ERRNO_CODES
       const { code = '' } = error as NodeJS.ErrnoException

@@ -1,71 +1,103 @@
-// The process that holds one tenant's tables at a time: PostgreSQL as WebAssembly, fed and asked by the server. It is a process of its own,
-// so that a query without end can be ended, and never holds up the log.
-import { writeSync } from 'node:fs'
-import { serialize } from 'node:v8'
-import type { Engine } from './database.js'
-import { toSqlFailure } from './database.js'
-import type { Embedded, Place } from './embedded.js'
-import { checkpointIfDue, discardWal, engineOf, onCrash, openDatabase } from './embedded.js'
-import { answerRead } from './embedded-reader.js'
-import { openEra } from './eras.js'
-import type { Known } from './lazy-tables.js'
-import { LazyTables } from './lazy-tables.js'
-import type { Failure, Reply, Request, RequestOf } from './messages.js'
-import { TenantDatabase } from './tenant-database.js'
+// The process that holds the embedded databases of a node. It is a process of its own, so that PostgreSQL never holds up the log.
+// Each database has a thread, so that a query without end can be ended alone. The threads share only PostgreSQL's installation.
+// The one argument is the folder `projections` of the data directory.
+import { hash } from 'node:crypto'
+import { once } from 'node:events'
+import { fileURLToPath } from 'node:url'
+import { Worker } from 'node:worker_threads'
+import { setupHash } from './embedded-setup.js'
+import { loadInstallation } from './installation.js'
+import type {
+  FromProcess,
+  FromThread,
+  ThreadEvent,
+  ToProcess,
+  ToThread,
+} from './process-messages.js'
+import { Template } from './template.js'
 
-type Message =
-  | Exclude<Request, { kind: 'open' }>
-  | (RequestOf<'open'> & Place & { readonly known: Known | null })
+const threadProgram = new URL('./thread.js', import.meta.url)
+const initdbProgram = new URL('./initdb.js', import.meta.url)
+/** V8's default of 48 MB for short-lived objects would be half of an idle database's memory. */
+const resourceLimits = { maxYoungGenerationSizeMb: 3 }
 
-let opened: (Embedded & { readonly engine: Engine; readonly tables: LazyTables }) | null = null
-
-process.on('message', (request: Message) => {
-  answer(request)
-    .then(
-      (value): Reply => ({ value }),
-      (error: unknown): Reply => ({ failure: toFailure(error) }),
-    )
-    .then((reply) => process.send?.(serialize(reply)))
-    .catch(crash)
-})
 process.once('disconnect', () => process.exit(0))
 // The server ends its databases itself. Ctrl-C and systemd signal this process too, which would end it in the middle.
 process.on('SIGINT', () => undefined)
 process.on('SIGTERM', () => undefined)
 
-async function answer(request: Message): Promise<unknown> {
-  if (request.kind === 'open') {
-    const embedded = await openDatabase(request, request.key)
-    onCrash(embedded.pglite, crash)
-    const engine = engineOf(embedded.pglite)
-    const known = embedded.wasClosed ? request.known : null
-    const tables = new LazyTables(() => TenantDatabase.open(engine, request.key), known)
-    opened = { ...embedded, engine, tables }
-    return tables.progress()
+const workerData = await loadInstallation()
+const template = new Template({
+  projections: process.argv[2] ?? '.',
+  codeFolder: fileURLToPath(new URL('..', import.meta.url)),
+  version: hash('sha256', setupHash + workerData.version),
+  create: runInitdb,
+})
+const threads = new Map<number, DatabaseThread>()
+
+class DatabaseThread {
+  readonly #number: number
+  readonly #worker = new Worker(threadProgram, { workerData, resourceLimits })
+  #isEnding = false
+
+  constructor(number: number) {
+    this.#number = number
+    this.#worker.on('message', (event: FromThread) => {
+      this.#report(event)
+      if (event.kind === 'creating') this.#sendTemplate()
+    })
+    this.#worker.on('error', (error: Error) => {
+      this.#report({ kind: 'warning', message: error.message })
+    })
+    this.#worker.once('exit', () => {
+      threads.delete(number)
+      this.#report({ kind: 'ended', hasCrashed: !this.#isEnding })
+    })
   }
-  if (opened === null) throw new Error('no database is open')
-  const { pglite, engine, tables, close } = opened
-  if (request.kind === 'read') return answerRead(pglite, engine, request)
-  if (request.kind === 'era') return openEra(engine, request.position)
-  if (request.kind === 'take') {
-    const isWriting = request.records.length > 0 || tables.known?.progress.backfilling.length !== 0
-    if (isWriting) await checkpointIfDue(pglite)
+
+  send(message: ToThread): void {
+    this.#worker.postMessage(message)
   }
-  if (request.kind === 'scrub') return (await tables.answer(request)) === true && discardWal(pglite)
-  if (request.kind !== 'close') return tables.answer(request)
-  opened = null
-  await close()
-  return tables.known
+
+  end(): void {
+    this.#isEnding = true
+    this.#terminate()
+  }
+
+  #sendTemplate(): void {
+    template.read().then(
+      (archive) => {
+        this.send({ kind: 'template', archive })
+      },
+      (error: unknown) => {
+        const message = `An empty database could not be created: ${(error as Error).message}`
+        this.#report({ kind: 'warning', message })
+        this.#terminate()
+      },
+    )
+  }
+
+  /** Ignores the promise, because the event `exit` says the same. */
+  #terminate(): void {
+    this.#worker.terminate().catch(() => undefined)
+  }
+
+  #report(event: ThreadEvent): void {
+    process.send?.({ ...event, thread: this.#number } satisfies FromProcess)
+  }
 }
 
-function crash(error: unknown): never {
-  writeSync(2, error instanceof Error ? error.message : JSON.stringify(error))
-  process.exit(1)
+async function runInitdb(): Promise<Uint8Array> {
+  const worker = new Worker(initdbProgram, { workerData })
+  const [archive] = (await once(worker, 'message')) as [Uint8Array]
+  await worker.terminate()
+  return archive
 }
 
-/** What PostgreSQL says, with its SQLSTATE. @throws what broke the WebAssembly instance, which is of no use after it. */
-function toFailure(error: unknown): Failure {
-  if (!(error instanceof Error) || ['RuntimeError', 'RangeError'].includes(error.name)) throw error
-  const { code, message, fields } = toSqlFailure(error)
-  return { code, message, fields }
-}
+// Node.js keeps the messages that arrive before this listener.
+process.on('message', (message: ToProcess) => {
+  const { thread } = message
+  if (message.kind === 'request') threads.get(thread)?.send(message)
+  else if (message.kind === 'start') threads.set(thread, new DatabaseThread(thread))
+  else threads.get(thread)?.end()
+})

@@ -17,8 +17,10 @@ export interface Read {
   readonly values?: Buffer | null
   /** A SET or a PREPARE that runs first. */
   readonly before?: string
-  /** The statement declares a cursor, which a rollback would close. */
-  readonly isKept?: boolean
+  /** The cursor that the statement declares, which a rollback would close. */
+  readonly declares?: string
+  /** The cursor that the statement fetches from, or moves. */
+  readonly fetches?: string
 }
 
 /** Takes messages of PostgreSQL's protocol; resolves when there is room for more. */
@@ -114,7 +116,7 @@ export async function runRead(
   if (begin !== '') await query(begin)
   if (errors.length === 0 && read.before !== undefined) await run(messagesOf({ sql: read.before }))
   if (errors.length === 0) await run(messagesOf(read), 'tTDCNHdc')
-  const isKept = errors.length === 0 && read.isKept === true
+  const isKept = errors.length === 0 && read.declares !== undefined
   const deallocate = read.before === undefined ? '' : '; DEALLOCATE ALL'
   await query(isKept ? `${commit}; RESET ALL` : rollback + deallocate)
   if (errors.length > 0) await emit(errors.slice(0, 1))

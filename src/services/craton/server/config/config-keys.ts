@@ -156,7 +156,7 @@ export const configKeys = {
   projections: {
     cache_size: bytes(
       '1GB',
-      'Memory for databases of tenants; the ones asked longest ago are closed.',
+      'Memory for embedded databases: 200 MB, and 40 MB for each open tenant.',
     ),
     postgres_url: {
       default: '',

@@ -18,7 +18,7 @@ export function backendReasons({ databases }: Services): Reason[] {
     code: 'tenants-evicted',
     subject: 'projections.cache_size',
     sentence: `Queries are slow, because tables were closed ${evictions} times in ten minutes to make room for another tenant's; ${backend.openMax} fit.`,
-    help: 'Keep the tables on a PostgreSQL server with `projections.postgres_url`, or raise `projections.cache_size` by 256 MB for each tenant.',
+    help: 'Keep the tables on a PostgreSQL server with `projections.postgres_url`, or raise `projections.cache_size` by 40 MB for each tenant.',
     canWait: true,
   }
   const limited = backend.connectionLimits.map((limit) => ({

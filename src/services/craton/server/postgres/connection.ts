@@ -54,10 +54,10 @@ export class ServerConnection implements SqlConnection {
     const answer = { hasFailed: false }
     try {
       const warnings = await this.#readOrRepeat(use, read, limits, (messages) => {
-        answer.hasFailed ||= read.isKept === true && only('E', messages).length > 0
+        answer.hasFailed ||= read.declares !== undefined && only('E', messages).length > 0
         return emit(messages)
       })
-      if (read.isKept === true && !answer.hasFailed) this.#cursorCount += 1
+      if (read.declares !== undefined && !answer.hasFailed) this.#cursorCount += 1
       return warnings
     } finally {
       this.#release()
@@ -139,7 +139,7 @@ export class ServerConnection implements SqlConnection {
     if (read.asOf !== null && read.asOf > snapshot.position)
       throw aheadOf(read.asOf, snapshot.position)
     if (era !== null) refuseUnreached(read, era)
-    if (era !== null && read.isKept === true) this.#eras.set(read.asOf, era.schema)
+    if (era !== null && read.declares !== undefined) this.#eras.set(read.asOf, era.schema)
     // Taking a new lock makes a transaction notice a schema that was created after it began.
     const notice =
       era === null

@@ -266,7 +266,7 @@ export class Commands {
 
   async #declare(statement: ClientStatement, bound: Arguments, emit: Emit): Promise<void> {
     const read = this.#bind(statement, bound)
-    const { sql, isHeld, keep } = this.#cursors.declare(statement, read.asOf)
+    const { sql, alias, isHeld, keep } = this.#cursors.declare(statement, read.asOf)
     if (bound.values === null) return this.#select({ ...read, sql }, emit)
     if (!isHeld) this.transaction.requireBlock('DECLARE CURSOR')
     // A server computes the remaining rows of all held cursors at COMMIT, so for one position.
@@ -275,7 +275,7 @@ export class Commands {
       throw unsupported(
         'the cursors WITH HOLD of a REPEATABLE READ transaction need the same AS OF',
       )
-    const answer = await collect((take) => this.#select({ ...read, sql, isKept: true }, take))
+    const answer = await collect((take) => this.#select({ ...read, sql, declares: alias }, take))
     const errors = only('E', answer)
     if (errors.length === 0) keep()
     await emit(errors.length === 0 ? answer : errors)
@@ -285,7 +285,7 @@ export class Commands {
     const { alias, asOf } = this.#cursors.find(statement)
     const sql = statement.sql.slice(0, statement.tokens.at(-1)?.start) + alias
     // Within a snapshot the server computes rows only as they are fetched.
-    await this.#select({ ...bound, sql, asOf }, emit, false)
+    await this.#select({ ...bound, sql, asOf, fetches: alias }, emit, false)
   }
 
   async #discard(): Promise<void> {

@@ -33,7 +33,7 @@ export class Cursors {
   declare(
     { sql, tokens }: ClientStatement,
     asOf: number | null,
-  ): { sql: string; isHeld: boolean; keep: () => void } {
+  ): { sql: string; alias: string; isHeld: boolean; keep: () => void } {
     const name = nameOf(tokens[1])
     const keyword = tokens.findIndex((token, at) => at > 1 && is(token, 'cursor'))
     const query = tokens.findIndex((token, at) => at > keyword && is(token, 'for'))
@@ -46,6 +46,7 @@ export class Cursors {
     const options = sql.slice(tokens[1]?.end, tokens[keyword]?.end)
     return {
       sql: `DECLARE ${alias} ${options} WITH HOLD ${sql.slice(tokens[query]?.start)}`,
+      alias,
       isHeld,
       keep: () => this.#open.set(name, { alias, order: (this.declared += 1), isHeld, asOf }),
     }

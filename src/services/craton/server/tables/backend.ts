@@ -11,6 +11,11 @@ export interface Location {
   readonly generation: string
 }
 
+export interface OpenLocation extends Location {
+  /** The directory of the live database, which a rebuilt one takes over while it is open. */
+  readonly liveDirectory: string
+}
+
 /** Whose a database on a server is. */
 export interface DatabaseUse {
   readonly nodeId: number
@@ -50,7 +55,7 @@ export interface Backend {
   readonly place: string | null
   /** The version of PostgreSQL that a client is told. */
   version(application: string | undefined): Promise<string>
-  start(location: Location): Promise<Host>
+  start(location: OpenLocation): Promise<Host>
   /** Copies a closed database. */
   copy(from: Location, to: Location, key: Buffer): Promise<void>
   /** Deletes what the tenant has outside its directories, except for the generations that `kept` returns. */

@@ -31,12 +31,12 @@ export interface DatabaseParts {
   readonly preview?: Preview | undefined
 }
 
-/** What ends a request early. PGlite cannot be interrupted, so there one that has begun ends with the process. */
+/** What ends a request early. PGlite cannot be interrupted, so there one that has begun ends with the thread. */
 export interface Limits {
   /** Counts from the moment that it is this request's turn. */
   readonly runMsMax?: number
   readonly signal?: AbortSignal | undefined
-  /** Asked when it is this request's turn. Unlike the signal it never ends the process, which others share. */
+  /** Asked when it is this request's turn. Unlike the signal it never ends the database, which others share. */
   readonly isAbandoned?: () => boolean
   /** The names that it may read, none of which may be in a backfill; null for all. */
   readonly relations?: readonly string[] | null
@@ -55,6 +55,8 @@ type Ask = <Asked extends Request>(request: Asked) => Promise<Answers[Asked['kin
 export class Database {
   readonly tenant: number
   readonly host: Host
+  /** The names of the cursors that end with it. A server's cursors are in other connections. */
+  readonly cursors = new Set<string>()
   readonly #log: EventLog
   readonly #logger: Logger
   readonly #turns = new Turns()
@@ -140,10 +142,7 @@ export class Database {
     this.#wanted.notify()
     while (this.#progress === null || this.position < position) {
       if (!this.#isOpen) throw this.#ended()
-      if (Date.now() > deadlineMs) {
-        const message = `the tables of tenant ${this.tenant} are at position ${this.position}, not yet at ${position}; try again`
-        throw new CratonError('unavailable', message)
-      }
+      if (Date.now() > deadlineMs) throw new CratonError('unavailable', this.#whyBehind(position))
       await this.#advanced.next(1000)
     }
   }
@@ -200,6 +199,13 @@ export class Database {
     if (reply === null) throw reason ?? this.host.whyEnded()
     if ('value' in reply) return reply.value
     throw new CratonError(reply.failure.code, reply.failure.message, reply.failure.fields)
+  }
+
+  #whyBehind(position: number): string {
+    if (this.#progress !== null)
+      return `the tables of tenant ${this.tenant} are at position ${this.position}, not yet at ${position}; try again`
+    const activity = this.host.isBeingCreated === true ? 'created' : 'opened'
+    return `the database of tenant ${this.tenant} is being ${activity}; try again`
   }
 
   #inBackfill(relations: readonly string[] | null): string | undefined {

@@ -27,6 +27,8 @@ import type { EventIndex } from '../events/event-index.js'
 
 const waitMsDefault = 60_000
 const attemptsMax = 3
+/** A request waits so long for a busy database without cursors, before it closes an idle one that has some. */
+const cursorGraceMs = 5000
 const evictionsWindowMs = 600_000
 
 interface DatabasesParts {
@@ -47,7 +49,7 @@ interface AskOptions extends Limits {
   readonly isWhole?: boolean
 }
 
-/** The tables of all tenants. Each open database takes memory or a connection, so those asked longest ago are closed. */
+/** The tables of all tenants. Each open database takes memory or a connection, so those asked longest ago are closed, and those with cursors last. */
 export class Databases {
   readonly backend: Backend
   readonly #parts: DatabasesParts
@@ -68,7 +70,12 @@ export class Databases {
     this.#failedMigrations = new FailedMigrationsFile(this.#directory)
     this.backend =
       url === ''
-        ? new EmbeddedBackend(cacheBytes, logger, (id) => databaseName(tenants.get(id)))
+        ? new EmbeddedBackend({
+            directory: this.#directory,
+            cacheBytes,
+            logger,
+            nameOf: (id) => databaseName(tenants.get(id)),
+          })
         : new ServerBackend(url, {
             log: logNameOf(originOf(log.state)),
             nodeId: config.server.node_id,
@@ -220,8 +227,10 @@ export class Databases {
     // A session can outlive its tenant.
     if (isTenantErased(this.#parts.log.state, tenant)) throw tenantErased(tenant)
     const tables = this.#of(tenant)
+    await this.#closeOvergrown(tables)
+    const graceEndMs = Math.min(deadlineMs, Date.now() + cursorGraceMs)
     while (!this.#admitted.has(tables) && this.#admitted.size >= this.backend.openMax)
-      await this.#makeRoom(deadlineMs)
+      await this.#makeRoom(graceEndMs, deadlineMs)
     const use = this.#admitted.get(tables) ?? { requests: 0 }
     this.#admitted.delete(tables)
     this.#admitted.set(tables, use)
@@ -242,15 +251,33 @@ export class Databases {
     }
   }
 
-  async #makeRoom(deadlineMs: number): Promise<void> {
-    const [idle] = [...this.#admitted].find(([, { requests }]) => requests === 0) ?? []
-    if (idle !== undefined) {
-      this.#admitted.delete(idle)
-      if (this.backend instanceof EmbeddedBackend)
-        this.#evictedAtMs = [...this.#evictedAtMs.slice(-999), Date.now()]
-      await idle.close()
-    } else if (Date.now() < deadlineMs) await this.#released.next(1000)
+  async #makeRoom(graceEndMs: number, deadlineMs: number): Promise<void> {
+    const all = [...this.#admitted]
+    const withoutCursors = all.filter(([{ current }]) => !hasCursors(current))
+    const sparesCursors = withoutCursors.length > 0 && Date.now() < graceEndMs
+    const candidates = sparesCursors ? withoutCursors : [...withoutCursors, ...all]
+    const [idle] = candidates.find(([, { requests }]) => requests === 0) ?? []
+    if (idle !== undefined) await this.#evict(idle)
+    else if (Date.now() < deadlineMs) await this.#released.next(1000)
     else throw new CratonError('unavailable', this.backend.whenFull)
+  }
+
+  /** While the open databases fill more slots than there are, closes the idle ones that have grown. They are small when they open again. */
+  async #closeOvergrown(asked: TenantTables): Promise<void> {
+    const all = [...this.#admitted.keys()]
+    const filled = (): number => all.reduce((sum, { current }) => sum + slotsOf(current), 0)
+    for (const tables of all) {
+      if (tables === asked || slotsOf(tables.current) <= 1 || hasCursors(tables.current)) continue
+      if (this.#admitted.get(tables)?.requests !== 0 || filled() <= this.backend.openMax) continue
+      await this.#evict(tables)
+    }
+  }
+
+  #evict(tables: TenantTables): Promise<void> {
+    this.#admitted.delete(tables)
+    if (this.backend instanceof EmbeddedBackend)
+      this.#evictedAtMs = [...this.#evictedAtMs.slice(-999), Date.now()]
+    return tables.close()
   }
 
   #of(tenant: number): TenantTables {
@@ -276,6 +303,11 @@ export class Databases {
     return tables
   }
 }
+
+const hasCursors = (database: Database | null): boolean => (database?.cursors.size ?? 0) > 0
+
+const slotsOf = (database: Database | null): number =>
+  database === null ? 0 : (database.host.slots ?? 1)
 
 /** The tenant's name, if PostgreSQL takes it as that of a database. */
 const databaseName = ({ id, name }: { id: number; name: string }): string =>

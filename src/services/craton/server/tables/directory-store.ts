@@ -47,10 +47,8 @@ export class DirectoryStore implements TableStore {
     if (known === null)
       await writeFile(path.join(directory, generationFile), generation, { flush: true })
     const key = await this.#parts.key()
-    return new Database(await backend.start({ tenant, directory, generation }), key, {
-      ...this.#parts,
-      preview,
-    })
+    const host = await backend.start({ tenant, directory, liveDirectory: this.#live, generation })
+    return new Database(host, key, { ...this.#parts, preview })
   }
 
   readMark(slot: Slot): Promise<string | null> {

@@ -25,7 +25,7 @@ async function embeddedHolders(node: LocalNode): Promise<string[]> {
     await node.services.tenants.rawKey(1),
     readFileSync(path.join(directory, 'key')),
   )
-  const files = new EncryptedFiles(data, key)
+  const files = EncryptedFiles.at(data, key)
   return readdirSync(data, { recursive: true, encoding: 'utf8' }).filter((name) => {
     if (!statSync(path.join(data, name)).isFile()) return false
     const bytes = Buffer.alloc(files.lstat(name).size)

@@ -22,7 +22,7 @@ export const closeEngine = file.end
 async function startEmbedded(): Promise<Engine> {
   const pglite = await PGlite.create()
   file.teardown(() => pglite.close())
-  return engineOf(pglite)
+  return engineOf(pglite, console.error)
 }
 
 /** As the owner of a database, who is no superuser. */
