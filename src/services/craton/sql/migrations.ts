@@ -13,6 +13,8 @@ import { beginHistory, resumeHistory, retainHistories, suspendHistories } from '
 import type { Answers, Links, Migration, Parking } from './messages.js'
 import { migrationStream, parkingType } from './messages.js'
 import { maySeeMetadata, withoutMetadata } from './metadata-columns.js'
+import { isSameText } from './migration-text.js'
+import { findWrongTables, readFlow } from './migration-warnings.js'
 import { parkStopped } from './parking.js'
 import { armRules, disarmRules } from './projections.js'
 import { quote } from './quoting.js'
@@ -44,11 +46,14 @@ export async function checkMigration(
   migration: Migration,
   position: number,
 ): Promise<Answers['check']> {
-  if (await isApplied(database, migration)) return { known: true, warnings: [] }
+  if ((await wasSavedAgain(database, migration)) || (await isApplied(database, migration)))
+    return { known: true, warnings: [] }
   const warnings: string[] = []
   await rehearse(database, async (runner) => {
     const counters = await readCounters(runner)
+    const flow = await readFlow(runner)
     await migrate(runner, migration, position)
+    warnings.push(...(await findWrongTables(runner, migration.sql, flow)))
     if (await selectValue<boolean>(runner, 'backfilled IS NOT NULL FROM craton.progress'))
       await runner.exec(`SELECT craton.backfill_carefully(${eventsTried}, false)`)
     warnings.push(...(await findUnrepeatable(runner, migrationStatements(migration.sql))))
@@ -60,6 +65,16 @@ export async function checkMigration(
     }
   })
   return { known: false, warnings }
+}
+
+/** Whether it was applied with other line ends, as after a checkout on Windows. A replay does not ask, so that it stays the same on
+ *  every release. */
+async function wasSavedAgain(runner: Runner, { name, sql }: Migration): Promise<boolean> {
+  const { rows } = await runner.query<{ sql: string }>(
+    `SELECT data->>'sql' AS sql FROM craton.migrations JOIN public.events USING (position) WHERE name = $1 AND error IS NULL`,
+    [name],
+  )
+  return rows.some((applied) => isSameText(applied.sql, sql))
 }
 
 /** The sequences that rules use and that do not follow positions. */

@@ -14,13 +14,7 @@ interface FunctionReader extends Reader {
 export async function readViewsAndFunctions(
   runner: Runner,
 ): Promise<{ readonly views: Reader[]; readonly functions: FunctionReader[] }> {
-  const { rows: views } = await runner.query<Reader>(`
-    SELECT ARRAY[v.relname::text] AS targets, array_remove(array_agg(coalesce(t.relname, f.proname)::text), NULL) AS uses
-    FROM pg_class v JOIN pg_rewrite r ON r.ev_class = v.oid
-    JOIN pg_depend d ON d.classid = 'pg_rewrite'::regclass AND d.objid = r.oid
-    LEFT JOIN pg_class t ON d.refclassid = 'pg_class'::regclass AND t.oid = d.refobjid
-    LEFT JOIN pg_proc f ON d.refclassid = 'pg_proc'::regclass AND f.oid = d.refobjid
-    WHERE v.relkind = 'v' AND v.relnamespace = 'public'::regnamespace GROUP BY v.relname`)
+  const views = await readViews(runner, 'v')
   const { rows } = await runner.query<{ name: string; body: string; isBound: boolean }>(`
     SELECT proname::text AS name, coalesce(pg_get_function_sqlbody(p.oid), prosrc) AS body,
       prosqlbody IS NOT NULL OR prosrc ~* '\\mpublic"?\\s*\\.' OR coalesce(proconfig::text ~ 'search_path=', false) AS "isBound"
@@ -32,6 +26,18 @@ export async function readViewsAndFunctions(
     isBound,
   }))
   return { views, functions }
+}
+
+/** The views of `public`. @param kind `v` for ordinary ones, `m` for materialized ones. */
+export async function readViews(runner: Runner, kind: 'v' | 'm'): Promise<Reader[]> {
+  const { rows } = await runner.query<Reader>(`
+    SELECT ARRAY[v.relname::text] AS targets, array_remove(array_agg(coalesce(t.relname, f.proname)::text), NULL) AS uses
+    FROM pg_class v JOIN pg_rewrite r ON r.ev_class = v.oid
+    JOIN pg_depend d ON d.classid = 'pg_rewrite'::regclass AND d.objid = r.oid
+    LEFT JOIN pg_class t ON d.refclassid = 'pg_class'::regclass AND t.oid = d.refobjid
+    LEFT JOIN pg_proc f ON d.refclassid = 'pg_proc'::regclass AND f.oid = d.refobjid
+    WHERE v.relkind = '${kind}' AND v.relnamespace = 'public'::regnamespace GROUP BY v.relname`)
+  return rows
 }
 
 /** The names, and all that read one of them, directly or through others. */

@@ -10,8 +10,26 @@ interface SyntaxNode {
   readonly rulename?: string
   readonly relation?: { readonly schemaname?: string; readonly relname?: string }
   readonly whereClause?: unknown
+  readonly objtype?: string
+  /** Of `CREATE TABLE AS`, and of `SELECT INTO`. */
+  readonly into?: IntoClause
+  readonly intoClause?: IntoClause
   readonly onConflictClause?: { readonly action?: string; readonly whereClause?: unknown }
   readonly actions?: readonly Readonly<Record<string, SyntaxNode>>[]
+}
+
+interface IntoClause {
+  readonly rel?: { readonly relname?: string }
+  /** `WITH NO DATA`. */
+  readonly skipData?: boolean
+}
+
+/** A table that a statement writes once, with the relations that it reads. */
+interface Copy {
+  readonly table: string
+  readonly sources: readonly string[]
+  /** The statement also creates the table. */
+  readonly isCreated: boolean
 }
 
 interface Parsed {
@@ -67,6 +85,23 @@ export function readsEvents(definition: string): boolean {
   return [...descendants([actions, whereClause])].some(
     (node) => 'relname' in node && node.relname === 'events',
   )
+}
+
+/** What the statements of a migration write while it runs. Rules, functions and `DO` are not looked into. */
+export function copiesOf(text: string): Copy[] {
+  return parse(text).flatMap(({ kind, node }) => {
+    if (!/^(Insert|Update|Merge|Select|CreateTableAs)Stmt$/.test(kind)) return []
+    const into = node.into ?? node.intoClause
+    if (node.objtype === 'OBJECT_MATVIEW' || into?.skipData === true) return []
+    const nodes = [...descendants(node)]
+    const sources = nodes.flatMap((each) =>
+      'RangeVar' in each ? ((each.RangeVar as SyntaxNode['relation'])?.relname ?? []) : [],
+    )
+    const written = [into?.rel, ...nodes.map(({ relation }) => relation)]
+    return written
+      .flatMap((relation) => relation?.relname ?? [])
+      .map((table) => ({ table, sources, isCreated: table === into?.rel?.relname }))
+  })
 }
 
 function* descendants(value: unknown): Generator<SyntaxNode> {

@@ -1,9 +1,9 @@
-import { readFile } from 'node:fs/promises'
 import path from 'node:path'
 import type { Command } from 'commander'
 import type { Projection } from '../../sql/messages.js'
 import { common, connect, patient, print, table } from '../run.js'
 import { addTenantEraseCommand } from './erase.js'
+import { readMigration } from './migration-file.js'
 
 /** Commands about tenants, their migrations and their projections. */
 export function addTableCommands(program: Command): void {
@@ -11,6 +11,7 @@ export function addTableCommands(program: Command): void {
     .command('migrate')
     .description('apply a migration: plain PostgreSQL, checked before it is written')
     .requiredOption('--migration-file <FILE>', 'SQL file; its name identifies the migration')
+    .option('--encoding <NAME>', 'such as windows-1252 (default: UTF-8, or by the byte order mark)')
     .action(migrate)
   const schema = program.command('schema').description('inspect the tables of a tenant')
   schema.command('show').description('print migrations and tables').action(showSchema)
@@ -64,24 +65,30 @@ function addTenantCommands(program: Command): void {
 }
 
 async function migrate(
-  { migrationFile }: { readonly migrationFile: string },
+  { migrationFile, encoding }: { readonly migrationFile: string; readonly encoding?: string },
   command: Command,
 ): Promise<void> {
   const options = common(command)
   const name = path.basename(migrationFile)
-  // The decoder drops a byte order mark.
-  const sql = new TextDecoder().decode(await readFile(migrationFile))
-  const answer = await connect(options, patient).migrate(name, sql)
+  const client = connect(options, patient)
+  const isApplied = async (): Promise<boolean> =>
+    (await client.schema()).migrations.some((other) => other.name === name && other.error === null)
+  const sql = await readMigration(migrationFile, { encoding, isApplied, warn })
+  const answer = await client.migrate(name, sql)
   print(options, answer, () =>
     answer.applied
       ? `${name} applied at position ${answer.position ?? ''}`
       : `${name} was applied before`,
   )
-  for (const warning of answer.warnings ?? []) console.error(`warning: ${warning}`)
+  for (const warning of answer.warnings ?? []) warn(warning)
   for (const stopped of answer.failed ?? []) {
     explainStop(stopped)
     process.exitCode = 1
   }
+}
+
+function warn(message: string): void {
+  console.error(`warning: ${message}`)
 }
 
 async function showSchema(_options: unknown, command: Command): Promise<void> {

@@ -444,3 +444,45 @@ for (const [name, [rules, refilled]] of Object.entries(erasureCases)) {
     },
   )
 }
+
+test.serial('a migration is warned of if its tables would not follow the events', async (t) => {
+  const events = new Events()
+  events.add('ann', 'sold')
+  events.migrate(`CREATE TABLE sales (name text); ${rule('sold', 'INSERT INTO sales VALUES (NEW.stream)')}
+    CREATE TABLE early (name text); INSERT INTO early SELECT stream FROM events;
+    CREATE TABLE plain (name text); CREATE MATERIALIZED VIEW of_plain AS TABLE plain; CREATE VIEW all_sales AS TABLE sales`)
+  const tables = await Tables.build(events)
+  const fill = (table: string): string =>
+    rule('sold', `INSERT INTO ${table} VALUES (NEW.stream)`, 'fill')
+  const create = 'CREATE TABLE t (name text);'
+
+  for (const [sql, expected] of [
+    ['CREATE MATERIALIZED VIEW m AS TABLE all_sales', /^materialized view m keeps/],
+    [fill('plain'), /^materialized view of_plain keeps/],
+    [`${create} INSERT INTO t SELECT stream FROM events; ${fill('t')}`, /^table t .* twice/],
+    [`${create} ${fill('t')} INSERT INTO t TABLE all_sales`, /^table t .* twice/],
+    [`CREATE TABLE t AS SELECT stream FROM events; ${fill('t')}`, /^table t .* twice/],
+    [fill('early'), /^table early .* twice/],
+    ['SELECT stream INTO t FROM events', /^table t is a copy/],
+    [`${create} INSERT INTO t VALUES ('Gepr\ufffdft')`, /U\+FFFD/],
+    [`CREATE TABLE t AS SELECT stream FROM events WITH NO DATA; ${fill('t')}`, /^$/],
+    [`${create} INSERT INTO t VALUES ('seed'); ${fill('t')}`, /^$/],
+    ['CREATE MATERIALIZED VIEW m AS SELECT generate_series(1, 3)', /^$/],
+    [`-- \ufffd\nCOMMENT ON TABLE sales IS '\ufffd'; DO $$ BEGIN /* \ufffd */ END $$`, /^$/],
+  ] as const)
+    t.regex((await check(tables, sql)).join('\n'), expected, sql)
+})
+
+test.serial(
+  'an applied migration is known with other line ends, and no other change',
+  async (t) => {
+    const events = new Events()
+    events.migrate('CREATE TABLE a (n int);\nCREATE TABLE b (n int);\n')
+    const { database } = await Tables.build(events)
+    const checkAgain = (sql: string): Promise<unknown> =>
+      database.answer({ kind: 'check', name: 'm0', sql })
+
+    t.like(await checkAgain('CREATE TABLE a (n int);\r\nCREATE TABLE b (n int);'), { known: true })
+    await t.throwsAsync(checkAgain('CREATE TABLE a (n int);\n'), { code: 'already_exists' })
+  },
+)
