@@ -42,3 +42,16 @@ export type { EventOptions, InputOptions } from './toolkit/input/options.js'
 export { FileError, RecordError, quote } from './toolkit/input/records.js'
 export type { Place, RawRecord } from './toolkit/input/records.js'
 export { keysOf, refuseUnknown, warnUnknown } from './options/check.js'
+export {
+  checkBodyFields,
+  emitResponseWarnings,
+  objectWith,
+  requestFieldHooks,
+  warningsHeader,
+} from './toolkit/request-fields.js'
+export type {
+  CheckedReply,
+  CheckedRequest,
+  FieldSchema,
+  RouteFields,
+} from './toolkit/request-fields.js'

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import { setTimeout } from 'node:timers/promises'
 import type { ConnectionOptions } from 'node:tls'
+import { emitResponseWarnings } from 'clustor/service'
 import { isHttpUrl } from './address.js'
 import type { RemovalAnswer } from './cluster/removal.js'
 import type { AppendAnswer } from './cluster/routing.js'
@@ -152,7 +153,8 @@ export class CeptraClient {
     const tls = this.#tls
     const isChange = request.method !== undefined && !repeatablePaths.test(path)
     if (isChange) await send(new URL('/livez', server), { timeoutMs, tls })
-    return send(new URL(path, server), { ...request, frozenMs, tls }).catch((cause: unknown) => {
+    const options = { ...request, frozenMs, tls, onHeaders: emitResponseWarnings }
+    return send(new URL(path, server), options).catch((cause: unknown) => {
       const { code } = cause as NodeJS.ErrnoException
       const isDestructive = request.method === 'DELETE' || destructivePaths.test(path)
       const isFinal = isDestructive ? code !== 'ECONNREFUSED' : isChange && code === 'ETIMEDOUT'

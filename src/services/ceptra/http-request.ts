@@ -1,3 +1,4 @@
+import type { IncomingHttpHeaders } from 'node:http'
 import { HttpClient } from 'clustor/service'
 import type { HttpRequest as Request } from 'clustor/service'
 
@@ -5,6 +6,8 @@ import type { HttpRequest as Request } from 'clustor/service'
 export interface HttpRequest extends Request {
   /** The response is cut off once it has this many bytes. */
   readonly responseBytesMax?: number
+  /** Gets the headers of the response. */
+  readonly onHeaders?: (headers: IncomingHttpHeaders) => void
 }
 
 export interface HttpAnswer {
@@ -20,6 +23,7 @@ const client = new HttpClient()
 /** Sends a request and reads the response. */
 export async function send(url: string | URL, request: HttpRequest = {}): Promise<HttpAnswer> {
   const response = await client.request(url, request)
+  request.onHeaders?.(response.headers)
   const { location = null, 'retry-after': retryAfter = null } = response.headers
   const body = await response.text(request.responseBytesMax)
   return { status: response.status, location, retryAfter, body }

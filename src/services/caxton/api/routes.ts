@@ -20,6 +20,7 @@ import { messageRoutes } from './messages.js'
 import { observeRoutes } from './observe.js'
 import { operationRoutes } from './operations.js'
 import { peerRoutes } from './peer.js'
+import { warnOfUnknownFields } from './request-fields.js'
 import { securityRoutes } from './security.js'
 
 /** A body is parsed in the thread of Raft, so only routes that carry code or forwarded commands take more than a message needs. */
@@ -46,6 +47,7 @@ export const apiRoutes =
     const app = instance as FastifyInstance
     answerErrors(app)
     parseJsonBodies(app)
+    warnOfUnknownFields(app)
     app.addHook('onRoute', (route) => {
       route.bodyLimit = bodyLimitOf(route.url)
       route.config = { ...route.config, ...accessOf([route.method].flat()[0] ?? '', route.url) }

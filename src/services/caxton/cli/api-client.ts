@@ -1,5 +1,5 @@
 import type { ConnectionOptions } from 'node:tls'
-import { HttpClient, readLines } from 'clustor/service'
+import { emitResponseWarnings, HttpClient, readLines } from 'clustor/service'
 import type { HttpResponse } from 'clustor/service'
 import type { Command } from 'commander'
 import { reasonOf } from '../network/peers.js'
@@ -97,6 +97,7 @@ export class ApiClient {
         })
         if (response.headers['caxton-stale'] !== undefined && method === 'GET')
           console.error('note: this node reaches no majority, so its answer may be stale')
+        emitResponseWarnings(response.headers)
         this.#lastServer = server
         return response
       } catch (error) {

@@ -23,7 +23,7 @@ export function clusterChanges(cluster: Command): void {
     )
     if (option !== undefined) nodeJob.option(option[0], option[1])
     nodeJob.action((flags: { node: string; force?: boolean }, command: Command) =>
-      runJob(command, name, { node: flags.node, force: flags.force === true }),
+      runJob(command, name, { node: flags.node, force: flags.force }),
     )
   }
   job('stop', 'put all nodes on standby until `cluster start`')

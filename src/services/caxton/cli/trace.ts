@@ -145,7 +145,10 @@ async function profile(
   flags: { readonly agent: string; readonly duration: string; readonly output?: string },
   command: Command,
 ): Promise<void> {
-  const answer = await ApiClient.of(command).post<ProfileAnswer>('/v1/profiles', flags)
+  const answer = await ApiClient.of(command).post<ProfileAnswer>('/v1/profiles', {
+    agent: flags.agent,
+    duration: flags.duration,
+  })
   print(command, answer, ({ profile: samples }) => {
     printTable(['FUNCTION', 'SELF', 'TOTAL'], functionTimes(samples))
   })

@@ -1,7 +1,7 @@
 import { PassThrough, pipeline } from 'node:stream'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { ConnectionOptions } from 'node:tls'
-import { HttpClient, keysOf, readLines, warnUnknown } from 'clustor/service'
+import { emitResponseWarnings, HttpClient, keysOf, readLines, warnUnknown } from 'clustor/service'
 import type { HttpResponse } from 'clustor/service'
 import type { RelayedCode } from '../base/error-codes.js'
 import { CaxtonError } from '../base/errors.js'
@@ -221,6 +221,7 @@ const readAheadBytes = 16 * 1024 * 1024
 /** A JSON response is one row. @throws what the node refused, and a plain error for a response that breaks off. */
 async function* rowsOf(response: HttpResponse): AsyncGenerator<Row> {
   const { status, headers, body } = response
+  emitResponseWarnings(headers)
   if (status >= 300) throw refusalOf(status, await response.json().catch(() => null))
   if (headers['content-type']?.includes('ndjson') !== true) {
     yield (await response.json()) as Row

@@ -10,6 +10,7 @@ import { peerRoutes } from './peers.js'
 import { probeRoutes } from './probes.js'
 import { recoveryRoutes } from './recovery.js'
 import { sendError, takeText } from './request.js'
+import { warnOfUnknownFields } from './request-fields.js'
 import { settingsRoutes } from './settings.js'
 
 /** Everything that ceptra answers on the admin listener of its node, as one plugin.
@@ -20,6 +21,7 @@ export const routes =
     app.setErrorHandler(sendError)
     limitBodies(app)
     takeText(app)
+    warnOfUnknownFields(app)
     for (const add of [
       appendRoutes,
       definitionRoutes,

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import { setTimeout } from 'node:timers/promises'
-import { HttpClient, keysOf, readLines, warnUnknown } from 'clustor/service'
+import { emitResponseWarnings, HttpClient, keysOf, readLines, warnUnknown } from 'clustor/service'
 import type { HttpResponse } from 'clustor/service'
 import type { ErasureReport } from '../core/erasure-report.js'
 import type { ErrorCode } from '../core/errors.js'
@@ -346,6 +346,7 @@ export class CratonClient {
       const endpoint = endpoints[(first + attempt - 1) % endpoints.length] ?? ''
       try {
         const answer = await requestFrom(this.#transport, endpoint, path, call)
+        emitResponseWarnings(answer.headers)
         if (options.follow === true) this.#nextEndpoints.set(answer, first + attempt)
         if (answer.status < 400) return answer
         throw await toError(answer)

@@ -1,4 +1,5 @@
 import type { HttpResponse } from 'clustor/service'
+import { warningsHeader } from 'clustor/service'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { CratonError } from '../../core/errors.js'
 import type { Member } from '../cluster/members.js'
@@ -68,6 +69,8 @@ async function forward(
     const message = `the leader at ${leader.apiAddress} ${what}; the request may have taken effect`
     throw new CratonError('unavailable', message, { outcome: 'unknown' }, { cause: error })
   }
+  const warnings = answer.headers[warningsHeader]
+  if (warnings !== undefined) reply.raw.setHeader(warningsHeader, warnings)
   await reply
     .status(answer.status)
     .type(answer.headers['content-type'] ?? 'application/json')

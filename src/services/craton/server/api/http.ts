@@ -17,6 +17,7 @@ import { roleOfAccess } from './callers.js'
 import { admitToCluster, admitToTenant } from './admission.js'
 import { checkQuery } from './check-query.js'
 import { openApi } from './open-api.js'
+import { warnOfUnknownFields } from './request-fields.js'
 import { toCratonError } from '../cluster/replica.js'
 import { adminRoutes } from '../routes/admin.js'
 import { backupRoutes } from '../routes/backup.js'
@@ -74,6 +75,7 @@ export async function createApi(services: Services, drain: HttpDrain): Promise<F
     if (audit === null) done()
     else audit().then(() => done(), done)
   })
+  warnOfUnknownFields(app)
   const routes: RouteOptions[] = []
   app.addHook('onRoute', (route) => {
     routes.push(route)

@@ -1,3 +1,5 @@
+import type { FieldSchema } from 'clustor/service'
+
 /** What a route is for, and what it takes and answers, as JSON Schema. */
 export interface Operation {
   readonly summary: string
@@ -7,7 +9,8 @@ export interface Operation {
   readonly query?: Readonly<Record<string, string>>
   /** Those of them that may be given several times. */
   readonly repeatable?: readonly string[]
-  readonly body?: object
+  /** Its other fields get a warning. */
+  readonly body?: FieldSchema
   readonly answer?: object
   /** JSON when absent. */
   readonly answerType?: string

@@ -1,5 +1,6 @@
 /** Turns the bytes of a request into JSON values and events, without changing any of them. */
 import { isUtf8 } from 'node:buffer'
+import { checkBodyFields } from 'clustor/service'
 import type { FastifyRequest } from 'fastify'
 import { CratonError } from '../../core/errors.js'
 import type { JsonLimits } from '../../core/json.js'
@@ -20,8 +21,11 @@ const otherLimits: JsonLimits = {
 }
 
 /** The body as a JSON object. @throws invalid_request, limit_exceeded. */
-export const readBody = (request: FastifyRequest): Record<string, unknown> =>
-  readObject(request, otherLimits)
+export function readBody(request: FastifyRequest): Record<string, unknown> {
+  const body = readObject(request, otherLimits)
+  checkBodyFields(request, body)
+  return body
+}
 
 /** Our own body, or CloudEvents: one, a batch, or one whose attributes are headers. @throws invalid_request, limit_exceeded. */
 export function readAppend(request: FastifyRequest, limits: Limits): AppendRequest {
@@ -30,8 +34,12 @@ export function readAppend(request: FastifyRequest, limits: Limits): AppendReque
     parseJson(textOf(request), appendLimits(limits, eventDepth))
   if (/^application\/cloudevents-batch\+json/i.test(type)) return { events: parse(1) }
   if (/^application\/cloudevents\+json/i.test(type)) return { events: [parse(0)] }
-  if (request.headers['ce-specversion'] === undefined)
-    return readObject(request, appendLimits(limits, 2))
+  if (request.headers['ce-specversion'] === undefined) {
+    const body = readObject(request, appendLimits(limits, 2))
+    // The writer refuses other fields of the body, and those of an event are its extension attributes.
+    checkBodyFields(request, { cursor: body['cursor'] })
+    return body
+  }
   const attributes = Object.entries(request.headers)
     .filter(([name]) => name.startsWith('ce-'))
     .map(([name, value]) => [name.slice(3), decodeHeader(name, String(value))])
