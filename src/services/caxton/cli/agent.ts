@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import { splitAddress } from '../state/address.js'
 import { readApp } from './app-files.js'
 import type { DeployFlags } from './app-files.js'
-import { ApiClient } from './api-client.js'
+import { ApiClient, bodyOf } from './api-client.js'
 import { readList, readMemory } from './flags.js'
 import { duration, print, printSilent, printTable } from './output.js'
 import type { Silent } from './output.js'
@@ -142,7 +142,7 @@ function steering(agent: Command): void {
         return
       }
       if (flags.priority === undefined) command.error('error: specify an agent or --priority')
-      const answer = await api.post<{ suspended: string[] }>('/v1/agents-suspend', flags)
+      const answer = await api.post<{ suspended: string[] }>('/v1/agents-suspend', bodyOf(flags))
       print(command, answer, ({ suspended }) => {
         console.log([`${suspended.length} agents suspended`, ...suspended].join('\n  '))
       })
@@ -157,7 +157,7 @@ function steering(agent: Command): void {
         if (flags.priority === undefined) command.error('error: specify an agent or --priority')
         const all = await ApiClient.of(command).post<{ resumed: string[] }>(
           '/v1/agents-resume',
-          flags,
+          bodyOf(flags),
         )
         print(command, all, ({ resumed }) => {
           console.log([`${resumed.length} agents resumed`, ...resumed].join('\n  '))

@@ -149,3 +149,10 @@ function refusalOf(status: number, { code, error, help = null }: Refusal): ApiEr
 
 const withScheme = (server: string): string =>
   /^https?:\/\//.test(server) ? server.replace(/\/$/, '') : `http://${server}`
+
+/** The flags that `addCommonOptions` gives every command. They concern the client, not the request. */
+const commonFlags = ['server', 'tlsCa', 'tlsCert', 'tlsKey', 'json']
+
+/** A command's own flags, as the body of its request. */
+export const bodyOf = (flags: object): object =>
+  Object.fromEntries(Object.entries(flags).filter(([name]) => !commonFlags.includes(name)))

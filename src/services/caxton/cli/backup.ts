@@ -1,7 +1,7 @@
 import path from 'node:path'
 import type { Command } from 'commander'
 import type { BackupManifest } from '../control/backup-files.js'
-import { ApiClient, ApiError } from './api-client.js'
+import { ApiClient, ApiError, bodyOf } from './api-client.js'
 import { print, printTable, size } from './output.js'
 
 export function backupCommands(program: Command): void {
@@ -13,7 +13,7 @@ export function backupCommands(program: Command): void {
     .requiredOption('--destination <place>', 'a folder on the node, or s3://bucket/prefix')
     .option('--compress', 'compress with gzip')
     .action(async (flags: Record<string, unknown>, command: Command) => {
-      const answer = await ApiClient.of(command).post<BackupManifest>('/v1/backups', flags)
+      const answer = await ApiClient.of(command).post<BackupManifest>('/v1/backups', bodyOf(flags))
       print(command, answer, (manifest) => printBackups([manifest], 'created'))
     })
   backup

@@ -2,7 +2,7 @@ import type { Command } from 'commander'
 import { standbyTimeoutMs, waitUntil } from '../control/job.js'
 import type { JobRow } from '../control/job.js'
 import type { RollingStatus } from '../control/rolling.js'
-import { ApiClient, ApiError } from './api-client.js'
+import { ApiClient, ApiError, bodyOf } from './api-client.js'
 import { duration, print, printSilent, printTable } from './output.js'
 import type { Silent } from './output.js'
 
@@ -156,7 +156,7 @@ function balancing(cluster: Command): void {
     .action(async (flags: { percentage: number; duration: string }, command: Command) => {
       const answer = await ApiClient.of(command).post<{ percentage: number; until: string | null }>(
         '/v1/cluster/shed-load',
-        flags,
+        bodyOf(flags),
       )
       print(command, answer, ({ percentage, until }) => {
         if (until === null) console.log('no load is shed')
@@ -187,7 +187,7 @@ function restarts(cluster: Command): void {
     .option('--reason <text>', 'a note that is stored with the restart')
     .action(async (flags: { reason?: string }, command: Command) => {
       const api = ApiClient.of(command)
-      await api.post('/v1/cluster/rolling-restart', flags)
+      await api.post('/v1/cluster/rolling-restart', bodyOf(flags))
       await follow(api)
     })
   const upgrade = cluster

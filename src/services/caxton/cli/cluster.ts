@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import type { PartitionView } from '../control/partition.js'
 import type { ClusterStatus } from '../control/status.js'
-import { ApiClient } from './api-client.js'
+import { ApiClient, bodyOf } from './api-client.js'
 import { duration, print, printSilent, printTable, size } from './output.js'
 import type { Silent } from './output.js'
 import { readDurationMs } from './flags.js'
@@ -186,7 +186,10 @@ function consistency(cluster: Command): void {
     .option('--deep', 'also verify their logs on disk')
     .option('--node <node>', 'check only this node')
     .action(async (flags: { deep?: boolean; node?: string }, command: Command) => {
-      const answer = await ApiClient.of(command).post<VerifyAnswer>('/v1/cluster/verify', flags)
+      const answer = await ApiClient.of(command).post<VerifyAnswer>(
+        '/v1/cluster/verify',
+        bodyOf(flags),
+      )
       print(command, answer, printVerified)
       if (!answer.sound) process.exitCode = 1
     })

@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import type { DrainReport } from '../control/drain-queues.js'
 import type { QueueRow } from '../control/queues.js'
 import type { Resources } from '../observe/resources.js'
-import { ApiClient, ApiError } from './api-client.js'
+import { ApiClient, ApiError, bodyOf } from './api-client.js'
 import { stopAll } from './cluster-change.js'
 import { percent } from './cluster.js'
 import { duration, print, printSilent, printTable, size } from './output.js'
@@ -71,7 +71,7 @@ function deadLetterCommands(queue: Command): void {
     .option('--id <id>', 'that of this invocation')
     .option('--conversation <id>', 'those of this conversation')
     .action(async ({ conversation, ...rest }: { conversation?: string }, command: Command) => {
-      const body = { ...rest, conversation_id: conversation }
+      const body = { ...bodyOf(rest), conversation_id: conversation }
       const answer = await ApiClient.of(command).post<{ discarded: number }>(
         '/v1/queues/discard',
         body,
@@ -103,7 +103,7 @@ function deadLetterCommands(queue: Command): void {
         const answer = await api.post<
           { replayed: number; skipped?: number } | Gathered<{ replayed: number }>
         >('/v1/queues/replay', {
-          ...rest,
+          ...bodyOf(rest),
           conversation_id,
         })
         print(command, answer, () => {
@@ -179,7 +179,7 @@ function resourceCommands(program: Command): void {
     .action(async (flags: { aggressive?: boolean }, command: Command) => {
       const answer = await ApiClient.of(command).post<
         Gathered<{ before: number; after: number; freed: number }>
-      >('/v1/memory/gc', flags)
+      >('/v1/memory/gc', bodyOf(flags))
       print(command, answer, ({ rows, silent }) => {
         const cells = rows.map(({ node, before, after, freed }) => [
           node,
@@ -224,7 +224,10 @@ function breakerCommands(program: Command): void {
     .option('--gradual', 'let a growing share of the conversations through')
     .option('--duration <duration>', 'time until all conversations are admitted', '10m')
     .action(async (flags: { gradual?: boolean; duration: string }, command: Command) => {
-      const answer = await ApiClient.of(command).post<BreakerAnswer>('/v1/breakers/reset', flags)
+      const answer = await ApiClient.of(command).post<BreakerAnswer>(
+        '/v1/breakers/reset',
+        bodyOf(flags),
+      )
       print(command, answer, show)
     })
 }

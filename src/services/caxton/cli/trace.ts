@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import type { Cascade, PatternRow } from '../observe/analysis.js'
 import type { ReplayRow } from '../observe/replay.js'
 import type { Step } from '../observe/timeline.js'
-import { ApiClient } from './api-client.js'
+import { ApiClient, bodyOf } from './api-client.js'
 import { loadCode } from './app-files.js'
 import { writeReport } from './operate.js'
 import { duration, print, printTable } from './output.js'
@@ -33,7 +33,7 @@ export function traceCommands(program: Command): void {
     .action(async (flags: { pattern: string; last: string }, command: Command) => {
       const answer = await ApiClient.of(command).post<{ rows: PatternRow[] }>(
         '/v1/messages/analyze',
-        flags,
+        bodyOf(flags),
       )
       print(command, answer, ({ rows }) => {
         const cells = rows.map(({ count, agent, reason, sample }) => [count, agent, reason, sample])

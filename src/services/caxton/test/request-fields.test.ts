@@ -1,8 +1,9 @@
 import test from 'ava'
 import { warningsHeader } from 'clustor/service'
 import { fastify } from 'fastify'
-import { routeFields } from '../api/request-fields.js'
+import { routeFields, warnOfUnknownFields } from '../api/request-fields.js'
 import { apiRoutes } from '../api/routes.js'
+import { createProgram } from '../cli/program.js'
 import { CaxtonClient } from '../sdk/client.js'
 import { OneNode } from './support/one-node.js'
 
@@ -68,4 +69,43 @@ test('the client causes no warning', async (t) => {
     warnings.filter((message) => message.includes('is unknown')),
     [],
   )
+})
+
+test('no command sends its common flags, or other unknown fields', async (t) => {
+  const app = fastify()
+  t.teardown(() => app.close())
+  warnOfUnknownFields(app)
+  const seen: unknown[] = []
+  for (const route of Object.keys(routeFields)) {
+    const [method = '', url = ''] = route.split(' ')
+    app.route({
+      method,
+      url,
+      handler: (_request, reply) => {
+        seen.push(reply.raw.getHeader(warningsHeader) ?? 'none')
+        return reply.status(409).send({ code: 'ERR_SEEN' })
+      },
+    })
+  }
+  const server = await app.listen({ host: '127.0.0.1', port: 0 })
+
+  for (const line of [
+    'agent suspend --priority low',
+    'agent resume --priority low',
+    'backup create --destination here --compress',
+    'cluster verify --deep --node n',
+    'cluster shed-load --percentage 5',
+    'cluster rolling-restart --reason test',
+    'cluster isolate --node n',
+    'queue discard --conversation c',
+    'queue replay --since 1h',
+    'memory gc --aggressive',
+    'circuit-breaker reset --gradual',
+    'analyze messages --pattern x',
+    'profile --agent a --output x',
+  ]) {
+    const words = [...line.split(' '), '--json', '--server', server]
+    await t.throwsAsync(createProgram().parseAsync(words, { from: 'user' }), { code: 'ERR_SEEN' })
+    t.deepEqual(seen.splice(0), ['none'], line)
+  }
 })
