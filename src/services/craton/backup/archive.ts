@@ -21,7 +21,7 @@ import { formatManifest, manifestName, manifestOf, stateName } from './manifest.
 import { sizeOfWholeAppends, stateAt } from './rewind.js'
 import { concatEntries, formatEntries } from './entries.js'
 import { keysAt } from './key-files.js'
-import { measureLog } from './measure.js'
+import { measureLog, requireRoot } from './measure.js'
 import { readSource, readState, reportBackup } from './source.js'
 import { openStore, readChunks } from './stores.js'
 import { renameDurably } from '../store/durable.js'
@@ -44,7 +44,9 @@ export async function createArchive(
   const logDirectory = path.join(dataDirectory, 'log')
   const size = sizeOfWholeAppends(source, wanted, logDirectory)
   const { state, cursors } = stateAt(source, size)
-  const manifest = manifestOf(source.identity, size, { ...measureLog(logDirectory, size), cursors })
+  const measured = measureLog(logDirectory, size)
+  await requireRoot(dataDirectory, size, measured.root)
+  const manifest = manifestOf(source.identity, size, { ...measured, cursors })
   // A tar header has the size of its file, so the state is written out first.
   const stateFile = `${output}.state.part`
   try {

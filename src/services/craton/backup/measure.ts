@@ -6,6 +6,8 @@ import { textHash } from '../core/record.js'
 import { leafHash } from '../core/tree.js'
 import { scanSegment, segmentNames } from '../store/scan.js'
 import { segmentName } from '../store/segments.js'
+import { readTree, treeDirectory } from '../store/tree-files.js'
+import { verifyLog } from '../store/verify.js'
 import type { BackupSegment } from './manifest.js'
 
 /** A log up to a record: its segments, the last one cut, and its root. */
@@ -28,6 +30,24 @@ export function measureLog(logDirectory: string, size: number): MeasuredLog {
     throw new CratonError('log_damaged', `the log has ${measure.size} records, not ${size}`)
   }
   return { segments, root: measure.root }
+}
+
+/** Compares the root over the records that were read with that of the node's tree. @throws log_damaged. */
+export async function requireRoot(
+  dataDirectory: string,
+  size: number,
+  root: string,
+): Promise<void> {
+  const log = path.join(dataDirectory, 'log')
+  const tree = await readTree(path.join(log, treeDirectory), size)
+  if (tree.root().toString('base64') === root) return
+  const position = verifyLog(dataDirectory).firstBad?.position
+  const place = position === undefined ? '' : ` at position ${position}`
+  throw new CratonError(
+    'log_damaged',
+    `the records in ${log} do not match their tree${place}; run craton-admin log repair`,
+    position === undefined ? {} : { position: String(position) },
+  )
 }
 
 /** Reads segments in their order, and hashes them. */
@@ -59,6 +79,7 @@ export class Measure {
         throw new CratonError(
           'log_damaged',
           `the record at position ${this.size} in ${path.join(logDirectory, file)} is damaged`,
+          { position: String(this.size) },
         )
       }
       this.#tree.add(leafHash(head))

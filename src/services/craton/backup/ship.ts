@@ -16,7 +16,7 @@ import {
   parseManifest,
   stateName,
 } from './manifest.js'
-import { Measure } from './measure.js'
+import { Measure, requireRoot } from './measure.js'
 import { findMissingFiles } from './missing-files.js'
 import { stateAt } from './rewind.js'
 import type { SourceState } from './source.js'
@@ -70,11 +70,7 @@ export async function ship(
   const source = await readSource(dataDirectory, size, isContinued ? since : undefined)
   if (source.identity.log_key !== start.identity.log_key)
     throw new CratonError('unavailable', 'the log was recovered while it was being shipped')
-  if ((await readTree(path.join(log, treeDirectory), size)).root().toString('base64') !== root)
-    throw new CratonError(
-      'log_damaged',
-      `the records in ${log} do not match their tree; run craton-admin log verify`,
-    )
+  await requireRoot(dataDirectory, size, root)
   // The manifest already names these segments, so they are written only after the tree has confirmed them.
   for (const name of missing.filter((each) => each.startsWith('log/')))
     await put(path.basename(name))

@@ -27,6 +27,14 @@ export function formatHead(head: RecordHead): string {
 
 export const parseHead = (line: string): RecordHead => JSON.parse(line) as RecordHead
 
+/** Whether a first line is that of one version of a stream. It costs less than parsing the line. */
+export const isVersionOf = (
+  line: string,
+  tenant: number,
+  stream: string,
+  version: number,
+): boolean => line.includes(`"tenant":${tenant},"stream":"${stream}","version":${version},`)
+
 /** The hash of an event's content. Who has the event and the salt can compare them with a leaf. */
 export const contentHash = (salt: Uint8Array, canonicalEvent: string): string =>
   createHash('sha256').update(salt).update(canonicalEvent).digest('base64')

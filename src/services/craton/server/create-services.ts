@@ -18,10 +18,13 @@ import { Tenants } from './events/tenants.js'
 import type { Tracer } from './telemetry/tracer.js'
 import { Writer } from './events/writer.js'
 import { RateLimit } from './api/rate-limit.js'
-import { observe, observeBackups, observeIndex } from './telemetry/observe.js'
+import { observe, observeBackups, observeDamage, observeIndex } from './telemetry/observe.js'
 import { reportOutsideServices } from './telemetry/outside-services.js'
 import { Dispatcher } from './events/dispatcher.js'
 import { EventIndex } from './events/event-index.js'
+import { backupCopies } from '../store/backup-copies.js'
+import { segmentCopies } from './cluster/fetch-segment.js'
+import { Scrubber } from './events/scrubber.js'
 import { BackupReports } from './telemetry/backup-reports.js'
 
 export interface ServiceParts extends EngineParts {
@@ -58,7 +61,16 @@ export async function createServices(parts: ServiceParts, replica: Replica): Pro
     writer,
     reader,
     index,
-    dispatcher: new Dispatcher(replica.log),
+    dispatcher: new Dispatcher(replica.log, index.names),
+    scrubber: new Scrubber({
+      log: replica.log,
+      index,
+      logger,
+      readCopies: async function* (...range) {
+        yield* backupCopies(config.storage.data_dir)(...range)
+        yield* segmentCopies(members, peers)(...range)
+      },
+    }),
     erasures: new Erasures({ config, replica, tenants, reader, writer }),
     databases,
     eraser: new Eraser({
@@ -81,6 +93,7 @@ export async function createServices(parts: ServiceParts, replica: Replica): Pro
   observe(services)
   observeBackups(services)
   observeIndex(services)
+  observeDamage(services)
   reportOutsideServices(services)
   addConsolePage(replica.pages, services)
   const connections = async (): Promise<number> =>

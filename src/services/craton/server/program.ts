@@ -7,7 +7,7 @@ import { createApi } from './api/http.js'
 import { listen } from './api/listen.js'
 import type { ProbePorts } from './api/probe-ports.js'
 import { announceApi } from './cluster/announce.js'
-import { openEngine } from './cluster/engine.js'
+import { discardState, openEngine } from './cluster/engine.js'
 import { Members } from './cluster/members.js'
 import { Peers } from './cluster/peers.js'
 import { awaitPeer } from './cluster/ping.js'
@@ -122,6 +122,7 @@ export class ServerProgram implements NodeProgram {
       () => identity?.stop(),
       () => services.index.close(),
       () => services.databases.close(),
+      () => services.scrubber.close(),
     )
     await repeatRemovals(services)
     const address = await this.#listen(services)
@@ -134,6 +135,12 @@ export class ServerProgram implements NodeProgram {
       services.index.run(),
       services.dispatcher.run(),
       services.eraser.run(),
+      services.scrubber.run((damage) => {
+        this.#parts.run.restart(async () => {
+          discardState(this.#parts, damage)
+          await Promise.resolve()
+        })
+      }),
       watchConsensus(services),
       releaseEntries(services.replica, services.logger),
     ]

@@ -12,6 +12,7 @@ import type { Notary } from './events/notary.js'
 import type { Peers } from './cluster/peers.js'
 import type { Reader } from './events/reader.js'
 import type { Replica } from './cluster/replica.js'
+import type { Scrubber } from './events/scrubber.js'
 import type { Tenants } from './events/tenants.js'
 import type { Tracer } from './telemetry/tracer.js'
 import type { Writer } from './events/writer.js'
@@ -36,6 +37,7 @@ export interface Services {
   readonly databases: Databases
   readonly erasures: Erasures
   readonly eraser: Eraser
+  readonly scrubber: Scrubber
   readonly backups: BackupReports
   readonly metrics: Metrics
   readonly health: HealthChecks

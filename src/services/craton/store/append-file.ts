@@ -1,6 +1,7 @@
 import {
   closeSync,
   fdatasync,
+  fdatasyncSync,
   fstatSync,
   ftruncateSync,
   openSync,
@@ -54,9 +55,7 @@ export class AppendFile {
     const fd = (this.#fd ??= openSync(this.path, 'w+'))
     if (this.#gatheredBytes === 0) return
     const data = this.#gathered.subarray(0, this.#gatheredBytes)
-    for (let done = 0; done < data.length;) {
-      done += writeSync(fd, data, done, data.length - done, this.#bytes + done)
-    }
+    writeAt(fd, data, this.#bytes)
     this.#bytes += data.length
     if (this.#gathered.length > keptBytesMax) this.#gathered = Buffer.alloc(0)
     this.#gatheredBytes = 0
@@ -74,6 +73,13 @@ export class AppendFile {
     return Buffer.concat([first, gathered.subarray(start, start + bytes - written)])
   }
 
+  /** Replaces damaged bytes. Those that are only gathered yet cannot be damaged, and are left out. */
+  overwrite(offset: number, data: Buffer): void {
+    if (this.#fd === null || offset >= this.#bytes) return
+    writeAt(this.#fd, data.subarray(0, this.#bytes - offset), offset)
+    fdatasyncSync(this.#fd)
+  }
+
   async sync(): Promise<void> {
     if (this.#fd !== null) await syncData(this.#fd)
   }
@@ -89,6 +95,11 @@ export class AppendFile {
     this.#gathered.copy(grown, 0, 0, this.#gatheredBytes)
     this.#gathered = grown
   }
+}
+
+export function writeAt(fd: number, data: Buffer, offset: number): void {
+  for (let done = 0; done < data.length;)
+    done += writeSync(fd, data, done, data.length - done, offset + done)
 }
 
 function openWhole(path: string, bytes: number): number {

@@ -10,8 +10,14 @@ export const restoringName = '.restoring'
 const parts = ['wal', 'log', 'projections', 'meta/state', 'meta/force-recovered', 'meta/state.json']
 
 /** Moves the log of a stopped node out of the way, and deletes nothing. @returns where it is now; null when there was none. */
-export function putAside(dataDirectory: string): string | null {
-  const found = parts.filter((part) => existsSync(path.join(dataDirectory, part)))
+export const putAside = (dataDirectory: string): string | null => moveAside(dataDirectory, parts)
+
+/** Moves only the state. The engine builds it again from its snapshot and its log. */
+export const putStateAside = (dataDirectory: string): string | null =>
+  moveAside(dataDirectory, ['meta/state'])
+
+function moveAside(dataDirectory: string, moved: readonly string[]): string | null {
+  const found = moved.filter((part) => existsSync(path.join(dataDirectory, part)))
   if (found.length === 0) return null
   const aside = path.join(dataDirectory, `${prefix}${Date.now()}`)
   mkdirSync(path.join(aside, 'meta'), { recursive: true })

@@ -112,7 +112,7 @@ export async function carryOwnRemovals(dataDirectory: string): Promise<readonly 
 async function readMarks(directory: string, entries: Entry[]): Promise<void> {
   const folder = path.join(directory, 'meta', 'state')
   if (!existsSync(folder)) return
-  const state = await StateStore.open(folder)
+  const state = await StateStore.salvage(folder)
   try {
     const founding = state.get(keys.founding)
     if (founding !== undefined) entries.push([keys.founding, founding])

@@ -9,13 +9,14 @@ import { leafHashText, rootHash } from '../core/tree.js'
 import type { Entry, Log } from '../core/state.js'
 import { dayOf, keys, read, restoredKey } from '../core/state.js'
 import { areIndexesWhole, rebuildIndexes } from './indexes.js'
-import type { LogEnd, LogPage, RawRecord } from './segments.js'
-import { Segments } from './segments.js'
+import type { LogEnd, RawRecord } from './segments.js'
 import { Signal } from './signal.js'
 import type { FetchSegment, SnapshotHead } from './snapshot.js'
-import { completeSegments, readSnapshot, writeSnapshot } from './snapshot.js'
+import { installFiles, readSnapshot, writeSnapshot } from './snapshot.js'
 import { StateStore } from './state-store.js'
-import { TreeFiles, treeDirectory } from './tree-files.js'
+import { Damage, isDamage } from './damage.js'
+import { LogFiles } from './log-files.js'
+import { hasRecords } from './scan.js'
 import type { RecordLabel } from '../core/record.js'
 import { Labels } from './labels.js'
 
@@ -30,6 +31,8 @@ export interface EventLogOptions {
   readonly fetchSegment: FetchSegment
   /** The engine's log has begun anew, so the records here belong to no log. They are left as they are. */
   readonly onOrphaned?: () => void
+  /** Moves a damaged state away, so that the engine builds it again. Without this, such a log does not open. */
+  readonly discardState?: ((damage: CratonError) => void) | undefined
   /** The data directory: `log/` and `meta/` are in it. */
   readonly directory: string
   /** Entries after which files and state are synced, when that is before a second has gone. */
@@ -60,11 +63,11 @@ export class EventLog implements StateMachine, Log {
   readonly changed = new Signal()
   /** Notified when more is durable here. */
   readonly synced = new Signal()
+  readonly damage = new Damage()
   readonly labels: Labels = new Labels(this)
   readonly #options: EventLogOptions
   readonly #ownPayloads = new WeakSet<Uint8Array>()
-  #segments: Segments
-  #tree: TreeFiles
+  #files: LogFiles
   #synced: Synced
   #appliedIndex: number
   #lastTime: string
@@ -80,7 +83,7 @@ export class EventLog implements StateMachine, Log {
   #fault: Error | null = null
 
   static async open(options: EventLogOptions): Promise<EventLog> {
-    const state = await StateStore.open(path.join(options.directory, 'meta', 'state'))
+    const state = await openState(options)
     try {
       const synced = read(state, syncedKey) as Synced | null
       const directory = path.join(options.directory, 'log')
@@ -100,14 +103,12 @@ export class EventLog implements StateMachine, Log {
     this.#synced = (read(state, syncedKey) as Synced | null) ?? nothing
     this.#appliedIndex = this.#synced.index
     this.#lastTime = this.#synced.lastTime
-    const { segments, tree } = openFiles(this.#directory, this.#synced)
-    this.#segments = segments
-    this.#tree = tree
+    this.#files = this.#openFiles(this.#synced)
     this.#filterIds()
   }
 
   get size(): number {
-    return this.#tree.size
+    return this.#files.tree.size
   }
 
   get lastTime(): string {
@@ -115,7 +116,7 @@ export class EventLog implements StateMachine, Log {
   }
 
   get end(): LogEnd {
-    return this.#segments.end
+    return this.#files.segments.end
   }
 
   /** What is durable here: so many records, up to this entry of the replicated log. */
@@ -133,11 +134,18 @@ export class EventLog implements StateMachine, Log {
     if (this.fault !== null) throw diskFull(this.fault)
   }
 
-  /** @throws unavailable while a snapshot replaces the records and the state, and after `close`. */
+  /** @throws unavailable while a snapshot replaces the records and the state, and after `close`; log_damaged if the state is. */
   requireReadable(): void {
+    if (this.state.damage !== null) throw this.state.damage
     if (!this.#isInstalling && !this.#isClosed) return
     const activity = this.#isClosed ? 'stopping' : 'receiving the log'
     throw new CratonError('unavailable', `this node is ${activity}; ask another one`)
+  }
+
+  /** @throws what `requireReadable` does. */
+  get files(): LogFiles {
+    this.requireReadable()
+    return this.#files
   }
 
   get counters(): { readonly bytesAppended: number; readonly checkpoints: number } {
@@ -165,11 +173,10 @@ export class EventLog implements StateMachine, Log {
   /** A node that was restored and joins a cluster gets that one's log from its founding on: what the backup brought is applied again.
    *  Otherwise the log begins behind the backup. */
   async #applyRestored(batch: CommittedBatch): Promise<Applied> {
-    const isFounding = batch.some(({ payload }) => 'founding' in decodeCommand(payload))
-    if (isFounding) {
+    if (hasFounding(batch)) {
       await this.state.clear()
       this.#closeFiles()
-      this.#open(nothing)
+      this.#files = this.#openFiles(nothing)
       this.#synced = nothing
       this.#lastTime = nothing.lastTime
     }
@@ -177,6 +184,7 @@ export class EventLog implements StateMachine, Log {
   }
 
   #apply(batch: CommittedBatch): Applied {
+    if (!this.#files.segments.hasBegun) this.#begin(batch)
     this.#appliedFromMs = performance.now()
     const outcomes = batch.map(({ index, payload }) => {
       if (index <= this.#appliedIndex) return undefined
@@ -192,6 +200,13 @@ export class EventLog implements StateMachine, Log {
     return outcomes
   }
 
+  /** Records without a state may be discarded only for a replay that begins with the founding. */
+  #begin(batch: CommittedBatch): void {
+    const isReplayed = this.state.get(keys.founding) !== undefined || hasFounding(batch)
+    if (!isReplayed && hasRecords(this.#directory)) throw stateLost(this.#options.directory)
+    this.#files.segments.begin()
+  }
+
   durableIndex(): LogIndex {
     return this.#synced.index as LogIndex
   }
@@ -199,55 +214,43 @@ export class EventLog implements StateMachine, Log {
   append(head: string, stored: string, time: string, label: RecordLabel): string {
     this.labels.add(label)
     const hash = leafHashText(head)
-    this.#tree.append(hash)
-    this.#segments.append(head, stored)
+    this.#files.tree.append(hash)
+    this.#files.segments.append(head, stored)
     this.#bytesAppended += head.length + stored.length + 2
     this.#lastTime = time
     return hash
   }
 
   seal(segment: number): void {
-    this.#segments.seal(segment)
+    this.#files.segments.seal(segment)
   }
 
+  /** See `LogFiles.read`. @throws log_damaged, unavailable. */
   read(from: number, count: number, bytesMax?: number): RawRecord[] {
-    this.requireReadable()
-    return this.#segments.read(from, count, bytesMax)
-  }
-
-  /** Where records stand, for who repairs them. */
-  pageAt(position: number, wanted: number, bytesMax?: number): LogPage {
-    return this.#segments.pageAt(position, wanted, bytesMax)
-  }
-
-  readRange(segment: number, start: number, end: number | null): Buffer {
-    return this.#segments.readBytes(segment, start, end)
-  }
-
-  segmentPath(segment: number): string {
-    return this.#segments.pathOf(segment)
+    return this.files.read(from, count, { bytesMax })
   }
 
   /** The hash of a complete subtree. */
   hashAt(level: number, index: number): Buffer {
-    return this.#tree.at(level, index)
+    return this.#files.tree.at(level, index)
   }
 
   root(size = this.size): Buffer {
-    return rootHash(size, this.#tree.at)
+    return rootHash(size, this.#files.tree.at)
   }
 
+  /** Hashes of one tile. @throws log_damaged. */
   readTile(level: number, first: number, count: number): Buffer {
-    return this.#tree.readTile(level, first, count)
+    return this.#files.tree.readTile(level, first, count)
   }
 
   readSegment(segment: number, from: number, to: number): Iterable<Buffer> {
-    return this.#segments.readSegment(segment, from, to)
+    return this.files.readSegment(segment, from, to)
   }
 
   /** Bytes of a sealed segment; 0 when there is none. */
   sealedBytes(segment: number): number {
-    return segment < this.end.segment ? this.#segments.sealedBytes(segment) : 0
+    return segment < this.end.segment ? this.#files.segments.sealedBytes(segment) : 0
   }
 
   async *snapshot({ index }: Pick<SnapshotMoment, 'index'>): AsyncGenerator<Uint8Array> {
@@ -256,11 +259,13 @@ export class EventLog implements StateMachine, Log {
     await this.flush()
     const head: SnapshotHead = {
       format: 1,
-      end: this.#segments.end,
+      end: this.#files.segments.end,
       segments: Array.from({ length: this.end.segment }, (_, segment) => this.sealedBytes(segment)),
       root: this.root().toString('base64'),
     }
     yield* writeSnapshot(head, this.state.batches())
+    // A snapshot of a damaged state would replace the last good one, and be sent to other nodes.
+    await this.state.verify()
   }
 
   /** Nodes compare the roots of their records in `cluster status` instead, which needs no pass over the state. */
@@ -284,12 +289,10 @@ export class EventLog implements StateMachine, Log {
     this.#synced = nothing
     await this.state.clear()
     this.#closeFiles()
-    await completeSegments(this.#directory, head, this.#options.fetchSegment)
-    await rebuildIndexes(this.#directory, head.end)
-    this.#open(head.end)
-    if (this.root().toString('base64') !== head.root) {
-      throw new CratonError('log_damaged', 'the records of a member are not those of the snapshot')
-    }
+    this.#files = await installFiles(this.#directory, head, {
+      fetch: this.#options.fetchSegment,
+      open: () => this.#openFiles(head.end),
+    })
     let synced = nothing
     for await (const [key, value] of lines as AsyncIterable<Entry>) {
       // This key says that the state is complete, so it is written last.
@@ -339,23 +342,21 @@ export class EventLog implements StateMachine, Log {
 
   #closeFiles(): void {
     this.labels.clear()
-    this.#segments.close()
-    this.#tree.close()
+    this.#files.close()
   }
 
-  #open(end: LogEnd): void {
-    const { segments, tree } = openFiles(this.#directory, end)
-    this.#segments = segments
-    this.#tree = tree
+  #openFiles(end: LogEnd): LogFiles {
+    return new LogFiles(this.#directory, end, this.state, this.damage)
   }
 
   /** Takes over what a snapshot brought. */
   async #resume(synced: Synced): Promise<void> {
-    await this.state.flush(() => Promise.all([this.#segments.sync(), this.#tree.sync()]))
+    await this.state.flush(() => this.#files.sync())
     this.#synced = synced
     this.#appliedIndex = synced.index
     this.#lastTime = synced.lastTime
     this.#isInstalling = false
+    this.damage.remove(0, Infinity)
     this.changed.notify()
     this.synced.notify()
   }
@@ -364,11 +365,9 @@ export class EventLog implements StateMachine, Log {
     this.#write()
     if (this.#fault !== null) throw diskFull(this.#fault)
     const index = this.#appliedIndex
-    const synced: Synced = { index, lastTime: this.#lastTime, ...this.#segments.end }
+    const synced: Synced = { index, lastTime: this.#lastTime, ...this.#files.segments.end }
     this.state.put(syncedKey, JSON.stringify(synced))
-    await this.state.flush(async () => {
-      await Promise.all([this.#segments.sync(), this.#tree.sync()])
-    })
+    await this.state.flush(() => this.#files.sync())
     await this.#forgetIds(this.#synced.lastTime, synced.lastTime)
     this.#synced = synced
     this.#checkpoints += 1
@@ -394,8 +393,7 @@ export class EventLog implements StateMachine, Log {
         requireFree(this.#directory, this.#options.freeBytesMin ?? freeBytesMin)
         this.#spaceSeenMs = performance.now()
       }
-      this.#segments.write()
-      this.#tree.write()
+      this.#files.write()
       const wasFull = this.#fault !== null
       this.#fault = null
       if (wasFull) this.changed.notify()
@@ -446,8 +444,22 @@ function requireFree(directory: string, bytes: number): void {
   throw Object.assign(new Error(message), { code: 'ENOSPC' })
 }
 
-/** Opens the files of a log. @throws log_damaged when records are missing. */
-function openFiles(directory: string, end: LogEnd): { segments: Segments; tree: TreeFiles } {
-  const segments = new Segments(directory, end)
-  return { segments, tree: new TreeFiles(path.join(directory, treeDirectory), end.size) }
+async function openState({ directory, discardState }: EventLogOptions): Promise<StateStore> {
+  const folder = path.join(directory, 'meta', 'state')
+  try {
+    return await StateStore.open(folder)
+  } catch (error) {
+    if (!isDamage(error) || discardState === undefined) throw error
+    discardState(error)
+    return StateStore.open(folder)
+  }
 }
+
+const hasFounding = (batch: CommittedBatch): boolean =>
+  batch.some(({ payload }) => 'founding' in decodeCommand(payload))
+
+const stateLost = (directory: string): CratonError =>
+  new CratonError(
+    'log_damaged',
+    `${directory} holds events, but meta/state is lost, and the Raft log does not reach back far enough to build it again. The events were not changed: restore a backup`,
+  )

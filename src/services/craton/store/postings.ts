@@ -3,6 +3,7 @@
 import { rm } from 'node:fs/promises'
 import type { RecordLabel } from '../core/record.js'
 import { keysBelow, read } from '../core/state.js'
+import type { Pace } from './leveldb/check.js'
 import { StateStore } from './state-store.js'
 
 /** The records of a tenant, or those of one of its types. */
@@ -61,6 +62,15 @@ export class Postings {
 
   get coverage(): Coverage {
     return this.#coverage
+  }
+
+  get isDamaged(): boolean {
+    return this.#store.damage !== null
+  }
+
+  /** @throws log_damaged. */
+  verify(pace?: Pace): Promise<void> {
+    return this.#store.verify(pace)
   }
 
   /** Adds the next blocks. @param root of the log up to their end. */

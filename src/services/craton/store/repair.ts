@@ -1,12 +1,14 @@
-import { open } from 'node:fs/promises'
+/** Finds damaged records, and replaces them. Segments are the same everywhere, so a copy that the tree accepts is the right one. The
+ *  log is in use meanwhile. */
 import { setImmediate } from 'node:timers/promises'
-import { parseHead, textHash } from '../core/record.js'
-import { leafHash } from '../core/tree.js'
 import type { EventLog } from './event-log.js'
-import type { LogPage } from './segments.js'
+import type { LogFiles } from './log-files.js'
+import { sliceBytes, toBytes } from './log-files.js'
+import type { LogPage, RawRecord } from './segments.js'
 import { toRecords } from './segments.js'
+import { tileWidth } from './tree-files.js'
 
-/** What the other members have in a range of a segment, one after the other. `to` null: up to the segment's end. */
+/** What others have in a range of a segment, one after the other. `to` null: up to the segment's end. */
 export type ReadCopies = (segment: number, from: number, to: number | null) => AsyncIterable<Buffer>
 
 /** Records, and the segment that holds them. */
@@ -24,70 +26,122 @@ export interface Repair {
   readonly damaged: readonly RepairedPlace[]
 }
 
-const recordsAtOnce = 500
+export interface RepairStep extends RepairedPlace {
+  readonly outcome: 'intact' | 'repaired' | 'damaged'
+}
 
-/** Checks all records against the tree, and takes those that do not hold from another member. Segments are the same everywhere,
- *  so a copy that the tree accepts is the right one. The log is in use meanwhile. */
+type ByteRange = Pick<LogPage, 'segment' | 'start' | 'end'>
+
+/** Checks and repairs the whole log. */
 export async function repairLog(log: EventLog, readCopies: ReadCopies): Promise<Repair> {
-  const repaired: RepairedPlace[] = []
-  const damaged: RepairedPlace[] = []
+  const places = { repaired: [] as RepairedPlace[], damaged: [] as RepairedPlace[] }
   const { size } = log
   for (let position = 0; position < size;) {
-    const page = log.pageAt(position, Math.min(recordsAtOnce, size - position))
-    if (!holds(log, page, readOwn(log, page))) {
-      const isWhole = await replace(log, page, readCopies)
-      const places = isWhole ? repaired : damaged
-      const { segment, count } = page
-      places.push({ segment, first: position, last: position + count - 1 })
-    }
-    position += page.count
-    // Between two pages the server answers others.
+    const { outcome, ...place } = await repairFrom(log, position, readCopies)
+    if (outcome !== 'intact') addPlace(places[outcome], place)
+    position = place.last + 1
+    // Between two steps the server answers others.
     await setImmediate()
   }
-  return { positions: size, repaired, damaged }
+  return { positions: size, ...places }
 }
 
-async function replace(log: EventLog, page: LogPage, readCopies: ReadCopies): Promise<boolean> {
-  const { segment, start, end } = page
-  for await (const bytes of readCopies(segment, start, end)) {
-    if (!holds(log, page, bytes)) continue
-    // A lost file is made again. The one that is being written may be sealed at any time, which renames it: the handle stays right.
-    const file = await open(log.segmentPath(segment), 'r+').catch(() =>
-      open(log.segmentPath(segment), 'w'),
-    )
-    try {
-      await file.write(bytes, 0, bytes.length, start)
-      if (end === null) await file.truncate(start + bytes.length)
-      await file.sync()
-    } finally {
-      await file.close()
-    }
-    return true
+/** Checks the records from a position of the log on, up to a slice of them. If the first is damaged, it repairs that and the damaged
+ *  ones that adjoin it. */
+export async function repairFrom(
+  log: EventLog,
+  first: number,
+  readCopies: ReadCopies,
+): Promise<RepairStep> {
+  const { files } = log
+  const countMax = Math.min(tileWidth - (first % tileWidth), log.size - first)
+  const { segment, start } = files.segments.pageAt(first, 1)
+  const readIntact = (): RawRecord[] => files.readIntact(first, countMax, { bytesMax: sliceBytes })
+  const intactCount = readIntact().length
+  // A record also fails if its leaf is damaged.
+  if (first % tileWidth === 0 || intactCount === 0) files.tree.scrub(first)
+  const count = intactCount > 0 ? intactCount : readIntact().length
+  if (count > 0) {
+    log.damage.remove(first, count)
+    if (start === 0 && first > 0) trimSegmentOf(files, first - 1)
+    return { outcome: 'intact', segment, first, last: first + count - 1 }
   }
-  return false
+  let damagedCount = 1
+  while (damagedCount < countMax && files.readIntact(first + damagedCount, 1).length === 0)
+    damagedCount += 1
+  const repaired = await replace(log, first, damagedCount, readCopies)
+  if (repaired !== null) return { outcome: 'repaired', ...repaired }
+  log.files.damaged(first)
+  return { outcome: 'damaged', segment, first, last: first + damagedCount - 1 }
 }
 
-function readOwn(log: EventLog, { segment, start, end }: LogPage): Buffer | null {
-  try {
-    return log.readRange(segment, start, end)
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === undefined) throw error
-    return null
+/** Replaces as many of the records as the first copy has. @returns null if no copy has the first of them. */
+async function replace(
+  log: EventLog,
+  first: number,
+  count: number,
+  readCopies: ReadCopies,
+): Promise<RepairedPlace | null> {
+  for await (const [{ segment, start }, bytes] of copiesOf(log.files, first, count, readCopies)) {
+    // A snapshot may have replaced the files meanwhile.
+    const { files } = log
+    const records = files.verified(toRecords(first, bytes, count))
+    if (records.length === 0) continue
+    files.segments.overwrite(segment, start, records)
+    log.damage.remove(first, records.length)
+    return { segment, first, last: first + records.length - 1 }
   }
+  return null
 }
 
-/** Whether bytes are the records that the tree has there. */
-function holds(log: EventLog, { position, count }: LogPage, bytes: Buffer | null): boolean {
-  if (bytes?.at(-1) !== newline) return false
-  const records = toRecords(position, bytes)
-  return (
-    records.length === count &&
-    records.every(
-      (record) =>
-        leafHash(record.head).equals(log.hashAt(0, record.position)) &&
-        parseHead(record.head).stored === textHash(record.stored),
-    )
+/** The file `positions` may be what is damaged, so the records are also looked for behind the one before, and in the own segment. */
+async function* copiesOf(
+  files: LogFiles,
+  first: number,
+  count: number,
+  readCopies: ReadCopies,
+): AsyncGenerator<readonly [ByteRange, Buffer]> {
+  const { segments } = files
+  const place = segments.pageAt(first, 1)
+  const possible = rangesBehind(files, first - 1)
+  const confirmed = possible.find(
+    ({ segment, start }) => segment === place.segment && start === place.start,
   )
+  const behind = confirmed === undefined ? possible : [confirmed]
+  for (const range of behind) {
+    const { segment, start } = range
+    const slice = segments.readBytes(segment, start, start + sliceBytes)
+    const hasRecord = toRecords(first, slice, 1).length > 0
+    yield [range, hasRecord ? slice : segments.readBytes(segment, start, null)]
+  }
+  // A member refuses a range in which it has damage of its own, but may have the first record.
+  const listed = [...new Set([count, 1])].map((wanted) => segments.pageAt(first, wanted))
+  for (const range of [...listed, ...behind])
+    for await (const bytes of readCopies(range.segment, range.start, range.end))
+      yield [range, bytes]
 }
 
-const newline = 10
+/** Where the next record can begin; nothing if this one is damaged. */
+function rangesBehind(files: LogFiles, position: number): ByteRange[] {
+  if (position < 0) return [{ segment: 0, start: 0, end: null }]
+  const records = files.readIntact(position, 1)
+  if (records.length === 0) return []
+  const { segment, start } = files.segments.pageAt(position, 1)
+  return [
+    { segment, start: start + toBytes(records).length, end: null },
+    { segment: segment + 1, start: 0, end: null },
+  ]
+}
+
+/** Removes what has been appended to a sealed segment. @param position that of its last record. */
+function trimSegmentOf(files: LogFiles, position: number): void {
+  const [end] = rangesBehind(files, position)
+  if (end !== undefined) files.segments.trim(end.segment, end.start)
+}
+
+function addPlace(places: RepairedPlace[], place: RepairedPlace): void {
+  const before = places.at(-1)
+  if (before?.segment === place.segment && before.last + 1 === place.first)
+    places[places.length - 1] = { ...before, last: place.last }
+  else places.push(place)
+}

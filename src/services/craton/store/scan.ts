@@ -1,4 +1,4 @@
-import { closeSync, openSync, readSync, readdirSync } from 'node:fs'
+import { closeSync, openSync, readSync, readdirSync, statSync } from 'node:fs'
 import path from 'node:path'
 import { currentName, isSealedName } from './segments.js'
 
@@ -20,6 +20,9 @@ export function segmentNames(directory: string): string[] {
   const sealed = names.filter(isSealedName).sort()
   return names.includes(currentName) ? [...sealed, currentName] : sealed
 }
+
+export const hasRecords = (directory: string): boolean =>
+  segmentNames(directory).some((name) => statSync(path.join(directory, name)).size > 0)
 
 /** Reads all whole records of a segment. A last one that is torn is left out. */
 export function* scanSegment(directory: string, segment: string): Generator<ScannedRecord> {

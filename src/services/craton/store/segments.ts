@@ -1,6 +1,8 @@
 import {
   closeSync,
+  constants,
   existsSync,
+  fdatasyncSync,
   mkdirSync,
   openSync,
   readSync,
@@ -8,10 +10,12 @@ import {
   renameSync,
   rmSync,
   statSync,
+  truncateSync,
 } from 'node:fs'
 import { open } from 'node:fs/promises'
 import path from 'node:path'
-import { AppendFile } from './append-file.js'
+import { AppendFile, writeAt } from './append-file.js'
+import { syncPath } from './durable.js'
 
 /** Where a log ends. */
 export interface LogEnd {
@@ -71,16 +75,29 @@ export class Segments {
   readonly #full: AppendFile[] = []
   /** Sealed since the last sync. */
   #sealed: AppendFile[] = []
+  #hasBegun = false
 
+  /** An empty log leaves the files as they are until `begin`: a snapshot may still need them. */
   constructor(directory: string, end: LogEnd) {
     mkdirSync(directory, { recursive: true })
     this.#directory = directory
     this.#segment = end.segment
     this.#size = end.size
-    this.#takeBack(end.segment)
+    if (end.size > 0) takeBack(directory, end.segment)
     this.#current = new AppendFile(path.join(directory, currentName), end.segmentBytes)
     this.#places = new AppendFile(path.join(directory, positionsName), positionsBytes(end.size))
+    this.#hasBegun = end.size > 0
     this.write()
+  }
+
+  get hasBegun(): boolean {
+    return this.#hasBegun
+  }
+
+  /** Discards the files that an empty log has found. */
+  begin(): void {
+    takeBack(this.#directory, this.#segment)
+    this.#hasBegun = true
   }
 
   get end(): LogEnd {
@@ -101,12 +118,16 @@ export class Segments {
     this.#current = new AppendFile(path.join(this.#directory, currentName), 0)
   }
 
-  /** Records from a position on: at most `count` of them, or some megabytes, but always one when there is one. */
-  read(from: number, count: number, bytesMax?: number): RawRecord[] {
-    const wanted = Math.min(count, this.#size - from)
-    if (wanted <= 0) return []
-    const { segment, start, end } = this.pageAt(from, wanted, bytesMax)
-    return toRecords(from, this.readBytes(segment, start, end))
+  /** The position of the record that has a byte of a segment, by halving. */
+  positionAt(segment: number, offset: number): number {
+    let [low, high] = [0, this.#size]
+    while (high - low > 1) {
+      const middle = Math.floor((low + high) / 2)
+      const place = this.pageAt(middle, 1)
+      if ((place.segment - segment || place.start - offset) > 0) high = middle
+      else low = middle
+    }
+    return low
   }
 
   /** Where records stand: `wanted` of them, or as many as one segment and some megabytes have.
@@ -130,6 +151,7 @@ export class Segments {
 
   /** Brings everything to its file. Where a full disk ends it, the next call goes on. */
   write(): void {
+    if (!this.#hasBegun) return
     for (let [full] = this.#full; full !== undefined; [full] = this.#full) {
       full.write()
       const name = segmentName(this.#segment - this.#full.length)
@@ -161,19 +183,6 @@ export class Segments {
     for (const file of [this.#current, this.#places, ...this.#full, ...this.#sealed]) file.close()
   }
 
-  /** Bytes of a segment from one offset to another, in pieces. */
-  *readSegment(segment: number, from: number, to: number): Generator<Buffer> {
-    for (let start = from; start < to; start += readBytesMax) {
-      yield this.readBytes(segment, start, Math.min(to, start + readBytesMax))
-    }
-  }
-
-  /** The file of a segment, as it is called at the moment. */
-  pathOf(segment: number): string {
-    const name = this.#growing(segment) === undefined ? segmentName(segment) : currentName
-    return path.join(this.#directory, name)
-  }
-
   sealedBytes(segment: number): number {
     return (
       this.#growing(segment)?.bytes ??
@@ -181,11 +190,40 @@ export class Segments {
     )
   }
 
-  /** @param end null: up to the end of the segment. */
+  /** Unverified bytes; none if the file is lost or unreadable. @param end null: up to the end of the segment. */
   readBytes(segment: number, start: number, end: number | null): Buffer {
     const growing = this.#growing(segment)
-    if (growing !== undefined) return growing.read(start, (end ?? growing.bytes) - start)
-    return readRange(path.join(this.#directory, segmentName(segment)), start, end)
+    try {
+      if (growing !== undefined) return growing.read(start, (end ?? growing.bytes) - start)
+      return readRange(path.join(this.#directory, segmentName(segment)), start, end)
+    } catch (error) {
+      const { code } = error as NodeJS.ErrnoException
+      if (code === 'ENOENT' || code === 'EIO') return Buffer.alloc(0)
+      throw error
+    }
+  }
+
+  /** Replaces damaged records and their entries in `positions`, durably. A lost file is made again. */
+  overwrite(segment: number, start: number, records: readonly RawRecord[]): void {
+    const places: Buffer[] = []
+    const texts: Buffer[] = []
+    let offset = start
+    for (const { head, stored } of records) {
+      const text = Buffer.from(`${head}\n${stored}\n`)
+      places.push(placeOf(segment, offset))
+      texts.push(text)
+      offset += text.length
+    }
+    const growing = this.#growing(segment)
+    if (growing !== undefined) growing.overwrite(start, Buffer.concat(texts))
+    else writeRange(path.join(this.#directory, segmentName(segment)), start, Buffer.concat(texts))
+    this.#places.overwrite(positionsBytes(records[0]?.position ?? 0), Buffer.concat(places))
+  }
+
+  /** Cuts a sealed segment to the size of its records. */
+  trim(segment: number, bytes: number): void {
+    if (this.#growing(segment) === undefined && this.sealedBytes(segment) > bytes)
+      truncateSync(path.join(this.#directory, segmentName(segment)), bytes)
   }
 
   /** A segment that has no file of its number yet. */
@@ -193,21 +231,21 @@ export class Segments {
     if (segment === this.#segment) return this.#current
     return this.#full[segment - this.#segment + this.#full.length]
   }
-
-  /** A segment that was sealed after the state was last synced is the current one again: replay seals it anew. */
-  #takeBack(segment: number): void {
-    const sealed = path.join(this.#directory, segmentName(segment))
-    if (existsSync(sealed)) renameSync(sealed, path.join(this.#directory, currentName))
-    const later = readdirSync(this.#directory).filter(
-      (name) => isSealedName(name) && name > segmentName(segment),
-    )
-    for (const name of later) rmSync(path.join(this.#directory, name))
-  }
 }
 
-/** The records in bytes that begin with the one at `from`. */
-export function toRecords(from: number, bytes: Buffer): RawRecord[] {
-  const lines = bytes.toString().split('\n')
+/** A segment that was sealed after the state was last synced is the current one again: replay seals it anew. */
+export function takeBack(directory: string, segment: number): void {
+  const sealed = path.join(directory, segmentName(segment))
+  if (existsSync(sealed)) renameSync(sealed, path.join(directory, currentName))
+  const later = readdirSync(directory).filter(
+    (name) => isSealedName(name) && name > segmentName(segment),
+  )
+  for (const name of later) rmSync(path.join(directory, name))
+}
+
+/** The first records in bytes that begin with the one at `from`. They are not verified. */
+export function toRecords(from: number, bytes: Buffer, countMax: number): RawRecord[] {
+  const lines = bytes.toString().split('\n', 2 * countMax + 1)
   const records: RawRecord[] = []
   for (let line = 0; line + 2 < lines.length; line += 2) {
     records.push({
@@ -219,19 +257,30 @@ export function toRecords(from: number, bytes: Buffer): RawRecord[] {
   return records
 }
 
+function writeRange(file: string, start: number, data: Buffer): void {
+  const descriptor = openSync(file, constants.O_WRONLY | constants.O_CREAT)
+  try {
+    writeAt(descriptor, data, start)
+    fdatasyncSync(descriptor)
+  } finally {
+    closeSync(descriptor)
+  }
+  syncPath(path.dirname(file))
+}
+
 function readRange(file: string, start: number, end: number | null): Buffer {
   const descriptor = openSync(file, 'r')
   try {
     const chunks: Buffer[] = []
     let offset = start
     while (end === null || offset < end) {
-      const chunk = Buffer.allocUnsafe(end === null ? 1024 * 1024 : end - offset)
+      const chunk = Buffer.allocUnsafe(Math.min((end ?? Infinity) - offset, readBytesMax))
       const bytes = readSync(descriptor, chunk, 0, chunk.length, offset)
       if (bytes === 0) break
       chunks.push(chunk.subarray(0, bytes))
       offset += bytes
     }
-    return Buffer.concat(chunks)
+    return chunks.length === 1 ? (chunks[0] as Buffer) : Buffer.concat(chunks)
   } finally {
     closeSync(descriptor)
   }

@@ -3,8 +3,11 @@ import path from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { CratonError } from '../core/errors.js'
 import type { Entry } from '../core/state.js'
+import { rootHash } from '../core/tree.js'
+import { areIndexesWhole, rebuildIndexes } from './indexes.js'
+import type { LogFiles } from './log-files.js'
 import type { LogEnd } from './segments.js'
-import { currentName, segmentName } from './segments.js'
+import { currentName, segmentName, takeBack } from './segments.js'
 
 /** How a snapshot begins: where its log ends, and what its files are. The records themselves travel from a member that has them:
  *  segments are the same everywhere, so most of them are here already. */
@@ -48,24 +51,55 @@ export async function* readSnapshot(chunks: AsyncIterable<Uint8Array>): AsyncGen
   }
 }
 
-/** Completes the segments of a log up to a snapshot's. */
-export async function completeSegments(
+/** Makes the files of a log those of a snapshot. @returns them, open. @throws log_damaged; unavailable if no member has a segment. */
+export async function installFiles(
+  directory: string,
+  head: SnapshotHead,
+  { fetch, open }: { readonly fetch: FetchSegment; readonly open: () => LogFiles },
+): Promise<LogFiles> {
+  const openIfTrue = (): LogFiles | null => {
+    if (!areIndexesWhole(directory, head.end)) return null
+    const files = open()
+    if (rootHash(head.end.size, files.tree.at).toString('base64') === head.root) return files
+    files.close()
+    return null
+  }
+  await completeSegments(directory, head, fetch)
+  // A tree that is already right is kept, because it tells which records are damaged.
+  let files = openIfTrue()
+  if (files === null) {
+    await rebuildIndexes(directory, head.end)
+    files = openIfTrue()
+  }
+  if (files === null) {
+    await completeSegments(directory, head, fetch, { isTrusted: false })
+    await rebuildIndexes(directory, head.end)
+    files = openIfTrue()
+  }
+  if (files !== null) return files
+  throw new CratonError('log_damaged', 'the records of a member are not those of the snapshot')
+}
+
+/** Completes the segments of a log up to a snapshot's. @param options `isTrusted` false: every byte is fetched again. */
+async function completeSegments(
   directory: string,
   { end, segments }: SnapshotHead,
   fetch: FetchSegment,
+  { isTrusted = true } = {},
 ): Promise<void> {
   mkdirSync(directory, { recursive: true })
+  takeBack(directory, end.segment)
   const current = path.join(directory, currentName)
   for (const [segment, bytes] of [...segments, end.segmentBytes].entries()) {
     const file = segment < end.segment ? path.join(directory, segmentName(segment)) : current
     // What was the current segment here may have been sealed since.
     const isOpen = !existsSync(file) && existsSync(current)
     if (isOpen && segment < end.segment) renameSync(current, file)
-    const have = existsSync(file) ? Math.min(statSync(file).size, bytes) : 0
+    const have = isTrusted && existsSync(file) ? Math.min(statSync(file).size, bytes) : 0
     if (have < bytes) {
       await pipeline(
         fetch(segment, have, bytes),
-        createWriteStream(file, { flags: have > 0 ? 'r+' : 'w', start: have }),
+        createWriteStream(file, { flags: existsSync(file) ? 'r+' : 'w', start: have }),
       )
     }
     if ((statSync(file, { throwIfNoEntry: false })?.size ?? 0) >= bytes) continue

@@ -1,8 +1,14 @@
+import { existsSync } from 'node:fs'
+import path from 'node:path'
 import { ClassicLevel } from 'classic-level'
+import { CratonError } from '../core/errors.js'
 import type { Entry, State } from '../core/state.js'
 import { keysBelow } from '../core/state.js'
 import { Recent } from '../core/recent.js'
+import { isDamage } from './damage.js'
 import { KeyFilter } from './key-filter.js'
+import type { Pace } from './leveldb/check.js'
+import { checkClosed, checkOpen } from './leveldb/check.js'
 import { Signal } from './signal.js'
 
 const readsKept = 10_000
@@ -22,6 +28,8 @@ export interface KeyRange {
 
 /** The replicated state on disk, with what changed since it was last written there in memory. */
 export class StateStore implements State {
+  /** Notified when `damage` is set. */
+  readonly damaged = new Signal()
   readonly #database: ClassicLevel
   /** null: removed. */
   #changed = new Map<string, string | null>()
@@ -35,8 +43,22 @@ export class StateStore implements State {
   readonly #passes = new Set<{ readMs: number; close(): Promise<void> }>()
   readonly #passEnded = new Signal()
   #fault: Error | null = null
+  #damage: CratonError | null = null
+  #verifying: Promise<unknown> | null = null
 
+  /** Verifies the files first, since LevelDB rewrites some when it opens them. @throws log_damaged; LEVEL_LOCKED as the cause. */
   static async open(directory: string): Promise<StateStore> {
+    await requireUnlocked(directory)
+    await checkClosed(directory)
+    return StateStore.salvage(directory).catch((error: unknown) => {
+      if (!isCorruption(error)) throw error
+      const { message } = (error as Error).cause as Error
+      throw new CratonError('log_damaged', `${directory} is damaged: ${message}`)
+    })
+  }
+
+  /** Opens files that may be damaged, for what they still give. */
+  static async salvage(directory: string): Promise<StateStore> {
     const database = new ClassicLevel(directory)
     await database.open()
     return new StateStore(database)
@@ -44,9 +66,9 @@ export class StateStore implements State {
 
   /** Whether another process has it open. */
   static isLocked(directory: string): Promise<boolean> {
-    return StateStore.open(directory).then(
-      (state) => state.close().then(() => false),
-      (error: unknown) => (error as { cause?: { code?: string } }).cause?.code === 'LEVEL_LOCKED',
+    return requireUnlocked(directory).then(
+      () => false,
+      () => true,
     )
   }
 
@@ -63,6 +85,35 @@ export class StateStore implements State {
     return this.#fault
   }
 
+  /** Set once a file is known to be damaged. */
+  get damage(): CratonError | null {
+    return this.#damage
+  }
+
+  /** Verifies the files while they are in use. @throws log_damaged. */
+  async verify(pace?: Pace): Promise<void> {
+    try {
+      await checkOpen(this.#database.location, pace)
+    } catch (error) {
+      if (isDamage(error)) {
+        this.#damage ??= error
+        this.damaged.notify()
+      }
+      throw error
+    }
+  }
+
+  /** Reports a value that contradicts the records, and has the files verified. @returns the error for the reader. */
+  doubt(reason: string, fields: Readonly<Record<string, unknown>> = {}): CratonError {
+    this.#verifying ??= this.verify()
+      // `damage` has the result.
+      .catch(() => undefined)
+      .finally(() => (this.#verifying = null))
+    const folder = path.join(...this.#database.location.split(path.sep).slice(-2))
+    const message = `${folder} is damaged on this node: ${reason}. If that lasts, stop the node and delete that folder; it is built again`
+    return new CratonError('log_damaged', message, fields)
+  }
+
   get(key: string): string | undefined {
     const filter = this.#filter
     if (filter?.isComplete === true && isBelow(key, filter.name) && !filter.keys.mayHave(key))
@@ -71,7 +122,7 @@ export class StateStore implements State {
     if (known === undefined) known = this.#writing.get(key)
     if (known === undefined) known = this.#read.get(key)
     if (known !== undefined) return known ?? undefined
-    const value = this.#database.getSync(key)
+    const value = this.#load(key)
     if (value !== undefined) this.#read.set(key, value)
     return value
   }
@@ -165,7 +216,9 @@ export class StateStore implements State {
     try {
       for (const iterator of iterators) {
         for (;;) {
-          const batch = await iterator.nextv(batchEntriesMax)
+          const batch = await iterator.nextv(batchEntriesMax).catch((error: unknown) => {
+            throw this.#explain(error)
+          })
           if (batch.length === 0) break
           pass.readMs = performance.now()
           yield batch
@@ -191,6 +244,18 @@ export class StateStore implements State {
 
   close(): Promise<void> {
     return this.#database.close()
+  }
+
+  #load(key: string): string | undefined {
+    try {
+      return this.#database.getSync(key)
+    } catch (error) {
+      throw this.#explain(error)
+    }
+  }
+
+  #explain(error: unknown): unknown {
+    return isCorruption(error) ? this.doubt('a block cannot be read') : error
   }
 
   async #awaitOpenPasses(): Promise<void> {
@@ -232,6 +297,22 @@ export class StateStore implements State {
     else for (const [key, value] of changes) this.#read.replace(key, value)
   }
 }
+
+/** Only takes the lock: LevelDB does that before it finds that it may neither open nor create the database. */
+async function requireUnlocked(directory: string): Promise<void> {
+  if (!existsSync(directory)) return
+  const probe = new ClassicLevel(directory, { createIfMissing: false, errorIfExists: true })
+  await probe.open().catch((error: unknown) => {
+    if (codesOf(error).includes('LEVEL_LOCKED')) throw error
+  })
+}
+
+function codesOf(error: unknown): unknown[] {
+  const { code, cause } = error as { code?: string; cause?: { code?: string } }
+  return [code, cause?.code]
+}
+
+const isCorruption = (error: unknown): boolean => codesOf(error).includes('LEVEL_CORRUPTION')
 
 const isBelow = (key: string, name: string): boolean =>
   key.charAt(name.length) === '/' && key.startsWith(name)

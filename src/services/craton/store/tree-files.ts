@@ -1,14 +1,18 @@
 import { mkdirSync } from 'node:fs'
 import { open } from 'node:fs/promises'
 import path from 'node:path'
+import { CratonError } from '../core/errors.js'
 import { GrowingTree } from '../core/growing-tree.js'
 import { nodeHash, nodeHashText } from '../core/tree.js'
 import { AppendFile } from './append-file.js'
+import { unlessDamaged } from './damage.js'
 import { Recent } from '../core/recent.js'
 
 /** Every eighth level of the tree is a file of hashes: a tile of C2SP tlog-tiles is a piece of one. */
 const levelsPerFile = 8
-const hashBytes = 32
+export const tileWidth = 2 ** levelsPerFile
+export const hashBytes = 32
+const tilesKept = 32
 /** At least so many of the newest hashes are remembered, and at most twice as many. */
 const nodesKept = 2048
 export const treeDirectory = 'tree'
@@ -35,20 +39,28 @@ export async function readTree(directory: string, size: number): Promise<Growing
   return tree
 }
 
-/** The tree over all records. Level 8·n is the file `n`; the levels between are computed, and the newest are remembered. */
+/** The true leaf of a position, as far as the records tell. @param stored what the tree's file has. */
+type RecoverLeaf = (position: number, stored: Buffer) => Buffer
+
+/** The tree over all records. Level 8·n is the file `n`; the levels between are computed, and the newest are remembered. The right
+ *  edge is in memory, and a tile is verified against the hashes above it before it is used. A damaged one is computed again. */
 export class TreeFiles {
   readonly #directory: string
   readonly #files: AppendFile[] = []
   readonly #nodes = new Recent<number, string>(nodesKept)
   /** The newest left child of each level: the root is made of these, however old they are. */
   readonly #edge: { readonly index: number; readonly hash: string }[] = []
+  readonly #tiles = new Recent<number, Buffer>(tilesKept)
+  readonly #recoverLeaf: RecoverLeaf
   #size: number
 
-  constructor(directory: string, size: number) {
+  constructor(directory: string, size: number, recoverLeaf: RecoverLeaf = (_, stored) => stored) {
     mkdirSync(directory, { recursive: true })
     this.#directory = directory
     this.#size = size
+    this.#recoverLeaf = recoverLeaf
     for (const bytes of treeFileBytes(size)) this.#openFile(bytes)
+    for (const file of this.#files.keys()) this.#loadEdge(file)
   }
 
   get size(): number {
@@ -74,9 +86,30 @@ export class TreeFiles {
   readonly at = (level: number, index: number): Buffer =>
     Buffer.from(this.#textAt(level, index), 'base64')
 
-  /** Hashes of file `file` as they stand there. */
+  /** Hashes of one tile of file `file`; fewer at its end. @throws log_damaged. */
   readTile(file: number, first: number, count: number): Buffer {
+    if (this.#files[file] === undefined || first >= this.#countIn(file)) return Buffer.alloc(0)
+    const tile = Math.floor(first / tileWidth)
+    const start = (first % tileWidth) * hashBytes
+    const end = start + count * hashBytes
+    const known = this.#tiles.get(nameOf(file, tile))
+    const hashes = known !== undefined && known.length >= end ? known : this.#loadTile(file, tile)
+    return hashes.subarray(start, end)
+  }
+
+  /** Hashes of file `file` as they stand there. */
+  readUnverified(file: number, first: number, count: number): Buffer {
     return this.#files[file]?.read(first * hashBytes, count * hashBytes) ?? Buffer.alloc(0)
+  }
+
+  /** Verifies on the disk the tile with a position's leaf, and the higher tiles that begin there. One that cannot be computed again
+   *  is left: it has a damaged record below it, which reports itself. */
+  scrub(position: number): void {
+    for (const file of this.#files.keys()) {
+      const span = tileWidth ** (file + 1)
+      if (file > 0 && position % span !== 0) return
+      unlessDamaged(() => this.#loadTile(file, Math.floor(position / span)))
+    }
   }
 
   write(): void {
@@ -104,6 +137,55 @@ export class TreeFiles {
     return this.#nodes.set(name, hash.toString('base64'))
   }
 
+  /** Nothing above vouches for the last, incomplete tile of a file, so it is compared with what lies below. */
+  #loadEdge(file: number): void {
+    const tile = Math.floor(this.#countIn(file) / tileWidth)
+    const hashes = this.#recompute(file, tile)
+    if (!hashes.equals(this.#storedTile(file, tile))) this.#overwrite(file, tile, hashes)
+    for (const { level, index, hash } of subtreesOf(file, tile, hashes))
+      this.#edge[level] = { index, hash }
+  }
+
+  #loadTile(file: number, tile: number): Buffer {
+    const isTrue = (hashes: Buffer): boolean =>
+      hashes.length === Math.min(tileWidth, this.#countIn(file) - tile * tileWidth) * hashBytes &&
+      subtreesOf(file, tile, hashes).every(
+        ({ level, index, hash }) => hash === this.#textAt(level, index),
+      )
+    let hashes = this.#storedTile(file, tile)
+    if (!isTrue(hashes)) {
+      hashes = this.#recompute(file, tile)
+      if (!isTrue(hashes)) throw damagedTile(file, tile)
+      this.#overwrite(file, tile, hashes)
+    }
+    return this.#tiles.set(nameOf(file, tile), hashes)
+  }
+
+  /** A tile as the level below has it. Where the two disagree, that level is recomputed in turn. */
+  #recompute(file: number, tile: number): Buffer {
+    const stored = this.#storedTile(file, tile)
+    const hashes = Array.from({ length: stored.length / hashBytes }, (_, order) => {
+      const index = tile * tileWidth + order
+      const hash = stored.subarray(order * hashBytes, (order + 1) * hashBytes)
+      if (file === 0) return this.#recoverLeaf(index, hash)
+      if (rootOf(this.#storedTile(file - 1, index)) === hash.toString('base64')) return hash
+      return Buffer.from(rootOf(this.#recompute(file - 1, index)), 'base64')
+    })
+    return Buffer.concat(hashes)
+  }
+
+  #storedTile(file: number, tile: number): Buffer {
+    return this.readUnverified(file, tile * tileWidth, tileWidth)
+  }
+
+  #overwrite(file: number, tile: number, hashes: Buffer): void {
+    this.#files[file]?.overwrite(tile * tileWidth * hashBytes, hashes)
+  }
+
+  #countIn(file: number): number {
+    return Math.floor(this.#size / tileWidth ** file)
+  }
+
   #keep(level: number, index: number, hash: string): void {
     this.#nodes.set(nameOf(level, index), hash)
     if (index % 2 === 0) this.#edge[level] = { index, hash }
@@ -118,6 +200,37 @@ export class TreeFiles {
     this.#files.push(file)
     return file
   }
+}
+
+/** The complete subtrees that a tile consists of: one for a full tile. */
+function subtreesOf(
+  file: number,
+  tile: number,
+  hashes: Buffer,
+): { readonly level: number; readonly index: number; readonly hash: string }[] {
+  const subtrees = []
+  for (let height = levelsPerFile, done = 0; height >= 0; height -= 1) {
+    const width = 2 ** height
+    if ((done + width) * hashBytes > hashes.length) continue
+    const hash = rootOf(hashes.subarray(done * hashBytes, (done + width) * hashBytes))
+    const index = (tile * tileWidth + done) / width
+    subtrees.push({ level: file * levelsPerFile + height, index, hash })
+    done += width
+  }
+  return subtrees
+}
+
+/** The root, in base64, over a power of two of hashes. */
+function rootOf(hashes: Buffer, start = 0, end = hashes.length): string {
+  if (end - start <= hashBytes) return hashes.toString('base64', start, end)
+  const middle = (start + end) / 2
+  return nodeHashText(rootOf(hashes, start, middle), rootOf(hashes, middle, end))
+}
+
+function damagedTile(file: number, tile: number): CratonError {
+  const position = String(tile * tileWidth ** (file + 1))
+  const message = `log/tree/${file} is damaged from position ${position} on, and so is a record there; replace this node, or restore a backup`
+  return new CratonError('log_damaged', message, { position })
 }
 
 const nameOf = (level: number, index: number): number => index * 64 + level

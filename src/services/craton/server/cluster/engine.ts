@@ -1,7 +1,8 @@
+import { existsSync } from 'node:fs'
 import path from 'node:path'
 import { Node } from 'clustor'
 import type { MachineFactory, NodeOptions, StateMachine } from 'clustor'
-import { partitionName } from '../../store/aside.js'
+import { partitionName, putStateAside } from '../../store/aside.js'
 import { EventLog } from '../../store/event-log.js'
 import { configKeys } from '../config/config-keys.js'
 import { trustsLoopback } from '../config/config.js'
@@ -39,6 +40,8 @@ interface LogEvents {
 export function openEngine(parts: EngineParts, { onOpened, onOrphaned }: LogEvents): Promise<Node> {
   const { config, members, peers, metrics, logger } = parts
   const { storage, server, consensus, projections } = config
+  // Without the Raft log nothing could build the state again.
+  const hasRaftLog = existsSync(path.join(engineDirectory(config), partitionName))
   const craton: MachineFactory = async ({ partition }) => {
     if (partition !== partitionName) return unusedPartition
     const log = await EventLog.open({
@@ -46,6 +49,7 @@ export function openEngine(parts: EngineParts, { onOpened, onOrphaned }: LogEven
       checkpointInterval: projections.checkpoint_interval,
       fetchSegment: segmentFetcher(members, peers),
       onOrphaned,
+      discardState: hasRaftLog ? (damage) => discardState(parts, damage) : undefined,
     })
     onOpened()
     return log
@@ -80,6 +84,12 @@ export function openEngine(parts: EngineParts, { onOpened, onOrphaned }: LogEven
     // For the console, and on this machine only.
     admin: { ...consoleAddress(config), localRole: trustsLoopback(config) ? 'admin' : 'observer' },
   })
+}
+
+/** Sets the damaged state of a closed log aside. The engine then restores its snapshot and replays its log, as after a crash. */
+export function discardState({ config, logger }: EngineParts, { message: reason }: Error): void {
+  const aside = putStateAside(config.storage.data_dir)
+  logger.warn({ aside, reason }, 'The state was damaged; it was put aside, and is built again')
 }
 
 /** Runs in a partition made by `clustor partitions create`, which must not open the one event log a second time. */

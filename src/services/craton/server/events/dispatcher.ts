@@ -3,9 +3,10 @@ import type { RecordLabel } from '../../core/record.js'
 import { erasedMark, keys, lastErasureKey, readTenant } from '../../core/state.js'
 import type { TenantKeys } from '../../keys/tenant-keys.js'
 import type { EventLog } from '../../store/event-log.js'
-import { sliceBytes } from '../../store/labels.js'
+import { sliceBytes } from '../../store/log-files.js'
 import type { EventQuery } from './reader.js'
 import { openRecord } from './records.js'
+import type { StreamNames } from './stream-names.js'
 import { Subscription, TenantSubscriptions } from './subscriptions.js'
 
 const labelsAtOnce = 1000
@@ -13,19 +14,22 @@ const labelsAtOnce = 1000
 /** Looks at each new record once, and wakes only the feeds that want it. */
 export class Dispatcher {
   readonly #log: EventLog
+  readonly #names: StreamNames
   readonly #byTenant = new Map<number, TenantSubscriptions>()
   /** The first position that is not dispatched yet. */
   #next: number
   #lastErasure: string | undefined
 
-  constructor(log: EventLog) {
+  constructor(log: EventLog, names: StreamNames) {
+    this.#names = names
     this.#log = log
     this.#next = log.size
   }
 
   /** Covers every record that is appended after the call. */
   subscribe(tenant: number, tenantKeys: TenantKeys, query: EventQuery): Subscription {
-    const subscriptions = this.#byTenant.get(tenant) ?? new TenantSubscriptions(tenantKeys)
+    const subscriptions =
+      this.#byTenant.get(tenant) ?? new TenantSubscriptions(tenantKeys, this.#names)
     const subscription = new Subscription(tenantKeys, query)
     subscriptions.add(subscription)
     this.#byTenant.set(tenant, subscriptions)
@@ -67,9 +71,9 @@ export class Dispatcher {
       if (records !== null && record === undefined && order > 0) return
       const subscriptions = this.#byTenant.get(label.tenant)
       const opened =
-        record &&
-        subscriptions &&
-        openRecord(this.#log.state, record, label.tenant, subscriptions.keys)
+        record && subscriptions?.needsEvent(label) === true
+          ? openRecord(this.#log.state, record, label.tenant, subscriptions.keys)
+          : null
       subscriptions?.wake(label, opened?.event)
       this.#next += 1
     }

@@ -1,5 +1,6 @@
 import { setTimeout } from 'node:timers/promises'
 import { CratonError } from '../../core/errors.js'
+import { isDamage } from '../../store/damage.js'
 import type { EventLog } from '../../store/event-log.js'
 import { keys, lastErasureKey } from '../../core/state.js'
 import type { Databases } from '../tables/databases.js'
@@ -57,7 +58,8 @@ export class Eraser {
       } catch (error) {
         // A full disk gets space, and a PostgreSQL server comes back.
         const isPassing = error instanceof CratonError && error.code === 'unavailable'
-        if (this.#log.fault === null && !isPassing) throw error
+        const awaitsRepair = isDamage(error) || this.#log.state.damage !== null
+        if (this.#log.fault === null && !isPassing && !awaitsRepair) throw error
         this.#problem = (error as Error).message
         await setTimeout(retryMs, undefined, { ref: false })
         continue

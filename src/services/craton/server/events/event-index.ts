@@ -1,13 +1,17 @@
+import { rm } from 'node:fs/promises'
 import path from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { CratonError } from '../../core/errors.js'
 import type { RecordLabel } from '../../core/record.js'
 import { erasureKey } from '../../core/state.js'
+import { isDamage, unlessDamaged } from '../../store/damage.js'
+import type { Pace } from '../../store/leveldb/check.js'
 import type { EventLog } from '../../store/event-log.js'
 import type { PositionRange, Term } from '../../store/postings.js'
 import { blockRecords, Postings } from '../../store/postings.js'
 import { Turns } from '../../store/turns.js'
 import { erasedRecords, openRecord, readRecords } from './records.js'
+import { StreamNames } from './stream-names.js'
 import type { Tenants } from './tenants.js'
 
 const blocksAtOnce = 4
@@ -16,6 +20,7 @@ const removedAtOnce = 100_000
 /** Finds the records of a tenant or a type. The index follows the log in the background; what it lacks is searched by labels, so
  *  results never depend on how far it is. */
 export class EventIndex {
+  readonly names = new StreamNames()
   readonly #log: EventLog
   readonly #tenants: Tenants
   readonly #directory: string
@@ -53,14 +58,36 @@ export class EventIndex {
     }
   }
 
-  /** The positions of a term, in the order of the range. Those of a type may include others. */
+  /** The positions of a term, in the order of the range. They may include others, such as a damaged record. */
   async *find(term: Term, range: PositionRange): AsyncGenerator<number[], void> {
-    const { size } = this
+    const postings = this.#postings?.isDamaged === false ? this.#postings : null
+    const size = postings?.coverage.size ?? 0
     const parts = [
-      this.#postings?.find(term, { ...range, last: Math.min(range.last, size - 1) }) ?? [],
+      postings?.find(term, { ...range, last: Math.min(range.last, size - 1) }) ?? [],
       this.#search(term, { ...range, first: Math.max(range.first, size) }),
     ]
     for (const part of range.isBackward ? parts.reverse() : parts) yield* part
+  }
+
+  /** Leaves out the positions of streams that are known to have another prefix. */
+  async *inCategory(groups: AsyncIterable<number[]>, prefix: string): AsyncGenerator<number[]> {
+    for await (const positions of groups) {
+      const labels = await this.#labelsAt(positions)
+      yield positions.filter((_, order) => {
+        const label = labels[order]
+        return label === undefined || this.names.mayMatch(label, prefix)
+      })
+    }
+  }
+
+  /** Verifies the files, and begins again if they are damaged. */
+  async verify(pace?: Pace): Promise<void> {
+    try {
+      await this.#postings?.verify(pace)
+    } catch (error) {
+      if (!isDamage(error)) throw error
+      await this.#change((postings) => this.#extend(postings))
+    }
   }
 
   /** Removes the types of the events that were erased up to a position: a type can say much about a person. @throws unavailable. */
@@ -68,6 +95,7 @@ export class EventIndex {
     await this.#change(async (postings) => {
       const { erased } = postings.coverage
       this.#log.labels.clear()
+      this.names.clear()
       if (erased >= upTo) return
       for (const { id } of this.#tenants.list()) {
         if (Number(this.#log.state.get(erasureKey(id)) ?? -1) > erased)
@@ -95,6 +123,12 @@ export class EventIndex {
     return this.#changes.take(async () => {
       if (this.#isClosed) throw new CratonError('unavailable', 'this node is stopping')
       this.#log.requireReadable()
+      const damaged = this.#postings?.isDamaged === true ? this.#postings : null
+      if (damaged !== null) {
+        this.#postings = null
+        await damaged.close()
+        await rm(this.#directory, { recursive: true, force: true })
+      }
       this.#postings ??= await Postings.open(this.#directory, (size) =>
         size > this.#log.size ? null : this.#rootAt(size),
       )
@@ -123,17 +157,44 @@ export class EventIndex {
     for (let done = 0; done <= last - first; done += blockRecords) {
       if (done > 0) await setImmediate()
       const count = Math.min(blockRecords, last - first + 1 - done)
-      const labels = await this.#readLabels(
-        isBackward ? last - done - count + 1 : first + done,
-        count,
-      )
-      const own = labels.filter((label) => label.tenant === tenant)
-      if (typeTag !== undefined) await this.#addTypes(own)
-      const positions = own
-        .filter((label) => typeTag === undefined || label.typeTag === typeTag)
-        .map(({ position }) => position)
+      const from = isBackward ? last - done - count + 1 : first + done
+      const all = Array.from({ length: count }, (_, order) => from + order)
+      const labels = await this.#labelsAt(all)
+      if (typeTag !== undefined) {
+        const own = labels.filter((label): label is RecordLabel => label?.tenant === tenant)
+        await this.#addTypes(own).catch((error: unknown) => {
+          if (!isDamage(error)) throw error
+        })
+      }
+      // What cannot be told is included, so that a read fails only if it gets as far as the damage.
+      const hasType = (tag: RecordLabel['typeTag']): boolean =>
+        typeTag === undefined || tag === undefined || tag === typeTag
+      const positions = all.filter((_, order) => {
+        const label = labels[order]
+        return label === undefined || (label.tenant === tenant && hasType(label.typeTag))
+      })
       yield isBackward ? positions.reverse() : positions
     }
+  }
+
+  /** The label of each position; undefined if its first line is damaged. @param positions rise or fall. */
+  async #labelsAt(positions: readonly number[]): Promise<(RecordLabel | undefined)[]> {
+    if ((positions[0] ?? 0) > (positions[1] ?? Infinity))
+      return (await this.#labelsAt(positions.toReversed())).reverse()
+    const found: (RecordLabel | undefined)[] = []
+    while (found.length < positions.length) {
+      const from = positions[found.length] as number
+      const known = this.#log.labels.get(from)
+      if (known !== undefined) {
+        found.push(known)
+        continue
+      }
+      let count = 1
+      while (positions[found.length + count] === from + count) count += 1
+      found.push(...(unlessDamaged(() => this.#log.labels.read(from, count)) ?? [undefined]))
+      await setImmediate()
+    }
+    return found
   }
 
   async #readLabels(from: number, count: number): Promise<RecordLabel[]> {

@@ -1,5 +1,6 @@
 import { CratonError } from '../../core/errors.js'
 import type { CloudEvent } from '../../core/event.js'
+import { parseHead } from '../../core/record.js'
 import { erasedPrefix } from '../../core/retention.js'
 import { erasedMark, keys, originOf, readHead } from '../../core/state.js'
 import type { TenantKeys } from '../../keys/tenant-keys.js'
@@ -7,7 +8,7 @@ import type { EventLog } from '../../store/event-log.js'
 import type { PositionRange } from '../../store/postings.js'
 import type { EventIndex } from './event-index.js'
 import { mergePositions } from './merge-positions.js'
-import { openRecord, readRecords, streamPositions } from './records.js'
+import { openRecord, readRecords, readStream } from './records.js'
 import type { Tenants } from './tenants.js'
 
 /** An event with its place. */
@@ -62,22 +63,26 @@ export class Reader {
     const { stream, after, before = Infinity, limit, bytesMax = Infinity } = query
     const isBackward = query.direction === 'backward'
     const range = { first: after + 1, last: Math.min(before, this.#log.size) - 1, isBackward }
-    const positions =
+    const { streamPrefix = '', fromVersion } = query
+    const { names } = this.#index
+    const slices =
       stream === undefined
-        ? this.#find(tenant, tenantKeys, query, range)
-        : streamPositions(
-            this.#log.state,
+        ? readRecords(this.#log, this.#find(tenant, tenantKeys, query, range), limit)
+        : readStream(
+            this.#log,
             { tenant, stream: logName(tenantKeys, stream) },
-            range,
-            query.fromVersion,
+            { ...range, fromVersion, countFirst: limit },
           )
     const cratonorigin = query.isAnnotated === true ? originOf(this.#log.state) : null
     const events: ReadEvent[] = []
     let bytes = 0
-    for await (const records of readRecords(this.#log, positions, limit)) {
+    for await (const records of slices) {
       for (const record of records) {
         const { position, stored } = record
+        const head = streamPrefix === '' ? null : parseHead(record.head)
+        if (head !== null && !names.mayMatch(head, streamPrefix)) continue
         const opened = openRecord(this.#log.state, record, tenant, tenantKeys)
+        if (head !== null && opened !== null) names.set(head, opened.event.subject)
         if (opened === null || !matches(opened.event, query)) continue
         const { event, version, pseudonym: cratonpseudonym } = opened
         const notes = cratonorigin === null ? null : { cratonorigin, cratonpseudonym }
@@ -108,13 +113,14 @@ export class Reader {
   #find(
     tenant: number,
     tenantKeys: TenantKeys,
-    { types }: EventQuery,
+    { types, streamPrefix = '' }: EventQuery,
     range: PositionRange,
   ): AsyncIterable<number[]> {
     const typeTags = types?.map((type) => tenantKeys.typeTag(type)) ?? [undefined]
     const lists = typeTags.map((typeTag) => this.#index.find({ tenant, typeTag }, range))
     const [first] = lists
-    return first !== undefined && lists.length === 1 ? first : mergePositions(lists, range)
+    const found = first !== undefined && lists.length === 1 ? first : mergePositions(lists, range)
+    return streamPrefix === '' ? found : this.#index.inCategory(found, streamPrefix)
   }
 }
 

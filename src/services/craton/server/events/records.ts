@@ -1,14 +1,15 @@
 /** Reads records by stream or by position, in slices between which Raft gets its turn. */
 import { setImmediate } from 'node:timers/promises'
 import type { CloudEvent } from '../../core/event.js'
-import { parseHead } from '../../core/record.js'
-import type { State } from '../../core/state.js'
+import { isVersionOf, parseHead } from '../../core/record.js'
 import { keys, readHead } from '../../core/state.js'
 import type { TenantKeys } from '../../keys/tenant-keys.js'
 import type { EventLog } from '../../store/event-log.js'
-import { damagedRecord, sliceBytes } from '../../store/labels.js'
+import { unlessDamaged } from '../../store/damage.js'
+import { sliceBytes } from '../../store/log-files.js'
 import type { PositionRange } from '../../store/postings.js'
 import type { RawRecord } from '../../store/segments.js'
+import type { StateStore } from '../../store/state-store.js'
 
 export const erasureStream = '$erasures'
 const versionsAtOnce = 32
@@ -41,37 +42,69 @@ function readAdjacent(
   start: number,
   countMax: number,
 ): RawRecord[] {
-  log.requireReadable()
   const first = positions[start] ?? 0
   const step = positions[start + 1] === first - 1 ? -1 : 1
   let count = 1
   while (count < countMax && positions[start + count] === first + count * step) count += 1
-  // A read ends at the end of a segment or a slice, and a backward one must reach `first`.
-  while (step < 0 && log.pageAt(first - count + 1, count, sliceBytes).count < count)
-    count = Math.ceil(count / 2)
-  const records = log.read(step < 0 ? first - count + 1 : first, count, sliceBytes)
-  if (records.length < (step < 0 ? count : 1)) throw damagedRecord(first)
-  return step < 0 ? records.reverse() : records
+  if (step > 0) return log.read(first, count, sliceBytes)
+  // A read ends at the end of a segment or a slice, or before damage, and a backward one must reach `first`.
+  for (; count > 1; count = Math.ceil(count / 2)) {
+    const from = first - count + 1
+    if (log.files.segments.pageAt(from, count, sliceBytes).count < count) continue
+    const records = unlessDamaged(() => log.read(from, count, sliceBytes))
+    if (records?.length === count) return records.reverse()
+  }
+  return log.read(first, 1)
 }
 
-/** A stream's versions lead to its positions, so nothing else is read. */
-export function* streamPositions(
-  state: State,
-  { tenant, stream }: { readonly tenant: number; readonly stream: string },
-  { first = 0, last = Infinity, isBackward = false }: Partial<PositionRange> = {},
-  fromVersion = 1,
-): Generator<number[]> {
-  const head = readHead(state, tenant, stream)
-  if (head === null) return
-  const positionOf = (version: number): number =>
-    Number(state.get(keys.version(tenant, stream, version)))
-  const low = Math.max(fromVersion, firstAbove(first - 1, head.version, positionOf))
+interface LoggedStream {
+  readonly tenant: number
+  readonly stream: string
+}
+
+interface StreamRange extends Partial<PositionRange> {
+  readonly fromVersion?: number | undefined
+  /** See `readRecords`. */
+  readonly countFirst?: number
+}
+
+/** The records of a stream. Its versions lead to their positions, so nothing else is read.
+ *  @throws log_damaged, also if the state leads to another record. */
+export async function* readStream(
+  log: EventLog,
+  { tenant, stream }: LoggedStream,
+  { first = 0, last = Infinity, isBackward = false, fromVersion = 1, countFirst }: StreamRange = {},
+): AsyncGenerator<RawRecord[]> {
+  const { state } = log
+  const doubt = (version: number): Error => {
+    log.requireReadable()
+    return state.doubt(`it has lost version ${version} of a stream`)
+  }
+  const positionOf = (version: number): number => {
+    const position = Number(state.get(keys.version(tenant, stream, version)))
+    if (Number.isInteger(position) && position >= 0 && position < log.size) return position
+    throw doubt(version)
+  }
+  const head = readHead(state, tenant, stream) ?? { version: 0, position: -1 }
+  if (state.get(keys.version(tenant, stream, head.version + 1)) !== undefined)
+    throw doubt(head.version + 1)
+  const above = first === 0 ? 1 : firstAbove(first - 1, head.version, positionOf)
+  const low = Math.max(fromVersion, above)
   const high = head.position <= last ? head.version : firstAbove(last, head.version, positionOf) - 1
-  for (let done = 0; done <= high - low; done += versionsAtOnce) {
-    const length = Math.min(versionsAtOnce, high - low + 1 - done)
-    yield Array.from({ length }, (_, step) =>
-      positionOf(isBackward ? high - done - step : low + done + step),
-    )
+  const versionAt = (order: number): number => (isBackward ? high - order : low + order)
+  function* positions(): Generator<number[]> {
+    for (let done = 0; done <= high - low; done += versionsAtOnce) {
+      const length = Math.min(versionsAtOnce, high - low + 1 - done)
+      yield Array.from({ length }, (_, step) => positionOf(versionAt(done + step)))
+    }
+  }
+  let order = 0
+  for await (const records of readRecords(log, positions(), countFirst)) {
+    for (const record of records) {
+      const version = versionAt(order++)
+      if (!isVersionOf(record.head, tenant, stream, version)) throw doubt(version)
+    }
+    yield records
   }
 }
 
@@ -83,36 +116,37 @@ export async function* erasedRecords(
   after: number,
 ): AsyncGenerator<RawRecord[]> {
   const { state } = log
-  async function* positions(): AsyncGenerator<number[]> {
-    const erasures = { tenant, stream: tenantKeys.streamId(erasureStream) }
-    for await (const records of readRecords(
-      log,
-      streamPositions(state, erasures, { first: after + 1 }),
-    )) {
-      for (const record of records) {
-        const { stream } = openRecord(state, record, tenant, tenantKeys)?.event.data as {
-          stream: string
-        }
-        yield* streamPositions(state, { tenant, stream })
+  const erasures = { tenant, stream: tenantKeys.streamId(erasureStream) }
+  for await (const records of readStream(log, erasures, { first: after + 1 })) {
+    for (const record of records) {
+      const { stream } = openRecord(state, record, tenant, tenantKeys)?.event.data as {
+        stream: string
       }
+      yield* readStream(log, { tenant, stream })
     }
   }
-  yield* readRecords(log, positions())
   log.requireReadable()
 }
 
 /** The event in a record; null when it is another tenant's, or erased and retains nothing. */
 export function openRecord(
-  state: State,
+  state: StateStore,
   record: RawRecord,
   tenant: number,
   tenantKeys: TenantKeys,
 ): { readonly event: CloudEvent; readonly version: number; readonly pseudonym: string } | null {
   const head = parseHead(record.head)
   if (head.tenant !== tenant) return null
-  const text = tenantKeys.read(state.get(keys.streamKeys(tenant, head.stream)), record.stored)
-  if (text === null) return null
-  return { event: JSON.parse(text) as CloudEvent, version: head.version, pseudonym: head.stream }
+  const streamKeys = state.get(keys.streamKeys(tenant, head.stream))
+  try {
+    const text = tenantKeys.read(streamKeys, record.stored)
+    if (text === null) return null
+    return { event: JSON.parse(text) as CloudEvent, version: head.version, pseudonym: head.stream }
+  } catch {
+    // The record has been verified, so the key is at fault.
+    const position = String(record.position)
+    throw state.doubt(`its key does not open the record at position ${position}`, { position })
+  }
 }
 
 /** The first version whose position is above `after`, by halving. */

@@ -4,6 +4,7 @@ import type { TenantKeys } from '../../keys/tenant-keys.js'
 import { Signal } from '../../store/signal.js'
 import type { EventQuery } from './reader.js'
 import { logName } from './reader.js'
+import type { StreamNames } from './stream-names.js'
 
 /** A feed's interest in new records. */
 export class Subscription {
@@ -41,12 +42,14 @@ type Groups = Map<string, Set<Subscription>>
 export class TenantSubscriptions {
   readonly keys: TenantKeys
   readonly all = new Set<Subscription>()
+  readonly #names: StreamNames
   readonly #byStream: Groups = new Map()
   readonly #byPrefix: Groups = new Map()
   /** Those without any filter are under the empty tag. */
   readonly #byType: Groups = new Map()
 
-  constructor(keys: TenantKeys) {
+  constructor(keys: TenantKeys, names: StreamNames) {
+    this.#names = names
     this.keys = keys
   }
 
@@ -67,13 +70,17 @@ export class TenantSubscriptions {
   }
 
   /** Whether a record must be decrypted to find its subscribers. */
-  needsEvent({ typeTag }: RecordLabel): boolean {
-    return typeTag === undefined || this.#byPrefix.size > 0
+  needsEvent(label: RecordLabel): boolean {
+    const needsName = this.#byPrefix.size > 0 && this.#names.get(label) === undefined
+    return label.typeTag === undefined || needsName
   }
 
   /** Wakes those that want a record. @param event required if `needsEvent`, unless it was erased. */
   wake(label: RecordLabel, event?: CloudEvent): void {
-    if (event !== undefined) label.typeTag = this.keys.typeTag(event.type)
+    if (event !== undefined) {
+      label.typeTag = this.keys.typeTag(event.type)
+      this.#names.set(label, event.subject)
+    }
     const { position, stream, typeTag } = label
     const wakeGroup = (group: Iterable<Subscription> = []): void => {
       for (const each of group)
@@ -82,7 +89,7 @@ export class TenantSubscriptions {
     wakeGroup(this.#byStream.get(stream))
     wakeGroup(this.#byType.get(''))
     if (typeof typeTag === 'string') wakeGroup(this.#byType.get(typeTag))
-    const subject = event?.subject ?? ''
+    const subject = this.#byPrefix.size > 0 ? (this.#names.get(label) ?? '') : ''
     for (let end = 1; end <= subject.length; end += 1)
       wakeGroup(this.#byPrefix.get(subject.slice(0, end)))
   }

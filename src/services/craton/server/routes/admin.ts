@@ -3,8 +3,6 @@ import { version } from '../../core/version.js'
 import { refuseForeignCaller } from '../api/admission.js'
 import { clusterStatus } from '../cluster/cluster-status.js'
 import { readMasterKeyFile } from '../cluster/open-master-key.js'
-import { repairLog } from '../../store/repair.js'
-import { segmentCopies } from '../cluster/fetch-segment.js'
 import { withoutSecrets } from '../config/config.js'
 import type { Services } from '../services.js'
 import { nodeStatus } from '../cluster/status.js'
@@ -14,7 +12,7 @@ const audited = { config: { isAudited: true } }
 
 /** How the node and the cluster are. */
 export function adminRoutes(services: Services): (app: FastifyInstance) => Promise<void> {
-  const { logger, members, peers, replica, writer } = services
+  const { replica, scrubber, writer } = services
   return async (app) => {
     app.get('/v1/status', operate, () => ({ ...nodeStatus(services), version }))
     app.get('/status', { config: { access: 'public' } }, () => nodeStatus(services))
@@ -29,13 +27,7 @@ export function adminRoutes(services: Services): (app: FastifyInstance) => Promi
       await writer.sealSegment()
       return { segments: replica.log.end.segment }
     })
-    app.post('/v1/log/repair', operate, async () => {
-      const repair = await repairLog(replica.log, segmentCopies(members, peers))
-      for (const place of repair.repaired) {
-        logger.warn({ ...place }, 'Records were damaged, and taken from another node')
-      }
-      return repair
-    })
+    app.post('/v1/log/repair', operate, () => scrubber.repairAll())
     await Promise.resolve()
   }
 }

@@ -157,6 +157,18 @@ async function list(
   const end = (): object => ({ next: String(page.next), origin, version })
   if (isComplete()) return JSON.stringify({ events: page.events, ...end() })
 
+  // An error can only cut a streamed response off. The client then asks again, and must be told the reason.
+  if (replica.log.damage.first !== undefined) {
+    for (
+      let [ahead, left] = [page, limit];
+      left > 0 && !ahead.isLast;
+      left -= ahead.events.length
+    ) {
+      await setImmediate()
+      ahead = await reader.events(tenant, { ...query, [bound]: ahead.next, limit: left })
+    }
+  }
+
   async function* parts(): AsyncGenerator<string> {
     yield '{"events":['
     for (let comma = ''; ;) {

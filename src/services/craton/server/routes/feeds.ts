@@ -8,7 +8,8 @@ import { originHeader } from '../../core/origin.js'
 import { toCratonError } from '../cluster/replica.js'
 import { feedIdSuffix } from '../events/feed-ids.js'
 import type { Subscription } from '../events/subscriptions.js'
-import type { EventQuery } from '../events/reader.js'
+import { isDamage } from '../../store/damage.js'
+import type { EventQuery, Page } from '../events/reader.js'
 import type { Services } from '../services.js'
 
 const pageEvents = 100
@@ -60,7 +61,7 @@ async function sendEvents(services: Services, feed: Feed): Promise<void> {
   const { response, tenant, query, idSuffix } = feed
   let position = query.after
   while (!response.closed) {
-    const page = await reader.events(tenant, { ...query, after: position, limit: pageEvents })
+    const page = await readPage(services, tenant, { ...query, after: position, limit: pageEvents })
     for (const event of page.events)
       response.write(`id: ${event.position}${idSuffix}\ndata: ${jsonLine(event)}\n\n`)
     const erased =
@@ -68,6 +69,18 @@ async function sendEvents(services: Services, feed: Feed): Promise<void> {
     if (erased !== null) throw erased
     if (response.writableNeedDrain) await drained(response)
     position = page.isLast ? Math.max(page.next, (await nextMatch(services, feed)) - 1) : page.next
+  }
+}
+
+/** The events before a damaged record are sent before the feed ends with its error. */
+async function readPage({ reader }: Services, tenant: number, query: EventQuery): Promise<Page> {
+  try {
+    return await reader.events(tenant, query)
+  } catch (error) {
+    const before = isDamage(error) ? Number(error.fields['position']) : NaN
+    if (!(before > query.after + 1)) throw error
+    const page = await reader.events(tenant, { ...query, before })
+    return { ...page, isLast: false }
   }
 }
 

@@ -8,6 +8,7 @@ import type {
   Stop,
   TableWarning,
 } from '../../sql/messages.js'
+import { isDamage } from '../../store/damage.js'
 import type { EventLog } from '../../store/event-log.js'
 import { Signal } from '../../store/signal.js'
 import type { Logger } from '../telemetry/log.js'
@@ -67,6 +68,8 @@ export class Database {
   #wantedPosition = -1
   #isOpen = true
   #isBroken = false
+  /** The damaged record that the tables could not get past. */
+  #damage: CratonError | null = null
   #steps = 0
 
   constructor(host: Host, key: Buffer, parts: DatabaseParts) {
@@ -214,6 +217,7 @@ export class Database {
 
   /** A request that was not under way is not to blame for a crash. */
   #ended(): CratonError {
+    if (this.#damage !== null) return this.#damage
     const reason = this.host.whyEnded()
     return reason instanceof DatabaseEnded ? reason : new DatabaseEnded(this.tenant)
   }
@@ -251,6 +255,7 @@ export class Database {
     if (error instanceof DatabaseEnded) return
     this.#logger.error({ tenant: this.tenant }, `Tables cannot follow the log: ${error.message}`)
     this.#isBroken = error instanceof CratonError && error.code === 'sql_failed'
+    if (isDamage(error)) this.#damage = error
     this.#kill()
   }
 

@@ -83,6 +83,23 @@ export function observeIndex({ index, members, metrics, replica }: Services): vo
   })
 }
 
+/** Reports damage that is not repaired yet. The node stays ready, since it serves everything else. */
+export function observeDamage({ members, replica }: Services): void {
+  const { log } = replica
+  const describe = (): string | undefined => (log.state.damage ?? log.damage.first)?.message
+  replica.health.add('records', () => {
+    const message = describe()
+    return message === undefined ? { status: 'ok' } : { status: 'degraded', message }
+  })
+  replica.why.add('craton-damage', () => {
+    const message = describe()
+    if (message === undefined) return []
+    const sentence = `Some reads on ${members.self.name} fail: ${message}.`
+    const help = '`craton-admin log repair` lists all damaged records.'
+    return [{ code: 'records-damaged', subject: members.self.name, sentence, help, canWait: true }]
+  })
+}
+
 /** Reports the age of the last backup, and one that has stopped. */
 export function observeBackups({ backups, metrics, replica }: Services): void {
   const age = new Gauge({

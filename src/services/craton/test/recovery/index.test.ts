@@ -75,6 +75,30 @@ test('a read by tenant or type touches only its own records, also after the inde
   }
 })
 
+test('a category is read without the records of other streams, once their names are known', async (t) => {
+  const node = await LocalNode.start(t)
+  await node.append('invoice-1', 'invoice-2')
+  await fill(node.client, 1100)
+  await node.client.append({ events: [{ subject: 'invoice-1', type: 'Paid', cratonretain: '' }] })
+  const tenantKeys = await node.services.tenants.keys(1)
+  const read = tenantKeys.read.bind(tenantKeys)
+  let decrypted = 0
+  tenantKeys.read = (...record) => {
+    decrypted += 1
+    return read(...record)
+  }
+  const category = { streamPrefix: 'invoice-' }
+
+  t.deepEqual(await positionsOf(node.client, category, 'forward'), [0, 1, 1102])
+  t.is(decrypted, 3 + 5)
+  t.deepEqual(await positionsOf(node.client, category, 'backward'), [1102, 1, 0])
+  t.is(decrypted, 3 + 5 + 3)
+
+  await node.client.erase('invoice-1')
+  t.deepEqual(await positionsOf(node.client, category, 'forward'), [1])
+  t.deepEqual(await positionsOf(node.client, { streamPrefix: '$erased/' }, 'forward'), [1102])
+})
+
 test('the index of another history is built again', async (t) => {
   const node = await LocalNode.start(t)
   const [folder, copy] = [path.join(node.directory, 'log/index'), path.join(node.folder, 'index')]

@@ -1,4 +1,4 @@
-import { mkdtemp, readFile, rm, truncate, writeFile } from 'node:fs/promises'
+import { appendFile, mkdtemp, readFile, rm, truncate, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import type { ExecutionContext } from 'ava'
@@ -40,7 +40,8 @@ async function openLog(t: ExecutionContext): Promise<{ log: EventLog; directory:
 
 const copiesOf = (...logs: readonly EventLog[]): ReadCopies =>
   async function* (segment, from, to) {
-    for (const log of logs) yield await Promise.resolve(log.readRange(segment, from, to))
+    for (const log of logs)
+      yield await Promise.resolve(log.files.segments.readBytes(segment, from, to))
   }
 
 async function flip(file: string, offset: number, byte: number): Promise<void> {
@@ -49,15 +50,26 @@ async function flip(file: string, offset: number, byte: number): Promise<void> {
   await writeFile(file, bytes)
 }
 
+/** `first` and `last` are the records that it hits. */
 const damages = [
-  { name: 'a changed byte', harm: (file: string) => flip(file, 300, 0x58) },
-  { name: 'a line that ends too early', harm: (file: string) => flip(file, 300, 10) },
-  { name: 'bytes that are no text', harm: (file: string) => flip(file, 300, 0xff) },
-  { name: 'a lost end', harm: (file: string) => truncate(file, 400) },
-  { name: 'a lost file', harm: (file: string) => rm(file) },
+  { name: 'a changed byte', harm: (file: string) => flip(file, 300, 0x58), first: 11, last: 11 },
+  {
+    name: 'a line that ends too early',
+    harm: (file: string) => flip(file, 300, 10),
+    first: 11,
+    last: 11,
+  },
+  {
+    name: 'bytes that are no text',
+    harm: (file: string) => flip(file, 300, 0xff),
+    first: 11,
+    last: 11,
+  },
+  { name: 'a lost end', harm: (file: string) => truncate(file, 400), first: 11, last: 19 },
+  { name: 'a lost file', harm: (file: string) => rm(file), first: 10, last: 19 },
 ]
 
-for (const { name, harm } of damages) {
+for (const { name, harm, first, last } of damages) {
   test(`${name} in a segment is repaired from a member that has it whole`, async (t) => {
     const [own, rotten, whole] = await Promise.all([openLog(t), openLog(t), openLog(t)])
     for (const { directory } of [own, rotten]) {
@@ -71,11 +83,21 @@ for (const { name, harm } of damages) {
     )
 
     t.is(positions, 45)
-    t.deepEqual(repaired, [{ segment: 1, first: 10, last: 19 }])
+    t.deepEqual(repaired, [{ segment: 1, first, last }])
     t.deepEqual(damaged, [])
     t.true(verifyLog(own.directory).ok)
   })
 }
+
+test('bytes behind the last record of a sealed segment are removed', async (t) => {
+  const { log, directory } = await openLog(t)
+  await appendFile(path.join(directory, 'log', '00000001.segment'), 'two\nlines\n')
+  t.false(verifyLog(directory).ok)
+
+  await repairLog(log, copiesOf())
+
+  t.like(verifyLog(directory), { ok: true, positions: 45 })
+})
 
 test('the segment that is being written is repaired, and goes on', async (t) => {
   const [own, whole] = await Promise.all([openLog(t), openLog(t)])
@@ -85,7 +107,7 @@ test('the segment that is being written is repaired, and goes on', async (t) => 
   await own.log.apply(entries([append(['later'])], commands.length + 1))
   await own.log.flush()
 
-  t.deepEqual(repaired, [{ segment: 4, first: 40, last: 44 }])
+  t.deepEqual(repaired, [{ segment: 4, first: 41, last: 41 }])
   t.like(verifyLog(own.directory), { ok: true, positions: 46 })
 })
 
@@ -97,6 +119,6 @@ test('damage that no member can repair is named, and stays as it is', async (t) 
 
   const { repaired, damaged } = await repairLog(own.log, copiesOf(own.log))
 
-  t.deepEqual([repaired, damaged], [[], [{ segment: 2, first: 20, last: 29 }]])
+  t.deepEqual([repaired, damaged], [[], [{ segment: 2, first: 21, last: 21 }]])
   t.is(textHash(await readFile(file, 'latin1')), before)
 })
