@@ -22,7 +22,11 @@ test('a segment that rots on one of three nodes is taken from another one, while
   t.false(verifyLog(cluster.directoryOf(2)).ok)
 
   const repaired = await bench.run('craton-admin', [...at(2), 'log', 'repair'])
-  t.regex(repaired.stdout, /^REPAIRED: positions \d+ to \d+, segment 1\n17\d\d records checked\n$/)
+  // The scrubber may have come first.
+  t.regex(
+    repaired.stdout,
+    /^(REPAIRED: positions \d+ to \d+, segment 1\n)?17\d\d records checked\n$/,
+  )
   t.is(repaired.code, 0, repaired.stderr)
   await cluster.stopNode(2, 'SIGTERM')
   t.true(verifyLog(cluster.directoryOf(2)).ok)
