@@ -10,14 +10,18 @@ import {
 } from 'node:fs'
 import { promisify } from 'node:util'
 import { CratonError } from '../core/errors.js'
+import { ForOneTurn } from './for-one-turn.js'
 
 const syncData = promisify(fdatasync)
 /** A larger buffer is released once it is written. */
 const keptBytesMax = 1024 * 1024
 
+const windowBytes = 8 * 1024
+
 /** A file that only grows. Appended bytes are gathered, and written at once by `write`. */
 export class AppendFile {
   readonly path: string
+  readonly #window = new ForOneTurn<{ readonly start: number; readonly data: Buffer }>()
   /** null: the file is made by the first `write`. */
   #fd: number | null
   #bytes: number
@@ -73,9 +77,21 @@ export class AppendFile {
     return Buffer.concat([first, gathered.subarray(start, start + bytes - written)])
   }
 
+  /** Like `read`, for small entries whose neighbors are likely to be read next. */
+  readEntries(offset: number, bytes: number): Buffer {
+    const start = offset - (offset % windowBytes)
+    const end = offset + bytes - start
+    if (end > windowBytes) return this.read(offset, bytes)
+    let window = this.#window.value
+    if (window?.start !== start || window.data.length < end)
+      window = this.#window.set({ start, data: this.read(start, windowBytes) })
+    return window.data.subarray(offset - start, end)
+  }
+
   /** Replaces damaged bytes. Those that are only gathered yet cannot be damaged, and are left out. */
   overwrite(offset: number, data: Buffer): void {
     if (this.#fd === null || offset >= this.#bytes) return
+    this.#window.clear()
     writeAt(this.#fd, data.subarray(0, this.#bytes - offset), offset)
     fdatasyncSync(this.#fd)
   }

@@ -16,6 +16,7 @@ import { open } from 'node:fs/promises'
 import path from 'node:path'
 import { AppendFile, writeAt } from './append-file.js'
 import { syncPath } from './durable.js'
+import { ForOneTurn } from './for-one-turn.js'
 
 /** Where a log ends. */
 export interface LogEnd {
@@ -76,6 +77,10 @@ export class Segments {
   /** Sealed since the last sync. */
   #sealed: AppendFile[] = []
   #hasBegun = false
+  /** The sealed segment that was read last. */
+  readonly #opened = new ForOneTurn<{ readonly segment: number; readonly descriptor: number }>(
+    ({ descriptor }) => closeSync(descriptor),
+  )
 
   /** An empty log leaves the files as they are until `begin`: a snapshot may still need them. */
   constructor(directory: string, end: LogEnd) {
@@ -133,7 +138,7 @@ export class Segments {
   /** Where records stand: `wanted` of them, or as many as one segment and some megabytes have.
    *  @param wanted at least one, and no more than there are. */
   pageAt(position: number, wanted: number, bytesMax = readBytesMax): LogPage {
-    const places = this.#places.read(position * placeBytes, (wanted + 1) * placeBytes)
+    const places = this.#places.readEntries(position * placeBytes, (wanted + 1) * placeBytes)
     const segment = places.readUInt32LE(0)
     const start = places.readUInt32LE(4)
     let count = 0
@@ -180,6 +185,7 @@ export class Segments {
   }
 
   close(): void {
+    this.#opened.clear()
     for (const file of [this.#current, this.#places, ...this.#full, ...this.#sealed]) file.close()
   }
 
@@ -195,7 +201,7 @@ export class Segments {
     const growing = this.#growing(segment)
     try {
       if (growing !== undefined) return growing.read(start, (end ?? growing.bytes) - start)
-      return readRange(path.join(this.#directory, segmentName(segment)), start, end)
+      return readRange(this.#open(segment), start, end)
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException
       if (code === 'ENOENT' || code === 'EIO') return Buffer.alloc(0)
@@ -205,6 +211,7 @@ export class Segments {
 
   /** Replaces damaged records and their entries in `positions`, durably. A lost file is made again. */
   overwrite(segment: number, start: number, records: readonly RawRecord[]): void {
+    this.#opened.clear()
     const places: Buffer[] = []
     const texts: Buffer[] = []
     let offset = start
@@ -224,6 +231,13 @@ export class Segments {
   trim(segment: number, bytes: number): void {
     if (this.#growing(segment) === undefined && this.sealedBytes(segment) > bytes)
       truncateSync(path.join(this.#directory, segmentName(segment)), bytes)
+  }
+
+  #open(segment: number): number {
+    const known = this.#opened.value
+    if (known?.segment === segment) return known.descriptor
+    const descriptor = openSync(path.join(this.#directory, segmentName(segment)), 'r')
+    return this.#opened.set({ segment, descriptor }).descriptor
   }
 
   /** A segment that has no file of its number yet. */
@@ -268,20 +282,15 @@ function writeRange(file: string, start: number, data: Buffer): void {
   syncPath(path.dirname(file))
 }
 
-function readRange(file: string, start: number, end: number | null): Buffer {
-  const descriptor = openSync(file, 'r')
-  try {
-    const chunks: Buffer[] = []
-    let offset = start
-    while (end === null || offset < end) {
-      const chunk = Buffer.allocUnsafe(Math.min((end ?? Infinity) - offset, readBytesMax))
-      const bytes = readSync(descriptor, chunk, 0, chunk.length, offset)
-      if (bytes === 0) break
-      chunks.push(chunk.subarray(0, bytes))
-      offset += bytes
-    }
-    return chunks.length === 1 ? (chunks[0] as Buffer) : Buffer.concat(chunks)
-  } finally {
-    closeSync(descriptor)
+function readRange(descriptor: number, start: number, end: number | null): Buffer {
+  const chunks: Buffer[] = []
+  let offset = start
+  while (end === null || offset < end) {
+    const chunk = Buffer.allocUnsafe(Math.min((end ?? Infinity) - offset, readBytesMax))
+    const bytes = readSync(descriptor, chunk, 0, chunk.length, offset)
+    if (bytes === 0) break
+    chunks.push(bytes === chunk.length ? chunk : chunk.subarray(0, bytes))
+    offset += bytes
   }
+  return chunks.length === 1 ? (chunks[0] as Buffer) : Buffer.concat(chunks)
 }

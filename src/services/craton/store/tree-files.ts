@@ -99,7 +99,7 @@ export class TreeFiles {
 
   /** Hashes of file `file` as they stand there. */
   readUnverified(file: number, first: number, count: number): Buffer {
-    return this.#files[file]?.read(first * hashBytes, count * hashBytes) ?? Buffer.alloc(0)
+    return this.#files[file]?.readEntries(first * hashBytes, count * hashBytes) ?? Buffer.alloc(0)
   }
 
   /** Verifies on the disk the tile with a position's leaf, and the higher tiles that begin there. One that cannot be computed again

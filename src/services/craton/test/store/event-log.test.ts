@@ -9,6 +9,7 @@ import { EventLog } from '../../store/event-log.js'
 import type { FetchSegment } from '../../store/snapshot.js'
 import { verifyLog } from '../../store/verify.js'
 import { append, entries, founding } from './commands.js'
+import { flipBit } from './flip.js'
 
 const fetchNothing: FetchSegment = () => {
   throw new Error('nothing is fetched here')
@@ -114,4 +115,41 @@ test('places and tree are made again when they are lost; lost records are refuse
     code: 'log_damaged',
     message: /current\.segment has 1 bytes/,
   })
+})
+
+test('a snapshot is installed over damaged records, and a damaged member sends none of them', async (t) => {
+  const [sourceDirectory, directory] = [await directoryOf(t), await directoryOf(t)]
+  const source = await open(sourceDirectory)
+  await source.apply(entries(commands))
+  const target = await open(directory, async function* (segment, from, to) {
+    yield* source.readSegment(segment, from, to)
+    await Promise.resolve()
+  })
+  await target.apply(entries(commands.slice(0, 25)))
+  flipBit(path.join(directory, 'log', '00000000.segment'), 30)
+  const at = { index: commands.length as LogIndex }
+
+  await target.restore(source.snapshot(at), at)
+  flipBit(path.join(sourceDirectory, 'log', '00000001.segment'), 30)
+
+  t.like(verifyLog(directory), { ok: true, positions: 100 })
+  t.throws(() => [...source.readSegment(1, 0, 100)], {
+    code: 'log_damaged',
+    message: /position 20 /,
+  })
+  await Promise.all([source.close(), target.close()])
+})
+
+test('records without a state are kept if the replay does not begin with the founding', async (t) => {
+  const directory = await directoryOf(t)
+  const log = await open(directory)
+  await log.apply(entries(commands))
+  await log.close()
+  await rm(path.join(directory, 'meta', 'state'), { recursive: true })
+
+  const again = await open(directory)
+  t.throws(() => again.apply(entries([append(['a'])])), { code: 'log_damaged' })
+  await again.close()
+
+  t.like(verifyLog(directory), { ok: true, positions: 100 })
 })
