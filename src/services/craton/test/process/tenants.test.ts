@@ -81,7 +81,7 @@ test.serial(
 
 test.serial('a database that a statement has enlarged gives its memory back', async (t) => {
   await ask(3)
-  await ask(2, `SELECT length(repeat('x', 150000000))`)
+  await ask(2, `SELECT octet_length(repeat(repeat('x', 10000), 13000))`)
 
   await ask(3)
 
