@@ -67,6 +67,10 @@ class [[nodiscard]] Status {
   // True when the failure is a shortage that can end by itself (space, quota, descriptors, memory):
   // nothing was written and the same call can succeed later.
   bool IsShortage() const;
+  // A shortage that removing a file can end.
+  bool IsOutOfSpace() const {
+    return code() == StatusCode::kDiskFull || code() == StatusCode::kQuotaExceeded;
+  }
 
  private:
   struct Failure {

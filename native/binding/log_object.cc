@@ -170,6 +170,7 @@ Napi::Function LogObject::Class(Napi::Env env, std::vector<PropertyDescriptor> m
                      InstanceMethod<&LogObject::CommitThrough>("commitThrough"),
                      InstanceMethod<&LogObject::Read>("read"),
                      InstanceMethod<&LogObject::TruncatePrefix>("truncatePrefix"),
+                     InstanceMethod<&LogObject::ReleaseUnused>("releaseUnused"),
                      InstanceMethod<&LogObject::Prove>("prove"),
                      InstanceMethod<&LogObject::MerkleRoot>("merkleRoot"),
                      InstanceMethod<&LogObject::SetKeys>("setKeys"),
@@ -177,6 +178,7 @@ Napi::Function LogObject::Class(Napi::Env env, std::vector<PropertyDescriptor> m
                      InstanceMethod<&LogObject::NewScrub>("newScrub"),
                      InstanceMethod<&LogObject::Stats>("stats"),
                      InstanceMethod<&LogObject::Economize>("economize"),
+                     InstanceMethod<&LogObject::EndSegment>("endSegment"),
                      InstanceMethod<&LogObject::SyncTimes>("syncTimes"),
                      InstanceMethod<&LogObject::Failures>("failures"),
                      InstanceMethod<&LogObject::Close>("close"),
@@ -390,6 +392,19 @@ Napi::Value LogObject::TruncatePrefix(const Napi::CallbackInfo& info) {
       FromNothing);
 }
 
+Napi::Value LogObject::ReleaseUnused(const Napi::CallbackInfo& info) {
+  const Napi::Env env = info.Env();
+  const auto kept_bytes = ToPosition(info[0]);
+  if (!kept_bytes) return Throw(env, ArgumentError("releaseUnused(keptBytes)"));
+  return AsyncTask<Nothing>::Run(
+      env, "clustor.releaseUnused",
+      [handle = handle_, kept_bytes = *kept_bytes]() -> StatusOr<Nothing> {
+        RETURN_IF_ERROR(handle->log().ReleaseUnused(kept_bytes));
+        return Nothing{};
+      },
+      FromNothing);
+}
+
 Napi::Value LogObject::Prove(const Napi::CallbackInfo& info) {
   const Napi::Env env = info.Env();
   const auto index = ToPosition(info[0]);
@@ -476,6 +491,11 @@ Napi::Value LogObject::Economize(const Napi::CallbackInfo& info) {
     return Throw(info.Env(), ArgumentError("economize(keptFreeBytes)"));
   }
   handle_->log().Economize(kept_free_bytes);
+  return info.Env().Undefined();
+}
+
+Napi::Value LogObject::EndSegment(const Napi::CallbackInfo& info) {
+  handle_->log().EndSegment();
   return info.Env().Undefined();
 }
 

@@ -42,6 +42,7 @@ class LogObject final : public Napi::ObjectWrap<LogObject> {
   Napi::Value CommitThrough(const Napi::CallbackInfo& info);
   Napi::Value Read(const Napi::CallbackInfo& info);
   Napi::Value TruncatePrefix(const Napi::CallbackInfo& info);
+  Napi::Value ReleaseUnused(const Napi::CallbackInfo& info);
   Napi::Value Prove(const Napi::CallbackInfo& info);
   Napi::Value MerkleRoot(const Napi::CallbackInfo& info);
   Napi::Value SetKeys(const Napi::CallbackInfo& info);
@@ -49,6 +50,7 @@ class LogObject final : public Napi::ObjectWrap<LogObject> {
   Napi::Value Stats(const Napi::CallbackInfo& info);
   Napi::Value SetStrict(const Napi::CallbackInfo& info);
   Napi::Value Economize(const Napi::CallbackInfo& info);
+  Napi::Value EndSegment(const Napi::CallbackInfo& info);
   Napi::Value SyncTimes(const Napi::CallbackInfo& info);
   Napi::Value Failures(const Napi::CallbackInfo& info);
   Napi::Value Close(const Napi::CallbackInfo& info);

@@ -87,6 +87,13 @@ Napi::Value FreeBytes(Call info) {
   return Napi::Number::New(info.Env(), static_cast<double>(*bytes));
 }
 
+Napi::Value SyncFileSystem(Call info) {
+  if (!info[0].IsString()) return ThrowUsage(info, "syncFileSystem takes a directory");
+  const std::string directory = info[0].As<Napi::String>();
+  return RunForNumber(info, "clustor:syncFileSystem",
+                      [=] { return AsNumber(PosixEnv()->SyncFileSystem(directory)); });
+}
+
 Napi::Value Open(Call info) {
   const auto host = FromHandle<PageHost>(info[0]);
   if (!host || !info[1].IsString() || !info[2].IsString()) {
@@ -269,6 +276,7 @@ Napi::Object PageFunctions(Napi::Env env) {
       {"newHost", NewHost},
       {"setKeys", SetKeys},
       {"freeBytes", FreeBytes},
+      {"syncFileSystem", SyncFileSystem},
       {"inspect", Inspect},
       {"open", Open},
       {"status", OfStore<GetStatus>},

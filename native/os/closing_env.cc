@@ -39,6 +39,10 @@ class ClosingEnv::ClosableFile final : public File {
     const std::shared_ptr<File> file = file_.lock();
     return file ? file->Allocate(bytes) : Closed();
   }
+  Status Deallocate(uint64_t offset, uint64_t bytes) override {
+    const std::shared_ptr<File> file = file_.lock();
+    return file ? file->Deallocate(offset, bytes) : Closed();
+  }
   StatusOr<uint64_t> Bytes() override {
     const std::shared_ptr<File> file = file_.lock();
     return file ? file->Bytes() : Closed();

@@ -37,6 +37,12 @@ Status SyncDirectoryFile(int fd, const std::string& path) { return FullSync(fd, 
 // There is no such call.
 Status StartFileWriteback(int, uint64_t, uint64_t, const std::string&) { return Status::Ok(); }
 
+Status DeallocateFile(int, uint64_t, uint64_t, const std::string& path) {
+  return Status::FromErrno(ENOSYS, "fallocate", path);
+}
+
+Status SyncFileSystemOf(const std::string&) { return Status::Ok(); }
+
 Status AllocateFile(int fd, uint64_t bytes, const std::string& path) {
   fstore_t store{};
   store.fst_flags = F_ALLOCATECONTIG | F_ALLOCATEALL;

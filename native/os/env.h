@@ -42,6 +42,11 @@ class File {
   // Reserves space up to `bytes` and makes the file that long. Content is zero, not yet cheap to
   // overwrite: the caller fills it with zeros.
   virtual Status Allocate(uint64_t bytes) = 0;
+  // Punches a hole: the range reads as zeros and takes no space, and the file keeps its length.
+  // Durable after SyncData. Fails where the system or the file system cannot do that.
+  virtual Status Deallocate(uint64_t, uint64_t) {
+    return Status::FromErrno(ENOSYS, "fallocate", "");
+  }
   virtual StatusOr<uint64_t> Bytes() = 0;
   // The system need not keep this range in memory, so that the next read comes from the disk. Only
   // advice; unsynced bytes stay.
@@ -106,6 +111,9 @@ class Env {
   virtual StatusOr<bool> IsLocked(const std::string& path) = 0;
   // Bytes that this process can still use in the file system of the path.
   virtual StatusOr<uint64_t> FreeBytes(const std::string& path) = 0;
+  // Writes back the file system of the directory. btrfs counts recent writes and removals in its
+  // free bytes only after that. Does nothing on systems without btrfs.
+  virtual Status SyncFileSystem(const std::string&) { return Status::Ok(); }
   // The file system of the path, or of its nearest parent that exists. Changes nothing.
   virtual StatusOr<FileSystem> FileSystemKind(const std::string& path) = 0;
   // Fills the span with bytes that nobody can foretell. Errors: kIo when the system has none to

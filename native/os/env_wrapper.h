@@ -39,6 +39,7 @@ class EnvWrapper : public Env {
   }
   StatusOr<bool> IsLocked(const std::string& path) override { return base_->IsLocked(path); }
   StatusOr<uint64_t> FreeBytes(const std::string& path) override { return base_->FreeBytes(path); }
+  Status SyncFileSystem(const std::string& path) override { return base_->SyncFileSystem(path); }
   StatusOr<FileSystem> FileSystemKind(const std::string& path) override {
     return base_->FileSystemKind(path);
   }

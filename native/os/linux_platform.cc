@@ -28,10 +28,30 @@ Status SyncDirectoryFile(int fd, const std::string& path) {
   return Status::Ok();
 }
 
-Status AllocateFile(int fd, uint64_t bytes, const std::string& path) {
+Status DeallocateFile(int fd, uint64_t offset, uint64_t bytes, const std::string& path) {
   int result;
   do {
-    result = fallocate(fd, 0, 0, static_cast<off_t>(bytes));
+    result = fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, static_cast<off_t>(offset),
+                       static_cast<off_t>(bytes));
+  } while (result != 0 && errno == EINTR);
+  return result == 0 ? Status::Ok() : Status::FromErrno(errno, "fallocate", path);
+}
+
+Status SyncFileSystemOf(const std::string& directory) {
+  const int fd = open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  if (fd < 0) return Status::FromErrno(errno, "open", directory);
+  Status synced = syncfs(fd) == 0 ? Status::Ok() : Status::FromErrno(errno, "syncfs", directory);
+  close(fd);
+  return synced;
+}
+
+Status AllocateFile(int fd, uint64_t bytes, const std::string& path) {
+  // XFS wants free space for the whole range, also for the part that the file already has.
+  const off_t end = lseek(fd, 0, SEEK_END);
+  const off_t from = end > 0 && end < static_cast<off_t>(bytes) ? end : 0;
+  int result;
+  do {
+    result = fallocate(fd, 0, from, static_cast<off_t>(bytes) - from);
   } while (result != 0 && errno == EINTR);
   if (result == 0) return Status::Ok();
   if (errno != EOPNOTSUPP) return Status::FromErrno(errno, "fallocate", path);

@@ -145,6 +145,10 @@ class PosixFile final : public File {
 
   Status Allocate(uint64_t bytes) override { return AllocateFile(descriptor_.get(), bytes, path_); }
 
+  Status Deallocate(uint64_t offset, uint64_t bytes) override {
+    return DeallocateFile(descriptor_.get(), offset, bytes, path_);
+  }
+
   StatusOr<uint64_t> Bytes() override {
     const off_t end = lseek(descriptor_.get(), 0, SEEK_END);
     if (end < 0) return Status::FromErrno(errno, "lseek", path_);
@@ -407,6 +411,8 @@ class PosixEnvImpl final : public Env {
     }
     return block_count * info.f_frsize;
   }
+
+  Status SyncFileSystem(const std::string& path) override { return SyncFileSystemOf(path); }
 
   StatusOr<FileSystem> FileSystemKind(const std::string& path) override {
     std::string existing = path;

@@ -18,6 +18,10 @@ Status SyncDirectoryFile(int fd, const std::string& path);
 Status StartFileWriteback(int fd, uint64_t offset, uint64_t bytes, const std::string& path);
 // File::Allocate.
 Status AllocateFile(int fd, uint64_t bytes, const std::string& path);
+// File::Deallocate.
+Status DeallocateFile(int fd, uint64_t offset, uint64_t bytes, const std::string& path);
+// Env::SyncFileSystem.
+Status SyncFileSystemOf(const std::string& directory);
 // For OpenDirectFile.
 Status BypassPageCache(int fd, const std::string& path);
 // Of a path that exists.

@@ -61,6 +61,7 @@ class Log::Impl {
   StatusOr<EntryProof> Prove(uint64_t index, std::optional<uint64_t> leaf_count) const;
   StatusOr<SegmentRoot> MerkleRoot(uint64_t segment_seq, std::optional<uint64_t> leaf_count) const;
   Status TruncatePrefix(uint64_t before, uint64_t keep_from_segment) EXCLUDES(close_mutex_);
+  Status ReleaseUnused(uint64_t kept_bytes) EXCLUDES(close_mutex_);
   StatusOr<ScrubStep> Scrub(ScrubCursor* cursor, uint64_t bytes_max);
   void Quarantine(const Status& damage) EXCLUDES(close_mutex_);
   Status SetKeys(std::shared_ptr<const KeyRing> keys) EXCLUDES(close_mutex_);
@@ -71,6 +72,7 @@ class Log::Impl {
   void Economize(std::optional<uint64_t> kept_free_bytes) {
     committer_->Economize(kept_free_bytes);
   }
+  void EndSegment() { committer_->EndSegment(); }
   const WriteQueue& queue() const { return *committer_->queue(); }
   LogStats Stats() const { return committer_->Stats(); }
   Status Close() EXCLUDES(close_mutex_);
@@ -258,6 +260,14 @@ Status Log::Impl::TruncatePrefix(uint64_t before, uint64_t keep_from_segment) {
   return committer_->TruncatePrefix(before, keep_from_segment);
 }
 
+Status Log::Impl::ReleaseUnused(uint64_t kept_bytes) {
+  const MutexLock hold(&close_mutex_);
+  if (!open_.load(std::memory_order_acquire)) {
+    return Status(StatusCode::kClosed, "the log is closed");
+  }
+  return committer_->ReleaseUnused(kept_bytes);
+}
+
 StatusOr<ScrubStep> Log::Impl::Scrub(ScrubCursor* cursor, uint64_t bytes_max) {
   if (!open_.load(std::memory_order_acquire)) {
     return Status(StatusCode::kClosed, "the log is closed");
@@ -381,6 +391,8 @@ Status Log::TruncatePrefix(uint64_t before, uint64_t keep_from_segment) {
   return impl_->TruncatePrefix(before, keep_from_segment);
 }
 
+Status Log::ReleaseUnused(uint64_t kept_bytes) { return impl_->ReleaseUnused(kept_bytes); }
+
 StatusOr<ScrubStep> Log::Scrub(ScrubCursor* cursor, uint64_t bytes_max) {
   return impl_->Scrub(cursor, bytes_max);
 }
@@ -396,6 +408,8 @@ Status Log::GiveUp(const std::vector<NonceRange>& ranges) { return impl_->GiveUp
 LogStats Log::Stats() const { return impl_->Stats(); }
 
 void Log::Economize(std::optional<uint64_t> kept_free_bytes) { impl_->Economize(kept_free_bytes); }
+
+void Log::EndSegment() { impl_->EndSegment(); }
 
 Status Log::Close() { return impl_->Close(); }
 

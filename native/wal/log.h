@@ -98,6 +98,10 @@ class Log {
   // with metadata keeps the entries from its first index on, and the segment of the newest record.
   Status TruncatePrefix(uint64_t before, uint64_t keep_from_segment = UINT64_MAX);
 
+  // Gives the unused end of the newest segment back to the file system, except for `kept_bytes`.
+  // Later writes there need free space. A failure, as on a system without holes, changes nothing.
+  Status ReleaseUnused(uint64_t kept_bytes);
+
   // Verifies about bytes_max bytes of what the disk holds of the durable log, at least one block,
   // and moves the cursor, which starts as ScrubCursor(). Segments that are removed meanwhile are
   // passed over. Blocks for as long as reading takes; one call at a time per cursor. Errors:
@@ -132,6 +136,9 @@ class Log {
   // For a disk that is short of space: removes the spares, and makes short segments as long as they
   // leave so many bytes free. An empty value ends that. REQUIRES: the log has not been closed.
   void Economize(std::optional<uint64_t> kept_free_bytes);
+  // The next write with entries begins a new segment if there is space for one, so that a prefix
+  // truncation can remove the present tail. REQUIRES: the log has not been closed.
+  void EndSegment();
 
   // Commits what is queued, stops, releases the lock. Writes that cannot be committed complete with
   // kClosed or their own failure before Close returns. Idempotent. Returns the poison, if any.

@@ -180,6 +180,10 @@ export interface NativeLog {
   syncTimes(numbers: Float64Array): void
   /** See Log::Economize (native/wal/log.h). */
   economize(keptFreeBytes: number | null): void
+  /** See Log::EndSegment. */
+  endSegment(): void
+  /** See Log::ReleaseUnused. */
+  releaseUnused(keptBytes: number): Promise<void>
   failures(): NativeFailures
   /** Commits what was submitted, delivers every completion, then resolves. Once only. */
   close(): Promise<void>

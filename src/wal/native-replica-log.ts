@@ -144,6 +144,14 @@ class NativeReplicaLog implements ReplicaLog {
     if (!this.#driver.closed) this.#driver.native.economize(keptFreeBytes)
   }
 
+  endSegment(): void {
+    if (!this.#driver.closed) this.#driver.native.endSegment()
+  }
+
+  async releaseUnused(keptBytes: number): Promise<void> {
+    await this.#driver.ask((native) => native.releaseUnused(keptBytes))
+  }
+
   tailFreeBytes(): number {
     return this.#driver.stats().tailFreeBytes
   }

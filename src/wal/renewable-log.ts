@@ -101,6 +101,14 @@ export class RenewableLog implements ReplicaLog {
     this.#log.economize?.(keptFreeBytes)
   }
 
+  endSegment(): void {
+    this.#log.endSegment?.()
+  }
+
+  async releaseUnused(keptBytes: number): Promise<void> {
+    await this.#log.releaseUnused?.(keptBytes)
+  }
+
   tailFreeBytes(): number {
     return this.#log.tailFreeBytes?.() ?? 0
   }

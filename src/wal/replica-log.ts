@@ -104,6 +104,13 @@ export interface ReplicaLog {
    *  Null ends that. */
   economize?(keptFreeBytes: number | null): void
 
+  /** The next entries begin a new segment if there is space for one, so that the present one can be removed. */
+  endSegment?(): void
+
+  /** Gives the unused end of the newest segment back to the file system, except for so many bytes.
+   *  @throws ERR_IO where files cannot have holes. */
+  releaseUnused?(keptBytes: number): Promise<void>
+
   /** What entries can take of the newest segment, whose space is already allocated. */
   tailFreeBytes?(): number
 

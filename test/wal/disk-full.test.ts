@@ -229,6 +229,34 @@ mountingTest('values leave room in the ledger for a truncation', async (t) => {
   t.deepEqual([log.firstIndex, log.previousTerm], [3, 2])
 })
 
+mountingTest('a reset works on a disk without a free byte', async (t) => {
+  const disk = smallDisk(t)
+  const log = await openSmall(t, disk)
+  await repeatUntilFull(t, () => appendLarge(log))
+  takeFreeSpace(t, disk)
+
+  await log.reset({ startIndex: 1000 })
+  await log.append(Buffer.from('after'))
+
+  await log.close()
+  const reopened = await openSmall(t, disk)
+  t.deepEqual([reopened.firstIndex, await texts(reopened)], [1000, ['after']])
+})
+
+mountingTest('votes and a truncation go on when the ledger is full', async (t) => {
+  const disk = smallDisk(t)
+  // The tail holds more blocks than the ledger holds records.
+  const log = await openSmall(t, disk, { blockAlignmentBytes: 512, ledgerCodec: 'json' })
+  for (let count = 0; count < 4; count++) await appendLarge(log)
+  await log.append(Buffer.alloc(60_000), { term: 5 })
+  takeFreeSpace(t, disk)
+
+  for (let term = 6; term < 350; term++) await log.saveHardState({ term })
+  await log.truncatePrefix({ before: 3 })
+
+  t.is(log.firstIndex, 3)
+})
+
 mountingTest('the first value needs a free block, and its error says what works', async (t) => {
   const disk = smallDisk(t)
   const log = await openSmall(t, disk)

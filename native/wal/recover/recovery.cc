@@ -126,10 +126,10 @@ Status Recovery::RepairTail() {
   const uint64_t offset = scan_->tail_offset;
   uint64_t to = std::min(offset + header.block_alignment, header.blocks_end());
   if (!header.recycled) to = std::max(to, scan_->leftover.nonzero_to);
-  if (to > offset) RETURN_IF_ERROR(WriteZeros(file->get(), offset, to));
+  if (to > offset) RETURN_IF_ERROR(EraseRange(file->get(), offset, to));
   // The tail goes on: what sealed it, or was about to, is void.
   if (header.mac_epoch != 0) {
-    RETURN_IF_ERROR(WriteZeros(file->get(), header.blocks_end(), header.segment_bytes));
+    RETURN_IF_ERROR(EraseRange(file->get(), header.blocks_end(), header.segment_bytes));
   }
   if (to > offset || header.mac_epoch != 0) RETURN_IF_ERROR((*file)->SyncData());
   parts_.tail->Adopt(std::move(*file), header, scan_->tail_offset);

@@ -16,6 +16,8 @@ namespace {
 
 // What writes with entries leave of a file that has no successor.
 constexpr uint64_t kReserveBytesMax = 64 << 10;
+// The next file on a disk that has no room for the usual one. It frees the file that it replaces.
+constexpr uint64_t kShortFileBytes = 32 << 10;
 // Records that EnsureRoom makes room for: entry and block, and a prefix or transition behind them.
 constexpr size_t kRoomRecords = 3;
 // Crypto counters that are reserved ahead. A write takes at most a reservation or two along; under
@@ -81,7 +83,7 @@ Status Ledger::Adopt(const LedgerScan& scan) {
   prefix_ = {scan.prefix_segment, scan.prefix_index, scan.prefix_term};
   nonces_.Adopt(scan.nonces);
   if (scan.nonzero_end > offset_) {
-    RETURN_IF_ERROR(WriteZeros(file_.get(), offset_, scan.nonzero_end));
+    RETURN_IF_ERROR(EraseRange(file_.get(), offset_, scan.nonzero_end));
   }
   // Also makes durable what an earlier process left unsynced and this one just relied on.
   return file_->SyncData();
@@ -108,7 +110,7 @@ bool Ledger::HasRoomFor(uint64_t records, uint64_t rest) const {
 }
 
 Status Ledger::Switch() {
-  StatusOr<std::unique_ptr<File>> next = TakeNext();
+  StatusOr<std::unique_ptr<File>> next = TakeNext(Length::kUsual);
   Status switched = next.ok() ? SwitchTo(std::move(*next)) : next.status();
   if (switched.ok()) ++switches_;
   const MutexLock lock(&next_mutex_);
@@ -116,11 +118,15 @@ Status Ledger::Switch() {
   return switched;
 }
 
-StatusOr<std::unique_ptr<File>> Ledger::TakeNext() {
+StatusOr<std::unique_ptr<File>> Ledger::TakeNext(Length length) {
   const MutexLock lock(&next_mutex_);
   next_state_.store(kTaken, std::memory_order_relaxed);
   if (next_ != nullptr) return std::move(next_);
-  return CreateZeroFile(env_, paths_.LedgerNext(), next_bytes_, nullptr);
+  const uint64_t short_bytes = std::min(kShortFileBytes, next_bytes_.load());
+  const uint64_t bytes = length == Length::kShort ? short_bytes : next_bytes_.load();
+  StatusOr<std::unique_ptr<File>> file = CreateZeroFile(env_, paths_.LedgerNext(), bytes, nullptr);
+  if (!file.status().IsOutOfSpace() || bytes == short_bytes) return file;
+  return CreateZeroFile(env_, paths_.LedgerNext(), short_bytes, nullptr);
 }
 
 // What a file begins with: all that the file before it says and recovery needs.
@@ -143,6 +149,8 @@ void Ledger::AddOpening() {
 }
 
 Status Ledger::SwitchTo(std::unique_ptr<File> file) {
+  const StatusOr<uint64_t> file_bytes = file->Bytes();
+  RETURN_IF_ERROR(file_bytes.status());
   pending_bytes_ = 0;
   AddOpening();
   const std::span<const std::byte> opening = std::span(pending_).first(pending_bytes_);
@@ -156,7 +164,7 @@ Status Ledger::SwitchTo(std::unique_ptr<File> file) {
   // relied on.
   if (!synced.ok()) return Poisoned(synced);
   file_ = std::move(file);
-  NoteFileBytes(next_bytes_);
+  NoteFileBytes(*file_bytes);
   offset_ = NextLedgerPageSlot(pending_bytes_, slot_bytes_);
   pending_bytes_ = 0;
   if (newest_is_exact_) recorded_block_ = newest_.block;
@@ -253,7 +261,7 @@ void Ledger::CountSynced() {
 
 Status Ledger::Rollback() {
   nonces_.Drop();
-  RETURN_IF_ERROR(WriteZeros(file_.get(), offset_, offset_ + pending_bytes_));
+  RETURN_IF_ERROR(EraseFailedWrite(file_.get(), offset_, offset_ + pending_bytes_));
   pending_bytes_ = 0;
   return file_->SyncData();
 }
@@ -326,8 +334,8 @@ Status Ledger::RecordSettings() {
   return Status::Ok();
 }
 
-Status Ledger::EnsureNext() {
-  StatusOr<std::unique_ptr<File>> next = TakeNext();
+Status Ledger::EnsureNext(Length length) {
+  StatusOr<std::unique_ptr<File>> next = TakeNext(length);
   const MutexLock lock(&next_mutex_);
   next_state_.store(next.ok() ? kReady : kNone, std::memory_order_relaxed);
   if (!next.ok()) return next.status();

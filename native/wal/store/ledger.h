@@ -85,7 +85,9 @@ class Ledger {
   Status RecordSettings();
 
   // Makes the next file unless it is ready, so that Restart needs no space.
-  Status EnsureNext() EXCLUDES(next_mutex_);
+  // kShort leaves as much as possible of a nearly full disk.
+  enum class Length : uint8_t { kUsual, kShort };
+  Status EnsureNext(Length length) EXCLUDES(next_mutex_);
   // Atomically replaces the ledger by one whose log begins at `prefix` and ends with the proven
   // block. Nonce reservations carry over. After a failure the ledger must not be written again.
   Status Restart(const LogPrefix& prefix, const Proof& proof);
@@ -121,7 +123,7 @@ class Ledger {
   void AddOpening();
   Status SwitchTo(std::unique_ptr<File> file);
   Status RenameOverClosedFile();
-  StatusOr<std::unique_ptr<File>> TakeNext() EXCLUDES(next_mutex_);
+  StatusOr<std::unique_ptr<File>> TakeNext(Length length) EXCLUDES(next_mutex_);
 
   // Constant after construction.
   Env* const env_;

@@ -16,6 +16,7 @@ namespace {
 
 constexpr uint64_t kHeadroomRetryNs = 1'000'000'000;
 constexpr uint64_t kShortSegmentBytesMin = 128 * 1024;
+constexpr uint64_t kShortHeadroomBytesMin = 16 * 1024;
 constexpr uint64_t kSpareMagic = 0x5250535254534c43;  // "CLSTRSPR"
 constexpr uint32_t kSpareVersion = 1;
 constexpr size_t kMarkerCrcOffset = kSpareMarkerBytes - 4;
@@ -328,6 +329,34 @@ void SpareStore::MakeHeadroom() {
   StatusOr<Spare> made = Make(paths_.Headroom(), limits_.headroom_bytes, nullptr);
   if (made.ok()) return Keep(std::move(*made), Role::kHeadroom);
   headroom_retry_ns_.store(env_->MonotonicNs() + kHeadroomRetryNs, std::memory_order_relaxed);
+}
+
+void SpareStore::MakeAnyHeadroom() {
+  const MutexLock lock(&mutex_);
+  if (headroom_state_ != Headroom::kMissing) return;
+  for (uint64_t bytes = limits_.headroom_bytes; bytes >= kShortHeadroomBytesMin; bytes /= 2) {
+    StatusOr<Spare> made = Make(paths_.Headroom(), AlignUp(bytes, kSpareMarkerBytes), nullptr);
+    if (made.ok()) return Keep(std::move(*made), Role::kHeadroom);
+  }
+}
+
+bool SpareStore::GiveUpFile() {
+  const MutexLock lock(&mutex_);
+  Spare spare;
+  if (!spares_.empty()) {
+    spare = TakeWaiting();
+  } else if (headroom_state_ == Headroom::kReady) {
+    spare = std::move(headroom_);
+    headroom_state_ = Headroom::kMissing;
+  } else {
+    return false;
+  }
+  // The background must not take the space back at once.
+  failed_ = true;
+  headroom_retry_ns_.store(env_->MonotonicNs() + kHeadroomRetryNs, std::memory_order_relaxed);
+  NoteState();
+  spare.file.reset();
+  return env_->RemoveFile(spare.path).ok();
 }
 
 Spare SpareStore::TakeHeadroom() {

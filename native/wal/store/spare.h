@@ -106,6 +106,11 @@ class SpareStore {
   bool WantsHeadroom() const;
   // Makes the headroom unless it is there. A failure is no failure of the log: it is tried again.
   void MakeHeadroom() EXCLUDES(mutex_);
+  // As MakeHeadroom, but settles for a shorter file. For a caller that takes it at once.
+  void MakeAnyHeadroom() EXCLUDES(mutex_);
+  // Removes a spare, or else the headroom, so that a vote or a truncation can use its space. False
+  // when there is neither.
+  bool GiveUpFile() EXCLUDES(mutex_);
   // The headroom, or nothing.
   Spare TakeHeadroom() EXCLUDES(mutex_);
   // Whether the tail could be followed without asking the file system for space. Any thread.

@@ -1,6 +1,8 @@
 #include "wal/store/zero_file.h"
 
 #include <algorithm>
+#include <array>
+#include <cstring>
 
 namespace clustor {
 
@@ -25,6 +27,16 @@ Status Fill(File* file, uint64_t bytes, const std::atomic<bool>* cancelled) {
   return Status::Ok();
 }
 
+bool ReadsAsZeros(File* file, uint64_t from, uint64_t to) {
+  std::array<std::byte, 4096> page;
+  for (; from < to; from += page.size()) {
+    const auto bytes = static_cast<size_t>(std::min<uint64_t>(page.size(), to - from));
+    const StatusOr<size_t> got = file->ReadAt(from, std::span(page).first(bytes));
+    if (!got.ok() || *got != bytes || std::memcmp(page.data(), kZeros, bytes) != 0) return false;
+  }
+  return true;
+}
+
 // The file, empty but for what `make` does; removed again when that fails.
 template <typename Making>
 StatusOr<std::unique_ptr<File>> CreateFile(Env* env, const std::string& path, Making make) {
@@ -47,6 +59,18 @@ Status WriteZeros(File* file, uint64_t from, uint64_t to) {
     from += piece;
   }
   return Status::Ok();
+}
+
+Status EraseRange(File* file, uint64_t from, uint64_t to) {
+  Status written = WriteZeros(file, from, to);
+  if (written.IsOutOfSpace() && file->Deallocate(from, to - from).ok()) return Status::Ok();
+  return written;
+}
+
+Status EraseFailedWrite(File* file, uint64_t from, uint64_t to) {
+  Status erased = EraseRange(file, from, to);
+  if (erased.IsOutOfSpace() && ReadsAsZeros(file, from, to)) return Status::Ok();
+  return erased;
 }
 
 StatusOr<std::unique_ptr<File>> CreateZeroFile(Env* env, const std::string& path, uint64_t bytes,

@@ -15,6 +15,14 @@ namespace clustor {
 // Writes zeros over [from, to). Not synced.
 Status WriteZeros(File* file, uint64_t from, uint64_t to);
 
+// The same, also on a full copy-on-write file system, which refuses an overwrite: it punches a hole
+// there instead. Not synced.
+Status EraseRange(File* file, uint64_t from, uint64_t to);
+
+// Erases what a failed write may have left in [from, to). If that is refused but the range reads as
+// zeros, the write has left nothing. Not synced. REQUIRES: no sync of the file has failed.
+Status EraseFailedWrite(File* file, uint64_t from, uint64_t to);
+
 // Makes the file at path, or empties it, fills it with `bytes` zeros and syncs it; its directory is
 // not synced. Gives up with kClosed between pieces once *cancelled is true (null: never). On
 // failure the file is removed again.

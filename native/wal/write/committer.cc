@@ -109,7 +109,12 @@ std::optional<Completion> Committer::CommitGroup(Group* group) {
   if (plan.writes < group->size()) queue_.PutBack(group, plan.writes);
   // Making room syncs as well, now and then.
   sync_watch_.Begin(times.start);
-  Status done = plan.reset_to ? ExecuteReset(plan, &times) : Execute(group, &plan, &times);
+  // Values may change without end, so only votes, truncations and resets get the log's own space.
+  const bool may_use_spares = plan.reset_to || (plan.entry_count == 0 && !plan.metadata);
+  Status done;
+  do {
+    done = plan.reset_to ? ExecuteReset(plan, &times) : Execute(group, &plan, &times);
+  } while (done.IsOutOfSpace() && may_use_spares && spares_.GiveUpFile());
   sync_watch_.End();
   if (done.ok()) {
     Count(*group, plan, built_, times);
@@ -168,12 +173,17 @@ Status Committer::EnsureRoom(GroupPlan* plan) {
   if (plan->metadata && what == RoomFor::kState) RETURN_IF_ERROR(ledger_.EnsureRoomForPrefix());
   RETURN_IF_ERROR(writer_.EnsureRoom(what));
   const uint64_t block_bytes = BlockBuilder::BytesMax(*plan, tail_.block_alignment(), tail_.form());
-  if (!TailHasRoom(block_bytes, what) || !tail_.HasCurrentKeys()) {
+  const bool is_due = what == RoomFor::kEntries &&
+                      ends_segment_.exchange(false, std::memory_order_relaxed) && !tail_.IsEmpty();
+  if (is_due || !TailHasRoom(block_bytes, what) || !tail_.HasCurrentKeys()) {
     // The next segment may have another form than the tail, in which the block is longer.
     const SegmentHeader& next = tail_.pattern();
     spares_.Require(kSegmentHeaderBytes + kTrailerPageBytes +
                     BlockBuilder::BytesMax(*plan, next.block_alignment, next.form()));
-    RETURN_IF_ERROR(Rotate(what));
+    Status rotated = Rotate(what);
+    const bool may_stay =
+        rotated.IsShortage() && is_due && TailHasRoom(block_bytes, what) && tail_.HasCurrentKeys();
+    if (!rotated.ok() && !may_stay) return rotated;
   }
   if (tail_.IsEmpty() && !plan->metadata) RepeatMetadata(plan);
   if (sealer_.is_on()) RETURN_IF_ERROR(EnsureNonces(*plan, what));

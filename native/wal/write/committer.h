@@ -67,6 +67,8 @@ class Committer final : public CommitTask {
   void CancelMaintenance() { cancelled_.store(true, std::memory_order_relaxed); }
 
   Status TruncatePrefix(uint64_t before, uint64_t keep_from_segment) EXCLUDES(commit_mutex_);
+  // See Log::ReleaseUnused.
+  Status ReleaseUnused(uint64_t kept_bytes) EXCLUDES(commit_mutex_);
   // From now on every write fails with this. False when the log is quarantined already.
   bool Quarantine(Status why) EXCLUDES(commit_mutex_);
   void CountScrubbed(uint64_t bytes) EXCLUDES(stats_mutex_);
@@ -78,6 +80,7 @@ class Committer final : public CommitTask {
   const KeyHolder* keys() const { return &keys_; }
   void ForgetKeys() EXCLUDES(commit_mutex_);
   void Economize(std::optional<uint64_t> kept_free_bytes) { spares_.Economize(kept_free_bytes); }
+  void EndSegment() { ends_segment_.store(true, std::memory_order_relaxed); }
   LogStats Stats() const EXCLUDES(stats_mutex_);
 
  private:
@@ -97,6 +100,7 @@ class Committer final : public CommitTask {
   void RepeatMetadata(GroupPlan* plan) const REQUIRES(commit_mutex_);
   bool ConfirmDueBy(uint64_t now_ns) EXCLUDES(commit_mutex_);
   Status Confirm() REQUIRES(commit_mutex_);
+  Status RecordPrefix(const LogPrefix& prefix) REQUIRES(commit_mutex_);
   bool TailHasRoom(uint64_t block_bytes, RoomFor what) const REQUIRES(commit_mutex_);
   Status Rotate(RoomFor what) REQUIRES(commit_mutex_);
   Status RotateTail(RoomFor what, const SegmentStart& start) REQUIRES(commit_mutex_);
@@ -154,6 +158,7 @@ class Committer final : public CommitTask {
   std::atomic<uint64_t> completed_through_{0};  // Release after the sink, acquire when polled.
   std::atomic<bool> wants_spare_{false};        // Relaxed, as wants_maintenance_ orders it.
   std::atomic<bool> wants_ledger_{false};       // Likewise.
+  std::atomic<bool> ends_segment_{false};       // Relaxed: a hint to rotate early.
   std::atomic<bool> cancelled_{false};          // Relaxed: a hint to stop early.
 
   mutable Mutex stats_mutex_;

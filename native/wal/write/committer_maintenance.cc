@@ -87,16 +87,9 @@ Status Committer::TruncatePrefix(uint64_t before, uint64_t keep_from_segment) {
     if (removable.empty()) return Status::Ok();
     const uint64_t first_index = catalog_.FirstIndexWithout(removable.size());
     const LogPrefix prefix = {removable.back() + 1, first_index, PreviousTerm(end_, first_index)};
-    // The segments that go are followed by one whose end is proven.
-    RETURN_IF_ERROR(Confirm());
-    const WatchedSync watched(env_, &sync_watch_);
-    Status recorded = ledger_.RecordPrefix(prefix);
-    if (!recorded.ok()) {
-      if (recorded.IsShortage()) return recorded;
-      poison_ = Poisoned(recorded);
-      NoteState();
-      return poison_;
-    }
+    Status recorded = RecordPrefix(prefix);
+    while (recorded.IsOutOfSpace() && spares_.GiveUpFile()) recorded = RecordPrefix(prefix);
+    RETURN_IF_ERROR(recorded);
     catalog_.RemoveOldest(removable.size());
     if (end_.metadata && first_index > end_.metadata->first_index) {
       end_.metadata->first_index = first_index;
@@ -106,6 +99,24 @@ Status Committer::TruncatePrefix(uint64_t before, uint64_t keep_from_segment) {
   }
   for (const uint64_t segment_seq : removable) RETURN_IF_ERROR(RemoveSegment(segment_seq));
   return Status::Ok();
+}
+
+Status Committer::RecordPrefix(const LogPrefix& prefix) {
+  // The segments that go are followed by one whose end is proven.
+  RETURN_IF_ERROR(Confirm());
+  const WatchedSync watched(env_, &sync_watch_);
+  Status recorded = ledger_.RecordPrefix(prefix);
+  if (recorded.ok() || recorded.IsShortage()) return recorded;
+  poison_ = Poisoned(recorded);
+  NoteState();
+  return poison_;
+}
+
+Status Committer::ReleaseUnused(uint64_t kept_bytes) {
+  const MutexLock lock(&commit_mutex_);
+  if (!poison_.ok()) return poison_;
+  if (!quarantine_.ok()) return quarantine_;
+  return tail_.ReleaseEnd(kept_bytes);
 }
 
 // Nothing of the segment is part of the log any more.

@@ -18,7 +18,10 @@ namespace clustor {
 Status Committer::ExecuteReset(const GroupPlan& plan, StageTimes* times) {
   RETURN_IF_ERROR(EnsureFormat(plan));
   // Both files are obtained first, so that a full disk leaves the log usable.
-  RETURN_IF_ERROR(ledger_.EnsureNext());
+  // Without a spare or headroom, the two may have to share the space of a file that was given up.
+  using Length = Ledger::Length;
+  RETURN_IF_ERROR(ledger_.EnsureNext(spares_.HasSuccessor() ? Length::kUsual : Length::kShort));
+  spares_.MakeAnyHeadroom();
   RETURN_IF_ERROR(RotateTail(RoomFor::kState, {chain_, *plan.reset_to, SegmentName::kStaged}));
   const Status committed = CommitReset(plan, times);
   if (!committed.ok()) return Poisoned(committed);

@@ -3,6 +3,7 @@
 #include <array>
 #include <utility>
 
+#include "base/coding.h"
 #include "base/planted_bug.h"
 #include "wal/store/zero_file.h"
 #include "wal/types.h"
@@ -127,9 +128,15 @@ Status SegmentTail::Install(Spare* spare, const SegmentHeader& header, SegmentNa
 
 Status SegmentTail::Write(BuiltBlock* block) { return WriteBlock(file_.get(), offset_, block); }
 
+Status SegmentTail::ReleaseEnd(uint64_t kept_bytes) {
+  const uint64_t from = AlignUp(offset_ + kept_bytes, kPageBytes);
+  if (file_ == nullptr || from >= header_.blocks_end()) return Status::Ok();
+  return file_->Deallocate(from, header_.blocks_end() - from);
+}
+
 Status SegmentTail::Rollback(uint64_t block_bytes) {
   if (IsPlanted(PlantedBug::kSkipRollback)) return Status::Ok();
-  RETURN_IF_ERROR(WriteZeros(file_.get(), offset_, offset_ + block_bytes));
+  RETURN_IF_ERROR(EraseFailedWrite(file_.get(), offset_, offset_ + block_bytes));
   return file_->SyncData();
 }
 

@@ -67,6 +67,9 @@ class SegmentTail {
   void Advance(uint64_t block_bytes) { offset_ += block_bytes; }
   // Undoes a Write: zeroes its place and syncs.
   Status Rollback(uint64_t block_bytes);
+  // Gives the unused end back to the file system, except for its first bytes. Blocks may still be
+  // written there, and then need free space.
+  Status ReleaseEnd(uint64_t kept_bytes);
 
   const SegmentHeader& header() const { return header_; }
   // What new segments are made by.
