@@ -89,6 +89,7 @@ Napi::Value MeasureCall(Call info, PageLog* log) {
   object.Set("pageBytes", static_cast<double>(size->page_bytes));
   object.Set("logBytes", static_cast<double>(size->log_bytes));
   object.Set("unstoredBytes", static_cast<double>(size->unstored_bytes));
+  object.Set("addedBytes", static_cast<double>(size->added_bytes));
   object.Set("nextPage", size->next_page);
   return object;
 }

@@ -38,6 +38,8 @@ class PageLog {
     uint64_t log_bytes = 0;
     // Of the pages that take no disk space on this replica yet.
     uint64_t unstored_bytes = 0;
+    // Of the pages by which the database grows.
+    uint64_t added_bytes = 0;
     // The page to go on with; 0 at the end.
     uint32_t next_page = 0;
   };

@@ -108,6 +108,7 @@ StatusOr<PageLog::CallSize> PageLog::MeasureCall(uint32_t first) {
     if (!after->is_on_disk()) size.unstored_bytes += after_.size();
     if (steps_.empty() && !is_new) continue;
     size.page_bytes += after_.size();
+    if (is_new) size.added_bytes += after_.size();
     size.log_bytes += kPageHeadBytesMax + steps_.size();
   }
   return size;

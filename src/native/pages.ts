@@ -45,6 +45,8 @@ export interface WriteSize {
   readonly logBytes: number
   /** Of the pages that are not in a temporary file of that replica yet. */
   readonly unstoredBytes: number
+  /** Of the pages by which the database grows. */
+  readonly addedBytes: number
 }
 
 /** See native/pages/page_log.h. */
@@ -88,6 +90,8 @@ export interface NativePages extends NativePageLogs {
   unstoredBytes(store: NativePageStore): number
   /** What this process can still write to the volume. */
   freeBytes(directory: string): number
+  /** See Env::SyncFileSystem (native/os/env.h). */
+  syncFileSystem(directory: string): Promise<unknown>
   beginCheckpoint(store: NativePageStore): boolean
   /** Other programs can read again when its work ends, without any help from the event loop. */
   continueCheckpoint(store: NativePageStore, bytesMax: number): Promise<number>

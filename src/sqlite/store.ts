@@ -109,7 +109,7 @@ export class SqliteStore implements DiskStore {
   freeSpace(): void {
     if (!this.#lacksSpace) return
     this.#lacksSpace = false
-    this.file.endReads()
+    this.file.endOutdatedReads()
     try {
       this.#open.checkpoint()
     } catch {

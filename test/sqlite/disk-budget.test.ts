@@ -26,6 +26,12 @@ const diskFull = { code: 'ERR_DISK_FULL' }
 const insert = (mebibytes: number): string =>
   `INSERT INTO a (v) VALUES (randomblob(${mebibytes * mebibyte}))`
 
+async function inTransaction(handle: Parameters<typeof sqlClient>[0], sql: string): Promise<void> {
+  const transaction = await sqlClient(handle).transaction('write')
+  await transaction.execute(sql)
+  await transaction.commit()
+}
+
 /** Each node has a disk of its own. */
 async function onSmallDisks(t: ExecutionContext, options: TestClusterOptions = {}) {
   const started = await pageCluster(t, {
@@ -227,6 +233,45 @@ test('a node compacts its log for a write that would not fit otherwise', async (
   await commands.exec(insert(2))
 
   t.deepEqual(await sizes(), [100_000, 2 * mebibyte])
+})
+
+for (const { title, options, copiesOnWrite } of [
+  { title: 'one disk', options: alone, copiesOnWrite: false },
+  { title: 'three disks that copy on write', options: {}, copiesOnWrite: true },
+]) {
+  test(`after small writes have filled ${title}, reads, a restart and a deletion work`, async (t) => {
+    const { cluster, on, handle, leaveFree, diskOf } = await onSmallDisks(t, options)
+    for (const name of cluster.names) diskOf(name).copiesOnWrite = copiesOnWrite
+    leaveFree(1.5)
+    let storedCount = 0
+    const fill = async (): Promise<void> => {
+      for (; storedCount < 30; storedCount++) await inTransaction(handle, insert(1 / 8))
+    }
+
+    await t.throwsAsync(fill, { code: 'SQLITE_FULL', message: /n\d needs 1 MiB more/ })
+    for (const name of cluster.names) await cluster.stop(name)
+    leaveFree(0)
+    for (const name of cluster.names) await cluster.open(name)
+    const restarted = await on('n1')
+
+    t.true(storedCount >= 6)
+    t.deepEqual(await restarted.queries.column('SELECT count(*) FROM a'), [storedCount])
+    await inTransaction(restarted, 'DELETE FROM a WHERE id <= 3')
+    await inTransaction(restarted, insert(1 / 8))
+  })
+}
+
+test('a client repeats a small write until there is room for it', async (t) => {
+  const { commands, leaveFree, diskOf, sizes } = await onSmallDisks(t, alone)
+  leaveFree(0)
+
+  const writing = commands.exec(insert(1 / 8))
+  await sleep(3_000)
+  t.deepEqual(await sizes(), [])
+  diskOf('n1').free()
+  await writing
+
+  t.deepEqual(await sizes(), [mebibyte / 8])
 })
 
 test('a write whose claimed space is taken by another program is given up', async (t) => {

@@ -31,7 +31,7 @@ function surveyWithSilentVoter(): SpaceSurvey {
 test('a large write that a majority has room for does not wait for a silent voter', async (t) => {
   const survey = surveyWithSilentVoter()
   const bytes = 2 * mebibyte
-  const size = { pageBytes: bytes, logBytes: bytes, unstoredBytes: bytes }
+  const size = { pageBytes: bytes, logBytes: bytes, unstoredBytes: bytes, addedBytes: bytes }
 
   t.false(await survey.isAmple(bytes))
   t.is(await survey.claim(size), null)

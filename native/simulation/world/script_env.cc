@@ -103,6 +103,10 @@ class ScriptFile final : public File {
     return Syscall("fallocate", path_, descriptor_, bytes).status();
   }
 
+  Status Deallocate(uint64_t offset, uint64_t bytes) override {
+    return Syscall("punchHole", path_, descriptor_, offset, bytes).status();
+  }
+
   Status Truncate(uint64_t bytes) override {
     if (!is_temporary()) return Syscall("ftruncate", path_, descriptor_, bytes).status();
     shrunk_files.emplace_back(descriptor_, bytes);

@@ -1,4 +1,4 @@
-import { rm, stat, truncate, writeFile } from 'node:fs/promises'
+import { rm, stat, statfs, truncate, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 
 import { ClustorError } from '../../base/errors.js'
@@ -12,6 +12,7 @@ export async function prepareDataDirectory(directory: string): Promise<void> {
   try {
     await makeDirectories(path.resolve(directory))
     // Only a node that runs can cut its logs.
+    await makeRoomToStart(directory)
     await makingRoom(
       () => writeFile(probe, 'clustor\n'),
       () => shrinkReserve(reserveFileIn(directory)),
@@ -31,10 +32,21 @@ export async function prepareDataDirectory(directory: string): Promise<void> {
   }
 }
 
+async function makeRoomToStart(directory: string): Promise<void> {
+  const file = reserveFileIn(directory)
+  if ((await stat(file).catch(() => null)) === null) return
+  const { bavail, bsize } = await statfs(directory)
+  for (let freeBytes = bavail * bsize; freeBytes < startBytes; freeBytes += reserveStepBytes)
+    await shrinkReserve(file)
+}
+
+/** What a start needs: for the node's small files, for recovery, and for the entry of a new term. */
+export const startBytes = 512 * 1024
+
 /** Space that is given up when the disk is full. */
 export const reserveFileIn = (directory: string): string => path.join(directory, '.reserve')
 
-const reserveStepBytes = 256 * 1024
+export const reserveStepBytes = 256 * 1024
 
 /** Gives up a piece of it. @returns false when nothing is left. */
 export async function shrinkReserve(file: string): Promise<boolean> {

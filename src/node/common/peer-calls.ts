@@ -19,7 +19,7 @@ export type PeerCallName =
   | ('is-converting' | 'log-needs')
   | ('facts' | 'led' | 'load' | 'machine-offer')
   | ('machine-standing' | 'ask-replacement' | 'replace-outvoted' | 'offer-state' | 'expect-stall')
-  | ('spare-space' | 'claim-space')
+  | ('spare-space' | 'claim-space' | 'write-room')
   | 'vacuum'
 
 export type PeerHandler = (request: ControlMap) => Promise<ControlMap>

@@ -26,6 +26,7 @@ import type { Authority } from '../control/authority.js'
 import type { Forwarder } from '../serve/forwarder.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
 import { DiskBudget } from './disk-budget.js'
+import type { BudgetPorts } from './disk-budget.js'
 import { LogChoices } from './log-choices.js'
 import type { LogChoicePorts } from './log-choices.js'
 import { MigrationTrials } from './migration-trials.js'
@@ -36,7 +37,7 @@ import { Vacuums } from './vacuums.js'
 import { WatchedReplicas } from '../common/watched-replicas.js'
 
 /** What databases need from their node. */
-export interface DatabasePorts extends LogChoicePorts {
+export interface DatabasePorts extends LogChoicePorts, BudgetPorts {
   readonly authority: Pick<Authority, 'mayUse' | 'isLegacy'>
   readonly forwarder: Forwarder
   readonly members: ClusterMembers

@@ -1,29 +1,35 @@
 /** Accounts for the disk space of a node's databases (docs/explanation/databases.md, "Disk space").
  *
- *  A write takes space twice: its changes in the log, and its pages. The pages are first in a temporary file, whose space their
- *  checkpoint turns into the journal or into the file's growth (native/pages/checkpoint.h). */
-import { statSync } from 'node:fs'
+ *  Every write is admitted before it enters the log, so a refusal is certain, and needs no entry. No write may make a database grow
+ *  into the reserve of a volume. That space is the way out of a full disk: for a deletion, a checkpoint, an election and a start. */
 import { setTimeout as pause } from 'node:timers/promises'
 
 import { asIndex } from '../../base/ids.js'
 import { invariant } from '../../base/invariant.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import { formatBytes } from '../../config/units.js'
+import { largeBytesMin } from '../../database/page-log/admission.js'
 import type { Database } from '../../database/runtime/database.js'
-import { loadAddon } from '../../native/addon.js'
 import type { WriteSize } from '../../native/pages.js'
 import { partBytesMax } from '../../replica/proposals/executed-entries.js'
 import type { Replica } from '../../replica/replica.js'
 import type { MachineProblemFacts } from '../../telemetry/facts.js'
 import { readInteger, readText } from '../../transport/wire/control-codec.js'
+import { reserveStepBytes, startBytes } from '../common/data-directory.js'
+import { isInternal } from '../common/partition-settings.js'
 import type { PeerHandlers } from '../common/peer-calls.js'
 import type { TaskGroup } from '../common/task-group.js'
 import { WatchedReplicas } from '../common/watched-replicas.js'
+import { UnusedLogs } from './unused-logs.js'
+import { reserveBytesMin, Volume } from './volume.js'
+import { checkedBytes, creditShare, needOf } from './write-need.js'
+import type { Need } from './write-need.js'
 
-/** Bytes on the volume of the database files, and on that of the logs. They may be the same volume. */
-interface Need {
-  readonly dataBytes: number
-  readonly logBytes: number
+export interface BudgetPorts {
+  readonly config: NodeConfig
+  readonly tasks: TaskGroup
+  /** Returns all running replicas of the node. */
+  readonly replicas: () => readonly Replica[]
 }
 
 /** Space for the write that follows an index. It ends when that is applied, or when the log stands still. */
@@ -31,6 +37,11 @@ interface Claim extends Need {
   readonly index: number
   lastIndex: number
   untilMs: number
+}
+
+/** What a write needs, and what it must leave of each reserve. */
+interface Demand extends Need {
+  readonly keptReserveBytes: number
 }
 
 /** What a voter says about the space for a write. */
@@ -54,17 +65,12 @@ const catchUpMs = 2_000
 const reclaimMs = 6_000
 /** A log leaves this much for a round of a checkpoint, and for a snapshot's manifest. A write leaves as much again to the log. */
 const keptFreeBytes = 256 * 1024
-/** A log beside the database files must leave room for their checkpoint. `logOverhead` covers frames, the unused ends of segments, and
- *  the node's reserve file. The last short segment may take `segmentShare` of the space for pages (native/wal/store/spare.cc). */
-const sharedVolume = { logOverhead: 1.2, segmentShare: 1 / 16 }
-/** A log on its own volume needs room only for its segments. This is a lower bound, so that no write is refused that would fit:
- *  with their frames, one chunk less fits into a segment than without. */
-const ownVolume = (segmentBytes: number, chunkBytes: number): typeof sharedVolume => ({
-  logOverhead: 1 / (1 - Math.min(1 / 4, chunkBytes / segmentBytes)),
-  segmentShare: 0,
-})
-/** The journal frames each page, and the file system needs blocks of its own. */
-const pageOverhead = 1.02
+/** Another program may take the free space, so it is measured again after so many bytes of small writes. */
+const uncheckedBytesMax = 256 * 1024
+/** With more spare space, neither the pages in memory nor what btrfs has not counted yet can matter. */
+const plentyBytes = 1024 * mebibyte
+/** A shorter log is not worth ending its segment early. */
+const longLogBytes = 2 * mebibyte
 
 /** Rounds up, so that freeing the printed amount is enough. */
 export const describeBytes = (bytes: number): string =>
@@ -72,12 +78,26 @@ export const describeBytes = (bytes: number): string =>
 
 export class DiskBudget {
   readonly #config: NodeConfig
+  readonly #replicas: BudgetPorts['replicas']
   readonly #accounts: WatchedReplicas<Account>
+  readonly #unusedLogs = new UnusedLogs()
+  readonly #dataVolume: Volume
+  /** The same object as `#dataVolume`, unless `walDir` is on another file system. */
+  readonly #logVolume: Volume
   /** Null while logs keep their spares and their usual length. */
   #economizesUntilMs: number | null = null
+  /** Of the small writes since the last poll, and how many may come before the next measurement. */
+  #small = { bytes: 0, uncheckedBytes: 0 }
+  /** The values of `#progress` when the volumes were last refreshed, and when a reclaim last waited for the file system. */
+  #refreshedAt = -1
+  #waitedAt = -1
 
-  constructor({ config, tasks }: { readonly config: NodeConfig; readonly tasks: TaskGroup }) {
+  constructor({ config, tasks, replicas }: BudgetPorts) {
     this.#config = config
+    this.#replicas = replicas
+    this.#dataVolume = new Volume(config.dataDir)
+    const logVolume = config.walDir === null ? this.#dataVolume : new Volume(config.walDir)
+    this.#logVolume = logVolume.isSameAs(this.#dataVolume) ? this.#dataVolume : logVolume
     this.#accounts = new WatchedReplicas(() =>
       tasks.every('account for the disk space of its databases', lookMs, () => this.#look()),
     )
@@ -89,19 +109,31 @@ export class DiskBudget {
 
   /** On the volume of the database files. */
   get freeBytes(): number {
-    return freeBytesIn(this.#config.dataDir)
+    return this.#dataVolume.freeBytes
   }
 
   /** What writes can take without any accounting. */
   get spareBytes(): number {
     const { dataBytes, logBytes } = this.#claimed()
-    const freeBytes = Math.min(this.freeBytes, this.#logFreeBytes)
+    const freeBytes = Math.min(...this.#volumes.map((volume) => volume.freeBytes))
     const spareBytes = Math.floor(freeBytes - dataBytes - logBytes - this.#preallocatedBytesMax)
     return checkedBytes('spare', Math.max(0, spareBytes))
   }
 
   add(replica: Replica, database: Database): void {
     this.#accounts.add({ replica, database, claim: null })
+    // The next poll tries again.
+    this.#refillReserves().catch(() => undefined)
+  }
+
+  /** Counts a small write. @returns whether this node has room for it without a claim. */
+  takesSmallWrite(partition: string, pageBytes: number): boolean {
+    const small = this.#small
+    small.bytes += pageBytes
+    if (small.bytes <= small.uncheckedBytes) return true
+    const creditBytes = creditShare * this.#roomBytes(partition)
+    small.uncheckedBytes = Math.min(creditBytes, small.bytes + uncheckedBytesMax)
+    return small.bytes <= creditBytes
   }
 
   /** Claims space for the write after an index, instead of the partition's earlier claim. It frees space if that can be enough. */
@@ -112,32 +144,43 @@ export class DiskBudget {
     if (size.pageBytes === 0) return { kind: 'room' }
     const { replica } = account
     await replica.readAt(asIndex(index), () => null, { timeoutMs: catchUpMs }).catch(() => null)
+    await this.#refresh()
     if (replica.isStopped) return { kind: 'unknown' }
-    const need = this.#needOf(replica, size)
+    let demand = this.#demandOf(size, this.#tailFreeBytes(replica))
+    if (this.#missingBytes(demand) > 0) await this.#releaseUnusedLogs()
     const heldBytes = Math.max(0, size.pageBytes - size.unstoredBytes)
-    const hopelessBytes = this.#missingBytes(need)
+    const hopelessBytes = this.#missingBytes(demand)
     if (hopelessBytes > Math.max(0, this.#reclaimableBytesMax() - heldBytes))
       return { kind: 'short', missingBytes: hopelessBytes }
-    if (this.spareBytes < need.dataBytes + need.logBytes) this.#beginEconomy()
+    if (this.spareBytes < demand.dataBytes + demand.logBytes) this.#beginEconomy()
     const isSettled = await Promise.race([
-      this.#reclaim(need, heldBytes).then(() => true),
+      this.#reclaim(demand, heldBytes).then(() => true),
       pause(reclaimMs, false, { ref: false }),
     ])
-    const missingBytes = isSettled ? this.#missingBytes(need) : null
-    if (missingBytes !== null && missingBytes > 0) return { kind: 'short', missingBytes }
+    if (replica.isStopped) return { kind: 'unknown' }
+    const missingBytes = isSettled ? this.#missingBytes(demand) : 0
+    if (missingBytes > 0) {
+      const borrowed = this.#borrowForRotation(replica, size)
+      if (borrowed === null) return { kind: 'short', missingBytes }
+      demand = borrowed
+    }
     // The write may go ahead without evidence, so its space is claimed in that case too.
-    account.claim = { ...need, index, lastIndex: index, untilMs: performance.now() + claimMs }
+    account.claim = { ...demand, index, lastIndex: index, untilMs: performance.now() + claimMs }
+    await this.#releaseReserves()
     return { kind: isSettled ? 'room' : 'unknown' }
   }
 
   peerHandlers(): PeerHandlers {
     return {
       'spare-space': () => Promise.resolve({ spareBytes: this.spareBytes }),
+      'write-room': (request) =>
+        Promise.resolve({ roomBytes: this.#roomBytes(readText(request, 'partition')) }),
       'claim-space': async (request) => {
         const partition = readText(request, 'partition')
         const pageBytes = readInteger(request, 'pageBytes')
         const logBytes = readInteger(request, 'logBytes')
-        const size = { pageBytes, logBytes, unstoredBytes: pageBytes }
+        const addedBytes = 'addedBytes' in request ? readInteger(request, 'addedBytes') : pageBytes
+        const size = { pageBytes, logBytes, unstoredBytes: pageBytes, addedBytes }
         const result = await this.claim(partition, readInteger(request, 'index'), size)
         // The protocol does not tell `room` from `unknown`.
         return { missingBytes: result.kind === 'short' ? result.missingBytes : 0 }
@@ -155,19 +198,23 @@ export class DiskBudget {
       }))
   }
 
-  get #logFreeBytes(): number {
-    return freeBytesIn(this.#config.walDir ?? this.#config.dataDir)
+  get #sharesVolume(): boolean {
+    return this.#logVolume === this.#dataVolume
   }
 
-  get #sharesVolume(): boolean {
-    const { dataDir, walDir } = this.#config
-    return walDir === null || deviceOf(walDir) === deviceOf(dataDir)
+  get #volumes(): readonly Volume[] {
+    return this.#sharesVolume ? [this.#dataVolume] : [this.#dataVolume, this.#logVolume]
   }
 
   /** What one log may take ahead of its entries: a new tail, and its spares. */
   get #preallocatedBytesMax(): number {
     const { segmentBytes, sparesMax } = this.#config.options
     return segmentBytes * (1 + Math.max(1, sparesMax))
+  }
+
+  /** Changes whenever a database applies an entry. */
+  get #progress(): number {
+    return this.#sum((account) => fileOf(account).pageLog?.position?.index ?? 0)
   }
 
   /** The running databases whose logs carry pages. */
@@ -194,28 +241,65 @@ export class DiskBudget {
     return keptFreeBytes + this.#sum((account) => fileOf(account).unstoredBytes)
   }
 
-  #needOf(replica: Replica, { pageBytes, logBytes, unstoredBytes }: WriteSize): Need {
-    const { encoding, appendBytesMax, blockAlignmentBytes, segmentBytes } = this.#config.options
-    // Small changes to many pages make short chunks.
-    const chunkBytes = 8 * logBytes < pageBytes ? 0 : Math.min(partBytesMax, appendBytesMax)
-    const { logOverhead, segmentShare } = this.#sharesVolume
-      ? sharedVolume
-      : ownVolume(segmentBytes, chunkBytes)
-    const base64 = encoding === 'json' ? 4 / 3 : 1
-    const storedBytes = logBytes * (logOverhead * base64 + blockAlignmentBytes / appendBytesMax)
-    const overflowBytes = checkedBytes('log', storedBytes) - replica.snapshots.tailFreeBytes
-    return {
-      dataBytes: checkedBytes('data', unstoredBytes + (pageOverhead - 1) * pageBytes),
-      logBytes: overflowBytes > 0 ? overflowBytes + segmentShare * unstoredBytes : 0,
-    }
+  /** What must be free on a volume for the committed writes, the claimed ones, and one more. */
+  #wantedBytes(volume: Volume, need: Need = { dataBytes: 0, logBytes: 0 }): number {
+    const claimed = this.#claimed()
+    const dataBytes =
+      volume === this.#dataVolume ? need.dataBytes + claimed.dataBytes + this.#owedBytes() : 0
+    const logBytes =
+      volume === this.#logVolume ? need.logBytes + claimed.logBytes + keptFreeBytes : 0
+    return dataBytes + logBytes
   }
 
-  #missingBytes(need: Need): number {
-    const claimed = this.#claimed()
-    const dataBytes = need.dataBytes + claimed.dataBytes + this.#owedBytes() - this.freeBytes
-    const logBytes = need.logBytes + claimed.logBytes
-    if (this.#sharesVolume) return Math.ceil(Math.max(0, dataBytes + logBytes + keptFreeBytes))
-    return Math.ceil(Math.max(0, dataBytes) + Math.max(0, logBytes - this.#logFreeBytes))
+  #missingBytes(demand: Demand): number {
+    const missingOn = (volume: Volume): number => {
+      // A log on a volume of its own needs nothing of it while its tail has room.
+      if (volume !== this.#dataVolume && demand.logBytes === 0) return 0
+      const usableBytes = volume.freeBytes + volume.reserveBytes - demand.keptReserveBytes
+      return Math.max(0, this.#wantedBytes(volume, demand) - usableBytes)
+    }
+    return Math.ceil(this.#volumes.reduce((sum, volume) => sum + missingOn(volume), 0))
+  }
+
+  /** What small writes can take without touching a reserve. */
+  #roomBytes(partition: string): number {
+    const { spareBytes } = this
+    if (spareBytes > plentyBytes) return spareBytes
+    const replica = this.#accounts.get(partition)?.replica
+    const roomOn = (volume: Volume): number => {
+      const lackingBytes = Math.max(0, reserveBytesMin - volume.reserveBytes)
+      const roomBytes = Math.max(0, volume.freeBytes - lackingBytes - this.#wantedBytes(volume))
+      const hasOnlyLogs = volume !== this.#dataVolume && replica !== undefined
+      return hasOnlyLogs ? roomBytes + this.#tailFreeBytes(replica) : roomBytes
+    }
+    return Math.floor(Math.min(...this.#volumes.map(roomOn)))
+  }
+
+  #tailFreeBytes(replica: Replica): number {
+    return this.#logVolume.isCopyOnWrite ? 0 : replica.snapshots.tailFreeBytes
+  }
+
+  /** A write that adds no page gives its space back with the next checkpoint and compaction, so it may borrow the reserve. */
+  #demandOf(size: WriteSize, tailFreeBytes: number): Demand {
+    const place = { options: this.#config.options, sharesVolume: this.#sharesVolume, tailFreeBytes }
+    const keptReserveBytes = size.addedBytes === 0 ? startBytes : reserveBytesMin
+    return { ...needOf(size, place), keptReserveBytes }
+  }
+
+  /** Compaction cannot remove the segment of the newest entry. So a small write may borrow a whole reserve, to begin another one.
+   *  @returns null if it may not. */
+  #borrowForRotation(replica: Replica, size: WriteSize): Demand | null {
+    if (size.pageBytes >= largeBytesMin || replica.status().log.diskBytes < longLogBytes)
+      return null
+    const demand = { ...this.#demandOf(size, 0), keptReserveBytes: startBytes }
+    const isWhole = (volume: Volume): boolean =>
+      volume.freeBytes + volume.reserveBytes >= reserveBytesMin
+    // Freeing a volume that has only logs makes no room for pages.
+    const lacksDataSpace =
+      !this.#sharesVolume && this.#missingBytes({ ...this.#demandOf(size, 0), logBytes: 0 }) > 0
+    if (!isWhole(this.#logVolume) || lacksDataSpace || this.#missingBytes(demand) > 0) return null
+    replica.snapshots.endSegment()
+    return demand
   }
 
   /** An estimate for the entries that a replica knows to be committed, and for the rest of a write that it has begun to apply. */
@@ -228,8 +312,8 @@ export class DiskBudget {
     const { inflightBytesMax } = this.#config.options
     const waitingBytes = Math.min(waitingCount * partBytesMax, inflightBytesMax)
     const pageBytes = waitingBytes + (log?.unstagedBytesMax ?? 0)
-    const size = { pageBytes, logBytes: pageBytes, unstoredBytes: pageBytes }
-    return Math.max(1, this.#missingBytes(this.#needOf(replica, size)))
+    const size = { pageBytes, logBytes: pageBytes, unstoredBytes: pageBytes, addedBytes: pageBytes }
+    return Math.max(1, this.#missingBytes(this.#demandOf(size, this.#tailFreeBytes(replica))))
   }
 
   #reclaimableBytesMax(): number {
@@ -242,25 +326,44 @@ export class DiskBudget {
   }
 
   /** Frees space until there is enough, beginning with what costs least. @param heldBytes of the write's own temporary pages. */
-  async #reclaim(need: Need, heldBytes: number): Promise<void> {
-    const isShort = (): boolean => this.#missingBytes(need) > 0
+  async #reclaim(demand: Demand, heldBytes: number): Promise<void> {
+    const isShort = (): boolean => this.#missingBytes(demand) > 0
     // Space that another write has claimed and already taken counts twice.
     const endMs = performance.now() + catchUpMs
     while (isShort() && this.#claimed().dataBytes > 0 && performance.now() < endMs)
       await pause(lookMs, null, { ref: false })
     for (const { replica } of this.#paged()) {
       if (!isShort()) return
+      await this.#releaseReserves()
       if (!replica.isStopped) await replica.digests.yieldTo(() => replica.snapshots.reclaim())
+      await this.#refresh()
     }
     if (!isShort()) return
     // A spare may have been in the making, and a file system may count a removed file for a moment.
-    await pause(2 * lookMs, null, { ref: false })
+    if (this.#waitedAt !== this.#progress) await pause(2 * lookMs, null, { ref: false })
+    this.#waitedAt = this.#progress
     const preservedBytes = this.#sum((account) => fileOf(account).temporaryBytes) - heldBytes
-    if (!isShort() || this.#missingBytes(need) > preservedBytes) return
-    for (const account of this.#paged()) fileOf(account).endReads()
+    if (!isShort() || this.#missingBytes(demand) > preservedBytes) return
+    for (const account of this.#paged()) fileOf(account).endOutdatedReads()
   }
 
-  #look(): void {
+  async #refresh(): Promise<void> {
+    this.#refreshedAt = this.#progress
+    for (const volume of this.#volumes) await volume.refresh()
+  }
+
+  /** Makes the space free that the committed and claimed writes were promised. */
+  async #releaseReserves(): Promise<void> {
+    for (const volume of this.#volumes) await volume.release(this.#wantedBytes(volume))
+  }
+
+  async #releaseUnusedLogs(): Promise<void> {
+    const databases = new Set(this.#accounts.running().map(({ replica }) => replica))
+    const others = this.#replicas().filter((replica) => !databases.has(replica))
+    if (await this.#unusedLogs.release(others)) await this.#refresh()
+  }
+
+  async #look(): Promise<void> {
     const accounts = this.#paged()
     for (const account of accounts) {
       const { replica, claim } = account
@@ -269,12 +372,38 @@ export class DiskBudget {
       if (file.pageLog?.isReceiving)
         file.pageLog.noteApplied(replica.readLocal(() => null).appliedIndex)
       if (claim !== null && !renew(claim, replica)) account.claim = null
-      if (file.lacksSpace) replica.snapshots.spendReserve()
     }
-    if (accounts.some(isStuck)) this.#beginEconomy()
-    else if (this.#economizesUntilMs === null) return
-    else if (performance.now() < this.#economizesUntilMs || this.spareBytes === 0) this.#economize()
-    else this.#endEconomy()
+    if (accounts.length === 0) return
+    const { spareBytes } = this
+    const isAnyStuck = accounts.some(isStuck) || (spareBytes === 0 && this.#isControlStuck)
+    if (isAnyStuck || spareBytes === 0) this.#beginEconomy()
+    else if (performance.now() < (this.#economizesUntilMs ?? -Infinity)) this.#economize()
+    else if (this.#economizesUntilMs !== null) this.#endEconomy()
+    if (spareBytes < plentyBytes && this.#refreshedAt !== this.#progress) await this.#refresh()
+    this.#small = { bytes: 0, uncheckedBytes: 0 }
+    await (isAnyStuck ? this.#makeWayOut() : this.#refillReserves())
+  }
+
+  get #isControlStuck(): boolean {
+    return this.#replicas().some(({ name, snapshots }) => isInternal(name) && snapshots.isLogFull)
+  }
+
+  /** Another program has taken the space of a write, or a majority has admitted one for which this node has no room. */
+  async #makeWayOut(): Promise<void> {
+    await this.#releaseUnusedLogs()
+    const isLogFull = this.#isControlStuck || this.#paged().some(hasFullLog)
+    const lacksPageSpace = this.#paged().some(lacksSpaceForPages)
+    for (const volume of this.#volumes) {
+      const isNeeded =
+        (volume === this.#logVolume && isLogFull) || (volume === this.#dataVolume && lacksPageSpace)
+      // Nobody knows exactly what the refused call needs, so each poll frees at least one more step.
+      const wantedBytes = Math.max(this.#wantedBytes(volume), volume.freeBytes + reserveStepBytes)
+      if (isNeeded) await volume.release(wantedBytes)
+    }
+  }
+
+  async #refillReserves(): Promise<void> {
+    for (const volume of this.#volumes) await volume.refill(() => this.#wantedBytes(volume))
   }
 
   #beginEconomy(): void {
@@ -285,9 +414,13 @@ export class DiskBudget {
   #economize(): void {
     invariant(this.#economizesUntilMs !== null, 'P18')
     const accounts = this.#paged()
+    const { freeBytes, reserveBytes } = this.#logVolume
+    const owedBytes = this.#sharesVolume ? this.#owedBytes() : 0
+    // Reads need a leader, and so an entry. That must not wait for a checkpoint that cannot have its space anyway.
+    const isHopeless = reserveBytes <= startBytes && owedBytes > freeBytes
     const economy = {
-      keptFreeBytes: this.#sharesVolume ? this.#owedBytes() : 0,
-      logBytesMax: Math.max(keptFreeBytes, this.#logFreeBytes / 2 / accounts.length),
+      keptFreeBytes: isHopeless ? 0 : owedBytes,
+      logBytesMax: Math.max(keptFreeBytes, freeBytes / 2 / accounts.length),
     }
     for (const { replica } of accounts) replica.snapshots.economize(economy)
   }
@@ -299,18 +432,14 @@ export class DiskBudget {
   }
 }
 
-/** Every comparison with NaN is false, and a negative amount would hide another, so either would admit a write that cannot fit. */
-function checkedBytes(subject: string, bytes: number): number {
-  invariant(Number.isFinite(bytes) && bytes >= 0, 'P18', { subject, bytes: String(bytes) })
-  return bytes
-}
-
 const fileOf = ({ database }: Account): Database['file'] => database.file
 
-const isStuck = (account: Account): boolean =>
-  account.replica.applyError?.code === 'ERR_DISK_FULL' ||
-  account.replica.snapshots.isLogFull ||
-  fileOf(account).lacksSpace
+const hasFullLog = ({ replica }: Account): boolean => replica.snapshots.isLogFull
+
+const lacksSpaceForPages = (account: Account): boolean =>
+  account.replica.applyError?.code === 'ERR_DISK_FULL' || fileOf(account).lacksSpace
+
+const isStuck = (account: Account): boolean => hasFullLog(account) || lacksSpaceForPages(account)
 
 /** @returns whether the claim still holds. */
 function renew(claim: Claim, replica: Replica): boolean {
@@ -318,21 +447,4 @@ function renew(claim: Claim, replica: Replica): boolean {
   if (lastIndex > claim.lastIndex) claim.untilMs = performance.now() + claimMs
   claim.lastIndex = lastIndex
   return appliedIndex <= claim.index && performance.now() < claim.untilMs
-}
-
-/** A volume that cannot be measured refuses no write. Its log reports why it fails. */
-function freeBytesIn(directory: string): number {
-  try {
-    return Math.min(loadAddon().pages.freeBytes(directory), Number.MAX_SAFE_INTEGER)
-  } catch {
-    return Number.MAX_SAFE_INTEGER
-  }
-}
-
-function deviceOf(directory: string): number | null {
-  try {
-    return statSync(directory).dev
-  } catch {
-    return null
-  }
 }

@@ -1,9 +1,9 @@
-/** Asks the voters of a database whether their disk budgets have room for a large write. */
+/** Asks the voters of a database whether their disk budgets have room for a write. */
 import { setTimeout as pause } from 'node:timers/promises'
 
 import type { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
-import { writeNeedsVoter, writeTooLarge } from '../../database/page-log/admission.js'
+import { largeBytesMin, writeNeedsVoter, writeRefused } from '../../database/page-log/admission.js'
 import type { VoterSpace } from '../../database/page-log/admission.js'
 import type { WriteSize } from '../../native/pages.js'
 import type { Replica } from '../../replica/replica.js'
@@ -14,6 +14,8 @@ import type { Authority } from '../control/authority.js'
 import type { PeerNetwork } from '../members/peer-network.js'
 import { describeBytes } from './disk-budget.js'
 import type { ClaimResult, DiskBudget } from './disk-budget.js'
+import { PeerRoom } from './peer-room.js'
+import { creditShare } from './write-need.js'
 
 export interface SurveyPorts extends Pick<PeerNetwork, 'callReplica'> {
   readonly authority: Pick<Authority, 'mayUse'>
@@ -22,8 +24,6 @@ export interface SurveyPorts extends Pick<PeerNetwork, 'callReplica'> {
 
 type Answer = ClaimResult | { readonly kind: 'disconnected' }
 
-/** Between two surveys, unmeasured pages may take this share of the spare space. The log takes at most as much again. */
-const creditShare = 1 / 8
 const creditMs = 2_000
 const spareTimeoutMs = 1_000
 /** A voter may first need a checkpoint and a snapshot. */
@@ -33,19 +33,26 @@ const reconnectMs = 10_000
 const reconnectPollMs = 100
 /** Less space than this is not worth running a write again. */
 const gainBytesMin = 1024 * 1024
-const noSize: WriteSize = { pageBytes: 0, logBytes: 0, unstoredBytes: 0 }
+const noSize: WriteSize = { pageBytes: 0, logBytes: 0, unstoredBytes: 0, addedBytes: 0 }
 
 /** A write is refused only on evidence: a connected voter that does not answer, or cannot be asked yet, counts as having room. */
 export class SpaceSurvey implements VoterSpace {
   readonly #replica: Replica
   readonly #budget: DiskBudget
   readonly #ports: SurveyPorts
+  readonly #peers: PeerRoom
   #credit = { bytes: 0, untilMs: 0 }
 
   constructor(replica: Replica, budget: DiskBudget, ports: SurveyPorts) {
     this.#replica = replica
     this.#budget = budget
     this.#ports = ports
+    this.#peers = new PeerRoom(replica, ports)
+  }
+
+  takesSmallWrite(pageBytes: number): boolean {
+    const hasOwnRoom = this.#budget.takesSmallWrite(this.#replica.name, pageBytes)
+    return this.#peers.takesSmallWrite(pageBytes, { hasOwnRoom })
   }
 
   isAmple(pageBytes: number): boolean | Promise<boolean> {
@@ -80,7 +87,7 @@ export class SpaceSurvey implements VoterSpace {
       if (results.every(mayHaveRoom)) return null
       this.#release(status)
       const shortage = this.#describe(status, results)
-      if (!mayMajorityHaveRoom(results)) return writeTooLarge(shortage)
+      if (!mayMajorityHaveRoom(results)) return writeRefused(size, shortage)
       const absent = status.voters.filter((_, at) => results[at]?.kind === 'disconnected')
       if (!(await this.#awaitAny(absent, status.term, endMs))) return writeNeedsVoter(shortage)
     }
@@ -92,7 +99,7 @@ export class SpaceSurvey implements VoterSpace {
     if (freeBytes < gainBytesMin) return 'elsewhere'
     const status = this.#replica.status()
     const pageBytes = Math.ceil(freeBytes + Math.max(gainBytesMin, freeBytes / 8))
-    const size = { pageBytes, logBytes: 0, unstoredBytes: pageBytes }
+    const size = { pageBytes, logBytes: 0, unstoredBytes: pageBytes, addedBytes: pageBytes }
     const results = await Promise.all(this.#claimAll(status, size))
     this.#release(status)
     const own = results[status.voters.indexOf(status.replica)]
@@ -122,11 +129,21 @@ export class SpaceSurvey implements VoterSpace {
   /** @returns an answer for each voter, in their order. */
   #claimAll(status: PartitionStatus, size: WriteSize): Promise<Answer>[] {
     const { partition, voters, replica: self, lastIndex: index } = status
-    const { pageBytes, logBytes } = size
-    const request = { call: 'claim-space', partition, index, pageBytes, logBytes }
+    const { pageBytes, logBytes, addedBytes } = size
+    const usesReserve = this.#ports.authority.mayUse('disk-reserve')
+    const isSmall = pageBytes > 0 && pageBytes < largeBytesMin
+    const mayAsk = this.#mayAsk && (usesReserve || !isSmall)
+    const request = {
+      call: 'claim-space',
+      partition,
+      index,
+      pageBytes,
+      logBytes,
+      ...(usesReserve && { addedBytes }),
+    }
     return voters.map(async (id): Promise<Answer> => {
       if (id === self) return this.#budget.claim(partition, index, size)
-      if (!this.#mayAsk) return { kind: 'unknown' }
+      if (!mayAsk) return { kind: 'unknown' }
       if (!this.#isConnected(id)) return { kind: 'disconnected' }
       return this.#ports
         .callReplica(id, request, claimTimeoutMs)

@@ -105,7 +105,12 @@ export class TypedPartitions {
     const compare = (partition: string): Promise<Comparison> =>
       ports.operations.compareReplicas({ partition })
     this.#disputes = new Disputes({ ...ports, compare })
-    this.#databases = new Databases({ ...ports, compare, peers: () => transport.status() })
+    this.#databases = new Databases({
+      ...ports,
+      compare,
+      peers: () => transport.status(),
+      replicas: () => ports.host.all(),
+    })
     this.#files = new FileWatch(ports)
     const { transactionWaitMs, transactionMsMax } = ports.config.options
     this.transactions = new OpenTransactions(transactionWaitMs + transactionMsMax)

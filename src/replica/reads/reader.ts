@@ -1,5 +1,5 @@
 import type { StateMachine } from '../../apply/state-machine.js'
-import type { ClustorError } from '../../base/errors.js'
+import { ClustorError } from '../../base/errors.js'
 import { assertHistory } from '../../base/history.js'
 import type { LogIndex } from '../../base/ids.js'
 import { checkedPosition } from '../../base/values.js'
@@ -105,10 +105,19 @@ export class Reader<Machine extends StateMachine> {
             reject(asError(error))
           }
         },
-        reject,
+        reject: (error) => reject(this.#namingDisk(error)),
       })
       this.#loop.wake()
     })
+  }
+
+  /** A replica that can store nothing elects no leader, and does not catch up with one. */
+  #namingDisk(error: ClustorError): ClustorError {
+    const { diskError } = this.#loop
+    const { code, message, fields, outcome } = error
+    if (diskError === null || (code !== 'ERR_TIMEOUT' && code !== 'ERR_NOT_LEADER')) return error
+    const text = `${message}; the disk of this replica is full (${diskError.message})`
+    return new ClustorError(code, text, { cause: error, fields, outcome })
   }
 
   #deadline({ timeoutMs }: CallOptions): number {

@@ -31,6 +31,11 @@ export function createSnapshots<Machine extends StateMachine>(
       disk: options.disk,
       machineFailed: (error) => options.onSnapshotFailed?.(snapshotFailed(options.name, error)),
       isLogFull: () => loop.diskError !== null,
+      isStreamingBelow: (index) => {
+        const { role, id, progress } = loop.coreStatus()
+        const followers = progress.filter((peer) => peer.id !== id && peer.state === 'replicate')
+        return role === 'leader' && followers.some(({ matchIndex }) => matchIndex < index)
+      },
       appliedIndex: () => applier.appliedIndex,
       pull: async (replica, contentHash) => {
         const source = await options.pullSnapshot?.(replica, contentHash)

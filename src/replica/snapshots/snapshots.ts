@@ -1,3 +1,5 @@
+import { setTimeout as pause } from 'node:timers/promises'
+
 import type { Applier } from '../../apply/applier.js'
 import type { StateMachine } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
@@ -35,6 +37,8 @@ import { StateCopies } from './state-copies.js'
 /** What taking and cutting need of the replica. */
 export interface SnapshotPorts extends TransferPorts, CutPorts, CapturePorts {
   readonly disk: ReplicaDisk | undefined
+  /** Whether this replica leads, and streams entries to a member that does not have this one yet. */
+  isStreamingBelow(index: number): boolean
   /** A snapshot failed because of the state machine's code. */
   machineFailed?(error: ClustorError): void
 }
@@ -58,6 +62,9 @@ const recutMs = 2_000
 const copyKeptMs = 5_000
 /** With what it keeps before its snapshot, a log may take so many times `LogEconomy.logBytesMax`. */
 const economyExcess = 1.5
+/** Such a log waits up to a second for its followers before it is cut. */
+const followerWaitMs = 20
+const followerWaitCountMax = 50
 
 /** Takes snapshots of one replica when it is time, and cuts its log behind them. */
 export class Snapshots {
@@ -234,6 +241,16 @@ export class Snapshots {
     this.#log.economize?.(economy?.keptFreeBytes ?? null)
   }
 
+  /** @internal See ReplicaLog. */
+  endSegment(): void {
+    this.#log.endSegment?.()
+  }
+
+  /** @internal See ReplicaLog. */
+  async releaseUnused(keptBytes: number): Promise<void> {
+    await this.#log.releaseUnused?.(keptBytes)
+  }
+
   /** @internal Frees the log that has been applied. The status reports a failure. */
   async reclaim(): Promise<void> {
     await this.#taking?.catch(() => undefined)
@@ -402,6 +419,16 @@ export class Snapshots {
     // A snapshot that is about to be taken frees more with that space than the log would gain from it.
     const isComing = this.#taking !== null || (this.#lastError === null && this.#isDue())
     if (this.#diskState === 'full' && !isComing) await this.#store.removeOlder()
+    await this.#cut()
+  }
+
+  /** A log that economizes keeps nothing for lagging members, whose disks may have no room for a copy either. */
+  async #cut(): Promise<void> {
+    const index = this.#store.newest?.index ?? 0
+    for (let count = 0; count < followerWaitCountMax; count++) {
+      if (this.#economy === null || !this.#ports.isStreamingBelow(index)) break
+      await pause(followerWaitMs)
+    }
     await this.#cutter.cut()
   }
 
@@ -414,7 +441,7 @@ export class Snapshots {
   async #takeAndCut(): Promise<void> {
     try {
       await this.#take()
-      await this.#cutter.cut()
+      await this.#cut()
       this.#ports.disk?.noteCompacted()
       this.#lastError = null
     } catch (error) {

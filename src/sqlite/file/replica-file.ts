@@ -51,8 +51,9 @@ export class ReplicaFile implements FileCare {
   writesThrough = false
   readonly #place: FilePlace
   readonly #driver: Driver
-  /** Ends the read transactions of copies and digests. */
-  readonly #releases = new Set<() => void>()
+  /** Ends the read transactions of copies and digests. Each has the number of commits before it began. */
+  readonly #releases = new Map<() => void, number>()
+  #commitCount = 0
   #file: DatabaseFile | null = null
   /** Undefined until the driver has been tried. */
   #driverProblem: string | null | undefined
@@ -161,6 +162,7 @@ export class ReplicaFile implements FileCare {
   }
 
   noteCommit(): void {
+    this.#commitCount += 1
     this.open.noteCommit()
     if (this.writesThrough) this.#paged?.checkpoints.tryFlushNow()
   }
@@ -208,7 +210,7 @@ export class ReplicaFile implements FileCare {
       released.abort(new ClustorError('ERR_ABORTED', 'the read of the database was ended'))
       closeConnection(reader)
     }
-    this.#releases.add(release)
+    this.#releases.set(release, this.#commitCount)
     outer.addEventListener('abort', release, { signal: released.signal })
     try {
       reader.exec('PRAGMA cache_size = -2000; BEGIN; SELECT count(*) FROM _clustor_header')
@@ -219,9 +221,15 @@ export class ReplicaFile implements FileCare {
     return { reader, signal: released.signal, [Symbol.dispose]: release }
   }
 
-  /** The old pages that copies and digests keep take disk space. */
   endReads(): void {
-    for (const release of this.#releases) release()
+    for (const release of this.#releases.keys()) release()
+  }
+
+  /** Ends the copies and digests that keep old pages on the disk. In a page store, a read of the newest commit keeps none. */
+  endOutdatedReads(): void {
+    for (const [release, commitCount] of this.#releases) {
+      if (this.#paged === null || commitCount < this.#commitCount) release()
+    }
   }
 
   pin(outer: AbortSignal): PinnedState {
@@ -378,7 +386,7 @@ export class ReplicaFile implements FileCare {
   #pagedPorts(): PagedFilePorts | null {
     const { host } = this.#place
     if (host === undefined) return null
-    const onFullDisk = (): void => this.endReads()
+    const onFullDisk = (): void => this.endOutdatedReads()
     const ports = { driver: this.#driver, host, path: this.path, kind: this.#kind, onFullDisk }
     if (this.#driverProblem === undefined) this.#driverProblem = pageStoreProblem(ports)
     return this.#driverProblem === null ? ports : null

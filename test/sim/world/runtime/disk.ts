@@ -28,6 +28,8 @@ export class Disk {
   sqliteFailureRate = 0
   /** How many of them have failed for that reason. */
   sqliteFailureCount = 0
+  /** Whether an overwrite needs free space for a moment, as on btrfs and ZFS. `free` ends that. */
+  copiesOnWrite = false
   /** How much longer than usual a sync may take. */
   extraSyncMs = 0
   readonly #world: World
@@ -67,6 +69,7 @@ export class Disk {
 
   free(): void {
     this.#usableBytes = null
+    this.copiesOnWrite = false
   }
 
   /** Calls `interrupt` once, just before the nth change from now on. If that ends the calling process, the change fails.
@@ -114,6 +117,10 @@ export class Disk {
   hasRoomToGrow(fromBytes: number, toBytes: number): boolean {
     const neededBytes = spaceFor(toBytes) - spaceFor(fromBytes)
     return this.#usableBytes === null || neededBytes <= 0 || neededBytes <= this.space.freeBytes
+  }
+
+  hasRoomToOverwrite(byteCount: number): boolean {
+    return !this.copiesOnWrite || this.hasRoomToGrow(0, byteCount)
   }
 
   changeName(change: NameChange): void {

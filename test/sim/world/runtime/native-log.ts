@@ -91,7 +91,14 @@ function drive(world: World, log: PumpedLog): void {
   for (const name of ['submit', 'append', 'appendPayloads'] as const) {
     wrap(name, (call, given) => (wake(), setClock(world), call(...given)))
   }
-  for (const name of ['read', 'truncatePrefix', 'setKeys', 'prove', 'merkleRoot'] as const) {
+  for (const name of [
+    'read',
+    'truncatePrefix',
+    'releaseUnused',
+    'setKeys',
+    'prove',
+    'merkleRoot',
+  ] as const) {
     wrap(name, (call, given) => (wake(), delayed(world, call(...given))))
   }
   wrap('close', () => inThreadPool(world, syncMs(world), closeOnce))

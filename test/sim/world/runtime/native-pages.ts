@@ -11,7 +11,14 @@ type Call = (...given: unknown[]) => unknown
 const memoryBytes = 16 * 1024
 /** So few that a crash can come at any point of a checkpoint. */
 const stepBytes = 4 * 1024
-const threadCalls = ['continueCheckpoint', 'scan', 'readView', 'hashView', 'write']
+const threadCalls = [
+  'continueCheckpoint',
+  'scan',
+  'readView',
+  'hashView',
+  'write',
+  'syncFileSystem',
+]
 
 let isPaged = false
 let interruptAtMs = Infinity

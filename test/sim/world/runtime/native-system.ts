@@ -66,6 +66,9 @@ export const nativeSystem = {
     const file = fileOf(world, descriptor)
     file.resize(Math.max(size, file.size))
   }),
+  punchHole: syscall((world, descriptor: number, offset: number, byteCount: number) =>
+    fileOf(world, descriptor).punchHole(offset, byteCount),
+  ),
   ftruncate: syscall((world, descriptor: number, size: number) =>
     fileOf(world, descriptor).resize(size),
   ),

@@ -32,7 +32,15 @@ export class OpenFile {
   }
 
   write(offset: number, bytes: Uint8Array): void {
-    this.#beginChange('write', offset + bytes.length).write(offset, bytes)
+    const file = this.#beginChange('write', offset + bytes.length)
+    if (!this.#disk.hasRoomToOverwrite(bytes.length))
+      throw systemError('ENOSPC', 'write', this.#path)
+    file.write(offset, bytes)
+  }
+
+  /** It needs no space. Unlike a real hole, it frees none. */
+  punchHole(offset: number, byteCount: number): void {
+    this.#beginChange('fallocate', 0).write(offset, Buffer.alloc(byteCount))
   }
 
   resize(size: number): void {
