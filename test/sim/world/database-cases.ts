@@ -4,6 +4,7 @@ export const databaseCases = [
   'batch',
   'single write',
   'large write',
+  'refused small write',
   'mount',
   'vacuum',
   'remote write lock',

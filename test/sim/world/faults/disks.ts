@@ -10,8 +10,9 @@ import { askWhy } from '../remedies.js'
 /** Nodes exchange their anchors, and store durability proofs, every ten seconds. */
 const anchorMs = 10_000
 
-/** Another program fills the disk for a while. */
+/** Another program fills the disk for a while. Some disks then refuse overwrites too. */
 export async function fillDisk({ machine, random }: FaultContext): Promise<void> {
+  machine.disk.copiesOnWrite = anyOf(random, [false, false, true])
   machine.disk.fill(anyOf(random, [0, 0, 8_192, 100_000]))
   await sleep(integerBetween(random, 2_000, 12_000))
   machine.disk.free()

@@ -6,10 +6,8 @@ import type { FaultContext } from '../fault-context.js'
 import { noteReached } from '../reached.js'
 import { check } from '../workload/checks.js'
 
-/** A smaller write is not checked against the disks, and a larger one only costs time. */
-const writeBytesMin = 1_100_000
-/** The small writes of all partitions go on meanwhile, and could fill less than this by themselves. */
-const freeBytesMin = 2_000_000
+/** A smaller write does not count as large, and a larger one only costs time. */
+const writeBytes = 1_100_000
 
 export async function writeOnSmallDisks({
   operator,
@@ -21,13 +19,13 @@ export async function writeOnSmallDisks({
   const percent = anyOf(random, [10, 30, 35, 45, 60, 90, 150])
   const roomy = anyOf(random, [null, anyOf(random, machines)])
   const victim = anyOf(random, [null, anyOf(random, machines)])
-  const writeBytes = Math.max(writeBytesMin, (freeBytesMin * percent) / 100)
   note(`large write: ${percent} % of the free space`)
   for (const machine of machines)
     if (machine !== roomy) machine.disk.fill(Math.floor((100 * writeBytes) / percent))
   victim?.disk.interruptAfter(integerBetween(random, 1, 1_500), () => victim.powerOff())
 
-  const outcome = await operator.typed.writeBallast(writeBytes)
+  const ballast = await operator.typed.writeBallast(writeBytes)
+  const { outcome } = ballast
   note(`large write: ${outcome}`)
   check(
     outcome !== 'refused' || percent > 10,
@@ -39,9 +37,7 @@ export async function writeOnSmallDisks({
     expect(holding.length < machines.length / 2, `${holding.length} nodes keep them`)
   })
   await operator.typed.checkProgress()
-  const bytes = await operator.typed.readBallast()
-  const possible = { stored: [writeBytes], refused: [0], unknown: [0, writeBytes] }[outcome]
-  check(possible.includes(bytes), `the large write was ${outcome}, and ${bytes} bytes are stored`)
+  await operator.typed.checkBallast(ballast)
   noteReached('large write')
 
   victim?.disk.cancelInterruption()

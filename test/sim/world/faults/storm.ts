@@ -12,6 +12,7 @@ import type { Machine } from '../runtime/machine.js'
 import { check } from '../workload/checks.js'
 import { typedPartition } from '../workload/tally.js'
 import { writeOnSmallDisks } from './large-write.js'
+import { fillWithSmallWrites } from './small-writes.js'
 
 interface Target {
   readonly step: FaultContext
@@ -159,6 +160,8 @@ export async function storm(step: FaultContext): Promise<void> {
   if (aimsAtDatabase(step) && operator.program.walNode === null) await writeOnSmallDisks(step)
   const replaced = replacedCopies(step).find((copy) => !before.includes(copy))
   check(replaced === undefined, `a replica was replaced although no disk was damaged: ${replaced}`)
+  // This may cost a replica: a copy that is restored without room for both does not survive a crash.
+  if (aimsAtDatabase(step) && operator.program.walNode === null) await fillWithSmallWrites(step)
 }
 
 /** A leader that was stalled does not know that it was replaced. Random faults rarely send it a read at that moment. */

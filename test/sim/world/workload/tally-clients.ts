@@ -16,12 +16,13 @@ import {
   addInBatch,
   addInTransaction,
   addSingly,
+  deleteBallast,
   readBallast,
   readInTransaction,
   writeBallast,
 } from './tally-transaction.js'
 import { SimulatedMount } from './tally-mount.js'
-import type { TransactionResult, TransactionStyle } from './tally-transaction.js'
+import type { Ballast, TransactionResult, TransactionStyle } from './tally-transaction.js'
 import { tally, typedPartition } from './tally.js'
 import type { Addition, Head, Receipt, Row } from './tally.js'
 import type { Traffic } from './traffic.js'
@@ -49,7 +50,7 @@ export class TallyClients {
   #stopping = new AbortController()
   #running: Promise<unknown> = Promise.resolve()
   #liveCount = 0
-  /** Of the last large write. Additions use the slots from 0 up. */
+  /** Of the last row of ballast. Additions use the slots from 0 up. */
   #ballastSlot = 0
   /** The operator may abandon the results of calls that were sent before this time. */
   #certainFromMs = 0
@@ -110,18 +111,34 @@ export class TallyClients {
     return read
   }
 
-  /** Sends one large write to a database. */
-  writeBallast(bytes: number): ReturnType<typeof writeBallast> {
-    const form = anyOf(this.#traffic.random, ['transaction', 'single write'] as const)
-    return writeBallast(this.#partitions.get(this.#handle!)!, --this.#ballastSlot, bytes, form)
+  /** Sends one row of so many bytes to a database. */
+  async writeBallast(
+    bytes: number,
+    form = anyOf(this.#traffic.random, ['transaction', 'single write'] as const),
+  ): Promise<Ballast> {
+    const slot = --this.#ballastSlot
+    const outcome = await writeBallast(this.#partitions.get(this.#handle!)!, slot, bytes, form)
+    return { slot, bytes, outcome }
   }
 
-  /** @returns how many bytes of that write are stored. */
-  readBallast(): Promise<number> {
-    return eventually(`${typedPartition} is readable`, async () => {
-      const bytes = await readBallast(this.#partitions.get(this.#handle!)!, this.#ballastSlot)
-      expect(bytes !== null, 'the query has failed')
-      return bytes
+  /** Reads a row of `writeBallast`. @throws Violation if it contradicts what its writer was told. */
+  async checkBallast({ slot, bytes, outcome }: Ballast): Promise<void> {
+    const storedBytes = await eventually(`${typedPartition} is readable`, async () => {
+      const found = await readBallast(this.#partitions.get(this.#handle!)!, slot)
+      expect(found !== null, 'the query has failed')
+      return found
+    })
+    const possible = { stored: [bytes], refused: [0], unknown: [0, bytes] }[outcome]
+    check(
+      possible.includes(storedBytes),
+      `a write was ${outcome}, and ${storedBytes} bytes are stored`,
+    )
+  }
+
+  async deleteBallast({ slot }: Ballast): Promise<void> {
+    await eventually(`${typedPartition} takes a deletion`, async () => {
+      const error = await deleteBallast(this.#partitions.get(this.#handle!)!, slot)
+      expect(error === null, String(error))
     })
   }
 

@@ -27,6 +27,13 @@ export interface TransactionResult {
   readonly head: Head | null
 }
 
+/** A row that only takes space. */
+export interface Ballast {
+  readonly slot: number
+  readonly bytes: number
+  readonly outcome: 'stored' | 'refused' | 'unknown'
+}
+
 export const selectLastRow =
   'SELECT serial, kind, id, now, token FROM entries ORDER BY serial DESC LIMIT 1'
 export const insertRow = (kind: Row['kind']): string => `
@@ -105,7 +112,7 @@ export async function writeBallast(
   slot: number,
   bytes: number,
   form: 'transaction' | 'single write',
-): Promise<'stored' | 'refused' | 'unknown'> {
+): Promise<Ballast['outcome']> {
   const { run, errors } = connect(partition)
   const insert = `INSERT INTO ballast VALUES (${slot}, randomblob(${bytes}))`
   for (const sql of form === 'transaction' ? ['BEGIN IMMEDIATE', insert, 'COMMIT'] : [insert]) {
@@ -113,6 +120,14 @@ export async function writeBallast(
     if (errors.length > 0) return errors[0]?.code === 'SQLITE_FULL' ? 'refused' : 'unknown'
   }
   return 'stored'
+}
+
+/** @returns null, or why it has failed. */
+export async function deleteBallast(partition: SqlPartition, slot: number): Promise<string | null> {
+  const { run, errors } = connect(partition)
+  const sql = `DELETE FROM ballast WHERE slot = ${slot}`
+  await run({ sql: 'BEGIN IMMEDIATE' }, { sql }, { sql: 'COMMIT' })
+  return errors[0]?.message ?? null
 }
 
 /** @returns the bytes in a slot; null if the query has failed. */
