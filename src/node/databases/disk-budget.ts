@@ -391,7 +391,10 @@ export class DiskBudget {
   /** Another program has taken the space of a write, or a majority has admitted one for which this node has no room. */
   async #makeWayOut(): Promise<void> {
     await this.#releaseUnusedLogs()
-    const isLogFull = this.#isControlStuck || this.#paged().some(hasFullLog)
+    // A write that can still be given up must not use up the space that its queued entries need afterwards.
+    const needsLogSpace = (account: Account): boolean =>
+      hasFullLog(account) && !account.replica.snapshots.isAppending
+    const isLogFull = this.#isControlStuck || this.#paged().some(needsLogSpace)
     const lacksPageSpace = this.#paged().some(lacksSpaceForPages)
     for (const volume of this.#volumes) {
       const isNeeded =

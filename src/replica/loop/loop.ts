@@ -171,6 +171,11 @@ export class ReplicaLoop {
     return !this.grace.isEmpty || !this.#transfers.isEmpty
   }
 
+  /** Whether entries of an executed batch are still to be appended. */
+  get isAppending(): boolean {
+    return this.#intake.isAppending
+  }
+
   get queueWaits(): QueueWaits | null {
     return this.#intake.waits
   }

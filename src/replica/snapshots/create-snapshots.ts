@@ -31,6 +31,7 @@ export function createSnapshots<Machine extends StateMachine>(
       disk: options.disk,
       machineFailed: (error) => options.onSnapshotFailed?.(snapshotFailed(options.name, error)),
       isLogFull: () => loop.diskError !== null,
+      isAppending: () => loop.isAppending,
       isStreamingBelow: (index) => {
         const { role, id, progress } = loop.coreStatus()
         const followers = progress.filter((peer) => peer.id !== id && peer.state === 'replicate')

@@ -37,6 +37,7 @@ import { StateCopies } from './state-copies.js'
 /** What taking and cutting need of the replica. */
 export interface SnapshotPorts extends TransferPorts, CutPorts, CapturePorts {
   readonly disk: ReplicaDisk | undefined
+  isAppending(): boolean
   /** Whether this replica leads, and streams entries to a member that does not have this one yet. */
   isStreamingBelow(index: number): boolean
   /** A snapshot failed because of the state machine's code. */
@@ -228,6 +229,11 @@ export class Snapshots {
   /** @internal Whether the log waits for space. */
   get isLogFull(): boolean {
     return this.#ports.isLogFull()
+  }
+
+  /** @internal Whether the leader has appended only a part of a write, which it gives up if the log stays full. */
+  get isAppending(): boolean {
+    return this.#ports.isAppending()
   }
 
   /** @internal See ReplicaLog. */
