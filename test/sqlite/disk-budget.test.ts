@@ -261,6 +261,18 @@ for (const { title, options, copiesOnWrite } of [
   })
 }
 
+test('a read on a replica that is stuck names its disk', async (t) => {
+  const { cluster, commands, followers, leaveFree } = await onSmallDisks(t)
+  const small = followers[1]!
+  leaveFree(0, [small])
+  await commands.exec(insert(2))
+
+  const replica = cluster.node(small).partition(partition)!
+  const reading = replica.read(() => null, { forward: true, timeoutMs: 1_000 })
+
+  await t.throwsAsync(reading, { code: 'ERR_TIMEOUT', message: /disk of this replica is full/ })
+})
+
 test('a client repeats a small write until there is room for it', async (t) => {
   const { commands, leaveFree, diskOf, sizes } = await onSmallDisks(t, alone)
   leaveFree(0)

@@ -157,7 +157,6 @@ export class DiskBudget {
       this.#reclaim(demand, heldBytes).then(() => true),
       pause(reclaimMs, false, { ref: false }),
     ])
-    if (replica.isStopped) return { kind: 'unknown' }
     const missingBytes = isSettled ? this.#missingBytes(demand) : 0
     if (missingBytes > 0) {
       const borrowed = this.#borrowForRotation(replica, size)
