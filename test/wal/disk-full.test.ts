@@ -177,12 +177,22 @@ const offset = Buffer.from('4711')
 const appendLarge = (log: DurableLog): Promise<unknown> =>
   log.append(Buffer.alloc(100_000), { term: log.nextIndex })
 
-/** Leaves no room for any block, the headroom included. */
+/** Leaves no room for any block. The headroom is replaced in the background, so only a failure right after an open is final. */
 async function openExhausted(t: ExecutionContext, disk: string): Promise<DurableLog> {
-  const log = await openSmall(t, disk)
-  await log.write({ values: { offset } })
+  let log = await openSmall(t, disk)
+  const storeValue = (): Promise<unknown> => log.write({ values: { offset } })
+  await storeValue()
   await repeatUntilFull(t, () => appendLarge(log))
-  await repeatUntilFull(t, () => log.write({ values: { offset } }))
+  do {
+    await repeatUntilFull(t, storeValue)
+    await log.close()
+    log = await openSmall(t, disk)
+  } while (
+    await storeValue().then(
+      () => true,
+      () => false,
+    )
+  )
   return log
 }
 
