@@ -6,6 +6,7 @@ import {
   renameSync,
   rmSync,
   symlinkSync,
+  writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
@@ -100,6 +101,22 @@ posixTest(
 
     rmSync(directory, { recursive: true })
 
+    await t.throwsAsync(log.append(Buffer.from('refused')), lost)
+  },
+)
+
+posixTest(
+  'a log goes on without its lock file, until another one opens its directory',
+  async (t) => {
+    const [directory, walDirectory] = [join(temporaryDirectory(t), 'log'), temporaryDirectory(t)]
+    const { log } = await DurableLog.open({ directory, walDirectory, ...sizes })
+    t.teardown(() => log.close())
+
+    rmSync(join(directory, 'LOCK'))
+    for (let count = 0; count < 3; count++) await log.append(Buffer.alloc(40_000))
+    t.is((await collect(log.read())).length, 3)
+
+    writeFileSync(join(directory, 'LOCK'), '')
     await t.throwsAsync(log.append(Buffer.from('refused')), lost)
   },
 )

@@ -16,7 +16,7 @@ void DirectoryGuard::Arm() {
 Status DirectoryGuard::CheckSegment(uint64_t segment_seq) {
   if (!wal_id_) return Status::Ok();
   if (segment_seq != segment_seq_) return WatchSegment(segment_seq);
-  if (!is_wal_inside_) RETURN_IF_ERROR(CheckSame(lock_path_, lock_id_));
+  if (!is_wal_inside_) RETURN_IF_ERROR(CheckLock());
   return CheckSame(segment_path_, segment_id_);
 }
 
@@ -104,8 +104,19 @@ bool DirectoryGuard::NamesLockedFiles(const DirectoryAlias* alias) {
 }
 
 Status DirectoryGuard::CheckDirectories() {
-  RETURN_IF_ERROR(CheckSame(lock_path_, lock_id_));
+  RETURN_IF_ERROR(CheckLock());
   return CheckSame(paths_.wal, wal_id_);
+}
+
+// Scripts remove lock files that they take for stale. That is harmless until another log opens the
+// directory, which creates a new one.
+Status DirectoryGuard::CheckLock() {
+  Status status = CheckSame(lock_path_, lock_id_);
+  if (status.ok()) return status;
+  const StatusOr<bool> has_lock = base()->FileExists(Current(lock_path_));
+  const StatusOr<bool> has_identity = base()->FileExists(Current(paths_.Identity()));
+  const bool is_only_lock_gone = has_lock.ok() && !*has_lock && has_identity.ok() && *has_identity;
+  return is_only_lock_gone ? Status::Ok() : status;
 }
 
 Status DirectoryGuard::CheckSame(const std::string& path, const std::optional<FileId>& expected) {

@@ -59,6 +59,7 @@ class DirectoryGuard final : public EnvWrapper {
   bool NamesLockedFiles(const DirectoryAlias* alias);
   Status WatchSegment(uint64_t segment_seq);
   Status CheckDirectories();
+  Status CheckLock();
   Status CheckSame(const std::string& path, const std::optional<FileId>& expected);
   Status Compare(const std::string& path, const FileId& expected);
   Status LostIfMissing(const std::string& path, const Status& failure) const;
