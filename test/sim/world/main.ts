@@ -14,19 +14,21 @@ import { databaseCases } from './database-cases.js'
 import { interruptions } from './faults/troubles.js'
 import {
   drawDatabaseStorm,
+  drawLivenessPlan,
   drawRepeatedFault,
   drawWorldPlan,
   faultRules,
   withoutSqlite,
 } from './plan.js'
 import type { FaultKind, WorldPlan } from './plan.js'
-import { campaignEvents, Report } from './report.js'
+import { campaignEvents, livenessEvents, Report } from './report.js'
 import { WorldThread } from './world-thread.js'
 
-const usage = `npm run sim:world -- [--seed N [--journal FILE] | --seeds COUNT [--first-seed N] [--step KIND] [--database] [--first]] [--repeat FAULT | --database-storms] [--no-sqlite] [--jobs N]
+const usage = `npm run sim:world -- [--seed N [--journal FILE] | --seeds COUNT [--first-seed N] [--step KIND] [--database] [--first]] [--repeat FAULT | --database-storms | --liveness] [--no-sqlite] [--jobs N]
        npm run sim:world -- --crash-points [--procedure NAME] [--every N] [--from N] [--to N] [--journal FILE] [--jobs N]`
 
 const seedFlags = ['seed', 'seeds', 'first-seed', 'step', 'repeat'] as const
+const planFamilies = ['database-storms', 'liveness'] as const
 const crashPointFlags = ['procedure', 'from', 'to', 'every'] as const
 
 type Job = (thread: WorldThread) => Promise<void>
@@ -65,6 +67,7 @@ function seedJobs(): Job[] {
     const flags = [`--seed ${seed}`]
     if (repeated !== undefined) flags.push(`--repeat ${repeated}`)
     if (options.hasDatabaseStorms) flags.push('--database-storms')
+    if (options.checksLiveness) flags.push('--liveness')
     if (!usesSqlite) flags.push('--no-sqlite')
     report.add(`seed ${seed}`, flags.join(' '), result)
   })
@@ -72,6 +75,7 @@ function seedJobs(): Job[] {
 
 function planOf(seed: number): WorldPlan {
   const { repeated, hasDatabaseStorms } = options
+  if (options.checksLiveness) return drawLivenessPlan(seed)
   if (hasDatabaseStorms) return drawDatabaseStorm(seed)
   return repeated === undefined ? drawWorldPlan(seed) : drawRepeatedFault(seed, repeated)
 }
@@ -128,6 +132,7 @@ function parseFlags() {
       first: flag,
       database: flag,
       'database-storms': flag,
+      liveness: flag,
       'no-sqlite': flag,
       'crash-points': flag,
     },
@@ -137,6 +142,7 @@ function parseFlags() {
 /** Fewer seeds than these may miss a case by chance. */
 function requiredOf(values: ReturnType<typeof parseFlags>, seedCount: number): readonly string[] {
   if (values['database-storms']) return seedCount >= 7 ? databaseCases : []
+  if (values.liveness) return seedCount >= 100 ? livenessEvents : []
   const isFiltered = values.database || (values.step ?? values.repeat) !== undefined
   return !isFiltered && seedCount >= 300 ? campaignEvents : []
 }
@@ -172,12 +178,13 @@ function parseOptions() {
     throw new Error(`--repeat must be one of ${Object.keys(faultRules).join(', ')}`)
   }
   const hasDatabaseStorms = values['database-storms']
-  if (
-    hasDatabaseStorms &&
-    (values.database || values['crash-points'] || (step ?? repeat) !== undefined)
-  ) {
+  const [family, otherFamily] = planFamilies.filter((name) => values[name])
+  const isFiltered = values.database || values['crash-points'] || (step ?? repeat) !== undefined
+  if (otherFamily !== undefined)
+    throw new Error(`--${family} cannot be combined with --${otherFamily}`)
+  if (family !== undefined && isFiltered) {
     throw new Error(
-      '--database-storms cannot be combined with --database, --step, --repeat or --crash-points',
+      `--${family} cannot be combined with --database, --step, --repeat or --crash-points`,
     )
   }
   const kinds: readonly string[] = [...stepKinds, ...Object.keys(faultRules)]
@@ -192,6 +199,7 @@ function parseOptions() {
       .filter((seed) => !values.database || hasDatabase(seed)),
     required: requiredOf(values, length),
     hasDatabaseStorms,
+    checksLiveness: values.liveness,
     repeated: repeat as FaultKind | undefined,
     threadCount: count('jobs', availableParallelism()),
     journalFile: values.journal,

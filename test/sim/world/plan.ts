@@ -8,6 +8,7 @@ import type { StepKind } from '../../campaign/step-rules.js'
 import type { FaultContext } from './fault-context.js'
 import { failDisk, failPower, fillDisk, loseDataUnseen, restoreVolume } from './faults/disks.js'
 import { dispute, disputeCauses } from './faults/disputes.js'
+import { checkLiveness } from './faults/liveness.js'
 import { damageFile } from './faults/files.js'
 import {
   moveHastily,
@@ -21,7 +22,7 @@ import {
 import { storm } from './faults/storm.js'
 import { troubleKinds } from './faults/troubles.js'
 import type { Trouble } from './faults/troubles.js'
-import { drawDatabaseSettings, drawSettings } from './settings.js'
+import { drawDatabaseSettings, drawLivenessSettings, drawSettings } from './settings.js'
 import type { WorldSettings } from './settings.js'
 import { typedPartition } from './workload/tally.js'
 import type { TallyStorage } from './workload/tally.js'
@@ -52,6 +53,7 @@ export const faultRules = {
   'rollback-at': { run: rollBackToTime, isTroubled: true },
   dispute: { run: dispute, variants: Object.keys(disputeCauses) },
   storm: { run: storm },
+  liveness: { run: checkLiveness, weight: 0 },
 } as const satisfies Record<string, FaultRule>
 
 export type FaultKind = keyof typeof faultRules
@@ -124,6 +126,28 @@ export function drawDatabaseStorm(seed: number): WorldPlan {
     storage: 'database',
     migration: null,
     walNode: anyOf(random, [null, null, null, 'n3']),
+  }
+}
+
+/** Faults that last, on one to five nodes. Every third seed has a database, and every twentieth has fifty partitions. */
+export function drawLivenessPlan(seed: number): WorldPlan {
+  const random = new SeededRandom(~seed)
+  const hasDatabase = seed % 3 === 0
+  const isCrowded = seed % 20 === 0
+  return {
+    ...drawStorms(seed, random),
+    nodeCount: anyOf(random, [1, 3, 3, 3, 3, 3, isCrowded ? 3 : 5]),
+    steps: [
+      {
+        ...drawFault(random, 'liveness'),
+        variant: isCrowded ? 'crowded' : '',
+        partition: hasDatabase ? typedPartition : 'default',
+      },
+    ],
+    settings: drawLivenessSettings(random),
+    storage: hasDatabase ? 'database' : anyOf(random, ['none', 'memory', 'sqlite'] as const),
+    migration: null,
+    walNode: anyOf(random, [null, null, null, 'n1']),
   }
 }
 

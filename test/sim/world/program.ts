@@ -51,6 +51,7 @@ export class Program {
   readonly #opened = new Map<SimulatedProcess, Node>()
   /** Of the nodes whose code is a database. */
   readonly #handles = new Map<SimulatedProcess, () => Promise<Handle>>()
+  readonly #definitions = new WeakMap<Node, Definition>()
   #startCount = 0
 
   constructor(world: World, { storage, migration, walNode }: WorldPlan) {
@@ -108,13 +109,17 @@ export class Program {
     return leaders.sort((a, b) => b.term - a.term)[0]?.name
   }
 
-  /** Whether an I/O error of SQLite, or an injected error while it reopened its file, has stopped the node's replica of the typed machine. */
-  hasStoppedForIo(name: string): boolean {
-    const [, node] =
-      [...this.#opened].find(([{ isAlive, machine }]) => isAlive && machine.name === name) ?? []
-    const status = node?.status().partitions.find((each) => each.partition === typedPartition)
-    const injected = /disk I\/O error|after its log was switched: database or disk is full/
-    return status?.role === 'stopped' && status.why.some((each) => injected.test(each))
+  runs(name: string): boolean {
+    return [...this.#opened.keys()].some(({ isAlive, machine }) => isAlive && machine.name === name)
+  }
+
+  /** Calls `replicate` anew in the process of a node. @returns false if that process has no node, or ends first. */
+  async replicateOn(name: string, timeoutMs: number): Promise<boolean> {
+    const [process, node] = [...this.#opened].find(([each]) => each.machine.name === name) ?? []
+    const definition = node && this.#definitions.get(node)
+    if (!process || !node || !definition) return false
+    const replicate = () => node.replicate(typedPartition, definition, { timeoutMs })
+    return (await process.call(replicate)) !== null
   }
 
   isAnswering(name: string): boolean {
@@ -167,6 +172,7 @@ export class Program {
     // A kill at one of the last file operations lets the call return, after the exit listeners have run.
     if (!process.isAlive) return node
     this.#opened.set(process, node)
+    this.#definitions.set(node, definition)
     process.onExit(() => this.#opened.delete(process))
     if (this.storage === 'database') this.#offerHandle(process, node, definition)
     return node

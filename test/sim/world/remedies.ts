@@ -9,8 +9,6 @@ type Remedy = (nodes: WorldNodes, reason: ReportedReason) => Promise<void>
 const remedies: Readonly<Partial<Record<string, Remedy>>> = {
   'majority-damaged': runWhileStopped,
   'node-removed': runWhileStopped,
-  'partition-stopped': (nodes, { toldBy }) => nodes.restart(toldBy),
-  'control-replica-stopped': (nodes, { toldBy }) => nodes.restart(toldBy),
   'replicas-differ': runCommand,
   'snapshot-failed': runCommand,
   'backup-failed': runCommand,

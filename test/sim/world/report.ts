@@ -1,4 +1,5 @@
 import { stepKinds } from '../../campaign/step-rules.js'
+import { lastingFaults } from './faults/lasting.js'
 import { stormFaults } from './faults/storm.js'
 import { troubleKinds } from './faults/troubles.js'
 import { faultRules } from './plan.js'
@@ -7,12 +8,16 @@ import type { WorldResult } from './run-world.js'
 /** A campaign that never met one of these proves nothing about it. */
 export const campaignEvents = [
   ...stepKinds,
-  ...Object.keys(faultRules),
+  ...Object.keys(faultRules).filter((kind) => kind !== 'liveness'),
   ...[...troubleKinds, ...Object.keys(stormFaults), 'flip', 'remove', 'revert', 'why'].map(
     (kind) => `${kind}:`,
   ),
   ...['slow start', 'founding (adoption)', 'migration'],
 ]
+
+export const livenessEvents = [...Object.keys(lastingFaults), 'slow loop', 'slow syncs'].map(
+  (kind) => `${kind}:`,
+)
 
 /** An event with and without its variant: `kind (variant) [partition]` is a step, and `kind: subject` anything else. */
 const namesOf = (event: string): string[] =>

@@ -63,7 +63,7 @@ export function runWorld(plan: WorldPlan): Promise<WorldResult> {
   })
 }
 
-/** These abandon writes or refuse them, which the checks of transactions and watches do not model. */
+/** These abandon writes, refuse them or delay them for long, which the checks of transactions and watches do not model. */
 const kindsWithoutCoordination = [
   'rollback',
   'rollback-at',
@@ -72,6 +72,7 @@ const kindsWithoutCoordination = [
   'freeze',
   'volume-copy',
   'hasty-moves',
+  'liveness',
 ]
 
 class Run implements SeedState {

@@ -84,6 +84,18 @@ export function drawDatabaseSettings(random: Random): WorldSettings {
   }
 }
 
+/** Half of the seeds have the default timeouts. None turns off `preVote` or `checkQuorum`, which the promise needs. */
+export function drawLivenessSettings(random: Random): WorldSettings {
+  const electionMs = anyOf(random, [defaultElectionMs, 450])
+  const rows = [...flagChoices, ['', '', `--lease-ms=${electionMs / 3}`, '--quiesce-ms=1s']]
+  return {
+    startFlags: startFlagsOf(random, electionMs, rows),
+    electionMs,
+    latencyMsMax: anyOf(random, [0.55, 3, electionMs / 25]),
+    syncMsMax: anyOf(random, [0.5, 3, 15]),
+  }
+}
+
 function startFlagsOf(random: Random, electionMs: number, rows: readonly string[][]): string[] {
   const drawn = rows.flatMap((row) => anyOf(random, row).split(' '))
   return [...commonFlags, ...timerFlags(electionMs), ...drawn.filter(Boolean)]

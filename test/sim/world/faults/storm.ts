@@ -206,7 +206,7 @@ export async function overlapFaults(step: FaultContext, length = stormLength): P
   await Promise.all(Array.from({ length: integerBetween(random, 2, 3) }, injectFaults))
   operator.traffic.setPace()
   disk.sqliteFailureRate = 0
-  if (disk.sqliteFailureCount > sqliteFailureCount) await restartAfterIoError(step)
+  if (disk.sqliteFailureCount > sqliteFailureCount) await startAfterIoError(step)
 }
 
 const aimsAtDatabase = ({ partition, operator }: FaultContext): boolean =>
@@ -243,16 +243,15 @@ function untilSwitched({ operator: { program }, nodes }: FaultContext): Promise<
   })
 }
 
-function kill({ processes }: Machine): void {
+export function kill({ processes }: Machine): void {
   for (const process of processes) process.end({ kind: 'killed' })
 }
 
-/** An I/O error stops a replica that applies a batch. That or a full disk ends a node that is starting. The documented remedy is a restart. */
-async function restartAfterIoError({ operator, nodes, node, note }: FaultContext): Promise<void> {
+/** An I/O error or a full disk ends a node that is starting. Its service manager starts it again. */
+async function startAfterIoError({ nodes, node, note }: FaultContext): Promise<void> {
   await sleep(exitMs)
-  const hasExited = /disk I\/O error|disk is full/.test(nodes.exitMessageOf(node))
-  if (!hasExited && !operator.program.hasStoppedForIo(node)) return
-  note(`restart after an I/O error: ${node}`)
+  if (!/disk I\/O error|disk is full/.test(nodes.exitMessageOf(node))) return
+  note(`start after an I/O error: ${node}`)
   await nodes.restart(node)
 }
 
@@ -271,9 +270,9 @@ function drawTarget(step: FaultContext): Target {
   }
 }
 
-type Link = readonly [from: Machine, to: Machine]
+export type Link = readonly [from: Machine, to: Machine]
 
-const linksBetween = (machine: Machine, others: readonly Machine[]): Link[] =>
+export const linksBetween = (machine: Machine, others: readonly Machine[]): Link[] =>
   others.flatMap((other): Link[] => [
     [machine, other],
     [other, machine],
@@ -295,7 +294,7 @@ async function takeSnapshot({ step, partition }: Target, { name }: Machine): Pro
 /** Another fault may make an operation fail. */
 const ignore = (): void => undefined
 
-const replacedCopies = ({ nodes }: FaultContext): string[] =>
+export const replacedCopies = ({ nodes }: FaultContext): string[] =>
   nodes.names.flatMap((name) =>
     readdirSync(nodes.dataDir(name))
       .filter((entry) => entry.startsWith('damaged-'))

@@ -1,4 +1,4 @@
-import { Directory, spaceFor } from './inodes.js'
+import { Directory, File, spaceFor } from './inodes.js'
 import type { Inode } from './inodes.js'
 import { systemError } from './system-error.js'
 import type { World } from './world.js'
@@ -23,7 +23,9 @@ const capacityBytes = 100 * 2 ** 30
 export class Disk {
   root = new Directory()
   /** Which calls fail with EIO. */
-  failing: 'nothing' | 'changes' | 'everything' = 'nothing'
+  failing: 'nothing' | 'syncs' | 'changes' | 'everything' = 'nothing'
+  /** Every call fails for the paths that begin with this. */
+  failingPrefix: string | null = null
   /** The share of SQLite's commits and checkpoints that fail with an I/O error, while all other calls succeed. */
   sqliteFailureRate = 0
   /** How many of them have failed for that reason. */
@@ -34,6 +36,8 @@ export class Disk {
   extraSyncMs = 0
   readonly #world: World
   #unsynced: NameChange[] = []
+  /** Null unless it hangs. */
+  #waitingCalls: (() => void)[] | null = null
   #beforeChange: ((path: string) => void) | null = null
   /** What the files may take together; null unless another program has filled the disk. */
   #usableBytes: number | null = null
@@ -72,6 +76,22 @@ export class Disk {
     this.copiesOnWrite = false
   }
 
+  /** Background calls do not return, until the returned function is called. */
+  hang(): () => void {
+    const waiting = (this.#waitingCalls = [] as (() => void)[])
+    return () => {
+      this.#waitingCalls = null
+      for (const resume of waiting) resume()
+    }
+  }
+
+  /** Runs a background call of the current process: at once, unless the disk hangs. */
+  whenResponsive(call: () => void): void {
+    const { scheduler, current } = this.#world
+    if (this.#waitingCalls === null) call()
+    else this.#waitingCalls.push(() => scheduler.after(0, current, call))
+  }
+
   /** Calls `interrupt` once, just before the nth change from now on. If that ends the calling process, the change fails.
    *  @param counts selects the files whose changes are counted. */
   interruptAfter(
@@ -99,7 +119,8 @@ export class Disk {
 
   /** Begins a call that only reads. @throws EIO */
   beginRead(syscall: string, path: string): void {
-    if (this.failing === 'everything' || !this.#world.current.isAlive) {
+    const isBroken = this.failingPrefix !== null && path.startsWith(this.failingPrefix)
+    if (isBroken || this.failing === 'everything' || !this.#world.current.isAlive) {
       throw systemError('EIO', syscall, path)
     }
   }
@@ -112,6 +133,15 @@ export class Disk {
       throw systemError('EIO', syscall, path)
     }
     this.#world.record(`${syscall} ${path}`)
+  }
+
+  /** @throws EIO */
+  beginSync(path: string, inode: Inode): void {
+    if (this.failing !== 'nothing' && this.#world.current.isAlive) {
+      if (inode instanceof File) inode.failSync()
+      throw systemError('EIO', 'fsync', path)
+    }
+    this.beginChange('fsync', path)
   }
 
   hasRoomToGrow(fromBytes: number, toBytes: number): boolean {

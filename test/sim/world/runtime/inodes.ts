@@ -56,6 +56,8 @@ export class File {
   #size: number
   #durableSize: number
   #unsynced: UnsyncedWrite[] = []
+  /** What the disk has in the sectors that a failed sync has dropped, by their offset. */
+  readonly #dropped = new Map<number, Buffer>()
 
   /** @param bytes its durable content, which it takes over. */
   constructor(bytes: Buffer = Buffer.alloc(0)) {
@@ -111,6 +113,14 @@ export class File {
     this.#unsynced = []
   }
 
+  /** Linux marks the pages clean: programs still read them, and no sync stores them until they are written again. */
+  failSync(): void {
+    const durable = this.#durableBytes()
+    for (const start of this.#unsyncedSectors())
+      this.#dropped.set(start, Buffer.from(durable.subarray(start, start + sectorBytes)))
+    this.#unsynced = []
+  }
+
   copy(): File {
     const copy = new File(this.read(0, this.#buffer.length))
     copy.#size = copy.#durableSize = this.#size
@@ -119,14 +129,9 @@ export class File {
 
   /** Each unsynced sector is new, old, zero or garbage, and the size is the old or the new one. */
   afterCrash(world: World): File {
-    const ends = this.#unsynced.map(({ offset, byteCount }) => offset + byteCount)
-    const length = ends.reduce((a, b) => Math.max(a, b), Math.max(this.#size, this.#durableSize))
+    const bytes = this.#durableBytes()
+    const { length } = bytes
     const written = Buffer.concat([this.#buffer], length)
-    const bytes = Buffer.from(written)
-    for (const { offset, byteCount, replaced } of this.#unsynced.toReversed()) {
-      bytes.fill(0, offset, offset + byteCount).set(replaced, offset)
-    }
-    bytes.fill(0, this.#durableSize)
     // Half of the files get all of their writes or none.
     const style = world.between(0, 4)
     for (const start of this.#unsyncedSectors()) {
@@ -139,11 +144,32 @@ export class File {
     if (this.hasPowersafeOverwrite) {
       const intactBytes = this.#unsynced.reduce((min, { offset }) => Math.min(min, offset), length)
       written.copy(bytes, 0, 0, intactBytes)
+      this.#restoreDropped(bytes)
     }
     return new File(bytes.subarray(0, world.between(0, 1) < 0.5 ? this.#durableSize : this.#size))
   }
 
+  #durableBytes(): Buffer {
+    const ends = this.#unsynced.map(({ offset, byteCount }) => offset + byteCount)
+    const length = ends.reduce((a, b) => Math.max(a, b), Math.max(this.#size, this.#durableSize))
+    const bytes = Buffer.concat([this.#buffer], length)
+    for (const { offset, byteCount, replaced } of this.#unsynced.toReversed()) {
+      bytes.fill(0, offset, offset + byteCount).set(replaced, offset)
+    }
+    this.#restoreDropped(bytes)
+    return bytes.fill(0, this.#durableSize)
+  }
+
+  #restoreDropped(bytes: Buffer): void {
+    for (const [start, stored] of this.#dropped) if (start < bytes.length) stored.copy(bytes, start)
+  }
+
   #remember(offset: number, byteCount: number): void {
+    for (const [start, stored] of this.#dropped) {
+      if (start >= offset + byteCount || start + sectorBytes <= offset) continue
+      this.#dropped.delete(start)
+      this.#unsynced.unshift({ offset: start, byteCount: stored.length, replaced: stored })
+    }
     const [stored] = this.view(offset, byteCount)
     const replaced = offset < this.#durableSize ? Buffer.from(stored) : noBytes
     this.#unsynced.push({ offset, byteCount, replaced })

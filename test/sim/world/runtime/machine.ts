@@ -11,6 +11,10 @@ export class Machine {
   readonly processes = new Set<SimulatedProcess>()
   /** How far its wall clock is ahead. */
   clockOffsetMs = 0
+  /** How long a turn of its event loops takes; with 0, code takes no time. */
+  turnMs = 0
+  /** Whether its processes can open another file. */
+  hasDescriptors = true
   /** False from a power failure until the next process starts. */
   isOn = true
 

@@ -67,12 +67,13 @@ function drive(world: World, log: PumpedLog): void {
   const wake = (): void => {
     if (state !== 'idle') return
     state = 'busy'
-    world.scheduler.after(syncMs(world), process, () => {
-      if (state === 'closed') return
-      state = 'idle'
-      setClock(world)
-      if (log.pump(true)) wake()
-    })
+    world.scheduler.after(syncMs(world), process, () => process.machine.disk.whenResponsive(commit))
+  }
+  const commit = (): void => {
+    if (state === 'closed') return
+    state = 'idle'
+    setClock(world)
+    if (log.pump(true)) wake()
   }
   const closeOnce = (): Promise<void> => {
     if (state === 'closed') return Promise.resolve()

@@ -7,6 +7,9 @@ export type Exit =
   | { readonly kind: 'killed' | 'power-failure' }
   | { readonly kind: 'crashed'; readonly error: unknown }
 
+/** Long enough for one immediate, and too short for a system call or a packet. */
+const pollMs = 0.015
+
 /** A program on a machine. All processes share one JavaScript heap: an ended one gets no more events, and its calls fail. */
 export class SimulatedProcess {
   readonly machine: Machine
@@ -17,6 +20,8 @@ export class SimulatedProcess {
   readonly #cleanups = new Set<() => void>()
   /** The events that became due during a pause; null unless it is paused. */
   #deferred: ScheduledEvent[] | null = null
+  /** When its busy event loop last polled, or polls next. */
+  #turnAtMs = 0
 
   constructor(machine: Machine, startedMs: number) {
     this.machine = machine
@@ -31,7 +36,19 @@ export class SimulatedProcess {
   /** Whether an event that is due may run now. */
   admits(event: ScheduledEvent): boolean {
     this.#deferred?.push(event)
-    return this.isAlive && this.#deferred === null
+    return this.isAlive && this.#deferred === null && !this.#waitsForTurn(event)
+  }
+
+  /** A busy event loop runs what is due, and is then blocked by the application until its next turn. */
+  #waitsForTurn(event: ScheduledEvent): boolean {
+    const { turnMs, world } = this.machine
+    const { scheduler } = world
+    if (turnMs === 0) return false
+    if (scheduler.nowMs > this.#turnAtMs + pollMs)
+      this.#turnAtMs = scheduler.nowMs + world.between(0.8 * turnMs, turnMs)
+    if (scheduler.nowMs >= this.#turnAtMs) return false
+    scheduler.postpone(event, this.#turnAtMs)
+    return true
   }
 
   /** SIGSTOP. */

@@ -33,11 +33,12 @@ export function inThreadPool<Result>(
   if (!process.isAlive) return Promise.reject(processEnded())
   return new Promise<Result>((resolve, reject) => {
     const forget = process.onExit(() => reject(processEnded()))
-    world.scheduler.after(delayMs, process, () => {
+    const run = (): void => {
       forget()
       // The executor turns an exception into a rejection.
       resolve(new Promise<Result>((inner) => inner(call())))
-    })
+    }
+    world.scheduler.after(delayMs, process, () => process.machine.disk.whenResponsive(run))
   })
 }
 

@@ -4,8 +4,8 @@ export type TimerSource = string | ((...given: never[]) => void)
 
 /** A callback that waits for its time. */
 export interface ScheduledEvent {
-  readonly atMs: number
-  readonly order: number
+  atMs: number
+  order: number
   readonly process: SimulatedProcess
   /** Whether it runs although its process has ended. */
   isCleanup: boolean
@@ -35,14 +35,18 @@ export class Scheduler {
   }
 
   after(delayMs: number, process: SimulatedProcess, run: () => void): ScheduledEvent {
-    const event = {
-      atMs: this.nowMs + delayMs,
-      order: this.#order++,
-      process,
-      isCleanup: false,
-      run,
-      keepsAlive: null,
-    }
+    const atMs = this.nowMs + delayMs
+    return this.#insert({ atMs, order: 0, process, isCleanup: false, run, keepsAlive: null })
+  }
+
+  /** Puts back an event that is due. It runs after those that already wait for that time. */
+  postpone(event: ScheduledEvent, atMs: number): void {
+    event.atMs = atMs
+    this.#insert(event)
+  }
+
+  #insert(event: ScheduledEvent): ScheduledEvent {
+    event.order = this.#order++
     let position = this.#heap.length
     for (; position > 0; position = (position - 1) >> 1) {
       const parent = this.#heap[(position - 1) >> 1]!

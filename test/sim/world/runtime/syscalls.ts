@@ -48,9 +48,10 @@ export class OpenFile {
   }
 
   sync(): void {
-    this.#disk.beginChange('fsync', this.#path)
-    if (this.inode instanceof File) this.inode.sync()
-    else this.#disk.syncDirectory(this.inode)
+    const { inode } = this
+    this.#disk.beginSync(this.#path, inode)
+    if (inode instanceof File) inode.sync()
+    else this.#disk.syncDirectory(inode)
   }
 
   #beginChange(syscall: string, size: number): File {
@@ -68,6 +69,7 @@ export class OpenFile {
 
 /** @param flags those of `fs.open`, such as `r+` or `wx`. */
 export function open(world: World, path: string, flags = 'r'): OpenFile {
+  if (!world.current.machine.hasDescriptors) throw systemError('EMFILE', 'open', path)
   const { disk, link, inode } = resolve(world, path, 'open')
   if (inode === undefined) {
     if (flags.startsWith('r')) throw systemError('ENOENT', 'open', path)

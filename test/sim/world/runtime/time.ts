@@ -68,7 +68,7 @@ function installClocks(): void {
         target,
       ) as object,
   })
-  // Code takes no virtual time, so the event loop is never late.
+  // This would sample the real event loop.
   const ignore = (): void => undefined
   const histogram = { count: 0, enable: ignore, disable: ignore, reset: ignore }
   replace(perfHooks, 'monitorEventLoopDelay', () => histogram)

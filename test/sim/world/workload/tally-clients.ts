@@ -92,10 +92,18 @@ export class TallyClients {
 
   /** Resolves when one more command has been acknowledged. */
   async checkProgress(): Promise<void> {
+    await eventually(`${typedPartition} accepts commands`, () => this.#sendEmpty(timeoutMs))
+  }
+
+  /** One command and one linearizable read, each with this much time. */
+  async writeAndRead(deadlineMs: number): Promise<void> {
+    await this.#sendEmpty(deadlineMs)
+    await this.#checkRead(() => this.#handle!.queries.head(undefined, { timeoutMs: deadlineMs }))
+  }
+
+  #sendEmpty(deadlineMs: number): Promise<unknown> {
     const input = { text: '', throws: false, timer: null, cancels: null }
-    await eventually(`${typedPartition} accepts commands`, () =>
-      this.#send(this.#handle!, this.#model.begin(input, { hasKey: false }), timeoutMs),
-    )
+    return this.#send(this.#handle!, this.#model.begin(input, { hasKey: false }), deadlineMs)
   }
 
   /** Connects a client to the present leader. It then stays idle, so it learns of no other. @returns a function that reads through it. */

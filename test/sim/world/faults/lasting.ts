@@ -1,0 +1,98 @@
+/** Faults that leave a process running, and last until the liveness phase ends them. */
+import { setTimeout as sleep } from 'node:timers/promises'
+
+import { integerBetween, SeededRandom } from '../../../../src/base/random.js'
+import type { Random } from '../../../../src/base/random.js'
+import { anyOf } from '../../../campaign/plan.js'
+import type { Disk } from '../runtime/disk.js'
+import type { Machine } from '../runtime/machine.js'
+import { kill, linksBetween } from './storm.js'
+import type { Link } from './storm.js'
+
+export interface Victim {
+  readonly machine: Machine
+  readonly others: readonly Machine[]
+  readonly random: Random
+}
+
+/** Ends a fault. */
+export type Heal = () => void
+
+export const lastingFaults = {
+  'no space': ({ machine: { disk }, random }) => {
+    disk.fill(anyOf(random, [0, 0, 8_192, 100_000]))
+    return () => disk.free()
+  },
+  'failing disk': ({ machine, random }) => failCalls(machine.disk, random),
+  'flapping disk': ({ machine, random }) => flap(random, (own) => failCalls(machine.disk, own)),
+  'hung disk': ({ machine: { disk } }) => disk.hang(),
+  'no descriptors': ({ machine }) => {
+    machine.hasDescriptors = false
+    return () => (machine.hasDescriptors = true)
+  },
+  paused: ({ machine }) => pause(machine),
+  'pausing again and again': ({ machine, random }) => flap(random, () => pause(machine)),
+  'crashing again and again': ({ machine, random }) =>
+    flap(random, () => {
+      kill(machine)
+      return () => undefined
+    }),
+  'cut off': ({ machine, others }) => cut(linksBetween(machine, others)),
+  'flapping links': ({ machine, others, random }) =>
+    flap(random, () => cut(linksBetween(machine, others))),
+  'cannot send': ({ machine, others }) => cut(others.map((other) => [machine, other])),
+  'cannot receive': ({ machine, others }) => cut(others.map((other) => [other, machine])),
+  'one broken link': ({ machine, others, random }) =>
+    cut(linksBetween(machine, others.length > 0 ? [anyOf(random, others)] : [])),
+} satisfies Record<string, (victim: Victim) => Heal>
+
+export type LastingFault = keyof typeof lastingFaults
+
+function failCalls(disk: Disk, random: Random): Heal {
+  disk.failing = anyOf(random, ['syncs', 'syncs', 'changes', 'everything'] as const)
+  return () => (disk.failing = 'nothing')
+}
+
+function pause({ processes }: Machine): Heal {
+  const paused = [...processes]
+  for (const process of paused) process.pause()
+  return () => {
+    for (const process of paused) process.resume()
+  }
+}
+
+function cut(links: readonly Link[]): Heal {
+  const repairs = links.map(([from, to]) => from.world.network.cut(from, to))
+  return () => {
+    for (const repair of repairs) repair()
+  }
+}
+
+/** Begins and ends a fault in turn. It has its own generator, so that the step's choices do not depend on how long it lasts. */
+function flap(seeds: Random, begin: (random: Random) => Heal): Heal {
+  const random = new SeededRandom(seeds.nextUint32())
+  const periodMs = anyOf(random, [300, 1_500, 5_000])
+  const ended = new AbortController()
+  const wait = (): Promise<void> =>
+    sleep(integerBetween(random, periodMs / 10, periodMs), undefined, { signal: ended.signal })
+  let heal: Heal | null = null
+  const healOnce = (): void => {
+    heal?.()
+    heal = null
+  }
+  const run = async (): Promise<void> => {
+    for (;;) {
+      heal = begin(random)
+      await wait()
+      healOnce()
+      await wait()
+    }
+  }
+  run().catch((error: unknown) => {
+    if (!ended.signal.aborted) throw error
+  })
+  return () => {
+    ended.abort()
+    healOnce()
+  }
+}

@@ -1,0 +1,230 @@
+/** The promise of docs/explanation/liveness.md: a healthy majority, the core, makes progress while the other nodes stay faulty.
+ *  No operator acts. A service manager starts a node again that has exited because its disk failed during its start. */
+import { setTimeout as sleep } from 'node:timers/promises'
+
+import { integerBetween } from '../../../../src/base/random.js'
+import type { Client } from '../../../../src/client.js'
+import { anyOf } from '../../../campaign/plan.js'
+import { describeError, eventually, expect, Violation } from '../../../campaign/violation.js'
+import type { FaultContext } from '../fault-context.js'
+import { check } from '../workload/checks.js'
+import { typedPartition } from '../workload/tally.js'
+import { lastingFaults } from './lasting.js'
+import type { Heal, LastingFault } from './lasting.js'
+import { overlapFaults, replacedCopies } from './storm.js'
+
+const peerSilenceMs = 3_000
+/** The longest pause before a stopped replica is opened again. */
+const reopenMsMax = 5_000
+const restartMs = 500
+const failedStart =
+  /ERR_IO|ERR_DISK_FULL|ERR_NOT_WRITABLE|ERR_TOO_MANY_FILES|disk I\/O|disk is full/
+/** Of the partition that one node cannot open. */
+const brokenPartition = 'broken'
+
+export async function checkLiveness(step: FaultContext): Promise<void> {
+  const { operator, nodes, random, note } = step
+  const partitions = ['default', ...(await createPartitions(step))]
+  using _manager = manageServices(step)
+  if (nodes.names.length > 1 && anyOf(random, [true, false, false])) await overlapFaults(step, 9)
+  operator.traffic.setPace(1_000)
+
+  const faults = new Map<string, Heal>()
+  for (const name of nodes.names) {
+    if (anyOf(random, [true, false])) faults.set(name, inject(step, name))
+  }
+  await sleep(integerBetween(random, 100, 6_000))
+  const core = drawCore(step)
+  note(`core: ${core.join(', ')}`)
+  for (const name of core) {
+    faults.get(name)?.()
+    faults.delete(name)
+  }
+  // The time that a process needs for its start is not part of the bound.
+  await untilStarted(step, core)
+  const healPartition = anyOf(random, [true, false, false])
+    ? await breakPartition(step, core)
+    : null
+  slowDown(step)
+  for (const name of nodes.names) {
+    if (!core.includes(name) && !faults.has(name)) faults.set(name, inject(step, name))
+  }
+  await checkProgress(step, core, partitions)
+
+  note('all faults end')
+  for (const heal of [...faults.values(), healPartition]) heal?.()
+  for (const name of nodes.names) {
+    nodes.machine(name).turnMs = 0
+    nodes.machine(name).disk.extraSyncMs = 0
+  }
+  operator.traffic.setPace()
+  await untilStarted(step, nodes.names)
+  await operator.convergeUnaided()
+  // What a failed sync has dropped is still in the cache, so only this shows whether it was written again.
+  note('power cut: all nodes')
+  for (const name of nodes.names) nodes.machine(name).powerOff()
+  await operator.convergeUnaided()
+  const [replaced] = replacedCopies(step)
+  check(replaced === undefined, `a replica was replaced although no disk was damaged: ${replaced}`)
+}
+
+async function createPartitions({ operator, variant }: FaultContext): Promise<string[]> {
+  const names = Array.from({ length: variant === 'crowded' ? 48 : 1 }, (_, at) => `extra${at}`)
+  await Promise.all(names.map((name) => createPartition(operator, name)))
+  await operator.convergeUnaided()
+  return names
+}
+
+async function createPartition(operator: FaultContext['operator'], name: string): Promise<void> {
+  await operator.administer(`create ${name}`, (cluster, options) =>
+    cluster.createPartition({ partition: name, machine: 'key-value', replicas: 0, ...options }),
+  )
+  operator.otherPartitions.set(name, 'all')
+}
+
+function manageServices({ nodes }: FaultContext): Disposable {
+  const timer = setInterval(() => {
+    for (const name of nodes.exited) {
+      if (failedStart.test(nodes.exitMessageOf(name))) nodes.launch(name)
+    }
+  }, restartMs)
+  return { [Symbol.dispose]: () => clearInterval(timer) }
+}
+
+function untilStarted({ nodes, operator }: FaultContext, names: readonly string[]): Promise<void> {
+  return eventually('the nodes have started', () => {
+    const missing = names.filter((name) => !operator.program.runs(name))
+    expect(missing.length === 0, missing.map((name) => nodes.exitMessageOf(name) || name).join())
+  })
+}
+
+function inject({ nodes, random, note }: FaultContext, name: string): Heal {
+  const kind = anyOf(random, Object.keys(lastingFaults) as LastingFault[])
+  const others = nodes.names.filter((other) => other !== name).map((other) => nodes.machine(other))
+  note(`${kind}: ${name}`)
+  return lastingFaults[kind]({ machine: nodes.machine(name), others, random })
+}
+
+/** Mostly without the leader, so that the core has to elect one. */
+function drawCore({ nodes, operator, random, partition }: FaultContext): string[] {
+  const core = nodes.names
+  const leader = operator.program.leaderOf(partition) ?? ''
+  while (core.length - 1 > nodes.names.length / 2) {
+    const isLeaderDue = core.includes(leader) && anyOf(random, [true, true, false])
+    core.splice(core.indexOf(isLeaderDue ? leader : anyOf(random, core)), 1)
+  }
+  return core
+}
+
+/** A node of the core cannot open one partition, which the others must not notice. Half of these nodes also restart. */
+async function breakPartition(step: FaultContext, core: readonly string[]): Promise<Heal> {
+  const { nodes, operator, random, note } = step
+  const name = anyOf(random, core)
+  const { disk } = nodes.machine(name)
+  note(`one partition fails: ${name}`)
+  disk.failingPrefix = `${nodes.dataDir(name)}/${brokenPartition}`
+  const request = { partition: brokenPartition, machine: 'key-value', replicas: 0 }
+  // It waits for the new replicas, of which too few may open.
+  const creation = nodes.ask(core, ({ cluster }) => cluster.createPartition(request))
+  await Promise.allSettled([creation])
+  const exists = await eventually('the partitions are listed', async () => {
+    const rows = await nodes.ask(core, ({ cluster }) => cluster.partitions())
+    return rows.some(({ partition }) => partition === brokenPartition)
+  })
+  if (exists) operator.otherPartitions.set(brokenPartition, 'all')
+  if (anyOf(random, [true, false])) {
+    note(`power cut: ${name}`)
+    nodes.machine(name).powerOff()
+    await sleep(restartMs)
+    await untilStarted(step, [name])
+  }
+  return () => (disk.failingPrefix = null)
+}
+
+/** A node that is only slow counts as working. */
+function slowDown({ nodes, random, note }: FaultContext): void {
+  const [turnMs, syncMs] = [anyOf(random, [0, 40, 90, 300]), anyOf(random, [0, 0, 100, 500])]
+  for (const name of nodes.names) {
+    const machine = nodes.machine(name)
+    machine.turnMs = anyOf(random, [turnMs, turnMs, turnMs, 0])
+    machine.disk.extraSyncMs = anyOf(random, [syncMs, syncMs, syncMs, 0])
+    if (machine.turnMs > 0) note(`slow loop: ${name}, ${turnMs} ms`)
+    if (machine.disk.extraSyncMs > 0) note(`slow syncs: ${name}, ${syncMs} ms`)
+  }
+}
+
+function boundMsOf({ nodes, settings }: FaultContext, core: readonly string[]): number {
+  const slowestMs = Math.max(
+    ...core
+      .map((name) => nodes.machine(name))
+      .map(({ turnMs, disk }) => turnMs + settings.syncMsMax + disk.extraSyncMs),
+  )
+  const electionTimeoutMs = 2 * settings.electionMs
+  return peerSilenceMs + reopenMsMax + 10 * electionTimeoutMs + 100 * slowestMs
+}
+
+/** Each call may take the whole bound, and they are repeated, because a flapping node may disturb the core only later. */
+async function checkProgress(
+  step: FaultContext,
+  core: readonly string[],
+  partitions: readonly string[],
+): Promise<void> {
+  const { operator, random } = step
+  const timeoutMs = Math.ceil(boundMsOf(step, core))
+  const client = await operator.traffic.connect()
+  const goals = new Map<string, () => Promise<unknown>>([
+    ...partitions.map((name) => [name, () => writeAndRead(client, name, timeoutMs)] as const),
+    [typedPartition, () => operator.typed.writeAndRead(timeoutMs)],
+    ['_control', () => client.cluster.resumeNode({ node: core[0]!, timeoutMs })],
+    ...core.map(
+      (name) => [`replicate on ${name}`, () => replicate(step, name, timeoutMs)] as const,
+    ),
+  ])
+  try {
+    for (let round = 0; round < 2; round++) {
+      const times = await Promise.all([...goals].map(([goal, run]) => within(timeoutMs, goal, run)))
+      step.note(`progress: ${Math.round(Math.max(...times))} of ${timeoutMs} ms`)
+      await sleep(integerBetween(random, 0, 3_000))
+    }
+  } finally {
+    await client.close()
+  }
+}
+
+async function writeAndRead(client: Client, partition: string, timeoutMs: number): Promise<void> {
+  const store = client.keyValue(partition)
+  await store.put('liveness', 'value', { timeoutMs })
+  check((await store.get('liveness', { timeoutMs })) !== null, `${partition} has lost a write`)
+  await store.delete('liveness', { timeoutMs })
+}
+
+async function replicate(step: FaultContext, name: string, timeoutMs: number): Promise<void> {
+  expect(await step.operator.program.replicateOn(name, timeoutMs), 'it has no node')
+}
+
+/** Repeats an attempt until it succeeds. @returns how long that took. @throws Violation when the time is up. */
+async function within(
+  boundMs: number,
+  goal: string,
+  attempt: () => Promise<unknown>,
+): Promise<number> {
+  const startMs = performance.now()
+  const ended = new AbortController()
+  let obstacle = 'no answer'
+  const repeat = async (): Promise<void> => {
+    while (!ended.signal.aborted) {
+      try {
+        await attempt()
+        return
+      } catch (error) {
+        if (error instanceof Violation) throw error
+        obstacle = describeError(error)
+      }
+      await sleep(100)
+    }
+  }
+  const late = sleep(boundMs, 'late', { signal: ended.signal })
+  const outcome = await Promise.race([repeat(), late]).finally(() => ended.abort())
+  check(outcome !== 'late', `no progress within ${boundMs} ms: ${goal}: ${obstacle}`)
+  return performance.now() - startMs
+}
