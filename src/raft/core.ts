@@ -4,14 +4,14 @@ import { assertChangesApplied, assertValid } from './assertions.js'
 import { configure } from './configure.js'
 import { campaign } from './election.js'
 import type { EntryKind, EntryRange } from './entry-range.js'
-import { hasLease } from './lease.js'
+import { expireLease, hasLease } from './lease.js'
 import { maybeLeaveJoint, proposeMembership, takeAppliedChange } from './membership-proposal.js'
 import type { MembershipChangeResult } from './membership-change.js'
 import type { MembershipChange } from './membership.js'
 import type { Message } from './messages.js'
 import { promotableLearner } from './promotion.js'
 import { propose } from './propose.js'
-import { expectStall, noteDisconnected } from './patience.js'
+import { deferCampaigns, expectStall, noteDisconnected } from './patience.js'
 import { noteUnreachable, probeUnreachable, wake, wakeFor } from './quiescence.js'
 import { askReadIndex } from './read-index.js'
 import type { AppliedState, CoreOptions } from './core-options.js'
@@ -30,7 +30,7 @@ import { createState, type CoreState } from './state.js'
 import { describeStatus } from './status.js'
 import { hasReady, takeReady } from './take-ready.js'
 import { passTermGate } from './term-gate.js'
-import { endTerm, rearmElectionTimer, surrenderLeadership, tick } from './timer.js'
+import { catchUp, endTerm, rearmElectionTimer, surrenderLeadership, tick } from './timer.js'
 import { forgetLeader, transferLeadership } from './transfer.js'
 import { dispatch } from './transitions.js'
 
@@ -54,8 +54,10 @@ export class Core {
     this.#state = createState(options)
   }
 
-  /** Lets one unit of time pass. */
-  tick(): void {
+  /** Lets one unit of time pass.
+   *  @param extraCount ticks that were told to `skipTicks`, and by which the timers advance after all. */
+  tick(extraCount = 0): void {
+    if (extraCount > 0) catchUp(this.#state, extraCount)
     tick(this.#state)
     this.#assertValid()
   }
@@ -144,6 +146,11 @@ export class Core {
     this.#state.skippedTicks += count
   }
 
+  /** Nothing that was heard so far counts for a lease any more. */
+  expireLease(): void {
+    expireLease(this.#state)
+  }
+
   /** While suspended, no read is served by a lease. */
   suspendLease(isSuspended: boolean): void {
     this.#state.leaseSuspended = isSuspended
@@ -216,6 +223,11 @@ export class Core {
   /** For the next `forTicks`, a follower waits `ticks` longer for its leader. */
   expectStall(ticks: number, forTicks: number): void {
     expectStall(this.#state, ticks, forTicks)
+  }
+
+  /** For the next `forTicks`, this replica campaigns only after the others have had their chance. */
+  deferCampaigns(forTicks: number): void {
+    deferCampaigns(this.#state, forTicks)
   }
 
   /** To be called now and then while the group is quiesced: it wakes when a member that was unreachable answers. */

@@ -1,4 +1,4 @@
-/** Patience with a paused peer, off unless `patienceTicks` is set.
+/** Whatever lengthens a timeout. Patience with a paused peer is off unless `patienceTicks` is set.
  *
  *  A process that has died closes its connections, and one that only pauses keeps them open. So a silent peer is given more time
  *  until the transport reports it unreachable. That only delays elections and step-downs: the promises behind leases and leader
@@ -31,13 +31,36 @@ export function expectStall(state: CoreState, ticks: number, forTicks: number): 
   state.expectedStall = { ticks, untilTicks: nowTicks + forTicks }
 }
 
+/** One split vote is common, so the first repetition of an election is not delayed. */
+const promptTermCount = 2
+const doublingsMax = 6
+
+/** The factor of the election timeout. It doubles with each term without a leader, until slow syncs and slow event loops fit into it.
+ *  Without pre-votes, terms also rise in a minority, which says nothing about its speed. */
+export function electionBackoff({ leaderlessTermCount, limits }: CoreState): number {
+  if (leaderlessTermCount <= promptTermCount || !limits.preVote) return 1
+  return 2 ** Math.min(leaderlessTermCount - promptTermCount, doublingsMax)
+}
+
+/** For `forTicks`, this replica leaves the other voters time to elect one of themselves. */
+export function deferCampaigns(state: CoreState, forTicks: number): void {
+  state.reluctantUntilTicks = state.nowTicks + forTicks
+}
+
+export function reluctanceTicks(state: CoreState): number {
+  const { nowTicks, reluctantUntilTicks, tracker, limits, id } = state
+  if (nowTicks >= reluctantUntilTicks) return 0
+  const hasOthers = tracker.ids.some((each) => each !== id && tracker.isVoter(each))
+  return hasOthers ? 2 * limits.electionTicksMax : 0
+}
+
 /** Ends a check-quorum interval. @returns whether the leader may stay. */
 export function passesQuorumCheck(state: CoreState): boolean {
   if (state.tracker.takeQuorumActive(state.id)) {
     state.quorumSilentTicks = 0
     return true
   }
-  const isPatient = state.quorumSilentTicks < state.limits.patienceTicks
+  const isPatient = state.quorumSilentTicks < state.quorumPatienceTicks
   state.quorumSilentTicks += state.limits.electionTicksMin
   return isPatient && reachesQuorum(state)
 }

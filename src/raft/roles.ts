@@ -1,6 +1,7 @@
 import { noReplica, type LogIndex, type ReplicaId, type Term } from '../base/ids.js'
 import { invariant } from '../base/invariant.js'
 import { entryKinds } from './entry-range.js'
+import { electionBackoff } from './patience.js'
 import { followLeader, restartElectionTimer, type CoreState } from './state.js'
 
 /** Follows `leader` (0: nobody known) in `term`. */
@@ -49,6 +50,9 @@ export function becomeLeader(state: CoreState): void {
   restartElectionTimer(state)
   state.heartbeatElapsedTicks = 0
   state.quorumSilentTicks = 0
+  const { patienceTicks, electionTicksMax } = state.limits
+  state.quorumPatienceTicks = patienceTicks + (electionBackoff(state) - 1) * electionTicksMax
+  state.leaderlessTermCount = 0
   state.role = 'leader'
   state.ledSinceTicks = state.nowTicks
   state.leaseWaived = false
@@ -77,6 +81,7 @@ function enterTerm(state: CoreState, term: Term): void {
   if (term === state.term) return
   state.term = term
   state.vote = noReplica
+  state.leaderlessTermCount += 1
 }
 
 function leaveRole(state: CoreState): void {

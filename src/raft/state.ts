@@ -38,6 +38,12 @@ export interface CoreState {
   expectedStall: { readonly ticks: number; readonly untilTicks: number }
   /** For how long this leader's quorum checks have failed. */
   quorumSilentTicks: number
+  /** For how long they may fail: at least as long as the votes for this leader were allowed to take. */
+  quorumPatienceTicks: number
+  /** The terms that this replica has entered since it last knew a leader. */
+  leaderlessTermCount: number
+  /** See `deferCampaigns`. */
+  reluctantUntilTicks: number
   /** The last heartbeat said that the round trip to this replica is high. */
   highRoundTrip: boolean
   /** How often that began. */
@@ -135,6 +141,9 @@ export function createState(options: CoreOptions): CoreState {
     isLeaderConnected: false,
     expectedStall: { ticks: 0, untilTicks: 0 },
     quorumSilentTicks: 0,
+    quorumPatienceTicks: 0,
+    leaderlessTermCount: 0,
+    reluctantUntilTicks: 0,
     highRoundTrip: false,
     highRoundTripCount: 0,
     widensTimeout: false,
@@ -198,6 +207,7 @@ export function hearLeader(state: CoreState, leader: ReplicaId): void {
 export function followLeader(state: CoreState, leader: ReplicaId): void {
   state.leader = leader
   state.isLeaderConnected = true
+  state.leaderlessTermCount = 0
   state.heardTicks = state.nowTicks
   state.steppedBack = false
   if (state.vote === noReplica && state.limits.membershipGuard === 'strict') state.vote = leader

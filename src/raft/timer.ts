@@ -2,7 +2,12 @@ import { noReplica } from '../base/ids.js'
 import { campaign, concludeElection } from './election.js'
 import { broadcastHeartbeat } from './heartbeat.js'
 import { expireLease } from './lease.js'
-import { followerPatienceTicks, passesQuorumCheck } from './patience.js'
+import {
+  electionBackoff,
+  followerPatienceTicks,
+  passesQuorumCheck,
+  reluctanceTicks,
+} from './patience.js'
 import { countPromotionRounds } from './promotion.js'
 import { mayQuiesce, quiesce } from './quiescence.js'
 import { repeatForwardedReads, startReadRound } from './read-index.js'
@@ -19,6 +24,17 @@ export function tick(state: CoreState): void {
   else tickFollower(state)
 }
 
+/** Lets the timers make up for ticks that were skipped. Leases have aged by those already. A promise not to vote must not be
+ *  shortened by time that may have passed before it was given, so it only counts calls of `tick`. */
+export function catchUp(state: CoreState, count: number): void {
+  state.nowTicks += count
+  state.skippedTicks -= count
+  state.heardTicks += count
+  if (state.quiesced) return
+  state.electionElapsedTicks += count
+  if (state.role === 'leader') state.heartbeatElapsedTicks += count
+}
+
 function tickFollower(state: CoreState): void {
   repeatForwardedReads(state)
   if (state.majorityTicks !== undefined) concludeElection(state)
@@ -27,7 +43,10 @@ function tickFollower(state: CoreState): void {
 
 /** Nobody leads for as long as this replica's timeout: it campaigns (Raft §5.2). */
 function tickElection(state: CoreState): void {
-  const timeoutTicks = state.electionTimeoutTicks + followerPatienceTicks(state)
+  const timeoutTicks =
+    state.electionTimeoutTicks * electionBackoff(state) +
+    followerPatienceTicks(state) +
+    reluctanceTicks(state)
   if (!isPromotable(state) || state.electionElapsedTicks < timeoutTicks) return
   restartElectionTimer(state)
   campaign(state)

@@ -455,6 +455,16 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     if (error instanceof InvariantError) this.#loop.stop(asClustorError(error))
   }
 
+  /** Stops the replica for a failure of its machine's files that no call has met yet. */
+  fail(error: ClustorError): void {
+    this.#loop.stop(error)
+  }
+
+  /** For this long, it campaigns only after the other voters have had their chance. */
+  deferCampaigns(durationMs: number): void {
+    this.#loop.deferCampaigns(durationMs)
+  }
+
   /** Changes run-time settings. */
   retune(from: Tuning, to: Tuning): void {
     retune({ log: this.#options.log, loop: this.#loop, snapshots: this.#snapshots }, from, to)

@@ -14,6 +14,7 @@ export type ReplicaSettings = Pick<
   | 'preVote'
   | 'checkQuorum'
   | 'loopStallMsMax'
+  | 'syncStallMs'
   | 'promotionLagEntriesMax'
   | 'promotionRounds'
   | 'inflightMessagesMax'

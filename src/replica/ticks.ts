@@ -61,20 +61,39 @@ interface TickGroup {
   readonly timer: NodeJS.Timeout
 }
 
+interface StallSettings {
+  readonly tickMs: number
+  readonly electionTimeoutMsMin: number
+}
+
+/** A vote takes two turns there and back, and a heartbeat may be two turns apart from the next. */
+const turnsPerTimeoutMin = 5
+
+/** What one call of the timer stands for. */
+export interface CountedTick {
+  /** For how long the event loop was blocked before it; 0 if it is not late. */
+  readonly stalledMs: number
+  /** How many ticks count for the timeouts now. */
+  readonly count: number
+}
+
 /** Tells a stall of this process from a silence of its peers.
  *
- *  After the loop was blocked, the timer runs before the sockets are read: messages that arrived meanwhile are not seen
- *  yet, and an election timeout would be the fault of this process. So a late tick is not counted and the election
- *  timer starts over; the tick after it counts, however late, so that a loop that is always slow still has a clock. */
+ *  The timer fires at most once in a turn of the event loop. A long turn counts by the clock, but only up to a share of the election
+ *  timeout: so one stall causes no election, and a loop that is always slow times out after a few turns. After a stall the timer
+ *  runs before the sockets are read, so that time counts only with the next tick. */
 export class StallGuard {
+  readonly #tickMs: number
   readonly #stallMs: number
+  readonly #countMax: number
   #lastTickMs: number
-  #guarded = false
+  #deferredCount = 0
   #count = 0
 
-  /** @param stallMs a tick that comes this much after the one before it is late. */
-  constructor(stallMs: number, nowMs: number) {
-    this.#stallMs = stallMs
+  constructor({ tickMs, electionTimeoutMsMin }: StallSettings, nowMs: number) {
+    this.#tickMs = tickMs
+    this.#stallMs = Math.max(3 * tickMs, electionTimeoutMsMin / 2)
+    this.#countMax = Math.max(1, Math.floor(electionTimeoutMsMin / turnsPerTimeoutMin / tickMs))
     this.#lastTickMs = nowMs
   }
 
@@ -88,15 +107,17 @@ export class StallGuard {
     this.#lastTickMs = nowMs
   }
 
-  /** @returns for how long this process stood still before the tick at `nowMs`, which must not count then; 0 for a tick that
-   *  counts. */
-  stalledMs(nowMs: number): number {
+  tick(nowMs: number): CountedTick {
     const sinceMs = nowMs - this.#lastTickMs
+    const passedCount = Math.min(Math.max(1, Math.floor(sinceMs / this.#tickMs)), this.#countMax)
+    const earlierCount = this.#deferredCount
+    const isLate = sinceMs >= this.#stallMs
     this.#lastTickMs = nowMs
-    this.#guarded = sinceMs >= this.#stallMs && !this.#guarded
-    if (!this.#guarded) return 0
+    this.#deferredCount = isLate ? passedCount : 0
+    if (!isLate)
+      return { stalledMs: 0, count: Math.min(earlierCount + passedCount, this.#countMax) }
     this.#count += 1
-    return sinceMs
+    return { stalledMs: sinceMs, count: earlierCount }
   }
 }
 

@@ -59,7 +59,7 @@ export class FullDisk {
  *  serves reads.
  *  @param durableIndex of the leader itself.
  *  @returns noReplica for nobody. */
-function successorWithRoom(status: CoreStatus, durableIndex: LogIndex): ReplicaId {
+export function successorWithRoom(status: CoreStatus, durableIndex: LogIndex): ReplicaId {
   const { role, commitIndex, transferee, progress, id } = status
   if (role !== 'leader' || transferee !== noReplica || commitIndex <= durableIndex) return noReplica
   const voters = progress.filter((peer) => !peer.learner && peer.id !== id)

@@ -1,13 +1,11 @@
 import { deadlineTicks } from '../settings.js'
 import type { ReplicaSettings } from '../settings.js'
 import { SkippedTicks, StallGuard } from '../ticks.js'
-import type { TickDriver } from '../ticks.js'
+import type { CountedTick, TickDriver } from '../ticks.js'
 
 /** What a tick finds. */
-export interface Tick {
+export interface Tick extends CountedTick {
   readonly nowMs: number
-  /** For how long this process stood still; the tick must not count then. */
-  readonly stalledMs: number
   /** Ticks that have passed, and that the core did not get. */
   readonly skippedCount: number
   /** Whether it is time to look for what has waited too long. */
@@ -22,6 +20,7 @@ export class LoopClock {
   readonly #ticks: TickDriver
   readonly #guard: StallGuard
   readonly #skipped: SkippedTicks
+  /** Ticks since the last look at the deadlines. */
   #count = 0
   #isResting = false
   #running: { readonly onTick: () => void; readonly stop: () => void } | null = null
@@ -31,7 +30,7 @@ export class LoopClock {
     { tickMs, electionTimeoutMsMin }: Pick<ReplicaSettings, 'tickMs' | 'electionTimeoutMsMin'>,
   ) {
     this.#ticks = ticks
-    this.#guard = new StallGuard(Math.max(3 * tickMs, electionTimeoutMsMin / 2), ticks.nowMs())
+    this.#guard = new StallGuard({ tickMs, electionTimeoutMsMin }, ticks.nowMs())
     this.#skipped = new SkippedTicks(tickMs, ticks.nowMs())
   }
 
@@ -64,10 +63,12 @@ export class LoopClock {
 
   begin(): Tick {
     const nowMs = this.#ticks.nowMs()
-    const stalledMs = this.#guard.stalledMs(nowMs)
-    const skippedCount = this.#skipped.take(nowMs, stalledMs > 0 ? 0 : 1)
-    this.#count += 1
-    return { nowMs, stalledMs, skippedCount, isForDeadlines: this.#count % deadlineTicks === 0 }
+    const { stalledMs, count } = this.#guard.tick(nowMs)
+    const skippedCount = this.#skipped.take(nowMs, Math.min(count, 1))
+    this.#count += Math.max(count, 1)
+    const isForDeadlines = this.#count >= deadlineTicks
+    if (isForDeadlines) this.#count = 0
+    return { nowMs, stalledMs, count, skippedCount, isForDeadlines }
   }
 
   /** Ticks that have passed besides those that the core was given. */

@@ -24,6 +24,7 @@ import { FrameStage } from './frame-stage.js'
 import { createCore } from './loop-parts.js'
 import type { Input, LoopParts, LoopPorts } from './loop-parts.js'
 import { FullDisk } from './full-disk.js'
+import { HungDisk } from './hung-disk.js'
 import { LearnerPromotion } from '../proposals/learner-promotion.js'
 import { MessageSender } from './message-sender.js'
 import { ProposalAdmission } from '../proposals/proposal-admission.js'
@@ -38,6 +39,7 @@ import { proposalLimits, stallTicks } from '../settings.js'
 import { stepSnapshot } from '../snapshots/step-snapshot.js'
 import { asClustorError, copyWith } from '../stop-errors.js'
 import { LoopClock } from './loop-clock.js'
+import type { Tick } from './loop-clock.js'
 import { Leaderless } from '../ticks.js'
 import { TransferGrace } from './transfer-grace.js'
 import { Transfers } from './transfers.js'
@@ -65,6 +67,7 @@ export class ReplicaLoop {
   #excusedUntilMs = 0
   readonly #times: ProposalTimes
   readonly #fullDisk: FullDisk
+  readonly #hungDisk: HungDisk
   readonly #readRounds: ReadRounds
   #inputs: Input[] = []
   #scheduled = false
@@ -126,6 +129,7 @@ export class ReplicaLoop {
       executor: this.#executor,
       proposals: this.proposals,
     })
+    this.#hungDisk = new HungDisk({ core: this.#core, executor: this.#executor, settings })
     this.#readRounds = new ReadRounds({
       core: this.#core,
       reads: this.reads,
@@ -228,6 +232,11 @@ export class ReplicaLoop {
   /** The log lets go of the entries before an index. */
   compactBefore(index: LogIndex): void {
     this.#core.compactBefore(index)
+  }
+
+  /** See Core.deferCampaigns. */
+  deferCampaigns(durationMs: number): void {
+    this.#core.deferCampaigns(Math.ceil(durationMs / this.#parts.settings.tickMs))
   }
 
   suspendLease(isSuspended: boolean): void {
@@ -383,9 +392,10 @@ export class ReplicaLoop {
   }
 
   #tick(): void {
-    const { nowMs, stalledMs, skippedCount, isForDeadlines } = this.clock.begin()
+    const tick = this.clock.begin()
+    const { nowMs, skippedCount, isForDeadlines } = tick
     this.#core.skipTicks(skippedCount)
-    this.#tickCore(nowMs, stalledMs)
+    this.#tickCore(tick)
     this.#sender.sendDeferred()
     this.source.release(this.#core)
     this.#fullDisk.tick()
@@ -394,11 +404,12 @@ export class ReplicaLoop {
     this.reads.expire(nowMs)
     this.#transfers.expire(nowMs)
     this.#promotion.look(nowMs)
+    if (!this.#intake.isAppending) this.#hungDisk.look(nowMs)
   }
 
   /** A large write is lost with its leader, and its repetition would stall the next one just as long. So a leader that is appending one
    *  stays, and gives its peers time to connect again. */
-  #tickCore(nowMs: number, stalledMs: number): void {
+  #tickCore({ nowMs, stalledMs, count }: Tick): void {
     const { loopStallMsMax } = this.#parts.settings
     const mustStay = this.#intake.isAppending || nowMs < this.#excusedUntilMs
     if (stalledMs >= loopStallMsMax && !mustStay) {
@@ -406,8 +417,9 @@ export class ReplicaLoop {
       return
     }
     if (stalledMs >= loopStallMsMax) this.#staysUntilMs = nowMs + loopStallMsMax
-    if (stalledMs > 0 || (mustStay && nowMs < this.#staysUntilMs)) this.#core.rearmElectionTimer()
-    if (stalledMs === 0) this.#core.tick()
+    if (stalledMs > 0) this.#core.expireLease()
+    if (mustStay && nowMs < this.#staysUntilMs) this.#core.rearmElectionTimer()
+    if (count > 0) this.#core.tick(count - 1)
   }
 
   #requestTransfer(request: TransferRequest): void {

@@ -1,0 +1,37 @@
+import { noReplica } from '../../base/ids.js'
+import type { Core } from '../../raft/core.js'
+import type { ReplicaSettings } from '../settings.js'
+import { successorWithRoom } from './full-disk.js'
+import type { ReadyExecutor } from './ready-executor.js'
+
+interface HungDiskParts {
+  readonly core: Core
+  readonly executor: ReadyExecutor
+  readonly settings: Pick<ReplicaSettings, 'syncStallMs'>
+}
+
+/** A leader whose disk does not answer still sends heartbeats, so nobody would replace it. It hands over once the others have
+ *  committed what it cannot store, because a machine with files of its own gets only entries that are durable here. */
+export class HungDisk {
+  readonly #parts: HungDiskParts
+  #durableIndex = 0
+  /** Since when the leader has waited for its next durable entry. */
+  #waitsSinceMs = Infinity
+
+  constructor(parts: HungDiskParts) {
+    this.#parts = parts
+  }
+
+  /** To be called every few ticks. */
+  look(nowMs: number): void {
+    const { core, executor, settings } = this.#parts
+    const { durableIndex } = executor
+    const isWaiting = core.leadingTerm !== null && core.lastIndex > durableIndex
+    if (!isWaiting || durableIndex !== this.#durableIndex) this.#waitsSinceMs = Infinity
+    this.#durableIndex = durableIndex
+    if (isWaiting) this.#waitsSinceMs = Math.min(this.#waitsSinceMs, nowMs)
+    if (nowMs - this.#waitsSinceMs < settings.syncStallMs) return
+    const successor = successorWithRoom(core.status(), durableIndex)
+    if (successor !== noReplica) core.transferLeadership(successor)
+  }
+}
