@@ -36,6 +36,9 @@ export interface StateRoom {
 /** The key of a machine's method that makes its own files durable. It is a symbol, since a machine may use any name for itself. */
 export const syncState: unique symbol = Symbol.for('clustor.syncState')
 
+/** The key with which a machine asks to be replaced after a disk error, so that its replica returns without a restart. */
+export const reopenable: unique symbol = Symbol.for('clustor.reopenable')
+
 /** What a user replicates. Every replica gets the same entries in the same order, so `apply` must depend on nothing but
  *  its input and the machine's state: no clock, no randomness, no environment, no locale, and nothing that ends where the
  *  process ends, such as the depth of its stack or the size of its heap.
@@ -46,6 +49,9 @@ export interface StateMachine {
   readonly kind?: string
   /** Bytes of memory that the state takes, about; absent for state that lives on disk. `admit` hears what is left for it. */
   readonly stateBytes?: number
+  /** Whether the node opens the replica again when an I/O error has stopped it. It then closes this machine, and calls the factory,
+   *  which must return a new one. `node.whenOpen` gives the new replica. Default: it stays stopped until the node restarts. */
+  readonly [reopenable]?: boolean
   /** Looks at a proposal on the leader, before it gets its place in the log. Throw a ClustorError to refuse it: no machine sees
    *  it, and its proposer hears the error. This is the place for what cannot be decoded, and for what depends on this process,
    *  such as its memory or its clock. What it lets through must not make `apply` throw, on no replica. */

@@ -1,9 +1,12 @@
 import { rm, rmdir } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { isatty } from 'node:tty'
+import { ClustorError } from '../base/errors.js'
 import type { NodeConfig } from '../config/node-config.js'
 import type { Node, NodeProgram, NodeStatus } from '../index.js'
 import { runNode } from '../index.js'
+import { isInternal } from '../node/common/partition-settings.js'
+import { mayPass } from '../node/replicas/stop-causes.js'
 import type { CommandContext } from './context.js'
 import { assertSelfTest } from './self-test.js'
 import { keepMemoryTrimmed } from './trim-memory.js'
@@ -76,7 +79,9 @@ async function openProgram(
   return {
     node,
     start: async () => {
-      await node.ready()
+      await node.ready().catch((error: unknown) => {
+        if (!servesWithout(node, error)) throw error
+      })
       // Not earlier: compiling the code of the start itself would only delay it.
       if (context.ownsProcess) {
         compileSooner()
@@ -92,6 +97,13 @@ async function openProgram(
       reload?.[Symbol.dispose]()
     },
   }
+}
+
+/** A disk error in one partition does not take the others down. The node has reported it, and keeps trying to open that one. */
+function servesWithout(node: Node, error: unknown): boolean {
+  if (!(error instanceof ClustorError) || !mayPass(error)) return false
+  const hasControl = node.partition('_control') !== undefined
+  return hasControl && node.status().partitions.some(({ partition }) => !isInternal(partition))
 }
 
 /** Whoever closes the terminal of a node wants it to end; without one, SIGHUP asks a service to read its files. */

@@ -1,5 +1,6 @@
 import type { PackedEntries, PackedResults } from '../apply/packed-batch.js'
 import { applyAsPacked, definePackedMethods } from '../apply/packed-methods.js'
+import { reopenable } from '../apply/state-machine.js'
 import type {
   CommittedBatch,
   CommittedEntry,
@@ -49,6 +50,11 @@ export class KeyValueMachine implements StateMachine {
       admit: (bytes, start, end, { bytesLeft }) =>
         putFits(end - start, bytesLeft) && isPlainPut(bytes, start, end),
     })
+  }
+
+  /** True, except for a subclass, which is the program's own machine. */
+  get [reopenable](): boolean {
+    return this.constructor === KeyValueMachine
   }
 
   /** How many keys there are. */

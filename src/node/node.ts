@@ -10,6 +10,7 @@ import { administrationCalls } from '../control-plane/administration.js'
 import type { AdministrationCall, ClusterAdministration } from '../control-plane/administration.js'
 import { warnUnknown } from '../options/check.js'
 import { withAbsolutePaths } from '../os/absolute-paths.js'
+import { explainPlugAndPlay } from '../os/yarn.js'
 import type { MountOptions } from '../config/mounts.js'
 import { readName, readPartitionName } from '../config/settings.js'
 import type { KeyValueClient } from '../key-value/client.js'
@@ -56,7 +57,7 @@ export class Node {
       'thread' in options ? ThreadNode.open(options) : Node.#open(options)
     return opening.catch(async (error: unknown) => {
       await recordFailedOpen(options.dataDir, error)
-      throw error
+      throw explainPlugAndPlay(error)
     })
   }
 

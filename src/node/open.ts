@@ -302,6 +302,8 @@ export class NodeParts {
         ...standingOf(this.membership, this.authority, reconciler, members),
         keptCopies: tasks.signal.aborted ? [] : copies.kept(),
         failedReplicas: this.host.failures(),
+        reopenings: this.host.reopenings(),
+        replicaFailureCounts: Object.fromEntries(this.host.failureCounts),
         rollbacks: this.host.rollbacks(),
         failingTasks: tasks.failing(),
         catchingUp: catchUp.facts(),

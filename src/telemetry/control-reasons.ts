@@ -1,6 +1,6 @@
 import { controlState } from './control-age.js'
 import { inPartitions, row, when } from './reason-row.js'
-import { logCommand } from './remedies.js'
+import { logCommand, reopeningHelp } from './remedies.js'
 
 /** Longer than any election. */
 const silentMsMin = 3_000
@@ -21,8 +21,10 @@ export const controlReasons = {
       return when(error !== null && !hasOtherReason, '_control', { error })
     },
     sentence: ({ error }, node) => `_control stopped on ${node}: ${error}`,
-    help: restartHelp('NODE', 'clustor log verify DATA_DIR/_control'),
-    helpOf: (_, { node, site }) => restartHelp(node, logCommand('verify', site, '_control')),
+    help: `After a disk error, the node reopens it by itself. Otherwise: ${restartHelp('NODE', 'clustor log verify DATA_DIR/_control')}`,
+    helpOf: (_, facts) =>
+      reopeningHelp(facts, '_control') ??
+      restartHelp(facts.node, logCommand('verify', facts.site, '_control')),
   }),
   'control-plane-silent': row({
     meaning:

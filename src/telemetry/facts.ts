@@ -191,6 +191,9 @@ export interface CopyFacts {
   /** The error that has stopped this node's replica of `_control`. */
   readonly controlError?: string | null
   readonly failedReplicas?: readonly FailedReplicaFacts[]
+  readonly reopenings?: readonly ReopeningFacts[]
+  /** How often replicas have stopped or could not be opened, by error code. */
+  readonly replicaFailureCounts?: Readonly<Record<string, number>>
   /** The rollbacks on this node that a majority does not have yet. */
   readonly rollbacks?: readonly RollbackFacts[]
   /** Copies that were set aside or trashed, and may be the last ones. */
@@ -240,6 +243,17 @@ export interface FailedReplicaFacts {
   readonly partition: string
   readonly error: string
   readonly isLoss: boolean
+}
+
+/** A replica that has failed within the last minute, for a cause after which its node opens it again. */
+export interface ReopeningFacts {
+  readonly partition: string
+  /** The latest of `count` failures in a row. */
+  readonly error: string
+  readonly count: number
+  /** Whether it waits for the next attempt. */
+  readonly isScheduled: boolean
+  readonly isRunning: boolean
 }
 
 export interface RollbackFacts {

@@ -40,6 +40,10 @@ export const metricTable = {
   ),
   clustor_refusals_total: counter('Proposals that were not applied, by error code.', 'reason'),
   clustor_elections_total: counter('Elections that this node won.'),
+  clustor_replica_failures_total: counter(
+    'Replicas that have stopped or could not be opened, by error code.',
+    'reason',
+  ),
   clustor_partition_leader: gauge('1 on the node that leads the partition.', 'partition'),
   clustor_partition_term: gauge('Current Raft term.', 'partition'),
   clustor_partition_commit_index: gauge('Index of the last committed entry.', 'partition'),

@@ -17,7 +17,7 @@ import { machineReasons } from './machine-reasons.js'
 import { peerReasons } from './peer-reasons.js'
 import { inPartitions, row, when } from './reason-row.js'
 import type { ReasonRow } from './reason-row.js'
-import { forceCommand, formatSpan, logCommand } from './remedies.js'
+import { forceCommand, formatSpan, logCommand, reopeningHelp } from './remedies.js'
 import { resourceReasons } from './resources.js'
 
 const mib = 1024 * 1024
@@ -127,9 +127,24 @@ export const reasonTable = {
       ),
     ],
     sentence: ({ partition, value }, node) => `${partition} stopped on ${node}: ${value}`,
-    help: `Fix the cause, check the log with \`clustor log verify DATA_DIR/PARTITION\`, ${keepLog}`,
-    helpOf: ({ partition }, { node, site }) =>
-      `Fix the cause, check the log on ${node} with \`${logCommand('verify', site, partition)}\`, ${keepLog}`,
+    help: `After a disk error, the node reopens the replica by itself. Otherwise fix the cause, check the log with \`clustor log verify DATA_DIR/PARTITION\`, ${keepLog}`,
+    helpOf: ({ partition }, facts) =>
+      reopeningHelp(facts, partition) ??
+      `Fix the cause, check the log on ${facts.node} with \`${logCommand('verify', facts.site, partition)}\`, ${keepLog}`,
+  }),
+  'replica-reopened': row({
+    rank: 'note',
+    meaning:
+      'A disk error has stopped a replica within the last minute, and its node has reopened it.',
+    check: null,
+    errors: [],
+    find: ({ reopenings = [] }) =>
+      reopenings.flatMap(({ partition, error, count, isRunning }) =>
+        when(isRunning, partition, { partition, error, count }),
+      ),
+    sentence: ({ partition, error, count }, node) =>
+      `${node} has reopened ${partition} after ${count === 1 ? 'a failure' : `${count} failures in a row`}: ${error}`,
+    help: "No acknowledged write was lost. Check the disk and the kernel's log. If this recurs, move the node's leaderships away with `clustor nodes drain NODE`, and replace the disk.",
   }),
   'no-leader': row({
     meaning: 'A partition has no known leader.',

@@ -2,7 +2,7 @@
 import path from 'node:path'
 
 import { shellWord } from '../base/shell-word.js'
-import type { SiteFacts } from './facts.js'
+import type { Facts, SiteFacts } from './facts.js'
 
 export const keysFlag = ({ keysFile }: SiteFacts): string =>
   keysFile === null ? '' : ` --keys ${shellWord(keysFile)}`
@@ -30,4 +30,11 @@ export function formatSpan(ms: number): string {
   const seconds = Math.round(ms / 1_000)
   if (seconds < 120) return `${seconds} s`
   return seconds < 7_200 ? `${Math.round(seconds / 60)} min` : `${Math.round(seconds / 3_600)} h`
+}
+
+/** Null unless the node will open that replica again by itself. */
+export function reopeningHelp({ node, reopenings = [] }: Facts, name: string): string | null {
+  if (!reopenings.some(({ partition, isScheduled }) => partition === name && isScheduled))
+    return null
+  return `Fix the cause on ${node}. The node reopens the replica every few seconds, so it needs no restart. Delete nothing: this may be the last copy.`
 }

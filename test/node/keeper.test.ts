@@ -1,5 +1,6 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
 import test from 'ava'
 
 import { firstPartition } from '../../src/control-plane/apply-partition.js'
@@ -98,12 +99,43 @@ for (const [at, name] of steps.entries()) {
     const keeper = directory.keeper((step) => step === at)
     await t.throwsAsync(keep(keeper, 3), { code: 'ERR_IO' })
 
-    keeper.retry()
-    await keeper.settled()
+    while (directory.creation !== 3) await pause(20)
 
     t.deepEqual([directory.begun, directory.mistaken], [[2, 3], []])
   })
 }
+
+test('a partition waits neither for one that hangs nor for one that fails', async (t) => {
+  const opened = new Set<string>()
+  let held: HeldPartitions = {}
+  const keeper = new Keeper({
+    machines: { 'key-value': () => new KeyValueMachine() },
+    trash: new Trash(temporaryDirectory(t)),
+    held: () => held,
+    hold: (next) => Promise.resolve(void (held = next)),
+    isOpen: (name) => opened.has(name),
+    open: ({ name }) => {
+      if (name === 'hangs') return new Promise(() => undefined)
+      if (name === 'fails') return Promise.reject(new Error('the disk says no'))
+      return Promise.resolve(opened.add(name))
+    },
+    close: (name) => Promise.resolve(void opened.delete(name)),
+    onProblem: () => undefined,
+  })
+  const want = (...names: string[]): void =>
+    keeper.want(
+      names.map((name) => firstPartition({ name, machine: 'key-value', created: 2, founders: [] })),
+    )
+
+  want('hangs', 'fails', 'first')
+  await keeper.settled('first')
+  want('hangs', 'fails', 'second')
+  await Promise.all([keeper.settled('first'), keeper.settled('second')])
+
+  t.deepEqual([...opened], ['second'])
+  t.deepEqual(Object.keys(held), ['hangs', 'fails', 'second'])
+  await t.throwsAsync(keeper.settled('fails'), { code: 'ERR_IO' })
+})
 
 test('the trash keeps files for a day, and no longer', async (t) => {
   const path = temporaryDirectory(t)

@@ -108,29 +108,26 @@ test('peers keep the incidents of a failed disk, and a few missing entries are l
   t.false(codesOf(incidents).includes('node-crashed'))
 })
 
-test('a disk error that stops only the replica of _control is reported until a restart', async (t) => {
+test('a disk error that stops only the replica of _control is reported until it has passed', async (t) => {
   const nodes = await found(t)
   const { disk } = currentWorld()!.machine('n3')
   const reasons = async () => (await why(nodes.endpoint('n1'))).reasons
   t.like(await clustor(['nodes', 'drain', 'n3', '-e', nodes.endpoint('n1')]), { code: 0 })
   await pause(20_000)
 
-  disk.failing = 'changes'
+  disk.failingPrefix = `${nodes.dataDir('n3')}/_control`
   t.like(await clustor(['nodes', 'resume', 'n3', '-e', nodes.endpoint('n1')]), { code: 0 })
-  await pause(100)
-  disk.failing = 'nothing'
   await pause(20_000)
 
   const stopped = await reasons()
   // The copy must age, or n3 would never fall back to strict.
-  t.deepEqual(codesOf(stopped), ['control-replica-stopped', 'control-plane-silent', 'node-idle'])
-  t.regex(stopped[0]!.sentence, /^_control stopped on n3: ERR_LOG_POISONED/)
-  t.regex(stopped[0]!.help, /on n3 with `clustor log verify \S+\/_control`/)
+  t.deepEqual(codesOf(stopped), ['partition-stopped', 'control-plane-silent', 'node-idle'])
+  t.regex(stopped[0]!.sentence, /^_control stopped on n3: .*EIO/)
+  t.regex(stopped[0]!.help, /needs no restart/)
 
-  await nodes.kill('n3', 'SIGTERM')
-  await nodes.start('n3', three)
+  disk.failingPrefix = null
   await pause(20_000)
-  t.false(codesOf(await reasons()).some((code) => code.startsWith('control-')))
+  t.deepEqual(codesOf(await reasons()), ['replica-reopened'])
 })
 
 test('a crash loop is a problem between two crashes, until the node has stayed up', async (t) => {

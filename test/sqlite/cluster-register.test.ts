@@ -1,6 +1,17 @@
 /** The life of an application under `clustor/register`. */
-import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
-import { fileURLToPath } from 'node:url'
+import { spawnSync } from 'node:child_process'
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 import ava from 'ava'
 import type { ExecutionContext } from 'ava'
 
@@ -138,4 +149,69 @@ test('with startLockMs, applications that start together migrate one at a time',
   await Promise.all(apps.map((app) => app.printed(/up\n/)))
 
   t.deepEqual(apps.map(({ stdout }) => stdout).sort(), ['migrated\nup\n', 'up\n'])
+})
+
+test('an exit within a transaction does not wait for it, and stores nothing of it', async (t) => {
+  const cluster = new MountedCluster(await MountedCluster.prepare({ owner: t, names: ['n1'] }))
+  // A drain that waited would outlast the test.
+  cluster.configure('n1', { options: { shutdownTimeoutMs: 600_000, transactionMsMax: 600_000 } })
+  const script = `
+    db.exec('CREATE TABLE a (v); BEGIN; INSERT INTO a VALUES (1)')
+    setTimeout(() => process.exit(7), 10)`
+
+  t.like(await startScript(cluster, script).finish(), { code: 7 })
+
+  const count = "console.log(db.prepare('SELECT count(*) AS n FROM a').get().n)"
+  t.like(await startScript(cluster, count).finish(), { code: 0, stdout: '0\n' })
+})
+
+test('a thread that cannot be loaded ends the start at once, with its cause', async (t) => {
+  const cluster = new MountedCluster(await MountedCluster.prepare({ owner: t, names: ['n1'] }))
+  cluster.configure('n1')
+  const root = fileURLToPath(new URL('../../../', import.meta.url))
+  const copy = cluster.homeOf('n1', 'clustor')
+  for (const part of ['package.json', 'dist/lib', 'build/Release/clustor.node'])
+    cpSync(join(root, part), join(copy, part), { recursive: true })
+  symlinkSync(join(root, 'node_modules'), join(copy, 'node_modules'), 'junction')
+  writeFileSync(join(copy, 'dist/lib/cli/register/thread.js'), "import 'a-missing-package'")
+  const flag = pathToFileURL(join(copy, 'dist/lib/cli/register/main.js')).href
+
+  const { status, stderr } = spawnSync(process.execPath, ['--import', flag, '-e', ''], {
+    cwd: cluster.homeOf('n1'),
+    encoding: 'utf8',
+    timeout: 60_000,
+  })
+
+  t.is(status, 1)
+  t.regex(stderr, /cannot be loaded: .*a-missing-package[^]*nodeLinker: node-modules/)
+})
+
+test('a mount fails at once while its replica cannot be reopened, and then works again', async (t) => {
+  const cluster = new MountedCluster(await MountedCluster.prepare({ owner: t, names: ['n1'] }))
+  cluster.configure('n1', { mount: { timeoutMs: 1_000 }, options: { segmentBytes: 65_536 } })
+  await cluster.startNode('n1')
+  const run = (sql: string) => cluster.run('n1', ({ db }, text) => void db.exec(text), sql)
+  const count = () => cluster.run('n1', ({ column }) => column('SELECT count(*) FROM a'))
+  await until(() => run('CREATE TABLE IF NOT EXISTS a (v)').then(() => true))
+  // The log cannot create its next segment, nor any other file, where a directory has that name.
+  const wal = join(cluster.dataDir('n1'), 'shop', 'wal')
+  const obstacles = Array.from({ length: 40 }, (_, at) =>
+    join(wal, `segment-${String(at + 1).padStart(10, '0')}.log`),
+  ).filter((path) => !existsSync(path))
+  for (const path of obstacles) mkdirSync(join(path, 'occupied'), { recursive: true })
+
+  let storedCount = 0
+  await t.throwsAsync(async () => {
+    for (; storedCount < 100; storedCount++) await run('INSERT INTO a VALUES (randomblob(20000))')
+  })
+  await until(() =>
+    count()
+      .then(String, String)
+      .then((text) => /keeps reopening/.test(text)),
+  )
+
+  for (const path of obstacles) rmSync(path, { recursive: true })
+  const [rows] = await until(count)
+  t.true([storedCount, storedCount + 1].includes(Number(rows)))
+  await until(() => run("INSERT INTO a VALUES ('afterwards')").then(() => true))
 })

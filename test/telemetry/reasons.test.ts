@@ -173,6 +173,20 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
     orders({ role: 'stopped', stopped: 'the disk failed' }),
     'orders stopped on n1: the disk failed.',
   ],
+  'replica-reopened': [
+    {
+      reopenings: [
+        {
+          partition: 'orders',
+          error: 'a sync failed',
+          count: 2,
+          isScheduled: false,
+          isRunning: true,
+        },
+      ],
+    },
+    'n1 has reopened orders after 2 failures in a row: a sync failed.',
+  ],
   'control-replica-stopped': [
     { controlError: 'the disk failed' },
     '_control stopped on n1: the disk failed.',

@@ -5,11 +5,13 @@ import { printable } from '../../base/control-characters.js'
 import { ClustorError, messageOf } from '../../base/errors.js'
 import type { ApplicationConfig } from '../config-file.js'
 
-export const phases = { starting: 0, mounted: 1, ended: 2 } as const
+export const phases = { starting: 0, mounted: 1, ended: 2, unloadable: 3 } as const
 
 export interface ThreadData extends ApplicationConfig {
   /** One of `phases`, in shared memory, because the application's thread waits for it without its event loop. */
   readonly phase: Int32Array
+  /** The URL of thread.ts. */
+  readonly script: string
 }
 
 /** From the application's thread. `listening`: it has finished its start. */

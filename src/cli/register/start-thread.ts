@@ -6,6 +6,7 @@ import { Worker } from 'node:worker_threads'
 import { ClustorError } from '../../base/errors.js'
 import { loadAddon } from '../../native/addon.js'
 import { registerThreadScript } from '../../native/package-files.js'
+import { yarnRemedy } from '../../os/yarn.js'
 import type { ApplicationConfig } from '../config-file.js'
 import { note, noteError, phases, startLockWaitMs } from './shared.js'
 import type { ThreadData, ThreadMessage } from './shared.js'
@@ -14,12 +15,25 @@ const stopSignals = ['SIGINT', 'SIGTERM'] as const
 /** Added to the node's own time limits, which name the cause of a delay. */
 const marginMs = 60_000
 
-/** Blocks until the databases are mounted, or ends the process. @throws ERR_TIMEOUT */
+/** The thread's program. Its `error` event cannot reach the application's thread, which is blocked, so it reports a failed import itself. */
+const loader = `
+const { phase, script } = require('node:worker_threads').workerData
+import(script).catch((error) => {
+  try {
+    require('node:fs').writeSync(2, 'clustor: the thread of the node cannot be loaded: ' + error?.message + '\\n')
+  } finally {
+    Atomics.store(phase, 0, ${phases.unloadable})
+    Atomics.notify(phase, 0)
+  }
+})`
+
+/** Blocks until the databases are mounted, or ends the process. @throws ERR_TIMEOUT; ERR_INVALID_ARGUMENT if the installation is incomplete. */
 export function startNodeThread(config: ApplicationConfig): void {
   const phase = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT))
-  const worker = new Worker(registerThreadScript(), {
+  const worker = new Worker(loader, {
+    eval: true,
     name: 'clustor',
-    workerData: { ...config, phase } satisfies ThreadData,
+    workerData: { ...config, phase, script: registerThreadScript().href } satisfies ThreadData,
     // The application's loaders and preloaded modules are not for this thread.
     execArgv: [],
     env: { ...process.env, NODE_OPTIONS: '' },
@@ -37,6 +51,10 @@ export function startNodeThread(config: ApplicationConfig): void {
   )
   if (Atomics.wait(phase, 0, phases.starting, startMs) === 'timed-out')
     throw new ClustorError('ERR_TIMEOUT', `the node has not started within ${startMs} ms`)
+  if (Atomics.load(phase, 0) === phases.unloadable) {
+    const message = `install clustor with its dependencies into node_modules, since the thread runs without the application's module hooks. ${yarnRemedy}`
+    throw new ClustorError('ERR_INVALID_ARGUMENT', message)
+  }
   // The thread has printed its error.
   if (Atomics.load(phase, 0) === phases.ended) process.exit(1)
   deferUnhandledSignals()

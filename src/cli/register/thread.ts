@@ -6,6 +6,8 @@ import type { ConfiguredMount } from '../../config/mounts.js'
 import { runNode } from '../../index.js'
 import type { Node, NodeProgram } from '../../index.js'
 import { loadAddon } from '../../native/addon.js'
+import { abandonTransactions } from '../../node/databases/mounts.js'
+import type { Mount } from '../../node/databases/mounts.js'
 import { openHostedNode, sayTroubles } from '../hosted-node.js'
 import { note, noteError, phases, startLockWaitMs } from './shared.js'
 import type { ThreadData, ThreadMessage } from './shared.js'
@@ -17,7 +19,9 @@ const waitingNoteMs = 10_000
 const { node: config, mounts, phase } = workerData as ThreadData
 const native = loadAddon().mounts
 const listening = whenSent('listening')
-const stopped = Promise.race([whenSent('stop'), whenSignalled()])
+const opened: Mount[] = []
+const exiting = whenSent('stop').then(() => opened.forEach(abandonTransactions))
+const stopped = Promise.race([exiting, whenSignalled()])
 /** They resolve when the start locks are released. */
 const releases: Promise<unknown>[] = []
 
@@ -53,8 +57,10 @@ async function open(): Promise<NodeProgram> {
 }
 
 async function start(node: Node): Promise<void> {
-  for (const { partition, path, startLockMs: _, ...options } of mounts)
-    await explainingDelay(node, `the database ${partition}`, node.mount(partition, path, options))
+  for (const { partition, path, startLockMs: _, ...options } of mounts) {
+    const mounting = node.mount(partition, path, options)
+    opened.push(await explainingDelay(node, `the database ${partition}`, mounting))
+  }
   // After a rejoin the application is running already.
   if (Atomics.load(phase, 0) !== phases.starting) return
   // Every node takes its locks in the same order.
@@ -84,13 +90,13 @@ function takeStartLock(node: Node, mount: ConfiguredMount): Promise<void> {
   })
 }
 
-async function explainingDelay(node: Node, subject: string, work: Promise<unknown>): Promise<void> {
+function explainingDelay<Value>(node: Node, subject: string, work: Promise<Value>): Promise<Value> {
   const timer = setInterval(() => {
     node.why
       .reasons()
       .then(([reason]) => note(`waiting for ${subject}. ${reason?.sentence ?? ''}`), noteError)
   }, waitingNoteMs)
-  await work.finally(() => clearInterval(timer))
+  return work.finally(() => clearInterval(timer))
 }
 
 function whenSent(wanted: ThreadMessage): Promise<void> {

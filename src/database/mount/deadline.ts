@@ -4,16 +4,18 @@ import { ClustorError } from '../../base/errors.js'
 import type { ErrorCode } from '../../base/errors.js'
 
 const retryMs = 10
-/** Besides the retryable ones: the replica may be reopened, and the leader ends a long wait for the write lock. */
-const transientCodes: readonly ErrorCode[] = ['ERR_CLOSED', 'ERR_APPLY_FAULT', 'ERR_ABORTED']
+/** Besides the retryable ones and a replica's faults: the replica may be reopened, and the leader ends a long wait for the write lock. */
+const transientCodes: readonly ErrorCode[] = ['ERR_CLOSED', 'ERR_ABORTED']
 
 /** The time for which a blocked connection waits. */
 export class Deadline {
+  readonly #durationMs: number
   readonly #endMs: number
   readonly #closed: AbortSignal
 
   /** @param closed ends the time early. */
   constructor(durationMs: number, closed: AbortSignal) {
+    this.#durationMs = durationMs
     this.#endMs = performance.now() + durationMs
     this.#closed = closed
   }
@@ -47,12 +49,17 @@ export class Deadline {
         return await attempt()
       } catch (error) {
         // A last attempt without time would replace the cause with a timeout.
-        if (!isTransient(error) || this.hasPassed || this.leftMs <= 3 * retryMs) throw error
+        if (!this.#isWorthWaiting(error) || this.hasPassed || this.leftMs <= 3 * retryMs)
+          throw error
       }
       await pause(retryMs)
     }
   }
-}
 
-const isTransient = (error: unknown): boolean =>
-  error instanceof ClustorError && (error.retryable || transientCodes.includes(error.code))
+  /** A replica that has been failing for longer than a call waits is not expected back within the next one. */
+  #isWorthWaiting(error: unknown): boolean {
+    if (!(error instanceof ClustorError)) return false
+    if (Number(error.fields['failingMs'] ?? 0) >= this.#durationMs) return false
+    return error.retryable || error.effect === 'fault' || transientCodes.includes(error.code)
+  }
+}

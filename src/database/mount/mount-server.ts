@@ -66,6 +66,10 @@ export class MountServer {
     for (const writer of this.#writers.values()) writer.release()
   }
 
+  abandonTransactions(): void {
+    for (const writer of this.#writers.values()) writer.abandon()
+  }
+
   #receive([handle, number, thread, leftMs, changesSchema, report]: MountRequestArguments): void {
     const step = mountSteps[number]
     if (step === 'report') this.#settings.onFailure(report)

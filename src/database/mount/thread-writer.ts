@@ -101,6 +101,11 @@ export class ThreadWriter {
     this.#ports.onIdle()
   }
 
+  /** Releases the lock of a transaction that has not begun its commit. */
+  abandon(): void {
+    if (this.#state.kind === 'in-transaction') this.release()
+  }
+
   readonly #fail = (error: unknown): never => {
     this.#noteEnd()
     throw error

@@ -11,6 +11,7 @@ import {
   isRequestingLock,
   needsWholeLog,
   refuseProposals,
+  reopenable,
   stampProposal,
   syncState,
 } from '../../apply/state-machine.js'
@@ -67,6 +68,7 @@ type Privilege = 'task' | 'transaction' | 'verdict'
  *  replica that lacks what an entry needs stops; it does not skip the entry. */
 export class TypedMachine implements StateMachine {
   readonly kind = typedKind
+  readonly [reopenable] = true
   readonly code: MachineCode
   readonly context: MachineContext | undefined
   readonly state: MachineState

@@ -1,5 +1,6 @@
 /** What a node provides for the database files of its machines: docs/reference/database-files.md. */
 import type { MachineContext } from '../../apply/state-machine.js'
+import type { ClustorError } from '../../base/errors.js'
 import type { NativePageHost, SealedFormat } from '../../native/pages.js'
 
 /** `wal` is a plain SQLite file with a write-ahead log. The others are files of the page store. */
@@ -49,6 +50,8 @@ export interface FileCare {
   readonly keyEpoch: number
   /** For how long another program's reader has kept checkpoints from ending. */
   readonly blockedMs: number
+  /** The I/O error of a checkpoint, after which the file must be opened again. */
+  readonly failure: ClustorError | null
   /** Makes each commit reach the file before it returns, as far as the disk allows. */
   writesThrough: boolean
   /** Looks for damage in the whole file. @throws if it finds any. */

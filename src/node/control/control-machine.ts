@@ -1,3 +1,4 @@
+import { reopenable } from '../../apply/state-machine.js'
 import type { CommittedBatch, StateMachine } from '../../apply/state-machine.js'
 import { applyControl } from '../../control-plane/apply-control.js'
 import { readControlCommand } from '../../control-plane/control-command.js'
@@ -10,6 +11,7 @@ import { readStoredState, storedState } from '../../control-plane/stored-state.j
 /** The state machine of `_control`: commands and snapshots are JSON. */
 export class ControlMachine implements StateMachine {
   readonly kind = 'control'
+  readonly [reopenable] = true
   readonly #changed: () => void
   readonly #knownGates: readonly string[]
   #state: ControlState = emptyControlState

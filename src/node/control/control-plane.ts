@@ -121,7 +121,7 @@ export class ControlPlane {
       machines,
       held: () => members.held,
       hold: (held) => Promise.all([host.logs.save(), members.hold(held)]).then(() => undefined),
-      isOpen: (name) => host.has(name),
+      isOpen: (name) => host.looksAfter(name),
       open: ({ name, created, founders, holders }, stateMachine) => {
         const origin = { created, founders, hasChanged: holders.index > 0 }
         return unlessRepairing((repairing) =>
@@ -152,7 +152,6 @@ export class ControlPlane {
     tasks.every('report the holders of partitions', tendMs, () => this.placement.tellHolders())
     tasks.every('update the control plane', tendMs, () => this.#tend())
     tasks.every('write node.json', writeAgainMs, () => this.#followAgain())
-    tasks.every('open its partitions', tidyMs, () => this.#keeper.retry())
     tasks.every('empty the trash', tidyMs, () => (this.#emptying = this.#tidy()))
   }
 
@@ -161,13 +160,13 @@ export class ControlPlane {
     this.#keeper.want(partitions)
   }
 
-  /** Resolves when what `_control` wants here is open. @throws why something is not. */
-  async ready(): Promise<void> {
+  /** Resolves when what `_control` wants here is open, or only one partition of that. @throws why something is not. */
+  async ready(partition?: string): Promise<void> {
     const { members, signal } = this.#ports
     while (members.hasControl && members.version === 0)
       await pause(readyLookMs, undefined, { signal })
-    await this.#following
-    await this.#keeper.settled()
+    if (partition === undefined || !this.#keeper.wants(partition)) await this.#following
+    await this.#keeper.settled(partition)
   }
 
   async close(): Promise<void> {

@@ -3,8 +3,11 @@ import { ClustorError, messageOf } from '../../base/errors.js'
 import { lockMachine } from '../../client/cluster-lock.js'
 import type { ControlPartition } from '../../control-plane/control-state.js'
 import { KeyValueMachine } from '../../key-value/machine.js'
+import { Semaphore } from '../../os/semaphore.js'
 import type { HeldPartitions } from '../members/node-file.js'
 import type { Creation, Trash } from '../replicas/copies.js'
+import { Reopening } from '../replicas/reopening.js'
+import { mayPass } from '../replicas/stop-causes.js'
 
 /** The machines that a node can run, by kind. */
 export type Machines = Readonly<Record<string, MachineFactory>>
@@ -22,6 +25,11 @@ export interface KeeperPorts {
   readonly onProblem: (error: ClustorError) => void
 }
 
+interface Failure {
+  readonly error: ClustorError
+  readonly reopening: Reopening
+}
+
 /** Partitions that are opened at the same time: each waits for the disk most of the time. */
 const openingMax = 16
 
@@ -33,11 +41,14 @@ const builtInMachines: Machines = { [lockMachine]: () => new KeyValueMachine() }
  *  creation each directory belongs to, and never gives the files of a deleted partition to a new one of its name. */
 export class Keeper {
   readonly #ports: KeeperPorts
-  #wanted: readonly ControlPartition[] = []
-  #work: Promise<void> = Promise.resolve()
-  readonly #failures = new Map<string, ClustorError>()
-  /** Whether the work that comes next has not begun: it does what is wanted then. */
-  #isWaiting = false
+  #wanted = new Map<string, ControlPartition>()
+  /** Of each partition that is being opened or closed. None waits for another. */
+  readonly #work = new Map<string, Promise<void>>()
+  readonly #failures = new Map<string, Failure>()
+  readonly #opening = new Semaphore(openingMax)
+  /** What the next write of `held` changes; null forgets a directory. */
+  #unwritten: Map<string, number | null> | null = null
+  #written: Promise<void> = Promise.resolve()
   #isClosed = false
 
   constructor(ports: KeeperPorts) {
@@ -46,102 +57,121 @@ export class Keeper {
 
   /** What is wanted from now on. The newest wish counts, and what is done already stays. */
   want(partitions: readonly ControlPartition[]): void {
-    this.#wanted = partitions
-    if (this.#isWaiting) return
-    this.#isWaiting = true
-    this.#work = this.#work.then(() => this.#keep())
+    this.#wanted = new Map(partitions.map((each) => [each.name, each]))
+    const held = Object.keys(this.#ports.held())
+    for (const name of new Set([...held, ...this.#wanted.keys(), ...this.#failures.keys()]))
+      this.#begin(name)
   }
 
-  /** To be called now and then: tries again what the disk has refused. */
-  retry(): void {
-    const codes = [...this.#failures.values()].map(({ code }) => code)
-    if (codes.includes('ERR_IO') || codes.includes('ERR_DISK_FULL')) this.want(this.#wanted)
+  wants(name: string): boolean {
+    return this.#wanted.has(name)
   }
 
-  /** Resolves when everything is as wanted. @throws why a partition could not be opened. */
-  async settled(): Promise<void> {
-    await this.#work
-    // A rollback may have opened the partition since.
-    const [, failure] =
-      [...this.#failures].find(
-        ([name, { code }]) => code !== 'ERR_APPLY_FAULT' || !this.#ports.isOpen(name),
-      ) ?? []
-    if (failure !== undefined) throw failure
+  /** Resolves when one partition is as wanted, or else all are. @throws why one could not be opened. */
+  async settled(partition?: string): Promise<void> {
+    await (partition === undefined ? Promise.all(this.#work.values()) : this.#work.get(partition))
+    for (const [name, { error }] of this.#failures) {
+      // A rollback may have opened the partition since.
+      const isOver = error.code === 'ERR_APPLY_FAULT' && this.#ports.isOpen(name)
+      if (!isOver && name === (partition ?? name)) throw error
+    }
   }
 
   /** Resolves when nothing is being opened or closed any more. */
-  close(): Promise<void> {
+  async close(): Promise<void> {
     this.#isClosed = true
-    return this.#work
+    for (const { reopening } of this.#failures.values()) reopening.cancel()
+    await Promise.all(this.#work.values())
   }
 
-  async #keep(): Promise<void> {
-    this.#isWaiting = false
-    const wanted = new Map(this.#wanted.map((each) => [each.name, each]))
-    const { held, isOpen } = this.#ports
-    for (const name of this.#failures.keys()) {
-      // A replica retries its repair by itself.
-      const isOver = wanted.has(name) ? isOpen(name) : !Object.hasOwn(held(), name)
-      if (isOver) this.#failures.delete(name)
-    }
-    for (const [name, created] of Object.entries(held())) {
-      if (wanted.get(name)?.created === created) continue
-      await this.#try(name, () => this.#drop({ name, created }))
-      // The files of the earlier one are still in the way.
-      if (this.#failures.has(name)) wanted.delete(name)
-    }
-    const missing = [...wanted.values()].filter(({ name }) => !isOpen(name))
-    let noted: Promise<void> | undefined
-    const note = (): Promise<void> => (noted ??= this.#hold([...wanted.values()]))
-    const openNext = async (): Promise<void> => {
-      for (let next = missing.shift(); next !== undefined; next = missing.shift()) {
-        const partition = next
-        await this.#try(partition.name, () => this.#open(partition, note))
+  #begin(name: string): void {
+    if (this.#work.has(name) || this.#isClosed) return
+    if (this.#nextStep(name) === null) this.#forgetFailure(name)
+    else this.#work.set(name, this.#keep(name))
+  }
+
+  /** Follows the wish for one partition, which may change meanwhile, until that is met or a step fails. */
+  async #keep(name: string): Promise<void> {
+    // `#begin` records this work first.
+    await Promise.resolve()
+    for (let step = this.#nextStep(name); step !== null; step = this.#nextStep(name)) {
+      const wish = this.#wanted.get(name)
+      try {
+        await step()
+        this.#forgetFailure(name)
+      } catch (cause) {
+        this.#fail(name, cause instanceof ClustorError ? cause : failed(`partition ${name}`, cause))
       }
+      const isOutdated = this.#wanted.get(name)?.created !== wish?.created
+      if (!isOutdated && (this.#failures.has(name) || this.#isHeld(wish))) break
     }
-    await Promise.all(Array.from({ length: openingMax }, openNext))
+    this.#work.delete(name)
   }
 
-  /** One write for all: it is as long as there are partitions. */
-  #hold(creations: readonly Creation[]): Promise<void> {
-    const { held, hold } = this.#ports
-    const rows = creations.map(({ name, created }) => [name, created] as const)
-    return hold({ ...held(), ...Object.fromEntries(rows) })
+  #isHeld(wish: ControlPartition | undefined): boolean {
+    return wish !== undefined && this.#ports.held()[wish.name] === wish.created
   }
 
-  async #open(partition: ControlPartition, note: () => Promise<void>): Promise<void> {
+  /** The files of an earlier creation go first, because they are in the way. */
+  #nextStep(name: string): (() => Promise<void>) | null {
+    const { held, isOpen } = this.#ports
+    const wish = this.#wanted.get(name)
+    const created = Object.hasOwn(held(), name) ? held()[name] : undefined
+    if (this.#isClosed) return null
+    if (created !== undefined && created !== wish?.created)
+      return () => this.#drop({ name, created })
+    return wish === undefined || isOpen(name) ? null : () => this.#open(wish)
+  }
+
+  /** Changes that are made at about the same time share one write, since that is as long as there are partitions. */
+  #hold(name: string, created: number | null): Promise<void> {
+    if (this.#unwritten === null) {
+      const changes = (this.#unwritten = new Map<string, number | null>())
+      const write = (): Promise<void> => {
+        this.#unwritten = null
+        const rows = Object.entries({ ...this.#ports.held(), ...Object.fromEntries(changes) })
+        return this.#ports.hold(Object.fromEntries(rows.filter(isHeldRow)))
+      }
+      this.#written = this.#written.then(write, write)
+    }
+    this.#unwritten.set(name, created)
+    return this.#written
+  }
+
+  async #open(partition: ControlPartition): Promise<void> {
     const { machines, trash, isOpen, open } = this.#ports
     const machine = machines[partition.machine] ?? builtInMachines[partition.machine]
     if (machine === undefined) throw unknownMachine(partition, machines)
-    await note()
-    await trash.restore(partition)
-    if (!isOpen(partition.name)) await open(partition, machine)
+    await this.#hold(partition.name, partition.created)
+    await this.#opening.run(async () => {
+      if (this.#isClosed) return
+      await trash.restore(partition)
+      if (!isOpen(partition.name)) await open(partition, machine)
+    })
   }
 
   async #drop(creation: Creation): Promise<void> {
-    const { trash, held, hold, close } = this.#ports
+    const { trash, close } = this.#ports
     await close(creation.name)
     await trash.put(creation)
-    const rest = Object.entries(held()).filter(([name]) => name !== creation.name)
-    await hold(Object.fromEntries(rest))
+    await this.#hold(creation.name, null)
   }
 
-  async #try(name: string, act: () => Promise<void>): Promise<void> {
+  #fail(name: string, error: ClustorError): void {
     if (this.#isClosed) return
-    try {
-      await act()
-      this.#failures.delete(name)
-    } catch (cause) {
-      this.#fail(name, cause instanceof ClustorError ? cause : failed(`partition ${name}`, cause))
-    }
+    const { error: last, reopening = new Reopening() } = this.#failures.get(name) ?? {}
+    this.#failures.set(name, { error, reopening })
+    if (mayPass(error)) reopening.schedule(error, () => this.#begin(name))
+    if (last?.message !== error.message) this.#ports.onProblem(error)
   }
 
-  #fail(name: string, failure: ClustorError): void {
-    const isNews = this.#failures.get(name)?.message !== failure.message
-    this.#failures.set(name, failure)
-    if (isNews && !this.#isClosed) this.#ports.onProblem(failure)
+  #forgetFailure(name: string): void {
+    this.#failures.get(name)?.reopening.cancel()
+    this.#failures.delete(name)
   }
 }
+
+const isHeldRow = (row: [string, number | null]): row is [string, number] => row[1] !== null
 
 function failed(what: string, cause: unknown): ClustorError {
   const reason = messageOf(cause)

@@ -94,12 +94,12 @@ export class Reconciler {
     return this.#steward.whyNot(partition)
   }
 
-  /** See Node.ready. */
-  async ready(): Promise<void> {
+  /** See Node.ready. @param partition the only one to wait for, besides `_control`. */
+  async ready(partition?: string): Promise<void> {
     const { membership, plane } = this.#ports
     try {
       await this.#started
-      await plane?.ready()
+      await plane?.ready(partition)
     } catch (error) {
       throw membership.halted ?? error
     }

@@ -11,6 +11,7 @@ import type { OpenTransactions } from '../../database/runtime/open-transactions.
 import type { Replica } from '../../replica/replica.js'
 import type { MachineProblemFacts } from '../../telemetry/facts.js'
 import { typedMachineOf } from '../partitions/typed-replica.js'
+import type { Outage } from '../replicas/lifecycle.js'
 
 /** A path at which the SQLite drivers of this process open a replicated database. */
 export interface Mount {
@@ -20,11 +21,17 @@ export interface Mount {
   close(): Promise<void>
 }
 
+const servers = new WeakMap<Mount, MountServer>()
+
+/** For a process that is ending, whose open transactions will never commit: a drain does not wait for them. */
+export const abandonTransactions = (mount: Mount): void => servers.get(mount)?.abandonTransactions()
+
 interface MountPorts {
   readonly closing: AbortSignal
   readonly transactions: OpenTransactions
   readonly onProblem: (error: ClustorError) => void
   replica(partition: string): Replica | undefined
+  outage(partition: string): Outage | null
   /** Opens the partition, or creates it. */
   openDatabase(partition: string, timeoutMs: number): Promise<unknown>
 }
@@ -54,7 +61,11 @@ export class Mounts {
       readPartitionName(partition, 'mount'),
     )
     const deadline = new Deadline(openTimeoutMs, closing)
-    const database = mountedDatabase(partition, () => this.#ports.replica(partition))
+    const database = mountedDatabase(
+      partition,
+      () => this.#ports.replica(partition),
+      () => this.#ports.outage(partition),
+    )
     await this.#ports.openDatabase(partition, openTimeoutMs)
     await database.read(deadline)
     closing.throwIfAborted()
@@ -65,7 +76,9 @@ export class Mounts {
       if (this.#servers.delete(server)) server.close()
       return Promise.resolve()
     }
-    return { path, close }
+    const mount = { path, close }
+    servers.set(mount, server)
+    return mount
   }
 
   problems(): MachineProblemFacts[] {
@@ -94,8 +107,11 @@ export class Mounts {
 export function mountedDatabase(
   partition: string,
   replicaOf: () => Replica | undefined,
+  outageOf: () => Outage | null = () => null,
 ): MountedDatabase {
   const missing = (): never => {
+    const outage = outageOf()
+    if (outage !== null) throw replicaStopped(partition, outage)
     const message = `this node has no running replica of the database ${partition}, which a mount needs; \`clustor partitions list\` shows where they are`
     throw new ClustorError('ERR_UNAVAILABLE', message, { fields: { partition } })
   }
@@ -106,5 +122,15 @@ export function mountedDatabase(
   return new MountedDatabase({
     database: () => databaseOf(typedMachineOf(running())) ?? missing(),
     read: (serve, timeoutMs) => running().read(serve, { timeoutMs, forward: true }),
+  })
+}
+
+function replicaStopped(partition: string, { error, failingMs }: Outage): ClustorError {
+  const next =
+    failingMs === Infinity ? '`clustor why` has the remedy' : 'the node keeps reopening it'
+  const message = `this node's replica of the database ${partition} has stopped (${error.message}); ${next}`
+  return new ClustorError('ERR_UNAVAILABLE', message, {
+    cause: error,
+    fields: { partition, failingMs },
   })
 }

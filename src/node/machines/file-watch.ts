@@ -117,7 +117,8 @@ export class FileWatch {
     const round = this.#checkCount++ % roundCount
     for (const watched of running.filter((_, position) => position % roundCount === round)) {
       noteVoters(watched)
-      if (watched.work !== 'none') continue
+      if (watched.file.failure !== null) watched.replica.fail(watched.file.failure)
+      if (watched.replica.isStopped || watched.work !== 'none') continue
       if (!this.#needsRewrite(watched.file)) watched.failure = null
       else if (mayRewrite && nowMs >= watched.retryAtMs) {
         mayRewrite = false

@@ -119,6 +119,7 @@ export class TypedPartitions {
       closing: this.#closing.signal,
       onProblem: ports.onProblem,
       replica: (name) => this.#replica(name),
+      outage: (name) => ports.host.lifecycleOf(name)?.outage ?? null,
       openDatabase: (name, timeoutMs) => this.#openToMount(name, timeoutMs),
     })
     this.#states = new StateWatch({
@@ -206,7 +207,7 @@ export class TypedPartitions {
     let kind: string | null | undefined
     // After a start, this node's own copy of the placement may not have the partition yet.
     await untilDone(name, { timeoutMs, closing: this.#closing.signal }, async () => {
-      await reconciler.ready()
+      await reconciler.ready(name)
       kind = (await operations.partitions()).find(({ partition }) => partition === name)?.machine
       return true
     })
@@ -238,7 +239,7 @@ export class TypedPartitions {
   /** @returns what the partition runs. */
   async #open(name: string, kinds: readonly string[], replicas?: number): Promise<Activation> {
     const { authority, reconciler, operations, forwarder } = this.#ports
-    await reconciler.ready()
+    await reconciler.ready(name)
     const known = authority.partition(name)?.machine
     if (known === undefined) {
       const request = { partition: name, machine: kinds[0] ?? '' }

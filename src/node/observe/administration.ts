@@ -377,6 +377,7 @@ export class Administration {
       certificateMs: this.#certificateMs(),
       isInStrictFallback: isControlExpired || proofs.some(({ state }) => state === 'LocalOnly'),
       syncTimes: this.#view.syncTimes(),
+      failureCounts: facts.replicaFailureCounts ?? {},
       shown,
     })
     return {

@@ -16,6 +16,8 @@ export interface MetricParts {
   /** Until the node's certificate ends; null without one. */
   readonly certificateMs: number | null
   readonly syncTimes: Iterable<readonly TimeCount[]>
+  /** Of replicas, by error code. */
+  readonly failureCounts: Readonly<Record<string, number>>
   /** Of the partitions, those to show. */
   readonly shown: readonly PartitionStatus[]
 }
@@ -36,6 +38,10 @@ export function nodeSamples(parts: MetricParts): Samples {
     clustor_disk_log_bytes: single(logBytes),
     clustor_certificate_expiry_ms: parts.certificateMs === null ? [] : single(parts.certificateMs),
     clustor_backups_failing: single(partitions.filter(isBackupFailing).length),
+    clustor_replica_failures_total: Object.entries(parts.failureCounts).map(([reason, value]) => ({
+      labels: { reason },
+      value,
+    })),
     ...partitionSamples(parts.shown),
   }
 }

@@ -29,7 +29,7 @@ export type PartitionEvents = EventEmitter<{
 /** What a host needs from its node. */
 export interface PartitionHostPorts extends Omit<
   LifecyclePorts,
-  'logs' | 'disk' | 'keys' | 'onOldDirectory'
+  'logs' | 'disk' | 'keys' | 'onOldDirectory' | 'countFailure'
 > {
   readonly recentEvents: RecentEvents
   readonly events: PartitionEvents

@@ -7,7 +7,7 @@ import { asReplica } from '../../base/ids.js'
 import type { TimeCount } from '../../native/log-stats.js'
 import type { Partition, Replica } from '../../replica/replica.js'
 import { SystemTicks } from '../../replica/ticks.js'
-import type { FailedReplicaFacts, RollbackFacts } from '../../telemetry/facts.js'
+import type { FailedReplicaFacts, ReopeningFacts, RollbackFacts } from '../../telemetry/facts.js'
 import type { ResourceUse } from '../../telemetry/resource-table.js'
 import type { PieceSource } from '../../transport/peer/pull.js'
 import type { PartitionService } from '../../transport/wire/client-service.js'
@@ -18,7 +18,6 @@ import { isInternal } from '../common/partition-settings.js'
 import type { AnchorRow } from '../members/anchors.js'
 import type { PartitionProof } from '../proofs/partition-proof.js'
 import { isRollbackConflict } from '../replicas/fence-peers.js'
-import { findingOf } from '../replicas/findings.js'
 import { KnownLogs } from '../replicas/known-logs.js'
 import { ReplicaLifecycle, stopped } from '../replicas/lifecycle.js'
 import type { LifecyclePorts } from '../replicas/lifecycle.js'
@@ -48,6 +47,7 @@ export class PartitionHost {
   readonly #lifecyclePorts: LifecyclePorts
   readonly #shared: ReplicaHost
   readonly #replicas = new Map<string, HostedReplica>()
+  readonly #failureCounts = new Map<string, number>()
   #keys: KeyRing | undefined
   /** Those that wait for a partition to be open. */
   #waiting: (() => void)[] = []
@@ -75,7 +75,10 @@ export class PartitionHost {
       historyBudget.rebalance(this.#running().map(({ machine }) => machine)),
     )
     const onOldDirectory = (name: string): void => this.#distrustOthers(name)
-    this.#lifecyclePorts = { ...ports, logs: this.logs, disk, keys, onOldDirectory }
+    const countFailure = ({ code }: ClustorError): void => {
+      this.#failureCounts.set(code, (this.#failureCounts.get(code) ?? 0) + 1)
+    }
+    this.#lifecyclePorts = { ...ports, logs: this.logs, disk, keys, onOldDirectory, countFailure }
     const logs = (): { name: string; log: RunningPartition['log']; isResting: boolean }[] =>
       [...this.#replicas].flatMap(([name, { state }]) =>
         state.kind === 'running'
@@ -122,6 +125,11 @@ export class PartitionHost {
     return (this.#replicas.get(name)?.state.kind ?? 'failed') !== 'failed'
   }
 
+  /** The same, or it will be opened again without being asked for. */
+  looksAfter(name: string): boolean {
+    return this.has(name) || this.#replicas.get(name)?.reopening.isScheduled === true
+  }
+
   lifecycleOf(name: string): HostedReplica | undefined {
     return this.#replicas.get(name)
   }
@@ -145,6 +153,21 @@ export class PartitionHost {
         ? []
         : { partition, error: error.message, isLoss: loss !== null }
     })
+  }
+
+  /** The replicas that have recently failed for a cause that may pass. */
+  reopenings(): ReopeningFacts[] {
+    return [...this.#replicas].flatMap(([partition, { reopening, running }]) => {
+      const { recent, isScheduled } = reopening
+      if (recent === null) return []
+      const isRunning = running?.replica.isStopped === false
+      return { partition, error: recent.error.message, count: recent.count, isScheduled, isRunning }
+    })
+  }
+
+  /** How often replicas have stopped or could not be opened, by error code. */
+  get failureCounts(): ReadonlyMap<string, number> {
+    return this.#failureCounts
   }
 
   /** The rollbacks on this node that a majority does not have yet. */
@@ -216,20 +239,25 @@ export class PartitionHost {
     }
     const { created = 0, founders, hasChanged } = options
     const spec = { name, created, founders, hasChanged }
+    /** Of a replica that has stopped in its first turn, before its start has returned. */
+    let earlyError: ClustorError | null = null
+    // Its files are closed, but it may be waiting for its next attempt.
+    this.#replicas.get(name)?.close().catch(this.#ports.onProblem)
     const lifecycle: HostedReplica = new ReplicaLifecycle(spec, this.#lifecyclePorts, {
       start: (log, votesFrom, signal) => {
+        earlyError = null
         const onStopped = (error: ClustorError): void => {
-          const finding = findingOf(error)
           this.#ports.onProblem(stopped(name, error))
           if (signal.aborted) return
-          if (finding !== null) lifecycle.report(finding)
-          else if (error.code === 'ERR_DISK_FULL') lifecycle.noteStoppedOnFullDisk()
+          if (lifecycle.state.kind === 'running') lifecycle.noteStopped(error)
+          else earlyError = error
         }
         return startPartition(this.#shared, { spec, options, log, votesFrom, signal, onStopped })
       },
       started: ({ replica }) => {
         this.#ports.events.emit('opened', replica)
         this.#wake()
+        if (earlyError !== null) lifecycle.noteStopped(earlyError)
       },
       stop: (running) => stopPartition(this.#shared, running),
       onRepair: options.repairing,

@@ -17,6 +17,7 @@ import { foundersOf } from '../replicas/evidence.js'
 import type { OpenLog, ReplicaSpec } from '../replicas/evidence.js'
 import { wantedVoterCount } from '../replicas/fence-peers.js'
 import { restoreNewest } from '../replicas/restore-state.js'
+import { assertNotRetired } from '../replicas/retired-machines.js'
 import { WriteBarrier } from '../replicas/write-barrier.js'
 import { wrongMachine } from '../members/restored-cluster.js'
 import { ReplicaService } from './client-service.js'
@@ -71,6 +72,7 @@ export async function startPartition(
     await host.databases.prepare(host.keys())
     fileHosts.set(context, host.databases.hostFor(name))
     machine = await options.stateMachine(context)
+    assertNotRetired(machine, name)
     trackClose(machine)
     const calls = callTableOf(machine)
     calls.partition = name

@@ -1,4 +1,6 @@
 /** The life of one replica on this node. It carries out what `decide` says, and nothing else opens or closes a log. */
+import { reopenable } from '../../apply/state-machine.js'
+import type { StateMachine } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
 import type { LogIndex } from '../../base/ids.js'
 import { invariant } from '../../base/invariant.js'
@@ -16,7 +18,10 @@ import { fencePeers } from './fence-peers.js'
 import type { FencePorts } from './fence-peers.js'
 import { abandoned, findingOf } from './findings.js'
 import type { Finding } from './findings.js'
+import { probationMs, Reopening } from './reopening.js'
 import { Repair } from './repairs.js'
+import { retire } from './retired-machines.js'
+import { mayPass, recoveryOf } from './stop-causes.js'
 
 /** A running replica that has stopped keeps its state `running`, and its last status. */
 export type ReplicaState<Running> =
@@ -47,6 +52,8 @@ export interface LifecyclePorts extends EvidenceSources, FencePorts {
   readonly halt: (reason: ClustorError) => void
   /** The log of this partition has shown that the whole data directory is an old copy. */
   readonly onOldDirectory: (partition: string) => void
+  /** A replica has stopped, or could not be opened. */
+  readonly countFailure: (error: ClustorError) => void
 }
 
 /** What runs on an open log. */
@@ -60,6 +67,13 @@ export interface ReplicaRunner<Running> {
   readonly onRepair?: (() => void) | undefined
 }
 
+/** Why a replica does not serve, as far as waiting will not change that. */
+export interface Outage {
+  readonly error: ClustorError
+  /** For how long the attempts to open it again have failed; Infinity if none is made. */
+  readonly failingMs: number
+}
+
 interface Attempt<Running> {
   readonly ending: AbortController
   readonly done: Promise<Running>
@@ -68,7 +82,9 @@ interface Attempt<Running> {
 /** How long a refilling replica that nobody talks to waits before it asks for its release again. */
 const askAgainMs = 10_000
 
-export class ReplicaLifecycle<Running extends { readonly replica: Replica }> {
+export class ReplicaLifecycle<
+  Running extends { readonly replica: Replica; readonly machine: StateMachine },
+> {
   readonly spec: ReplicaSpec
   readonly #ports: LifecyclePorts
   readonly #runner: ReplicaRunner<Running>
@@ -81,7 +97,9 @@ export class ReplicaLifecycle<Running extends { readonly replica: Replica }> {
   #isAwaited = true
   #isReplacement = false
   #isFencing = false
-  #hasStoppedOnFullDisk = false
+  readonly #reopening = new Reopening()
+  /** The time is null if the replica stays as it is. */
+  #outage: { readonly error: ClustorError; readonly sinceMs: number | null } | null = null
   /** For the next log that is created. */
   #incarnation: number | undefined
   #asksAgainAtMs = Infinity
@@ -128,6 +146,17 @@ export class ReplicaLifecycle<Running extends { readonly replica: Replica }> {
     return this.#isFencing
   }
 
+  get reopening(): Pick<Reopening, 'recent' | 'isScheduled'> {
+    return this.#reopening
+  }
+
+  /** Null while it runs, is being repaired, or waits for space. */
+  get outage(): Outage | null {
+    if (this.#outage === null) return null
+    const { error, sinceMs } = this.#outage
+    return { error, failingMs: sinceMs === null ? Infinity : performance.now() - sinceMs }
+  }
+
   /** Resolves when the replica runs, after any repair. @throws why it does not. */
   async opened(): Promise<Running> {
     for (let attempt = this.#attempt; ; attempt = this.#attempt) {
@@ -169,25 +198,51 @@ export class ReplicaLifecycle<Running extends { readonly replica: Replica }> {
 
   /** Closes the replica, runs a task while nothing has its files open, and opens it again with another machine and handle. */
   restart(task: (signal: AbortSignal) => Promise<unknown>): void {
+    this.#outage = null
+    this.#restart(task)
+  }
+
+  #restart(task: (signal: AbortSignal) => Promise<unknown>): void {
     if (this.#state.kind === 'closing') return
     const ended = (this.#closed = this.#end())
     this.#enter({ kind: 'opening' })
     this.#loss = null
-    this.#hasStoppedOnFullDisk = false
     this.#attempt = this.#begin((signal) => ended.then(() => task(signal)))
   }
 
-  /** A full disk stops a running replica only while its machine loads a copy. `tend` opens it again, which repeats that. */
-  noteStoppedOnFullDisk(): void {
-    this.#hasStoppedOnFullDisk = true
+  /** Acts on the error that has stopped the running replica. */
+  noteStopped(error: ClustorError): void {
+    if (this.#state.kind !== 'running') return
+    const { machine } = this.#state.running
+    const [finding, recovery] = [findingOf(error), recoveryOf(error)]
+    this.#ports.countFailure(error)
+    if (finding !== null) {
+      if (this.report(finding) === 'keep') this.#outage = { error, sinceMs: null }
+    } else if (recovery === 'wait-for-space') {
+      this.#reopenLater(error)
+    } else if (recovery === 'reopen' && machine[reopenable] === true) {
+      retire(machine)
+      this.#outage = { error, sinceMs: performance.now() }
+      this.#reopenLater(error)
+    } else if (recovery !== 'examine') {
+      this.#outage = { error, sinceMs: null }
+    }
+  }
+
+  #noteFailedOpen(error: ClustorError): void {
+    this.#ports.countFailure(error)
+    if (!mayPass(error)) this.#outage = { error, sinceMs: null }
+    else if (this.#outage !== null) this.#outage = { ...this.#outage, error }
+    if (mayPass(error) && !this.#isAwaited) this.#reopenLater(error)
+  }
+
+  #reopenLater(error: ClustorError): void {
+    this.#reopening.schedule(error, () => this.#restart(() => Promise.resolve()))
   }
 
   /** To be called every few seconds. */
   tend(): void {
-    if (this.#hasStoppedOnFullDisk) this.restart(() => Promise.resolve())
     const state = this.#state
-    if (state.kind === 'failed' && ['ERR_IO', 'ERR_DISK_FULL'].includes(state.error.code))
-      this.restart(() => Promise.resolve())
     if (state.kind !== 'running' || performance.now() < this.#asksAgainAtMs) return
     const { abstains, role, leader } = state.running.replica.status()
     if (!abstains || role === 'stopped') this.#asksAgainAtMs = Infinity
@@ -218,6 +273,7 @@ export class ReplicaLifecycle<Running extends { readonly replica: Replica }> {
   async #end(): Promise<void> {
     const { running } = this
     const { ending, done } = this.#attempt
+    this.#reopening.cancel()
     ending.abort(new ClustorError('ERR_CLOSED', `partition ${this.spec.name} was closed`))
     await (running === undefined ? Promise.allSettled([done]) : this.#runner.stop(running))
   }
@@ -230,6 +286,7 @@ export class ReplicaLifecycle<Running extends { readonly replica: Replica }> {
       if (signal.aborted) return
       const error = asClustorError(withDiskCode(cause))
       this.#enter({ kind: 'failed', error })
+      this.#noteFailedOpen(error)
       const isNews = !this.#isAwaited && error.message !== this.#lastFailure
       this.#lastFailure = error.message
       if (isNews) this.#ports.onProblem(stopped(this.spec.name, error))
@@ -286,6 +343,8 @@ export class ReplicaLifecycle<Running extends { readonly replica: Replica }> {
     this.#enter({ kind: 'running', running })
     this.#isAwaited = false
     this.#lastFailure = ''
+    this.#outage = null
+    if (this.#reopening.recent !== null) running.replica.deferCampaigns(probationMs)
     if (running.replica.status().abstains) {
       this.#repair ??= new Repair(this.spec.name, null)
       this.#asksAgainAtMs = performance.now() + askAgainMs
@@ -321,6 +380,7 @@ export class ReplicaLifecycle<Running extends { readonly replica: Replica }> {
     const { error, epochMin = 0, incarnationMin } = finding
     signal.throwIfAborted()
     this.#enter({ kind: 'awaiting-removal' })
+    this.#outage = null
     this.#releaseCaller()
     onProblem(about(name, 'gets a new copy from the other nodes', error))
     if (epochMin > 0) await logs.noteEpoch(name, created, epochMin)

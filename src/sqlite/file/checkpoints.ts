@@ -37,6 +37,8 @@ const retryMs = 2_000
 export class Checkpoints {
   /** Whether the unfinished checkpoint has met a full disk in its last step. */
   lacksSpace = false
+  /** The I/O error after which the store refuses everything, until it is opened again. */
+  failure: ClustorError | null = null
   readonly #ports: CheckpointPorts
   readonly #native = loadAddon().pages
   #running: Promise<void> | null = null
@@ -128,6 +130,7 @@ export class Checkpoints {
         this.#retryAtMs = performance.now() + retryMs
         this.lacksSpace = error.code === 'ERR_DISK_FULL'
         if (this.lacksSpace) this.#ports.onFullDisk()
+        if (error.code === 'ERR_IO') this.failure ??= error
         this.#lookLater()
         throw error
       })

@@ -143,6 +143,10 @@ export class ReplicaFile implements FileCare {
     return this.#paged?.checkpoints.blockedMs ?? 0
   }
 
+  get failure(): ClustorError | null {
+    return this.#paged?.checkpoints.failure ?? null
+  }
+
   get temporaryBytes(): number {
     return this.#paged?.temporaryBytes ?? 0
   }
