@@ -45,15 +45,18 @@ export const releaseParts = {
     debian: clang,
   },
   world: {
-    subject: 'every crash point of the world simulator, and 1,000 new seeds',
-    jobs: [['--crash-points'], ['--seeds', '1000', '--first-seed', String(randomInt(1, 1e8))]].map(
-      (flags) => ({
-        name: `sim:world ${flags.join(' ')}`,
-        command: ['node', 'dist/test/sim/world/main.js', ...flags],
-        needs: ['sqlite'],
-        secondsMax: 12 * secondsMax,
-      }),
-    ),
+    subject:
+      'every crash point of the world simulator, 1,000 new seeds, and 300 of its liveness phase',
+    jobs: [
+      ['--crash-points'],
+      ['--seeds', '1000', '--first-seed', String(randomInt(1, 1e8))],
+      ['--liveness', '--seeds', '300', '--first-seed', String(randomInt(1, 1e8))],
+    ].map((flags) => ({
+      name: `sim:world ${flags.join(' ')}`,
+      command: ['node', 'dist/test/sim/world/main.js', ...flags],
+      needs: ['sqlite'],
+      secondsMax: 12 * secondsMax,
+    })),
   },
   containers: {
     subject: 'the Dockerfile and the Kubernetes manifests, run by Podman',

@@ -47,7 +47,7 @@ const world =
     '--first',
     // A recorded seed must not depend on whether a driver is installed.
     ...(needsDatabase
-      ? ['--database-storms']
+      ? [step === 'liveness' ? '--liveness' : '--database-storms']
       : [isRepeated ? '--repeat' : '--step', step, '--no-sqlite']),
   ]
 

@@ -18,7 +18,7 @@ const peerSilenceMs = 3_000
 const reopenMsMax = 5_000
 const restartMs = 500
 const failedStart =
-  /ERR_IO|ERR_DISK_FULL|ERR_NOT_WRITABLE|ERR_TOO_MANY_FILES|disk I\/O|disk is full/
+  /ERR_(IO|DISK_FULL|NOT_WRITABLE|TOO_MANY_FILES)|EIO|EMFILE|ENOSPC|disk I\/O|disk is full/
 /** Of the partition that one node cannot open. */
 const brokenPartition = 'broken'
 
@@ -123,7 +123,12 @@ async function breakPartition(step: FaultContext, core: readonly string[]): Prom
   const { disk } = nodes.machine(name)
   note(`one partition fails: ${name}`)
   disk.failingPrefix = `${nodes.dataDir(name)}/${brokenPartition}`
-  const request = { partition: brokenPartition, machine: 'key-value', replicas: 0 }
+  const request = {
+    partition: brokenPartition,
+    machine: 'key-value',
+    replicas: 0,
+    timeoutMs: 3_000,
+  }
   // It waits for the new replicas, of which too few may open.
   const creation = nodes.ask(core, ({ cluster }) => cluster.createPartition(request))
   await Promise.allSettled([creation])
@@ -172,11 +177,13 @@ async function checkProgress(
   const { operator, random } = step
   const timeoutMs = Math.ceil(boundMsOf(step, core))
   const client = await operator.traffic.connect()
+  // Over one broken link, a leader outside the core keeps its majority without one node of the core, which then cannot serve.
+  const isBypassed = step.events.some((event) => event.startsWith('one broken link'))
   const goals = new Map<string, () => Promise<unknown>>([
     ...partitions.map((name) => [name, () => writeAndRead(client, name, timeoutMs)] as const),
     [typedPartition, () => operator.typed.writeAndRead(timeoutMs)],
-    ['_control', () => client.cluster.resumeNode({ node: core[0]!, timeoutMs })],
-    ...core.map(
+    ['_control', () => decide(step, core, timeoutMs)],
+    ...(isBypassed ? [] : core).map(
       (name) => [`replicate on ${name}`, () => replicate(step, name, timeoutMs)] as const,
     ),
   ])
@@ -196,6 +203,19 @@ async function writeAndRead(client: Client, partition: string, timeoutMs: number
   await store.put('liveness', 'value', { timeoutMs })
   check((await store.get('liveness', { timeoutMs })) !== null, `${partition} has lost a write`)
   await store.delete('liveness', { timeoutMs })
+}
+
+/** An administrative call goes to one node, which must reach the leader. */
+function decide(
+  { nodes }: FaultContext,
+  core: readonly string[],
+  timeoutMs: number,
+): Promise<void> {
+  const ask = (node: string): Promise<void> =>
+    nodes.ask([node], ({ cluster }) => cluster.resumeNode({ node, timeoutMs }))
+  return Promise.any(core.map(ask)).catch(({ errors }: AggregateError) =>
+    Promise.reject(errors[0] as Error),
+  )
 }
 
 async function replicate(step: FaultContext, name: string, timeoutMs: number): Promise<void> {
