@@ -190,7 +190,14 @@ test('a mount fails at once while its replica cannot be reopened, and then works
   const cluster = new MountedCluster(await MountedCluster.prepare({ owner: t, names: ['n1'] }))
   cluster.configure('n1', { mount: { timeoutMs: 1_000 }, options: { segmentBytes: 65_536 } })
   await cluster.startNode('n1')
-  const run = (sql: string) => cluster.run('n1', ({ db }, text) => void db.exec(text), sql)
+  const run = (sql: string) =>
+    cluster.run(
+      'n1',
+      ({ db }, text) => {
+        db.exec(text)
+      },
+      sql,
+    )
   const count = () => cluster.run('n1', ({ column }) => column('SELECT count(*) FROM a'))
   await until(() => run('CREATE TABLE IF NOT EXISTS a (v)').then(() => true))
   // The log cannot create its next segment, nor any other file, where a directory has that name.

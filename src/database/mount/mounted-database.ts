@@ -33,6 +33,8 @@ export class MountedDatabase {
   async read(deadline: Deadline): Promise<PageLog> {
     for (const [write, isAbandoned] of this.#undecided) {
       if (!isAbandoned()) continue
+      // The fence would wait for a stopped replica, even one that is not expected back.
+      await deadline.retry(() => Promise.resolve(this.#ports.database()))
       await write.fence(deadline)
       this.#undecided.delete(write)
     }

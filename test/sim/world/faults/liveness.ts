@@ -213,9 +213,9 @@ function decide(
 ): Promise<void> {
   const ask = (node: string): Promise<void> =>
     nodes.ask([node], ({ cluster }) => cluster.resumeNode({ node, timeoutMs }))
-  return Promise.any(core.map(ask)).catch(({ errors }: AggregateError) =>
-    Promise.reject(errors[0] as Error),
-  )
+  return Promise.any(core.map(ask)).catch((error: unknown) => {
+    throw (error as AggregateError).errors[0]
+  })
 }
 
 async function replicate(step: FaultContext, name: string, timeoutMs: number): Promise<void> {
