@@ -1,3 +1,4 @@
+import path from 'node:path'
 import type { ClustorError } from 'clustor'
 import { Credentials } from 'clustor/security'
 import type { ListenerTls } from 'clustor/security'
@@ -5,6 +6,7 @@ import { Logger } from '../telemetry/log.js'
 import type { Config } from './config.js'
 import { ConfigError } from './config-keys.js'
 
+const fileKeys = ['tls_cert', 'tls_key', 'tls_ca'] as const
 const opened = new WeakMap<Config, Credentials>()
 
 /** The node's certificates. All listeners, the engine and the calls to peers share one instance, so a reload or a revocation
@@ -33,7 +35,10 @@ function open({ security, server, telemetry }: Config): Credentials {
   } catch (caught) {
     const error = caught as ClustorError
     if (error.code !== 'ERR_CERTIFICATE_FILES') throw error
-    const [key] = Object.entries(security).find(([, file]) => file === error.fields['path']) ?? []
+    // The engine names the file by its absolute path.
+    const key = fileKeys.find(
+      (each) => path.resolve(security[each]) === path.resolve(String(error.fields['path'])),
+    )
     throw new ConfigError([
       key === undefined
         ? `security.tls_cert, tls_key and tls_ca: ${error.message}`
