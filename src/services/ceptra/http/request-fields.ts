@@ -23,6 +23,8 @@ export const routeFields: Readonly<Record<string, RouteFields>> = {
   'GET /v1/why': { query: ['rule', 'event'] },
   'GET /v1/undelivered': { query: ['limit'] },
   'GET /v1/digest/:index': { query: ['partition'] },
+  // Each field of the response is a partition.
+  'GET /v1/log-starts': { isForeign: true },
   'POST /v1/settings': ownBody,
   'POST /v1/settings/rollback': { query: ['to'] },
   'POST /v1/partitions/:name/entries/:kind': ownBody,

@@ -6,7 +6,11 @@ import { operations } from './operations.js'
 export function warnOfUnknownFields(app: FastifyInstance): void {
   const hooks = requestFieldHooks((route) => {
     const { query = {}, body } = operations[route] ?? {}
-    return { query: [...new Set([...Object.keys(query), 'consistency'])], body }
+    return {
+      query: [...new Set([...Object.keys(query), 'consistency'])],
+      body,
+      isForeign: route === 'GET /openapi.json',
+    }
   })
   app.addHook('preHandler', hooks.preHandler)
   app.addHook('preSerialization', hooks.preSerialization)

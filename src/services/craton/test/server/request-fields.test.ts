@@ -44,3 +44,29 @@ test('a request with a misspelt field takes effect, and the client warns', async
     ['the field "cursor.orign" is unknown, and was ignored; did you mean origin?'],
   )
 })
+
+test("a follower relays the leader's warning once, in the header and in the body", async (t) => {
+  const nodes = await LocalNode.startCluster(t, 2)
+  const events = [{ subject: 'a', type: 'T' }]
+  const warnings = ['the field "cursor.orign" is unknown, and was ignored; did you mean origin?']
+  await nodes[0]?.client.append({ events })
+
+  for (const [order, { endpoint }] of nodes.entries()) {
+    const cursor = { name: `c${order}`, from: -1, to: 0, orign: 'x' }
+    const response = await fetch(`${endpoint}/v1/tenants/1/events`, {
+      method: 'POST',
+      body: JSON.stringify({ events, cursor }),
+    })
+    t.is(response.headers.get(warningsHeader), JSON.stringify(warnings))
+    t.like(await response.json(), { versions: { a: order + 2 }, warnings })
+  }
+})
+
+test('the OpenAPI document gets its warning only in the header', async (t) => {
+  const { endpoint } = await LocalNode.start(t)
+
+  const response = await fetch(`${endpoint}/openapi.json?v=2`)
+
+  t.regex(response.headers.get(warningsHeader) ?? '', /query parameter/)
+  t.deepEqual(await response.json(), await (await fetch(`${endpoint}/openapi.json`)).json())
+})
