@@ -183,8 +183,11 @@ export class StateStore implements State {
   }
 
   /** Rewrites the files that hold a range, so that what was removed or overwritten in it is on the disk no longer. LevelDB merges a file
-   *  only with newer ones that overlap it, hence the marks at both ends. It keeps the values and the files that a pass may still read. */
+   *  only with newer ones that overlap it, hence the marks at both ends. It keeps the values and the files that a pass may still read.
+   *  @throws log_damaged. */
   async compact(from: string, to: string): Promise<void> {
+    // LevelDB would give the values of a damaged block a new, valid checksum.
+    await this.verify()
     await this.#awaitOpenPasses()
     await this.#database.compactRange(from, to)
     const marks = [from, to]

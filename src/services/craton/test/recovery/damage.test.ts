@@ -178,6 +178,8 @@ test.serial(
     await node.start()
     const all = await node.client.read()
     const { services } = node
+    // A start repeats the last erasure, which replaces the files of the state.
+    await until(() => services.eraser.position >= 0)
     const state = path.join(node.directory, 'meta/state')
     for (const name of filesIn(state).filter((each) => each.endsWith('.ldb')))
       flipBit(path.join(state, name), 100)

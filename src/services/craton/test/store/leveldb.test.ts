@@ -63,3 +63,17 @@ test('a database with a flipped bit is refused, or has what it had after one of 
 
   t.deepEqual([...refused].sort(), ['CURRENT', 'MANIFEST', 'ldb', 'log'])
 })
+
+test('a compaction does not give a damaged table a valid checksum', async (t) => {
+  const folder = mkdtempSync(path.join(tmpdir(), 'craton-leveldb-'))
+  const state = await StateStore.open(folder)
+  t.teardown(() => state.close().then(() => rmSync(folder, { recursive: true })))
+  for (const entry of entriesOf(0)) state.put(...entry)
+  await state.flush()
+  await state.compact('stream/', 'stream0')
+  for (const name of readdirSync(folder).filter((each) => each.endsWith('.ldb')))
+    flipBit(path.join(folder, name), 50)
+
+  await t.throwsAsync(state.compact('stream/', 'stream0'), { code: 'log_damaged' })
+  await t.throwsAsync(state.verify(), { code: 'log_damaged' })
+})
