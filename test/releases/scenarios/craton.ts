@@ -6,8 +6,12 @@ import type { Scenario, Site, Source } from '../scenario.js'
 const urlOf = ({ host }: Site): string => `http://${host}:7420`
 const admin = (site: Site, words: string): Promise<string> =>
   site.run(`craton-admin -s ${urlOf(site)} ${words}`)
+/** The fixtures have no tables. On a busy machine, building them takes longer than one query waits. */
 const query = (site: Site, sql: string): Promise<unknown> =>
-  call(site, '/v1/tenants/1/sql', { sql })
+  until(() => call(site, '/v1/tenants/1/sql', { sql }), {
+    timeoutMs: 300_000,
+    retryIf: (error) => /HTTP 503: .*; try again/.test(String(error)),
+  })
 const migration = `CREATE TABLE carts (id text PRIMARY KEY, total int);
 CREATE RULE carts AS ON INSERT TO events WHERE NEW.type = 'Added' DO ALSO INSERT INTO carts
   VALUES (NEW.data->>'cart', (NEW.data->>'total')::int) ON CONFLICT (id) DO UPDATE SET total = excluded.total;`
