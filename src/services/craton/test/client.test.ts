@@ -78,3 +78,19 @@ test('a feed of several types is woken by each', async (t) => {
 
   await feed.return()
 })
+
+test('a read gives each field of an event once, even if the event has one that is added', async (t) => {
+  const { client } = await LocalNode.start(t)
+  const data = { 10: 'a"}', 9: [1e21, -0.5, null], pasted, emoji: '🪨' }
+  const event = { subject: 'a', type: 'T', data }
+  await client.append({ events: [event, { ...event, cratonorigin: 'copied' }] })
+
+  const text = await (await client.request('GET', '/v1/tenants/1/events?annotate=true')).text()
+
+  const { events, origin } = JSON.parse(text) as { events: unknown[]; origin: string }
+  t.like(
+    events,
+    [1, 2].map((version) => ({ ...event, version, cratonorigin: origin })),
+  )
+  t.is(text.match(/"cratonorigin"/g)?.length, 2)
+})

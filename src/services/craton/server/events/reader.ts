@@ -40,6 +40,8 @@ export interface EventQuery {
 
 export interface Page {
   readonly events: readonly ReadEvent[]
+  /** The JSON of each event. It is made from the stored text, because serializing a large event costs more than verifying it. */
+  readonly texts: readonly string[]
   /** The last position that was looked at: `after` of the next page, or its `before` when reading backward. */
   readonly next: number
   /** The range has no more records. */
@@ -75,6 +77,7 @@ export class Reader {
           )
     const cratonorigin = query.isAnnotated === true ? originOf(this.#log.state) : null
     const events: ReadEvent[] = []
+    const texts: string[] = []
     let bytes = 0
     for await (const records of slices) {
       for (const record of records) {
@@ -84,16 +87,19 @@ export class Reader {
         const opened = openRecord(this.#log.state, record, tenant, tenantKeys)
         if (head !== null && opened !== null) names.set(head, opened.event.subject)
         if (opened === null || !matches(opened.event, query)) continue
-        const { event, version, pseudonym: cratonpseudonym } = opened
+        const { event, text, version, pseudonym: cratonpseudonym } = opened
         const notes = cratonorigin === null ? null : { cratonorigin, cratonpseudonym }
-        events.push({ ...event, position: String(position), version, ...notes })
+        const added = { position: String(position), version, ...notes }
+        events.push({ ...event, ...added })
+        texts.push(withFields(event, text, added))
         bytes += stored.length
         if (events.length === limit || bytes >= bytesMax)
-          return { events, next: position, isLast: false }
+          return { events, texts, next: position, isLast: false }
       }
     }
     this.#log.requireReadable()
-    return { events, next: isBackward ? range.first : Math.max(range.last, after), isLast: true }
+    const next = isBackward ? range.first : Math.max(range.last, after)
+    return { events, texts, next, isLast: true }
   }
 
   /** The number of events that a stream has. */
@@ -127,6 +133,13 @@ export class Reader {
 /** What erased events retain is read under the name that the log has for their stream. */
 export const logName = (tenantKeys: TenantKeys, stream: string): string =>
   stream.startsWith(erasedPrefix) ? stream.slice(erasedPrefix.length) : tenantKeys.streamId(stream)
+
+/** The JSON of an event with further fields, which replace its attributes of the same names. */
+function withFields(event: CloudEvent, text: string, added: object): string {
+  if (Object.keys(added).some((name) => name in event))
+    return JSON.stringify({ ...event, ...added })
+  return `${text.slice(0, -1)},${JSON.stringify(added).slice(1)}`
+}
 
 const matches = (event: CloudEvent, { stream, types, streamPrefix = '' }: EventQuery): boolean =>
   (stream === undefined || event.subject === stream) &&

@@ -128,20 +128,29 @@ export async function* erasedRecords(
   log.requireReadable()
 }
 
+export interface OpenedRecord {
+  readonly event: CloudEvent
+  /** The event as it is stored, in canonical JSON. */
+  readonly text: string
+  readonly version: number
+  readonly pseudonym: string
+}
+
 /** The event in a record; null when it is another tenant's, or erased and retains nothing. */
 export function openRecord(
   state: StateStore,
   record: RawRecord,
   tenant: number,
   tenantKeys: TenantKeys,
-): { readonly event: CloudEvent; readonly version: number; readonly pseudonym: string } | null {
+): OpenedRecord | null {
   const head = parseHead(record.head)
   if (head.tenant !== tenant) return null
   const streamKeys = state.get(keys.streamKeys(tenant, head.stream))
   try {
     const text = tenantKeys.read(streamKeys, record.stored)
     if (text === null) return null
-    return { event: JSON.parse(text) as CloudEvent, version: head.version, pseudonym: head.stream }
+    const event = JSON.parse(text) as CloudEvent
+    return { event, text, version: head.version, pseudonym: head.stream }
   } catch {
     // The record has been verified, so the key is at fault.
     const position = String(record.position)

@@ -154,8 +154,10 @@ async function list(
   let page = await reader.events(tenant, query)
   let limit = query.limit - page.events.length
   const isComplete = (): boolean => limit === 0 || page.isLast
-  const end = (): object => ({ next: String(page.next), origin, version })
-  if (isComplete()) return JSON.stringify({ events: page.events, ...end() })
+  const start = '{"events":['
+  const end = (): string =>
+    `],${JSON.stringify({ next: String(page.next), origin, version }).slice(1)}`
+  if (isComplete()) return start + page.texts.join() + end()
 
   // An error can only cut a streamed response off. The client then asks again, and must be told the reason.
   if (replica.log.damage.first !== undefined) {
@@ -170,10 +172,10 @@ async function list(
   }
 
   async function* parts(): AsyncGenerator<string> {
-    yield '{"events":['
+    yield start
     for (let comma = ''; ;) {
       if (page.events.length > 0) {
-        yield comma + JSON.stringify(page.events).slice(1, -1)
+        yield comma + page.texts.join()
         comma = ','
       }
       if (isComplete()) break
@@ -181,7 +183,7 @@ async function list(
       page = await reader.events(tenant, { ...query, [bound]: page.next, limit })
       limit -= page.events.length
     }
-    yield `],${JSON.stringify(end()).slice(1)}`
+    yield end()
   }
   return Readable.from(parts(), { objectMode: false })
 }
