@@ -1,17 +1,21 @@
 import { noReplica } from '../../base/ids.js'
+import type { CoreStatus } from '../../raft/core-status.js'
 import type { Core } from '../../raft/core.js'
 import type { ReplicaSettings } from '../settings.js'
 import { successorWithRoom } from './full-disk.js'
+import type { MessageSender } from './message-sender.js'
 import type { ReadyExecutor } from './ready-executor.js'
 
 interface HungDiskParts {
   readonly core: Core
   readonly executor: ReadyExecutor
+  readonly sender: Pick<MessageSender, 'waitsForDisk'>
   readonly settings: Pick<ReplicaSettings, 'syncStallMs'>
 }
 
 /** A leader whose disk does not answer still sends heartbeats, so nobody would replace it. It hands over once the others have
- *  committed what it cannot store, because a machine with files of its own gets only entries that are durable here. */
+ *  committed what it cannot store, because a machine with files of its own gets only entries that are durable here. If
+ *  it cannot even send them its entries, it steps down. */
 export class HungDisk {
   readonly #parts: HungDiskParts
   #durableIndex = 0
@@ -24,14 +28,22 @@ export class HungDisk {
 
   /** To be called every few ticks. */
   look(nowMs: number): void {
-    const { core, executor, settings } = this.#parts
+    const { core, executor, sender, settings } = this.#parts
     const { durableIndex } = executor
     const isWaiting = core.leadingTerm !== null && core.lastIndex > durableIndex
     if (!isWaiting || durableIndex !== this.#durableIndex) this.#waitsSinceMs = Infinity
     this.#durableIndex = durableIndex
     if (isWaiting) this.#waitsSinceMs = Math.min(this.#waitsSinceMs, nowMs)
     if (nowMs - this.#waitsSinceMs < settings.syncStallMs) return
-    const successor = successorWithRoom(core.status(), durableIndex)
-    if (successor !== noReplica) core.transferLeadership(successor)
+    const status = core.status()
+    const successor = successorWithRoom(status, durableIndex)
+    if (sender.waitsForDisk && othersAreMajority(status)) core.surrenderLeadership()
+    else if (successor !== noReplica) core.transferLeadership(successor)
   }
+}
+
+function othersAreMajority({ progress, id }: CoreStatus): boolean {
+  const voters = progress.filter(({ learner }) => !learner)
+  const active = voters.filter((voter) => voter.id !== id && voter.recentActive)
+  return active.length > voters.length / 2
 }

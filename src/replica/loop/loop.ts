@@ -129,7 +129,12 @@ export class ReplicaLoop {
       executor: this.#executor,
       proposals: this.proposals,
     })
-    this.#hungDisk = new HungDisk({ core: this.#core, executor: this.#executor, settings })
+    this.#hungDisk = new HungDisk({
+      core: this.#core,
+      executor: this.#executor,
+      sender: this.#sender,
+      settings,
+    })
     this.#readRounds = new ReadRounds({
       core: this.#core,
       reads: this.reads,

@@ -44,6 +44,11 @@ export class MessageSender {
     return this.#deferred.size > 0
   }
 
+  /** Whether entries for a follower wait for this replica's disk. */
+  get waitsForDisk(): boolean {
+    return this.#waiting.size > 0
+  }
+
   /** The frames that were persisted in this turn: most appends carry exactly those. */
   offerLatest(batch: FrameBatch | null): void {
     this.#latest = batch

@@ -29,7 +29,7 @@ export const livenessBugs: readonly PlantedBug[] = [
   {
     name: 'a leader whose disk hangs keeps leading',
     file: 'replica/loop/hung-disk.js',
-    text: 'core.transferLeadership(successor);',
-    replacement: ';',
+    text: '< settings.syncStallMs',
+    replacement: '< Infinity',
   },
 ]
