@@ -120,11 +120,25 @@ TEST(DiskFull, PoisonsWhenTheWriteCannotBeTakenBack) {
   LogFixture log;
   CHECK(log.Open());
   CHECK(log.Reopen());
-  log.env->OnlyOn("segment-");
-  log.env->FailCall(Call::kWrite, 1, ENOSPC, true, 100);
+  // The first write reaches the segment, and this file system cannot punch a hole.
+  log.env->FailCall(Call::kWrite, 2, ENOSPC, true);
 
   CHECK_EQ(log.Append("x").code(), StatusCode::kLogPoisoned);
   CHECK_EQ(log.log->Close().code(), StatusCode::kLogPoisoned);
+}
+
+TEST(DiskFull, GoesOnWhenARefusedOverwriteHasLeftNothing) {
+  LogFixture log;
+  CHECK(log.Open());
+  CHECK(log.Reopen());
+  log.env->FailCall(Call::kWrite, 1, ENOSPC, true);
+
+  CHECK_EQ(log.Append("x").code(), StatusCode::kDiskFull);
+  log.env->ClearFaults();
+
+  CHECK_OK(log.Append("y"));
+  CHECK(log.Reopen());
+  CHECK_EQ(log.log->Stats().last_index, uint64_t{1});
 }
 
 TEST(DiskFull, DoesNotKeepALogFromOpening) {

@@ -87,11 +87,13 @@ TEST(Reset, SurvivesEveryFailingCall) {
   int poisonings = 0;
   for (const Call call : {Call::kOpen, Call::kWrite, Call::kSync, Call::kAllocate, Call::kRename,
                           Call::kRemove, Call::kSyncDirectory}) {
-    for (const int os_errno : {ENOSPC, EIO}) {
+    // A reset gets over a single shortage, by giving up a spare or the headroom.
+    for (const auto& [os_errno, sticky] :
+         {std::pair(ENOSPC, false), {ENOSPC, true}, {EIO, false}}) {
       for (int nth = 1; nth <= 12 && !CurrentTestFailed(); ++nth) {
         LogFixture log(filled.options);
         CHECK(log.Restart(filled.env->Copy()));
-        log.env->FailCall(call, nth, os_errno);
+        log.env->FailCall(call, nth, os_errno, sticky);
         const Status reset = log.Apply(ResetTo(100));
         log.env->ClearFaults();
 

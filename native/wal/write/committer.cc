@@ -25,6 +25,8 @@ SpareLimits SpareLimitsOf(const LogOptions& options) {
 
 // What writes with entries leave of a tail that has no successor.
 constexpr uint64_t kTailReserveBytesMax = 64 << 10;
+// Of a write that gives up files for its space. A reset makes the headroom again each time.
+constexpr int kAttemptsMax = 4;
 
 }  // namespace
 
@@ -111,10 +113,12 @@ std::optional<Completion> Committer::CommitGroup(Group* group) {
   sync_watch_.Begin(times.start);
   // Values may change without end, so only votes, truncations and resets get the log's own space.
   const bool may_use_spares = plan.reset_to || (plan.entry_count == 0 && !plan.metadata);
+  int attempts = 0;
   Status done;
   do {
     done = plan.reset_to ? ExecuteReset(plan, &times) : Execute(group, &plan, &times);
-  } while (done.IsOutOfSpace() && may_use_spares && spares_.GiveUpFile());
+  } while (done.IsOutOfSpace() && may_use_spares && ++attempts < kAttemptsMax &&
+           spares_.GiveUpFile());
   sync_watch_.End();
   if (done.ok()) {
     Count(*group, plan, built_, times);
