@@ -20,6 +20,7 @@ export type Heal = () => void
 
 export const lastingFaults = {
   'no space': ({ machine: { disk }, random }) => {
+    disk.copiesOnWrite = anyOf(random, [false, false, true])
     disk.fill(anyOf(random, [0, 0, 8_192, 100_000]))
     return () => disk.free()
   },

@@ -11,7 +11,8 @@ import { check } from '../workload/checks.js'
 import { typedPartition } from '../workload/tally.js'
 import { lastingFaults } from './lasting.js'
 import type { Heal, LastingFault } from './lasting.js'
-import { overlapFaults, replacedCopies } from './storm.js'
+import { fillWithSmallWrites } from './small-writes.js'
+import { overlapFaults, replacedCopies, untilSwitched } from './storm.js'
 
 const peerSilenceMs = 3_000
 /** The longest pause before a stopped replica is opened again. */
@@ -64,6 +65,11 @@ export async function checkLiveness(step: FaultContext): Promise<void> {
   note('power cut: all nodes')
   for (const name of nodes.names) nodes.machine(name).powerOff()
   await operator.convergeUnaided()
+  const { storage, walNode } = operator.program
+  if (storage === 'database' && walNode === null && anyOf(random, [true, false])) {
+    await untilSwitched(step)
+    await fillWithSmallWrites(step)
+  }
   const [replaced] = replacedCopies(step)
   check(replaced === undefined, `a replica was replaced although no disk was damaged: ${replaced}`)
 }

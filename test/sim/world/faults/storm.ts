@@ -235,7 +235,7 @@ async function untilLeader(
   await sleep(integerBetween(random, 0, 2 * roundTripMs))
 }
 
-function untilSwitched({ operator: { program }, nodes }: FaultContext): Promise<void> {
+export function untilSwitched({ operator: { program }, nodes }: FaultContext): Promise<void> {
   const wantsPages = program.walNode === null
   return eventually(`the log carries ${wantsPages ? 'pages' : 'statements'}`, () => {
     const late = nodes.names.filter((name) => program.logOn(name)?.logsPages !== wantsPages)
