@@ -9,19 +9,23 @@ const transientCodes: readonly ErrorCode[] = ['ERR_CLOSED', 'ERR_ABORTED']
 
 /** The time for which a blocked connection waits. */
 export class Deadline {
-  readonly #durationMs: number
+  readonly durationMs: number
   readonly #endMs: number
   readonly #closed: AbortSignal
 
   /** @param closed ends the time early. */
   constructor(durationMs: number, closed: AbortSignal) {
-    this.#durationMs = durationMs
+    this.durationMs = durationMs
     this.#endMs = performance.now() + durationMs
     this.#closed = closed
   }
 
   get hasPassed(): boolean {
     return this.#closed.aborted || performance.now() >= this.#endMs
+  }
+
+  get elapsedMs(): number {
+    return performance.now() - (this.#endMs - this.durationMs)
   }
 
   /** At least 1. */
@@ -42,24 +46,25 @@ export class Deadline {
     })
   }
 
-  /** Repeats an attempt through the failures that waiting can end. @throws the last failure. */
-  async retry<Value>(attempt: () => Promise<Value>): Promise<Value> {
+  /** Repeats an attempt through the failures that waiting can end.
+   *  @param isWorthWaiting is asked after each of them. @throws the last failure. */
+  async retry<Value>(
+    attempt: () => Promise<Value>,
+    isWorthWaiting = (): boolean => true,
+  ): Promise<Value> {
     for (;;) {
       try {
         return await attempt()
       } catch (error) {
         // A last attempt without time would replace the cause with a timeout.
-        if (!this.#isWorthWaiting(error) || this.hasPassed || this.leftMs <= 3 * retryMs)
-          throw error
+        if (!isTransient(error) || this.hasPassed || this.leftMs <= 3 * retryMs) throw error
+        if (!isWorthWaiting()) throw error
       }
       await pause(retryMs)
     }
   }
-
-  /** A replica that has been failing for longer than a call waits is not expected back within the next one. */
-  #isWorthWaiting(error: unknown): boolean {
-    if (!(error instanceof ClustorError)) return false
-    if (Number(error.fields['failingMs'] ?? 0) >= this.#durationMs) return false
-    return error.retryable || error.effect === 'fault' || transientCodes.includes(error.code)
-  }
 }
+
+const isTransient = (error: unknown): boolean =>
+  error instanceof ClustorError &&
+  (error.retryable || error.effect === 'fault' || transientCodes.includes(error.code))

@@ -15,6 +15,8 @@ import type { SubmittedWrite } from './submitted-write.js'
 export interface ReplicaPorts {
   /** @throws ERR_UNAVAILABLE while it is not running. */
   database(): Database
+  /** False if it has stopped, and is not expected back before the deadline. */
+  isExpected(deadline: Deadline): boolean
   /** A linearizable read on the replica. */
   read<Value>(serve: () => Value, timeoutMs: number): Promise<Value>
 }
@@ -34,16 +36,16 @@ export class MountedDatabase {
     for (const [write, isAbandoned] of this.#undecided) {
       if (!isAbandoned()) continue
       // The fence would wait for a stopped replica, even one that is not expected back.
-      await deadline.retry(() => Promise.resolve(this.#ports.database()))
+      await this.#retry(deadline, () => Promise.resolve(this.#ports.database()))
       await write.fence(deadline)
       this.#undecided.delete(write)
     }
-    return deadline.retry(() => this.#ports.read(() => this.#replica().log, deadline.leftMs))
+    return this.#retry(deadline, () => this.#ports.read(() => this.#replica().log, deadline.leftMs))
   }
 
   /** As `read`, and takes the write lock. A deposed leader may grant that, so it does not replace the read. */
   lock(deadline: Deadline): Promise<WriteLock> {
-    return deadline.retry(async () => {
+    return this.#retry(deadline, async () => {
       // A fence would wait behind the lock.
       if (this.#undecided.size > 0) await this.read(deadline)
       const { writer } = this.#replica()
@@ -124,6 +126,10 @@ export class MountedDatabase {
       lock.host.ports.stopIfInvariant(cause)
       throw unknownOutcome(`no majority has confirmed it within timeoutMs (${messageOf(cause)})`)
     }
+  }
+
+  #retry<Value>(deadline: Deadline, attempt: () => Promise<Value>): Promise<Value> {
+    return deadline.retry(attempt, () => this.#ports.isExpected(deadline))
   }
 
   /** @throws why connections cannot use it now. */

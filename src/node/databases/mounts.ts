@@ -121,8 +121,17 @@ export function mountedDatabase(
   }
   return new MountedDatabase({
     database: () => databaseOf(typedMachineOf(running())) ?? missing(),
+    isExpected: (deadline) => isExpected(outageOf(), deadline),
     read: (serve, timeoutMs) => running().read(serve, { timeoutMs, forward: true }),
   })
+}
+
+/** A replica that has been failing for longer than a call waits gets one more attempt for that call, instead of all its time. */
+function isExpected(outage: Outage | null, { durationMs, elapsedMs }: Deadline): boolean {
+  if (outage === null || outage.failingMs < durationMs) return true
+  if (outage.failingMs === Infinity || outage.attemptAgeMs <= elapsedMs) return false
+  outage.hasten()
+  return true
 }
 
 function replicaStopped(partition: string, { error, failingMs }: Outage): ClustorError {
@@ -131,6 +140,6 @@ function replicaStopped(partition: string, { error, failingMs }: Outage): Clusto
   const message = `this node's replica of the database ${partition} has stopped (${error.message}); ${next}`
   return new ClustorError('ERR_UNAVAILABLE', message, {
     cause: error,
-    fields: { partition, failingMs },
+    fields: { partition },
   })
 }

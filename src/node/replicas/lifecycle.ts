@@ -72,6 +72,10 @@ export interface Outage {
   readonly error: ClustorError
   /** For how long the attempts to open it again have failed; Infinity if none is made. */
   readonly failingMs: number
+  /** How long ago the last attempt that has failed began. */
+  readonly attemptAgeMs: number
+  /** Brings the next attempt forward. */
+  hasten(): void
 }
 
 interface Attempt<Running> {
@@ -154,7 +158,13 @@ export class ReplicaLifecycle<
   get outage(): Outage | null {
     if (this.#outage === null) return null
     const { error, sinceMs } = this.#outage
-    return { error, failingMs: sinceMs === null ? Infinity : performance.now() - sinceMs }
+    const nowMs = performance.now()
+    return {
+      error,
+      failingMs: sinceMs === null ? Infinity : nowMs - sinceMs,
+      attemptAgeMs: nowMs - this.#reopening.failedAttemptMs,
+      hasten: () => this.#reopening.hasten(),
+    }
   }
 
   /** Resolves when the replica runs, after any repair. @throws why it does not. */

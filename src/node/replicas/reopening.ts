@@ -3,13 +3,23 @@ import type { ClustorError } from '../../base/errors.js'
 
 const delayMsMin = 100
 const delayMsMax = 5_000
+/** The delay while somebody waits for the next attempt. */
+const hastenedDelayMs = 250
 /** A replica that has not failed for this long starts over with the shortest delay, and campaigns like any other. */
 export const probationMs = 60_000
+
+interface Attempt {
+  readonly atMs: number
+  readonly timer: NodeJS.Timeout
+  readonly reopen: () => void
+}
 
 export class Reopening {
   #last: { readonly error: ClustorError; readonly atMs: number } | null = null
   #count = 0
-  #timer: NodeJS.Timeout | undefined
+  #next: Attempt | null = null
+  #attemptMs = -Infinity
+  #failedAttemptMs = -Infinity
 
   /** The latest failure, and how many there were in a row; null once `probationMs` have passed without one. */
   get recent(): { readonly error: ClustorError; readonly count: number } | null {
@@ -19,23 +29,41 @@ export class Reopening {
   }
 
   get isScheduled(): boolean {
-    return this.#timer !== undefined
+    return this.#next !== null
+  }
+
+  /** When the last attempt that has failed began. */
+  get failedAttemptMs(): number {
+    return this.#failedAttemptMs
   }
 
   schedule(error: ClustorError, reopen: () => void): void {
     const earlierCount = this.recent?.count ?? 0
     this.#last = { error, atMs: performance.now() }
     this.#count = earlierCount + 1
-    this.cancel()
-    const run = (): void => {
-      this.#timer = undefined
-      reopen()
-    }
-    this.#timer = setTimeout(run, Math.min(delayMsMin * 2 ** earlierCount, delayMsMax)).unref()
+    this.#failedAttemptMs = this.#attemptMs
+    this.#runAt(this.#last.atMs + Math.min(delayMsMin * 2 ** earlierCount, delayMsMax), reopen)
+  }
+
+  hasten(): void {
+    if (this.#next === null || this.#last === null) return
+    const atMs = this.#last.atMs + hastenedDelayMs
+    if (atMs < this.#next.atMs) this.#runAt(atMs, this.#next.reopen)
   }
 
   cancel(): void {
-    clearTimeout(this.#timer)
-    this.#timer = undefined
+    clearTimeout(this.#next?.timer)
+    this.#next = null
+  }
+
+  #runAt(atMs: number, reopen: () => void): void {
+    this.cancel()
+    const run = (): void => {
+      this.#next = null
+      this.#attemptMs = performance.now()
+      reopen()
+    }
+    const timer = setTimeout(run, Math.max(0, atMs - performance.now())).unref()
+    this.#next = { atMs, timer, reopen }
   }
 }
