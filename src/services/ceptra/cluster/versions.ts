@@ -156,14 +156,17 @@ export class Versions {
 
   /** What a new version changes in ways that its author may not expect. */
   async #changeWarnings(partition: PartitionService, bundle: Bundle): Promise<string[]> {
-    const versions = await Promise.all(
-      partition.view.bundles.map(({ name }) => partition.ask('versionInForce', name)),
-    )
-    const inForce = versions.flatMap((version) => (version ? compileVersion(version) : []))
-    const before = inForce.find(({ name }) => name === bundle.name)
+    const compileInForce = async (name: string): Promise<Bundle[]> => {
+      const version = await partition.ask('versionInForce', name)
+      return version ? [compileVersion(version)] : []
+    }
+    const [before] = await compileInForce(bundle.name)
     if (before === undefined) return []
     const after = compileVersion({ text: bundle.text, ...this.#flags })
-    const others = inForce.filter((each) => each !== before)
+    // Compiling holds up the node's thread, and only a sink can lose the alerts of other bundles.
+    const others: Bundle[] = []
+    for (const { name } of before.sinks.length > 0 ? partition.view.bundles : [])
+      if (name !== bundle.name) others.push(...(await compileInForce(name)))
     return [...openAlertWarnings(before, after, others), ...overlapWarnings(before, after)]
   }
 
