@@ -1,6 +1,6 @@
 /** A mounted application whose own small writes fill its disk. disk-budget.test.ts has the rules in virtual time. */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { mkdirSync, statfsSync } from 'node:fs'
+import { mkdirSync, statfsSync, truncateSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 
@@ -26,7 +26,8 @@ interface Scenario {
 
 function mountImage(t: ExecutionContext, kind: Scenario['kind'], volume: string): void {
   const image = path.join(temporaryDirectory(t), 'image')
-  execFileSync('truncate', ['-s', '400M', image])
+  writeFileSync(image, '')
+  truncateSync(image, 400 * 2 ** 20)
   execFileSync(`mkfs.${kind}`, ['-q', ...(kind === 'ext4' ? ['-m0'] : []), image], {
     stdio: 'pipe',
   })
