@@ -73,6 +73,8 @@ export class PeerConnection {
   readonly #receiveChannels = new Map<number, AttachedPartition | null>()
   /** What came on channels whose peer is being admitted. */
   readonly #heldBodies = new Map<number, Buffer[]>()
+  /** The partition of each such list. */
+  readonly #admitting = new WeakMap<Buffer[], AttachedPartition>()
   #closed = false
 
   constructor(socket: FramedSocket, options: ConnectionOptions, owner: ConnectionOwner) {
@@ -113,6 +115,11 @@ export class PeerConnection {
   forget(partition: AttachedPartition): void {
     this.#sendChannels.delete(partition)
     this.refuse(partition)
+    // Its admission no longer counts, and the peer must open the channel again for a successor.
+    for (const [number, bodies] of this.#heldBodies) {
+      if (this.#admitting.get(bodies) === partition)
+        this.#refuseChannel(number, unknownPartition(partition.key))
+    }
   }
 
   /** What comes for a partition is refused until the peer opens its channel again. */
@@ -226,6 +233,7 @@ export class PeerConnection {
     const bodies: Buffer[] = []
     this.#receiveChannels.set(number, null)
     this.#heldBodies.set(number, bodies)
+    this.#admitting.set(bodies, partition)
     // Closed, refused, opened again, or the partition left meanwhile: the channel is no longer the one that was asked for.
     const isAsked = (): boolean =>
       !this.#closed &&
