@@ -1,6 +1,7 @@
 /** Starts a node: reads its disk, listens for peers, finds its cluster, builds the parts that serve, and listens for clients.
  *  Closes them in the order that keeps acknowledged writes safe. */
 import { EventEmitter } from 'node:events'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 
 import type { ReplicaId } from '../base/ids.js'
 import { comparedSettings } from '../config/compared.js'
@@ -249,6 +250,8 @@ export class NodeParts {
     await Promise.all([forwarded, this.#stopped])
     // Tells the others how far the logs came.
     await this.#anchors.close()
+    // Without a running replica, nothing above has waited for the last messages to leave.
+    await nextTurn()
     this.#peerCalls.abort(nodeClosed())
     await keys.close()
     credentials?.close()
@@ -320,6 +323,7 @@ export class NodeParts {
       status: () => this.status(),
       partition: (name) => this.partition(name),
       replica: (name) => this.host.get(name) as Replica | undefined,
+      leaderlessMs: (name) => this.host.lifecycleOf(name)?.leaderlessMs ?? 0,
       administration: () => operations,
       feeds: this.feeds,
       overrides,

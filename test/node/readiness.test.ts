@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 
 import { test } from '../sim/world/virtual-test.js'
+import { setTimeout as pause } from 'node:timers/promises'
 import { until } from '../../src/testing.js'
 import { OperatedCluster } from '../cluster/operated-cluster.js'
 
@@ -55,8 +56,12 @@ test('a node that has missed writes is ready when it has them', async (t) => {
 
   await cluster.run('n3')
 
-  await until(async () => !(await cluster.untilReason('n3', 'catching-up')).includes('_control'))
-  t.regex(await cluster.untilReason('n3', 'catching-up'), /default on n3 has not caught up/)
+  // It takes only a few round trips, which `until` could miss.
+  const lags = async (): Promise<boolean> =>
+    (await cluster.node('n3').why.reasons('catching-up')).some(({ sentence }) =>
+      sentence.includes('default on n3 has not caught up'),
+    )
+  while (!(await lags())) await pause(2)
   await until(() => isReady(cluster, 'n3'))
   t.true(cluster.node('n3').partition('default')!.status().commitIndex >= commitIndex)
 })

@@ -103,7 +103,7 @@ test('peers keep the incidents of a failed disk, and a few missing entries are l
   const { incidents } = await why(nodes.endpoint('n3'))
   t.regex(
     incidents.find(({ code }) => code === 'partition-stopped')?.sentence ?? '',
-    /stopped on n3: ERR_/,
+    /stopped on n3: .*Input\/output error/,
   )
   t.false(codesOf(incidents).includes('node-crashed'))
 })

@@ -152,7 +152,8 @@ export class NodeOverrides {
   /** Looks at the ledger, the clock and the age of `_control`, and changes what differs. */
   refresh(): void {
     const { config, host, logger } = this.#ports
-    const { leader = null, leaderlessMs = 0 } = this.#controlStatus() ?? {}
+    const leader = this.#controlStatus()?.leader ?? null
+    const leaderlessMs = host.lifecycleOf(controlPartition)?.leaderlessMs ?? 0
     this.#hasHeardLeader ||= leader !== null
     const isInFallback = controlState(leaderlessMs).state === 'Expired'
     const mayRelax = (each: Override): boolean =>

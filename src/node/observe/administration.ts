@@ -79,6 +79,8 @@ export interface NodeView
   partition(name: string): Partition | undefined
   /** The running replica of a partition. */
   replica(name: string): Replica | undefined
+  /** See ReplicaLifecycle.leaderlessMs. */
+  leaderlessMs(name: string): number
   /** Why the members of a partition that this node leads are not as wanted yet; null when they are. */
   whyNotSettled(partition: string): string | null
   administration(): ClusterAdministration
@@ -355,7 +357,7 @@ export class Administration {
 
   /** Every node holds a copy of the control plane, which is as old as its last word from the leader. */
   #controlAgeMs(): number {
-    return this.#view.partition(controlPartition)?.status().leaderlessMs ?? 0
+    return this.#view.leaderlessMs(controlPartition)
   }
 
   #certificateMs(): number | null {

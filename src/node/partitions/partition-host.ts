@@ -48,6 +48,8 @@ export class PartitionHost {
   readonly #shared: ReplicaHost
   readonly #replicas = new Map<string, HostedReplica>()
   readonly #failureCounts = new Map<string, number>()
+  /** Those that took the place of one with a rollback conflict, until they run. */
+  readonly #afterConflict = new WeakSet<HostedReplica>()
   #keys: KeyRing | undefined
   /** Those that wait for a partition to be open. */
   #waiting: (() => void)[] = []
@@ -241,8 +243,10 @@ export class PartitionHost {
     const spec = { name, created, founders, hasChanged }
     /** Of a replica that has stopped in its first turn, before its start has returned. */
     let earlyError: ClustorError | null = null
+    const failed = this.#replicas.get(name)
+    const hadConflict = failed !== undefined && conflictOf(failed) !== null
     // Its files are closed, but it may be waiting for its next attempt.
-    this.#replicas.get(name)?.close().catch(this.#ports.onProblem)
+    failed?.close().catch(this.#ports.onProblem)
     const lifecycle: HostedReplica = new ReplicaLifecycle(spec, this.#lifecyclePorts, {
       start: (log, votesFrom, signal) => {
         earlyError = null
@@ -257,12 +261,14 @@ export class PartitionHost {
       started: ({ replica }) => {
         this.#ports.events.emit('opened', replica)
         this.#wake()
+        this.#afterConflict.delete(lifecycle)
         if (earlyError !== null) lifecycle.noteStopped(earlyError)
       },
       stop: (running) => stopPartition(this.#shared, running),
       onRepair: options.repairing,
     })
     this.#replicas.set(name, lifecycle)
+    if (hadConflict) this.#afterConflict.add(lifecycle)
     try {
       // Only its opener knows the machine's own type.
       return (await lifecycle.opened()).replica as unknown as Partition<Machine>
@@ -283,7 +289,7 @@ export class PartitionHost {
       fields: { isRequested: true },
     })
     const replica = this.#replicas.get(name)
-    if (replica !== undefined && conflictOf(replica) !== null) {
+    if (replica !== undefined && this.#hasConflict(replica)) {
       // This cancels the rollback.
       replica.replace({ log: 'distrusted', error })
       return
@@ -355,6 +361,12 @@ export class PartitionHost {
     return [...this.#replicas.values()]
       .map(({ running }) => running)
       .filter((running) => running !== undefined)
+  }
+
+  /** A conflict is examined again after each change of `_control`, and counts until that has ended. */
+  #hasConflict(replica: HostedReplica): boolean {
+    const isExamined = this.#afterConflict.has(replica) && replica.state.kind === 'opening'
+    return isExamined || conflictOf(replica) !== null
   }
 
   #remove(lifecycle: HostedReplica): boolean {

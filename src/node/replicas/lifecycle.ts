@@ -104,6 +104,8 @@ export class ReplicaLifecycle<
   readonly #reopening = new Reopening()
   /** The time is null if the replica stays as it is. */
   #outage: { readonly error: ClustorError; readonly sinceMs: number | null } | null = null
+  /** When the replica that has stopped last knew a leader. */
+  #ledUntilMs: number | null = null
   /** For the next log that is created. */
   #incarnation: number | undefined
   #asksAgainAtMs = Infinity
@@ -152,6 +154,13 @@ export class ReplicaLifecycle<
 
   get reopening(): Pick<Reopening, 'recent' | 'isScheduled'> {
     return this.#reopening
+  }
+
+  /** As in a replica's status. It goes on rising while a replica that has stopped cannot be reopened. */
+  get leaderlessMs(): number {
+    if (this.running !== undefined) return this.running.replica.status().leaderlessMs
+    const ledUntilMs = this.#outage === null ? null : this.#ledUntilMs
+    return ledUntilMs === null ? 0 : Math.round(performance.now() - ledUntilMs)
   }
 
   /** Null while it runs, is being repaired, or waits for space. */
@@ -223,7 +232,8 @@ export class ReplicaLifecycle<
   /** Acts on the error that has stopped the running replica. */
   noteStopped(error: ClustorError): void {
     if (this.#state.kind !== 'running') return
-    const { machine } = this.#state.running
+    const { machine, replica } = this.#state.running
+    this.#ledUntilMs = performance.now() - replica.status().leaderlessMs
     const [finding, recovery] = [findingOf(error), recoveryOf(error)]
     this.#ports.countFailure(error)
     if (finding !== null) {
