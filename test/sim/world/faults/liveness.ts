@@ -183,20 +183,16 @@ async function checkProgress(
   const { operator, random } = step
   const timeoutMs = Math.ceil(boundMsOf(step, core))
   const client = await operator.traffic.connect()
-  // Over one broken link, a leader outside the core keeps its majority without one node of the core, which then cannot serve.
-  const isBypassed = step.events.some((event) => event.startsWith('one broken link'))
   const goals = new Map<string, () => Promise<unknown>>([
     ...partitions.map((name) => [name, () => writeAndRead(client, name, timeoutMs)] as const),
     [typedPartition, () => operator.typed.writeAndRead(timeoutMs)],
     ['_control', () => decide(step, core, timeoutMs)],
-    ...(isBypassed ? [] : core).map(
-      (name) => [`replicate on ${name}`, () => replicate(step, name, timeoutMs)] as const,
-    ),
   ])
   try {
     for (let round = 0; round < 2; round++) {
       const times = await Promise.all([...goals].map(([goal, run]) => within(timeoutMs, goal, run)))
       step.note(`progress: ${Math.round(Math.max(...times))} of ${timeoutMs} ms`)
+      await checkReplicate(step, core, timeoutMs)
       await sleep(integerBetween(random, 0, 3_000))
     }
   } finally {
@@ -224,8 +220,21 @@ function decide(
   })
 }
 
-async function replicate(step: FaultContext, name: string, timeoutMs: number): Promise<void> {
-  expect(await step.operator.program.replicateOn(name, timeoutMs), 'it has no node')
+/** A faulty leader may keep its majority while it neglects one node of the core. The promise is then kept, but not through that node. */
+async function checkReplicate(
+  { operator: { program } }: FaultContext,
+  core: readonly string[],
+  timeoutMs: number,
+): Promise<void> {
+  const isLedByCore = (partition: string): boolean =>
+    core.includes(program.leaderOf(partition) ?? '')
+  if (!['_control', typedPartition].every(isLedByCore)) return
+  const replicate = async (name: string): Promise<void> => {
+    expect(await program.replicateOn(name, timeoutMs), 'it has no node')
+  }
+  await Promise.all(
+    core.map((name) => within(timeoutMs, `replicate on ${name}`, () => replicate(name))),
+  )
 }
 
 /** Repeats an attempt until it succeeds. @returns how long that took. @throws Violation when the time is up. */
