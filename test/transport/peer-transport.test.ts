@@ -390,6 +390,23 @@ test('what a peer sends while it is being admitted waits, in order and bounded, 
   }
 })
 
+test('a peer is told when the partition that is admitting it leaves', async (t) => {
+  const [one, two] = await twoNodes(new ManualTimers())
+  two.link.detach()
+  let isAsked = false
+  const admit = (): Promise<void> => new Promise(() => (isAsked = true))
+  const ignore = (): void => undefined
+  const link = two.transport.attach(testPartition, ignore, ignore, { ...openAdmission, admit })
+  one.link.send(heartbeatOf(1, fromOneToTwo))
+  await until(() => isAsked)
+
+  link.detach()
+
+  await until(() => one.unreachable.length === 1)
+  t.is(one.transport.status()[0]!.lastError!.code, 'ERR_PARTITION_UNKNOWN')
+  await closeAll(one, two)
+})
+
 test('a detached partition hears nothing more and sends nothing', async (t) => {
   const [one, two] = await twoNodes(new ManualTimers())
   one.link.send(heartbeatOf(1, fromOneToTwo))
