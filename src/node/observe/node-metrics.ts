@@ -26,6 +26,8 @@ export interface MetricParts {
 export function nodeSamples(parts: MetricParts): Samples {
   const { cluster, node, partitions } = parts.status
   const logBytes = partitions.reduce((sum, { log }) => sum + log.diskBytes, 0)
+  // A series that begins with its first failure shows no increase.
+  const failureCounts = { ERR_IO: 0, ERR_LOG_POISONED: 0, ...parts.failureCounts }
   return {
     clustor_build_info: [{ labels: { version: packageVersion, cluster, node }, value: 1 }],
     clustor_ready: single(Number(parts.isReady)),
@@ -38,7 +40,7 @@ export function nodeSamples(parts: MetricParts): Samples {
     clustor_disk_log_bytes: single(logBytes),
     clustor_certificate_expiry_ms: parts.certificateMs === null ? [] : single(parts.certificateMs),
     clustor_backups_failing: single(partitions.filter(isBackupFailing).length),
-    clustor_replica_failures_total: Object.entries(parts.failureCounts).map(([reason, value]) => ({
+    clustor_replica_failures_total: Object.entries(failureCounts).map(([reason, value]) => ({
       labels: { reason },
       value,
     })),
