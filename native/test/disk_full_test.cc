@@ -69,6 +69,22 @@ void CheckCase(const Case& given, int os_errno, StatusCode expected) {
   CHECK_EQ(log.ReadAll().size(), appended);
 }
 
+constexpr uint64_t kLongLedgerBytes = 1 << 20;
+constexpr uint64_t kShortLedgerBytes = 256 << 10;
+
+LogOptions WithLongLedger() {
+  LogOptions options = SmallOptions();
+  options.ledger_bytes_max = kLongLedgerBytes;
+  return options;
+}
+
+uint64_t LedgerFileBytes(const LogFixture& log) { return log.env->Bytes(log.LedgerPath()).size(); }
+
+// This file system has no holes, so only the first step of the release works.
+bool ReleaseIsPoisoning(LogFixture* log) {
+  return log->log->ReleaseUnused(0).code() == StatusCode::kLogPoisoned;
+}
+
 }  // namespace
 
 TEST(DiskFull, FailsTheWriteLeavesNoTraceAndEndsWhenSpaceReturns) {
@@ -139,6 +155,79 @@ TEST(DiskFull, GoesOnWhenARefusedOverwriteHasLeftNothing) {
   CHECK_OK(log.Append("y"));
   CHECK(log.Reopen());
   CHECK_EQ(log.log->Stats().last_index, uint64_t{1});
+}
+
+TEST(DiskFull, AShortenedLedgerStillProvesTheLog) {
+  for (const LedgerSetting setting :
+       {LedgerSetting::kOrdered, LedgerSetting::kOverlapped, LedgerSetting::kInline}) {
+    LogFixture log(WithLongLedger());
+    log.options.ledger = setting;
+    CHECK(log.Open());
+    for (int i = 0; i < 3; ++i) CHECK_OK(log.Append("before"));
+    CHECK_EQ(LedgerFileBytes(log), kLongLedgerBytes);
+
+    CHECK(!ReleaseIsPoisoning(&log));
+
+    CHECK_EQ(LedgerFileBytes(log), kShortLedgerBytes);
+    CHECK(log.Restart(log.env->DropUnsynced()));
+    CHECK_EQ(log.log->recovery().entries.last_index, uint64_t{3});
+    CHECK_EQ(log.log->recovery().proven_index, uint64_t{3});
+  }
+}
+
+TEST(DiskFull, ShortensALedgerThatIsLongerThanItsOptionAllows) {
+  LogFixture log(WithLongLedger());
+  CHECK(log.Open());
+  log.options.ledger_bytes_max = SmallOptions().ledger_bytes_max;
+  CHECK(log.Reopen());
+
+  CHECK(!ReleaseIsPoisoning(&log));
+
+  CHECK_EQ(LedgerFileBytes(log), log.options.ledger_bytes_max);
+}
+
+TEST(DiskFull, AShortenedLedgerGrowsAgainOnlyWithoutEconomy) {
+  LogFixture log(WithLongLedger());
+  CHECK(log.Open());
+  const auto append_until_switch = [&log] {
+    const uint64_t switches = log.log->Stats().ledger_switches;
+    while (log.log->Stats().ledger_switches == switches) CHECK_OK(log.Append("x"));
+  };
+  log.log->Economize(0);
+  CHECK(!ReleaseIsPoisoning(&log));
+
+  append_until_switch();
+  CHECK_EQ(LedgerFileBytes(log), kShortLedgerBytes);
+  log.log->Economize(std::nullopt);
+  append_until_switch();
+  CHECK_EQ(LedgerFileBytes(log), 2 * kShortLedgerBytes);
+}
+
+TEST(DiskFull, ShorteningALedgerSurvivesEveryFailingCall) {
+  LogFixture filled(WithLongLedger());
+  CHECK(filled.Open());
+  for (int i = 0; i < 3; ++i) CHECK_OK(filled.Append("before"));
+  filled.Close();
+  int poisonings = 0;
+  for (const Call call : {Call::kOpen, Call::kWrite, Call::kSync, Call::kAllocate, Call::kRename,
+                          Call::kRemove, Call::kSyncDirectory}) {
+    for (const auto& [os_errno, sticky] :
+         {std::pair(ENOSPC, false), {ENOSPC, true}, {EIO, false}}) {
+      for (int nth = 1; nth <= 4 && !CurrentTestFailed(); ++nth) {
+        LogFixture log(filled.options);
+        CHECK(log.Restart(filled.env->Copy()));
+        log.env->FailCall(call, nth, os_errno, sticky);
+        const bool is_poisoned = ReleaseIsPoisoning(&log);
+        log.env->ClearFaults();
+
+        poisonings += is_poisoned ? 1 : 0;
+        CHECK_EQ(log.Append("after").ok(), !is_poisoned);
+        CHECK(log.Restart(log.env->DropUnsynced()));
+        CHECK_EQ(log.ReadAll().size(), is_poisoned ? 3u : 4u);
+      }
+    }
+  }
+  CHECK(poisonings > 0);
 }
 
 TEST(DiskFull, DoesNotKeepALogFromOpening) {

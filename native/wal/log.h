@@ -98,8 +98,9 @@ class Log {
   // with metadata keeps the entries from its first index on, and the segment of the newest record.
   Status TruncatePrefix(uint64_t before, uint64_t keep_from_segment = UINT64_MAX);
 
-  // Gives the unused end of the newest segment back to the file system, except for `kept_bytes`.
-  // Later writes there need free space. A failure, as on a system without holes, changes nothing.
+  // Gives preallocated space back to the file system: most of a long ledger, and then the unused
+  // end of the newest segment, except for `kept_bytes`. Later writes there need free space. A
+  // system without holes fails the second step, which changes nothing.
   Status ReleaseUnused(uint64_t kept_bytes);
 
   // Verifies about bytes_max bytes of what the disk holds of the durable log, at least one block,

@@ -107,7 +107,7 @@ export interface ReplicaLog {
   /** The next entries begin a new segment if there is space for one, so that the present one can be removed. */
   endSegment?(): void
 
-  /** Gives the unused end of the newest segment back to the file system, except for so many bytes.
+  /** Gives most of a long ledger back to the file system, and the unused end of the newest segment except for so many bytes.
    *  @throws ERR_IO where files cannot have holes. */
   releaseUnused?(keptBytes: number): Promise<void>
 

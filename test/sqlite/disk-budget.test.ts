@@ -6,16 +6,13 @@ import type { Replica } from '../../src/replica/replica.js'
 import { defineDatabase, sqlClient } from '../../src/sqlite.js'
 import { TestCluster } from '../../src/testing.js'
 import type { TestClusterOptions } from '../../src/testing.js'
-import type { Disk } from '../sim/world/runtime/disk.js'
-import type { Directory } from '../sim/world/runtime/inodes.js'
 import { connectSimulated } from '../sim/world/runtime/sqlite.js'
-import { stat } from '../sim/world/runtime/syscalls.js'
-import { currentWorld } from '../sim/world/runtime/world.js'
 import { testNeeding } from '../support/needs.js'
 import { databaseOf } from '../../src/database/runtime/database.js'
 import { machineOn } from './fixtures/alter.js'
 import { hasDriver, neededDriver } from './fixtures/driver.js'
 import { pageCluster, partition } from './fixtures/page-cluster.js'
+import { mountDisks } from './fixtures/small-disks.js'
 
 const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
   testNeeding(neededDriver, hasDriver, title, body, virtualTest)
@@ -36,22 +33,13 @@ async function inTransaction(handle: Parameters<typeof sqlClient>[0], sql: strin
 async function onSmallDisks(t: ExecutionContext, options: TestClusterOptions = {}) {
   const started = await pageCluster(t, {
     segmentBytes: mebibyte / 4,
+    // A longer one would be shortened, and add to the space that a test leaves free.
+    ledgerBytesMax: mebibyte / 4,
     requestTimeoutMs: 60_000,
     ...options,
   })
   const { cluster, on } = started
-  const world = currentWorld()!
-  const disks = new Map<string, Disk>()
-  for (const name of cluster.names) await cluster.stop(name)
-  for (const name of cluster.names) {
-    const directory = cluster.dataDir(name)
-    disks.set(name, world.mount(directory, stat(world, directory) as Directory))
-    await cluster.open(name)
-  }
-  t.teardown(async () => {
-    for (const name of cluster.names) await cluster.stop(name)
-    world.unmountAll()
-  })
+  const disks = await mountDisks(t, cluster)
   await Promise.all(cluster.names.map(on))
   const leader = await cluster.leaderOf()
   const followers = cluster.names.filter((name) => name !== leader)
@@ -62,10 +50,7 @@ async function onSmallDisks(t: ExecutionContext, options: TestClusterOptions = {
     handle,
     leader,
     followers,
-    diskOf: (name: string) => disks.get(name)!,
-    leaveFree: (mebibytes: number, names = cluster.names) => {
-      for (const name of names) disks.get(name)!.fill(mebibytes * mebibyte)
-    },
+    ...disks,
     sizes: () => handle.queries.column('SELECT length(v) FROM a ORDER BY id'),
     temporaryBytes: (name: string) =>
       cluster.node(name).partition(partition)!.status().temporaryBytes!,

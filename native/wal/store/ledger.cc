@@ -18,6 +18,8 @@ namespace {
 constexpr uint64_t kReserveBytesMax = 64 << 10;
 // The next file on a disk that has no room for the usual one. It frees the file that it replaces.
 constexpr uint64_t kShortFileBytes = 32 << 10;
+// The longest file of a log that economizes. It still proves thousands of blocks.
+constexpr uint64_t kEconomyFileBytes = 256 << 10;
 // Records that EnsureRoom makes room for: entry and block, and a prefix or transition behind them.
 constexpr size_t kRoomRecords = 3;
 // Crypto counters that are reserved ahead. A write takes at most a reservation or two along; under
@@ -45,6 +47,11 @@ Ledger::Ledger(Env* env, LogPaths paths, const LogOptions& options)
 void Ledger::NoteFileBytes(uint64_t file_bytes) {
   file_bytes_ = file_bytes;
   next_bytes_ = std::clamp(2 * file_bytes, next_bytes_.load(), bytes_max_);
+}
+
+uint64_t Ledger::NextBytes() const {
+  const uint64_t bytes = next_bytes_.load();
+  return economizes_.load(std::memory_order_relaxed) ? std::min(bytes, kEconomyFileBytes) : bytes;
 }
 
 LedgerRecord Ledger::Record(LedgerTag tag, uint64_t term, uint64_t index, uint64_t segment_seq) {
@@ -122,8 +129,8 @@ StatusOr<std::unique_ptr<File>> Ledger::TakeNext(Length length) {
   const MutexLock lock(&next_mutex_);
   next_state_.store(kTaken, std::memory_order_relaxed);
   if (next_ != nullptr) return std::move(next_);
-  const uint64_t short_bytes = std::min(kShortFileBytes, next_bytes_.load());
-  const uint64_t bytes = length == Length::kShort ? short_bytes : next_bytes_.load();
+  const uint64_t short_bytes = std::min(kShortFileBytes, NextBytes());
+  const uint64_t bytes = length == Length::kShort ? short_bytes : NextBytes();
   StatusOr<std::unique_ptr<File>> file = CreateZeroFile(env_, paths_.LedgerNext(), bytes, nullptr);
   if (!file.status().IsOutOfSpace() || bytes == short_bytes) return file;
   return CreateZeroFile(env_, paths_.LedgerNext(), short_bytes, nullptr);
@@ -343,6 +350,18 @@ Status Ledger::EnsureNext(Length length) {
   return Status::Ok();
 }
 
+Status Ledger::Shorten() {
+  if (file_bytes_ <= kEconomyFileBytes) return Status::Ok();
+  {
+    const MutexLock lock(&next_mutex_);
+    // The next file is as long as this one. Switch makes it anew.
+    next_.reset();
+    next_bytes_ = std::min(kEconomyFileBytes, bytes_max_);
+    next_state_.store(kTaken, std::memory_order_relaxed);
+  }
+  return Switch();
+}
+
 Status Ledger::Restart(const LogPrefix& prefix, const Proof& proof) {
   prefix_ = prefix;
   newest_entry_.reset();
@@ -360,7 +379,7 @@ void Ledger::PrepareNext(const std::atomic<bool>* cancelled) {
   const MutexLock lock(&next_mutex_);
   if (next_state_.load(std::memory_order_relaxed) != kNone) return;
   StatusOr<std::unique_ptr<File>> file =
-      CreateZeroFile(env_, paths_.LedgerNext(), next_bytes_, cancelled);
+      CreateZeroFile(env_, paths_.LedgerNext(), NextBytes(), cancelled);
   next_state_.store(file.ok() ? kReady : kFailed, std::memory_order_relaxed);
   if (file.ok()) next_ = std::move(*file);
 }

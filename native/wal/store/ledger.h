@@ -88,6 +88,10 @@ class Ledger {
   // kShort leaves as much as possible of a nearly full disk.
   enum class Length : uint8_t { kUsual, kShort };
   Status EnsureNext(Length length) EXCLUDES(next_mutex_);
+  // Replaces a long file by a short one, to free its space. Later files double in length again.
+  Status Shorten() EXCLUDES(next_mutex_);
+  // While it is on, new files are short. Any thread.
+  void Economize(bool is_on) { economizes_.store(is_on, std::memory_order_relaxed); }
   // Atomically replaces the ledger by one whose log begins at `prefix` and ends with the proven
   // block. Nonce reservations carry over. After a failure the ledger must not be written again.
   Status Restart(const LogPrefix& prefix, const Proof& proof);
@@ -120,6 +124,7 @@ class Ledger {
   Status WriteAdded();
   Status FinishPage(const Status& written);
   Status WriteAlone(const LedgerRecord& record);
+  uint64_t NextBytes() const;
   void AddOpening();
   Status SwitchTo(std::unique_ptr<File> file);
   Status RenameOverClosedFile();
@@ -159,6 +164,7 @@ class Ledger {
   std::atomic<int> next_state_{kNone};
   // Of the next file. It changes only while no such file exists or is being made.
   std::atomic<uint64_t> next_bytes_;
+  std::atomic<bool> economizes_{false};  // Relaxed: a hint for the length of the next file.
   Mutex next_mutex_;
   std::unique_ptr<File> next_ GUARDED_BY(next_mutex_);
 };

@@ -79,7 +79,10 @@ class Committer final : public CommitTask {
   // For readers. Empty after ForgetKeys, when nothing is read or written any more.
   const KeyHolder* keys() const { return &keys_; }
   void ForgetKeys() EXCLUDES(commit_mutex_);
-  void Economize(std::optional<uint64_t> kept_free_bytes) { spares_.Economize(kept_free_bytes); }
+  void Economize(std::optional<uint64_t> kept_free_bytes) {
+    spares_.Economize(kept_free_bytes);
+    ledger_.Economize(kept_free_bytes.has_value());
+  }
   void EndSegment() { ends_segment_.store(true, std::memory_order_relaxed); }
   LogStats Stats() const EXCLUDES(stats_mutex_);
 
@@ -101,6 +104,8 @@ class Committer final : public CommitTask {
   bool ConfirmDueBy(uint64_t now_ns) EXCLUDES(commit_mutex_);
   Status Confirm() REQUIRES(commit_mutex_);
   Status RecordPrefix(const LogPrefix& prefix) REQUIRES(commit_mutex_);
+  Status ShortenLedger() REQUIRES(commit_mutex_);
+  Status PoisonUnlessShortage(Status status) REQUIRES(commit_mutex_);
   bool TailHasRoom(uint64_t block_bytes, RoomFor what) const REQUIRES(commit_mutex_);
   Status Rotate(RoomFor what) REQUIRES(commit_mutex_);
   Status RotateTail(RoomFor what, const SegmentStart& start) REQUIRES(commit_mutex_);

@@ -105,9 +105,12 @@ Status Committer::RecordPrefix(const LogPrefix& prefix) {
   // The segments that go are followed by one whose end is proven.
   RETURN_IF_ERROR(Confirm());
   const WatchedSync watched(env_, &sync_watch_);
-  Status recorded = ledger_.RecordPrefix(prefix);
-  if (recorded.ok() || recorded.IsShortage()) return recorded;
-  poison_ = Poisoned(recorded);
+  return PoisonUnlessShortage(ledger_.RecordPrefix(prefix));
+}
+
+Status Committer::PoisonUnlessShortage(Status status) {
+  if (status.ok() || status.IsShortage()) return status;
+  poison_ = Poisoned(status);
   NoteState();
   return poison_;
 }
@@ -116,7 +119,16 @@ Status Committer::ReleaseUnused(uint64_t kept_bytes) {
   const MutexLock lock(&commit_mutex_);
   if (!poison_.ok()) return poison_;
   if (!quarantine_.ok()) return quarantine_;
+  Status shortened = ShortenLedger();
+  while (shortened.IsOutOfSpace() && spares_.GiveUpFile()) shortened = ShortenLedger();
+  RETURN_IF_ERROR(shortened);
   return tail_.ReleaseEnd(kept_bytes);
+}
+
+Status Committer::ShortenLedger() {
+  RETURN_IF_ERROR(Confirm());
+  const WatchedSync watched(env_, &sync_watch_);
+  return PoisonUnlessShortage(ledger_.Shorten());
 }
 
 // Nothing of the segment is part of the log any more.
