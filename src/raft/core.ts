@@ -30,7 +30,14 @@ import { createState, type CoreState } from './state.js'
 import { describeStatus } from './status.js'
 import { hasReady, takeReady } from './take-ready.js'
 import { passTermGate } from './term-gate.js'
-import { catchUp, endTerm, rearmElectionTimer, surrenderLeadership, tick } from './timer.js'
+import {
+  catchUp,
+  endTerm,
+  rearmElectionTimer,
+  skipTicks,
+  surrenderLeadership,
+  tick,
+} from './timer.js'
 import { forgetLeader, transferLeadership } from './transfer.js'
 import { dispatch } from './transitions.js'
 
@@ -139,11 +146,11 @@ export class Core {
   }
 
   /** Time has passed for which there will be no ticks, because the process was busy or stood still: leases age by it,
-   *  timers do not. With leases this comes before `readIndex`, or a read could be served by a lease that is over.
+   *  and of the timers only the backoff of elections. With leases this comes before `readIndex`, or a read could be served by a lease that is over.
    *  @param count whole ticks of real time beyond those that `tick` was called for; 0 changes nothing. */
   skipTicks(count: number): void {
     invariant(Number.isSafeInteger(count) && count >= 0, 'R17', { count })
-    this.#state.skippedTicks += count
+    skipTicks(this.#state, count)
   }
 
   /** Nothing that was heard so far counts for a lease any more. */

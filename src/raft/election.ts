@@ -5,6 +5,7 @@ import { hasUnappliedChange } from './membership-proposal.js'
 import type { Message, RequestVote } from './messages.js'
 import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } from './roles.js'
 import { respondToCandidate } from './outbox.js'
+import { jointVoteResult } from './quorum.js'
 import { broadcastAppend } from './replication.js'
 import { abstains, isPromotable, type CoreState } from './state.js'
 
@@ -27,7 +28,18 @@ export function campaignAtOnce(state: CoreState): void {
 /** Counts an answer of a voter, and acts on the result. */
 export function countVote(state: CoreState, voter: ReplicaId, granted: boolean): void {
   state.tracker.recordVote(voter, granted)
+  if (granted && state.role === 'candidate') state.termVotes?.add(voter)
   concludeElection(state)
+}
+
+/** Counts a vote for a candidate that has timed out and asks for pre-votes again. That changes neither its term nor its vote, so it
+ *  may still win. Voters that are slower than its timeout would else elect it again and again, and always too late. */
+export function countLateVote(state: CoreState, voter: ReplicaId): void {
+  const votes = state.termVotes?.add(voter)
+  if (votes === undefined) return
+  if (jointVoteResult(state.tracker.configuration, (id) => votes.has(id)) !== 'vote-won') return
+  state.role = 'candidate'
+  winElection(state)
 }
 
 /** Acts on the votes so far. */

@@ -82,4 +82,5 @@ function fallSilent(state: CoreState, { commitIndex, quiesce }: Heartbeat): void
   const isSettled = state.commitIndex === log.lastIndex && commitIndex === log.lastIndex
   const waits = forwardedReads.newestNumber > 0 || forwardedReads.hasAsked
   state.quiesced = quiesce === true && isSettled && !waits
+  if (state.quiesced) state.shortTerms.forget()
 }

@@ -34,6 +34,7 @@ export function mayQuiesce(state: CoreState): boolean {
 export function quiesce(state: CoreState): void {
   broadcastHeartbeat(state, { quiesce: true })
   state.quiesced = true
+  state.shortTerms.forget()
 }
 
 /** Something happens: timers run again from here on. A leader tells everybody, and asks who is still there. */

@@ -1,5 +1,5 @@
 import { noReplica } from '../base/ids.js'
-import { countVote } from './election.js'
+import { countLateVote, countVote } from './election.js'
 import { takeRoundTripHint } from './high-round-trip.js'
 import { hasUnappliedChange } from './membership-proposal.js'
 import type { PreVoteResponse, RequestVoteResponse } from './messages.js'
@@ -10,6 +10,12 @@ import { commitTo, type CoreState } from './state.js'
 export function handleRequestVoteResponse(state: CoreState, response: RequestVoteResponse): void {
   if (giveUpForCommit(state, response)) return
   countVote(state, response.from, !response.rejected)
+}
+
+/** A pre-candidate gets an answer to its request for votes in the current term. */
+export function handleLateVoteResponse(state: CoreState, response: RequestVoteResponse): void {
+  learnCommit(state, response)
+  if (!response.rejected && !hasUnappliedChange(state)) countLateVote(state, response.from)
 }
 
 /** Counts a pre-vote. A grant for another term than the next belongs to an earlier attempt. */

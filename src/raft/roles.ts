@@ -41,6 +41,8 @@ export function becomeCandidate(state: CoreState): void {
   state.role = 'candidate'
   state.leader = noReplica
   state.vote = state.id
+  state.termVotes = new Set()
+  state.shortTerms.noteTerm(state.id, state.nowTicks)
 }
 
 /** Leads, and appends an empty entry: only through an entry of its own term can a leader commit (Raft §5.4.2, §8). */
@@ -89,6 +91,7 @@ function leaveRole(state: CoreState): void {
   state.reads.abandon()
   state.tracker.reset(state.id, log.lastIndex, persistence.durableIndex)
   state.quiesced = false
+  state.termVotes = undefined
   state.majorityTicks = undefined
   state.uncommittedBytes = 0
   state.noopIndex = 0 as LogIndex

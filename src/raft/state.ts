@@ -10,6 +10,7 @@ import { Persistence } from './persistence.js'
 import { ReadRounds } from './read-rounds.js'
 import type { CoreOptions, RecoveredState } from './core-options.js'
 import type { HardState, Role, SoftState } from './ready.js'
+import { ShortTerms } from './short-terms.js'
 import type { SnapshotDescription } from './snapshot-description.js'
 import { Tracker } from './tracker.js'
 
@@ -42,6 +43,9 @@ export interface CoreState {
   quorumPatienceTicks: number
   /** The terms that this replica has entered since it last knew a leader. */
   leaderlessTermCount: number
+  readonly shortTerms: ShortTerms
+  /** Who has voted for this replica in the current term, for as long as it can still win that term; else undefined. */
+  termVotes: Set<ReplicaId> | undefined
   /** See `deferCampaigns`. */
   reluctantUntilTicks: number
   /** The last heartbeat said that the round trip to this replica is high. */
@@ -143,6 +147,8 @@ export function createState(options: CoreOptions): CoreState {
     quorumSilentTicks: 0,
     quorumPatienceTicks: 0,
     leaderlessTermCount: 0,
+    shortTerms: new ShortTerms(limits.electionTicksMax),
+    termVotes: undefined,
     reluctantUntilTicks: 0,
     highRoundTrip: false,
     highRoundTripCount: 0,
@@ -208,6 +214,7 @@ export function followLeader(state: CoreState, leader: ReplicaId): void {
   state.leader = leader
   state.isLeaderConnected = true
   state.leaderlessTermCount = 0
+  state.shortTerms.noteLeader(state.nowTicks)
   state.heardTicks = state.nowTicks
   state.steppedBack = false
   if (state.vote === noReplica && state.limits.membershipGuard === 'strict') state.vote = leader

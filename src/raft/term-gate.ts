@@ -68,10 +68,11 @@ function enterNewTerm(state: CoreState, message: Message): boolean {
   switch (message.kind) {
     case 'pre-vote':
       // It asks about a term that nobody is in yet.
-      return !hearsLeader(state)
+      return !hearsLeader(state) && !state.shortTerms.isIgnored(message.from)
     case 'request-vote':
       if (hearsLeader(state) && message.leadershipTransfer !== true) return false
       followNewerCandidate(state, message.term)
+      state.shortTerms.noteTerm(message.from, state.nowTicks)
       return true
     case 'pre-vote-response':
       // A grant carries the term of the campaign to come; a rejection the voter's real one.
@@ -80,6 +81,7 @@ function enterNewTerm(state: CoreState, message: Message): boolean {
     case 'append-entries':
     case 'heartbeat':
     case 'install-snapshot':
+      state.shortTerms.noteTerm(message.from, state.nowTicks)
       becomeFollower(state, message.term, message.from)
       return true
     case 'request-vote-response':

@@ -24,6 +24,14 @@ export function tick(state: CoreState): void {
   else tickFollower(state)
 }
 
+/** Time has passed without its ticks. A backoff runs by the clock: a slow event loop has stretched the timeout before it already. */
+export function skipTicks(state: CoreState, count: number): void {
+  state.skippedTicks += count
+  if (electionBackoff(state) > 1 && state.electionElapsedTicks >= ticksBeforeBackoff(state)) {
+    state.electionElapsedTicks += count
+  }
+}
+
 /** Lets the timers make up for ticks that were skipped. Leases have aged by those already. A promise not to vote must not be
  *  shortened by time that may have passed before it was given, so it only counts calls of `tick`. */
 export function catchUp(state: CoreState, count: number): void {
@@ -43,14 +51,16 @@ function tickFollower(state: CoreState): void {
 
 /** Nobody leads for as long as this replica's timeout: it campaigns (Raft §5.2). */
 function tickElection(state: CoreState): void {
-  const timeoutTicks =
-    state.electionTimeoutTicks * electionBackoff(state) +
-    followerPatienceTicks(state) +
-    reluctanceTicks(state)
-  if (!isPromotable(state) || state.electionElapsedTicks < timeoutTicks) return
+  const backoffTicks = state.electionTimeoutTicks * (electionBackoff(state) - 1)
+  if (state.electionElapsedTicks < ticksBeforeBackoff(state) + backoffTicks) return
+  state.shortTerms.noteTimeout()
+  if (!isPromotable(state)) return
   restartElectionTimer(state)
   campaign(state)
 }
+
+const ticksBeforeBackoff = (state: CoreState): number =>
+  state.electionTimeoutTicks + followerPatienceTicks(state) + reluctanceTicks(state)
 
 function tickLeader(state: CoreState): void {
   state.heartbeatElapsedTicks++
@@ -63,6 +73,7 @@ function tickLeader(state: CoreState): void {
       return
     }
     abandonTransfer(state)
+    state.shortTerms.noteLeader(state.nowTicks)
   }
   if (state.heartbeatElapsedTicks < state.limits.heartbeatTicks) return
   state.heartbeatElapsedTicks = 0

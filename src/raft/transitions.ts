@@ -7,6 +7,7 @@ import type { Message, MessageKind } from './messages.js'
 import { handleReadIndex, handleReadIndexResponse } from './read-index.js'
 import type { Role } from './ready.js'
 import {
+  handleLateVoteResponse,
   handlePreVoteResponse,
   handleRequestVoteResponse,
   learnCommit,
@@ -50,7 +51,7 @@ export const transitions: Readonly<Record<Role, Handlers>> = {
     'pre-vote': handlePreVote,
     'pre-vote-response': handlePreVoteResponse,
     'request-vote': handleRequestVote,
-    'request-vote-response': learnCommit,
+    'request-vote-response': handleLateVoteResponse,
     'append-entries': followAppendEntries,
     'append-entries-response': ignore,
     heartbeat: followHeartbeat,

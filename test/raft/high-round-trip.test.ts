@@ -285,11 +285,11 @@ test('where votes take as long as the longest timeout, a leader is found with or
   }
 })
 
-test('where votes take nearly as long, a few terms suffice, and the hint saves some', (t) => {
+test('where votes take nearly as long, a few terms suffice with or without the hint', (t) => {
   const termsWith = (highRoundTripTicks: number): number =>
     seeds.reduce((sum, seed) => sum + loseFarLeader(seed, 140, highRoundTripTicks).terms, 0)
 
   const [without, withHint] = [termsWith(0), termsWith(highTicks)]
 
-  t.true(withHint < without && without < 5 * seeds.length, `${withHint} with, ${without} without`)
+  t.true(Math.max(withHint, without) < 4 * seeds.length, `${withHint} with, ${without} without`)
 })

@@ -1,5 +1,6 @@
 import test from 'ava'
 
+import type { Message } from '../../src/raft/messages.js'
 import { cluster, type Cluster } from './support/cluster.js'
 
 const roleOf = (group: Cluster, id: number): string => group.replica(id).core.status().role
@@ -42,4 +43,87 @@ test('a replica that defers its campaigns lets another one win, but leads if non
 
   t.is(roleOf(three, 3), 'leader')
   t.is(roleOf(two, 2), 'leader')
+})
+
+/** Ticks one replica until it has the role. @returns how many ticks that took. */
+function ticksUntil(group: Cluster, id: number, role: string): number {
+  for (let count = 1; count < 10_000; count++) {
+    if (roleOf(group.tick(1, id), id) === role) return count
+  }
+  throw new Error(`replica ${id} does not become ${role}`)
+}
+
+const isVote = ({ kind }: Message): boolean => kind === 'request-vote-response'
+const isRival = ({ kind, from }: Message): boolean => kind === 'pre-vote' && from !== 1
+
+/** Replica 1 has timed out as a candidate. The votes for it are still under way, and the others do not hear it any more. */
+function outwaitVotes(count: number): { group: Cluster; votes: Message[] } {
+  const group = cluster(count).block(isVote)
+  ticksUntil(group, 1, 'candidate')
+  ticksUntil(group.isolate(1), 1, 'pre-candidate')
+  return { group, votes: group.sentOf('request-vote-response') }
+}
+
+test('a candidate wins its term with votes that arrive after its timeout', (t) => {
+  const { group, votes } = outwaitVotes(5)
+  const candidate = group.replica(1)
+
+  candidate.step(votes[0] as Message)
+  candidate.step(votes[0] as Message)
+  t.is(candidate.role, 'pre-candidate')
+  candidate.step(votes[1] as Message)
+
+  t.like(candidate.core.status(), { role: 'leader', term: 1 })
+})
+
+test('late votes count neither in the next term nor after a restart', (t) => {
+  const [next, restarted] = [outwaitVotes(3), outwaitVotes(3)]
+  ticksUntil(next.group.block(isVote), 1, 'candidate')
+  ticksUntil(next.group.isolate(1), 1, 'pre-candidate')
+  restarted.group.replica(1).crash()
+  ticksUntil(restarted.group, 1, 'pre-candidate')
+
+  for (const { group, votes } of [next, restarted]) {
+    for (const vote of votes) group.replica(1).step(vote)
+
+    t.is(roleOf(group, 1), 'pre-candidate')
+  }
+})
+
+test('a fast replica that crashes in each of its terms does not keep slow ones from leading', (t) => {
+  const three = cluster(3)
+  const fast = three.replica(1)
+
+  for (let turn = 0; turn < 300 && three.leaders.length === 0; turn++) {
+    for (let tick = 0; tick < 30; tick++) if (three.tick(1, 1).replica(1).isLeader) fast.crash()
+    three.tick(1, 2, 3)
+  }
+
+  t.is(three.leaders.length, 1)
+  t.false(fast.isLeader)
+})
+
+test('a replica with short terms still leads if no other can', (t) => {
+  const two = cluster(2).block(isRival)
+
+  for (let count = 0; count < 4; count++) {
+    two.replica(1).crash()
+    for (let tick = 0; tick < 100 && two.leaders.length === 0; tick++) two.tick(1)
+
+    t.is(roleOf(two, 1), 'leader')
+  }
+})
+
+test('time without ticks counts for the backoff of an election, but not for the timeout before it', (t) => {
+  const three = cluster(3).block((message) => isVote(message) || isRival(message))
+  const { core } = three.replica(1)
+  for (let count = 0; count < 5_000 && core.status().term < 6; count++) three.tick(1)
+  three.isolate(1)
+
+  core.skipTicks(10_000)
+  t.is(roleOf(three.tick(1, 1), 1), 'candidate')
+  t.is(roleOf(three.tick(30, 1), 1), 'candidate')
+  core.skipTicks(10_000)
+
+  t.is(roleOf(three.tick(1, 1), 1), 'pre-candidate')
 })
