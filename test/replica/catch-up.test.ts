@@ -1,6 +1,7 @@
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
+import type { ClustorError } from '../../src/base/errors.js'
 import { SimulatedCluster } from '../cluster/simulated-cluster.js'
 
 const [leader, learner] = [1, 2]
@@ -60,4 +61,31 @@ test('a member that loses power during a transfer gets a new offer long before s
   await cluster.restart(learner)
 
   await t.notThrowsAsync(cluster.until('installed', () => cluster.status(learner).firstIndex > 1))
+})
+
+test('a former leader whose disk hangs gives up a transfer, so that its receiver can turn to the new leader', async (t) => {
+  const options = { logKeepBytes: 0, snapshotIntervalMs: 1_000, syncStallMs: 500 }
+  const cluster = await SimulatedCluster.withSnapshots(7, 3, {}, { options })
+  t.teardown(() => cluster.closeAll())
+  await cluster.elect(leader)
+  await cluster.until('a snapshot', () => {
+    cluster.propose(leader, 'x')
+    return cluster.status(leader).firstIndex > 1
+  })
+  const { transfers } = cluster.replica(leader).snapshots
+  const source = await transfers.serve(cluster.node(3).id, null)
+  const { files } = cluster.node(leader)
+  const read = files.read.bind(files)
+  let endHang = (): void => undefined
+  const hang = new Promise<void>((resolve) => (endHang = resolve))
+  files.read = (path) => hang.then(() => read(path))
+  let code: string | undefined
+  source.piece(1).catch((error: unknown) => (code = (error as ClustorError).code))
+
+  await cluster.steps(100)
+  t.is(code, undefined)
+  cluster.isolate(leader)
+  await cluster.until('the refusal', () => code !== undefined).finally(endHang)
+
+  t.is(code, 'ERR_SNAPSHOT_UNAVAILABLE')
 })

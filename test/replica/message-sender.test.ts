@@ -170,11 +170,25 @@ test('a read that fails makes the follower unreachable, and the next append begi
 test('appends that wait for a read are bounded', async (t) => {
   const bench = new Bench({ onDiskOnly: 4 })
 
-  for (let count = 0; count < 300; count++) bench.append(2, 1, 3)
+  for (let index = 1; index <= 300; index++) bench.append(2, index, index)
 
-  t.is(bench.sent.filter((line) => line === '2 unreachable').length, 1)
+  t.deepEqual(bench.sent, ['2 unreachable'])
   await settle()
   t.true(bench.sent.length < 300)
+})
+
+test('repeated probes do not pile up behind a read', async (t) => {
+  const bench = new Bench({ onDiskOnly: 4 })
+
+  for (let count = 0; count < 20; count++) bench.append(2, 1, 3)
+  bench.append(2, 4, 6)
+  await settle()
+
+  t.deepEqual(bench.sent, [
+    '2 append-entries 1-3 p1+p2+p3',
+    '2 append-entries 1-3 p1+p2+p3',
+    '2 append-entries 4-6 p4+p5+p6',
+  ])
 })
 
 test('R09: a commit index alone waits for the next append, at most for a tick', (t) => {

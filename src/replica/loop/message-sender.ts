@@ -96,6 +96,9 @@ export class MessageSender {
   }
 
   #wait(waiting: AppendEntries[], message: AppendEntries): void {
+    // The core has started over from another entry, as it does with every probe. On a slow disk, reading what it has given up would
+    // hold back the appends that count.
+    if (waiting.at(-1)?.entries?.lastIndex !== message.prevIndex) waiting.length = 0
     if (waiting.length < waitingAppendsMax) {
       waiting.push(message)
       return

@@ -17,7 +17,7 @@ import type { ReplicaSettings } from '../settings.js'
 export interface TransferPorts extends InstallationPorts {
   /** A follower does not come for the snapshot that it was offered. */
   failed(replica: ReplicaId): void
-  replication(): Pick<CoreStatus, 'commitIndex' | 'progress'>
+  replication(): Pick<CoreStatus, 'commitIndex' | 'progress' | 'role'>
 }
 
 /** Keeps a snapshot and the log behind it for a replica that pulls it, whatever becomes of the connection. The snapshot is released
@@ -29,6 +29,12 @@ interface Hold {
   lagMax: number | null
   untilMs: number
   release: (() => void) | null
+}
+
+/** A piece that is being read for another replica. */
+interface Read {
+  readonly sinceMs: number
+  reject(error: unknown): void
 }
 
 /** A disk that had no room for a copy is not filled again at once. */
@@ -43,6 +49,8 @@ export class SnapshotTransfers {
   /** Limits all outgoing transfers of this replica together (option snapshotBytesPerSecondMax). */
   readonly rate: SendRate
   readonly #stallMs: number
+  readonly #readMsMax: number
+  readonly #reads = new Set<Read>()
   readonly #holds = new Set<Hold>()
   readonly #copies: StateCopies
   #nextCopyMs = 0
@@ -54,7 +62,8 @@ export class SnapshotTransfers {
     {
       snapshotStallMs,
       snapshotBytesPerSecondMax,
-    }: Pick<ReplicaSettings, 'snapshotStallMs' | 'snapshotBytesPerSecondMax'>,
+      syncStallMs,
+    }: Pick<ReplicaSettings, 'snapshotStallMs' | 'snapshotBytesPerSecondMax' | 'syncStallMs'>,
     ports: TransferPorts,
     copies: StateCopies,
   ) {
@@ -63,6 +72,7 @@ export class SnapshotTransfers {
     this.#ports = ports
     this.#installation = new Installation(store, ports)
     this.#stallMs = snapshotStallMs
+    this.#readMsMax = syncStallMs
     this.rate = new SendRate(snapshotBytesPerSecondMax)
   }
 
@@ -98,6 +108,7 @@ export class SnapshotTransfers {
       if (!this.#extend(hold)) this.#holds.delete(hold)
     }
     for (const replica of this.#offers.takeStalled(nowMs)) this.#ports.failed(replica)
+    this.#giveUpHungReads()
   }
 
   /** The leader offers a snapshot to this replica. */
@@ -147,7 +158,7 @@ export class SnapshotTransfers {
       piece: async (position) => {
         this.#offers.progressed(to, this.#nowMs)
         hold.untilMs = this.#nowMs + this.#stallMs
-        const bytes = await pieces.piece(position)
+        const bytes = await this.#watchRead(pieces.piece(position))
         await this.rate.take(bytes.length)
         hasSentAll ||= position === found.manifest.chunks.length
         return bytes
@@ -159,6 +170,25 @@ export class SnapshotTransfers {
   close(): void {
     this.rate.close()
     this.#installation.close()
+  }
+
+  #watchRead(piece: Promise<Uint8Array>): Promise<Uint8Array> {
+    return new Promise((resolve, reject) => {
+      const read = { sinceMs: this.#nowMs, reject }
+      this.#reads.add(read)
+      void piece.then(resolve, reject).finally(() => this.#reads.delete(read))
+    })
+  }
+
+  /** The receiver finishes what it has begun, so it would wait for a hung disk although the leader has a snapshot for it.
+   *  A leader goes on: nobody else would send one. */
+  #giveUpHungReads(): void {
+    for (const read of this.#reads) {
+      if (this.#nowMs - read.sinceMs < this.#readMsMax) continue
+      if (this.#ports.replication().role === 'leader') return
+      this.#reads.delete(read)
+      read.reject(unavailable(`that the disk delivers within ${this.#readMsMax} ms`))
+    }
   }
 
   /** What was written during a long transfer takes long to send, too. Cutting it would start the next transfer, and so on for ever.
