@@ -19,6 +19,7 @@ interface HungDiskParts {
 export class HungDisk {
   readonly #parts: HungDiskParts
   #durableIndex = 0
+  #lastIndex = 0
   /** Since when the leader has waited for its next durable entry. */
   #waitsSinceMs = Infinity
 
@@ -26,13 +27,18 @@ export class HungDisk {
     this.#parts = parts
   }
 
-  /** To be called every few ticks. */
-  look(nowMs: number): void {
+  /** To be called every few ticks.
+   *  @param isAppending whether a large write is under way. It would be lost with its leader, who stays as long as it advances. */
+  look(nowMs: number, isAppending: boolean): void {
     const { core, executor, sender, settings } = this.#parts
     const { durableIndex } = executor
-    const isWaiting = core.leadingTerm !== null && core.lastIndex > durableIndex
-    if (!isWaiting || durableIndex !== this.#durableIndex) this.#waitsSinceMs = Infinity
+    const { lastIndex } = core
+    const isWaiting = core.leadingTerm !== null && lastIndex > durableIndex
+    const hasAdvanced =
+      durableIndex !== this.#durableIndex || (isAppending && lastIndex !== this.#lastIndex)
+    if (!isWaiting || hasAdvanced) this.#waitsSinceMs = Infinity
     this.#durableIndex = durableIndex
+    this.#lastIndex = lastIndex
     if (isWaiting) this.#waitsSinceMs = Math.min(this.#waitsSinceMs, nowMs)
     if (nowMs - this.#waitsSinceMs < settings.syncStallMs) return
     const status = core.status()

@@ -409,7 +409,7 @@ export class ReplicaLoop {
     this.reads.expire(nowMs)
     this.#transfers.expire(nowMs)
     this.#promotion.look(nowMs)
-    if (!this.#intake.isAppending) this.#hungDisk.look(nowMs)
+    this.#hungDisk.look(nowMs, this.#intake.isAppending)
   }
 
   /** A large write is lost with its leader, and its repetition would stall the next one just as long. So a leader that is appending one

@@ -1,0 +1,48 @@
+import test from 'ava'
+
+import { HungDisk } from '../../src/replica/loop/hung-disk.js'
+import type { ReadyExecutor } from '../../src/replica/loop/ready-executor.js'
+import { cluster } from '../raft/support/cluster.js'
+
+const syncStallMs = 1_000
+
+/** A leader of three whose own writes never complete. */
+function hangLeader() {
+  const three = cluster(3).elect(1).tick(5)
+  const leader = three.replica(1)
+  const { core } = leader
+  leader.settle = () => leader.takeReadies()
+  const executor = { durableIndex: core.lastIndex } as ReadyExecutor
+  const sender = { waitsForDisk: false }
+  const watch = new HungDisk({ core, executor, sender, settings: { syncStallMs } })
+  const append = (): void => {
+    leader.propose(40)
+    three.settle()
+  }
+  return { watch, append, handsOver: () => core.status().transferee !== 0 }
+}
+
+test('a leader whose disk hangs hands over, although the others commit its writes', (t) => {
+  const { watch, append, handsOver } = hangLeader()
+
+  for (const nowMs of [0, syncStallMs - 1, syncStallMs]) {
+    t.false(handsOver())
+    append()
+    watch.look(nowMs, false)
+  }
+
+  t.true(handsOver())
+})
+
+test('it stays while a large write advances, and hands over once that is stuck', (t) => {
+  const { watch, append, handsOver } = hangLeader()
+
+  for (let part = 0; part <= 5; part++) {
+    append()
+    watch.look(part * syncStallMs, true)
+  }
+  t.false(handsOver())
+  watch.look(6 * syncStallMs, true)
+
+  t.true(handsOver())
+})
