@@ -1,6 +1,5 @@
 /** What a node does about a replica that has stopped or cannot be opened, as one table (docs/explanation/liveness.md). */
-import { ClustorError } from '../../base/errors.js'
-import type { ErrorCode } from '../../base/errors.js'
+import type { ClustorError, ErrorCode } from '../../base/errors.js'
 
 export type Recovery =
   /** Open it again with a growing delay, if its machine is `reopenable`. */
@@ -49,8 +48,10 @@ export function recoveryOf(error: ClustorError): Recovery {
 }
 
 /** Whether the cause may pass without anybody touching the replica. */
-export const mayPass = (error: ClustorError): boolean =>
-  ['reopen', 'wait-for-space'].includes(recoveryOf(error))
+export const mayPass = (error: ClustorError): boolean => isTemporary(recoveryOf(error))
+
+const isTemporary = (recovery: unknown): boolean =>
+  recovery === 'reopen' || recovery === 'wait-for-space'
 
 /** SQLITE_NOMEM, SQLITE_IOERR, SQLITE_FULL and SQLITE_CANTOPEN, as the two drivers give them. */
 const sqliteNumbers = [7, 10, 13, 14]
@@ -58,8 +59,9 @@ const sqliteNames = /^SQLITE_(NOMEM|IOERR|FULL|CANTOPEN)/
 const systemCodes = ['EIO', 'ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE', 'ENOMEM', 'EROFS']
 
 function isFileFailure(error: Error): boolean {
-  if (error instanceof ClustorError) return recoveries[error.code] !== 'by-cause' && mayPass(error)
   const { code, errcode } = error as { code?: unknown; errcode?: unknown }
+  // The addon's errors have these codes too, but are no ClustorErrors.
+  if (isTemporary(recoveries[code as ErrorCode])) return true
   if (typeof errcode === 'number') return sqliteNumbers.includes(errcode & 0xff)
   return sqliteNames.test(String(code)) || systemCodes.includes(String(code))
 }

@@ -1,0 +1,36 @@
+import test from 'ava'
+
+import { ClustorError } from '../../src/base/errors.js'
+import { recoveryOf } from '../../src/node/replicas/stop-causes.js'
+import { asFault } from '../../src/sqlite/driver/sql-errors.js'
+
+const errorWith = (fields: object): Error => Object.assign(new Error('failed'), fields)
+
+const recoveryAfter = (cause: Error): string =>
+  recoveryOf(new ClustorError('ERR_APPLY_FAULT', 'the machine failed', { cause: asFault(cause) }))
+
+test('a machine that a file has failed is reopened, whoever reports the error', (t) => {
+  const causes = {
+    engine: new ClustorError('ERR_TOO_MANY_FILES', 'failed'),
+    addon: errorWith({ code: 'ERR_IO' }),
+    system: errorWith({ code: 'EIO' }),
+    'better-sqlite3': errorWith({ code: 'SQLITE_IOERR_WRITE' }),
+    'node:sqlite': errorWith({ code: 'ERR_SQLITE_ERROR', errcode: 778 }),
+  }
+
+  for (const [source, cause] of Object.entries(causes)) t.is(recoveryAfter(cause), 'reopen', source)
+})
+
+test('a machine stays stopped after any other error', (t) => {
+  const cycle = new Error('failed')
+  cycle.cause = cycle
+  const causes = [
+    new TypeError('failed'),
+    new ClustorError('ERR_INTERNAL', 'failed'),
+    errorWith({ code: 'SQLITE_CONSTRAINT' }),
+    errorWith({ code: 'constructor' }),
+    cycle,
+  ]
+
+  for (const cause of causes) t.is(recoveryAfter(cause), 'stay')
+})
