@@ -15,9 +15,13 @@ export const campaignEvents = [
   ...['slow start', 'founding (adoption)', 'migration'],
 ]
 
-export const livenessEvents = [...Object.keys(lastingFaults), 'slow loop', 'slow syncs'].map(
-  (kind) => `${kind}:`,
-)
+export const livenessEvents = [
+  ...Object.keys(lastingFaults),
+  'slow loop',
+  'slow syncs',
+  'one partition fails',
+  'replicate',
+].map((kind) => `${kind}:`)
 
 /** An event with and without its variant: `kind (variant) [partition]` is a step, and `kind: subject` anything else. */
 const namesOf = (event: string): string[] =>

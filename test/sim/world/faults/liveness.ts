@@ -135,14 +135,14 @@ async function breakPartition(step: FaultContext, core: readonly string[]): Prom
     replicas: 0,
     timeoutMs: 3_000,
   }
-  // It waits for the new replicas, of which too few may open.
-  const creation = nodes.ask(core, ({ cluster }) => cluster.createPartition(request))
-  await Promise.allSettled([creation])
-  const exists = await eventually('the partitions are listed', async () => {
+  await eventually('the partition is created', async () => {
+    // It waits for the new replicas, of which too few may open.
+    await Promise.allSettled([nodes.ask(core, ({ cluster }) => cluster.createPartition(request))])
     const rows = await nodes.ask(core, ({ cluster }) => cluster.partitions())
-    return rows.some(({ partition }) => partition === brokenPartition)
+    const isListed = rows.some(({ partition }) => partition === brokenPartition)
+    expect(isListed, 'it is not listed')
   })
-  if (exists) operator.otherPartitions.set(brokenPartition, 'all')
+  operator.otherPartitions.set(brokenPartition, 'all')
   if (anyOf(random, [true, false])) {
     note(`power cut: ${name}`)
     nodes.machine(name).powerOff()
@@ -222,13 +222,12 @@ function decide(
 
 /** A faulty leader may keep its majority while it neglects one node of the core. The promise is then kept, but not through that node. */
 async function checkReplicate(
-  { operator: { program } }: FaultContext,
+  { operator: { program }, note }: FaultContext,
   core: readonly string[],
   timeoutMs: number,
 ): Promise<void> {
-  const isLedByCore = (partition: string): boolean =>
-    core.includes(program.leaderOf(partition) ?? '')
-  if (!['_control', typedPartition].every(isLedByCore)) return
+  if (!core.includes(program.leaderOf(typedPartition) ?? '')) return
+  note(`replicate: ${core.join(', ')}`)
   const replicate = async (name: string): Promise<void> => {
     expect(await program.replicateOn(name, timeoutMs), 'it has no node')
   }
