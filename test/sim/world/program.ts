@@ -1,6 +1,6 @@
 /** What the nodes of a world run: `clustor start`, with the options that only a program can give. */
 import { KeyValueMachine, Node } from '../../../src/index.js'
-import type { NodeOptions } from '../../../src/index.js'
+import type { NodeOptions, PartitionStatus } from '../../../src/index.js'
 import type { MachineHandle } from '../../../src/machine/handle.js'
 import { TypedMachine } from '../../../src/machine/runtime/typed-machine.js'
 import type { ReadonlySqlDatabase } from '../../../src/sqlite.js'
@@ -107,6 +107,13 @@ export class Program {
       return status?.role === 'leader' ? { name: machine.name, term: status.term } : []
     })
     return leaders.sort((a, b) => b.term - a.term)[0]?.name
+  }
+
+  /** The replicas on these nodes, without `_control`. */
+  statusesOn(names: readonly string[]): PartitionStatus[] {
+    return [...this.#opened].flatMap(([{ isAlive, machine }, node]) =>
+      isAlive && names.includes(machine.name) ? node.status().partitions : [],
+    )
   }
 
   runs(name: string): boolean {

@@ -23,6 +23,12 @@ const failedStart =
 /** Of the partition that one node cannot open. */
 const brokenPartition = 'broken'
 
+interface Bound {
+  readonly ms: number
+  /** The bound is renewed for as long as the returned function says that the backlog shrinks. */
+  watchBacklog(): () => boolean
+}
+
 export async function checkLiveness(step: FaultContext): Promise<void> {
   const { operator, nodes, random, note } = step
   const partitions = ['default', ...(await createPartitions(step))]
@@ -174,6 +180,31 @@ function boundMsOf({ nodes, settings }: FaultContext, core: readonly string[]): 
   return peerSilenceMs + reopenMsMax + 10 * electionTimeoutMs + 100 * slowestMs
 }
 
+/** The time to send a node what it lacks is not part of the bound. The default options send any backlog of this simulation in a few
+ *  round trips, so only a narrowed window gets more time.
+ *  @returns whether the core has received, since the last call, more of what is committed now. */
+function watchBacklog(
+  { nodes, operator: { program }, settings }: FaultContext,
+  core: readonly string[],
+): () => boolean {
+  if (!settings.startFlags.some((flag) => flag.startsWith('--append-'))) return () => false
+  const committed = new Map<string, number>()
+  for (const { partition, commitIndex } of program.statusesOn(nodes.names)) {
+    committed.set(partition, Math.max(commitIndex, committed.get(partition) ?? 0))
+  }
+  const countReceived = (): number =>
+    program
+      .statusesOn(core)
+      .map(({ partition, lastIndex }) => Math.min(lastIndex, committed.get(partition) ?? 0))
+      .reduce((sum, count) => sum + count, 0)
+  let receivedCount = countReceived()
+  return () => {
+    const before = receivedCount
+    receivedCount = countReceived()
+    return receivedCount > before
+  }
+}
+
 /** Each call may take the whole bound, and they are repeated, because a flapping node may disturb the core only later. */
 async function checkProgress(
   step: FaultContext,
@@ -182,6 +213,7 @@ async function checkProgress(
 ): Promise<void> {
   const { operator, random } = step
   const timeoutMs = Math.ceil(boundMsOf(step, core))
+  const bound: Bound = { ms: timeoutMs, watchBacklog: () => watchBacklog(step, core) }
   const client = await operator.traffic.connect()
   const goals = new Map<string, () => Promise<unknown>>([
     ...partitions.map((name) => [name, () => writeAndRead(client, name, timeoutMs)] as const),
@@ -190,9 +222,9 @@ async function checkProgress(
   ])
   try {
     for (let round = 0; round < 2; round++) {
-      const times = await Promise.all([...goals].map(([goal, run]) => within(timeoutMs, goal, run)))
+      const times = await Promise.all([...goals].map(([goal, run]) => within(bound, goal, run)))
       step.note(`progress: ${Math.round(Math.max(...times))} of ${timeoutMs} ms`)
-      await checkReplicate(step, core, timeoutMs)
+      await checkReplicate(step, core, bound)
       await sleep(integerBetween(random, 0, 3_000))
     }
   } finally {
@@ -224,21 +256,21 @@ function decide(
 async function checkReplicate(
   { operator: { program }, note }: FaultContext,
   core: readonly string[],
-  timeoutMs: number,
+  bound: Bound,
 ): Promise<void> {
   if (!core.includes(program.leaderOf(typedPartition) ?? '')) return
   note(`replicate: ${core.join(', ')}`)
   const replicate = async (name: string): Promise<void> => {
-    expect(await program.replicateOn(name, timeoutMs), 'it has no node')
+    expect(await program.replicateOn(name, bound.ms), 'it has no node')
   }
   await Promise.all(
-    core.map((name) => within(timeoutMs, `replicate on ${name}`, () => replicate(name))),
+    core.map((name) => within(bound, `replicate on ${name}`, () => replicate(name))),
   )
 }
 
 /** Repeats an attempt until it succeeds. @returns how long that took. @throws Violation when the time is up. */
 async function within(
-  boundMs: number,
+  bound: Bound,
   goal: string,
   attempt: () => Promise<unknown>,
 ): Promise<number> {
@@ -257,8 +289,13 @@ async function within(
       await sleep(100)
     }
   }
-  const late = sleep(boundMs, 'late', { signal: ended.signal })
-  const outcome = await Promise.race([repeat(), late]).finally(() => ended.abort())
-  check(outcome !== 'late', `no progress within ${boundMs} ms: ${goal}: ${obstacle}`)
+  const expire = async (): Promise<'late'> => {
+    const hasShrunk = bound.watchBacklog()
+    do await sleep(bound.ms, undefined, { signal: ended.signal })
+    while (hasShrunk())
+    return 'late'
+  }
+  const outcome = await Promise.race([repeat(), expire()]).finally(() => ended.abort())
+  check(outcome !== 'late', `no progress within ${bound.ms} ms: ${goal}: ${obstacle}`)
   return performance.now() - startMs
 }
