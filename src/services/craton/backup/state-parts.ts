@@ -2,7 +2,8 @@
  *  keys and ids cover its position too. */
 import type { Entry } from '../core/state.js'
 import { journalKey, keys, keysBelow, parseJournalKey, readHead } from '../core/state.js'
-import type { KeyRange, StateStore } from '../store/state-store.js'
+import type { KeyRange } from '../store/leveldb/database.js'
+import type { StateStore } from '../store/state-store.js'
 import { filterEntries } from './entries.js'
 
 /** `summary` has all that grows neither with events nor with streams. */

@@ -28,6 +28,11 @@ export class Recent<Key, Value> {
     else if (this.#older.has(key)) this.#older.set(key, value)
   }
 
+  delete(key: Key): void {
+    this.#newer.delete(key)
+    this.#older.delete(key)
+  }
+
   clear(): void {
     this.#newer.clear()
     this.#older.clear()

@@ -146,7 +146,9 @@ export class ServerProgram implements NodeProgram {
     ]
     for (const task of tasks) {
       task.catch((error: unknown) => {
-        if (!this.#isClosing) this.#parts.onFault(error)
+        // Any lookup may meet a damaged state, for which the scrubber restarts the program.
+        if (!this.#isClosing && services.replica.log.state.damage === null)
+          this.#parts.onFault(error)
       })
     }
     if (!this.node.hasControl) {

@@ -2,6 +2,7 @@
  *  sets the old log aside, and the node brings them into the cluster before it serves. */
 import { existsSync, mkdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
+import { ClassicLevel } from 'classic-level'
 import { readRevocations } from 'clustor'
 import { CratonError } from '../core/errors.js'
 import type { Removals } from '../core/removals.js'
@@ -16,7 +17,6 @@ import type { Entry } from '../core/state.js'
 import { erasedMark, keys } from '../core/state.js'
 import { listAside } from './aside.js'
 import { writeDurably } from './durable.js'
-import { StateStore } from './state-store.js'
 
 export interface CarriedRemovals extends Removals {
   /** The name of the log that the erased streams are of. */
@@ -112,12 +112,15 @@ export async function carryOwnRemovals(dataDirectory: string): Promise<readonly 
 async function readMarks(directory: string, entries: Entry[]): Promise<void> {
   const folder = path.join(directory, 'meta', 'state')
   if (!existsSync(folder)) return
-  const state = await StateStore.salvage(folder)
+  // Opened without any check, since the damage may be elsewhere in it.
+  const state = new ClassicLevel(folder)
+  await state.open()
   try {
-    const founding = state.get(keys.founding)
+    const founding = await state.get(keys.founding)
     if (founding !== undefined) entries.push([keys.founding, founding])
-    for await (const batch of state.batches(keys.allStreamKeys, keys.allTenants))
-      entries.push(...batch.filter(([, value]) => value === erasedMark))
+    for (const { from, to } of [keys.allStreamKeys, keys.allTenants])
+      for await (const entry of state.iterator({ gte: from, lt: to }))
+        if (entry[1] === erasedMark) entries.push(entry)
   } finally {
     await state.close()
   }

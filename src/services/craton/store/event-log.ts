@@ -264,8 +264,6 @@ export class EventLog implements StateMachine, Log {
       root: this.root().toString('base64'),
     }
     yield* writeSnapshot(head, this.state.batches())
-    // A snapshot of a damaged state would replace the last good one, and be sent to other nodes.
-    await this.state.verify()
   }
 
   /** Nodes compare the roots of their records in `cluster status` instead, which needs no pass over the state. */
@@ -326,14 +324,17 @@ export class EventLog implements StateMachine, Log {
   async close(): Promise<void> {
     this.#isClosed = true
     if (this.#timer !== null) clearTimeout(this.#timer)
-    await this.flush().catch((error: unknown) => {
-      // What a full disk did not take is applied again from the replicated log.
-      if (this.fault === null) throw error
-    })
-    this.synced.notify()
-    this.changed.notify()
-    this.#closeFiles()
-    await this.state.close()
+    try {
+      await this.flush()
+    } catch (error) {
+      // What a full disk or a damaged state did not take is applied again from the replicated log.
+      if (this.fault === null && this.state.damage === null) throw error
+    } finally {
+      this.synced.notify()
+      this.changed.notify()
+      this.#closeFiles()
+      await this.state.close()
+    }
   }
 
   get #directory(): string {

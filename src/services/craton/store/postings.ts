@@ -3,7 +3,7 @@
 import { rm } from 'node:fs/promises'
 import type { RecordLabel } from '../core/record.js'
 import { keysBelow, read } from '../core/state.js'
-import type { Pace } from './leveldb/check.js'
+import type { Pace } from './leveldb/database.js'
 import { StateStore } from './state-store.js'
 
 /** The records of a tenant, or those of one of its types. */

@@ -57,11 +57,14 @@ export async function repairFrom(
   const countMax = Math.min(tileWidth - (first % tileWidth), log.size - first)
   const { segment, start } = files.segments.pageAt(first, 1)
   const readIntact = (): RawRecord[] => files.readIntact(first, countMax, { bytesMax: sliceBytes })
-  const intactCount = readIntact().length
+  const found = readIntact()
   // A record also fails if its leaf is damaged.
-  if (first % tileWidth === 0 || intactCount === 0) files.tree.scrub(first)
-  const count = intactCount > 0 ? intactCount : readIntact().length
+  if (first % tileWidth === 0 || found.length === 0) files.tree.scrub(first)
+  const intact = found.length > 0 ? found : readIntact()
+  const count = intact.length
   if (count > 0) {
+    // Reading them together has used only the place of the first.
+    files.segments.correctPlaces(segment, start, intact)
     log.damage.remove(first, count)
     if (start === 0 && first > 0) trimSegmentOf(files, first - 1)
     return { outcome: 'intact', segment, first, last: first + count - 1 }

@@ -212,19 +212,24 @@ export class Segments {
   /** Replaces damaged records and their entries in `positions`, durably. A lost file is made again. */
   overwrite(segment: number, start: number, records: readonly RawRecord[]): void {
     this.#opened.clear()
-    const places: Buffer[] = []
-    const texts: Buffer[] = []
+    const text = Buffer.from(records.map(({ head, stored }) => `${head}\n${stored}\n`).join(''))
+    const growing = this.#growing(segment)
+    if (growing !== undefined) growing.overwrite(start, text)
+    else writeRange(path.join(this.#directory, segmentName(segment)), start, text)
+    this.correctPlaces(segment, start, records)
+  }
+
+  /** Repairs the entries in `positions` of verified records, durably. @param start the offset of the first record. */
+  correctPlaces(segment: number, start: number, records: readonly RawRecord[]): void {
+    const parts: Buffer[] = []
     let offset = start
     for (const { head, stored } of records) {
-      const text = Buffer.from(`${head}\n${stored}\n`)
-      places.push(placeOf(segment, offset))
-      texts.push(text)
-      offset += text.length
+      parts.push(placeOf(segment, offset))
+      offset += Buffer.byteLength(head) + Buffer.byteLength(stored) + 2
     }
-    const growing = this.#growing(segment)
-    if (growing !== undefined) growing.overwrite(start, Buffer.concat(texts))
-    else writeRange(path.join(this.#directory, segmentName(segment)), start, Buffer.concat(texts))
-    this.#places.overwrite(positionsBytes(records[0]?.position ?? 0), Buffer.concat(places))
+    const places = Buffer.concat(parts)
+    const from = positionsBytes(records[0]?.position ?? 0)
+    if (!this.#places.read(from, places.length).equals(places)) this.#places.overwrite(from, places)
   }
 
   /** Cuts a sealed segment to the size of its records. */

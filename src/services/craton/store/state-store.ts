@@ -1,14 +1,12 @@
-import { existsSync } from 'node:fs'
 import path from 'node:path'
-import { ClassicLevel } from 'classic-level'
+import { setImmediate } from 'node:timers/promises'
 import { CratonError } from '../core/errors.js'
 import type { Entry, State } from '../core/state.js'
 import { keysBelow } from '../core/state.js'
 import { Recent } from '../core/recent.js'
-import { isDamage } from './damage.js'
 import { KeyFilter } from './key-filter.js'
-import type { Pace } from './leveldb/check.js'
-import { checkClosed, checkOpen } from './leveldb/check.js'
+import type { KeyRange, Pace, Scan } from './leveldb/database.js'
+import { Database, requireUnlocked } from './leveldb/database.js'
 import { Signal } from './signal.js'
 
 const readsKept = 10_000
@@ -18,19 +16,9 @@ const batchBytesMax = 1024 * 1024
 /** A pass that is not read for so long is ended for an erasure: a snapshot that fails may abandon it, and a client may stall. */
 const passIdleMsMax = 60_000
 
-/** The keys from `from` up to, but without, `to`. */
-export interface KeyRange {
-  readonly from: string
-  readonly to: string
-  readonly limit?: number
-  readonly reverse?: boolean
-}
-
 /** The replicated state on disk, with what changed since it was last written there in memory. */
 export class StateStore implements State {
-  /** Notified when `damage` is set. */
-  readonly damaged = new Signal()
-  readonly #database: ClassicLevel
+  readonly #database: Database
   /** null: removed. */
   #changed = new Map<string, string | null>()
   /** What is being written. */
@@ -40,28 +28,13 @@ export class StateStore implements State {
   /** See `filterAbsentKeys`. It has every key below `name` once it is complete. */
   #filter: { readonly name: string; readonly keys: KeyFilter; isComplete: boolean } | undefined
   /** The open passes, and when each was last read. */
-  readonly #passes = new Set<{ readMs: number; close(): Promise<void> }>()
+  readonly #passes = new Set<{ readMs: number; close(): void }>()
   readonly #passEnded = new Signal()
-  #fault: Error | null = null
-  #damage: CratonError | null = null
   #verifying: Promise<unknown> | null = null
 
-  /** Verifies the files first, since LevelDB rewrites some when it opens them. @throws log_damaged; LEVEL_LOCKED as the cause. */
+  /** @throws log_damaged; LEVEL_LOCKED as the cause. */
   static async open(directory: string): Promise<StateStore> {
-    await requireUnlocked(directory)
-    await checkClosed(directory)
-    return StateStore.salvage(directory).catch((error: unknown) => {
-      if (!isCorruption(error)) throw error
-      const { message } = (error as Error).cause as Error
-      throw new CratonError('log_damaged', `${directory} is damaged: ${message}`)
-    })
-  }
-
-  /** Opens files that may be damaged, for what they still give. */
-  static async salvage(directory: string): Promise<StateStore> {
-    const database = new ClassicLevel(directory)
-    await database.open()
-    return new StateStore(database)
+    return new StateStore(await Database.open(directory))
   }
 
   /** Whether another process has it open. */
@@ -72,7 +45,7 @@ export class StateStore implements State {
     )
   }
 
-  private constructor(database: ClassicLevel) {
+  private constructor(database: Database) {
     this.#database = database
   }
 
@@ -82,25 +55,22 @@ export class StateStore implements State {
 
   /** Why the last change of the database failed; null when it did not. */
   get fault(): Error | null {
-    return this.#fault
+    return this.#database.fault
   }
 
   /** Set once a file is known to be damaged. */
   get damage(): CratonError | null {
-    return this.#damage
+    return this.#database.damage
+  }
+
+  /** Notified when `damage` is set. */
+  get damaged(): Signal {
+    return this.#database.damaged
   }
 
   /** Verifies the files while they are in use. @throws log_damaged. */
-  async verify(pace?: Pace): Promise<void> {
-    try {
-      await checkOpen(this.#database.location, pace)
-    } catch (error) {
-      if (isDamage(error)) {
-        this.#damage ??= error
-        this.damaged.notify()
-      }
-      throw error
-    }
+  verify(pace?: Pace): Promise<void> {
+    return this.#database.verify(pace)
   }
 
   /** Reports a value that contradicts the records, and has the files verified. @returns the error for the reader. */
@@ -109,11 +79,12 @@ export class StateStore implements State {
       // `damage` has the result.
       .catch(() => undefined)
       .finally(() => (this.#verifying = null))
-    const folder = path.join(...this.#database.location.split(path.sep).slice(-2))
+    const folder = path.join(...this.#database.directory.split(path.sep).slice(-2))
     const message = `${folder} is damaged on this node: ${reason}. If that lasts, stop the node and delete that folder; it is built again`
     return new CratonError('log_damaged', message, fields)
   }
 
+  /** @throws log_damaged. */
   get(key: string): string | undefined {
     const filter = this.#filter
     if (filter?.isComplete === true && isBelow(key, filter.name) && !filter.keys.mayHave(key))
@@ -122,7 +93,7 @@ export class StateStore implements State {
     if (known === undefined) known = this.#writing.get(key)
     if (known === undefined) known = this.#read.get(key)
     if (known !== undefined) return known ?? undefined
-    const value = this.#load(key)
+    const value = this.#database.get(key)
     if (value !== undefined) this.#read.set(key, value)
     return value
   }
@@ -178,144 +149,100 @@ export class StateStore implements State {
 
   /** Removes a range of keys that nobody reads any more, and its bytes from the disk. */
   async purge({ from, to }: { readonly from: string; readonly to: string }): Promise<void> {
-    await this.#change(() => this.#database.clear({ gte: from, lt: to }))
-    await this.#database.compactRange(from, to)
+    await this.#removeAll({ from, to })
+    await this.#database.compact(from, to)
   }
 
   /** Rewrites the files that hold a range, so that what was removed or overwritten in it is on the disk no longer. LevelDB merges a file
-   *  only with newer ones that overlap it, hence the marks at both ends. It keeps the values and the files that a pass may still read.
+   *  only with newer ones that overlap it, hence the marks at both ends. An open pass keeps the replaced files open.
    *  @throws log_damaged. */
   async compact(from: string, to: string): Promise<void> {
-    // LevelDB would give the values of a damaged block a new, valid checksum.
-    await this.verify()
-    await this.#awaitOpenPasses()
-    await this.#database.compactRange(from, to)
     const marks = [from, to]
-    await this.#change(() =>
-      this.#database.batch(marks.map((key) => ({ type: 'put', key, value: '' }))),
-    )
-    await this.#database.compactRange(from, to)
-    await this.#change(() => this.#database.batch(marks.map((key) => ({ type: 'del', key }))))
+    await this.#database.compact(from, to)
+    await this.#write(new Map(marks.map((key) => [key, ''])))
+    await this.#database.compact(from, to)
+    await this.#write(new Map(marks.map((key) => [key, null])))
     await this.#awaitOpenPasses()
-    await this.deleteReplacedFiles()
   }
 
   /** One pass over some ranges, by default over everything. It shows what the last `flush` had written when the first batch was
-   *  asked for, whatever is written later. */
+   *  asked for, whatever is written later. @throws log_damaged. */
   async *batches(...ranges: readonly KeyRange[]): AsyncGenerator<Entry[]> {
-    const snapshot = this.#database.snapshot()
-    const bounds = ranges.map(({ from, to, ...rest }) => ({ gte: from, lt: to, ...rest }))
-    const iterators = (bounds.length > 0 ? bounds : [{}]).map((bound) =>
-      this.#database.iterator({ highWaterMarkBytes: batchBytesMax, snapshot, ...bound }),
-    )
+    const scan = this.#database.scan(ranges)
     const pass = {
       readMs: performance.now(),
-      close: async (): Promise<void> => {
-        await Promise.all(iterators.map((iterator) => iterator.close()))
-        await snapshot.close()
+      close: (): void => {
+        if (!this.#passes.delete(pass)) return
+        scan.close()
+        this.#passEnded.notify()
       },
     }
     this.#passes.add(pass)
     try {
-      for (const iterator of iterators) {
-        for (;;) {
-          const batch = await iterator.nextv(batchEntriesMax).catch((error: unknown) => {
-            throw this.#explain(error)
-          })
-          if (batch.length === 0) break
-          pass.readMs = performance.now()
-          yield batch
-        }
+      for (const { entries, isLast } of inBatches(scan.entries)) {
+        pass.readMs = performance.now()
+        if (entries.length > 0) yield entries
+        if (isLast) return
+        await setImmediate()
+        if (!this.#passes.has(pass))
+          throw new CratonError('unavailable', 'an erasure or a stop has ended a read of the state')
       }
     } finally {
-      await pass.close().finally(() => {
-        this.#passes.delete(pass)
-        this.#passEnded.notify()
-      })
+      pass.close()
     }
-  }
-
-  /** LevelDB keeps the files that a compaction replaced during a pass of `batches` until its next compaction. This runs an empty one. */
-  async deleteReplacedFiles(): Promise<void> {
-    await this.#database.compactRange('', '')
   }
 
   async clear(): Promise<void> {
     this.#changed.clear()
-    await this.#change(() => this.#database.clear())
+    await this.#removeAll()
   }
 
-  close(): Promise<void> {
-    return this.#database.close()
-  }
-
-  #load(key: string): string | undefined {
+  async close(): Promise<void> {
     try {
-      return this.#database.getSync(key)
-    } catch (error) {
-      throw this.#explain(error)
+      await this.#database.close()
+    } finally {
+      for (const pass of this.#passes) pass.close()
     }
-  }
-
-  #explain(error: unknown): unknown {
-    return isCorruption(error) ? this.doubt('a block cannot be read') : error
   }
 
   async #awaitOpenPasses(): Promise<void> {
     for (const pass of [...this.#passes]) {
       while (this.#passes.has(pass) && performance.now() - pass.readMs < passIdleMsMax)
         await this.#passEnded.next()
-      await pass.close()
-      this.#passes.delete(pass)
+      pass.close()
     }
+  }
+
+  async #removeAll(...ranges: readonly KeyRange[]): Promise<void> {
+    for await (const batch of this.batches(...ranges))
+      await this.#write(new Map(batch.map(([key]) => [key, null])))
   }
 
   async #write(changes: ReadonlyMap<string, string | null>): Promise<void> {
-    const batch = this.#database.batch()
-    for (const [key, value] of changes) {
-      if (value === null) batch.del(key)
-      else batch.put(key, value)
-    }
-    await this.#change(() => batch.write({ sync: true }), changes)
-  }
-
-  /** At a start LevelDB reads its log up to the first record that a full disk cut short, and what it took after that is forgotten. So a
-   *  failed change is followed by a compaction, which begins another log.
-   *  @param changes all that `work` writes, if that is known: the cache then stays valid. */
-  async #change(
-    work: () => Promise<void>,
-    changes?: ReadonlyMap<string, string | null>,
-  ): Promise<void> {
-    try {
-      if (this.#fault !== null) await this.#database.compactRange('', '')
-      await work()
-      this.#fault = null
-    } catch (error) {
-      const { cause } = error as Error
-      this.#fault = cause instanceof Error ? cause : (error as Error)
-      this.#read.clear()
-      throw error
-    }
-    if (changes === undefined) this.#read.clear()
-    else for (const [key, value] of changes) this.#read.replace(key, value)
+    await this.#database.write(changes)
+    for (const [key, value] of changes) this.#read.replace(key, value)
   }
 }
 
-/** Only takes the lock: LevelDB does that before it finds that it may neither open nor create the database. */
-async function requireUnlocked(directory: string): Promise<void> {
-  if (!existsSync(directory)) return
-  const probe = new ClassicLevel(directory, { createIfMissing: false, errorIfExists: true })
-  await probe.open().catch((error: unknown) => {
-    if (codesOf(error).includes('LEVEL_LOCKED')) throw error
-  })
+/** Removed keys count too, since passing over them takes as long. A batch may therefore be empty. */
+function* inBatches(all: Scan['entries']): Generator<{ entries: Entry[]; isLast: boolean }> {
+  let entries: Entry[] = []
+  let count = 0
+  let bytes = 0
+  for (const entry of all) {
+    count += 1
+    if (entry !== null) {
+      entries.push(entry)
+      bytes += entry[0].length + entry[1].length
+    }
+    if (count < batchEntriesMax && bytes < batchBytesMax) continue
+    yield { entries, isLast: false }
+    entries = []
+    count = 0
+    bytes = 0
+  }
+  yield { entries, isLast: true }
 }
-
-function codesOf(error: unknown): unknown[] {
-  const { code, cause } = error as { code?: string; cause?: { code?: string } }
-  return [code, cause?.code]
-}
-
-const isCorruption = (error: unknown): boolean => codesOf(error).includes('LEVEL_CORRUPTION')
 
 const isBelow = (key: string, name: string): boolean =>
   key.charAt(name.length) === '/' && key.startsWith(name)

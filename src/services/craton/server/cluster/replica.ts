@@ -148,7 +148,6 @@ export class Replica {
     // A snapshot that was already being taken may be too old.
     if ((await snapshots.create()).index < index) await snapshots.create()
     await snapshots.compact()
-    await this.log.state.deleteReplacedFiles()
     if (isHeld()) throw snapshotHeld()
     if ((await snapshots.list()).every((snapshot) => snapshot.index >= index)) return
     // The engine deletes a snapshot that it has sent only when it takes another, and that needs a new entry.

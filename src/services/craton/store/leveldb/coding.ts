@@ -3,10 +3,15 @@
 /** Reads values in turn. Every method throws RangeError at the end of the bytes. */
 export class Decoder {
   readonly #bytes: Buffer
-  #offset = 0
+  #offset: number
 
-  constructor(bytes: Buffer) {
+  constructor(bytes: Buffer, offset = 0) {
     this.#bytes = bytes
+    this.#offset = offset
+  }
+
+  get offset(): number {
+    return this.#offset
   }
 
   get isAtEnd(): boolean {
@@ -19,17 +24,26 @@ export class Decoder {
     return this.#bytes.readUIntLE(this.#offset - byteCount, byteCount)
   }
 
+  byte(): number {
+    this.skip(1)
+    return this.#bytes[this.#offset - 1] as number
+  }
+
   varint(): number {
     for (let value = 0, factor = 1; ; factor *= 128) {
-      const byte = this.fixed(1)
+      const byte = this.byte()
       value += (byte & 127) * factor
       if (byte < 128) return value
     }
   }
 
-  take(byteCount: number): Buffer {
+  skip(byteCount: number): void {
     this.#offset += byteCount
     if (this.#offset > this.#bytes.length) throw new RangeError('the bytes end too early')
+  }
+
+  take(byteCount: number): Buffer {
+    this.skip(byteCount)
     return this.#bytes.subarray(this.#offset - byteCount, this.#offset)
   }
 }
@@ -64,18 +78,23 @@ export function checksumOf(bytes: Buffer): number {
 /** Decompresses a Snappy block whose checksum has been verified. */
 export function uncompress(compressed: Buffer): Buffer {
   const input = new Decoder(compressed)
-  const output = Buffer.alloc(input.varint())
+  const output = Buffer.allocUnsafe(input.varint())
   for (let end = 0; !input.isAtEnd;) {
-    const tag = input.fixed(1)
-    const [kind, argument] = [tag & 3, tag >>> 2]
+    const tag = input.byte()
+    const kind = tag & 3
+    const argument = tag >>> 2
     if (kind === 0) {
       const byteCount = 1 + (argument < 60 ? argument : input.fixed(argument - 59))
-      end += input.take(byteCount).copy(output, end)
+      // Most literals are short, and a loop is then faster than `copy`.
+      for (let from = input.offset, stop = end + byteCount; end < stop; end += 1, from += 1)
+        output[end] = compressed[from] as number
+      input.skip(byteCount)
       continue
     }
     const byteCount = kind === 1 ? 4 + (argument & 7) : 1 + argument
-    const distance =
-      kind === 1 ? ((argument >>> 3) << 8) | input.fixed(1) : input.fixed(kind === 2 ? 2 : 4)
+    const low = input.byte()
+    const high = kind === 1 ? argument >>> 3 : kind === 2 ? input.byte() : input.fixed(3)
+    const distance = low + 256 * high
     // A copy may overlap its own result.
     for (const stop = end + byteCount; end < stop; end += 1)
       output[end] = output[end - distance] as number

@@ -1,6 +1,7 @@
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import path from 'node:path'
 import test from 'ava'
+import type { ExecutionContext } from 'ava'
 import { until } from 'clustor/testing'
 import { openArchive } from '../../backup/archive.js'
 import type { ReadOptions } from '../../client/client.js'
@@ -38,6 +39,8 @@ async function readiness({ endpoint }: LocalNode): Promise<[number, string]> {
   return [response.status, checks.records.status]
 }
 
+const sizeOf = (file: string): number => statSync(file).size
+
 const filesIn = (directory: string): string[] =>
   readdirSync(directory, { recursive: true, encoding: 'utf8' })
     .filter((name) => statSync(path.join(directory, name)).isFile())
@@ -64,7 +67,18 @@ function readsOf({ client }: LocalNode): Record<string, () => Promise<unknown>> 
   }
 }
 
-test.serial('after a bit is flipped in any file, every read is true or an error', async (t) => {
+/** A stopped node with a file of every kind. */
+interface Specimen {
+  readonly node: LocalNode
+  /** The files that are not empty. The engine has tests of its own for `wal`. */
+  readonly names: () => string[]
+  /** Puts the intact files back. */
+  readonly reset: () => void
+  /** Makes every kind of read, and asserts that each result is true. @returns the errors, by the name of the read. */
+  readonly errors: (place: string) => Promise<Map<string, Error>>
+}
+
+async function specimenOf(t: ExecutionContext): Promise<Specimen> {
   const node = await LocalNode.start(t)
   await fill(node, 600)
   await seal(node)
@@ -80,26 +94,43 @@ test.serial('after a bit is flipped in any file, every read is true or an error'
   await node.stop()
   const intact = path.join(node.folder, 'intact')
   cpSync(node.directory, intact, { recursive: true })
+  return {
+    node,
+    names: () =>
+      filesIn(node.directory).filter(
+        (name) => !/^wal|\/LO(G|CK)/.test(name) && sizeOf(path.join(node.directory, name)) > 0,
+      ),
+    reset: () => {
+      rmSync(node.directory, { recursive: true })
+      cpSync(intact, node.directory, { recursive: true })
+    },
+    errors: async (place) => {
+      const errors = new Map<string, Error>()
+      for (const [order, [what, read]] of reads.entries()) {
+        const result = await read().catch((error: unknown) => error)
+        if (result instanceof Error) errors.set(what, result)
+        else t.deepEqual(result, truth[order], `${what}: ${place}`)
+      }
+      return errors
+    },
+  }
+}
+
+test.serial('after a bit is flipped in any file, every read is true or an error', async (t) => {
+  const { node, names, reset, errors } = await specimenOf(t)
   const failedReads = async (place: string): Promise<number> => {
-    let count = 0
-    for (const [order, [what, read]] of reads.entries()) {
-      const result = await read().catch((error: unknown) => error)
-      if (!(result instanceof Error)) t.deepEqual(result, truth[order], `${what}: ${place}`)
-      // The download of a segment is cut off instead.
-      else if (what !== 'segments/0') t.like(result, { code: 'log_damaged' }, `${what}: ${place}`)
-      if (result instanceof Error) count += 1
-    }
-    return count
+    const failed = await errors(place)
+    // The download of a segment is cut off instead.
+    for (const [what, error] of failed)
+      if (what !== 'segments/0') t.like(error, { code: 'log_damaged' }, `${what}: ${place}`)
+    return failed.size
   }
   const below = seededNumbers()
-  // The engine has tests of its own for `wal`.
-  const names = filesIn(intact).filter((name) => !/^wal|\/LO(G|CK)/.test(name))
 
-  for (const name of names.filter((each) => statSync(path.join(intact, each)).size > 0)) {
-    rmSync(node.directory, { recursive: true })
-    cpSync(intact, node.directory, { recursive: true })
+  for (const name of names()) {
+    reset()
     const file = path.join(node.directory, name)
-    const offsets = [0, 1, 2].map(() => below(statSync(file).size))
+    const offsets = [0, 1, 2].map(() => below(sizeOf(file)))
     for (const offset of offsets) flipBit(file, offset, below(8))
     const place = `${name} at ${offsets.join()}, with SEED=${seed}`
     if (name === 'meta/master.key') {
@@ -117,6 +148,39 @@ test.serial('after a bit is flipped in any file, every read is true or an error'
     await node.stop()
   }
 })
+
+test.serial(
+  'after a bit is flipped while a node runs, every read is true or an error',
+  async (t) => {
+    const { node, names, reset, errors } = await specimenOf(t)
+    const below = seededNumbers()
+    // These are the files that a running node reads.
+    const kinds = [/^log\/index.*ldb$/, /^meta\/state.*ldb$/, /^log\/(tree|positions)/, /segment$/]
+
+    for (const kind of kinds) {
+      for (let round = 0; round < 2; round += 1) {
+        reset()
+        await node.start()
+        await until(() => node.services.index.size === blockRecords)
+        const damaged = names().filter((name) => kind.test(name))
+        const flips = damaged.map((name) => {
+          const file = path.join(node.directory, name)
+          const offset = below(sizeOf(file))
+          flipBit(file, offset, below(8))
+          return `${name} at ${offset}`
+        })
+        const place = `${flips.join()}, with SEED=${seed}`
+        t.not(flips.length, 0, String(kind))
+
+        await errors(place)
+
+        // Only a record has no second copy on its node.
+        if (!kind.test('.segment')) await until(async () => (await errors(place)).size === 0)
+        await node.stop()
+      }
+    }
+  },
+)
 
 test.serial(
   'a single node names a damaged record, serves the others, and takes it from a backup',

@@ -1,35 +1,58 @@
 import { randomBytes } from 'node:crypto'
+import { readdirSync, readlinkSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
+import { until } from 'clustor/testing'
 import { StateStore } from '../../store/state-store.js'
 import { filesWith } from '../campaign/disk.js'
 
-test('a compaction removes a value that a snapshot was still reading', async (t) => {
-  const directory = await mkdtemp(path.join(tmpdir(), 'craton-'))
-  const state = await StateStore.open(directory)
-  t.teardown(() => state.close().then(() => rm(directory, { recursive: true })))
-  const write = (value: string): Promise<void> => {
-    state.put('key/ann', value)
-    return state.flush(() => Promise.resolve())
+/** The files of a directory whose bytes stay on the disk only because this process has them open. */
+const deletedButOpen = (directory: string): string[] =>
+  readdirSync('/proc/self/fd')
+    .map(targetOf)
+    .filter((file) => file.startsWith(directory) && file.endsWith('(deleted)'))
+
+function targetOf(descriptor: string): string {
+  try {
+    return readlinkSync(`/proc/self/fd/${descriptor}`)
+  } catch {
+    // It was closed after it was listed.
+    return ''
   }
-  const secret = randomBytes(16).toString('hex')
-  await write(secret)
-  const pass = state.batches()
-  const first = pass.next()
-  await write('erased')
+}
 
-  const compacted = state.compact('key/', 'key0')
-  // Time for a compaction that does not wait for the pass.
-  for (let round = 0; round < 5; round += 1) await state.deleteReplacedFiles()
-  await pass.return(undefined)
-  await compacted
+const onLinux = process.platform === 'linux' ? test : test.skip
 
-  t.deepEqual((await first).value, [['key/ann', secret]])
-  t.deepEqual(filesWith(directory, [secret]), [])
-})
+onLinux(
+  'a compaction removes a value that a snapshot was still reading (needs /proc)',
+  async (t) => {
+    const directory = await mkdtemp(path.join(tmpdir(), 'craton-'))
+    const state = await StateStore.open(directory)
+    t.teardown(() => state.close().then(() => rm(directory, { recursive: true })))
+    const write = (value: string): Promise<void> => {
+      state.put('key/ann', value)
+      return state.flush(() => Promise.resolve())
+    }
+    const secret = randomBytes(16).toString('hex')
+    await write(secret)
+    await state.compact('key/', 'key0')
+    const pass = state.batches()
+    const first = pass.next()
+    await write('erased')
+
+    const compacted = state.compact('key/', 'key0')
+    await until(() => deletedButOpen(directory).length > 0)
+    await pass.return(undefined)
+    await compacted
+
+    t.deepEqual((await first).value, [['key/ann', secret]])
+    t.deepEqual(filesWith(directory, [secret]), [])
+    t.deepEqual(deletedButOpen(directory), [])
+  },
+)
 
 async function openState(t: ExecutionContext): Promise<StateStore> {
   const directory = await mkdtemp(path.join(tmpdir(), 'craton-'))
@@ -82,4 +105,17 @@ test('a value that was read follows later writes, removals and purges', async (t
   await state.purge({ from: 'key/', to: 'key0' })
 
   t.is(state.get('key/a'), undefined)
+})
+
+test('a pass over removed keys gives the event loop its turns', async (t) => {
+  const state = await openState(t)
+  for (let number = 0; number < 25_000; number++) state.remove(`key/${number}`)
+  state.put('last', 'kept')
+  await state.flush()
+  const seen: unknown[] = []
+  setImmediate(() => seen.push('turn'))
+
+  for await (const batch of state.batches()) seen.push(batch)
+
+  t.deepEqual(seen, ['turn', [['last', 'kept']]])
 })
