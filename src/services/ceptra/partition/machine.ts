@@ -1,4 +1,5 @@
 import type { CommittedBatch, StateMachine } from 'clustor'
+import { reopenable } from 'clustor'
 import type { Entry, EntryKind, WireEntry } from '../engine/entries.js'
 import { encodeEntry, entryKinds, futureCodes } from '../engine/entries.js'
 import { EngineThread } from './engine-thread.js'
@@ -19,6 +20,7 @@ const routine = new Set<unknown>([
 /** The state machine of a partition: the engine works in a thread, this end only hands over bytes. */
 export class EngineMachine implements StateMachine {
   readonly kind = 'ceptra'
+  readonly [reopenable] = true
   readonly #engine: EngineThread
   readonly #history: History
   readonly #own = new WeakSet<Uint8Array>()

@@ -9,7 +9,7 @@ import { PartitionService } from './partition-service.js'
 const catchUpMs = 2_000
 
 /** The partitions `p0`, `p1`, … of a node, each with an engine in a thread of its own. clustor opens them when the node has found its
- *  cluster, and opens one again, with a new engine, when its log was repaired. */
+ *  cluster, and opens one again, with a new engine, after an I/O error or a repair of its log. */
 export class Partitions {
   readonly names: readonly string[]
   readonly #opening: () => Promise<Node>
