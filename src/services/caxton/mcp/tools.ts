@@ -61,14 +61,15 @@ export async function callTool(
   if (tool === undefined)
     throw new ProtocolError(INVALID_PARAMS, `no agent offers the tool ${name}`)
   const { pool, machine } = visit.host
+  const app = machine.residents.get(tool.agent)?.agent.app ?? ''
   const issues = await pool.validate(
-    machine.residents.get(tool.agent)?.agent.app ?? '',
+    app,
     tool.hasLibrarySchema === true ? anySchema : tool.inputSchema,
     given,
   )
   if (issues !== '') return refusal(`the arguments of ${name} are not valid: ${issues}`)
   try {
-    return await askAgent(
+    const result = await askAgent<CallToolResult>(
       visit,
       { receiver: tool.agent, content: tool.contentOf(given) },
       ({ content, performative }) => ({
@@ -77,6 +78,14 @@ export async function callTool(
         ...(performative === 'failure' ? structuredOf(content) : outputOf(tool, content)),
       }),
     )
+    if (tool.outputSchema === undefined || !hasOutput(result)) return result
+    // The turn has taken effect, so a check that cannot be made leaves its result as it is.
+    const { issues: faults = '' } = await pool.check(
+      app,
+      tool.outputSchema,
+      result.structuredContent,
+    )
+    return faults === '' ? result : mismatch(result, faults)
   } catch (error) {
     if (error instanceof CaxtonError) return refusal(`${error.code}: ${error.message}`)
     throw error
@@ -95,6 +104,15 @@ function outputOf(
   const output = isRecord(answer) && !isParts(answer.content) ? answer : jsonIn(partsOf(answer))
   return isRecord(output) && !isTooDeep(output) ? { structuredContent: output } : { isError: true }
 }
+
+const hasOutput = (result: CallToolResult | InputRequiredResult): result is CallToolResult =>
+  'structuredContent' in result && result.isError !== true
+
+/** The client would throw for an object that does not fit the schema, such as `{ error: 'no such item' }`, too. */
+const mismatch = ({ content }: CallToolResult, issues: string): CallToolResult => ({
+  content: [...content, ...partsOf(`the result does not fit the tool's outputSchema: ${issues}`)],
+  isError: true,
+})
 
 /** The value of the first text part; undefined if that is not JSON. */
 function jsonIn(parts: readonly ContentBlock[]): unknown {

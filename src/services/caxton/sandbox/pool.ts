@@ -145,19 +145,23 @@ export class WorkerPool {
 
   /** Checks a value against a JSON Schema of an app. @returns what is wrong with it, or ''. */
   async validate(app: string, schema: object, value: unknown): Promise<string> {
-    const task = {
-      op: 'validate',
-      schema: JSON.stringify(schema),
-      value: JSON.stringify(value),
-    } as const
-    const { issues, failure } = await this.#ask(this.#memberFor(app), task, validationMs)
+    const { issues, failure } = await this.check(app, schema, value)
     return issues ?? `the check failed: ${failure?.error ?? 'its worker was lost; try again'}`
   }
 
   /** Whether a validator can be made from a JSON Schema of an app. */
   async compiles(app: string, schema: object): Promise<boolean> {
-    const task = { op: 'validate', schema: JSON.stringify(schema), value: 'null' } as const
-    return (await this.#ask(this.#memberFor(app), task, validationMs)).issues !== undefined
+    return (await this.check(app, schema, null)).issues !== undefined
+  }
+
+  /** Like `validate`, but a check that could not be made has no `issues`. */
+  check(app: string, schema: object, value: unknown): Promise<Outcome> {
+    const task = {
+      op: 'validate',
+      schema: JSON.stringify(schema),
+      value: JSON.stringify(value),
+    } as const
+    return this.#ask(this.#memberFor(app), task, validationMs)
   }
 
   drop(sandbox: string): void {

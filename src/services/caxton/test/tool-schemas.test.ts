@@ -102,6 +102,16 @@ test('a tool with an output schema may answer with other text, which the client 
   t.like(await call('missing', 5), { isError: true, content: [{ text: 'no such item' }] })
 })
 
+test('an object that does not fit the output schema reaches the client as an error', async (t) => {
+  await client.listTools()
+
+  for (const tool of ['text', 'parts']) {
+    const result = await call(tool, 'lots')
+    t.like(result, { isError: true, content: [{ text: '{"amount":"lots"}' }] })
+    t.regex(JSON.stringify(result), /does not fit the tool's outputSchema: .*amount/)
+  }
+})
+
 test('a deployment warns about each field that has no effect', async (t) => {
   t.deepEqual(
     warnings.map((warning) => warning.split(/[:;]/, 2).join(':')),
