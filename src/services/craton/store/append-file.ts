@@ -27,6 +27,8 @@ export class AppendFile {
   #bytes: number
   #gathered = Buffer.alloc(0)
   #gatheredBytes = 0
+  /** The window of the last call of `readEntries`. */
+  #lastStart = -1
 
   /** Opens a file that holds `bytes` bytes that count; what a crash left behind them is cut off. One without any is made anew by `write`, so that
    *  a full disk does not matter before.
@@ -81,7 +83,10 @@ export class AppendFile {
   readEntries(offset: number, bytes: number): Buffer {
     const start = offset - (offset % windowBytes)
     const end = offset + bytes - start
-    if (end > windowBytes) return this.read(offset, bytes)
+    // A window costs more than an entry, and the records of a stream are often far apart.
+    const isNear = start === this.#lastStart
+    this.#lastStart = start
+    if (!isNear || end > windowBytes) return this.read(offset, bytes)
     let window = this.#window.value
     if (window?.start !== start || window.data.length < end)
       window = this.#window.set({ start, data: this.read(start, windowBytes) })

@@ -86,8 +86,6 @@ export async function* readStream(
     throw doubt(version)
   }
   const head = readHead(state, tenant, stream) ?? { version: 0, position: -1 }
-  if (state.get(keys.version(tenant, stream, head.version + 1)) !== undefined)
-    throw doubt(head.version + 1)
   const above = first === 0 ? 1 : firstAbove(first - 1, head.version, positionOf)
   const low = Math.max(fromVersion, above)
   const high = head.position <= last ? head.version : firstAbove(last, head.version, positionOf) - 1

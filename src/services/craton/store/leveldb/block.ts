@@ -1,6 +1,7 @@
 /** A block of a LevelDB table: sorted entries, whose keys omit the prefix that they share with the one before. Each group of entries
  *  begins with a whole key, and the end of the block lists the groups. */
 import { Decoder } from './coding.js'
+import { lowerBound } from './lower-bound.js'
 
 /** A key with one character for each byte of its UTF-8, so that strings compare as LevelDB's keys do. */
 export type ByteKey = string
@@ -28,6 +29,10 @@ export class Block {
   readonly #bytes: Buffer
   readonly #groupCount: number
   readonly #entriesEnd: number
+  /** The first key of each group that a search has passed. */
+  readonly #firstKeys: (ByteKey | undefined)[] = []
+  /** The group that was decoded last, since neighboring keys are often looked up in turn. */
+  #decoded: { readonly group: number; readonly entries: readonly BlockEntry[] } | undefined
 
   /** @param bytes verified and uncompressed. */
   constructor(bytes: Buffer) {
@@ -47,8 +52,9 @@ export class Block {
   /** The first entry whose key is not below a key. */
   seek(key: ByteKey): BlockEntry | undefined {
     for (let group = this.#groupBefore(key); group < this.#groupCount; group += 1) {
-      const entry = this.#group(group, key).at(-1)
-      if (entry !== undefined && entry.key >= key) return entry
+      const entries = this.#group(group)
+      const entry = entries[lowerBound(entries, (each) => each.key < key)]
+      if (entry !== undefined) return entry
     }
     return undefined
   }
@@ -62,7 +68,7 @@ export class Block {
   /** The entries whose keys are below a key, last first. */
   *backward(key: ByteKey): Generator<BlockEntry> {
     for (let group = this.#groupBefore(key); group >= 0; group -= 1)
-      for (const entry of this.#group(group).reverse()) if (entry.key < key) yield entry
+      for (const entry of this.#group(group).toReversed()) if (entry.key < key) yield entry
   }
 
   /** @returns null for a removal. */
@@ -80,14 +86,19 @@ export class Block {
     let [low, high] = [0, this.#groupCount - 1]
     while (low < high) {
       const middle = (low + high + 1) >>> 1
-      if ((this.#group(middle, '')[0] as BlockEntry).key < key) low = middle
+      this.#firstKeys[middle] ??= (this.#decode(middle, 1)[0] as BlockEntry).key
+      if (this.#firstKeys[middle] < key) low = middle
       else high = middle - 1
     }
     return low
   }
 
-  /** @param until the result ends with the first entry whose key is not below this one. */
-  #group(group: number, until?: ByteKey): BlockEntry[] {
+  #group(group: number): readonly BlockEntry[] {
+    if (this.#decoded?.group !== group) this.#decoded = { group, entries: this.#decode(group) }
+    return this.#decoded.entries
+  }
+
+  #decode(group: number, countMax = Infinity): BlockEntry[] {
     const input = new Decoder(this.#bytes, this.#offsetOf(group))
     const entries: BlockEntry[] = []
     let stored = ''
@@ -105,7 +116,7 @@ export class Block {
         start,
         end: input.offset,
       })
-      if (until !== undefined && key >= until) break
+      if (entries.length === countMax) break
     }
     return entries
   }

@@ -1,5 +1,5 @@
 import type { ByteKey } from './block.js'
-import { lowerBound } from './merge.js'
+import { lowerBound } from './lower-bound.js'
 import type { ByteRange, Version } from './table-file.js'
 
 interface Write {

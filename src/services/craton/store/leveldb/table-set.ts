@@ -1,7 +1,7 @@
 import path from 'node:path'
 import type { ByteKey } from './block.js'
 import { tableName } from './check.js'
-import { lowerBound } from './merge.js'
+import { lowerBound } from './lower-bound.js'
 import type { BlockCache, ByteRange, Version } from './table-file.js'
 import { TableFile } from './table-file.js'
 
