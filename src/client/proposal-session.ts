@@ -145,6 +145,7 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
     else if (error.effect === 'refused') this.#abandonSession(proposal, error)
     else if (this.#isUnfillableGap(error))
       this.#abandonSession(proposal, sessionOver(this.#session, error))
+    else if (isRefusedForSpace(error)) this.#awaitSpace(proposal)
     else if (retryAfterMs !== null) this.#comeBack(proposal, retryAfterMs)
     else this.#sendAgain(error, this.#connection)
   }
@@ -231,8 +232,10 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
     }
     const tag = connection.begin(this.#target, proposal)
     this.writeTimeLeft?.(proposal.payload, proposal.deadlineMs - this.#context.timers.now())
-    writePropose(connection.writer, tag, stamp, proposal.payload)
+    const isWithdrawn = proposal.isSettled && proposal.refusedSends > 0
+    writePropose(connection.writer, tag, stamp, isWithdrawn ? noCommand : proposal.payload)
     proposal.request = tag.request
+    proposal.awaitsSpace = false
     proposal.sends += 1
     this.#next += 1
   }
@@ -280,9 +283,21 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
     this.#pauseFor(spread(retryAfterMs, this.#context.random))
   }
 
+  /** The leader refuses those behind it too. Their answers are awaited during the pause, because they make their outcomes certain. */
+  #awaitSpace(proposal: Proposal): void {
+    proposal.refusedSends += 1
+    proposal.awaitsSpace = true
+    if (this.#pause === null) this.#pauseFor(this.#backoff.next())
+  }
+
   #pauseFor(pauseMs: number): void {
     this.#pause ??= this.#context.timers.after(pauseMs, () => {
       this.#pause = null
+      const refusedAt = this.#queue.findIndex((proposal) => proposal?.awaitsSpace === true)
+      if (refusedAt !== -1) {
+        this.#rewindTo(Math.min(refusedAt, this.#next))
+        this.#dropUnsent()
+      }
       this.#pump()
     })
   }
@@ -323,7 +338,7 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
     const waiting: Proposal[] = []
     for (let at = this.#head; at < this.#queue.length; at++) {
       const proposal = this.#queue[at] as Proposal
-      if (proposal.sends === 0) waiting.push(proposal)
+      if (!proposal.mayHaveArrived) waiting.push(proposal)
       else if (proposal === culprit) proposal.reject(culpritError(culprit, error))
       else proposal.reject(sessionOver(session, error))
     }
@@ -340,10 +355,11 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
     this.#backoff.reset()
   }
 
-  /** Removes proposals that nobody waits for and that were never sent: their number is free. */
+  /** Removes proposals that nobody waits for and that no node has. Their numbers are free, unless a node may have a later one. */
   #dropUnsent(): void {
+    const lastArrived = this.#queue.findLastIndex((proposal) => proposal?.mayHaveArrived === true)
     const from = this.#queue.findIndex(
-      (proposal, at) => at >= this.#next && proposal?.sends === 0 && proposal.isSettled,
+      (proposal, at) => at >= this.#next && at > lastArrived && proposal?.isSettled === true,
     )
     if (from === -1) return
     const kept = this.#queue.slice(from).filter((each) => each?.isSettled === false)
@@ -365,8 +381,16 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
   }
 }
 
-const outcomeOf = ({ sends }: Proposal): 'unknown' | 'not-applied' =>
-  sends > 0 ? 'unknown' : 'not-applied'
+const outcomeOf = ({ mayHaveArrived }: Proposal): 'unknown' | 'not-applied' =>
+  mayHaveArrived ? 'unknown' : 'not-applied'
+
+/** Only the disk budget names a shortage, and only for clustor's own machines. */
+const isRefusedForSpace = ({ code, outcome, fields }: ClustorError): boolean =>
+  code === 'ERR_DISK_FULL' && outcome === 'not-applied' && 'shortage' in fields
+
+/** It takes the place of a refused proposal whose caller has given up, and which would hold back a deletion behind it. clustor's own
+ *  machines reject it, which uses up its number. */
+const noCommand = new Uint8Array(0)
 
 // Only of a proposal that was sent once is the answer the whole truth.
 const culpritError = ({ sends }: Proposal, error: ClustorError): ClustorError =>

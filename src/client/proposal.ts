@@ -43,6 +43,10 @@ export class Proposal implements PendingRequest {
   calledMs = 0
   /** How often it was sent. */
   sends = 0
+  /** How many of those were refused for lack of disk space, and so are in no log. */
+  refusedSends = 0
+  /** The last of them was, and it is still to be sent again. */
+  awaitsSpace = false
   /** Its id on the connection it was sent over last. */
   request = 0
   /** An answer came: it was applied. */
@@ -65,6 +69,11 @@ export class Proposal implements PendingRequest {
     this.#decode = decode
     this.#resolve = captured.resolve
     this.#reject = captured.reject
+  }
+
+  /** Whether a node may have it, so that it may be applied under its number. */
+  get mayHaveArrived(): boolean {
+    return this.sends > this.refusedSends
   }
 
   answered(index: LogIndex, bytes: Buffer, start: number, end: number): void {

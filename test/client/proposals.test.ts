@@ -442,3 +442,69 @@ test('outdated hints that form a circle do not keep a client from the leader', a
 
   t.is(cluster.entries.length, 8)
 })
+
+const noSpace = (fields: Record<string, unknown> = { shortage: 'n0 needs 1 MiB more' }) =>
+  new ClustorError('ERR_DISK_FULL', 'the disks have no room', { outcome: 'not-applied', fields })
+
+test('proposals that were refused for space hold nothing back after their caller has given up', async (t) => {
+  const cluster = await FakeCluster.start(1)
+  const client = await Client.connect({ endpoints: cluster.endpoints, retryMsMax: 20 })
+  cluster.fate = ({ text }) => (text.startsWith('p') ? noSpace() : 'answer')
+  const giveUp = new AbortController()
+  const outcomes = texts(1, 3).map((text) =>
+    codeOf(client.propose('orders', Buffer.from(text), { signal: giveUp.signal })),
+  )
+  await until(() => cluster.seen.length >= 6)
+
+  giveUp.abort()
+  await Promise.all(outcomes)
+  await Promise.all(proposeAll(client, ['delete']))
+
+  t.deepEqual(
+    cluster.texts.filter((text) => text !== ''),
+    ['delete'],
+  )
+  await client.close()
+  await cluster.stop()
+})
+
+test('an abandoned proposal that a node may have keeps its number, with an empty payload', async (t) => {
+  const cluster = await FakeCluster.start(2)
+  const client = await Client.connect({ endpoints: cluster.endpoints, retryMsMax: 20 })
+  cluster.fate = ({ node, text }) => (node === 0 ? 'lose' : text === '' ? 'answer' : noSpace())
+  const giveUp = new AbortController()
+  const first = codeOf(client.propose('orders', Buffer.from('p1'), { signal: giveUp.signal }))
+  const later = proposeAll(client, texts(2, 3))
+  await until(() => cluster.seen.length === 3)
+  cluster.leader = 1
+  await cluster.nodes[0]!.stop()
+  await until(() => cluster.seen.length >= 9)
+
+  giveUp.abort()
+  await until(() => cluster.texts.length === 1)
+  cluster.fate = () => 'answer'
+
+  t.deepEqual(await first, ['ERR_ABORTED', 'unknown'])
+  t.deepEqual(await Promise.all(later), texts(2, 3))
+  t.deepEqual(cluster.texts, ['', 'p2', 'p3'])
+  await client.close()
+  await cluster.stop()
+})
+
+test('a proposal that a full log has refused is sent again unchanged after its caller has given up', async (t) => {
+  const cluster = await FakeCluster.start(1)
+  const client = await Client.connect({ endpoints: cluster.endpoints, retryMsMax: 20 })
+  cluster.fate = () => noSpace({})
+  const giveUp = new AbortController()
+  const first = codeOf(client.propose('orders', Buffer.from('p1'), { signal: giveUp.signal }))
+  await until(() => cluster.seen.length >= 2)
+
+  giveUp.abort()
+  cluster.fate = () => 'answer'
+  await Promise.all(proposeAll(client, ['p2']))
+
+  t.deepEqual(await first, ['ERR_ABORTED', 'unknown'])
+  t.deepEqual(cluster.texts, texts(1, 2))
+  await client.close()
+  await cluster.stop()
+})
