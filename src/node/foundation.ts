@@ -15,6 +15,7 @@ import { assertAddressFree, parsePlace } from '../transport/sockets.js'
 import type { Machines } from './control/keeper.js'
 import { TaskGroup } from './common/task-group.js'
 import { prepareDataDirectory } from './common/data-directory.js'
+import { giveUpHeadroom } from './common/log-headroom.js'
 import { NodeKeys } from './keys/node-keys.js'
 import { AnchorTable } from './members/anchors.js'
 import { ClusterMembers } from './members/cluster-members.js'
@@ -83,6 +84,7 @@ export async function openFoundation(
   for (const directory of directoriesOf(config)) await prepareDataDirectory(directory)
   const claim = await claimDirectory(config.dataDir)
   try {
+    if (claim.listener !== null) await giveUpHeadroom(config.dataDir)
     await assertNewNodeCanListen(config)
     const archive = config.backupTo === null ? null : await openArchive(config.backupTo)
     const knownGates =

@@ -1,4 +1,4 @@
-import { rm, stat, statfs, truncate, writeFile } from 'node:fs/promises'
+import { readdir, rm, stat, statfs, truncate, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 
 import { ClustorError } from '../../base/errors.js'
@@ -16,7 +16,11 @@ export async function prepareDataDirectory(directory: string): Promise<void> {
     await makingRoom(
       () => writeFile(probe, 'clustor\n'),
       () => shrinkReserve(reserveFileIn(directory)),
-    )
+    ).catch(async (error: unknown) => {
+      if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error
+      // The logs of a node that has run before have space to give up, once it has claimed them.
+      if ((await readdir(directory)).every((name) => name === path.basename(probe))) throw error
+    })
     // Another node that is starting on this directory may have removed the probe.
     await rm(probe, { force: true })
   } catch (cause) {

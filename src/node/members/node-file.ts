@@ -8,6 +8,8 @@ import { ClustorError, messageOf } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import { parseCheckedJson, toCheckedJson } from '../../os/checked-json.js'
 import { replaceFile } from '../../os/replace-file.js'
+import { makingRoom } from '../../snapshot/disk-error.js'
+import { reserveFileIn, shrinkReserve } from '../common/data-directory.js'
 import { adoptionGate } from '../../control-plane/gates.js'
 import type { KnownMember } from '../../control-plane/known-member.js'
 import {
@@ -122,7 +124,10 @@ export async function writeNodeFile(dataDir: string, record: NodeRecord): Promis
   const text = toCheckedJson({ format, ...record }, indent)
   // The copy is only a spare, and the next start writes it again: its failure must not stop a node on a full disk.
   const copied = replaceFile(copyIn(dataDir), text).catch(() => removeCopy(dataDir))
-  await replaceFile(pathIn(dataDir), text).finally(() => copied)
+  await makingRoom(
+    () => replaceFile(pathIn(dataDir), text),
+    () => shrinkReserve(reserveFileIn(dataDir)),
+  ).finally(() => copied)
 }
 
 /** Makes the file and its copy equal. The file counts unless it is corrupt, or is missing beside the logs of partitions.
