@@ -39,6 +39,9 @@ export const syncState: unique symbol = Symbol.for('clustor.syncState')
 /** The key with which a machine asks to be replaced after a disk error, so that its replica returns without a restart. */
 export const reopenable: unique symbol = Symbol.for('clustor.reopenable')
 
+/** The key of a method of clustor's own machines. It estimates by how many bytes a proposal would grow the state, and changes nothing. */
+export const growthOf = Symbol('growth of a proposal')
+
 /** What a user replicates. Every replica gets the same entries in the same order, so `apply` must depend on nothing but
  *  its input and the machine's state: no clock, no randomness, no environment, no locale, and nothing that ends where the
  *  process ends, such as the depth of its stack or the size of its heap.

@@ -52,7 +52,7 @@ export const gateTable = {
   'disk-budget':
     'A node asks the voters of a database for disk space before it logs a large write.',
   'disk-reserve':
-    'A node knows how much room the voters of a database have for small writes, and tells them whether a write makes the database grow.',
+    'A node knows how much room the voters of a partition have for small writes, and tells them whether a write makes its state grow.',
   'transaction-limits':
     'A leader tells the node that holds the write lock whether another writer waits, takes a large request of a library in chunks, and runs a first statement with its BEGIN.',
   // Gates open in alphabetical order, and this one must open before `data-origins`.

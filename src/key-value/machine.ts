@@ -1,6 +1,6 @@
 import type { PackedEntries, PackedResults } from '../apply/packed-batch.js'
 import { applyAsPacked, definePackedMethods } from '../apply/packed-methods.js'
-import { reopenable } from '../apply/state-machine.js'
+import { growthOf, reopenable } from '../apply/state-machine.js'
 import type {
   CommittedBatch,
   CommittedEntry,
@@ -109,6 +109,23 @@ export class KeyValueMachine implements StateMachine {
     if (neededBytes <= bytesLeft) return
     const heldBytes = rowBytes(command.key, rows.find(command.key))
     if (neededBytes > heldBytes) throw stateFull(rows, bytesLeft)
+  }
+
+  /** @internal Whatever deletes is below zero, also if it finds nothing. */
+  [growthOf](payload: Uint8Array): number {
+    const store = this.#store
+    if (isExtended(payload)) {
+      const command = decodeExtendedCommand(payload)
+      if (command === null) return 0
+      return command.kind === 'revoke' || command.kind === 'expire'
+        ? -1
+        : growthBytes(store, command)
+    }
+    const command = decodeCommand(payload)
+    if (command === null) return 0
+    const heldBytes = rowBytes(command.key, store.rows.find(command.key))
+    if (command.kind === 'delete' || command.value === null) return -Math.max(1, heldBytes)
+    return rowBytes(command.key, command.value) - heldBytes
   }
 
   /** Runs committed commands in order, and returns one encoded result for each. */

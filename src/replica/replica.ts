@@ -20,6 +20,7 @@ import { ReplicaLoop } from './loop/loop.js'
 import { MembershipChanges } from './proposals/membership-changes.js'
 import { noObserver } from './proposals/proposal-times.js'
 import type { ProposalWaiter, ProposeResult } from './proposals/proposals.js'
+import type { ProposalSpace } from './proposals/disk-admission.js'
 import { Proposer } from './proposals/proposer.js'
 import type { LocalRead, ReadOptions } from './reads/read-gate.js'
 import { Reader } from './reads/reader.js'
@@ -362,6 +363,15 @@ export class Replica<Machine extends StateMachine = StateMachine> {
 
   get term(): number {
     return this.#loop.term
+  }
+
+  /** From now on, a proposal that the voters have no room for is refused before it enters the log. */
+  admitBy(space: ProposalSpace): void {
+    this.#loop.admitBy(space)
+  }
+
+  get segmentBytes(): number {
+    return this.#options.settings.segmentBytes
   }
 
   /** Null unless the partition is a database. */

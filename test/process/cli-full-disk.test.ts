@@ -15,6 +15,8 @@ mountingTest(
           ...['start', '--json', '--cluster=alone', '--node-id=n1', '--listen=127.0.0.1:0'],
           ...['--client-listen=127.0.0.1:0', `--data-dir=${join(directory, 'disk/data')}`],
           ...['--segment-bytes=2MiB', '--unsafe-file-system=true', '--admin-listen=none'],
+          // The node would make room by shortening a longer one.
+          '--ledger-bytes-max=256KiB',
         ]),
       )
       try {

@@ -30,7 +30,11 @@ mountingTest('full disk: its node is named, and resumes when there is space', as
   const disk = SmallDisk.mount(drill.dataDir('n2'))
   if (disk === null) throw new Error('the disk was not mounted')
   t.teardown(() => disk.unmount())
-  await drill.start(['n1', 'n2', 'n3'], { CLUSTOR_UNSAFE_FILE_SYSTEM: 'true' })
+  await drill.start(['n1', 'n2', 'n3'], {
+    CLUSTOR_UNSAFE_FILE_SYSTEM: 'true',
+    // The node would make room by shortening a longer one.
+    CLUSTOR_LEDGER_BYTES_MAX: '256KiB',
+  })
   await drill.write('before')
   disk.fill()
   await drill.ask(three, async (client) => {

@@ -46,7 +46,7 @@ export function admitWrite(
 
 export function writeRefused({ pageBytes }: WriteSize, shortage: string): ClustorError {
   if (pageBytes >= largeBytesMin) return writeTooLarge(shortage)
-  const message = `the disks have no room for the write, so nothing was changed: ${shortage}; free that space, or delete rows`
+  const message = `the disks have no room for the write, so nothing was changed: ${shortage}; free that space, or delete data`
   return new DisksFull('ERR_DISK_FULL', message, { fields: { shortage } })
 }
 

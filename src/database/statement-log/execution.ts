@@ -1,5 +1,5 @@
 import { entryOf, holdFor } from '../../apply/execution.js'
-import type { Execution, Hold, ProposalEntry } from '../../apply/execution.js'
+import type { Execution, Hold, PendingEntry, ProposalEntry } from '../../apply/execution.js'
 import { timeCall } from '../../apply/call-table.js'
 import type { CommittedEntry } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
@@ -12,6 +12,7 @@ import {
   timeOf,
 } from '../../machine/entries/entries.js'
 import type { CommandEntry } from '../../machine/entries/entries.js'
+import type { VoterSpace } from '../page-log/admission.js'
 import { decodeStatements } from '../statements/statements-entry.js'
 import { decodeAny, encodeRecorded, encodeWithoutKeys } from '../entries/recorded-entry.js'
 import type { RecordedCall, RecordedEffects } from '../entries/recorded-entry.js'
@@ -60,6 +61,8 @@ import { StatementContext, WriteRecorder } from './write-recorder.js'
 export interface StatementLogHost extends ExecutionHost {
   /** How many more commands run within a savepoint of their own. */
   savepointsLeft: number
+  /** Null without a node. */
+  readonly space: VoterSpace | null
   /** The interactive transactions that are open or wait for their turn, by id. */
   readonly transactions: ReadonlyMap<string, InteractiveTransaction>
 }
@@ -76,6 +79,9 @@ interface Call {
 /** A savepoint copies every page that changes under it. So a command normally has none, and ends its batch if it writes and then
  *  throws. After such a failure, this number of commands get one. */
 const savepointsAfterFailure = 256
+
+/** A write changes at least a page of its table and one of the engine's header. */
+const writtenBytesMin = 8192
 
 type Outcome = Pick<RecordedCall, 'reply' | 'writes' | 'effects'>
 
@@ -100,6 +106,12 @@ export class DatabaseExecution implements Execution {
   #isPastDeadline = false
   /** How the last timer of this batch has ended. */
   #timerEnd: 'finished' | 'stopped' | null = null
+  /** When it was last measured in the open transaction. */
+  #databaseBytes = 0
+  /** By how much the last call has grown the database; null if it has not written. */
+  #addedBytes: number | 'unmeasured' | null = null
+  /** Set when the batch begins to wait for the disks, which blocks nothing. */
+  #endMs: number | null = null
 
   constructor(machine: MachineParts, host: StatementLogHost) {
     const { metadata } = machine
@@ -111,7 +123,36 @@ export class DatabaseExecution implements Execution {
     this.#loggedEngine = metadata.database.engine
   }
 
-  run(queued: CommittedEntry, bytesMax: number): ProposalEntry | Hold {
+  run(queued: CommittedEntry, bytesMax: number): ProposalEntry | PendingEntry | Hold {
+    this.#addedBytes = null
+    const result = this.#runQueued(queued, bytesMax)
+    return result.kind === 'entry' ? this.#admitted(result) : result
+  }
+
+  /** Only the growth of the file is known here, and not the pages that a call changes. */
+  #admitted(entry: ProposalEntry): ProposalEntry | PendingEntry {
+    const [{ space }, known] = [this.#host, this.#addedBytes]
+    if (space === null || known === null) return entry
+    const logBytes = entry.payload.length
+    const knownBytes = Math.max(known === 'unmeasured' ? 0 : known, logBytes, writtenBytesMin)
+    if (space.takesSmallWrite(knownBytes)) return entry
+    // That may include the growth of earlier calls. If the call is refused for it, it comes first in a later batch.
+    const addedBytes =
+      known === 'unmeasured'
+        ? Math.max(0, this.#machine.state.disk.size().bytes - this.#databaseBytes)
+        : known
+    const pageBytes = Math.max(addedBytes, knownBytes)
+    this.#close()
+    this.isOver = true
+    this.#endMs = performance.now()
+    const payload = Buffer.from(entry.payload)
+    const decided = space
+      .claim({ pageBytes, logBytes, unstoredBytes: pageBytes, addedBytes })
+      .then((refusal) => () => refusal ?? payload)
+    return { kind: 'pending', decided, abandon: () => undefined }
+  }
+
+  #runQueued(queued: CommittedEntry, bytesMax: number): ProposalEntry | Hold {
     if (!this.#host.isActive) return this.#execute(queued, bytesMax)
     this.#timeoutMs = timeoutOf(queued.payload, this.#machine)
     this.#isPastDeadline = isPastDeadline(queued.payload)
@@ -161,8 +202,9 @@ export class DatabaseExecution implements Execution {
     this.#close()
     // Voters delay elections by the reported duration, so that a slow call can be repeated.
     // An interrupted timer is not reported, because this replica will not run it again.
+    const durationMs = (this.#endMs ?? performance.now()) - this.#startMs
     if (this.#timerEnd !== 'stopped')
-      this.#host.noteDuration(performance.now() - this.#startMs, this.#timerEnd === 'finished')
+      this.#host.noteDuration(durationMs, this.#timerEnd === 'finished')
     return null
   }
 
@@ -245,6 +287,7 @@ export class DatabaseExecution implements Execution {
     this.isOver = true
     if ('code' in writes)
       return entryOf(this.#answer(transactionName, encodeResult(writes), proposal))
+    if (writes.length > 0) this.#addedBytes = transaction.addedBytes
     const call = { name: transactionName, marks: { key: keyOfTransaction(id) } }
     const effects = { ...call.marks, timers: [], events: [] }
     const payload = this.#encode(call, { reply: encodeResult(null), writes, effects }, proposal)
@@ -360,15 +403,27 @@ export class DatabaseExecution implements Execution {
    *  because a client would repeat a thrown one, and hold back the later commands that could make room. */
   #runWithinSizeLimit(call: Call, proposal: CommittedEntry): Outcome {
     const { disk } = this.#machine.state
-    if (!this.#isOpen) {
+    const isFirst = !this.#isOpen
+    if (isFirst) {
       this.#machine.state.openTrial?.abort()
       this.#isOpen = true
       disk.begin()
+      this.#databaseBytes = disk.size().bytes
     }
-    if (disk.bytesMax === Infinity) return this.#run(call, proposal)
-    const bytesMax = Math.max(disk.bytesMax, disk.size().bytes)
+    const startBytes = this.#databaseBytes
     const outcome = this.#run(call, proposal)
-    if (outcome.writes.length === 0 || disk.size().bytes <= bytesMax) return outcome
+    if (outcome.writes.length === 0) return outcome
+    // Measuring takes a good part of the time of a small call.
+    if (!isFirst && disk.bytesMax === Infinity) {
+      this.#addedBytes = 'unmeasured'
+      return outcome
+    }
+    const { bytes } = disk.size()
+    if (bytes <= Math.max(disk.bytesMax, startBytes)) {
+      this.#addedBytes = Math.max(0, bytes - startBytes)
+      this.#databaseBytes = bytes
+      return outcome
+    }
     const message = beyondSizeLimit(call.name, disk.bytesMax)
     if (call.marks?.fired !== undefined)
       throw new ClustorError('ERR_DISK_FULL', message, { fields: { name: call.name } })

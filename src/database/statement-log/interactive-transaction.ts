@@ -30,8 +30,8 @@ import { StatementContext, WriteRecorder } from './write-recorder.js'
 interface Trial {
   readonly context: StatementContext
   readonly recorder: WriteRecorder
-  /** The size that `max_page_count` allows the database to reach. */
-  readonly databaseBytesMax: number
+  /** The size of the database before it. */
+  readonly startBytes: number
 }
 
 export class InteractiveTransaction implements OpenTrial {
@@ -39,6 +39,8 @@ export class InteractiveTransaction implements OpenTrial {
   phase: 'waiting' | 'open' | 'committing' | 'ended' = 'waiting'
   /** Why it was aborted. */
   loss: LossCause | null = null
+  /** By how much it grows the database. Valid after `finish`. */
+  addedBytes = 0
   readonly #timeoutMs: number
   readonly #machine: MachineParts
   readonly #onChange: () => void
@@ -69,7 +71,7 @@ export class InteractiveTransaction implements OpenTrial {
     this.#trial = {
       context,
       recorder: new WriteRecorder(context, bytesMax),
-      databaseBytesMax: Math.max(disk.bytesMax, disk.bytesMax === Infinity ? 0 : disk.size().bytes),
+      startBytes: disk.size().bytes,
     }
     state.openTrial?.abort()
     this.phase = 'open'
@@ -143,8 +145,10 @@ export class InteractiveTransaction implements OpenTrial {
     }
     const value = disk.write((database) => use(database as SqlDatabase), scope)
     if (trial.recorder.isOverflowing) throw transactionTooLarge()
-    if (trial.databaseBytesMax === Infinity || disk.size().bytes <= trial.databaseBytesMax)
-      return value
+    if (part === 'next' && disk.bytesMax === Infinity) return value
+    const { bytes } = disk.size()
+    this.addedBytes = Math.max(0, bytes - trial.startBytes)
+    if (bytes <= Math.max(disk.bytesMax, trial.startBytes)) return value
     const message = `the transaction would grow the database beyond its max_page_count (${disk.bytesMax} bytes), so it was rolled back; delete rows, or raise that limit in connect`
     throw new ClustorError('ERR_DISK_FULL', message)
   }

@@ -11,6 +11,7 @@ import {
   isRequestingLock,
   needsWholeLog,
   refuseProposals,
+  growthOf,
   reopenable,
   stampProposal,
   syncState,
@@ -229,6 +230,10 @@ export class TypedMachine implements StateMachine {
     if (isKnown && commands.every((name) => own.commands.has(name))) return
     const message = `the leader does not have version ${version} of the state machine with all of its commands`
     throw new ClustorError('ERR_COMMAND_UNKNOWN', message)
+  }
+
+  [growthOf](payload: Uint8Array): number {
+    return this.#limit.growthOf(payload, this.#runner.running)
   }
 
   [stampProposal](bytes: Buffer, start: number, end: number, endMax: number): number {

@@ -10,6 +10,12 @@ import type { MachineState } from './machine-state.js'
 const ignore = (): void => undefined
 const noEffects = { schedule: ignore, cancel: ignore, emit: ignore }
 
+interface TriedCommand {
+  readonly name: string
+  readonly context: EntryContext
+  readonly run: (view: unknown) => void
+}
+
 /** Keeps a state in memory within `stateBytesMax`. Only the leader decides, before a command enters the log, so replicas need not
  *  agree on sizes and a replay refuses nothing. */
 export class StateLimit {
@@ -35,32 +41,68 @@ export class StateLimit {
   /** While there is no room, a command is tried and taken back, to see what it does. @throws ERR_STATE_FULL if it adds data. */
   admit(payload: Uint8Array, { bytesLeft }: StateRoom, running: MachineVersion | null): void {
     if (bytesLeft > 0 || this.#state.isOnDisk) return
-    const { metadata } = this.#state
-    const entry = decodeEntry(payload, metadata.activation)
-    if (entry.kind !== 'command') return
-    const { name, input, key } = entry
-    const handler = running?.commands.get(name)
-    if (handler === undefined || (key !== null && metadata.keys.table.get(key) !== undefined))
-      return
+    const command = this.#commandOf(payload, running)
+    if (command === null) return
     this.#meter.hurry()
-    const next = { index: asIndex(this.#appliedIndex + 1), term: asTerm(0), payload }
-    const context = new EntryContext(next, Math.max(metadata.nowMs, Date.now()), noEffects)
-    const growthBytes = this.#growthOf((view) => handler(view, input, context))
-    if (growthBytes > 0) throw this.#full(name, bytesLeft)
+    const growthBytes = this.#growthInMemory(command)
+    if (growthBytes > 0) throw this.#full(command.name, bytesLeft)
     this.#meter.release(-growthBytes)
+  }
+
+  /** Tries a command and takes it back. A state without a storage cannot do that, and grows by the payload. */
+  growthOf(payload: Uint8Array, running: MachineVersion | null): number {
+    const { isOnDisk, metadata } = this.#state
+    if (!isOnDisk && metadata.activation.storage !== 'memory') return payload.length
+    try {
+      const command = this.#commandOf(payload, running)
+      if (command === null) return 0
+      if (isOnDisk) return this.#growthOnDisk(command)
+      this.#meter.hurry()
+      return this.#growthInMemory(command)
+    } catch {
+      // It is rejected in the log, or its file has no room for it.
+      return payload.length
+    }
   }
 
   close(): void {
     this.#meter.close()
   }
 
-  #growthOf(command: (view: unknown) => unknown): number {
+  /** Null for an entry that runs no handler. */
+  #commandOf(payload: Uint8Array, running: MachineVersion | null): TriedCommand | null {
+    const { metadata } = this.#state
+    const entry = decodeEntry(payload, metadata.activation)
+    if (entry.kind !== 'command') return null
+    const { name, input, key } = entry
+    const handler = running?.commands.get(name)
+    if (handler === undefined || (key !== null && metadata.keys.table.get(key) !== undefined))
+      return null
+    const next = { index: asIndex(this.#appliedIndex + 1), term: asTerm(0), payload }
+    const context = new EntryContext(next, Math.max(metadata.nowMs, Date.now()), noEffects)
+    const run = (view: unknown): void => {
+      const result = handler(view, input, context)
+      // The rejection of an async command must not end the process.
+      if (result instanceof Promise) result.catch(ignore)
+    }
+    return { name, context, run }
+  }
+
+  #growthOnDisk({ run, context }: TriedCommand): number {
+    const { disk, metadata } = this.#state
     try {
-      return this.#state.memory.growthOf((view) => {
-        const result = command(view)
-        // The rejection of an async command must not end the process.
-        if (result instanceof Promise) result.catch(ignore)
-      })
+      disk.begin()
+      const bytes = disk.size().bytes
+      disk.write(run, { context, rules: metadata.rules })
+      return disk.size().bytes - bytes
+    } finally {
+      disk.rollback()
+    }
+  }
+
+  #growthInMemory({ run }: TriedCommand): number {
+    try {
+      return this.#state.memory.growthOf(run)
     } catch {
       // The command gets its rejection from the log, as it would with room to spare.
       return 0

@@ -1,3 +1,4 @@
+import { growthOf, reopenable } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
 import { asIndex } from '../../base/ids.js'
 import type { ReplicaId } from '../../base/ids.js'
@@ -15,7 +16,8 @@ import type {
 import { planMigrations, planWithoutHistory, stepsOf } from '../../database/migrations/plan.js'
 import type { MigrationPlan } from '../../database/migrations/plan.js'
 import type { LockPorts } from '../../database/write-lock/grant.js'
-import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
+import { KeyValueMachine } from '../../key-value/machine.js'
+import { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import type { Rules } from '../../machine/storage/rules.js'
 import { warnOnce } from '../../options/check.js'
 import type { Replica } from '../../replica/replica.js'
@@ -26,6 +28,7 @@ import type { Authority } from '../control/authority.js'
 import type { Forwarder } from '../serve/forwarder.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
 import { DiskBudget } from './disk-budget.js'
+import type { StateFile } from './disk-budget.js'
 import type { BudgetPorts } from './disk-budget.js'
 import { LogChoices } from './log-choices.js'
 import type { LogChoicePorts } from './log-choices.js'
@@ -34,6 +37,7 @@ import { describeHold } from './queue-holders.js'
 import { SpaceSurvey } from './space-survey.js'
 import { Stalls } from './stalls.js'
 import { Vacuums } from './vacuums.js'
+import { sizeOfProposals } from './write-need.js'
 import { WatchedReplicas } from '../common/watched-replicas.js'
 
 /** What databases need from their node. */
@@ -81,6 +85,24 @@ export class Databases {
     )
   }
 
+  /** Has the disk budget account for a partition. A program's own machine is left out, because nothing tells its deletions. */
+  account(replica: Replica): void {
+    const machine = replica.readLocal((each) => each).value
+    const isTyped = machine instanceof TypedMachine
+    if (!isTyped && !(machine instanceof KeyValueMachine && machine[reopenable])) return
+    const file = isTyped ? machine.state.file : null
+    if (file !== null) this.#budget.addFile(replica, file as StateFile)
+    else this.#budget.addMemory(replica)
+    // A database asks for space when it has run a write.
+    if (isTyped && machine.database !== null) return
+    const survey = new SpaceSurvey(replica, this.#budget, this.#ports)
+    replica.admitBy({
+      takesSmallWrite: (logBytes) => survey.takesSmallWrite(logBytes),
+      growthOf: (payload) => machine[growthOf](payload),
+      claim: (logBytes, growthBytes) => survey.claim(sizeOfProposals(logBytes, growthBytes)),
+    })
+  }
+
   add(replica: Replica, machine: TypedMachine): void {
     const { config, callReplica } = this.#ports
     const { sqlTimeoutMs, migrationTimeoutMs } = config.options
@@ -94,7 +116,6 @@ export class Databases {
     const trials = new MigrationTrials(replica, database, migrationTimeoutMs || Infinity)
     const vacuums = new Vacuums({ replica, machine, database }, callReplica)
     const stalls = new Stalls(replica, this.#ports)
-    this.#budget.add(replica, database)
     database.attach({
       lockPorts: this.#lockPorts(replica, machine, stalls),
       takesNotes: config.options.logStatements,

@@ -1,4 +1,4 @@
-/** Accounts for the disk space of a node's databases (docs/explanation/databases.md, "Disk space").
+/** Accounts for the disk space of a node's databases, typed machines and key-value stores (docs/explanation/databases.md, "Disk space").
  *
  *  Every write is admitted before it enters the log, so a refusal is certain, and needs no entry. No write may make a database grow
  *  into the reserve of a volume. That space is the way out of a full disk: for a deletion, a checkpoint, an election and a start. */
@@ -7,7 +7,6 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { asIndex } from '../../base/ids.js'
 import { invariant } from '../../base/invariant.js'
 import type { NodeConfig } from '../../config/node-config.js'
-import { formatBytes } from '../../config/units.js'
 import { largeBytesMin } from '../../database/page-log/admission.js'
 import type { Database } from '../../database/runtime/database.js'
 import type { WriteSize } from '../../native/pages.js'
@@ -20,10 +19,11 @@ import { isInternal } from '../common/partition-settings.js'
 import type { PeerHandlers } from '../common/peer-calls.js'
 import type { TaskGroup } from '../common/task-group.js'
 import { WatchedReplicas } from '../common/watched-replicas.js'
+import { MemoryAccount } from './memory-account.js'
 import { UnusedLogs } from './unused-logs.js'
 import { reserveBytesMin, Volume } from './volume.js'
-import { checkedBytes, creditShare, needOf } from './write-need.js'
-import type { Need } from './write-need.js'
+import { checkedBytes, creditShare, describeBytes, needOf } from './write-need.js'
+import type { ClaimResult, ClaimSize, Need } from './write-need.js'
 
 export interface BudgetPorts {
   readonly config: NodeConfig
@@ -44,16 +44,13 @@ interface Demand extends Need {
   readonly keptReserveBytes: number
 }
 
-/** What a voter says about the space for a write. */
-export type ClaimResult =
-  | { readonly kind: 'room' }
-  | { readonly kind: 'short'; readonly missingBytes: number }
-  /** Its replica is not running, or it is still freeing space. */
-  | { readonly kind: 'unknown' }
+/** A typed machine on SQLite has the same kind of file as a database. */
+export type StateFile = Database['file']
 
+/** Of a partition whose state is in a SQLite file. */
 interface Account {
   readonly replica: Replica
-  readonly database: Database
+  readonly file: StateFile
   claim: Claim | null
 }
 
@@ -72,18 +69,16 @@ const plentyBytes = 1024 * mebibyte
 /** A shorter log is not worth ending its segment early. */
 const longLogBytes = 2 * mebibyte
 
-/** Rounds up, so that freeing the printed amount is enough. */
-export const describeBytes = (bytes: number): string =>
-  formatBytes(Math.ceil(bytes / mebibyte) * mebibyte)
-
 export class DiskBudget {
   readonly #config: NodeConfig
   readonly #replicas: BudgetPorts['replicas']
   readonly #accounts: WatchedReplicas<Account>
+  readonly #inMemory: WatchedReplicas<MemoryAccount>
   readonly #unusedLogs = new UnusedLogs()
   readonly #dataVolume: Volume
   /** The same object as `#dataVolume`, unless `walDir` is on another file system. */
   readonly #logVolume: Volume
+  readonly #logsShareWithSnapshots: boolean
   /** Null while logs keep their spares and their usual length. */
   #economizesUntilMs: number | null = null
   /** Of the small writes since the last poll, and how many may come before the next measurement. */
@@ -98,9 +93,16 @@ export class DiskBudget {
     this.#dataVolume = new Volume(config.dataDir)
     const logVolume = config.walDir === null ? this.#dataVolume : new Volume(config.walDir)
     this.#logVolume = logVolume.isSameAs(this.#dataVolume) ? this.#dataVolume : logVolume
-    this.#accounts = new WatchedReplicas(() =>
-      tasks.every('account for the disk space of its databases', lookMs, () => this.#look()),
+    this.#logsShareWithSnapshots = logVolume.isSameAs(
+      new Volume(config.snapshotDir ?? config.dataDir),
     )
+    let isPolling = false
+    const poll = (): void => {
+      if (!isPolling) tasks.every('account for its disk space', lookMs, () => this.#look())
+      isPolling = true
+    }
+    this.#accounts = new WatchedReplicas(poll)
+    this.#inMemory = new WatchedReplicas(poll)
   }
 
   get nodeId(): string {
@@ -120,10 +122,30 @@ export class DiskBudget {
     return checkedBytes('spare', Math.max(0, spareBytes))
   }
 
-  add(replica: Replica, database: Database): void {
-    this.#accounts.add({ replica, database, claim: null })
+  addFile(replica: Replica, file: StateFile): void {
+    this.#accounts.add({ replica, file, claim: null })
+    this.#makeRoomToStart()
     // The next poll tries again.
     this.#refillReserves().catch(() => undefined)
+  }
+
+  /** Such a partition makes the reserve only when space gets short. */
+  addMemory(replica: Replica): void {
+    const volume = this.#logVolume
+    this.#makeRoomToStart()
+    this.#inMemory.add(
+      new MemoryAccount(replica, {
+        options: this.#config.options,
+        volume,
+        holdsSnapshots: this.#logsShareWithSnapshots,
+        unusedLogs: this.#unusedLogs,
+        wantedBytes: () => this.#wantedBytes(volume),
+        gatherSpace: async () => {
+          if (await this.#unusedLogs.shortenLedgers(this.#replicas())) await this.#refresh()
+          if (!replica.snapshots.isLogFull) await this.#refillReserves()
+        },
+      }),
+    )
   }
 
   /** Counts a small write. @returns whether this node has room for it without a claim. */
@@ -137,17 +159,24 @@ export class DiskBudget {
   }
 
   /** Claims space for the write after an index, instead of the partition's earlier claim. It frees space if that can be enough. */
-  async claim(partition: string, index: number, size: WriteSize): Promise<ClaimResult> {
-    const account = this.#accounts.get(partition)
+  async claim(partition: string, index: number, size: ClaimSize): Promise<ClaimResult> {
+    const account = this.#accounts.get(partition) ?? this.#inMemory.get(partition)
     if (account === undefined) return { kind: 'unknown' }
-    account.claim = null
+    if ('file' in account) account.claim = null
     if (size.pageBytes === 0) return { kind: 'room' }
     const { replica } = account
     await replica.readAt(asIndex(index), () => null, { timeoutMs: catchUpMs }).catch(() => null)
     await this.#refresh()
     if (replica.isStopped) return { kind: 'unknown' }
+    if ('file' in account) return this.#claimForFile(account, index, size)
+    const late = pause(reclaimMs, { kind: 'unknown' } as const, { ref: false })
+    return Promise.race([account.claim(size), late])
+  }
+
+  async #claimForFile(account: Account, index: number, size: WriteSize): Promise<ClaimResult> {
+    const { replica } = account
     let demand = this.#demandOf(size, this.#tailFreeBytes(replica))
-    if (this.#missingBytes(demand) > 0) await this.#releaseUnusedLogs()
+    if (this.#missingBytes(demand) > 0) await this.#releaseUnusedSpace()
     const heldBytes = Math.max(0, size.pageBytes - size.unstoredBytes)
     const hopelessBytes = this.#missingBytes(demand)
     if (hopelessBytes > Math.max(0, this.#reclaimableBytesMax() - heldBytes))
@@ -179,7 +208,8 @@ export class DiskBudget {
         const pageBytes = readInteger(request, 'pageBytes')
         const logBytes = readInteger(request, 'logBytes')
         const addedBytes = 'addedBytes' in request ? readInteger(request, 'addedBytes') : pageBytes
-        const size = { pageBytes, logBytes, unstoredBytes: pageBytes, addedBytes }
+        const isDeletion = request['isDeletion'] === true
+        const size = { pageBytes, logBytes, unstoredBytes: pageBytes, addedBytes, isDeletion }
         const result = await this.claim(partition, readInteger(request, 'index'), size)
         // The protocol does not tell `room` from `unknown`.
         return { missingBytes: result.kind === 'short' ? result.missingBytes : 0 }
@@ -188,13 +218,20 @@ export class DiskBudget {
   }
 
   problems(): MachineProblemFacts[] {
-    return this.#paged()
+    return this.#accounts
+      .running()
       .filter(isStuck)
       .map((account) => ({
         partition: account.replica.name,
         kind: 'lacks-space',
         error: describeBytes(this.#bytesToContinue(account)),
       }))
+  }
+
+  /** A node that starts on a full disk needs space for its own files, and for its elections. */
+  #makeRoomToStart(): void {
+    if (this.#logVolume.freeBytes >= startBytes) return
+    this.#unusedLogs.shortenLedgers(this.#replicas()).catch(() => undefined)
   }
 
   get #sharesVolume(): boolean {
@@ -213,19 +250,16 @@ export class DiskBudget {
 
   /** Changes whenever a database applies an entry. */
   get #progress(): number {
-    return this.#sum((account) => fileOf(account).pageLog?.position?.index ?? 0)
-  }
-
-  /** The running databases whose logs carry pages. */
-  #paged(): Account[] {
-    return this.#accounts.running().filter(({ database }) => database.logsPages)
+    return this.#sum(
+      ({ file, replica }) =>
+        file.pageLog?.position?.index ?? replica.readLocal(() => null).appliedIndex,
+    )
   }
 
   #sum(bytesOf: (account: Account) => number): number {
-    return this.#paged().reduce(
-      (sum, account) => sum + checkedBytes(account.replica.name, bytesOf(account)),
-      0,
-    )
+    return this.#accounts
+      .running()
+      .reduce((sum, account) => sum + checkedBytes(account.replica.name, bytesOf(account)), 0)
   }
 
   #claimed(): Need {
@@ -237,7 +271,7 @@ export class DiskBudget {
 
   /** What the checkpoints of committed pages are going to take. */
   #owedBytes(): number {
-    return keptFreeBytes + this.#sum((account) => fileOf(account).unstoredBytes)
+    return keptFreeBytes + this.#sum((account) => account.file.unstoredBytes)
   }
 
   /** What must be free on a volume for the committed writes, the claimed ones, and one more. */
@@ -264,6 +298,8 @@ export class DiskBudget {
   #roomBytes(partition: string): number {
     const { spareBytes } = this
     if (spareBytes > plentyBytes) return spareBytes
+    const inMemory = this.#inMemory.get(partition)
+    if (inMemory !== undefined) return Math.floor(inMemory.roomBytes())
     const replica = this.#accounts.get(partition)?.replica
     const roomOn = (volume: Volume): number => {
       const lackingBytes = Math.max(0, reserveBytesMin - volume.reserveBytes)
@@ -275,7 +311,7 @@ export class DiskBudget {
   }
 
   #tailFreeBytes(replica: Replica): number {
-    return this.#logVolume.isCopyOnWrite ? 0 : replica.snapshots.tailFreeBytes
+    return this.#logVolume.isCopyOnWrite ? 0 : this.#unusedLogs.tailFreeBytes(replica)
   }
 
   /** A write that adds no page gives its space back with the next checkpoint and compaction, so it may borrow the reserve. */
@@ -305,7 +341,7 @@ export class DiskBudget {
   #bytesToContinue(account: Account): number {
     const { replica } = account
     const { commitIndex, appliedIndex, durableIndex } = replica.status()
-    const log = fileOf(account).pageLog
+    const log = account.file.pageLog
     const storedIndex = log?.isReceiving ? durableIndex : Math.min(appliedIndex, durableIndex)
     const waitingCount = Math.max(1, commitIndex - storedIndex)
     const { inflightBytesMax } = this.#config.options
@@ -320,7 +356,7 @@ export class DiskBudget {
     const takenBy = (account: Account): number =>
       account.replica.status().log.diskBytes +
       this.#preallocatedBytesMax +
-      fileOf(account).temporaryBytes
+      account.file.temporaryBytes
     return dataBytes + logBytes + this.#owedBytes() + this.#sum(takenBy)
   }
 
@@ -331,19 +367,20 @@ export class DiskBudget {
     const endMs = performance.now() + catchUpMs
     while (isShort() && this.#claimed().dataBytes > 0 && performance.now() < endMs)
       await pause(lookMs, null, { ref: false })
-    for (const { replica } of this.#paged()) {
+    for (const { replica, file } of this.#accounts.running()) {
       if (!isShort()) return
       await this.#releaseReserves()
       if (!replica.isStopped) await replica.digests.yieldTo(() => replica.snapshots.reclaim())
+      if (!replica.isStopped) file.emptyWriteAheadLog()
       await this.#refresh()
     }
     if (!isShort()) return
     // A spare may have been in the making, and a file system may count a removed file for a moment.
     if (this.#waitedAt !== this.#progress) await pause(2 * lookMs, null, { ref: false })
     this.#waitedAt = this.#progress
-    const preservedBytes = this.#sum((account) => fileOf(account).temporaryBytes) - heldBytes
+    const preservedBytes = this.#sum((account) => account.file.temporaryBytes) - heldBytes
     if (!isShort() || this.#missingBytes(demand) > preservedBytes) return
-    for (const account of this.#paged()) fileOf(account).endOutdatedReads()
+    for (const account of this.#accounts.running()) account.file.endOutdatedReads()
   }
 
   async #refresh(): Promise<void> {
@@ -356,23 +393,31 @@ export class DiskBudget {
     for (const volume of this.#volumes) await volume.release(this.#wantedBytes(volume))
   }
 
-  async #releaseUnusedLogs(): Promise<void> {
+  async #releaseUnusedSpace(): Promise<void> {
+    for (const { file } of this.#accounts.running()) file.emptyWriteAheadLog()
     const databases = new Set(this.#accounts.running().map(({ replica }) => replica))
     const others = this.#replicas().filter((replica) => !databases.has(replica))
-    if (await this.#unusedLogs.release(others)) await this.#refresh()
+    const hasShortened = await this.#unusedLogs.shortenLedgers(this.#replicas())
+    if ((await this.#unusedLogs.releaseSegments(others)) || hasShortened) await this.#refresh()
   }
 
   async #look(): Promise<void> {
-    const accounts = this.#paged()
+    const hasPlenty = this.#logVolume.freeBytes >= plentyBytes
+    for (const account of this.#inMemory.running())
+      if (!hasPlenty || account.isShort) await account.poll()
+    const accounts = this.#accounts.running()
+    if (accounts.length > 0) await this.#lookAtFiles(accounts)
+    else this.#small = { bytes: 0, uncheckedBytes: 0 }
+  }
+
+  async #lookAtFiles(accounts: readonly Account[]): Promise<void> {
     for (const account of accounts) {
-      const { replica, claim } = account
-      const file = fileOf(account)
+      const { replica, file, claim } = account
       // The index in a status also counts the chunks of an incomplete write, which may be staged a second time.
       if (file.pageLog?.isReceiving)
         file.pageLog.noteApplied(replica.readLocal(() => null).appliedIndex)
       if (claim !== null && !renew(claim, replica)) account.claim = null
     }
-    if (accounts.length === 0) return
     const { spareBytes } = this
     const isAnyStuck = accounts.some(isStuck) || (spareBytes === 0 && this.#isControlStuck)
     if (isAnyStuck || spareBytes === 0) this.#beginEconomy()
@@ -389,12 +434,12 @@ export class DiskBudget {
 
   /** Another program has taken the space of a write, or a majority has admitted one for which this node has no room. */
   async #makeWayOut(): Promise<void> {
-    await this.#releaseUnusedLogs()
+    await this.#releaseUnusedSpace()
     // A write that can still be given up must not use up the space that its queued entries need afterwards.
     const needsLogSpace = (account: Account): boolean =>
       hasFullLog(account) && !account.replica.snapshots.isAppending
-    const isLogFull = this.#isControlStuck || this.#paged().some(needsLogSpace)
-    const lacksPageSpace = this.#paged().some(lacksSpaceForPages)
+    const isLogFull = this.#isControlStuck || this.#accounts.running().some(needsLogSpace)
+    const lacksPageSpace = this.#accounts.running().some(lacksSpaceForPages)
     for (const volume of this.#volumes) {
       const isNeeded =
         (volume === this.#logVolume && isLogFull) || (volume === this.#dataVolume && lacksPageSpace)
@@ -415,7 +460,7 @@ export class DiskBudget {
 
   #economize(): void {
     invariant(this.#economizesUntilMs !== null, 'P18')
-    const accounts = this.#paged()
+    const accounts = this.#accounts.running()
     const { freeBytes, reserveBytes } = this.#logVolume
     const owedBytes = this.#sharesVolume ? this.#owedBytes() : 0
     // Reads need a leader, and so an entry. That must not wait for a checkpoint that cannot have its space anyway.
@@ -434,12 +479,10 @@ export class DiskBudget {
   }
 }
 
-const fileOf = ({ database }: Account): Database['file'] => database.file
-
 const hasFullLog = ({ replica }: Account): boolean => replica.snapshots.isLogFull
 
 const lacksSpaceForPages = (account: Account): boolean =>
-  account.replica.applyError?.code === 'ERR_DISK_FULL' || fileOf(account).lacksSpace
+  account.replica.applyError?.code === 'ERR_DISK_FULL' || account.file.lacksSpace
 
 const isStuck = (account: Account): boolean => hasFullLog(account) || lacksSpaceForPages(account)
 

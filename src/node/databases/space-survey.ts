@@ -1,4 +1,4 @@
-/** Asks the voters of a database whether their disk budgets have room for a write. */
+/** Asks the voters of a partition whether their disk budgets have room for a write. */
 import { setTimeout as pause } from 'node:timers/promises'
 
 import type { ClustorError } from '../../base/errors.js'
@@ -12,10 +12,10 @@ import type { PeerStatus } from '../../transport/peer/transport.js'
 import { readInteger } from '../../transport/wire/control-codec.js'
 import type { Authority } from '../control/authority.js'
 import type { PeerNetwork } from '../members/peer-network.js'
-import { describeBytes } from './disk-budget.js'
-import type { ClaimResult, DiskBudget } from './disk-budget.js'
+import type { DiskBudget } from './disk-budget.js'
 import { PeerRoom } from './peer-room.js'
-import { creditShare } from './write-need.js'
+import { creditShare, describeBytes } from './write-need.js'
+import type { ClaimResult, ClaimSize } from './write-need.js'
 
 export interface SurveyPorts extends Pick<PeerNetwork, 'callReplica'> {
   readonly authority: Pick<Authority, 'mayUse'>
@@ -73,7 +73,7 @@ export class SpaceSurvey implements VoterSpace {
     )
   }
 
-  async claim(size: WriteSize): Promise<ClustorError | null> {
+  async claim(size: ClaimSize): Promise<ClustorError | null> {
     const endMs = performance.now() + reconnectMs
     for (;;) {
       const status = this.#replica.status()
@@ -127,9 +127,9 @@ export class SpaceSurvey implements VoterSpace {
   }
 
   /** @returns an answer for each voter, in their order. */
-  #claimAll(status: PartitionStatus, size: WriteSize): Promise<Answer>[] {
+  #claimAll(status: PartitionStatus, size: ClaimSize): Promise<Answer>[] {
     const { partition, voters, replica: self, lastIndex: index } = status
-    const { pageBytes, logBytes, addedBytes } = size
+    const { pageBytes, logBytes, addedBytes, isDeletion = false } = size
     const usesReserve = this.#ports.authority.mayUse('disk-reserve')
     const isSmall = pageBytes > 0 && pageBytes < largeBytesMin
     const mayAsk = this.#mayAsk && (usesReserve || !isSmall)
@@ -140,6 +140,7 @@ export class SpaceSurvey implements VoterSpace {
       pageBytes,
       logBytes,
       ...(usesReserve && { addedBytes }),
+      ...(usesReserve && isDeletion && { isDeletion }),
     }
     return voters.map(async (id): Promise<Answer> => {
       if (id === self) return this.#budget.claim(partition, index, size)

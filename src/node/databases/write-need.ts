@@ -4,6 +4,7 @@
  *  checkpoint turns into the journal or into the file's growth (native/pages/checkpoint.h). */
 import { invariant } from '../../base/invariant.js'
 import type { Options } from '../../config/options.js'
+import { formatBytes } from '../../config/units.js'
 import type { WriteSize } from '../../native/pages.js'
 import { partBytesMax } from '../../replica/proposals/executed-entries.js'
 
@@ -12,6 +13,19 @@ export interface Need {
   readonly dataBytes: number
   readonly logBytes: number
 }
+
+/** A write for which space is claimed. */
+export interface ClaimSize extends WriteSize {
+  /** Whether it makes a state in memory smaller. */
+  readonly isDeletion?: boolean
+}
+
+/** What a voter says about the space for a write. */
+export type ClaimResult =
+  | { readonly kind: 'room' }
+  | { readonly kind: 'short'; readonly missingBytes: number }
+  /** Its replica is not running, or it is still freeing space. */
+  | { readonly kind: 'unknown' }
 
 /** The log that takes a write. */
 interface LogPlace {
@@ -31,6 +45,13 @@ const segmentShare = 1 / 16
 /** The journal frames each page, and the file system needs blocks of its own. */
 const pageOverhead = 1.02
 
+/** Of proposals that enter the log as they are. The pages that they change are not known. */
+export function sizeOfProposals(logBytes: number, growthBytes: number): ClaimSize {
+  const addedBytes = Math.max(0, Math.ceil(growthBytes))
+  const pageBytes = Math.max(logBytes, addedBytes)
+  return { pageBytes, logBytes, unstoredBytes: pageBytes, addedBytes, isDeletion: growthBytes < 0 }
+}
+
 export function needOf(size: WriteSize, place: LogPlace): Need {
   const { pageBytes, unstoredBytes } = size
   return {
@@ -39,7 +60,7 @@ export function needOf(size: WriteSize, place: LogPlace): Need {
   }
 }
 
-function newSegmentBytes(size: WriteSize, place: LogPlace): number {
+export function newSegmentBytes(size: WriteSize, place: LogPlace): number {
   const { options, sharesVolume, tailFreeBytes } = place
   const { encoding, appendBytesMax, blockAlignmentBytes, segmentBytes } = options
   const chunkBytes = Math.min(partBytesMax, appendBytesMax)
@@ -64,3 +85,7 @@ export function checkedBytes(subject: string, bytes: number): number {
   invariant(Number.isFinite(bytes) && bytes >= 0, 'P18', { subject, bytes: String(bytes) })
   return bytes
 }
+
+/** Rounds up, so that freeing the printed amount is enough. */
+export const describeBytes = (bytes: number): string =>
+  formatBytes(Math.ceil(bytes / 2 ** 20) * 2 ** 20)

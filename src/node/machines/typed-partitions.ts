@@ -135,6 +135,7 @@ export class TypedPartitions {
     const replica = this.#replica(name)
     if (replica === undefined || this.#closing.signal.aborted) return
     this.#activations.opened(replica)
+    this.#databases.account(replica)
     const machine = typedMachineOf(replica)
     if (machine?.code.newest.storage === undefined) return
     this.#states.add(replica, machine)

@@ -28,6 +28,7 @@ import { HungDisk } from './hung-disk.js'
 import { LearnerPromotion } from '../proposals/learner-promotion.js'
 import { MessageSender } from './message-sender.js'
 import { ProposalAdmission } from '../proposals/proposal-admission.js'
+import type { ProposalSpace } from '../proposals/disk-admission.js'
 import { ProposalIntake } from '../proposals/proposal-intake.js'
 import { ProposalTimes } from '../proposals/proposal-times.js'
 import { ProposalQueue } from '../proposals/proposals.js'
@@ -183,6 +184,15 @@ export class ReplicaLoop {
   /** Whether entries of an executed batch are still to be appended. */
   get isAppending(): boolean {
     return this.#intake.isAppending
+  }
+
+  /** See ProposalIntake. */
+  get takesSingly(): boolean {
+    return this.#intake.takesSingly
+  }
+
+  admitBy(space: ProposalSpace): void {
+    this.#intake.admitBy(space)
   }
 
   get queueWaits(): QueueWaits | null {

@@ -13,6 +13,7 @@ import type { ReplicaSettings } from '../settings.js'
 import { copyOfEntry, ExecutedEntries, frameBytesOf, plainEnvelope } from './executed-entries.js'
 import type { ExecutedEntry } from './executed-entries.js'
 import type { ProposalCall, ProposalQueue } from './proposals.js'
+import { RefusedSessions } from './refused-sessions.js'
 
 export interface ExecutorParts {
   readonly core: { readonly lastIndex: LogIndex; readonly leadingTerm: Term | null }
@@ -42,6 +43,7 @@ interface Chain {
 interface PendingProposal {
   readonly entry: PendingEntry
   readonly envelope: Uint8Array
+  readonly stamp: SessionStamp | null
 }
 
 /** What a batch waits for: the `Hold` of its first proposal, or the entry of its last one. */
@@ -63,6 +65,8 @@ const chainCountMax = 50_000
 export class Executor {
   readonly #parts: ExecutorParts
   readonly #execute: () => Execution
+  /** The gaps behind a write that the disks have no room for would use up their reserves. */
+  readonly #refused = new RefusedSessions()
   #chain: Chain | null = null
   #hold: 'none' | 'pending' | 'released' = 'none'
   #heldBy: ProposalCall | null = null
@@ -147,6 +151,11 @@ export class Executor {
     this.#suspended = null
   }
 
+  /** Sessions may advance under another leader. */
+  leadershipLost(): void {
+    this.#refused.clear()
+  }
+
   #repeat(): null {
     this.endChain()
     this.#parts.queue.putBack()
@@ -171,7 +180,7 @@ export class Executor {
 
   #resume(batch: SuspendedBatch, term: Term): ExecutedEntries | null {
     const { core, queue, settings } = this.#parts
-    const { chain, queuedMs, entries, envelope, finish } = batch
+    const { chain, queuedMs, entries, envelope, stamp, finish } = batch
     // The core may have ended a joint configuration, so that the entries would get other indexes than they ran with.
     const isNext = term === chain.term && core.lastIndex === chain.lastIndex
     const payload = isNext ? (finish?.() ?? null) : null
@@ -187,6 +196,7 @@ export class Executor {
     if (payload instanceof Uint8Array) entries.push({ envelope, payload, isProposal: true })
     else if (payload !== 'kept') {
       chain.isBroken = true
+      if (payload.code === 'ERR_DISK_FULL') this.#refused.refuse(stamp, payload)
       queue.droppedLast(payload)
     }
     const parts = chain.execution.end()
@@ -218,7 +228,8 @@ export class Executor {
       const envelope = bytes.subarray(0, bytes.length - command.payload.length)
       if (result?.kind === 'pending') {
         queue.takeNext()
-        return { kind: 'pending', proposal: { entry: result, envelope: Buffer.from(envelope) } }
+        const proposal = { entry: result, envelope: Buffer.from(envelope), stamp: command.stamp }
+        return { kind: 'pending', proposal }
       }
       if (result?.kind !== 'entry') {
         chain.isBroken ||= command.stamp !== null || result?.kind === 'after-apply'
@@ -247,6 +258,9 @@ export class Executor {
     const { queue, applier, settings } = this.#parts
     const index = asIndex(lastIndex + 1 + position)
     const isDue = stamp === null || willApply(index, stamp)
+    if (isDue) this.#refused.accept(stamp)
+    const earlier = this.#refused.errorBefore(stamp)
+    if (earlier !== null) return this.#reject(earlier, position)
     // The applier answers such an entry without the machine.
     if (!isDue || refusal !== null || applier.fence.isFrozen) return entryOf(payload)
     try {
@@ -257,18 +271,22 @@ export class Executor {
       )
     } catch (error) {
       if (!(error instanceof ClustorError)) throw executionFault(error)
-      if (position === 0) {
-        queue.takeNext()
-        queue.dropped(() => error)
-      }
-      return null
+      return this.#reject(error, position)
     }
+  }
+
+  /** A proposal that is not the first of its batch stays in the queue instead. */
+  #reject(error: ClustorError, position: number): null {
+    if (position > 0) return null
+    this.#parts.queue.takeNext()
+    this.#parts.queue.dropped(() => error)
+    return null
   }
 }
 
 function commitOf(execution: Execution): PendingProposal | null {
   const entry = execution.commit?.() ?? null
-  return entry && { entry, envelope: plainEnvelope }
+  return entry && { entry, envelope: plainEnvelope, stamp: null }
 }
 
 /** It stops the replica, as it would have done if the machine had met it in a committed entry. */

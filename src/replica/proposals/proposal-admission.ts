@@ -1,6 +1,5 @@
 import type { SessionStamp } from '../../apply/command.js'
 import type { ClustorError } from '../../base/errors.js'
-import type { LogIndex } from '../../base/ids.js'
 import { AdmissionControl } from '../../flow/admission-control.js'
 import type { Backlog } from '../../flow/admission-control.js'
 import { PidAdmission, pidGains } from '../../flow/pid-admission.js'
@@ -10,6 +9,7 @@ import { Tenants } from '../../flow/tenants.js'
 import type { TenantLimits } from '../../flow/tenants.js'
 import type { ProposalTimes } from './proposal-times.js'
 import type { ProposalQueue, ProposalWaiter } from './proposals.js'
+import { RefusedSessions } from './refused-sessions.js'
 import type { ReplicaSettings } from '../settings.js'
 import type { TickDriver } from '../ticks.js'
 
@@ -22,25 +22,13 @@ export interface AdmissionParts {
   readonly tenants?: ReadonlyMap<string, TenantLimits>
 }
 
-/** A session whose proposals are refused from one of them on. */
-interface RefusedSession {
-  readonly sequence: number
-  readonly error: ClustorError
-}
-
-/** Sessions that are remembered so: a forgotten one only writes entries in vain. */
-const sessionsMax = 4_096
-
-/** Refuses what a leader would be late with.
- *
- *  A client sends the proposals of a session without waiting for answers. When one is refused, those behind it must be, too, until it
- *  comes again: in the log they would be gaps in the session, which are applied never and cost as much as any entry. */
+/** Refuses what a leader would be late with. */
 export class ProposalAdmission {
   readonly #parts: AdmissionParts
   #control: AdmissionControl
   readonly #tenants: Tenants
   readonly #shared = new SharedRefusal()
-  readonly #sessions = new Map<LogIndex, RefusedSession>()
+  readonly #sessions = new RefusedSessions()
 
   constructor(parts: AdmissionParts) {
     this.#parts = parts
@@ -51,17 +39,11 @@ export class ProposalAdmission {
   /** Why the leader does not take a proposal now; null when it does.
    *  @param tenant whose it is; null for nobody's. */
   refusal(stamp: SessionStamp | null, tenant: string | null, nowMs: number): ClustorError | null {
-    const refused =
-      stamp === null || this.#sessions.size === 0 ? undefined : this.#sessions.get(stamp.session)
-    if (stamp !== null && refused !== undefined && stamp.sequence > refused.sequence) {
-      return refused.error
-    }
+    const earlier = this.#sessions.errorBefore(stamp)
+    if (earlier !== null) return earlier
     const error = this.#throttle(stamp, tenant, nowMs)
-    if (error === null) {
-      if (stamp !== null && refused !== undefined) this.#sessions.delete(stamp.session)
-      return null
-    }
-    if (stamp !== null) this.#remember(stamp, error)
+    if (error === null) this.#sessions.accept(stamp)
+    else this.#sessions.refuse(stamp, error)
     return error
   }
 
@@ -132,12 +114,6 @@ export class ProposalAdmission {
 
   #describe(reason: ThrottleReason, retryAfterMs: number, tenant: string | null): Throttle {
     return { reason, retryAfterMs, ...this.credits, ...(tenant === null ? {} : { tenant }) }
-  }
-
-  #remember({ session, sequence }: SessionStamp, error: ClustorError): void {
-    const [oldest] = this.#sessions.keys()
-    if (oldest !== undefined && this.#sessions.size >= sessionsMax) this.#sessions.delete(oldest)
-    this.#sessions.set(session, { sequence, error })
   }
 }
 

@@ -16,6 +16,8 @@ import { framePrefixBytes, frameTrailerBytes } from '../../wal/frames.js'
 import type { ReplicaLog } from '../../wal/replica-log.js'
 import { BatchLinger } from './batch-linger.js'
 import { BatchWindow } from './batch-window.js'
+import { DiskAdmission } from './disk-admission.js'
+import type { ProposalSpace } from './disk-admission.js'
 import type { ExecutedBatch, ExecutedEntries } from './executed-entries.js'
 import { Executor } from './executor.js'
 import type { FrameStage } from '../loop/frame-stage.js'
@@ -63,6 +65,8 @@ export class ProposalIntake {
   readonly #linger: BatchLinger
   /** Null unless the machine runs its proposals on the leader. */
   readonly #executor: Executor | null
+  /** Null unless the node's disk budget admits the proposals as they are. */
+  #disks: DiskAdmission | null = null
   #uncommittedCount = 0
   /** Entries that have been executed, and of which some are still to be appended. */
   #executed: ExecutedEntries | null = null
@@ -80,9 +84,20 @@ export class ProposalIntake {
     this.#linger = new BatchLinger(parts.ticks, parts.wake)
   }
 
+  admitBy(space: ProposalSpace): void {
+    this.#disks = new DiskAdmission(this.#parts, space)
+  }
+
+  /** Whether each proposal needs a call of its own in the queue. */
+  get takesSingly(): boolean {
+    return this.#executor !== null || this.#disks?.isShort === true
+  }
+
   /** Whether something waits and may go on. */
   get mayPropose(): boolean {
     const { waitingCount } = this.#parts.queue
+    const held = this.#disks?.state ?? 'none'
+    if (held !== 'none') return held === 'decided'
     if (this.#executed !== null)
       return !this.#window.isFull && this.#parts.ticks.nowMs() >= this.#retryAtMs
     if (this.#executor?.isSuspended === true)
@@ -117,7 +132,8 @@ export class ProposalIntake {
     const { queue } = this.#parts
     if (diskError !== null) {
       queue.failWaiting(() => copyWith(diskError, 'not-applied'))
-      this.#awaitSpace(diskError)
+      if ((this.#disks?.state ?? 'none') === 'none') this.#awaitSpace(diskError)
+      else this.#abandon(() => copyWith(diskError, 'not-applied'))
     }
     const { waits } = this
     if (!this.mayPropose) {
@@ -180,6 +196,7 @@ export class ProposalIntake {
 
   leadershipLost(): void {
     this.#abandon(() => this.#parts.notLeader(noReplica))
+    this.#executor?.leadershipLost()
     this.#parts.queue.leadershipLost(this.#lostUntilMs())
     this.#parts.times.clear()
     this.#batches.clear()
@@ -210,8 +227,11 @@ export class ProposalIntake {
   }
 
   #appendWaiting(): void {
-    const { queue } = this.#parts
-    const batch = queue.takeBatch()
+    const { queue, core } = this.#parts
+    const disks = this.#disks
+    // A follower refuses every proposal, but a batch that is held must leave first.
+    const isAdmitted = disks !== null && (core.leadingTerm !== null || disks.state !== 'none')
+    const batch = isAdmitted ? disks.takeBatch() : queue.takeBatch()
     if (batch === null) return
     const result = this.#offer(batch)
     if (result.kind === 'dropped') queue.dropped(() => this.#dropError(result, batch))
@@ -251,6 +271,7 @@ export class ProposalIntake {
 
   #abandon(error: () => ClustorError): void {
     this.#executor?.endChain()
+    this.#disks?.abandon()
     this.#executed?.abandon()
     this.#executed = null
     this.#retryAtMs = 0

@@ -194,8 +194,9 @@ export class ProposalQueue implements Settler {
     return error
   }
 
-  /** The next proposals of one kind, oldest first, of membership changes only one; null when none wait. Follow it with `accepted` or `dropped`. */
-  takeBatch(): ProposalBatch | null {
+  /** The next proposals of one kind, oldest first, of membership changes only one; null when none wait. Follow it with `accepted` or `dropped`.
+   *  @param joins is asked for the frames of each call in turn. The batch ends before the first that it refuses. */
+  takeBatch(joins?: (frames: Uint8Array) => boolean): ProposalBatch | null {
     const { batchBytesMax, batchCountMax } = this.#limits
     const taken: ProposalRun[] = []
     let bytes = 0
@@ -206,6 +207,8 @@ export class ProposalQueue implements Settler {
         const countMax = kind === entryKinds.membership ? 1 : batchCountMax
         const full = count + next.count > countMax || bytes + next.frameBytes > batchBytesMax
         if (next.call.kind !== kind || (count > 0 && full)) break
+        const { frames, start, frameBytes } = next
+        if (joins?.(viewOf(frames as Buffer, start, start + frameBytes)) === false) break
         taken.push(next)
         bytes += next.frameBytes
         count += next.count
@@ -249,7 +252,7 @@ export class ProposalQueue implements Settler {
     this.#waitingCount -= 1
   }
 
-  /** Returns the proposals of `takeNext` to the head of the queue. */
+  /** Returns the taken proposals to the head of the queue. */
   putBack(): void {
     const all = [...this.#taken, ...this.#waiting]
     for (const { count } of this.#taken) this.#waitingCount += count
@@ -400,7 +403,9 @@ export class ProposalQueue implements Settler {
 
   #listen(proposal: ProposalRun, signal: AbortSignal): void {
     proposal.onAbort = () => {
-      this.#reject(proposal, aborted(proposal.frames === null ? 'unknown' : 'not-applied', signal))
+      // A taken proposal may be waiting for the disks, and then still becomes an entry.
+      const mayBeApplied = proposal.frames === null || this.#taken.includes(proposal)
+      this.#reject(proposal, aborted(mayBeApplied ? 'unknown' : 'not-applied', signal))
     }
     signal.addEventListener('abort', proposal.onAbort, { once: true })
   }

@@ -2,8 +2,6 @@ import { admissionError } from '../../apply/admission.js'
 import type { Applier } from '../../apply/applier.js'
 import { envelopeBytesOf, writeEnvelope } from '../../apply/command.js'
 import type { SessionStamp } from '../../apply/command.js'
-import { executeProposals } from '../../apply/execution.js'
-import type { Executing } from '../../apply/execution.js'
 import { frozen } from '../../apply/fence.js'
 import { packedAdmitOf } from '../../apply/packed-methods.js'
 import type { PackedAdmit } from '../../apply/packed-methods.js'
@@ -61,14 +59,11 @@ export class Proposer {
   readonly #options: Options
   readonly #loop: ReplicaLoop
   readonly #applier: Applier
-  /** Such a machine takes its proposals one by one, so each needs a call of its own. */
-  readonly #isExecuting: boolean
 
   constructor(options: Options, loop: ReplicaLoop, applier: Applier) {
     this.#options = options
     this.#loop = loop
     this.#applier = applier
-    this.#isExecuting = (options.machine as Executing)[executeProposals] !== undefined
     this.sessionIds = new SessionIds(options)
   }
 
@@ -197,7 +192,7 @@ export class Proposer {
         ? call
         : { ...call, waiter: admission.follow(tenant, byteCount, call.waiter, call.queuedMs) }
     this.#loop.proposals.addReserved(
-      this.#isExecuting ? { ...counted } : counted,
+      this.#loop.takesSingly ? { ...counted } : counted,
       position,
       entryBytes,
     )

@@ -73,6 +73,8 @@ export class Snapshots {
   readonly transfers: SnapshotTransfers
   /** @internal */
   readonly copies: StateCopies
+  /** @internal Why the disk budget has lately refused a write that this replica had no room for. */
+  shortage: ClustorError | null = null
   readonly #shipper: BackupShipper | null
   readonly #store: SnapshotStore
   readonly #machine: StateMachine
@@ -241,6 +243,11 @@ export class Snapshots {
     return this.#log.tailFreeBytes?.() ?? 0
   }
 
+  /** @internal Of the log's segments and its ledger. */
+  get logDiskBytes(): number {
+    return this.#log.status().diskBytes
+  }
+
   /** @internal Keeps the log as small as possible, until it is called with null. */
   economize(economy: LogEconomy | null): void {
     this.#economy = economy
@@ -394,7 +401,7 @@ export class Snapshots {
 
   get #diskState(): DiskState {
     const wasRefused = this.#lastError?.code === 'ERR_DISK_FULL' || this.transfers.lacksSpace
-    if (wasRefused || this.#ports.isLogFull()) return 'full'
+    if (wasRefused || this.shortage !== null || this.#ports.isLogFull()) return 'full'
     return this.#exceedsEconomy || this.#ports.disk?.isShort === true ? 'short' : 'ample'
   }
 

@@ -42,7 +42,7 @@ export function statusOf<Machine extends StateMachine>({
     fence: applier.fence,
     stalls: loop.clock.stallCount,
     stopError,
-    diskError,
+    diskError: diskError ?? snapshots?.shortage ?? null,
     nameOf: (replica) => addressOf(replica)?.node ?? null,
   })
 }

@@ -15,6 +15,7 @@ import type { FileCare, FileFormat, FileKind, FilePlace } from '../../machine/st
 import { cuttingOffReaders } from '../../machine/storage/outside-readers.js'
 import { inMemoryDirectory, StorageFault } from '../../machine/storage/storage.js'
 import { freeBytesBeside } from './checkpoints.js'
+import { sizeOf } from './database-file.js'
 import type { DatabaseFile, ReadTransaction } from './database-file.js'
 import { closeConnection, Driver } from '../driver/extension.js'
 import type { ConnectionSource } from '../page-log/writing-connection.js'
@@ -151,9 +152,18 @@ export class ReplicaFile implements FileCare {
     return this.#paged?.temporaryBytes ?? 0
   }
 
-  /** Of the committed pages that take no disk space until their checkpoint. */
+  /** What the checkpoint of the committed pages may still take of the disk. */
   get unstoredBytes(): number {
-    return this.#paged?.unstoredBytes ?? 0
+    return this.#paged?.unstoredBytes ?? sizeOf(`${this.path}-wal`)
+  }
+
+  /** Frees the space of SQLite's write-ahead log, if there is one. */
+  emptyWriteAheadLog(): void {
+    try {
+      if (this.#file?.format === 'wal') this.open.database.checkpoint()
+    } catch {
+      // A transaction is open, or the disk is too full. The next write reports a fault that lasts.
+    }
   }
 
   /** Whether a checkpoint waits for disk space. */
