@@ -9,10 +9,10 @@ export const livenessBugs: readonly PlantedBug[] = [
     replacement: 'this.#core.rearmElectionTimer();',
   },
   {
-    name: 'elections never wait for slow syncs',
-    file: 'raft/patience.js',
-    text: 'const doublingsMax = 6;',
-    replacement: 'const doublingsMax = 0;',
+    name: 'small writes may fill a disk for good',
+    file: 'database/page-log/admission.js',
+    text: 'space.takesSmallWrite(pageBytes)',
+    replacement: 'true',
   },
   {
     name: 'a replica stays stopped after a failed sync',
