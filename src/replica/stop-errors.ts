@@ -1,4 +1,4 @@
-import { ClustorError, messageOf } from '../base/errors.js'
+import { ClustorError, isError, messageOf } from '../base/errors.js'
 import { InvariantError } from '../base/invariant.js'
 
 /** The same failure for another waiter, with the outcome that it has for that one. */
@@ -21,6 +21,16 @@ export function asClustorError(error: unknown): ClustorError {
   const code = error instanceof InvariantError ? 'ERR_INVARIANT' : 'ERR_INTERNAL'
   const message = messageOf(error)
   return new ClustorError(code, message, { cause: error, outcome: 'unknown' })
+}
+
+/** The same for what stops a running replica, where a failed system call is ERR_IO. That includes a full disk, because
+ *  ERR_DISK_FULL would reopen a machine that is not `reopenable`. A missing file does not pass by itself. */
+export function asStopError(error: unknown): ClustorError {
+  if (!isError(error) || !('syscall' in error)) return asClustorError(error)
+  const { code: errno, syscall, path, message } = error as NodeJS.ErrnoException
+  if (errno === 'ENOENT') return asClustorError(error)
+  const fields = { errno, syscall, path }
+  return new ClustorError('ERR_IO', message, { cause: error, fields, outcome: 'unknown' })
 }
 
 /** Two of Raft's invariants also fail without a bug, when a replica's files are replaced with older ones. */

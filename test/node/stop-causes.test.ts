@@ -2,6 +2,7 @@ import test from 'ava'
 
 import { ClustorError } from '../../src/base/errors.js'
 import { recoveryOf } from '../../src/node/replicas/stop-causes.js'
+import { asStopError } from '../../src/replica/stop-errors.js'
 import { asFault } from '../../src/sqlite/driver/sql-errors.js'
 
 const errorWith = (fields: object): Error => Object.assign(new Error('failed'), fields)
@@ -19,6 +20,16 @@ test('a machine that a file has failed is reopened, whoever reports the error', 
   }
 
   for (const [source, cause] of Object.entries(causes)) t.is(recoveryAfter(cause), 'reopen', source)
+})
+
+test('a failed system call beside the log is an I/O error, even on a full disk', (t) => {
+  for (const code of ['EIO', 'ENOSPC']) {
+    const error = asStopError(errorWith({ code, syscall: 'fsync' }))
+
+    t.is(error.code, 'ERR_IO')
+    t.is(recoveryOf(error), 'reopen')
+  }
+  t.is(recoveryOf(asStopError(errorWith({ code: 'ENOENT', syscall: 'open' }))), 'stay')
 })
 
 test('a machine stays stopped after any other error', (t) => {

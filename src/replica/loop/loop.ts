@@ -38,7 +38,7 @@ import { ReadQueue } from '../reads/reads.js'
 import { ReadyExecutor } from './ready-executor.js'
 import { proposalLimits, stallTicks } from '../settings.js'
 import { stepSnapshot } from '../snapshots/step-snapshot.js'
-import { asClustorError, copyWith } from '../stop-errors.js'
+import { asClustorError, asStopError, copyWith } from '../stop-errors.js'
 import { LoopClock } from './loop-clock.js'
 import type { Tick } from './loop-clock.js'
 import { Leaderless } from '../ticks.js'
@@ -521,7 +521,7 @@ export class ReplicaLoop {
 
   /** What the parts tell the loop. It is an input of the next round, or noted: nothing here runs a part from inside another. */
   #ports(): LoopPorts {
-    const failed = (error: unknown): void => this.stop(asClustorError(error))
+    const failed = (error: unknown): void => this.stop(asStopError(error))
     return {
       nowMs: () => this.#parts.ticks.nowMs(),
       send: (message) => {
