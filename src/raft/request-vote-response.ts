@@ -14,8 +14,8 @@ export function handleRequestVoteResponse(state: CoreState, response: RequestVot
 
 /** A pre-candidate gets an answer to its request for votes in the current term. */
 export function handleLateVoteResponse(state: CoreState, response: RequestVoteResponse): void {
-  learnCommit(state, response)
-  if (!response.rejected && !hasUnappliedChange(state)) countLateVote(state, response.from)
+  if (giveUpForCommit(state, response)) return
+  if (!response.rejected) countLateVote(state, response.from)
 }
 
 /** Counts a pre-vote. A grant for another term than the next belongs to an earlier attempt. */

@@ -90,6 +90,29 @@ test('late votes count neither in the next term nor after a restart', (t) => {
   }
 })
 
+test('late votes do not elect a replica that has meanwhile learned of its removal', (t) => {
+  const five = cluster(5).elect(2)
+  const [removed, former] = [five.replica(1), five.replica(2)]
+  former.proposeChange('r1')
+  const { lastIndex, lastTerm } = former.core.status()
+  // All store the change, but nobody is told that it is committed.
+  five.block((message) => 'commitIndex' in message && message.commitIndex === lastIndex).settle()
+  five.block((message) => message.from === 2 || isVote(message) || isRival(message))
+  const sentCount = five.tick(30, 3, 4, 5).sent.length
+  ticksUntil(five, 1, 'candidate')
+  ticksUntil(five.isolate(1), 1, 'pre-candidate')
+  const votes = five.sent.slice(sentCount).filter((each) => isVote(each) && each.from > 2)
+  t.is(votes.length, 3)
+
+  const refusal = { from: 2, rejected: true, commitIndex: lastIndex, commitTerm: lastTerm }
+  removed.step({ ...votes[0], ...refusal } as Message)
+  removed.settle()
+  for (const vote of votes) removed.step(vote)
+
+  t.false(removed.core.status().configuration.incoming.includes(removed.id))
+  t.is(removed.role, 'follower')
+})
+
 test('a fast replica that crashes in each of its terms does not keep slow ones from leading', (t) => {
   const three = cluster(3)
   const fast = three.replica(1)
