@@ -242,6 +242,21 @@ test('a store whose values are replaced never fills a small disk', async (t) => 
   t.deepEqual(await rows.ids(), range(2))
 })
 
+test('a large write of a statement log that cannot fit fails at once, and holds back no other', async (t) => {
+  const { cluster, rows, leaveFree, open } = await onSmallDisks(t, statementLog, alone)
+  const sql = sqlClient(await cluster.node('n1').replicate(partition, database))
+  leaveFree(2)
+
+  const large = sql.execute('INSERT INTO a VALUES (0, zeroblob(20000000))')
+  const behind = rows.put(1, 'small')
+
+  await t.throwsAsync(large, { code: 'SQLITE_FULL', message: /nothing was changed/ })
+  await behind
+  await cluster.stop('n1')
+  await cluster.open('n1')
+  t.deepEqual(await (await open()).ids(), [1])
+})
+
 test('a transaction of a statement log that does not fit fails at once', async (t) => {
   const { cluster, rows, leaveFree } = await onSmallDisks(t, statementLog, alone)
   const sql = sqlClient(await cluster.node('n1').replicate(partition, database))

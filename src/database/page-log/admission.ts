@@ -24,6 +24,11 @@ export const largeBytesMin = 1024 * 1024
 /** Not even a small write fits. Unlike a write that is too large, a client repeats it, as it does while a log is full. */
 export class DisksFull extends ClustorError {}
 
+/** Whether a write is too large for the disks. It then gets a reply, because a client would repeat a rejected proposal, and hold back
+ *  its later writes. */
+export const isLastingRefusal = (error: ClustorError): boolean =>
+  error.code === 'ERR_DISK_FULL' && !(error instanceof DisksFull)
+
 /** Call it after the last commit of a call, and before `keep`.
  *  @returns null if the call may be kept at once. Otherwise the call must stay open until the promise resolves: to null if it may be
  *  kept, or to the error for its caller. The call may have lost its connection guard meanwhile. */

@@ -26,7 +26,7 @@ import { decodeAny } from '../entries/recorded-entry.js'
 import type { HeldImport } from '../tasks/held-import.js'
 import { isTask } from '../tasks/task-entry.js'
 import type { TaskEntry } from '../tasks/task-entry.js'
-import { DisksFull, writeTooLarge } from './admission.js'
+import { isLastingRefusal, writeTooLarge } from './admission.js'
 import type { VoterSpace } from './admission.js'
 import { BatchWriter } from './batch-writer.js'
 import { CallRunner } from './call-runner.js'
@@ -273,11 +273,9 @@ export class PageExecution implements Execution {
     return this.#refused(writeTooLarge('it needs more space than any voter has free'), batch)
   }
 
-  /** A large write that cannot fit gets a reply, because a client would repeat a rejected proposal, and hold back its later writes. A timer
-   *  stays due. */
+  /** A timer stays due. */
   #refused(error: ClustorError, { isTimer }: Batch): Decision {
-    const isRepeated = error.code !== 'ERR_DISK_FULL' || error instanceof DisksFull
-    if (isTimer === true || isRepeated) return { payload: error, isKept: false }
+    if (isTimer === true || !isLastingRefusal(error)) return { payload: error, isKept: false }
     const reply = encodeFailure(error.code, error.message)
     return { payload: plainEntry({ name: 'refused write' }, this.#nowMs, reply), isKept: false }
   }

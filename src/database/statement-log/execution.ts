@@ -12,6 +12,7 @@ import {
   timeOf,
 } from '../../machine/entries/entries.js'
 import type { CommandEntry } from '../../machine/entries/entries.js'
+import { isLastingRefusal } from '../page-log/admission.js'
 import type { VoterSpace } from '../page-log/admission.js'
 import { decodeStatements } from '../statements/statements-entry.js'
 import { decodeAny, encodeRecorded, encodeWithoutKeys } from '../entries/recorded-entry.js'
@@ -125,12 +126,17 @@ export class DatabaseExecution implements Execution {
 
   run(queued: CommittedEntry, bytesMax: number): ProposalEntry | PendingEntry | Hold {
     this.#addedBytes = null
+    const base = this.#base
     const result = this.#runQueued(queued, bytesMax)
-    return result.kind === 'entry' ? this.#admitted(result) : result
+    return result.kind === 'entry' ? this.#admitted(result, queued, base) : result
   }
 
   /** Only the growth of the file is known here, and not the pages that a call changes. */
-  #admitted(entry: ProposalEntry): ProposalEntry | PendingEntry {
+  #admitted(
+    entry: ProposalEntry,
+    queued: CommittedEntry,
+    base: number,
+  ): ProposalEntry | PendingEntry {
     const [{ space }, known] = [this.#host, this.#addedBytes]
     if (space === null || known === null) return entry
     const logBytes = entry.payload.length
@@ -146,10 +152,30 @@ export class DatabaseExecution implements Execution {
     this.isOver = true
     this.#endMs = performance.now()
     const payload = Buffer.from(entry.payload)
+    const refuse = this.#refusalOf(queued, base)
     const decided = space
       .claim({ pageBytes, logBytes, unstoredBytes: pageBytes, addedBytes })
-      .then((refusal) => () => refusal ?? payload)
+      .then((refusal) => () => (refusal === null ? payload : refuse(refusal)))
     return { kind: 'pending', decided, abandon: () => undefined }
+  }
+
+  /** Only the first call of a batch is measured by itself. A timer stays due, and a task is ended by its sender. */
+  #refusalOf(
+    queued: CommittedEntry,
+    base: number,
+  ): (error: ClustorError) => Uint8Array | ClustorError {
+    const isFirst = base === this.#machine.metadata.database.lastIndex
+    const isCall = this.#timerEnd === null && queued.payload[0] !== databaseFormat
+    if (!isFirst || !isCall) return (error) => error
+    const proposal = Buffer.from(withWholeSeed(queued.payload))
+    return (error) => {
+      if (!isLastingRefusal(error)) return error
+      const reply = encodeFailure(error.code, error.message)
+      return encodeRecorded(
+        { name: 'refused write', base, reply, writes: [], effects: null },
+        proposal,
+      )
+    }
   }
 
   #runQueued(queued: CommittedEntry, bytesMax: number): ProposalEntry | Hold {
