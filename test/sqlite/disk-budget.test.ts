@@ -2,6 +2,7 @@ import { test as virtualTest } from '../sim/world/virtual-test.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
+import { UnusedLogs } from '../../src/node/databases/unused-logs.js'
 import type { Replica } from '../../src/replica/replica.js'
 import { defineDatabase, sqlClient } from '../../src/sqlite.js'
 import { TestCluster } from '../../src/testing.js'
@@ -245,6 +246,26 @@ for (const { title, options, copiesOnWrite } of [
     await inTransaction(restarted, insert(1 / 8))
   })
 }
+
+test('an unused segment is released later if the disk was too full to release it', async (t) => {
+  const { cluster, leaveFree } = await onSmallDisks(t, {
+    ...alone,
+    segmentBytes: 4 * mebibyte,
+    ledgerBytesMax: mebibyte,
+  })
+  const replica = cluster.node('n1').partition(partition) as Replica
+  const logs = new UnusedLogs()
+  // The disk stays full whatever the log gives up for its shorter ledger.
+  leaveFree(-8)
+
+  await logs.releaseSegments([replica])
+  t.true(logs.tailFreeBytes(replica) > 3 * mebibyte)
+  leaveFree(1)
+
+  t.true(await logs.releaseSegments([replica]))
+  t.is(logs.tailFreeBytes(replica), 0)
+  t.false(await logs.releaseSegments([replica]))
+})
 
 test('a read on a replica that is stuck names its disk', async (t) => {
   const { cluster, commands, followers, leaveFree } = await onSmallDisks(t)

@@ -34,8 +34,8 @@ export class UnusedLogs {
   async releaseSegments(replicas: readonly Replica[]): Promise<boolean> {
     const unused = replicas.filter((replica) => !this.#hollowed.has(replica) && isUnused(replica))
     for (const replica of unused) {
-      await release(replica, usedBytesMax)
-      this.#hollowed.set(replica, diskBytesOf(replica))
+      // A full file system may refuse even this, so the next call tries again.
+      if (await release(replica, usedBytesMax)) this.#hollowed.set(replica, diskBytesOf(replica))
     }
     return unused.length > 0
   }
