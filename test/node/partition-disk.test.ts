@@ -2,7 +2,7 @@ import { statSync } from 'node:fs'
 import test from 'ava'
 
 import type { NodeConfig } from '../../src/config/node-config.js'
-import { reserveFileIn } from '../../src/node/common/data-directory.js'
+import { reserveFileIn, startBytes } from '../../src/node/common/data-directory.js'
 import { PartitionDisk } from '../../src/node/replicas/partition-disk.js'
 import { until } from '../../src/testing.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
@@ -22,4 +22,14 @@ test('a spent reserve is refilled as soon as the log has been compacted', async 
   disk.noteCompacted()
   disk.reserveFor(16 * mebibyte)
   await until(() => reserveBytes() === 3 * mebibyte, { timeoutMs: 20_000 })
+})
+
+test('a snapshot leaves what a start needs in a data directory without logs', async (t) => {
+  const [dataDir, walDir] = [temporaryDirectory(t), temporaryDirectory(t)]
+  const disk = new PartitionDisk({ dataDir, walDir, snapshotDir: null } as NodeConfig)
+  disk.reserveFor(16 * mebibyte)
+
+  while (await disk.spendReserve());
+
+  t.is(statSync(reserveFileIn(dataDir)).size, startBytes)
 })

@@ -117,7 +117,11 @@ const kinds: Record<string, Kind> = {
 const valueOf = (byteCount = mebibyte / 8): string => randomBytes(byteCount / 2).toString('hex')
 const range = (count: number): number[] => Array.from({ length: count }, (_, id) => id)
 
-async function onSmallDisks(t: ExecutionContext, kind: Kind, options: TestClusterOptions = {}) {
+async function onSmallDisks(
+  t: ExecutionContext,
+  kind: Kind,
+  { hasWalDir = false, ...options }: TestClusterOptions & { hasWalDir?: boolean } = {},
+) {
   const cluster = await TestCluster.start({
     segmentBytes: mebibyte / 2,
     ledgerBytesMax: mebibyte / 16,
@@ -128,7 +132,7 @@ async function onSmallDisks(t: ExecutionContext, kind: Kind, options: TestCluste
   t.teardown(() => cluster.remove())
   const open = (name = 'n1') => kind.open(cluster.node(name))
   await open()
-  const disks = await mountDisks(t, cluster)
+  const disks = await mountDisks(t, cluster, { hasWalDir })
   const rows = await open()
   await rows.ids()
   return { cluster, open, rows, ...disks }
@@ -277,17 +281,43 @@ test('a transaction of a statement log that does not fit fails at once', async (
   t.deepEqual(await rows.ids(), range(count).toSpliced(1, 1))
 })
 
-test('a store starts on a disk that another program has filled before it had a reserve', async (t) => {
-  const { cluster, open, rows, leaveFree } = await onSmallDisks(t, keyValue, alone)
-  for (const id of range(2)) await rows.put(id, 'small')
+for (const [title, hasWalDir] of Object.entries({ 'a disk': false, 'two disks': true })) {
+  test(`a store starts on ${title} that another program has filled before space was short`, async (t) => {
+    const options = { ...alone, hasWalDir }
+    const { cluster, open, rows, leaveFree, reopen } = await onSmallDisks(t, keyValue, options)
+    for (const id of range(2)) await rows.put(id, 'small')
+    await sleep(1_000)
+    await cluster.stop('n1')
+    leaveFree(0)
+
+    await reopen('n1')
+
+    const restarted = await open()
+    await restarted.remove(0)
+    t.deepEqual(await restarted.ids(), [1])
+  })
+}
+
+test('a store with a walDir keeps its reserves if its snapshot does not fit in dataDir', async (t) => {
+  const options = { ...alone, hasWalDir: true }
+  const { cluster, open, rows, leaveFree, diskOf, reopen } = await onSmallDisks(
+    t,
+    keyValue,
+    options,
+  )
+  leaveFree(8)
+  diskOf('n1').fill(0)
+
+  const count = await fill(t, rows)
+
   await cluster.stop('n1')
   leaveFree(0)
-
-  await cluster.open('n1')
-
+  await reopen('n1')
   const restarted = await open()
-  await restarted.remove(0)
-  t.deepEqual(await restarted.ids(), [1])
+  t.deepEqual(await restarted.ids(), range(count))
+  for (const id of range(4)) await restarted.remove(id)
+  await restarted.put(count, valueOf())
+  t.deepEqual(await restarted.ids(), range(count + 1).slice(4))
 })
 
 test("a program's own machine is not admitted by the budget, and gets no empty command", async (t) => {

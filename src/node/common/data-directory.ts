@@ -52,11 +52,11 @@ export const reserveFileIn = (directory: string): string => path.join(directory,
 
 export const reserveStepBytes = 256 * 1024
 
-/** Gives up a piece of it. @returns false when nothing is left. */
-export async function shrinkReserve(file: string): Promise<boolean> {
+/** Gives up a piece of it. @returns false when no more than `keptBytes` is left. */
+export async function shrinkReserve(file: string, keptBytes = 0): Promise<boolean> {
   const bytes = (await stat(file).catch(() => null))?.size ?? 0
-  if (bytes > 0) await truncate(file, Math.max(0, bytes - reserveStepBytes))
-  return bytes > 0
+  if (bytes > keptBytes) await truncate(file, Math.max(keptBytes, bytes - reserveStepBytes))
+  return bytes > keptBytes
 }
 
 /** Makes the directory that belongs to a partition's state machine.

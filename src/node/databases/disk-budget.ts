@@ -129,7 +129,7 @@ export class DiskBudget {
     this.#refillReserves().catch(() => undefined)
   }
 
-  /** Such a partition makes the reserve only when space gets short. */
+  /** Such a partition makes the reserve beside its log only when space gets short. */
   addMemory(replica: Replica): void {
     const volume = this.#logVolume
     this.#makeRoomToStart()
@@ -407,7 +407,13 @@ export class DiskBudget {
       if (!hasPlenty || account.isShort) await account.poll()
     const accounts = this.#accounts.running()
     if (accounts.length > 0) await this.#lookAtFiles(accounts)
-    else this.#small = { bytes: 0, uncheckedBytes: 0 }
+    else await this.#lookWithoutFiles()
+  }
+
+  async #lookWithoutFiles(): Promise<void> {
+    this.#small = { bytes: 0, uncheckedBytes: 0 }
+    // A start on a volume without logs can draw on nothing but the reserve.
+    if (!this.#sharesVolume) await this.#dataVolume.refill(() => keptFreeBytes)
   }
 
   async #lookAtFiles(accounts: readonly Account[]): Promise<void> {

@@ -179,6 +179,9 @@ export class MemoryAccount {
 
   /** Such a write may borrow the reserve, because the snapshot gives its space back. */
   #leavesSnapshot(size: ClaimSize): boolean {
+    // Only the last attempt tells whether a snapshot fits on another volume.
+    const { lastError } = this.replica.snapshots.status()
+    if (!this.#ports.holdsSnapshots && lastError !== null) return false
     const leftBytes = this.#usableBytes - this.#logBytes(size) - size.logBytes
     return leftBytes - this.#snapshotBytes >= startBytes
   }

@@ -3,7 +3,7 @@ import { open } from 'node:fs/promises'
 
 import type { NodeConfig } from '../../config/node-config.js'
 import type { ReplicaDisk } from '../../replica/replica-options.js'
-import { reserveFileIn, shrinkReserve } from '../common/data-directory.js'
+import { reserveFileIn, shrinkReserve, startBytes } from '../common/data-directory.js'
 import { DiskSpace } from '../common/disk-space.js'
 import { directoriesOf } from '../common/volumes.js'
 import { LogBudget } from '../../replica/snapshots/log-budget.js'
@@ -22,6 +22,8 @@ export class PartitionDisk implements ReplicaDisk {
   readonly logBudget = new LogBudget()
   readonly #space: DiskSpace
   readonly #reserveFile: string
+  /** In a data directory without logs, a start finds no spare or headroom to give up. */
+  readonly #keptBytes: number
   #reserveBytes = 0
   #growsFromMs = 0
   #growing: Promise<void> = Promise.resolve()
@@ -29,6 +31,7 @@ export class PartitionDisk implements ReplicaDisk {
   constructor(config: NodeConfig) {
     this.#space = new DiskSpace(...directoriesOf(config))
     this.#reserveFile = reserveFileIn(config.snapshotDir ?? config.dataDir)
+    this.#keptBytes = config.walDir !== null && config.snapshotDir === null ? startBytes : 0
   }
 
   get isShort(): boolean {
@@ -49,12 +52,12 @@ export class PartitionDisk implements ReplicaDisk {
     this.#growsFromMs = 0
   }
 
-  /** @returns false when nothing is left of it. */
+  /** @returns false when nothing more can be spent. */
   async spendReserve(): Promise<boolean> {
     this.#reserveBytes = 0
     this.#growsFromMs = performance.now() + releasedMs
     await this.#growing
-    return await shrinkReserve(this.#reserveFile)
+    return await shrinkReserve(this.#reserveFile, this.#keptBytes)
   }
 
   async #growTo(bytes: number): Promise<void> {

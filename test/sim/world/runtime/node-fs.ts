@@ -59,7 +59,7 @@ const calls = {
   stat: (world, file, options?: Options) =>
     options?.throwIfNoEntry === false && find(world, file) === undefined
       ? undefined
-      : statsOf(stat(world, file)),
+      : statsAt(world, file),
   statfs: (world, file) => {
     stat(world, file, 'statfs')
     const { freeBytes, totalBytes } = world.locate(file).disk.space
@@ -199,6 +199,13 @@ const statsOf = (inode: Inode): object => ({
   isFile: () => inode instanceof File,
   isDirectory: () => inode instanceof Directory,
 })
+
+/** Only a directory tells its disk, because the statistics of an open file must equal those of its path. */
+function statsAt(world: World, file: string): object {
+  const inode = stat(world, file)
+  const dev = inode instanceof Directory ? world.locate(file).disk.root.number : undefined
+  return { ...statsOf(inode), dev }
+}
 
 function readDirectory(world: World, directory: string, options: Options = {}): unknown[] {
   const below = (parent: string): [string, Inode][] =>
