@@ -161,5 +161,6 @@ test('a voter that needs a copy gets one while the rest of a large write waits f
 
   t.is((await values(other)).length, 2)
   await cluster.open(follower)
+  t.is((await values(follower)).length, 2)
   await assertEqualReplicas()
 })
