@@ -27,13 +27,20 @@ export function formatHead(head: RecordHead): string {
 
 export const parseHead = (line: string): RecordHead => JSON.parse(line) as RecordHead
 
-/** Whether a first line is that of one version of a stream. It costs less than parsing the line. */
-export const isVersionOf = (
-  line: string,
-  tenant: number,
-  stream: string,
-  version: number,
-): boolean => line.includes(`"tenant":${tenant},"stream":"${stream}","version":${version},`)
+type StreamVersion = Pick<RecordHead, 'tenant' | 'stream' | 'version'>
+
+const streamVersionPattern = /"tenant":(\d+),"stream":"([^"]*)","version":(\d+),/
+const storedHashPattern = /"stored":"([^"]*)"/
+
+/** Three fields of a verified first line. Every read needs them, and this costs a fraction of `parseHead`. */
+export function streamVersionOf(line: string): StreamVersion {
+  const match = streamVersionPattern.exec(line)
+  if (match === null) return parseHead(line)
+  return { tenant: Number(match[1]), stream: match[2] as string, version: Number(match[3]) }
+}
+
+/** The field `stored` of a verified first line. */
+export const storedHashOf = (line: string): string | undefined => storedHashPattern.exec(line)?.[1]
 
 /** The hash of an event's content. Who has the event and the salt can compare them with a leaf. */
 export const contentHash = (salt: Uint8Array, canonicalEvent: string): string =>

@@ -71,8 +71,8 @@ export class AppendFile {
   read(offset: number, bytes: number): Buffer {
     const written = Math.max(0, Math.min(bytes, this.#bytes - offset))
     const data = Buffer.allocUnsafe(written)
-    const first =
-      this.#fd === null ? data : data.subarray(0, readSync(this.#fd, data, 0, written, offset))
+    const found = this.#fd === null ? written : readSync(this.#fd, data, 0, written, offset)
+    const first = found === written ? data : data.subarray(0, found)
     if (written === bytes || this.#gatheredBytes === 0) return first
     const gathered = this.#gathered.subarray(0, this.#gatheredBytes)
     const start = Math.max(0, offset - this.#bytes)

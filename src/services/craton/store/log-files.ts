@@ -1,11 +1,11 @@
 import path from 'node:path'
-import { textHash } from '../core/record.js'
+import { storedHashOf, textHash } from '../core/record.js'
 import type { State } from '../core/state.js'
 import { leafHashText } from '../core/tree.js'
 import type { Damage } from './damage.js'
 import { recoverLeaf } from './recover-leaf.js'
 import type { LogEnd, RawRecord } from './segments.js'
-import { Segments, toRecords } from './segments.js'
+import { Segments } from './segments.js'
 import { hashBytes, TreeFiles, treeDirectory } from './tree-files.js'
 
 /** How much of the log is read and decrypted in one turn of the event loop, which Raft shares. */
@@ -45,19 +45,31 @@ export class LogFiles {
   readIntact(from: number, count: number, { bytesMax, part }: ReadLimits = {}): RawRecord[] {
     const page = this.segments.pageAt(from, Math.min(count, this.tree.size - from), bytesMax)
     const bytes = this.segments.readBytes(page.segment, page.start, page.end)
-    return this.verified(toRecords(from, bytes, page.count), part)
+    return this.verified(from, bytes, page.count, part)
   }
 
-  /** The records up to the first that is not the one in the tree. @param records with adjacent positions. */
-  verified(records: RawRecord[], part: ReadLimits['part'] = 'record'): RawRecord[] {
-    const leaves = this.tree.readUnverified(0, records[0]?.position ?? 0, records.length)
-    const firstBad = records.findIndex(
-      ({ head, stored }, order) =>
-        leafHashText(head) !==
-          leaves.toString('base64', order * hashBytes, (order + 1) * hashBytes) ||
-        (part === 'record' && !head.includes(`"stored":"${textHash(stored)}"`)),
-    )
-    return firstBad < 0 ? records : records.slice(0, firstBad)
+  /** The records in some bytes, up to the first that is not the one in the tree. @param from the position of the first. */
+  verified(
+    from: number,
+    bytes: Buffer,
+    countMax: number,
+    part: ReadLimits['part'] = 'record',
+  ): RawRecord[] {
+    const leaves = this.tree.readUnverified(0, from, countMax)
+    const records: RawRecord[] = []
+    for (let start = 0; records.length < countMax;) {
+      const headEnd = bytes.indexOf(newline, start)
+      const end = headEnd < 0 ? -1 : bytes.indexOf(newline, headEnd + 1)
+      if (end < 0) break
+      const head = bytes.toString('utf8', start, headEnd)
+      const leafStart = records.length * hashBytes
+      if (leafHashText(head) !== leaves.toString('base64', leafStart, leafStart + hashBytes)) break
+      const stored = bytes.subarray(headEnd + 1, end)
+      if (part === 'record' && storedHashOf(head) !== textHash(stored)) break
+      records.push({ position: from + records.length, head, stored: stored.toString() })
+      start = end + 1
+    }
+    return records
   }
 
   /** Bytes of a segment from one offset to another, in pieces. @throws log_damaged at the first damaged record among them. */
@@ -96,6 +108,7 @@ export class LogFiles {
 }
 
 const recordsInPiece = 1000
+const newline = 0x0a
 
 /** Records as a segment has them. */
 export const toBytes = (records: readonly RawRecord[]): Buffer =>

@@ -88,7 +88,7 @@ async function replace(
   for await (const [{ segment, start }, bytes] of copiesOf(log.files, first, count, readCopies)) {
     // A snapshot may have replaced the files meanwhile.
     const { files } = log
-    const records = files.verified(toRecords(first, bytes, count))
+    const records = files.verified(first, bytes, count)
     if (records.length === 0) continue
     files.segments.overwrite(segment, start, records)
     log.damage.remove(first, records.length)

@@ -8,6 +8,7 @@ import type { EventLog } from '../../store/event-log.js'
 import type { PositionRange } from '../../store/postings.js'
 import type { EventIndex } from './event-index.js'
 import { mergePositions } from './merge-positions.js'
+import type { OpenedRecord } from './records.js'
 import { openRecord, readRecords, readStream } from './records.js'
 import type { Tenants } from './tenants.js'
 
@@ -87,11 +88,9 @@ export class Reader {
         const opened = openRecord(this.#log.state, record, tenant, tenantKeys)
         if (head !== null && opened !== null) names.set(head, opened.event.subject)
         if (opened === null || !matches(opened.event, query)) continue
-        const { event, text, version, pseudonym: cratonpseudonym } = opened
-        const notes = cratonorigin === null ? null : { cratonorigin, cratonpseudonym }
-        const added = { position: String(position), version, ...notes }
-        events.push({ ...event, ...added })
-        texts.push(withFields(event, text, added))
+        const { event, text } = withPlace(opened, position, cratonorigin)
+        events.push(event)
+        texts.push(text)
         bytes += stored.length
         if (events.length === limit || bytes >= bytesMax)
           return { events, texts, next: position, isLast: false }
@@ -134,11 +133,28 @@ export class Reader {
 export const logName = (tenantKeys: TenantKeys, stream: string): string =>
   stream.startsWith(erasedPrefix) ? stream.slice(erasedPrefix.length) : tenantKeys.streamId(stream)
 
-/** The JSON of an event with further fields, which replace its attributes of the same names. */
-function withFields(event: CloudEvent, text: string, added: object): string {
-  if (Object.keys(added).some((name) => name in event))
-    return JSON.stringify({ ...event, ...added })
-  return `${text.slice(0, -1)},${JSON.stringify(added).slice(1)}`
+const addedFields = ['position', 'version', 'cratonorigin', 'cratonpseudonym']
+
+/** Adds its place to an opened event and to its JSON. The fields replace attributes of the same names.
+ *  @param origin null unless the event is to be annotated. */
+function withPlace(
+  { event, text, version, pseudonym }: OpenedRecord,
+  position: number,
+  origin: string | null,
+): { readonly event: ReadEvent; readonly text: string } {
+  const replacesAttribute = addedFields.some((name) => name in event)
+  // A copy of the event would cost as much as a hash of it.
+  const placed = event as CloudEvent & { position: string; version: number }
+  placed.position = String(position)
+  placed.version = version
+  let fields = `"position":"${position}","version":${version}`
+  if (origin !== null) {
+    const notes = { cratonorigin: origin, cratonpseudonym: pseudonym }
+    Object.assign(placed, notes)
+    fields += `,${JSON.stringify(notes).slice(1, -1)}`
+  }
+  const extended = replacesAttribute ? JSON.stringify(placed) : `${text.slice(0, -1)},${fields}}`
+  return { event: placed, text: extended }
 }
 
 const matches = (event: CloudEvent, { stream, types, streamPrefix = '' }: EventQuery): boolean =>

@@ -1,7 +1,7 @@
 /** Reads records by stream or by position, in slices between which Raft gets its turn. */
 import { setImmediate } from 'node:timers/promises'
 import type { CloudEvent } from '../../core/event.js'
-import { isVersionOf, parseHead } from '../../core/record.js'
+import { streamVersionOf } from '../../core/record.js'
 import { keys, readHead } from '../../core/state.js'
 import type { TenantKeys } from '../../keys/tenant-keys.js'
 import type { EventLog } from '../../store/event-log.js'
@@ -24,16 +24,39 @@ export async function* readRecords(
   let bytes = 0
   for await (const positions of groups) {
     for (let done = 0; done < positions.length; countMax *= 2) {
-      const records = readAdjacent(log, positions, done, countMax)
+      const records = readSlice(log, positions, done, countMax)
       done += records.length
       yield records
-      for (const { head, stored } of records) bytes += head.length + stored.length
+      bytes += bytesOf(records)
       if (bytes < sliceBytes) continue
       bytes = 0
       await setImmediate()
     }
   }
 }
+
+/** The records from `positions[start]` on, up to a slice of them. They end before a damaged one, unless that is the first. */
+function readSlice(
+  log: EventLog,
+  positions: readonly number[],
+  start: number,
+  countMax: number,
+): RawRecord[] {
+  const slice = readAdjacent(log, positions, start, countMax)
+  const count = Math.min(countMax, positions.length - start)
+  for (let bytes = bytesOf(slice); slice.length < count && bytes < sliceBytes;) {
+    const records = unlessDamaged(() =>
+      readAdjacent(log, positions, start + slice.length, count - slice.length),
+    )
+    if (records === undefined || records.length === 0) break
+    for (const record of records) slice.push(record)
+    bytes += bytesOf(records)
+  }
+  return slice
+}
+
+const bytesOf = (records: readonly RawRecord[]): number =>
+  records.reduce((sum, { head, stored }) => sum + head.length + stored.length, 0)
 
 /** One read of the log: the record at `positions[start]`, and those of the next positions that adjoin it. */
 function readAdjacent(
@@ -100,7 +123,9 @@ export async function* readStream(
   for await (const records of readRecords(log, positions(), countFirst)) {
     for (const record of records) {
       const version = versionAt(order++)
-      if (!isVersionOf(record.head, tenant, stream, version)) throw doubt(version)
+      const found = streamVersionOf(record.head)
+      if (found.tenant !== tenant || found.stream !== stream || found.version !== version)
+        throw doubt(version)
     }
     yield records
   }
@@ -141,7 +166,7 @@ export function openRecord(
   tenant: number,
   tenantKeys: TenantKeys,
 ): OpenedRecord | null {
-  const head = parseHead(record.head)
+  const head = streamVersionOf(record.head)
   if (head.tenant !== tenant) return null
   const streamKeys = state.get(keys.streamKeys(tenant, head.stream))
   try {
