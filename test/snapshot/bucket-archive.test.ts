@@ -112,3 +112,27 @@ test('a prefix is used as typed, unless a backup exists only under its percent-e
   t.is(await storedAt(null), '/bucket/a b/münchen/key')
   t.is(await storedAt('a%20b/m%C3%BCnchen/'), '/bucket/a%20b/m%C3%BCnchen/key')
 })
+
+const listingOf = (t: ExecutionContext, ending: string) =>
+  bucketServedBy(t, (_request, response) => {
+    response.end(
+      `<ListBucketResult><Contents><Key>prefix/a</Key></Contents>${ending}</ListBucketResult>`,
+    )
+  }).then((archive) => archive.list(''))
+
+const truncated = (is: boolean): string => `<IsTruncated>${is}</IsTruncated>`
+const token = (text: string): string => `<NextContinuationToken>${text}</NextContinuationToken>`
+
+test('a listing ends with its last page, even if that has a token', async (t) => {
+  for (const ending of [truncated(false) + token(''), truncated(false) + token('x'), token('')])
+    t.deepEqual(await listingOf(t, ending), ['a'])
+})
+
+test('a truncated listing without a new token is an error', async (t) => {
+  for (const ending of ['', token(''), token('same')]) {
+    await t.throwsAsync(listingOf(t, truncated(true) + ending), {
+      code: 'ERR_BACKUP_UNAVAILABLE',
+      message: /truncated a listing.*ListObjectsV2/,
+    })
+  }
+})

@@ -3,7 +3,7 @@ import { createHash, getFips } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
 
 import type * as AwsSdk from '@aws-sdk/client-s3'
-import type { GetObjectCommandOutput, S3Client } from '@aws-sdk/client-s3'
+import type { GetObjectCommandOutput, ListObjectsV2Output, S3Client } from '@aws-sdk/client-s3'
 
 import { ClustorError } from '../../base/errors.js'
 
@@ -12,6 +12,8 @@ const downloadPausesMs = [100, 500, 2_000]
 
 /** A server that takes a connection and then says nothing must not hold a backup up for ever. */
 const timeouts = { connectionTimeout: 10_000, socketTimeout: 30_000 }
+
+const incompleteListing = 'IncompleteListing'
 
 /** @throws ERR_INVALID_ARGUMENT, ERR_PACKAGE_MISSING */
 export async function openBucket(place: string): Promise<BucketArchive> {
@@ -153,7 +155,7 @@ class BucketArchive {
         keys.push(key.slice(root.length))
         if (bytes !== undefined) onSize?.(key.slice(root.length), bytes)
       }
-      after = page.NextContinuationToken
+      after = nextTokenOf(page, after)
     } while (after !== undefined)
     return keys.sort()
   }
@@ -162,6 +164,19 @@ class BucketArchive {
     const object = { Bucket: this.#bucket, Key: (await this.#prefix(signal)) + key }
     await this.#client.send(new this.#sdk.DeleteObjectCommand(object), until(signal))
   }
+}
+
+/** Some compatible servers send a token with the last page too, or omit `IsTruncated`.
+ *  @param used the token with which this page was requested.
+ *  @returns undefined after the last page. @throws if more pages follow but cannot be requested. */
+function nextTokenOf(
+  { IsTruncated: isTruncated, NextContinuationToken: token = '' }: ListObjectsV2Output,
+  used: string | undefined,
+): string | undefined {
+  if (!(isTruncated ?? token !== '')) return undefined
+  if (token !== '' && token !== used) return token
+  const error = new Error('the server has truncated a listing without a new continuation token')
+  throw Object.assign(error, { name: incompleteListing })
 }
 
 /** A bucket with Object Lock refuses uploads without a checksum. Every server knows MD5, but FIPS mode lacks it. */
@@ -176,6 +191,7 @@ const checksumOf = (
 export function bucketRemedy(cause: unknown): string {
   const { name, $metadata } = cause as Partial<AwsSdk.S3ServiceException>
   const status = $metadata?.httpStatusCode ?? 0
+  if (name === incompleteListing) return 'use a server that implements ListObjectsV2'
   if (name === 'CredentialsProviderError' || status === 401 || status === 403)
     return 'check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and the permissions of that key'
   if (status === 429 || status >= 500) return 'the server is overloaded or failing; try again later'
