@@ -1,15 +1,18 @@
 import { test } from '../sim/world/virtual-test.js'
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { dirname } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
 import { listBackup, verifyBackup } from '../../src/index.js'
+import { createKeyFile, KeyRing } from '../../src/log.js'
 import { openArchive } from '../../src/snapshot/backup/archive.js'
 import { PartitionBackup } from '../../src/snapshot/backup/partition-backup.js'
 import { until } from '../../src/testing.js'
 import { putCommand } from '../cluster/loopback-cluster.js'
 import { OperatedCluster } from '../cluster/operated-cluster.js'
 import { currentWorld } from '../sim/world/runtime/world.js'
+import { untilAccepted } from '../support/until-accepted.js'
 
 const backupTo = '/machines/store/backup'
 
@@ -102,4 +105,34 @@ test('a snapshot with an emptied chunk that cannot be deleted counts as missing 
   t.false(await backup.hasSnapshot(snapshot))
   await upload()
   t.true(await backup.hasSnapshot(snapshot))
+})
+
+test("a chunk that arrives after its leader was replaced does not corrupt the successor's snapshot", async (t) => {
+  const keysFile = '/keys.json'
+  createKeyFile(keysFile)
+  const cluster = await OperatedCluster.found(t, undefined, { backupTo, keysFile })
+  const partition = 'default'
+  const replicaOn = (name: string) => cluster.node(name).partition(partition)!
+  const lead = (to: string) =>
+    untilAccepted(() => cluster.node(to).cluster.transferLeadership({ partition, to }))
+  await lead('n1')
+  await cluster.fill(partition)
+  await pause(1_000)
+  const { machine } = currentWorld()!.main
+  let isDelayed = false
+  machine.extraCallMs = (call, file) =>
+    call === 'rename' && /backup.*chunk-/.test(file) && (isDelayed = true) ? 7_000 : 0
+  await Promise.all(['n1', 'n2'].map((name) => replicaOn(name).snapshot()))
+  await until(() => isDelayed)
+  await pause(100)
+  machine.extraCallMs = null
+
+  await lead('n2')
+  await replicaOn('n2').snapshots.backUp()
+  await pause(7_000)
+
+  t.is(new Set(chunksBelow(backupTo).map(dirname)).size, 2)
+  t.like(await verifyBackup(backupTo, { keys: KeyRing.fromFile(keysFile) }), [
+    { snapshots: 1, damage: null },
+  ])
 })

@@ -152,6 +152,7 @@ function backupOf(
     confirmLeadership,
     recordsEntryTimes: () => mayUse('exact-recovery'),
     recordsOrigins: () => mayUse('data-origins'),
+    usesExactBackups: () => mayUse('exact-backups'),
     machine: () =>
       members.belonging?.partitions.find(
         (each) => each.name === partition && each.created === created,

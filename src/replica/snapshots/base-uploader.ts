@@ -123,7 +123,7 @@ export class BaseUploader {
     const upload = (this.#upload ??= await this.#begin())
     const { snapshot, stored } = upload
     try {
-      // Another member's snapshot of the same entry has other bytes, and must not be overwritten.
+      // Another member's snapshot of the same entry is as good, and without the gate `exact-backups` it would be overwritten.
       if (snapshot.index > this.index && !(await backup.hasSnapshot(snapshot))) {
         assertLeader(this.#parts)
         await backup.putSnapshot(snapshot, stored, (done) => {
@@ -152,7 +152,7 @@ export class BaseUploader {
     const copies = this.#parts.copies()
     const snapshot = await copies.makeSince(Math.max(this.index + 1, this.#verdictIndex))
     const release = copies.retain(snapshot)
-    // The previous leader may still be uploading under the same name, unless the entry is of this term.
+    // Without the gate `exact-backups`, the previous leader may still be uploading under the same name, unless the entry is of this term.
     if (snapshot === copies.streamed && snapshot.term < this.#parts.term()) {
       release()
       throw new ClustorError('ERR_BUSY', 'the copy is from an earlier term; a newer one follows')

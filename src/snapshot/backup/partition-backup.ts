@@ -1,6 +1,7 @@
 /** The backup of one partition: its snapshots, and the log behind them as it was written. docs/reference/backups.md, "Layout and retention"
  *
- *  <cluster>/<partition>/snapshots/<index>-<term>/chunk-000000 …, manifest.json last
+ *  <cluster>/<partition>/snapshots/<index>-<term>/<hash>/snapshots/<index>-<term>/chunk-000000 …, manifest.json last
+ *  <cluster>/<partition>/snapshots/<index>-<term>/  the same, before the gate `exact-backups`
  *  <cluster>/<partition>/log/<first>-<last>-<milliseconds since 1970>
  *  <cluster>/<partition>/gaps/<first>-<last>        entries that the leader could not upload; a snapshot covers them
  *  <cluster>/<partition>/late/<first>-<last>-<backupLagMs>   entries that may be much older than their objects
@@ -85,6 +86,9 @@ const readsMax = 16
 /** Chunks that are uploaded at the same time. */
 const uploadsMax = 4
 
+/** Hexadecimal digits of a manifest's hash in the key of its snapshot. */
+const hashDigitCount = 32
+
 /** Leaves room for the suffix of an object that is being written to a directory. */
 const fileNameLengthMax = 200
 
@@ -114,6 +118,8 @@ interface BackupOptions extends BackupPlace {
   readonly recordsEntryTimes?: () => boolean
   /** Whether the gate `data-origins` is open. */
   readonly recordsOrigins?: () => boolean
+  /** Whether the gate `exact-backups` is open. */
+  readonly usesExactBackups?: () => boolean
   /** The name of the state machine; undefined for a partition that `_control` does not describe. */
   readonly machine?: () => string | undefined
   /** Rejects unless a majority confirms that the uploader leads. */
@@ -322,9 +328,19 @@ export class PartitionBackup {
   async hasSnapshot({ name }: StoredSnapshot): Promise<boolean> {
     const { archive, signal } = this.#options
     const keys = await archive.list(`${this.#prefix}snapshots/${name}/`, signal)
-    if (keys.some((key) => this.#cutKeys.has(key))) return false
-    const [found] = keys.flatMap(asSnapshot)
-    return found !== undefined && (await this.#damageOf(found, new Set(keys))) === null
+    const whole = keys.filter((key) => !this.#cutKeys.has(key))
+    const found = whole.flatMap(asSnapshot)
+    return (await this.#brokenAmong(found, new Set(whole))).length < found.length
+  }
+
+  /** Two members' snapshots of one entry have different bytes, and a former leader's upload may arrive at any time. With the hash of
+   *  the manifest in the key, uploads that share a key also share its bytes, so no conditional write is needed.
+   *  The name is repeated because a reader without the gate recognizes a snapshot by the last three parts of its manifest's key. */
+  #keyOf({ name, manifest }: StoredSnapshot): string {
+    const directory = `snapshots/${name}/`
+    if (this.#options.usesExactBackups?.() === false) return this.#prefix + directory
+    const hash = manifest.content_hash.replace(/^0x/, '').slice(0, hashDigitCount)
+    return `${this.#prefix}${directory}${hash}/${directory}`
   }
 
   /** Stores a snapshot, its manifest last.
@@ -337,7 +353,7 @@ export class PartitionBackup {
     onStored: (bytes: number) => void,
   ): Promise<void> {
     const { archive, signal } = this.#options
-    const key = `${this.#prefix}snapshots/${snapshot.name}/`
+    const key = this.#keyOf(snapshot)
     const listed = new Set(stored.size === 0 ? [] : await archive.list(key, signal))
     const missing = [...snapshot.manifest.chunks.entries()].filter(
       ([position]) => !stored.has(position) || !listed.has(key + chunkFile(position)),

@@ -47,9 +47,10 @@ export function baseCandidates(
   { cutoffMs, snapshotCount }: Retention,
 ): readonly ArchivedSnapshot[] {
   const indexAtCutoff = lastIndexOf(pieces.filter(({ storedMs }) => storedMs <= cutoffMs))
+  // Two leaders may each have uploaded a snapshot of the same entry.
+  const oldestKeptIndex = [...new Set(snapshots.map(({ index }) => index))].at(-snapshotCount) ?? 0
   return snapshots
-    .slice(0, Math.max(0, snapshots.length - snapshotCount + 1))
-    .filter(({ index }) => index <= indexAtCutoff)
+    .filter(({ index }) => index <= Math.min(indexAtCutoff, oldestKeptIndex))
     .reverse()
 }
 

@@ -13,6 +13,8 @@ export class Machine {
   clockOffsetMs = 0
   /** How long a turn of its event loops takes; with 0, code takes no time. */
   turnMs = 0
+  /** How much longer than usual a background call on a file takes. */
+  extraCallMs: ((call: string, file: string) => number) | null = null
   /** Whether its processes can open another file. */
   hasDescriptors = true
   /** False from a power failure until the next process starts. */

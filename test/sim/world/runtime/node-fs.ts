@@ -84,7 +84,8 @@ export function installFiles(): void {
       const call = promised[name]
       // The real call would complete at a moment that the seed does not determine.
       if (call === undefined || isReal(file)) return notSimulated(name, file)
-      return inThreadPool(world, callMs(world), () => call(world, file, ...rest))
+      const extraMs = world.current.machine.extraCallMs?.(name, file) ?? 0
+      return inThreadPool(world, callMs(world) + extraMs, () => call(world, file, ...rest))
     })
   }
 }
