@@ -44,7 +44,7 @@ const patternsBySet = {
     /^test\/cli\/completion\./,
     /^test\/deploy\//,
     /^test\/machine\/(cluster|transactions)\./,
-    /^test\/node\/(safety-.*|adoption|backup|disputes|overrides|readiness|restore-cluster|why)\./,
+    /^test\/node\/(safety-.*|adoption|backup|backup-drain|disputes|overrides|readiness|restore-cluster|why)\./,
     /^test\/snapshot\/backup-(chain|prune)\./,
     /^test\/operations\//,
     /^test\/raft\/(forwarded-reads|high-round-trip|lease|quiescence)\./,

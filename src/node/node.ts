@@ -17,6 +17,7 @@ import type { KeyValueClient } from '../key-value/client.js'
 import type { AnyDefinition } from '../machine/handle.js'
 import type { Replicated } from '../machine/leader-job.js'
 import type { Partition } from '../replica/replica.js'
+import { UploadDeadline } from '../replica/snapshots/upload-deadline.js'
 import type { CallGuard } from '../security/call-guard.js'
 import type { Credentials } from '../security/credentials.js'
 import type { ChannelListener, NodeChannel } from '../transport/peer/datagrams.js'
@@ -264,14 +265,20 @@ export class Node {
   }
 
   /** Prepares the node for its end: `/readyz` says no, and after drainDelayMs other nodes get what it leads. Resolves when they
-   *  have it and this node's open transactions have ended, or after shutdownTimeoutMs. Follow it with `close`. */
+   *  have it, its log is in the backup and this node's open transactions have ended, or after shutdownTimeoutMs. Follow it with
+   *  `close`, which uploads later writes within the rest of that time. An unreachable backup costs at most two seconds. */
   async drain(): Promise<void> {
     const { drainDelayMs, shutdownTimeoutMs } = this.#parts.base.config.options
     this.#parts.administration.stopping()
     if (drainDelayMs > 0) await delay(drainDelayMs)
     const endMs = performance.now() + shutdownTimeoutMs
-    await handOver(this.#parts.host.all(), shutdownTimeoutMs)
+    const replicas = this.#parts.host.all()
+    const deadline = new UploadDeadline(shutdownTimeoutMs)
+    const uploads = replicas.map((replica) => replica.drainBackup(deadline))
+    await handOver(replicas, shutdownTimeoutMs)
     await this.#parts.typed.transactions.finish(endMs - performance.now())
+    await Promise.all(uploads)
+    deadline.suspend()
   }
 
   /** Ends everything: what waits fails with ERR_CLOSED, logs are closed, connections end. Nothing of this node keeps the

@@ -69,6 +69,8 @@ export interface ReplicaOptions<Machine extends StateMachine> {
   readonly verdictIndex?: () => number
   /** See BackupParts.onFailed. */
   readonly onBackupFailed?: (error: ClustorError) => void
+  /** See BackupParts.onLeftOut. */
+  readonly onBackupLeftOut?: (error: ClustorError) => void
   /** Opens the snapshot of another replica, by its content hash or the newest; absent: this replica installs none. */
   pullSnapshot?(replica: ReplicaId, contentHash: string | null): Promise<PieceSource>
   /** A snapshot was installed, and this configuration is in force; the changes that led to it are not told. */

@@ -47,6 +47,7 @@ import { applierState } from './replica-start.js'
 import { createSnapshots } from './snapshots/create-snapshots.js'
 import type { Compaction, SnapshotStatus } from './snapshots/snapshot-status.js'
 import type { Snapshots } from './snapshots/snapshots.js'
+import type { UploadDeadline } from './snapshots/upload-deadline.js'
 import { StateDigests } from './state-digests.js'
 import { changes } from './subscriptions/subscription.js'
 import type { Change } from './subscriptions/subscription.js'
@@ -321,6 +322,11 @@ export class Replica<Machine extends StateMachine = StateMachine> {
   /** Deletes the entries of this replica's log that its newest snapshot covers and that are no longer needed. @throws as `snapshots`. */
   async compact(): Promise<Compaction> {
     return this.snapshots.compact()
+  }
+
+  /** @internal See `Snapshots.drainBackup`. */
+  async drainBackup(deadline: UploadDeadline): Promise<void> {
+    await this.#snapshots?.drainBackup(deadline)
   }
 
   /** What is known of the snapshots of this replica, and what takes them.

@@ -38,6 +38,7 @@ export async function createLogger(
 
 /** Failures that do not end by themselves, besides those that stop a replica. */
 const lastingCodes: readonly ErrorCode[] = [
+  'ERR_BACKUP_INCOMPLETE',
   'ERR_DISK_FULL',
   'ERR_GATE_CLOSED',
   'ERR_INVALID_RETURN_VALUE',

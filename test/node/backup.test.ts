@@ -265,6 +265,7 @@ test('a log keeps what is not in the backup yet, and says so', async (t) => {
   const { member } = shop(t)
   const { partition } = await start(t, { ...member, backupLagMs: 3_600_000 })
   const { bavail, blocks } = statfsSync(member.dataDir)
+  await partition.snapshots.backUp()
   await put(partition, 0, 30)
 
   const { keepsLog } = await partition.snapshot()

@@ -168,6 +168,6 @@ export const nodeRows = {
     5_000,
     0,
     600_000,
-    'At shutdown, the time allowed for finishing open transactions and transferring leadership.',
+    'At shutdown, the time allowed for finishing open transactions, transferring leadership and uploading the log to the backup.',
   ),
 } as const

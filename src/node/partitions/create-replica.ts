@@ -87,6 +87,7 @@ export function createReplica<Machine extends StateMachine>(
     verdictIndex: () =>
       machine instanceof TypedMachine ? machine.metadata.dispute.verdictIndex : 0,
     onBackupFailed: (error) => host.ports.onProblem(backupFailed(name, error)),
+    onBackupLeftOut: (error) => host.ports.onProblem(error),
     onSnapshotFailed: (error) => host.ports.onProblem(error),
     beforeCut: () => register.save(),
     disk: host.disk,

@@ -24,16 +24,22 @@ import { AppliedTimes } from './applied-times.js'
 import type { ReplicaPosition } from './applied-times.js'
 import { assertLeader, BaseUploader } from './base-uploader.js'
 import type { BaseParts } from './base-uploader.js'
+import { LastUploads } from './last-uploads.js'
+import type { UploadDeadline } from './upload-deadline.js'
 import type { WriteTimes } from './write-times.js'
 
 /** What a shipper needs of its replica. */
 export interface BackupParts extends ReplicaPosition, BaseParts {
   readonly writeTimes: WriteTimes | undefined
+  /** The term of the last applied entry. */
+  appliedTerm(): number
   /** The first entry that the log has. */
   firstIndex(): LogIndex
   read(firstIndex: LogIndex, lastIndex: LogIndex, bytesMax: number): Promise<FrameBatch>
   /** Hears of a failure, once until a round succeeds or fails with another code. */
   onFailed(error: ClustorError): void
+  /** Hears of the entries that a drained replica could not upload before it closed. */
+  onLeftOut(error: ClustorError): void
 }
 
 /** How far the backup of a partition is, as this replica knows it. */
@@ -74,6 +80,10 @@ export class BackupShipper {
   #shipping: Promise<void> | null = null
   #progress: Progress | null = null
   #nextMs = 0
+  /** The term of the last applied entry when the last round began. */
+  #roundTerm = 0
+  /** Null until the node drains. */
+  #lastUploads: LastUploads | null = null
   #fork: Fork | null = null
   readonly #comparedPieces = new Set<string>()
   readonly #errors: Record<Upload, ClustorError | null> = { log: null, base: null }
@@ -124,11 +134,17 @@ export class BackupShipper {
       this.#errors.log = null
       this.#errors.base = null
     }
-    if (nowMs < this.#nextMs) return
+    if (!this.#isActive) {
+      this.#nextMs = nowMs + this.#lagMs
+      return
+    }
+    // A new leader uploads as soon as it has applied what its predecessor may have left out.
+    const term = this.#parts.term()
+    const isNewLeader = this.#roundTerm < term && this.#parts.appliedTerm() === term
+    if (!isNewLeader && nowMs < this.#nextMs) return
     this.#nextMs = nowMs + this.#lagMs
-    if (!this.#isActive) return
     // The status tells a failure; the next round tries again.
-    this.#run(() => this.#round())
+    this.#run(() => this.#round({ isEarly: isNewLeader }))
       .then(() => (this.#base.isRunning ? undefined : this.#updateBase()))
       .catch(() => undefined)
   }
@@ -162,10 +178,32 @@ export class BackupShipper {
     })
   }
 
+  /** On a leader, uploads the log now, and again in `close`. Never rejects. */
+  async drain(deadline: UploadDeadline): Promise<void> {
+    const { backup } = this.#parts
+    if (!backup.isEnabled) return
+    const ports = {
+      ...this.#parts,
+      partition: backup.owner.partition,
+      shippedIndex: () => this.#shippedIndex,
+      upload: () => this.#runNext(() => this.#round()),
+      probe: () => backup.probe(),
+    }
+    this.#lastUploads = new LastUploads(ports, deadline)
+    await this.#lastUploads.begin()
+  }
+
   async close(): Promise<void> {
+    if (this.#lastUploads !== null) await this.#lastUploads.finish()
     this.#closing.abort(new ClustorError('ERR_CLOSED', 'the partition was closed'))
-    await this.#shipping?.catch(() => undefined)
-    await this.#base.close()
+    const ended = Promise.allSettled([this.#shipping]).then(() => this.#base.close())
+    // A call to a directory cannot be aborted, and the deadline of the drain has passed over it.
+    if (this.#lastUploads?.hasFailed !== true) await ended
+  }
+
+  /** A leader that drains finishes its upload after it has handed over, because its successor may be stopping too. */
+  #assertMayUpload(): void {
+    if (this.#lastUploads?.wasLeader !== true) assertLeader(this.#parts)
   }
 
   /** @returns false if a transfer to a peer has delayed or replaced the copy, which is no fault of the backup. */
@@ -185,7 +223,7 @@ export class BackupShipper {
   /** Waits for the round that is under way, which may end before what is applied now. */
   async #runNext(work: () => Promise<void>): Promise<void> {
     while (this.#shipping !== null) await this.#shipping.catch(() => undefined)
-    assertLeader(this.#parts)
+    this.#assertMayUpload()
     await this.#run(work)
   }
 
@@ -221,21 +259,26 @@ export class BackupShipper {
   }
 
   #report(upload: Upload, failure: ClustorError): ClustorError {
-    const isInterrupted = this.#closing.signal.aborted || !this.#parts.isLeader()
+    const isStopping = this.#closing.signal.aborted || this.#lastUploads !== null
+    const isInterrupted = isStopping || !this.#parts.isLeader()
     const isNews = failure.code !== this.#lastError?.code
     this.#errors[upload] = failure
     if (isNews && !isInterrupted) this.#parts.onFailed(failure)
     return failure
   }
 
-  async #round(): Promise<void> {
+  /** @param options `isEarly`: the next regular round is soon enough, if this one cannot date its objects. */
+  async #round({ isEarly = false } = {}): Promise<void> {
     const { backup } = this.#parts
+    this.#roundTerm = this.#parts.appliedTerm()
     let shipped = this.#shippedIndex
     const isDue = this.#roundsUntilAudit-- <= 0
     const hasNews = shipped === null || shipped < this.#parts.appliedIndex()
     const wasReplaced = (isDue || hasNews) && (await backup.hasLostClaim())
     await backup.claim()
     if (shipped === null || isDue || wasReplaced) shipped = await this.#audit()
+    // The previous leader may have uploaded a moment ago, by a clock that is slightly ahead.
+    if (isEarly && this.#clock.isBehind()) return
     // Entries after a gap cannot be restored until a snapshot covers it, so only then does the log wait for one.
     if (shipped + 1 < this.#parts.firstIndex())
       await this.#base.upload(this.#parts.firstIndex() - 1)
@@ -360,11 +403,11 @@ export class BackupShipper {
     }
   }
 
-  /** Every step of progress is also where a replica that leads no more leaves the backup to its successor. */
+  /** Every step of progress is also where a deposed leader leaves the backup to its successor. */
   #count(step: string, unit: Progress['unit'], total: number): (more: number) => void {
     return countProgress({ step, unit, total }, (progress) => {
       this.#progress = progress
-      assertLeader(this.#parts)
+      this.#assertMayUpload()
     })
   }
 

@@ -71,10 +71,12 @@ function createShipper<Machine extends StateMachine>(
     isLeader: () => loop.role === 'leader',
     term: () => loop.term,
     appliedIndex: () => applier.appliedIndex,
+    appliedTerm: () => applier.appliedTerm,
     firstIndex: () => log.status().firstIndex,
     lastIndex: () => log.status().lastIndex,
     read: (firstIndex, lastIndex, bytesMax) => loop.source.read(firstIndex, lastIndex, bytesMax),
     onFailed: (error) => onBackupFailed?.(error),
+    onLeftOut: (error) => options.onBackupLeftOut?.(error),
   }
   return new BackupShipper(parts, settings.backupLagMs)
 }

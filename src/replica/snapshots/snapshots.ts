@@ -33,6 +33,7 @@ import type { Compaction, SnapshotStatus } from './snapshot-status.js'
 import { SnapshotTransfers } from './snapshot-transfers.js'
 import type { TransferPorts } from './snapshot-transfers.js'
 import { StateCopies } from './state-copies.js'
+import type { UploadDeadline } from './upload-deadline.js'
 
 /** What taking and cutting need of the replica. */
 export interface SnapshotPorts extends TransferPorts, CutPorts, CapturePorts {
@@ -291,6 +292,11 @@ export class Snapshots {
   /** @internal As `backUp`, without waiting for a snapshot. */
   async backUpLog(): Promise<void> {
     await this.#shipper?.shipLog()
+  }
+
+  /** @internal On a leader, uploads the log now, and again when the replica closes. */
+  async drainBackup(deadline: UploadDeadline): Promise<void> {
+    await this.#shipper?.drain(deadline)
   }
 
   /** Summarizes the snapshots on disk, newest first, omitting those with an invalid manifest. */

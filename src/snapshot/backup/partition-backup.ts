@@ -189,6 +189,12 @@ export class PartitionBackup {
     return true
   }
 
+  /** Resolves when the archive has answered one small request. @throws ERR_BACKUP_UNAVAILABLE */
+  async probe(): Promise<void> {
+    const { archive, owner, signal } = this.#options
+    await archive.get(`${prefixOf(owner)}writers`, signal)
+  }
+
   get #prefix(): string {
     const { created, epoch } = this.line
     const all = prefixOf(this.owner)

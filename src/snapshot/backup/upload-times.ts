@@ -48,6 +48,11 @@ export class UploadClock {
     return Math.max(this.#read(), this.#lastMs)
   }
 
+  /** Whether the next object would be undated. */
+  isBehind(): boolean {
+    return this.#read() < this.#lastMs
+  }
+
   /** How far these times are ahead of a wall clock that has stepped back. */
   aheadMs(): number {
     const clockMs = this.#read()

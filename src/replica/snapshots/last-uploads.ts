@@ -1,0 +1,82 @@
+/** The uploads of a replica whose node drains and then closes.
+ *
+ *  The first runs beside the transfer of the leadership, because the successor may be stopping too. The second runs when the replica
+ *  has stopped, so that no write is acknowledged after it. Both upload only applied entries, which are committed, so a leader that has
+ *  lost its majority may still do so. */
+import { ClustorError } from '../../base/errors.js'
+import { asClustorError } from '../stop-errors.js'
+import type { ReplicaPosition } from './applied-times.js'
+import type { UploadDeadline } from './upload-deadline.js'
+
+/** What the last uploads need from the shipper. */
+export interface LastUploadPorts extends ReplicaPosition {
+  readonly partition: string
+  /** The last entry in the backup; null if the shipper does not know. */
+  shippedIndex(): number | null
+  /** Uploads the applied entries. */
+  readonly upload: () => Promise<void>
+  readonly probe: () => Promise<unknown>
+  onLeftOut(error: ClustorError): void
+}
+
+export class LastUploads {
+  /** When the drain began. */
+  readonly wasLeader: boolean
+  readonly #ports: LastUploadPorts
+  readonly #deadline: UploadDeadline
+  /** The shipper forgets its index when the leadership ends. */
+  #knownIndex: number | null = null
+  #hasFailed = false
+
+  constructor(ports: LastUploadPorts, deadline: UploadDeadline) {
+    this.#ports = ports
+    this.#deadline = deadline
+    this.wasLeader = ports.isLeader()
+  }
+
+  /** Whether no other replica is known to continue the backup. */
+  get #isResponsible(): boolean {
+    return this.#ports.isLeader() || (this.wasLeader && !this.#ports.hasLeader())
+  }
+
+  /** If so, a call to the archive may still hang. */
+  get hasFailed(): boolean {
+    return this.#hasFailed
+  }
+
+  /** Ignores errors, because `finish` tries again. */
+  async begin(): Promise<void> {
+    await this.#upload()
+  }
+
+  /** To be called when the replica has stopped. Reports the entries that it leaves out. */
+  async finish(): Promise<void> {
+    const failure = await this.#upload()
+    if (failure === null) return
+    const { partition } = this.#ports
+    const lastIndex = this.#ports.appliedIndex()
+    const missing =
+      this.#knownIndex === null
+        ? `may lack entries up to ${lastIndex}`
+        : `lacks entries ${this.#knownIndex + 1} to ${lastIndex}`
+    const message = `the node has stopped, and the backup of partition ${partition} ${missing}: ${failure.message}. Keep the data directory; the next leader uploads them`
+    const details = { cause: failure, fields: { partition, lastIndex } }
+    this.#ports.onLeftOut(new ClustorError('ERR_BACKUP_INCOMPLETE', message, details))
+  }
+
+  /** @returns why entries are still missing; null if none are, or another replica uploads them. */
+  async #upload(): Promise<ClustorError | null> {
+    const ports = this.#ports
+    if (!this.#isResponsible || this.#shippedIndex() >= ports.appliedIndex()) return null
+    const failure = await this.#deadline
+      .run(ports.upload, ports.probe)
+      .then(() => null, asClustorError)
+    this.#hasFailed = failure !== null
+    return this.#shippedIndex() >= ports.appliedIndex() ? null : failure
+  }
+
+  #shippedIndex(): number {
+    this.#knownIndex = this.#ports.shippedIndex() ?? this.#knownIndex
+    return this.#knownIndex ?? 0
+  }
+}

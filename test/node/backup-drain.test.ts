@@ -1,0 +1,120 @@
+/** What reaches the backup when a leader stops or begins. */
+import { test } from '../sim/world/virtual-test.js'
+import { setTimeout as pause } from 'node:timers/promises'
+import type { ExecutionContext } from 'ava'
+
+import { listBackup, restoreBackup } from '../../src/index.js'
+import { until } from '../../src/testing.js'
+import { putCommand } from '../cluster/loopback-cluster.js'
+import { OperatedCluster } from '../cluster/operated-cluster.js'
+import { currentWorld } from '../sim/world/runtime/world.js'
+import { untilAccepted } from '../support/until-accepted.js'
+
+const backupTo = '/backup'
+const partition = 'default'
+
+const lastIndex = async (): Promise<number> => (await listBackup(backupTo))[0]?.lastIndex ?? 0
+
+/** n1 leads, and the backup lacks its last write. */
+async function withWrite(t: ExecutionContext, names = ['n1']) {
+  const options = { backupTo, backupLagMs: 3_600_000, shutdownTimeoutMs: 5_000 }
+  const cluster = await OperatedCluster.found(t, names, options)
+  const node = cluster.node('n1')
+  await untilAccepted(() => node.cluster.transferLeadership({ partition, to: 'n1' }))
+  await pause(1_000)
+  const write = async (): Promise<number> =>
+    (await node.partition(partition)!.propose(putCommand('key', 'v'))).index
+  const stop = async (): Promise<number> => {
+    const startMs = performance.now()
+    await node.drain()
+    await cluster.stop('n1')
+    return performance.now() - startMs
+  }
+  return { cluster, node, write, stop, index: await write() }
+}
+
+function delayBackup(delayMs: number, calls = /./): void {
+  currentWorld()!.main.machine.extraCallMs = (call, file) =>
+    calls.test(call) && file.startsWith(backupTo) ? delayMs : 0
+}
+
+const leftOut = ({ problems }: OperatedCluster): string =>
+  problems.filter((problem) => /the node has stopped/.test(String(problem))).join()
+
+test('a drain uploads the log, and the close after it what was written in between', async (t) => {
+  const { cluster, node, write, index } = await withWrite(t)
+
+  await node.drain()
+  t.is(await lastIndex(), index)
+  await pause(10_000)
+  const later = await write()
+  await cluster.stop('n1')
+
+  t.deepEqual([await lastIndex(), leftOut(cluster)], [later, ''])
+})
+
+test('a close without a drain uploads nothing', async (t) => {
+  const { cluster, index } = await withWrite(t)
+
+  await cluster.stop('n1')
+
+  t.is(await lastIndex(), index - 1)
+})
+
+test('nodes that drain together leave no write out', async (t) => {
+  const { cluster, index } = await withWrite(t, ['n1', 'n2', 'n3'])
+  delayBackup(50)
+
+  await Promise.all(
+    cluster.running.map(async (name) => {
+      await cluster.node(name).drain()
+      await cluster.stop(name)
+    }),
+  )
+
+  t.true((await lastIndex()) >= index)
+})
+
+test('a backup that does not answer delays a stop by less than two seconds, and the missing entries are named', async (t) => {
+  const { cluster, stop, index } = await withWrite(t)
+  delayBackup(10_000)
+
+  t.true((await stop()) < 2_000)
+
+  t.regex(leftOut(cluster), new RegExp(`default lacks entries ${index} to ${index}: .*not answer`))
+})
+
+test('a slow upload gets shutdownTimeoutMs for the drain and the close together', async (t) => {
+  const { cluster, stop } = await withWrite(t)
+  delayBackup(10_000, /rename/)
+
+  t.is(Math.round((await stop()) / 1_000), 5)
+
+  t.regex(leftOut(cluster), /did not end within shutdownTimeoutMs/)
+})
+
+test('a new leader uploads at once', async (t) => {
+  const { cluster, index } = await withWrite(t, ['n1', 'n2', 'n3'])
+
+  await cluster.stop('n1')
+
+  await t.notThrowsAsync(until(async () => (await lastIndex()) > index))
+})
+
+test('a new leader whose clock is slightly behind the last upload does not upload without a time', async (t) => {
+  const { cluster, node, write } = await withWrite(t, ['n1', 'n2', 'n3'])
+  const { machine } = currentWorld()!.main
+  machine.clockOffsetMs = 3_000
+  await node.partition(partition)!.snapshots.backUp()
+  machine.clockOffsetMs = 0
+  const before = await lastIndex()
+  await write()
+  await node.cluster.transferLeadership({ partition, to: 'n2' })
+  await pause(4_000)
+  t.is(await lastIndex(), before)
+
+  const { index } = await cluster.node('n2').partition(partition)!.snapshots.backUp()
+
+  const names = { cluster: 'test', partition, newCluster: 'again' }
+  t.like(await restoreBackup({ ...names, from: backupTo, to: '/new', atMs: Date.now() }), { index })
+})
