@@ -25,3 +25,13 @@ test('a changed time is detected', (t) => {
 
   t.throws(() => readEntryTimes(stored), { message: /corrupt/ })
 })
+
+test('the entries that were received follow in a field of their own, with a checksum', (t) => {
+  const received = { ...times, receivedIndex: 9 }
+  const stored = withEntryTimes(plain, received)
+  t.deepEqual(readEntryTimes(stored), received)
+
+  stored.write(';8;', stored.indexOf(';9;'))
+
+  t.throws(() => readEntryTimes(stored), { message: /corrupt/ })
+})

@@ -84,9 +84,13 @@ async function scan(
     last,
     undated: undatedIndex < next ? { firstIndex: undatedIndex, lastIndex: next - 1 } : null,
   })
+  /** The entry with which the previous object was begun. */
+  let previousIndex = 0
   for (const piece of history.pieces) {
     if (piece.lastIndex < next) continue
-    if (piece.firstIndex > next || (undatedIndex < next && piece.storedMs > wholeMs)) break
+    // The next object may date the entries before it. Once one has failed to, the rest of the backup is not read.
+    if (piece.firstIndex > next || (undatedIndex < previousIndex && piece.storedMs > wholeMs)) break
+    previousIndex = next
     const period = { fromMs: uploaded.at(-1)?.storedMs ?? atMs - dayMs, untilMs: piece.storedMs }
     const object = await readIfDated(history, piece)
     if (object === null)
@@ -94,7 +98,7 @@ async function scan(
         last,
         undated: { firstIndex: Math.min(undatedIndex, next), lastIndex: piece.lastIndex },
       }
-    for (const { index, isWrite, timeMs } of entriesOf(object, period)) {
+    for (const { index, isWrite, timeMs } of entriesOf(object, period, atMs)) {
       if (index < next) continue
       if (timeMs !== null && timeMs > atMs) return result()
       next = index + 1
@@ -119,7 +123,11 @@ async function readIfDated(
   })
 }
 
-function* entriesOf({ frames, times }: LogObject, period: Period): Generator<DatedEntry, void> {
+function* entriesOf(
+  { frames, times }: LogObject,
+  period: Period,
+  atMs: number,
+): Generator<DatedEntry, void> {
   const { firstIndex, runs } = frames.range
   const cursor = new PayloadCursor()
   let index: number = firstIndex
@@ -128,7 +136,10 @@ function* entriesOf({ frames, times }: LogObject, period: Period): Generator<Dat
     const isWrite = kind === entryKinds.normal
     for (const end = index + count; index < end; index++) {
       while ((times.marks[markAt]?.lastIndex ?? Infinity) < index) markAt += 1
-      const markMs = index < times.firstIndex ? undefined : times.marks[markAt]?.timeMs
+      const notedMs = index < times.firstIndex ? undefined : times.marks[markAt]?.timeMs
+      // That a follower received an entry after the chosen time does not show that it was acknowledged after it.
+      const isInconclusive = index <= (times.receivedIndex ?? 0) && (notedMs ?? 0) > atMs
+      const markMs = isInconclusive ? undefined : notedMs
       const plausible = { ...period, fromMs: markMs ?? period.fromMs }
       const ownMs = isWrite
         ? ownTimeOf(cursor.payload(frames, index - firstIndex), plausible)

@@ -12,7 +12,8 @@ const stepMs = 500
 /** When each entry was written, to the millisecond, so that a restore to a time can stop within a log object.
  *
  *  A leader notes when it commits an entry, which is before the caller gets its answer. A follower notes when it receives one,
- *  because it may hear of the commit only after it has become the leader that uploads it. */
+ *  because it may hear of the commit only after it has become the leader that uploads it. A follower that lags does so after
+ *  the answer, so the restore must be able to tell its marks from a leader's. */
 export class WriteTimes {
   readonly #followerKeepMs: number
   /** A mark dates the entries after the previous mark, up to its index. */
@@ -20,6 +21,8 @@ export class WriteTimes {
   readonly #timesMs: number[] = []
   /** The entry before those of the first mark. */
   #forgottenIndex = 0
+  /** The last entry that this replica has got from another leader. */
+  #receivedIndex = 0
   #clockOffsetMs = Date.now() - performance.now()
 
   constructor(lagMs: number) {
@@ -29,6 +32,7 @@ export class WriteTimes {
   note({ truncateFrom, entries, committed }: Ready, role: Role): void {
     if (truncateFrom !== undefined) this.#truncate(truncateFrom)
     const index = (role === 'leader' ? committed : entries)?.lastIndex ?? 0
+    if (role !== 'leader' && entries !== undefined) this.#receivedIndex = index
     if (index <= this.#lastIndex) return
     const nowMs = this.#readClock()
     if (this.#timesMs.at(-1) === nowMs) this.#indexes.pop()
@@ -47,7 +51,8 @@ export class WriteTimes {
       lastIndex: Math.min(index, lastIndex),
       timeMs: (this.#timesMs[at] ?? 0) + shiftMs,
     }))
-    return { firstIndex: Math.max(firstIndex, this.#forgottenIndex + 1), marks }
+    const receivedIndex = Math.min(this.#receivedIndex, lastIndex)
+    return { firstIndex: Math.max(firstIndex, this.#forgottenIndex + 1), marks, receivedIndex }
   }
 
   get #lastIndex(): number {

@@ -392,10 +392,11 @@ export class PartitionBackup {
     nowMs: number,
     times = noTimes,
   ): Promise<void> {
-    const { keys, isBound, recordsEntryTimes } = this.#options
+    const { keys, isBound, recordsEntryTimes, usesExactBackups } = this.#options
     const key = `${this.#prefix}log/${padded(firstIndex)}-${padded(lastIndex)}-${nowMs}`
     const gzipped = await compress(frames, { level: 1 })
-    const plain = recordsEntryTimes?.() === true ? withEntryTimes(gzipped, times) : gzipped
+    const stored = usesExactBackups?.() === false ? { ...times, receivedIndex: 0 } : times
+    const plain = recordsEntryTimes?.() === true ? withEntryTimes(gzipped, stored) : gzipped
     await this.#put(key, await sealBytes(plain, keys(), isBound?.() === false ? null : key))
   }
 
