@@ -4,6 +4,7 @@ import {
   lstatSync,
   mkdirSync,
   readdirSync,
+  readFileSync,
   rmSync,
   writeFileSync,
 } from 'node:fs'
@@ -158,6 +159,87 @@ test('a partition that is missing from the backup is an error, or a warning on r
 
   t.regex(warnings.join(), message)
   t.deepEqual(namesIn(cluster.to), ['stock'])
+})
+
+/** Changes a byte of the newest snapshot of a partition. */
+function corruptSnapshot(from: string, partition: string): void {
+  const directory = join(from, 'shop', partition)
+  const names = readdirSync(directory, { recursive: true, encoding: 'utf8' }).sort()
+  const file = join(
+    directory,
+    names.findLast((name) => /chunk-\d+$/.test(name))!,
+  )
+  const bytes = readFileSync(file)
+  bytes[0] = ~bytes[0]!
+  writeFileSync(file, bytes)
+}
+
+test('a restore passes over a corrupt snapshot to an earlier one or to the log, and says so', async (t) => {
+  const cluster = await shop(t)
+  const { node, from, to } = cluster
+  await cluster.create('orders', 2)
+  const orders = await node.whenOpen('orders')
+  await orders.snapshot()
+  const first = (await cluster.backUp('orders')).index
+  await orders.propose(putCommand('later', 'v'))
+  for (const name of ['orders', '_control']) await (await node.whenOpen(name)).snapshot()
+  await cluster.backUpAll()
+  for (const name of ['orders', '_control']) corruptSnapshot(from, name)
+
+  const { warnings } = await cluster.restore()
+
+  t.is(warnings.length, 2)
+  t.regex(
+    warnings[0]!,
+    new RegExp(`^orders: .* is damaged .* from the snapshot of entry ${first}$`),
+  )
+  t.regex(warnings[1]!, /^_control: .* is damaged .* from the log alone$/)
+  await using again = await Node.open({ ...nodeOptions, cluster: 'again', dataDir: to, machines })
+  const restored = await again.whenOpen('orders')
+  t.is(await until(() => restored.read((machine) => (machine as KeyValueMachine).keyCount)), 3)
+})
+
+test('a partition whose snapshot nothing can replace stops the restore, or is left out on request', async (t) => {
+  const cluster = await shop(t)
+  const { node, from, to } = cluster
+  await cluster.create('orders', 1)
+  await cluster.create('stock', 1)
+  await (await node.whenOpen('orders')).propose(putCommand('later', 'v'))
+  await (await node.whenOpen('orders')).snapshot()
+  await cluster.backUpAll()
+  await pruneBackup(from, { keepSnapshots: 1 })
+  corruptSnapshot(from, 'orders')
+
+  await t.throwsAsync(cluster.restore(), {
+    code: 'ERR_SNAPSHOT_CORRUPT',
+    message: /cannot restore orders from the snapshot.*nor from earlier objects.*--skip-missing/,
+  })
+  t.deepEqual(readdirSync(to), [])
+  const { warnings } = await cluster.restore({ skipMissing: true })
+
+  t.regex(warnings.join(), /^orders was left out: /)
+  t.deepEqual(namesIn(to), ['stock'])
+})
+
+test('a start with the old name or missing certificates changes nothing in a restored directory', async (t) => {
+  const cluster = await shop(t)
+  await cluster.create('orders', 1)
+  await cluster.backUpAll()
+  await cluster.restore()
+  const options = { ...nodeOptions, cluster: 'again', dataDir: cluster.to, machines }
+  const files = () => readdirSync(cluster.to, { recursive: true, encoding: 'utf8' }).sort()
+  const before = files()
+
+  await t.throwsAsync(Node.open({ ...options, cluster: 'shop' }), {
+    code: 'ERR_IDENTITY_MISMATCH',
+    message: /set cluster to "again"/,
+  })
+  const tls = { certFile: '/missing.pem', keyFile: '/missing.key', caFile: '/missing-ca.pem' }
+  await t.throwsAsync(Node.open({ ...options, nodeId: 'other', tls }), { message: /missing/ })
+
+  t.deepEqual(files(), before)
+  await using node = await Node.open(options)
+  await t.notThrowsAsync(node.whenOpen('orders'))
 })
 
 test('a backup without _control says that roles are lost, and a damaged one is not passed over', async (t) => {

@@ -1,4 +1,5 @@
 import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { readdirSync, writeFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
@@ -82,6 +83,29 @@ test('a backup whose base was outvoted gets a new one, also if all nodes restart
     ...addresses,
   })
   t.is(await (await node.replicate(partition, bank)).queries.balance(), 999)
+})
+
+test('a restore does not fall back from a corrupt snapshot to one from before a verdict', async (t) => {
+  const { cluster, backUp, untilRepaired } = await withDamagedLeader(t)
+  await cluster.node('n1').partition(partition)!.snapshot()
+  await backUp()
+  const chunks = () =>
+    readdirSync(backupTo, { recursive: true, encoding: 'utf8' }).filter((key) =>
+      /default.*chunk-\d+$/.test(key),
+    )
+  const outvoted = chunks()
+  await cluster.node('n2').cluster.compareReplicas({ partition })
+  await untilRepaired()
+  await backUp()
+  for (const key of chunks()) {
+    if (!outvoted.includes(key)) writeFileSync(`${backupTo}/${key}`, 'other')
+  }
+
+  const names = { cluster: 'test', partition, newCluster: 'again' }
+  await t.throwsAsync(restoreCluster({ ...names, from: backupTo, to: '/restored' }), {
+    code: 'ERR_SNAPSHOT_CORRUPT',
+    message: /is the verdict of a dispute/,
+  })
 })
 
 test('a rollback replays a conflict that a verdict has settled', async (t) => {

@@ -16,6 +16,8 @@ export interface ClusterBackup {
   readonly state: ControlState | null
   /** The newest state of `_control`, read only if `state` is null; null if it is not in the backup. */
   readonly laterState: ControlState | null
+  /** Of reading `_control`. */
+  readonly warnings: readonly string[]
 }
 
 export interface ClusterTarget extends RestoreTarget {
@@ -66,7 +68,7 @@ export function planCluster(backup: ClusterBackup, target: ClusterTarget): Clust
     partitions,
     gates,
     rules: { roles, revoked, keyEpoch },
-    warnings: [...failures, ...warnings, ...controlWarnings(backup)],
+    warnings: [...failures, ...warnings, ...backup.warnings, ...controlWarnings(backup)],
   }
 }
 

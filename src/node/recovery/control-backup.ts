@@ -12,23 +12,32 @@ import { applierState, restoreMachine } from '../../replica/replica-start.js'
 import { chooseLine, earliestOf, planRestore } from '../../snapshot/backup/catalogue.js'
 import type { History } from '../../snapshot/backup/histories.js'
 import { sliceBatch } from '../../wal/frames.js'
+import { readIntactBase } from './intact-base.js'
 
 /** Replays `_control` up to what had been uploaded at a time; by default all of it.
  *  @param histories of `_control`.
+ *  @param warnings gets a sentence for each damaged snapshot that is passed over.
  *  @returns null if its backup does not reach back to that time.
  *  @throws ERR_BACKUP_INCOMPLETE for a gap; ERR_SNAPSHOT_CORRUPT, ERR_SNAPSHOT_REFUSED, ERR_KEY_UNKNOWN_EPOCH. */
 export async function replayControl(
   histories: readonly History[],
   atMs = Infinity,
+  warnings: string[] = [],
 ): Promise<ControlState | null> {
   const history = histories[chooseLine(histories, { atMs })]
   if (history === undefined || (atMs !== Infinity && !reachesBackTo(history, atMs))) return null
-  const { snapshot, pieces, index } = planRestore(history, { atMs })
+  const intact = await readIntactBase(history, planRestore(history, { atMs }), async (archived) => {
+    const snapshot = await history.backup.snapshot(archived)
+    await snapshot.verify()
+    return snapshot
+  })
+  warnings.push(...intact.warnings)
+  const { pieces, index } = intact.plan
   const machine = new ControlReplay()
   const start =
-    snapshot === null
+    intact.base === null
       ? { appliedIndex: asIndex(0) }
-      : applierState(await restoreMachine(machine, await history.backup.snapshot(snapshot)))
+      : applierState(await restoreMachine(machine, intact.base))
   const applier = new Applier(machine, start)
   for (const piece of pieces) {
     const next = asIndex(applier.appliedIndex + 1)

@@ -7,9 +7,8 @@ import {
   highestIndexOf,
   lastIndexOf,
   planRestore,
-  planRetainedLog,
 } from '../../snapshot/backup/catalogue.js'
-import type { LogPiece, RestorePlan, RestoreTarget } from '../../snapshot/backup/catalogue.js'
+import type { RestorePlan, RestoreTarget } from '../../snapshot/backup/catalogue.js'
 import { describeFork, findFork } from '../../snapshot/backup/forks.js'
 import { describeGap, gapsOf } from '../../snapshot/backup/gaps.js'
 import { lastUploadMs } from '../../snapshot/backup/histories.js'
@@ -23,27 +22,22 @@ import type { CutGroup } from './backup-groups.js'
 import { replayControl } from './control-backup.js'
 import { readHistoriesAt } from './dated-histories.js'
 import type { DatedHistory } from './dated-histories.js'
+import type { BaseChoices } from './intact-base.js'
 
 interface BackupQuery extends RestoreTarget {
   readonly from: string
   readonly cluster: string
   readonly partition: string
   readonly created?: number | undefined
-  readonly retainLogMs?: number | undefined
   readonly keys?: KeyRing | undefined
   readonly signal?: AbortSignal | undefined
 }
 
 /** What a restore reads. */
-export interface FoundBackup {
+export interface FoundBackup extends BaseChoices {
   readonly plan: RestorePlan
-  /** The log before the snapshot, as far as `retainLogMs` asks for it. */
-  readonly retained: readonly LogPiece[]
-  /** The whole log of the chosen history. */
-  readonly pieces: readonly LogPiece[]
   /** The last entry that takes effect. It is before that of the plan if the plan ends within a group. */
   readonly keptIndex: number
-  readonly backup: PartitionBackup
   readonly lastIndexOfBackup: number
   /** Of the newest history. */
   readonly end: HistoryEnd
@@ -60,7 +54,7 @@ export interface FoundBackup {
 
 /** @throws ERR_BACKUP_INCOMPLETE when the backup does not reach the target; what the archive says. */
 export async function findBackup(query: BackupQuery): Promise<FoundBackup> {
-  const { from, cluster, partition, keys, signal, retainLogMs = 0 } = query
+  const { from, cluster, partition, keys, signal } = query
   const archive = await openArchive(from)
   const place = { archive, owner: { cluster, partition }, keys: () => keys, signal }
   const all = await readHistoriesAt(place, query.atMs)
@@ -84,7 +78,8 @@ export async function findBackup(query: BackupQuery): Promise<FoundBackup> {
   ]
   return {
     plan,
-    retained: retainLogMs > 0 ? planRetainedLog(history?.pieces ?? [], plan, retainLogMs) : [],
+    snapshots: history?.snapshots ?? [],
+    brokenSnapshots: history?.brokenSnapshots ?? [],
     pieces: history?.pieces ?? [],
     keptIndex: plan.index,
     backup,
@@ -261,6 +256,12 @@ function warningsOf(
     if (siblings[0] !== history) {
       warnings.push(
         `${partition}: the upload of its newest history is incomplete, so the history before the last rollback or forced recovery was restored`,
+      )
+    }
+    const broken = history.brokenSnapshots.findLast((each) => each.index > index)
+    if (broken !== undefined) {
+      warnings.push(
+        `${partition}: entries ${index + 1} to ${broken.index} were left out, because only a damaged snapshot has them (${broken.damage})`,
       )
     }
     return warnings

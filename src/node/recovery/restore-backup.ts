@@ -5,8 +5,10 @@ import { ClustorError } from '../../base/errors.js'
 import type { LogIndex } from '../../base/ids.js'
 import { asIndex, asTerm, noReplica } from '../../base/ids.js'
 import { readName } from '../../config/settings.js'
+import { planRetainedLog } from '../../snapshot/backup/catalogue.js'
 import type {
   ArchivedSnapshot,
+  LogPiece,
   RestorePlan,
   RestoreTarget,
 } from '../../snapshot/backup/catalogue.js'
@@ -30,6 +32,7 @@ import { withDirectoryOwner } from './directory-owner.js'
 import { findBackup, findClone } from './find-backup.js'
 import type { FoundBackup } from './find-backup.js'
 import { forceRecovery } from './force-recovery.js'
+import { readIntactBase } from './intact-base.js'
 import type { LedgerCodec } from './ledger-codec.js'
 
 /** What to restore. */
@@ -66,7 +69,7 @@ export interface RestoredPartition {
   readonly index: number
   /** The highest index in any history that the backup has of this creation of the partition. */
   readonly lastIndexOfBackup: number
-  /** What was left out although it may have been expected, in sentences. */
+  /** What was left out although it may have been expected, and which damaged snapshots were passed over, in sentences. */
   readonly warnings: readonly string[]
 }
 
@@ -128,18 +131,24 @@ export async function restoreTo(
   identity: LogIdentity,
   { found, ...logOptions }: { readonly found?: FoundBackup } & RestoredLogOptions = {},
 ): Promise<RestoredPartition> {
-  const { plan, retained, backup, keptIndex, lastIndexOfBackup, warnings } =
-    found ?? (await findClone(source))
+  const chosen = found ?? (await findClone(source))
+  const { backup, pieces, keptIndex, lastIndexOfBackup } = chosen
+  const { retainLogMs = 0 } = source
   await prepareDataDirectory(directory)
   const place = { directory, identity, source, ...logOptions }
-  if (plan.snapshot !== null) await restoreSnapshot(plan.snapshot, backup, place)
+  const { plan, base, warnings } = await readIntactBase(chosen, chosen.plan, (archived) =>
+    fetchSnapshot(archived, backup, place),
+  )
+  if (base !== null) await storeSnapshot(base, place)
+  await removeTransfers(diskFiles, directory)
+  const retained = retainLogMs > 0 ? planRetainedLog(pieces, plan, retainLogMs) : []
   await restoreLog({ ...plan, retained }, backup, place)
   return {
     directory,
     snapshotIndex: plan.snapshot?.index ?? 0,
     index: keptIndex,
     lastIndexOfBackup,
-    warnings,
+    warnings: [...chosen.warnings, ...warnings],
   }
 }
 
@@ -193,13 +202,11 @@ interface Place extends RestoredLogOptions {
 }
 
 /** The snapshot is written anew, as one of the cluster that it comes to: nobody takes a foreign one. */
-async function restoreSnapshot(
-  archived: ArchivedSnapshot,
-  backup: PartitionBackup,
+async function storeSnapshot(
+  snapshot: StoredSnapshot,
   { directory, identity, source }: Place,
 ): Promise<void> {
   const { keys, signal, onProgress } = source
-  const snapshot = await fetchSnapshot(archived, backup, { directory, source })
   const store = await SnapshotStore.open({
     directory,
     owner: identity,
@@ -217,7 +224,6 @@ async function restoreSnapshot(
   onVerified(0)
   const state = { index, term, replicaState, machineState: snapshot.machineState() }
   await store.take(state, { signal, onVerified })
-  await removeTransfers(diskFiles, directory)
 }
 
 /** Leaves it where transfers from other members stand, too. */
@@ -238,7 +244,7 @@ async function fetchSnapshot(
 }
 
 async function restoreLog(
-  { snapshot, pieces, index, retained }: RestorePlan & Pick<FoundBackup, 'retained'>,
+  { snapshot, pieces, index, retained }: RestorePlan & { readonly retained: readonly LogPiece[] },
   backup: PartitionBackup,
   { directory, identity, ledgerCodec, unsafeFileSystem = false, source }: Place,
 ): Promise<void> {

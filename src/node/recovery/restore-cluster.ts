@@ -61,10 +61,7 @@ export async function restoreCluster(options: RestoreClusterOptions): Promise<Cl
   const { to } = options
   assertValid(options)
   const plan = planCluster(await readClusterBackup(options), options)
-  if (holdsNode(to)) {
-    const partitions = await restorePartitions(plan, options)
-    return { partitions, warnings: partitions.flatMap((each) => each.warnings) }
-  }
+  if (holdsNode(to)) return await restorePartitions(plan, options)
   return await withDirectoryOwner(to, async () => {
     await prepareDataDirectory(to)
     await discardUnfinished(to)
@@ -73,17 +70,23 @@ export async function restoreCluster(options: RestoreClusterOptions): Promise<Cl
     if (before !== null) assertNotRestored(to, names)
     for (const name of names) assertMissing(path.join(to, name))
     await markUnfinished(to, { restoring: names, before })
-    const partitions = await restorePartitions(plan, options)
+    const { partitions, warnings } = await restorePartitions(plan, options).catch(
+      async (error: unknown) => {
+        if (isBackupDamage(error)) await discardUnfinished(to)
+        throw error
+      },
+    )
     const listed = plan.partitions
-      .filter(({ isListed }) => isListed)
+      .filter(
+        ({ name, isListed }) => isListed && partitions.some((each) => each.partition === name),
+      )
       .map(({ name, machine, replicas }) => ({ name, machine, replicas }))
     const earlier = (before?.partitions ?? []).filter(
       ({ name }) => !names.includes(name) && existsSync(path.join(to, name)),
     )
     const { gates, rules } = plan
     await writeRestoredCluster(to, { partitions: [...earlier, ...listed], gates, rules })
-    const warnings = [...partitions.flatMap((each) => each.warnings), ...plan.warnings]
-    return { partitions, warnings }
+    return { partitions, warnings: [...warnings, ...plan.warnings] }
   })
 }
 
@@ -127,11 +130,13 @@ async function readClusterBackup(options: RestoreClusterOptions): Promise<Cluste
       : [options.partition]
   const histories = new Map<string, readonly History[]>()
   for (const name of names) histories.set(name, await read(name))
-  if (options.withoutControl === true) return { histories, state: null, laterState: null }
+  const warnings: string[] = []
+  if (options.withoutControl === true) return { histories, state: null, laterState: null, warnings }
   const control = await read(controlName)
   try {
-    const state = await replayControl(control, atMs)
-    return { histories, state, laterState: state === null ? await replayControl(control) : null }
+    const state = await replayControl(control, atMs, warnings)
+    const laterState = state === null ? await replayControl(control, Infinity, warnings) : null
+    return { histories, state, laterState, warnings }
   } catch (cause) {
     if (!isBackupDamage(cause)) throw cause
     const message = `cannot restore ${controlName}: ${cause.message}. Nothing was restored; add --without-control to restore the partitions without roles and revocations`
@@ -139,19 +144,29 @@ async function readClusterBackup(options: RestoreClusterOptions): Promise<Cluste
   }
 }
 
+/** @throws the damage of a partition, unless `skipMissing` is set and another partition can be restored. */
 async function restorePartitions(
   plan: ClusterPlan,
   options: RestoreClusterOptions,
-): Promise<ClusterRestore['partitions']> {
-  const {
-    skipMissing: _skipMissing,
-    withoutControl: _withoutControl,
-    machines: _machines,
-    ...source
-  } = options
-  const restored: ClusterRestore['partitions'][number][] = []
+): Promise<ClusterRestore> {
+  const { skipMissing, withoutControl: _withoutControl, machines: _machines, ...source } = options
+  const partitions: ClusterRestore['partitions'][number][] = []
+  const skipped: string[] = []
   for (const { name: partition, created } of plan.partitions) {
-    restored.push({ partition, ...(await restoreBackup({ ...source, partition, created })) })
+    try {
+      partitions.push({ partition, ...(await restoreBackup({ ...source, partition, created })) })
+    } catch (cause) {
+      const hasOthers = skipped.length + 1 < plan.partitions.length
+      if (!isBackupDamage(cause) || !hasOthers) throw cause
+      if (skipMissing !== true) {
+        const message = `${cause.message}. Add --skip-missing to restore the partitions other than ${partition}`
+        throw new ClustorError(cause.code, message, {
+          cause,
+          fields: { ...cause.fields, partition },
+        })
+      }
+      skipped.push(`${partition} was left out: ${cause.message}`)
+    }
   }
-  return restored
+  return { partitions, warnings: [...partitions.flatMap((each) => each.warnings), ...skipped] }
 }

@@ -266,8 +266,10 @@ export class Rollbacks {
   ): Promise<RolledBack> {
     const { config, members, machines, signal } = this.#ports
     const { cluster, partition, keys } = source
+    // Staging adds the damaged snapshots that it has passed over.
+    let { warnings } = found
     const resultOf = (lastIndex: number, newEpoch: number): RolledBack => ({
-      ...previewOf(found, lastIndex),
+      ...previewOf({ ...found, warnings }, lastIndex),
       endsEpoch: epoch,
       node: config.nodeId,
       epoch: newEpoch,
@@ -276,13 +278,15 @@ export class Rollbacks {
       dataDir: config.dataDir,
       partition,
       keys,
-      stage: (directory, ledgerCodec) =>
-        restoreTo(
+      stage: async (directory, ledgerCodec) => {
+        const staged = await restoreTo(
           source,
           directory,
           { cluster, partition, replica: members.self },
           { found, ledgerCodec, unsafeFileSystem: config.options.unsafeFileSystem },
-        ),
+        )
+        warnings = staged.warnings
+      },
       check: async (staged) => {
         // A program's own factory may not expect a second machine beside the running one.
         const code = codeOf(machines?.[plan.machine])
