@@ -83,19 +83,21 @@ export async function openFoundation(
   assertProtected(config)
   for (const directory of directoriesOf(config)) await prepareDataDirectory(directory)
   const claim = await claimDirectory(config.dataDir)
+  let credentials: Credentials | undefined
   try {
     if (claim.listener !== null) await giveUpHeadroom(config.dataDir)
     await assertNewNodeCanListen(config)
     const archive = config.backupTo === null ? null : await openArchive(config.backupTo)
     const knownGates =
       machines === undefined ? [] : [...ownGates, ...(adopt ? [adoptionGate] : []), ...gates]
+    // Whatever can refuse the configuration comes before `node.json` records it.
+    const { tls, cluster } = config
+    credentials =
+      rest.credentials?.retain() ??
+      (tls ? await Credentials.open(tls, cluster, onProblem) : undefined)
     await repairNodeFile(config.dataDir, onProblem)
     const members = await ClusterMembers.open(config, knownGates)
     const anchorTable = new AnchorTable(config.dataDir, onProblem)
-    const { tls, cluster } = config
-    const credentials =
-      rest.credentials?.retain() ??
-      (tls ? await Credentials.open(tls, cluster, onProblem) : undefined)
     credentials?.obey(members.rules)
     const tasks = new TaskGroup()
     let leaveCluster: Foundation['leaveCluster'] = () => undefined
@@ -108,6 +110,7 @@ export async function openFoundation(
       staleScope: () => (members.hasControl && !rejoinWhenStale ? 'replica' : 'node'),
     }
   } catch (error) {
+    credentials?.close()
     claim.listener?.close()
     throw error
   }

@@ -14,6 +14,7 @@ import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import ava from 'ava'
 import type { ExecutionContext } from 'ava'
+import { parse } from 'smol-toml'
 
 import { Client } from '../../src/client.js'
 import { until } from '../../src/testing.js'
@@ -82,6 +83,34 @@ test('an application imports its file, ends by itself, and grows from one node t
     'at exit',
     'n2',
   ])
+})
+
+test('the writes before an exit are in the backup, and the steps that its restore prints start the application', async (t) => {
+  const cluster = new MountedCluster(await MountedCluster.prepare({ owner: t }))
+  const backupTo = cluster.path('backup')
+  const alone = {
+    members: undefined,
+    listen: cluster.listenOf('n1'),
+    clientListen: cluster.endpoint('n1'),
+    options: { backupLagMs: '1h' },
+  }
+  cluster.configure('n1', { ...alone, backupTo })
+  const write = "db.exec('CREATE TABLE a AS SELECT 42 AS v')"
+  t.like(await startScript(cluster, write).finish(), { code: 0 })
+  rmSync(cluster.dataDir('n1'), { recursive: true })
+
+  const restored = await clustor(['backup', 'restore', backupTo, `--to=${cluster.dataDir('n1')}`])
+
+  t.is(restored.code, 0, restored.stderr)
+  const script = "console.log(db.prepare('SELECT v FROM a').get().v); db.exec('DELETE FROM a')"
+  const refused = await startScript(cluster, script).finish()
+  t.regex(refused.stderr, /set cluster to "app-restored"/)
+  const settings = parse(restored.stdout.match(/^ {2}\w+ = .*$/gm)?.join('\n') ?? '')
+  // No directory can be created below a file.
+  cluster.configure('n1', { ...alone, ...settings, backupTo: cluster.homeOf('n1', 'app.mjs/x') })
+  const started = await startScript(cluster, script).finish()
+  t.like(started, { code: 0, stdout: '42\n' })
+  t.regex(started.stderr, /the node has stopped, and the backup of partition shop may lack entries/)
 })
 
 test("with --require an eval worker writes, and the clustor command imports a mount's copy", async (t) => {

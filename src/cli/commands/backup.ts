@@ -13,6 +13,7 @@ import { addClientFlags, readDuration, readPositive } from '../flags.js'
 import type { LogFlags } from '../log-flags.js'
 import { withKeyFile } from '../log-flags.js'
 import { progressNotes } from '../progress-notes.js'
+import { printStartSteps } from '../restored-start.js'
 import { workTimeoutMs } from '../snapshot-work.js'
 import { formatTable } from '../tables.js'
 import { createAll, createOne } from './backup-create.js'
@@ -183,14 +184,9 @@ async function clone(place: string, flags: RestoreFlags, context: CommandContext
   }
   warn(warnings, context)
   if (flags.json) return
-  const keysFile = flags.keys === undefined ? '' : ` --keys-file ${shellWord(flags.keys)}`
-  // The old configuration names members and certificates of the old cluster.
-  const config = context.environment.CLUSTOR_CONFIG === undefined ? '' : ' --config /dev/null'
-  output.line(
-    `start it on this machine, or with addresses of your own: \`clustor start${config} --cluster ${newCluster} --node-id n1 --data-dir ${shellWord(to)}${keysFile} --listen 127.0.0.1:26021 --client-listen 127.0.0.1:26031\``,
-  )
-  output.note(
-    'if your own program defines the commands or machines, start that instead, with the same cluster, node id and data directory',
+  await printStartSteps(
+    { dataDir: to, cluster: newCluster, oldCluster: cluster, keysFile: flags.keys },
+    context,
   )
 }
 

@@ -21,6 +21,7 @@ import { decideStart } from './decide-start.js'
 import type { StartEvidence, StartKind } from './decide-start.js'
 import { isWildcard, OwnAddresses } from './own-addresses.js'
 import type { Announcement } from './own-addresses.js'
+import { assertOwnLogs } from './own-logs.js'
 import {
   readRestoredCluster,
   removeRestoredCluster,
@@ -58,7 +59,7 @@ export class ClusterMembers {
   #changed: () => void = () => undefined
 
   /** Reads what the directory says, and decides what its configuration alone can decide.
-   *  @throws as readNodeFile, writeNodeFile and assertGatesKnown. */
+   *  @throws as readNodeFile, assertOwnLogs, writeNodeFile and assertGatesKnown. */
   static async open(
     config: NodeConfig,
     knownGates: readonly string[] = [],
@@ -69,6 +70,7 @@ export class ClusterMembers {
     assertGatesKnown(record.belonging?.gates ?? [], knownGates)
     const members = new ClusterMembers(config, record, knownGates)
     if (members.version === 0) members.#restored = readRestoredCluster(dataDir)
+    if (found === null && members.#restored !== null) assertOwnLogs(dataDir, cluster)
     members.#withoutMachine = (members.#restored?.partitions ?? []).flatMap(({ name, machine }) =>
       machine === null ? name : [],
     )
