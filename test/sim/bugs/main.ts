@@ -48,7 +48,10 @@ const world =
     // A recorded seed must not depend on whether a driver is installed.
     ...(needsDatabase
       ? [step === 'liveness' ? '--liveness' : '--database-storms']
-      : [isRepeated ? '--repeat' : '--step', step, '--no-sqlite']),
+      : [
+          ...(step === 'uploads' ? ['--backups'] : [isRepeated ? '--repeat' : '--step', step]),
+          '--no-sqlite',
+        ]),
   ]
 
 const build = fileURLToPath(new URL('../../../', import.meta.url))

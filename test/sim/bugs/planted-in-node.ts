@@ -78,6 +78,20 @@ export const nodeBugs: readonly NodeBug[] = [
     replacement: 'Promise.resolve()',
   },
   {
+    name: 'two leaders upload their snapshots under one name',
+    step: 'uploads',
+    file: 'snapshot/backup/partition-backup.js',
+    text: 'return `${this.#prefix}${directory}${hash}/${directory}`;',
+    replacement: 'return this.#prefix + directory;',
+  },
+  {
+    name: 'a restore takes the time at which a follower received an entry for that of its commit',
+    step: 'uploads',
+    file: 'node/recovery/dated-histories.js',
+    text: 'isInconclusive ? undefined : notedMs',
+    replacement: 'notedMs',
+  },
+  {
     name: 'a frozen partition takes writes',
     step: 'freeze',
     file: 'apply/fence.js',

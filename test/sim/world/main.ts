@@ -13,6 +13,7 @@ import type { ProcedureName } from './crash-points.js'
 import { databaseCases } from './database-cases.js'
 import { interruptions } from './faults/troubles.js'
 import {
+  drawBackupPlan,
   drawDatabaseStorm,
   drawLivenessPlan,
   drawRepeatedFault,
@@ -24,11 +25,11 @@ import type { FaultKind, WorldPlan } from './plan.js'
 import { campaignEvents, livenessEvents, Report } from './report.js'
 import { WorldThread } from './world-thread.js'
 
-const usage = `npm run sim:world -- [--seed N [--journal FILE] | --seeds COUNT [--first-seed N] [--step KIND] [--database] [--first]] [--repeat FAULT | --database-storms | --liveness] [--no-sqlite] [--jobs N]
+const usage = `npm run sim:world -- [--seed N [--journal FILE] | --seeds COUNT [--first-seed N] [--step KIND] [--database] [--first]] [--repeat FAULT | --database-storms | --liveness | --backups] [--no-sqlite] [--jobs N]
        npm run sim:world -- --crash-points [--procedure NAME] [--every N] [--from N] [--to N] [--journal FILE] [--jobs N]`
 
 const seedFlags = ['seed', 'seeds', 'first-seed', 'step', 'repeat'] as const
-const planFamilies = ['database-storms', 'liveness'] as const
+const planFamilies = ['database-storms', 'liveness', 'backups'] as const
 const crashPointFlags = ['procedure', 'from', 'to', 'every'] as const
 
 type Job = (thread: WorldThread) => Promise<void>
@@ -68,6 +69,7 @@ function seedJobs(): Job[] {
     if (repeated !== undefined) flags.push(`--repeat ${repeated}`)
     if (options.hasDatabaseStorms) flags.push('--database-storms')
     if (options.checksLiveness) flags.push('--liveness')
+    if (options.checksBackups) flags.push('--backups')
     if (!usesSqlite) flags.push('--no-sqlite')
     report.add(`seed ${seed}`, flags.join(' '), result)
   })
@@ -76,6 +78,7 @@ function seedJobs(): Job[] {
 function planOf(seed: number): WorldPlan {
   const { repeated, hasDatabaseStorms } = options
   if (options.checksLiveness) return drawLivenessPlan(seed)
+  if (options.checksBackups) return drawBackupPlan(seed)
   if (hasDatabaseStorms) return drawDatabaseStorm(seed)
   return repeated === undefined ? drawWorldPlan(seed) : drawRepeatedFault(seed, repeated)
 }
@@ -133,6 +136,7 @@ function parseFlags() {
       database: flag,
       'database-storms': flag,
       liveness: flag,
+      backups: flag,
       'no-sqlite': flag,
       'crash-points': flag,
     },
@@ -142,6 +146,7 @@ function parseFlags() {
 /** Fewer seeds than these may miss a case by chance. */
 function requiredOf(values: ReturnType<typeof parseFlags>, seedCount: number): readonly string[] {
   if (values['database-storms']) return seedCount >= 7 ? databaseCases : []
+  if (values.backups) return []
   if (values.liveness) return seedCount >= 100 ? livenessEvents : []
   const isFiltered = values.database || (values.step ?? values.repeat) !== undefined
   return !isFiltered && seedCount >= 300 ? campaignEvents : []
@@ -200,6 +205,7 @@ function parseOptions() {
     required: requiredOf(values, length),
     hasDatabaseStorms,
     checksLiveness: values.liveness,
+    checksBackups: values.backups,
     repeated: repeat as FaultKind | undefined,
     threadCount: count('jobs', availableParallelism()),
     journalFile: values.journal,

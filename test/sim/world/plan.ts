@@ -22,7 +22,13 @@ import {
 import { storm } from './faults/storm.js'
 import { troubleKinds } from './faults/troubles.js'
 import type { Trouble } from './faults/troubles.js'
-import { drawDatabaseSettings, drawLivenessSettings, drawSettings } from './settings.js'
+import { disturbUploads } from './faults/uploads.js'
+import {
+  drawBackupSettings,
+  drawDatabaseSettings,
+  drawLivenessSettings,
+  drawSettings,
+} from './settings.js'
 import type { WorldSettings } from './settings.js'
 import { typedPartition } from './workload/tally.js'
 import type { TallyStorage } from './workload/tally.js'
@@ -54,6 +60,7 @@ export const faultRules = {
   dispute: { run: dispute, variants: Object.keys(disputeCauses) },
   storm: { run: storm },
   liveness: { run: checkLiveness, weight: 0 },
+  uploads: { run: disturbUploads, weight: 0 },
 } as const satisfies Record<string, FaultRule>
 
 export type FaultKind = keyof typeof faultRules
@@ -148,6 +155,20 @@ export function drawLivenessPlan(seed: number): WorldPlan {
     storage: hasDatabase ? 'database' : anyOf(random, ['none', 'memory', 'sqlite'] as const),
     migration: null,
     walNode: anyOf(random, [null, null, null, 'n1']),
+  }
+}
+
+/** Delayed uploads, and restores to many points. Every even seed has a database, and every fifth has one node. */
+export function drawBackupPlan(seed: number): WorldPlan {
+  const random = new SeededRandom(~seed)
+  return {
+    ...drawStorms(seed, random),
+    nodeCount: seed % 5 === 0 ? 1 : 3,
+    steps: [{ ...drawFault(random, 'uploads'), partition: typedPartition }],
+    settings: drawBackupSettings(random),
+    storage: seed % 2 === 0 ? 'database' : anyOf(random, ['none', 'memory', 'sqlite'] as const),
+    migration: null,
+    walNode: null,
   }
 }
 

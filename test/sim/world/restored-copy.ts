@@ -23,7 +23,18 @@ export async function compareWithBackup(operator: WorldOperator): Promise<void> 
     nodes.ask(nodes.names, readRows),
   )
   await backUpCluster(operator)
-  await using client = await startCopy(operator)
+  const { backupDir } = nodes
+  await succeed(nodes, 'backup', 'verify', backupDir)
+  await succeed(
+    nodes,
+    'backup',
+    'restore',
+    backupDir,
+    `--to=${nodes.dataDir(copy)}`,
+    `--cluster=${copy}`,
+  )
+  await using node = await startNode(operator, copy)
+  const { client } = node
 
   const restored = await eventually(`the restored ${typedPartition} is readable`, () =>
     readRows(client),
@@ -46,26 +57,36 @@ export async function compareWithBackup(operator: WorldOperator): Promise<void> 
   }
 }
 
-async function startCopy({ nodes, journal }: WorldOperator): Promise<Client> {
-  const { host, backupDir } = nodes
-  const dataDir = nodes.dataDir(copy)
-  await succeed(nodes, 'backup', 'verify', backupDir)
-  await succeed(nodes, 'backup', 'restore', backupDir, `--to=${dataDir}`, `--cluster=${copy}`)
+/** Starts a restored node, whose cluster and machine have its name. Disposing of it kills it. */
+export async function startNode(
+  { nodes, journal }: WorldOperator,
+  name: string,
+): Promise<AsyncDisposable & { readonly client: Client }> {
+  const { host } = nodes
   const [listen = '', endpoint = ''] = await host.freeAddresses(2)
   const flags = [
-    `--cluster=${copy}`,
-    `--node-id=${copy}`,
-    `--data-dir=${dataDir}`,
+    `--cluster=${name}`,
+    `--node-id=${name}`,
+    `--data-dir=${nodes.dataDir(name)}`,
     `--listen=${listen}`,
     `--client-listen=${endpoint}`,
   ]
-  host.run(['start', ...host.startFlags, ...flags], {
-    onOutput: (text) => journal.write(copy, text),
+  const command = host.run(['start', ...host.startFlags, ...flags], {
+    onOutput: (text) => journal.write(name, text),
   })
-  return eventually('the restored node answers', () => host.connect({ endpoints: [endpoint] }))
+  const client = await eventually('the restored node answers', () =>
+    host.connect({ endpoints: [endpoint] }),
+  )
+  return {
+    client,
+    async [Symbol.asyncDispose]() {
+      await client.close()
+      command.signal('SIGKILL')
+    },
+  }
 }
 
-const readRows = async (client: Client): Promise<readonly Row[]> =>
+export const readRows = async (client: Client): Promise<readonly Row[]> =>
   (await client.machine(typedPartition, tally)).queries.rows()
 
 async function readKeys(client: Client, partition: string): Promise<Set<string>> {

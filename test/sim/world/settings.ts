@@ -96,6 +96,18 @@ export function drawLivenessSettings(random: Random): WorldSettings {
   }
 }
 
+/** With keys, the snapshots of two members differ in every chunk. */
+export function drawBackupSettings(random: Random): WorldSettings {
+  const electionMs = 450
+  const rows = [...flagChoices.filter((row) => !row.includes(keysFlag)), [keysFlag, keysFlag, '']]
+  return {
+    startFlags: startFlagsOf(random, electionMs, rows),
+    electionMs,
+    latencyMsMax: anyOf(random, [0.55, 3, 15]),
+    syncMsMax: anyOf(random, [0.5, 3, 15]),
+  }
+}
+
 function startFlagsOf(random: Random, electionMs: number, rows: readonly string[][]): string[] {
   const drawn = rows.flatMap((row) => anyOf(random, row).split(' '))
   return [...commonFlags, ...timerFlags(electionMs), ...drawn.filter(Boolean)]

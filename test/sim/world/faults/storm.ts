@@ -278,7 +278,10 @@ export const linksBetween = (machine: Machine, others: readonly Machine[]): Link
     [other, machine],
   ])
 
-async function whileCut(links: readonly Link[], wait: () => Promise<unknown>): Promise<void> {
+export async function whileCut(
+  links: readonly Link[],
+  wait: () => Promise<unknown>,
+): Promise<void> {
   const repairs = links.map(([from, to]) => from.world.network.cut(from, to))
   await wait()
   for (const repair of repairs) repair()

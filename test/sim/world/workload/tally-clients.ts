@@ -60,6 +60,11 @@ export class TallyClients {
     this.#program = program
   }
 
+  /** How many rows the clients know to exist. */
+  get seenCount(): number {
+    return this.#model.count
+  }
+
   async start(): Promise<void> {
     const writers = [await this.#connect(), await this.#connect()]
     const reader = (this.#handle = await this.#connect())

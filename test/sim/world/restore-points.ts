@@ -1,0 +1,138 @@
+/** The times and entries to which a backup must be restorable, with what was acknowledged by then. It needs correct clocks, and no rollback. */
+import { integerBetween } from '../../../src/base/random.js'
+import type { Random } from '../../../src/base/random.js'
+import { openArchive } from '../../../src/snapshot/backup/archive.js'
+import { numberIn, succeed } from '../../campaign/operations/commands.js'
+import { eventually } from '../../campaign/violation.js'
+import type { WorldOperator } from './operator.js'
+import { readRows, startNode } from './restored-copy.js'
+import { check, checkEqual } from './workload/checks.js'
+import { typedPartition } from './workload/tally.js'
+import type { Row } from './workload/tally.js'
+
+interface Moment {
+  readonly atMs: number
+  /** The last acknowledged entry of the key-value partition. */
+  readonly version: number
+  /** Of the typed partition, as far as its clients have seen. */
+  readonly rowCount: number
+}
+
+interface Restored {
+  readonly name: string
+  readonly index: number
+  readonly warnings: string
+}
+
+/** Starting a node is expensive, so the typed partition is checked only for so many times. */
+const startedCount = 8
+
+/** Only these warnings excuse a missing write. A key-value entry has no time of its own, and an entry in a gap has no object. */
+const excuses = {
+  default: /does not say when they were written|has a gap/,
+  [typedPartition]: /has a gap/,
+}
+
+export class RestorePoints {
+  readonly #operator: WorldOperator
+  readonly #random: Random
+  readonly #moments: Moment[] = []
+  readonly #backups: { readonly partition: string; readonly index: number }[] = []
+  #copyCount = 0
+
+  constructor(operator: WorldOperator, random: Random) {
+    this.#operator = operator
+    this.#random = random
+  }
+
+  now(): Moment {
+    const { live, typed } = this.#operator
+    const version = live.get('default')!.workload.lastVersion
+    return { atMs: Date.now() + 1, version, rowCount: typed.seenCount }
+  }
+
+  noteTime(): void {
+    this.#moments.push(this.now())
+  }
+
+  /** `backup create` has reported this entry. */
+  noteBackup(partition: string, index: number): void {
+    this.#backups.push({ partition, index })
+  }
+
+  /** @throws Violation unless the end of the backup has what was acknowledged by that moment. */
+  async checkEnd({ version, rowCount }: Moment): Promise<void> {
+    const { index } = await this.#restore('default')
+    check(index >= version, `the backup ends at entry ${index}, before the acknowledged ${version}`)
+    const { length } = await this.#rowsOf(await this.#restore(typedPartition))
+    check(length >= rowCount, `the backup has ${length} of ${rowCount} acknowledged rows`)
+  }
+
+  /** Restores every requested backup, every snapshot and the noted times. @throws Violation */
+  async checkAll(): Promise<void> {
+    const { nodes } = this.#operator
+    await succeed(nodes, 'backup', 'verify', nodes.backupDir)
+    for (const { partition, index } of [...this.#backups, ...(await this.#snapshots())]) {
+      const { warnings } = await this.#restore(partition, `--index=${index}`)
+      check(!warnings.includes('damaged'), warnings)
+    }
+    for (const moment of this.#moments) await this.#checkKeys(moment)
+    const rows = await eventually(`${typedPartition} is readable`, () =>
+      nodes.ask(nodes.names, readRows),
+    )
+    const left = [...this.#moments]
+    for (let count = 0; count < startedCount && left.length > 0; count++) {
+      const [moment] = left.splice(integerBetween(this.#random, 0, left.length - 1), 1)
+      await this.#checkRows(moment!, rows)
+    }
+  }
+
+  async #snapshots(): Promise<{ partition: string; index: number }[]> {
+    const archive = await openArchive(this.#operator.nodes.backupDir)
+    return (await archive.list('')).flatMap((key) => {
+      const [, partition, index] = /^\w+\/([a-z]+)\/.*\/(\d+)-\d+\/manifest\.json$/.exec(key) ?? []
+      return partition === undefined ? [] : { partition, index: Number(index) }
+    })
+  }
+
+  async #checkKeys({ atMs, version }: Moment): Promise<void> {
+    const { index, warnings } = await this.#restore('default', atFlag(atMs))
+    check(
+      index >= version || excuses.default.test(warnings),
+      `${atFlag(atMs)} ends at entry ${index}, before the acknowledged ${version}: ${warnings}`,
+    )
+  }
+
+  async #checkRows({ atMs, rowCount }: Moment, all: readonly Row[]): Promise<void> {
+    const restored = await this.#restore(typedPartition, atFlag(atMs))
+    // The restored node fires timers of its own.
+    const rows = (await this.#rowsOf(restored)).filter(
+      ({ kind, now }) => kind !== 'settle' || now <= atMs,
+    )
+    check(
+      rows.length >= rowCount || excuses[typedPartition].test(restored.warnings),
+      `${atFlag(atMs)} has ${rows.length} of ${rowCount} acknowledged rows: ${restored.warnings}`,
+    )
+    for (const [at, row] of rows.entries()) {
+      checkEqual(`row ${at + 1} of ${atFlag(atMs)}`, row, all[at])
+      check(row.now <= atMs, `${atFlag(atMs)} has a row that is ${row.now - atMs} ms later`)
+    }
+  }
+
+  async #restore(partition: string, ...target: readonly string[]): Promise<Restored> {
+    const { nodes } = this.#operator
+    const name = `copy${++this.#copyCount}`
+    const flags = [`--partition=${partition}`, `--to=${nodes.dataDir(name)}`, `--cluster=${name}`]
+    const words = ['backup', 'restore', nodes.backupDir, ...flags, ...target, '--json']
+    const { code, stdout, stderr } = await nodes.command(...words)
+    check(code === 0, `clustor ${words.join(' ')} failed: ${stderr}${stdout}`)
+    return { name, index: numberIn(stdout, 'index'), warnings: `${stderr}${stdout}` }
+  }
+
+  async #rowsOf({ name }: Restored): Promise<readonly Row[]> {
+    await using node = await startNode(this.#operator, name)
+    return await eventually(`${name} is readable`, () => readRows(node.client))
+  }
+}
+
+const atFlag = (atMs: number): string => `--at=${new Date(atMs).toISOString()}`
