@@ -57,6 +57,9 @@ export const gateTable = {
     'A leader tells the node that holds the write lock whether another writer waits, takes a large request of a library in chunks, and runs a first statement with its BEGIN.',
   'exact-backups':
     'A snapshot in a backup is stored under the hash of its manifest, so that the uploads of two leaders cannot mix, and a log object says which of its times a follower has noted.',
+  'function-results':
+    'A statement log carries the results of JavaScript functions that vary, such as a clock, instead of refusing their writes.',
+  'mount-reports': 'Nodes tell each other which databases they mount.',
   // Gates open in alphabetical order, and this one must open before `data-origins`.
   'compatibility-marks':
     '`_control` records which partitions come straight from 0.4.0 or earlier, for the option `sqlCompatibility`.',

@@ -1,4 +1,5 @@
-/** A statement log refuses the calls whose SQL functions a replay could not repeat, and no others. */
+/** While the gate `function-results` is closed, as it is without a node, a statement log refuses the calls whose SQL functions a replay
+ *  could not repeat, and no others. */
 import { randomUUID } from 'node:crypto'
 import type { ExecutionContext } from 'ava'
 

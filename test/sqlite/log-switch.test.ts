@@ -109,10 +109,12 @@ test('one plain replica cannot make the replicas store different values, and why
   await restart(follower, plain)
   await until(() => machineOn(cluster, follower).state.file?.format === 'wal')
 
-  await t.throwsAsync(client.execute(insert), { code: 'SQLITE_ERROR', message })
+  const told = [await client.execute(insert)]
   const transaction = await client.transaction()
-  await t.throwsAsync(transaction.execute(insert), { code: 'SQLITE_ERROR', message })
-  await t.throwsAsync(transaction.commit())
+  told.push(await transaction.execute(insert))
+  await transaction.commit()
+  const acknowledged = () => told.map(({ rows }) => rows[0]!['v'])
+  for (const name of cluster.names) t.deepEqual(await values(name), acknowledged())
   const migration = { op: 'migrate', name: 'ids', checksum: '', sql: insert } as MigrationTask
   t.throws(() => tryMigration(machineOn(cluster, leader).state, migration, 1_000), { message })
   await client.execute('PRAGMA optimize')
@@ -121,7 +123,7 @@ test('one plain replica cannot make the replicas store different values, and why
 
   await restart(follower, paged)
   await until(async () => cluster.names.every(logsPages) && (await reasons()).length === 0)
-  const { rows } = await client.execute(insert)
-  t.deepEqual(await values(), [rows[0]!['v']])
+  told.push(await client.execute(insert))
+  t.deepEqual(await values(), acknowledged())
   await assertEqualReplicas()
 })

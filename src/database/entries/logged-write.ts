@@ -2,6 +2,7 @@
 import type { Rules } from '../../machine/storage/rules.js'
 import { copyArguments } from '../../sqlite/driver/parameters.js'
 import type { BoundStatement } from '../../sqlite/driver/parameters.js'
+import type { ResultRuns } from '../../sqlite/guard/function-results.js'
 import type { WriteCall } from '../../sqlite/guard/write-scope.js'
 
 /** One writing statement in the log of a database. */
@@ -15,7 +16,11 @@ export interface LoggedWrite {
   /** Whether `values` has one SQL value for each parameter. Otherwise it has the arguments that the leader's driver got. */
   readonly isPortable: boolean
   readonly values: readonly unknown[]
+  /** What each function that varies has returned during it. */
+  results?: readonly FunctionResults[]
 }
+
+export type FunctionResults = readonly [name: string, runs: ResultRuns]
 
 /** The driver itself interprets unusual arguments, so a program gets the values and the errors that its driver gives. */
 export function loggedForm({ statement, given }: WriteCall, rules: Rules): BoundStatement {

@@ -7,7 +7,7 @@ import { scalarToken, writeValue } from '../../machine/codec/value-writer.js'
 import type { TimerChange } from '../../machine/metadata/timers.js'
 import { encodeTask } from '../tasks/task-entry.js'
 import type { Task, TaskEntry } from '../tasks/task-entry.js'
-import type { LoggedWrite } from './logged-write.js'
+import type { FunctionResults, LoggedWrite } from './logged-write.js'
 import { decodeOrInvalid } from '../../machine/entries/decode-any.js'
 import type { AnyEntry } from '../../machine/entries/decode-any.js'
 import { databaseFormat, decodeEntry, headerBytes } from '../../machine/entries/entries.js'
@@ -36,10 +36,24 @@ export interface RecordedEffects {
   readonly events: readonly Buffer[]
 }
 
+/** The effects as an entry has them. */
+interface StoredEffects extends RecordedEffects {
+  /** `LoggedWrite.results`, by the position of the write. */
+  readonly results?: readonly (readonly [position: number, results: readonly FunctionResults[]])[]
+}
+
+function storedEffects({ writes, effects }: Omit<RecordedCall, 'kind'>): StoredEffects | null {
+  if (writes.every((write) => write.results === undefined)) return effects
+  const results = writes.flatMap((write, position) =>
+    write.results === undefined ? [] : [[position, write.results] as const],
+  )
+  return { timers: [], events: [], ...effects, results }
+}
+
 /** @param proposal gives the time and the seed. */
 export function encodeRecorded(call: Omit<RecordedCall, 'kind'>, proposal: Uint8Array): Uint8Array {
-  const { name, base, reply, writes, effects } = call
-  const tokens: Token[] = [name, base, reply, toToken(effects)]
+  const { name, base, reply, writes } = call
+  const tokens: Token[] = [name, base, reply, toToken(storedEffects(call))]
   for (const { statement, outcome, check, isPortable, values } of writes) {
     // The sign of the token count tells the two forms apart.
     if (isPortable) tokens.push(-3 - values.length, toToken(statement), outcome, check)
@@ -86,7 +100,9 @@ export function decodeDatabaseEntry(payload: Uint8Array): RecordedCall | TaskEnt
     })
     at = end
   }
-  const effects = fromToken(tokens[3] ?? null) as RecordedEffects | null
+  const effects = fromToken(tokens[3] ?? null) as StoredEffects | null
+  for (const [position, results] of effects?.results ?? [])
+    (writes[position] as LoggedWrite).results = results
   return { kind: 'recorded', name, base, reply, writes, effects }
 }
 

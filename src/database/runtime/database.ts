@@ -98,6 +98,8 @@ export interface NodePorts extends Pick<SwitchHost, 'firstLog'> {
   recordsOrigins(): boolean
   /** Whether the gate `function-writes` is open. */
   reportsWrites(): boolean
+  /** Whether the gate `function-results` is open. */
+  logsResults(): boolean
   /** Tries a migration for a node that has no replica. */
   tryMigration(task: MigrationTask): Promise<void>
   /** Vacuums every replica. */
@@ -159,6 +161,10 @@ export class Database implements DatabasePart, StatementLogHost, PageHost, Switc
 
   get granter(): Granter {
     return this.writer?.granter ?? noGranter
+  }
+
+  get logsResults(): boolean {
+    return this.node?.logsResults() ?? false
   }
 
   get space(): PageHost['space'] {

@@ -62,6 +62,8 @@ import { StatementContext, WriteRecorder } from './write-recorder.js'
 export interface StatementLogHost extends ExecutionHost {
   /** How many more commands run within a savepoint of their own. */
   savepointsLeft: number
+  /** Whether an entry may carry the results of functions that vary. */
+  readonly logsResults: boolean
   /** Null without a node. */
   readonly space: VoterSpace | null
   /** The interactive transactions that are open or wait for their turn, by id. */
@@ -306,7 +308,7 @@ export class DatabaseExecution implements Execution {
       // A delayed copy of `begin` must not open a transaction whose outcome the log already has.
       const outcome = this.#knownReply(transactionName, keyOfTransaction(id))
       if (outcome !== null) return entryOf(this.#answer(transactionName, outcome, proposal))
-      return holdFor(() => transaction.open(proposal.payload, this.#bytesMax))
+      return holdFor(() => transaction.open(proposal.payload, this.#bytesMax, this.#host))
     }
     if (transaction?.phase !== 'committing') throw transactionLost(transaction?.loss ?? 'withdrawn')
     const writes = transaction.finish()
@@ -477,6 +479,7 @@ export class DatabaseExecution implements Execution {
         rules: state.metadata.rules,
         observer,
         trial: 'call',
+        logResults: this.#host.logsResults ? observer.logResults : undefined,
         hasNoUndo,
         timeoutMs: this.#timeoutMs,
       })

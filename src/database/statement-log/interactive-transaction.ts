@@ -32,6 +32,8 @@ interface Trial {
   readonly recorder: WriteRecorder
   /** The size of the database before it. */
   readonly startBytes: number
+  /** See StatementLogHost. */
+  readonly logsResults: boolean
 }
 
 export class InteractiveTransaction implements OpenTrial {
@@ -61,7 +63,11 @@ export class InteractiveTransaction implements OpenTrial {
   }
 
   /** Gives it its turn. @param payload has its time and seed. @returns a promise that resolves when the queue may go on. */
-  open(payload: Uint8Array, bytesMax: number): Promise<void> {
+  open(
+    payload: Uint8Array,
+    bytesMax: number,
+    { logsResults }: Pick<Trial, 'logsResults'>,
+  ): Promise<void> {
     const { state, metadata } = this.#machine
     const { disk } = state
     const context = new StatementContext(
@@ -72,6 +78,7 @@ export class InteractiveTransaction implements OpenTrial {
       context,
       recorder: new WriteRecorder(context, bytesMax),
       startBytes: disk.size().bytes,
+      logsResults,
     }
     state.openTrial?.abort()
     this.phase = 'open'
@@ -140,6 +147,7 @@ export class InteractiveTransaction implements OpenTrial {
       ...this.#scopeOf(trial),
       observer: trial.recorder,
       trial: 'call' as const,
+      logResults: trial.logsResults ? trial.recorder.logResults : undefined,
       part,
       timeoutMs: this.#timeoutMs,
     }
@@ -157,7 +165,7 @@ export class InteractiveTransaction implements OpenTrial {
     const disk = sqliteStoreOf(this.#machine.state)
     const { context, recorder } = trial
     const repeats = (write: LoggedWrite, position: number): boolean => {
-      context.select(position)
+      context.select(position, write.results)
       return replayWrite(
         disk.runner,
         this.#machine.metadata.rules,
@@ -168,7 +176,11 @@ export class InteractiveTransaction implements OpenTrial {
     this.#isOnConnection = true
     if (this.areKeysOff) beginWithoutKeys(disk)
     else disk.begin()
-    const scope = { ...this.#scopeOf(trial), part: 'first' } as const
+    const scope = {
+      ...this.#scopeOf(trial),
+      loggedResult: context.loggedResult,
+      part: 'first',
+    } as const
     if (!disk.write(() => recorder.writes.every(repeats), scope))
       throw transactionLost('replay-differed')
     context.select(null)

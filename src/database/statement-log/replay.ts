@@ -23,11 +23,13 @@ export function replayCall(
   let isSame = true
   const replay = (): void => {
     for (const [position, write] of writes.entries()) {
-      context.select(position)
+      context.select(position, write.results)
       if (!replayWrite(disk.runner, metadata.rules, texts[position] ?? '', write)) isSame = false
     }
   }
-  if (writes.length > 0) disk.write(replay, { context, rules: metadata.rules, hasNoUndo: true })
+  const { loggedResult } = context
+  if (writes.length > 0)
+    disk.write(replay, { context, loggedResult, rules: metadata.rules, hasNoUndo: true })
   if (effects !== null) applyEffects(state, effects, reply)
   return isSame
 }

@@ -4,6 +4,8 @@ import { isBytes } from '../../base/values.js'
 import { seedOf } from '../../machine/entries/entries.js'
 import { textLengthMax } from './statement-table.js'
 import type { Rules } from '../../machine/storage/rules.js'
+import type { LogResults } from '../../sqlite/guard/function-guard.js'
+import { playResults } from '../../sqlite/guard/function-results.js'
 import type { Runner, WriteCall, WriteInterceptor } from '../../sqlite/guard/write-scope.js'
 import { recordWrite } from './logged-writes.js'
 import type { LoggedWrite } from '../entries/logged-write.js'
@@ -14,16 +16,25 @@ export class StatementContext {
   readonly #payload: Uint8Array
   #position: number | null = null
   #draws = 0
+  #results: ReadonlyMap<string, Iterator<unknown>> | undefined
 
   constructor(payload: Uint8Array, now: number) {
     this.#payload = payload
     this.now = now
   }
 
-  /** @param position of the write that runs next, among those of the call; null for a read. */
-  select(position: number | null): void {
+  /** @param position of the write that runs next, among those of the call; null for a read.
+   *  @param results those of a logged write. */
+  select(position: number | null, results?: LoggedWrite['results']): void {
     this.#position = position
     this.#draws = 0
+    this.#results = results && new Map(results.map(([name, runs]) => [name, playResults(runs)]))
+  }
+
+  /** See SqlWriteScope. */
+  readonly loggedResult = (name: string, computed: unknown): unknown => {
+    const logged = this.#results?.get(name)
+    return logged === undefined ? computed : logged.next().value
   }
 
   random(): number {
@@ -38,6 +49,8 @@ export class WriteRecorder implements WriteInterceptor {
   readonly writes: LoggedWrite[] = []
   readonly #context: StatementContext
   #bytesLeft: number
+  /** Null if the last statement has not begun. */
+  #last: LoggedWrite | null = null
 
   constructor(context: StatementContext, bytesMax: number) {
     this.#context = context
@@ -53,6 +66,10 @@ export class WriteRecorder implements WriteInterceptor {
     return recordWrite(runner, this, rules, call)
   }
 
+  readonly logResults: LogResults = (name, results) => {
+    if (this.#last !== null) this.#last.results = [...(this.#last.results ?? []), [name, results]]
+  }
+
   before(values: readonly unknown[]): void {
     this.#bytesLeft -= 4 + leastBytesOf(values)
     if (this.isOverflowing) throw new RangeError('the command writes too much for one entry')
@@ -61,6 +78,7 @@ export class WriteRecorder implements WriteInterceptor {
 
   after(write: LoggedWrite | null): void {
     this.#context.select(null)
+    this.#last = write
     if (write === null) return
     this.writes.push(write)
     // The entry has a shorter text only if the `StatementTable` lacks it.

@@ -129,6 +129,7 @@ export class Databases {
       isLegacy: () => this.#isLegacy(replica.name),
       recordsOrigins: () => this.#recordsOrigins,
       reportsWrites: () => this.#ports.authority.mayUse('function-writes'),
+      logsResults: () => this.#ports.authority.mayUse('function-results'),
       tryMigration: (task) => trials.forOtherNode(task),
       vacuum: (id) => vacuums.all(id),
     })

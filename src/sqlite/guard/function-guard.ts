@@ -1,6 +1,6 @@
 /** Refuses a call on a statement log if the user's SQL functions would make its replay differ from its trial:
  *
- *  - a write uses a function that gives another value when it is repeated;
+ *  - a write uses a function that gives another value when it is repeated, and its results cannot be logged;
  *  - a function writes within a read, which is not logged.
  *
  *  Only trials are checked. An entry of the log is never refused. */
@@ -15,6 +15,7 @@ import { quoteName, statementsOf, wordsOf } from '../driver/sql-statements.js'
 import type { Statement } from '../driver/sql-statements.js'
 import { functionsCalledBy, userFunctionsOf } from '../driver/user-functions.js'
 import type { UserFunction } from '../driver/user-functions.js'
+import type { ResultRuns } from './function-results.js'
 import type { RepeatedCalls } from './repeated-calls.js'
 
 export interface FunctionGuardPorts {
@@ -30,10 +31,16 @@ export interface FunctionGuardPorts {
 /** The log has only the writes of a call, but every statement of a migration. */
 export type TrialKind = 'call' | 'migration'
 
+/** Adds the results of a function to the log's last write. */
+export type LogResults = (name: string, results: ResultRuns) => void
+
 export class FunctionGuard {
   readonly #ports: FunctionGuardPorts
   /** The writes that use no varying function of an extension. A change of the schema compiles them anew. */
   readonly #checkedWrites = new WeakSet<Statement>()
+  /** For each write, whether it discards the value of a function. */
+  readonly #discards = new WeakMap<Statement, Map<string, boolean>>()
+  #logResults: LogResults | undefined
   #functions: readonly UserFunction[] | null = null
   #counters: readonly DriverStatement[] = []
   #trial: TrialKind | null = null
@@ -47,10 +54,11 @@ export class FunctionGuard {
   }
 
   /** @throws CallStopped; StorageFault; what the trial throws. */
-  check<Value>(kind: TrialKind, trial: () => Value): Value {
+  check<Value>(kind: TrialKind, trial: () => Value, logResults?: LogResults): Value {
     this.#functions ??= own(() => this.#load())
     if (this.#functions.length + this.#ports.calls.names.size === 0) return trial()
     this.#trial = kind
+    this.#logResults = logResults
     try {
       return trial()
     } finally {
@@ -104,7 +112,17 @@ export class FunctionGuard {
   #endWrite(): void {
     const write = this.#write
     this.#write = null
-    if (write !== null) this.#assertUnused(this.#ports.calls.endStatement(), write)
+    if (write === null) return
+    const { calls } = this.#ports
+    const unlogged: string[] = []
+    for (const [name, results] of calls.endStatement()) {
+      if (results === null || this.#logResults === undefined) unlogged.push(name)
+      else if (!this.#isDiscarded(name, write)) {
+        this.#logResults(name, results)
+        calls.noteLogged(name)
+      }
+    }
+    this.#assertUnused(unlogged, write)
   }
 
   /** A full-text index may also write during a read, but only what it has held back. So a read counts only if it calls a function. */
@@ -156,8 +174,15 @@ export class FunctionGuard {
     )
   }
 
-  /** Whether only steps of triggers such as `SELECT notify(new.id)` call a function. SQLite discards their values. */
   #isDiscarded(name: string, write: Statement): boolean {
+    const known = this.#discards.get(write) ?? new Map<string, boolean>()
+    const isDiscarded = known.get(name) ?? this.#onlyTriggersSelect(name, write)
+    this.#discards.set(write, known.set(name, isDiscarded))
+    return isDiscarded
+  }
+
+  /** Whether only steps of triggers such as `SELECT notify(new.id)` call a function. SQLite discards their values. */
+  #onlyTriggersSelect(name: string, write: Statement): boolean {
     const schema = prepareOwn(
       this.#ports.writer,
       'SELECT sql FROM sqlite_schema WHERE sql NOT NULL',

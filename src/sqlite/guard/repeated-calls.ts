@@ -2,6 +2,8 @@
 import { isDeepStrictEqual } from 'node:util'
 
 import type { SqlFunction } from '../driver/user-functions.js'
+import { ResultRecorder } from './function-results.js'
+import type { ResultRuns } from './function-results.js'
 
 /** A statement repeats this many calls of each function, and then one in this many. That bounds the cost for a large write. */
 const repeatedCallCount = 100
@@ -15,22 +17,30 @@ export class RepeatedCalls {
   readonly #varying = new Set<string>()
   /** The functions that have been repeated after a tick of the clock. That blocks the thread, so it is done once for each. */
   readonly #ticked = new Set<string>()
+  /** The functions whose results have been logged. They count as varying from then on. */
+  readonly #logged = new Set<string>()
+  readonly #results = new Map<string, ResultRecorder>()
+  readonly #replayed: (name: string, computed: unknown) => unknown
   /** Null while no calls are repeated. */
   #countEffects: (() => number) | null = null
+
+  /** @param replayed gives the result of a call outside a trial. */
+  constructor(replayed: (name: string, computed: unknown) => unknown) {
+    this.#replayed = replayed
+  }
 
   wrap(name: string, implementation: SqlFunction): SqlFunction {
     this.names.add(name)
     return (...values) => {
       const countEffects = this.#countEffects
-      if (countEffects === null || !this.#countCall(name)) return implementation(...values)
-      const effectCount = countEffects()
-      // A function may change its arguments, or return the same buffer every time.
-      const value = copyOf(implementation(...values.map(copyOf)))
-      // A function that returns nothing exists for its side effects.
-      if (value === undefined || value === null || countEffects() !== effectCount) return value
-      if (!this.#ticked.has(name)) waitForClockTick()
-      this.#ticked.add(name)
-      if (!gives(() => implementation(...values), value)) this.#varying.add(name)
+      if (countEffects === null) return this.#replayed(name, implementation(...values))
+      if (this.#logged.has(name)) this.#varying.add(name)
+      const value = this.#countCall(name)
+        ? this.#callTwice(name, () => implementation(...values.map(copyOf)), countEffects)
+        : implementation(...values)
+      const results = this.#results.get(name) ?? new ResultRecorder()
+      this.#results.set(name, results)
+      results.add(value)
       return value
     }
   }
@@ -40,18 +50,37 @@ export class RepeatedCalls {
     this.#countEffects = countEffects
   }
 
-  /** @returns the functions that have given two values for the same arguments. */
-  endStatement(): string[] {
-    const names = [...this.#varying]
+  /** @returns the functions that have given two values for the same arguments, with all their results if those can be logged. */
+  endStatement(): Map<string, ResultRuns | null> {
+    const varying = new Map(
+      Array.from(this.#varying, (name) => [name, this.#results.get(name)?.runs ?? null]),
+    )
+    this.#results.clear()
     this.#countEffects = null
     this.#callCounts.clear()
     this.#varying.clear()
-    return names
+    return varying
+  }
+
+  noteLogged(name: string): void {
+    this.#logged.add(name)
   }
 
   /** Call it when a write is refused, so that the next attempt also finds a function that reads the clock. */
   noteRefusal(names: readonly string[]): void {
     for (const name of names) this.#ticked.delete(name)
+  }
+
+  #callTwice(name: string, call: () => unknown, countEffects: () => number): unknown {
+    const effectCount = countEffects()
+    // A function may change its arguments, or return the same buffer every time.
+    const value = copyOf(call())
+    // A function that returns nothing exists for its side effects.
+    if (value === undefined || value === null || countEffects() !== effectCount) return value
+    if (!this.#ticked.has(name)) waitForClockTick()
+    this.#ticked.add(name)
+    if (!gives(call, value)) this.#varying.add(name)
+    return value
   }
 
   /** @returns whether to repeat this call. */

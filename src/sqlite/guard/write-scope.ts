@@ -1,7 +1,7 @@
 import type { Rules } from '../../machine/storage/rules.js'
 import type { WriteScope } from '../../machine/storage/storage.js'
 import type { CompiledStatement, RowMode } from '../driver/compiled-statement.js'
-import type { TrialKind } from './function-guard.js'
+import type { LogResults, TrialKind } from './function-guard.js'
 import type { Method, StatementRunner } from './user-database.js'
 
 /** What one transaction on SQLite runs with. */
@@ -10,6 +10,10 @@ export interface SqlWriteScope extends WriteScope {
   readonly observer?: WriteInterceptor | undefined
   /** Set where a statement log tries SQL that every replica will run again. */
   readonly trial?: TrialKind
+  /** Set in a trial whose entry may carry the results of functions that vary. */
+  readonly logResults?: LogResults | undefined
+  /** Set where logged writes run again. @returns the logged result of a function's next call, or else `computed`. */
+  readonly loggedResult?: (name: string, computed: unknown) => unknown
   /** Set where the log carries pages, so that no other replica runs this SQL. */
   readonly runsOnce?: true
   /** With `runsOnce`, `BEGIN` and `COMMIT` are the connection's own, instead of savepoints. */
