@@ -15,6 +15,7 @@ import type { Chunks } from './file/file-writer.js'
 import type { OpenDatabase } from './file/open-database.js'
 import { chunksOf, namingDamage, ReplicaFile } from './file/replica-file.js'
 import { rowChunks } from './file/row-digest.js'
+import { vacuumNeedsSpace } from './file/vacuum.js'
 import type { Runner, SqlWriteScope } from './guard/write-scope.js'
 import { WritingConnection } from './page-log/writing-connection.js'
 import { asFault } from './driver/sql-errors.js'
@@ -47,6 +48,8 @@ export class SqliteStore implements DiskStore {
   readonly file: ReplicaFile
   readonly engine: string
   readonly bytesMax: number
+  /** What to report if a vacuum of a statement log has not shrunk the file. */
+  vacuumFailure = vacuumNeedsSpace
   #lacksSpace = false
 
   constructor(connect: Connect, place: FilePlace) {
@@ -133,7 +136,7 @@ export class SqliteStore implements DiskStore {
   }
 
   vacuum(): void {
-    this.#own((database) => database.vacuum())
+    this.vacuumFailure = this.#own((database) => database.vacuum()) ?? vacuumNeedsSpace
     this.file.noteCommit()
   }
 

@@ -469,3 +469,22 @@ testNeeding(
   },
   ava.serial,
 )
+
+test("a vacuum that lacks a function of the application gives SQLite's error", async (t) => {
+  await inApp(({ db }) => {
+    db.function('slug', { deterministic: true, varargs: false }, (text: unknown) =>
+      String(text).toLowerCase(),
+    )
+    db.exec("CREATE INDEX by_slug ON a (slug(v)); INSERT INTO a VALUES ('A')")
+  })
+
+  const { stderr } = await clustor([
+    'sql',
+    'vacuum',
+    'shop',
+    `--endpoints=${cluster.endpoint('n1')}`,
+  ])
+
+  t.regex(stderr, /function: slug/)
+  t.notRegex(stderr, /disk space/)
+})

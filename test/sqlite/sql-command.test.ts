@@ -207,3 +207,34 @@ test('vacuum gives freed space back, and keeps the rowids', async (t) => {
 
   t.deepEqual(await handle.queries.column('SELECT rowid FROM more'), [7])
 })
+
+for (const [mode, number] of [
+  ['FULL', 1],
+  ['INCREMENTAL', 2],
+] as const) {
+  test(`an import keeps auto_vacuum = ${mode}`, async (t) => {
+    const { sql, handle, file } = await start(t)
+    const rows = 'CREATE TABLE t AS SELECT zeroblob(500000) AS v'
+    const source = file('in.db', `PRAGMA auto_vacuum = ${mode}; ${rows}`)
+
+    const { code, stderr } = await sql('import', 'default', source, '--baseline', 'none')
+
+    t.is(code, 0, stderr)
+    await until(() => handle.commands.exec('DELETE FROM t').then(() => true))
+    const state =
+      'SELECT auto_vacuum, freelist_count > 0 AS free FROM pragma_auto_vacuum, pragma_freelist_count'
+    t.is(
+      (await sql('default', state, '--csv')).stdout,
+      `auto_vacuum,free\n${number},${number - 1}\n`,
+    )
+  })
+}
+
+test('an import into a statement log warns that it drops auto_vacuum', async (t) => {
+  const { sql, file } = await start(t, 'wal')
+  const source = file('in.db', 'PRAGMA auto_vacuum = FULL; CREATE TABLE t (v)')
+
+  const { stderr } = await sql('import', 'default', source, '--baseline', 'none')
+
+  t.regex(stderr, /auto_vacuum = FULL was not imported/)
+})

@@ -22,6 +22,8 @@ import { standardSchemaOf } from './standard-schema.js'
 import { rowsOf } from './table-rows.js'
 import type { SourceStatement } from './table-rows.js'
 
+const autoVacuumModes = ['NONE', 'FULL', 'INCREMENTAL'] as const
+
 /** A checked SQLite file, as the statements that build it again. It shows one moment, also while a program writes to the file. */
 export class ImportSource implements Disposable {
   /** The rows of the user's tables, as far as this process can read them. */
@@ -33,6 +35,8 @@ export class ImportSource implements Disposable {
   readonly warnings: readonly string[]
   /** What the file's header stores for the application. */
   readonly headerPragmas: readonly { readonly name: string; readonly value: number }[]
+  /** The file's `PRAGMA auto_vacuum`. */
+  readonly autoVacuum: (typeof autoVacuumModes)[number]
   readonly #connection: SqliteConnection
   readonly #schema: readonly SchemaObject[]
 
@@ -65,6 +69,8 @@ export class ImportSource implements Disposable {
       name,
       value: Number(columnOf(connection, `PRAGMA ${name}`)[0]),
     }))
+    this.autoVacuum =
+      autoVacuumModes[Number(columnOf(connection, 'PRAGMA auto_vacuum')[0])] ?? 'NONE'
     const count = (tables: readonly SchemaObject[]): number =>
       tables.reduce((sum, { name }) => sum + rowCountOf(connection, name), 0)
     const ordinaryCount = count(this.#objects('table'))

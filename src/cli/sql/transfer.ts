@@ -55,6 +55,7 @@ export async function importFile(
   })
   try {
     if (!logsPages) source.assertFitsStatementLog()
+    if (source.autoVacuum !== 'NONE') await keepAutoVacuum(send, source, { logsPages, onWarning })
     const rowBytesMax = logsPages ? heldBytesMax : loggedRowBytesMax
     const total = copiesShadowTables ? source.storedRowCount : source.rowCount
     let sequence = 0
@@ -88,6 +89,22 @@ export async function importFile(
     )
   }
   return plan
+}
+
+/** The mode changes only in a vacuum, which takes no time while the database is empty. */
+async function keepAutoVacuum(
+  send: SqlAccess,
+  { autoVacuum }: ImportSource,
+  { logsPages, onWarning }: Pick<ImportOptions, 'onWarning'> & { readonly logsPages: boolean },
+): Promise<void> {
+  if (logsPages) {
+    const enablesFull = autoVacuum === 'FULL'
+    await send({ step: 'vacuum', id: randomUUID(), enablesIncremental: true, enablesFull })
+    return
+  }
+  onWarning(
+    `auto_vacuum = ${autoVacuum} was not imported, because the database uses statement-based replication; clustor sql vacuum shrinks it`,
+  )
 }
 
 async function sendPart(
@@ -143,6 +160,16 @@ function* batchesOf(
 const bytesOf = (value: unknown): number =>
   20 + (typeof value === 'string' || isBytes(value) ? Buffer.byteLength(value) : 0)
 
+/** @throws ERR_INVALID_ARGUMENT if it exists, or has a journal that SQLite would apply to it. */
+export function assertNewFile(file: string): void {
+  const existing = ['', '-wal', '-journal']
+    .map((suffix) => file + suffix)
+    .find((name) => existsSync(name))
+  if (existing === undefined) return
+  const message = `${existing} exists; delete it, or give another file name`
+  throw new ClustorError('ERR_INVALID_ARGUMENT', message)
+}
+
 /** Writes the database as of one entry, with its history of migrations. @returns the migrations that it includes. */
 export async function exportFile(
   send: SqlAccess,
@@ -150,15 +177,7 @@ export async function exportFile(
   options: TransferOptions,
 ): Promise<readonly string[]> {
   const { Database } = loadDriver()
-  const existing = ['', '-wal', '-journal']
-    .map((suffix) => file + suffix)
-    .find((name) => existsSync(name))
-  if (existing !== undefined) {
-    throw new ClustorError(
-      'ERR_INVALID_ARGUMENT',
-      `${existing} exists; delete it, or give another file name`,
-    )
-  }
+  assertNewFile(file)
   const partial = `${file}.${process.pid}.partial`
   const compact = `${file}.${process.pid}.compact`
   try {

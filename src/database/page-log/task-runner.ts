@@ -7,8 +7,8 @@ import { encodeResult } from '../../machine/codec/replies.js'
 import type { ActivationChange } from '../../machine/entries/entries.js'
 import { isDatabase, isSameActivation } from '../../machine/metadata/machine-code.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
-import { asFault, lacksFiles, outcomeOf } from '../../sqlite/driver/sql-errors.js'
-import { vacuumKeepingRowids } from '../../sqlite/file/vacuum.js'
+import { asFault } from '../../sqlite/driver/sql-errors.js'
+import { vacuumFailureOf, vacuumKeepingRowids } from '../../sqlite/file/vacuum.js'
 import type { WriteCall } from '../../sqlite/page-log/page-writer.js'
 import { sqliteStoreOf } from '../../sqlite/store.js'
 import type { MigrationTask } from '../migrations/migration.js'
@@ -173,9 +173,7 @@ function runSql(task: Task, { sql }: NonNullable<Plan>, { connection }: WriteCal
   try {
     connection.rewrite((writer) => vacuumKeepingRowids(writer, task))
   } catch (error) {
-    if (outcomeOf(error) !== 'rejection' && !lacksFiles(asFault(error))) throw asFault(error)
-    throw new Error('it needs free disk space of three times the data, and a temporary directory', {
-      cause: error,
-    })
+    const failure = vacuumFailureOf(error)
+    throw failure === null ? asFault(error) : new Error(failure, { cause: error })
   }
 }

@@ -52,7 +52,12 @@ export type SqlRequest =
       readonly step: 'finish-import' | 'abort-import' | 'end-export'
       readonly id: string
     }
-  | { readonly step: 'vacuum'; readonly id?: string; readonly enablesIncremental?: boolean }
+  | {
+      readonly step: 'vacuum'
+      readonly id?: string
+      readonly enablesIncremental?: boolean
+      readonly enablesFull?: boolean
+    }
   | { readonly step: 'measure' | 'incremental-vacuum' }
   | { readonly step: 'history'; readonly withOrigin?: boolean }
   | { readonly step: 'grant'; readonly observerReads: boolean; readonly clientWrites: boolean }

@@ -19,6 +19,8 @@ export interface VacuumTask {
   readonly pageCount?: number
   /** Gives the rewritten file `auto_vacuum = INCREMENTAL`. */
   readonly enablesIncremental?: boolean
+  /** Gives it `auto_vacuum = FULL`. */
+  readonly enablesFull?: boolean
 }
 
 /** Work with a transaction of its own. Where the log carries statements, every replica does it itself. */

@@ -4,6 +4,7 @@ import { timeCall } from '../../apply/call-table.js'
 import { pinState } from '../../apply/pinned-state.js'
 import type { PinnedState } from '../../apply/pinned-state.js'
 import { ClustorError } from '../../base/errors.js'
+import { shellWord } from '../../base/shell-word.js'
 import { invalidArgument, isBytes } from '../../base/values.js'
 import { gateClosedText } from '../../control-plane/gates.js'
 import { readInBackground } from '../../database/tasks/background-read.js'
@@ -28,6 +29,7 @@ import { runQuery, scriptName } from '../../machine/state/run-handler.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import type { Rules } from '../../machine/storage/rules.js'
 import type { Replica } from '../../replica/replica.js'
+import { sqliteStoreOf } from '../../sqlite/store.js'
 import { applyPatch, exportPatchOf } from '../../database/tasks/export-patch.js'
 import type { ExportPatch } from '../../database/tasks/export-patch.js'
 import { readInteger, readText } from '../../transport/wire/control-codec.js'
@@ -201,12 +203,17 @@ export class SqlService {
       const message = `${this.#replica.name} logs statements, so its replicas are vacuumed one at a time while writes go on; leave out --enable-incremental`
       throw new ClustorError('ERR_INVALID_ARGUMENT', message)
     }
-    const task = { op: 'vacuum', ...(enablesIncremental && { enablesIncremental }) } as const
+    const enablesFull = enablesIncremental && request['enablesFull'] === true
+    const task = {
+      op: 'vacuum',
+      ...(enablesIncremental && { enablesIncremental }),
+      ...(enablesFull && { enablesFull }),
+    } as const
     if (rules.vacuumsInTurn && !database.logsPages) await this.#nodeOf(machine).vacuum(id)
     else decodeReply(await this.#propose(machine, task), 'vacuum')
     const size = machine.state.disk.size()
     if (hasShrunk(size)) return encodeResult(size.bytes)
-    const message = `the leader could not vacuum ${this.#replica.name}; it needs free disk space of twice the data, and a temporary directory`
+    const message = `the leader could not vacuum ${this.#replica.name}: ${sqliteStoreOf(machine.state).vacuumFailure}`
     throw new ClustorError('ERR_REJECTED', message)
   }
 
@@ -295,7 +302,7 @@ export class SqlService {
   #damageError(): ClustorError | null {
     const damage = typedMachineOf(this.#replica)?.state.inspect() ?? null
     if (damage === null) return null
-    const message = `${damage}; export again when clustor why no longer reports that`
+    const message = `${damage}; export again once clustor why no longer reports that. If this is the only replica, stop its node, and run clustor sql salvage ${shellWord(this.#replica.name)} FILE`
     return new ClustorError('ERR_SNAPSHOT_CORRUPT', message)
   }
 }

@@ -3,6 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
+import { sqliteStoreOf } from '../../sqlite/store.js'
 import { hasShrunk } from '../../database/tasks/tasks.js'
 import type { Database } from '../../database/runtime/database.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
@@ -101,6 +102,6 @@ export class Vacuums {
       return longWork.vacuum()
     })
     if (!hasShrunk(this.#machine.state.disk.size()))
-      throw new Error('it needs free disk space of twice the data, and a temporary directory')
+      throw new Error(sqliteStoreOf(this.#machine.state).vacuumFailure)
   }
 }

@@ -24,7 +24,7 @@ import { asFault, idsExhausted, lacksFiles, outcomeOf, own } from '../driver/sql
 import { quoteText } from '../driver/sql-statements.js'
 import { ThreadConnection } from '../driver/thread-connection.js'
 import { openWrappingFunctions } from '../driver/user-functions.js'
-import { dropVacuumIndexes, vacuumKeepingRowids } from './vacuum.js'
+import { dropVacuumIndexes, vacuumFailureOf, vacuumKeepingRowids } from './vacuum.js'
 import { withWatchdog } from '../driver/watchdog.js'
 import { reloadSchemaSql, WriterState } from '../guard/writer-state.js'
 
@@ -114,7 +114,10 @@ export class OpenDatabase {
     try {
       const calendar = open(':memory:')
       const isNew = isNewFile(file)
-      const calls = new RepeatedCalls()
+      const calls = new RepeatedCalls((name, computed) => {
+        const loggedResult = this.#scope?.loggedResult
+        return loggedResult === undefined ? computed : loggedResult(name, computed)
+      })
       const writer =
         kind === 'database'
           ? openWrappingFunctions(calendar, calls.wrap.bind(calls), () => open(file))
@@ -248,7 +251,7 @@ export class OpenDatabase {
     const run: typeof command =
       trial === undefined
         ? command
-        : (database) => this.#functions.check(trial, () => command(database))
+        : (database) => this.#functions.check(trial, () => command(database), scope.logResults)
     let value: Value
     try {
       value = withWatchdog(this.#writer, scope.timeoutMs, () =>
@@ -336,13 +339,17 @@ export class OpenDatabase {
     return Number(row.busy) === 0
   }
 
-  vacuum(): void {
+  /** @returns why it has changed nothing; null after a success. */
+  vacuum(): string | null {
+    let failure: string | null = null
     try {
       vacuumKeepingRowids(this.#writer)
     } catch (error) {
-      if (outcomeOf(error) !== 'rejection' && !lacksFiles(asFault(error))) throw error
+      failure = vacuumFailureOf(error)
+      if (failure === null) throw error
     }
     this.checkpoint()
+    return failure
   }
 
   size(): { bytes: number; freeBytes: number } {

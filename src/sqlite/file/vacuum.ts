@@ -1,8 +1,10 @@
 /** SQLite renumbers the rows of a table without any index, and a full-text index may refer to them. So during a vacuum each table without
  *  a primary key has an empty index. */
+import { messageOf } from '../../base/errors.js'
 import type { BackgroundConnection } from '../../machine/storage/background.js'
 import type { SqliteConnection } from '../driver/connection.js'
 import { prepareOwn } from '../driver/own-statement.js'
+import { asFault, isUnsupported, lacksFiles, outcomeOf } from '../driver/sql-errors.js'
 import { quoteName } from '../driver/sql-statements.js'
 
 const tablesSql = `
@@ -14,10 +16,14 @@ const indexesSql =
 export interface VacuumOptions {
   /** Gives the file `auto_vacuum = INCREMENTAL`. */
   readonly enablesIncremental?: boolean
+  /** Gives it `auto_vacuum = FULL`. */
+  readonly enablesFull?: boolean
 }
 
-const setUpSql = ({ enablesIncremental = false }: VacuumOptions): string =>
-  enablesIncremental ? 'PRAGMA auto_vacuum = INCREMENTAL;' : ''
+function setUpSql({ enablesIncremental = false, enablesFull = false }: VacuumOptions): string {
+  if (enablesFull) return 'PRAGMA auto_vacuum = FULL;'
+  return enablesIncremental ? 'PRAGMA auto_vacuum = INCREMENTAL;' : ''
+}
 
 const createIndex = (table: string): string =>
   `CREATE INDEX IF NOT EXISTS ${quoteName(`_clustor_vacuum_${table}`)} ON ${quoteName(table)} (0) WHERE 0`
@@ -35,6 +41,18 @@ export function vacuumKeepingRowids(
   } finally {
     dropVacuumIndexes(connection)
   }
+}
+
+export const vacuumNeedsSpace =
+  'it needs free disk space of three times the data, and a temporary directory'
+
+/** SQLite's error with its remedy. Null for a fault of the replica, such as damage. */
+export function vacuumFailureOf(error: unknown): string | null {
+  const failure = `the vacuum has failed (${messageOf(error)})`
+  if (lacksFiles(asFault(error))) return `${failure}; ${vacuumNeedsSpace}`
+  if (outcomeOf(error) !== 'rejection') return null
+  if (!isUnsupported(error)) return failure
+  return `${failure}; give the node's connect the functions and extensions of the schema, or run VACUUM in a mounted application that has them`
 }
 
 /** If it throws, indexes may be left, and the connection must be closed. */
