@@ -41,7 +41,7 @@ export function isMounted(partition: string, environment: NodeJS.ProcessEnv): bo
 }
 
 /** It does not parse the text, so that an unrelated file with errors stops no command. */
-const namesMounts = (text: string): boolean => /^[\s[]*mounts\b/m.test(text)
+const namesMounts = (text: string): boolean => /^[ \t[]*mounts\b/m.test(text)
 
 function textOf(file: string): string {
   try {

@@ -2,11 +2,13 @@ import { mayWrite } from '../../sqlite/driver/compiled-statement.js'
 import { hidingEngineTables, splitScript } from '../statements/client-sql.js'
 
 const namesCatalog = /sqlite_(master|schema|stat)|table_list/i
+const startsWrite = /^\s*(INSERT|REPLACE|UPDATE|DELETE|CREATE)\b/i
 const tableList = /^\s*PRAGMA\s+(main\.)?table_list\s*;?\s*$/i
 
 /** Rewrites a query of the schema, so that programs that list, empty or count the tables find only their own. */
 export function withoutEngineTables(sql: string): string {
-  if (!namesCatalog.test(sql)) return sql
+  // A large INSERT would exhaust the heap as tokens.
+  if (startsWrite.test(sql) || !namesCatalog.test(sql)) return sql
   const pragma = tableList.exec(sql)
   const filter = pragma?.[1] === undefined ? '' : " WHERE schema = 'main'"
   const [statement] = splitScript(
