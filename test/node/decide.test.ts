@@ -14,6 +14,7 @@ const values: { [Name in keyof ReplicaEvidence]: readonly ReplicaEvidence[Name][
   otherCopies: ['unknown', 'some', 'none'],
   hasPeers: flag,
   isDispensable: flag,
+  isRebuildable: flag,
   hasNodeFile: flag,
   staleScope: ['replica', 'node'],
 }

@@ -154,12 +154,20 @@ test('a damaged replica of two is replaced once a node is added', async (t) => {
   t.deepEqual(await (await on('n2')).queries.select('SELECT text FROM notes'), { text: 'changed' })
 })
 
-test('a damaged only replica is restored from its backup', async (t) => {
-  const { cluster, handle, on } = await withNote(t, {
+test('a damaged only replica with a compacted log is restored from its backup', async (t) => {
+  const { cluster, handle, on, compact } = await withNote(t, {
     names: ['n1'],
     backupTo: temporaryDirectory(t),
+    segmentBytes: 64 * 1024,
+    payloadBytesMax: 16 * 1024,
+    logKeepBytes: 0,
+    snapshotsKept: 1,
   })
+  for (let count = 0; count < 20; count++)
+    await handle.commands.exec(`SELECT 1 ${' '.repeat(8_000)}`)
   await (await cluster.node('n1').whenOpen('default')).snapshots.backUp()
+  await handle.commands.exec('SELECT 1')
+  await compact('n1')
   await handle.commands.order('tea')
   await cluster.stop('n1')
   zeroNote(cluster.dataDir('n1'))

@@ -256,7 +256,16 @@ export class PartitionHost {
           if (lifecycle.state.kind === 'running') lifecycle.noteStopped(error)
           else earlyError = error
         }
-        return startPartition(this.#shared, { spec, options, log, votesFrom, signal, onStopped })
+        const { rebuild } = lifecycle
+        return startPartition(this.#shared, {
+          spec,
+          options,
+          log,
+          votesFrom,
+          rebuild,
+          signal,
+          onStopped,
+        })
       },
       started: ({ replica }) => {
         this.#ports.events.emit('opened', replica)

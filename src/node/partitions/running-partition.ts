@@ -1,30 +1,25 @@
 /** Starts and stops the state machine and the replica on an open log. */
 import path from 'node:path'
 
-import { callTableOf } from '../../apply/call-table.js'
 import type { MachineFactory, StateMachine } from '../../apply/state-machine.js'
-import { ClustorError } from '../../base/errors.js'
+import type { ClustorError } from '../../base/errors.js'
 import type { LogIndex } from '../../base/ids.js'
-import { TypedMachine } from '../../machine/runtime/typed-machine.js'
-import { fileHosts } from '../../machine/storage/file-host.js'
 import type { Replica } from '../../replica/replica.js'
 import type { ReplicaLog } from '../../wal/replica-log.js'
-import { machineDirectory } from '../common/data-directory.js'
 import type { Retain } from '../common/option-groups.js'
 import type { PeerRegister } from '../members/peer-register.js'
 import { PartitionProof } from '../proofs/partition-proof.js'
 import { foundersOf } from '../replicas/evidence.js'
 import type { OpenLog, ReplicaSpec } from '../replicas/evidence.js'
 import { wantedVoterCount } from '../replicas/fence-peers.js'
-import { restoreNewest } from '../replicas/restore-state.js'
-import { assertNotRetired } from '../replicas/retired-machines.js'
+import type { StateRebuild } from '../replicas/state-rebuild.js'
 import { WriteBarrier } from '../replicas/write-barrier.js'
-import { wrongMachine } from '../members/restored-cluster.js'
 import { ReplicaService } from './client-service.js'
-import { closeMachine, trackClose } from './close-machine.js'
+import { closeMachine } from './close-machine.js'
 import { createReplica } from './create-replica.js'
 import type { ReplicaHost } from './create-replica.js'
 import { attachKeyValue } from './key-value-host.js'
+import { openMachine } from './open-machine.js'
 
 /** How to open a partition. */
 export interface OpenPartitionOptions<Machine extends StateMachine> extends Partial<
@@ -54,6 +49,7 @@ interface Start {
   readonly options: OpenPartitionOptions<StateMachine>
   readonly log: OpenLog
   readonly votesFrom: LogIndex | undefined
+  readonly rebuild: StateRebuild
   readonly signal: AbortSignal
   readonly onStopped: (error: ClustorError) => void
 }
@@ -61,30 +57,15 @@ interface Start {
 /** Closes the log if it fails. */
 export async function startPartition(
   host: ReplicaHost,
-  { spec, options, log: { register, ...storage }, votesFrom, signal, onStopped }: Start,
+  { spec, options, log: { register, ...storage }, votesFrom, rebuild, signal, onStopped }: Start,
 ): Promise<RunningPartition> {
   const { ports, stateBudget } = host
   const [{ name, created }, { log }] = [spec, storage]
   let machine: StateMachine | undefined
   try {
-    const directory = await machineDirectory(path.join(ports.config.dataDir, name))
-    const context = { partition: name, directory }
-    await host.databases.prepare(host.keys())
-    fileHosts.set(context, host.databases.hostFor(name))
-    machine = await options.stateMachine(context)
-    assertNotRetired(machine, name)
-    trackClose(machine)
-    const calls = callTableOf(machine)
-    calls.partition = name
-    calls.onSlowCall = (call) =>
-      ports.recentEvents.add({ kind: 'slow-call', partition: name, ...call })
-    // An outdated page would give wrong answers, and spread through the writes that are computed from it.
-    if (machine instanceof TypedMachine) await machine.state.file?.verifySeals(signal)
-    const restored = await restoreNewest(machine, storage).catch((error: unknown) => {
-      const isPassing =
-        error instanceof ClustorError && (error.retryable || error.code === 'ERR_DISK_FULL')
-      throw !isPassing && ports.members.hasGuessedMachine(name) ? wrongMachine(name, error) : error
-    })
+    const { stateMachine } = options
+    const opened = await openMachine(host, { name, stateMachine, storage, rebuild, signal })
+    machine = opened.machine
     const barrier = await WriteBarrier.open(path.join(ports.config.dataDir, name), () =>
       wantedVoterCount(ports, name),
     )
@@ -92,7 +73,12 @@ export async function startPartition(
     const keys = host.keys()
     if (keys !== undefined && keys !== storage.keys) await log.rotateKeys(keys)
     signal.throwIfAborted()
-    const stored = { log, snapshots: storage.snapshots, restored, abstainBefore: votesFrom }
+    const stored = {
+      log,
+      snapshots: storage.snapshots,
+      restored: opened.restored,
+      abstainBefore: votesFrom,
+    }
     const identity = { name, created, founders: foundersOf(ports.members, spec) }
     const parts = { stored, register, machine, barrier, retain: options.retain, onStopped }
     stateBudget.add(machine)

@@ -201,6 +201,41 @@ async function replicaOf(directory: string): Promise<number | null> {
   }
 }
 
+/** Moves the machine's files of a closed replica away, so that it begins without any. @returns where they are, in `damaged-<ms>`. */
+export async function moveStateAside(dataDir: string, partition: string): Promise<string> {
+  const aside = await makeAside(dataDir, partition)
+  await moveMachine(path.join(dataDir, partition), aside)
+  return aside
+}
+
+/** Undoes `moveStateAside`, and deletes the files that the machine has made since. */
+export async function putStateBack(
+  dataDir: string,
+  partition: string,
+  aside: string,
+): Promise<void> {
+  const machine = path.join(dataDir, partition, 'machine')
+  await diskFiles.remove(machine)
+  await diskFiles.move(path.join(aside, 'machine'), machine)
+  await diskFiles.remove(aside)
+  // Another partition may have been set aside in the same millisecond.
+  const shared = path.dirname(aside)
+  if ((await diskFiles.list(shared)).length === 0) await diskFiles.remove(shared)
+}
+
+async function makeAside(dataDir: string, partition: string): Promise<string> {
+  const aside = path.join(dataDir, newAsideName(), partition)
+  await diskFiles.makeDirectory(path.dirname(aside))
+  await diskFiles.makeDirectory(aside)
+  return aside
+}
+
+async function moveMachine(directory: string, aside: string): Promise<void> {
+  const machine = path.join(directory, 'machine')
+  if (existsSync(machine)) await diskFiles.move(machine, path.join(aside, 'machine'))
+  await endReaders(aside)
+}
+
 /** Says why a state was set aside. */
 export const outvotedFileName = 'outvoted.txt'
 
@@ -219,9 +254,7 @@ export async function setStateAside(
     readonly adopt: () => Promise<unknown>
   },
 ): Promise<void> {
-  const aside = path.join(dataDir, newAsideName(), partition)
-  await diskFiles.makeDirectory(path.dirname(aside))
-  await diskFiles.makeDirectory(aside)
+  const aside = await makeAside(dataDir, partition)
   await diskFiles.replace(path.join(aside, outvotedFileName), cause)
   if (snapshot !== undefined) {
     for (const name of await diskFiles.list(snapshot)) {
@@ -231,7 +264,5 @@ export async function setStateAside(
     }
   }
   await adopt()
-  const machine = path.join(dataDir, partition, 'machine')
-  if (existsSync(machine)) await diskFiles.move(machine, path.join(aside, 'machine'))
-  await endReaders(aside)
+  await moveMachine(path.join(dataDir, partition), aside)
 }

@@ -41,6 +41,8 @@ export interface ReplicaEvidence {
   readonly hasPeers: boolean
   /** Whether the other connected voters are a majority. */
   readonly isDispensable: boolean
+  /** Whether it is the only voter, and its own snapshots and log hold every write. */
+  readonly isRebuildable: boolean
   readonly hasNodeFile: boolean
   /** What the node gives up when a log is out of date. */
   readonly staleScope: 'replica' | 'node'
@@ -60,6 +62,8 @@ export type ReplicaAction =
   | 'replace'
   /** Keep the log and the vote, and restart the replica with a copy of the leader's state. */
   | 'replace-state'
+  /** Keep the log and the vote, set the machine's files aside, and replay the log. */
+  | 'rebuild-state'
   /** The whole node must join its cluster again. */
   | 'leave-cluster'
   /** Change nothing; the replica stays as it is. */
@@ -78,6 +82,7 @@ export interface ReplicaCase {
 }
 
 const damagedState = { log: 'intact', state: 'damaged' } as const
+const neededState = { ...damagedState, isDispensable: false } as const
 const lost = { log: 'absent', hadLog: true } as const
 const lostOwn = { ...lost, isProgramOwned: true } as const
 const outdated = { log: ['rolled-back', 'abandoned'] } as const
@@ -89,7 +94,12 @@ export const replicaCases: readonly ReplicaCase[] = (
     ['an intact log', { log: 'intact', state: 'intact' }, 'open'],
     ['a damaged state that can be spared', { ...damagedState, isDispensable: true }, 'replace'],
     // Its log and its vote are still good.
-    ['a damaged state whose vote is needed', { ...damagedState, isDispensable: false }, 'keep'],
+    ['a damaged state whose vote is needed', { ...neededState, isRebuildable: false }, 'keep'],
+    [
+      'a damaged state with a complete log',
+      { ...neededState, isRebuildable: true },
+      'rebuild-state',
+    ],
     ['an outvoted state', { log: 'intact', state: 'outvoted' }, 'replace-state'],
     ['a new replica', { log: 'absent', hadLog: false }, 'create'],
     ['a lost log', { ...lost, isProgramOwned: false }, 'replace'],

@@ -70,7 +70,7 @@ export function circumstancesOf(
   spec: ReplicaSpec,
   status: PartitionStatus | undefined,
   voters = status?.configuration.incoming ?? [],
-): Omit<ReplicaEvidence, 'log' | 'state' | 'isReplacement' | 'otherCopies'> {
+): Omit<ReplicaEvidence, 'log' | 'state' | 'isReplacement' | 'isRebuildable' | 'otherCopies'> {
   const { config, members, isConnected, staleScope } = sources
   const others = voters.filter((id) => id !== members.self && isConnected(id))
   return {

@@ -21,6 +21,7 @@ import type { Finding } from './findings.js'
 import { probationMs, Reopening } from './reopening.js'
 import { Repair } from './repairs.js'
 import { retire } from './retired-machines.js'
+import { StateRebuild } from './state-rebuild.js'
 import { mayPass, recoveryOf } from './stop-causes.js'
 
 /** A running replica that has stopped keeps its state `running`, and its last status. */
@@ -90,10 +91,13 @@ export class ReplicaLifecycle<
   Running extends { readonly replica: Replica; readonly machine: StateMachine },
 > {
   readonly spec: ReplicaSpec
+  readonly rebuild: StateRebuild
   readonly #ports: LifecyclePorts
   readonly #runner: ReplicaRunner<Running>
   #state: ReplicaState<Running> = { kind: 'opening' }
   #attempt: Attempt<Running>
+  /** That of the latest start. */
+  #log: OpenLog | null = null
   #repair: Repair | null = null
   #loss: ClustorError | null = null
   #closed = Promise.resolve()
@@ -115,6 +119,12 @@ export class ReplicaLifecycle<
     this.spec = spec
     this.#ports = ports
     this.#runner = runner
+    this.rebuild = new StateRebuild({
+      dataDir: ports.config.dataDir,
+      partition: spec.name,
+      hasPeers: () => ports.members.peers.length > 0,
+      onProblem: ports.onProblem,
+    })
     this.#attempt = this.#begin(() => Promise.resolve())
   }
 
@@ -195,7 +205,8 @@ export class ReplicaLifecycle<
     if (finding.log === 'contradicted') this.#loss = finding.error
     if (action === 'halt') this.#ports.halt(finding.error)
     if (action === 'leave-cluster') this.#leaveCluster(finding)
-    if (action === 'reopen') this.restart(() => Promise.resolve())
+    if (action === 'rebuild-state') this.rebuild.noteDamage(finding.error.message)
+    if (action === 'reopen' || action === 'rebuild-state') this.restart(() => Promise.resolve())
     if (action === 'replace')
       this.replace({ ...finding, end: { commitIndex, lastIndex, lastTerm } })
     return action
@@ -357,6 +368,7 @@ export class ReplicaLifecycle<
         }),
     })
     if ('error' in found) return found
+    this.#log = found
     const running = await this.#runner.start(found, replaced?.votesFrom, signal)
     if (signal.aborted) await this.#runner.stop(running)
     signal.throwIfAborted()
@@ -390,6 +402,8 @@ export class ReplicaLifecycle<
       state: state ?? 'intact',
       otherCopies,
       isReplacement: this.#isReplacement,
+      isRebuildable:
+        state === 'damaged' && this.#log !== null && this.rebuild.seemsPossible(this.#log),
     })
   }
 

@@ -5,12 +5,11 @@ import { syncState } from '../../apply/state-machine.js'
 import type { StateMachine } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
 import { asIndex } from '../../base/ids.js'
-import { restoreMachine } from '../../replica/replica-start.js'
+import { applierState, restoreMachine } from '../../replica/replica-start.js'
 import type { RestoredSnapshot } from '../../replica/replica-start.js'
-import { decodeReplicaState } from '../../replica/snapshots/replica-state.js'
 import type { StoredSnapshot } from '../../snapshot/stored-snapshot.js'
-import type { ReplicaLog } from '../../wal/replica-log.js'
 import type { PartitionStorage } from './partition-storage.js'
+import { findReplayStart, hasOneVoter } from './state-rebuild.js'
 
 const replayBytesMax = 1024 * 1024
 
@@ -18,9 +17,10 @@ const replayBytesMax = 1024 * 1024
  *  @throws as `restoreMachine`; ERR_SNAPSHOT_CORRUPT if the machine's files are ahead of the log. */
 export async function restoreNewest(
   machine: StateMachine,
-  { log, snapshots: { newest } }: PartitionStorage,
+  storage: PartitionStorage,
 ): Promise<RestoredSnapshot | undefined> {
-  const { lastIndex } = log.recovered.entries
+  const { newest } = storage.snapshots
+  const { lastIndex } = storage.log.recovered.entries
   if (newest === null && lastIndex === 0) {
     // A machine with files of its own that outlived the log of its replica begins anew with it.
     if ((machine.durableIndex?.() ?? 0) > 0)
@@ -29,7 +29,7 @@ export async function restoreNewest(
   }
   if (machine[syncState] !== undefined) {
     assertNotAhead(machine, lastIndex)
-    if (newest?.hasMachineState === false) await replayIfLost(machine, log, newest)
+    if (newest?.hasMachineState === false) await replayIfLost(machine, storage, newest)
   }
   return newest === null ? undefined : restoreMachine(machine, newest)
 }
@@ -46,18 +46,21 @@ function assertNotAhead(machine: StateMachine, lastIndex: number): void {
   throw new ClustorError('ERR_SNAPSHOT_CORRUPT', message, { fields: { index, lastIndex } })
 }
 
-/** A sole voter has no peer to copy lost files from, but its log may still begin with the first entry. */
+/** A sole voter has no peer to copy lost files from, but its log may still begin with the first entry, or after an earlier copy. */
 async function replayIfLost(
   machine: StateMachine,
-  log: ReplicaLog,
+  storage: PartitionStorage,
   snapshot: StoredSnapshot,
 ): Promise<void> {
-  const { index } = snapshot
-  const durableIndex = durableIndexOf(machine)
-  const { firstIndex, lastIndex } = log.recovered.entries
-  if (durableIndex >= index || firstIndex > 1 || lastIndex < index) return
-  if (decodeReplicaState(await snapshot.replicaState()).configuration.incoming.length > 1) return
-  const applier = new Applier(machine, { appliedIndex: asIndex(0), durableIndex })
+  const [{ index }, { log }] = [snapshot, storage]
+  if (durableIndexOf(machine) >= index || log.recovered.entries.lastIndex < index) return
+  const start = (await hasOneVoter(snapshot)) ? await findReplayStart(storage) : null
+  if (start === null) return
+  const state =
+    start === 'first-entry'
+      ? { appliedIndex: asIndex(0) }
+      : applierState(await restoreMachine(machine, start))
+  const applier = new Applier(machine, { ...state, durableIndex: durableIndexOf(machine) })
   while (applier.seenIndex < index) {
     await applier.apply(await log.read(asIndex(applier.seenIndex + 1), index, replayBytesMax), null)
   }
