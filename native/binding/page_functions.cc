@@ -106,7 +106,8 @@ Napi::Value Open(Call info) {
                        .path = info[1].As<Napi::String>(),
                        .host = host,
                        .secrecy = is_secret ? Secrecy::kEncrypted : Secrecy::kReadable,
-                       .is_probe = mode == "probe" || mode == "scratch"});
+                       .is_probe = mode == "probe" || mode == "scratch",
+                       .is_salvage = mode == "salvage"});
   if (!store.ok()) return Throw(info, store.status());
   return ToHandle(info.Env(), std::make_shared<StoreOwner>(*store));
 }
@@ -122,6 +123,9 @@ Napi::Value GetStatus(Call info, const std::shared_ptr<PageStore>& store) {
   object.Set("position", FromBytes(info.Env(), status.position.bytes));
   object.Set("checksum", Napi::BigInt::New(info.Env(), status.position.checksum));
   if (!status.damage.ok()) object.Set("damage", status.damage.message());
+  if (!status.lost_pages.empty()) {
+    object.Set("lostPages", FromBytes(info.Env(), std::as_bytes(std::span(status.lost_pages))));
+  }
   return object;
 }
 

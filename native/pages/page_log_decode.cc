@@ -116,8 +116,11 @@ StatusOr<bool> PageLog::DecodePage(ConstPage* from, PageStore::View* committed) 
   if (!tag) return false;
   if (*tag == 0) {
     if (from->size() < sizeof(uint64_t)) return false;
-    if (!IsCompleteBefore(larger_count) || Load64(from->data()) != progress.checksum) {
-      return Differs();
+    if (!IsCompleteBefore(larger_count)) return Differs();
+    if (Load64(from->data()) != progress.checksum) {
+      if (!store_->options_.is_salvage) return Differs();
+      store_->NoteDamage("its pages differ from the log");
+      progress.checksum = Load64(from->data());
     }
     // The header has the page count, by which the store finds its position page.
     const bool is_resized = extent.page_count != progress.old_page_count;
@@ -182,7 +185,11 @@ Status PageLog::PatchPage(uint32_t number, ConstPage steps, PageStore::View* com
   StatusOr<PageImage::Pointer> image = store_->NewImage(number, after_, PageStore::Origin::kWrite);
   RETURN_IF_ERROR(image.status());
   (*image)->hash = hash;
-  if (number < progress.old_page_count) layer.NoteSteps(number, **image, steps);
+  if (number < progress.old_page_count) {
+    layer.NoteSteps(number, **image, steps);
+  } else {
+    store_->lost_pages_.erase(number);
+  }
   layer.pages.insert_or_assign(number, std::move(*image));
   return Status::Ok();
 }

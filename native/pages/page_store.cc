@@ -93,7 +93,8 @@ Status PageStore::LoadFirstPage(Page start, uint64_t file_bytes) {
   if (!*is_intact) return DamagedFile(path(), NameOfPage(0) + " does not match its checksum");
   if (secrecy_ == Secrecy::kEncrypted) RETURN_IF_ERROR(sealer_->RequireKey(oldest_epoch_));
   extent_ = {page_bytes, PageCountOf(page)};
-  if (extent_.page_count == 0 || file_bytes / page_bytes < extent_.page_count) {
+  const bool is_cut_off = file_bytes / page_bytes < extent_.page_count && !options_.is_salvage;
+  if (extent_.page_count == 0 || is_cut_off) {
     return DamagedFile(path(), "it is shorter than its header says");
   }
   first_page_ = std::make_shared<const PageImage>(options_.host, page);
@@ -138,8 +139,9 @@ uint32_t PageStore::AddPositionPage(PageImages* pages) const {
 
 PageStoreStatus PageStore::status() {
   const MutexLock lock(&mutex_);
-  return {changed_.size() * uint64_t{extent_.page_bytes}, oldest_epoch_, extent_, position_,
-          damage_};
+  return {
+      changed_.size() * uint64_t{extent_.page_bytes}, oldest_epoch_, extent_, position_, damage_,
+      {lost_pages_.begin(), lost_pages_.end()}};
 }
 
 Status PageStore::OpenStored(uint32_t number, Page page) {
@@ -152,13 +154,21 @@ Status PageStore::OpenStored(uint32_t number, Page page) {
   const StatusOr<bool> is_intact = has_valid_epoch ? sealer_->Open(number, page) : false;
   RETURN_IF_ERROR(is_intact.status());
   if (!*is_intact) {
-    return Noted(DamagedFile(path(), NameOfPage(number) + " does not match its checksum"));
+    if (options_.is_salvage) {
+      lost_pages_.insert(number);
+      std::ranges::fill(page, std::byte{0});
+    }
+    return Damaged(NameOfPage(number) + " does not match its checksum");
   }
   if (!seals_.Observe(number, seal)) {
-    return Noted(DamagedFile(path(), "the disk has lost a write of " + NameOfPage(number)));
+    return Damaged("the disk has lost a write of " + NameOfPage(number));
   }
-  if (seals_.IsConsistent()) return Status::Ok();
-  return Noted(DamagedFile(path(), "the disk has lost a write of some page"));
+  return seals_.IsConsistent() ? Status::Ok() : Damaged("the disk has lost a write of some page");
+}
+
+Status PageStore::Damaged(const std::string& why) {
+  Status damage = Noted(DamagedFile(path(), why));
+  return options_.is_salvage ? Status::Ok() : damage;
 }
 
 Status PageStore::Noted(Status status) {

@@ -15,6 +15,7 @@
 #include <deque>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <vector>
@@ -45,6 +46,9 @@ struct PageStoreOptions {
   // The store is empty, and never touches the file. It shows whether a driver can use one, or
   // collects a database that replaces the file.
   bool is_probe = false;
+  // For a copy of a damaged file, which gets no checkpoint. A page that fails its check is lost
+  // instead of causing an error, and so are the logged changes to it.
+  bool is_salvage = false;
 };
 
 struct PageStoreStatus {
@@ -55,6 +59,8 @@ struct PageStoreStatus {
   LogPosition position;
   // The first damage that was found.
   Status damage;
+  // Of a salvage: the pages whose bytes mean nothing, as far as they have been read.
+  std::vector<uint32_t> lost_pages = {};
 };
 
 // Recovers the file if that is needed. Errors: kLocked, kIo.
@@ -214,6 +220,8 @@ class PageStore : public std::enable_shared_from_this<PageStore> {
   Status ScanPage(uint32_t number, Page page, ScanMode mode) EXCLUDES(mutex_);
   // Checks and opens a page as the file has it.
   Status OpenStored(uint32_t number, Page page) REQUIRES(mutex_);
+  // Records damage. Returns it, unless this is a salvage.
+  Status Damaged(const std::string& why) REQUIRES(mutex_);
   Status Noted(Status status) REQUIRES(mutex_);
 
   // page_space.cc
@@ -253,6 +261,7 @@ class PageStore : public std::enable_shared_from_this<PageStore> {
   // Ends all use of the store.
   Status failure_ GUARDED_BY(mutex_);
   Status damage_ GUARDED_BY(mutex_);
+  std::set<uint32_t> lost_pages_ GUARDED_BY(mutex_);
   std::shared_ptr<LockedFile> file_ GUARDED_BY(mutex_);
   std::optional<PageSealer> sealer_ GUARDED_BY(mutex_);
   SealTable seals_ GUARDED_BY(mutex_);

@@ -35,6 +35,8 @@ export interface NativePageStatus {
   /** The checksum of all pages; meaningless while `position` is empty. */
   readonly checksum: bigint
   readonly damage?: string
+  /** Of a salvage: the numbers of the pages whose bytes mean nothing, from 0, as the bytes of a Uint32Array. */
+  readonly lostPages?: Buffer
 }
 
 /** The disk space that a write takes on a replica. */
@@ -80,11 +82,12 @@ export interface NativePages extends NativePageLogs {
   setKeys(host: NativePageHost, keys: NativeKeys | null): void
   /** Recovers the file if that is needed. Closing a descriptor drops SQLite's locks, so no connection may be open. */
   inspect(path: string): number
-  /** @param mode the format of a new file. A probe is empty, and touches no file. So is a scratch store, which keeps its pages secret. */
+  /** @param mode the format of a new file. A probe is empty, and touches no file. So is a scratch store, which keeps its pages secret.
+   *  A salvage reads a copy of a damaged file. */
   open(
     host: NativePageHost,
     path: string,
-    mode: SealedFormat | 'probe' | 'scratch',
+    mode: SealedFormat | 'probe' | 'scratch' | 'salvage',
   ): NativePageStore
   status(store: NativePageStore): NativePageStatus
   unstoredBytes(store: NativePageStore): number

@@ -10,12 +10,14 @@ import type { SqlAccess } from '../../database/tasks/sql-operation.js'
 import { connect, connectToAny, unlessInterrupted } from '../connect.js'
 import type { CommandContext } from '../context.js'
 import { addClientFlags, readPositive } from '../flags.js'
+import { addLogFlags } from '../log-flags.js'
 import { progressNotes } from '../progress-notes.js'
 import { workTimeoutMs } from '../snapshot-work.js'
 import { placementOfImport, withApplicationNode } from '../sql/application-node.js'
 import { createDatabase, hostedMachine } from '../sql/hosted-database.js'
 import { ImportSource } from '../sql/import-source.js'
 import { printRows } from '../sql/print-rows.js'
+import type { SalvageFlags } from '../sql/salvage.js'
 import { defaultListen, serve } from '../sql/serve.js'
 import type { ServeFlags } from '../sql/serve.js'
 import { exportFile, importFile } from '../sql/transfer.js'
@@ -117,6 +119,19 @@ export function addSql(program: Command, context: CommandContext): void {
       'the file to create',
     ),
     evenIfStopped(exportFrom),
+  )
+  const salvageCommand = subcommand(
+    'salvage',
+    "export what is readable of a stopped node's damaged database",
+  )
+    .argument('<file>', 'the file to create')
+    .option('--data-dir <directory>', "the node's data directory; by default the configured one")
+    .option('--raw', "write the pages instead of the rows, for .recover in SQLite's shell")
+  addLogFlags(salvageCommand, '').action(
+    async (partition: string, file: string, flags: SalvageFlags) => {
+      const { salvage } = await import('../sql/salvage.js')
+      await salvage({ partition, file }, flags, context)
+    },
   )
   const vacuumCommand = subcommand('vacuum', 'give free pages back to the file system')
   add(addVacuumFlags(vacuumCommand), vacuum, workTimeoutMs)

@@ -66,8 +66,16 @@ export const isReadable = (connection: SqliteConnection, table: string): boolean
  *  calling them, but their names must exist. Declaring a name that is no function's does no harm.
  *  @param target gets the functions that the schema of `connection` names. */
 export function declareUnknownFunctions(connection: SqliteConnection, target = connection): void {
+  declareFunctionsOf(columnOf(connection, 'SELECT sql FROM sqlite_schema'), target)
+}
+
+/** The same for the texts of a schema. */
+export function declareFunctionsOf(
+  definitions: readonly unknown[],
+  target: SqliteConnection,
+): void {
   const known = new Set(columnOf(target, 'SELECT lower(name) FROM pragma_function_list'))
-  const schema = columnOf(connection, 'SELECT lower(sql) FROM sqlite_schema').join()
+  const schema = definitions.join().replace(/[A-Z]+/g, (letters) => letters.toLowerCase())
   const calls = schema.matchAll(/[\w$\u0080-\uffff]{1,80}(?=["`\]]?\s*\()|\bregexp\b/g)
   for (const name of new Set(Array.from(calls, ([called]) => called))) {
     if (known.has(name)) continue

@@ -542,7 +542,7 @@ export function namingDamage<Value>(path: string, use: () => Value): Value {
     if (cause instanceof ClustorError && cause.fields['isForeign'] === true) throw cause
     const { code } = cause as { code?: unknown }
     if (outcomeOf(cause) === 'damaged' || code === 'ERR_SNAPSHOT_CORRUPT') {
-      const message = `${path} is damaged (${messageOf(cause)}); the replica needs a copy from a peer or a backup`
+      const message = `${path} is damaged (${messageOf(cause)}); the replica needs a copy from a peer or a backup, or else run clustor sql salvage`
       throw new ClustorError('ERR_SNAPSHOT_CORRUPT', message, { cause, fields: { path } })
     }
     const diskCode = diskCodes[outcomeOf(cause)]
