@@ -76,7 +76,8 @@ for (const meanwhile of ['nothing happens', 'the backup is updated', 'the leader
 
     const printed = await run('backup', 'rollback', `--at=${new Date(atMs).toISOString()}`, '--yes')
 
-    t.notRegex(printed, /warning/)
+    // A new leader cannot know whether its predecessor had acknowledged the later write by then.
+    t.is(printed.includes('warning'), meanwhile === 'the leader dies', printed)
     t.is(await nodes.ask(nodes.running, countRows), rowCount + 1)
   })
 }
