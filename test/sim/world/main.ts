@@ -25,7 +25,7 @@ import type { FaultKind, WorldPlan } from './plan.js'
 import { campaignEvents, livenessEvents, Report } from './report.js'
 import { WorldThread } from './world-thread.js'
 
-const usage = `npm run sim:world -- [--seed N [--journal FILE] | --seeds COUNT [--first-seed N] [--step KIND] [--database] [--first]] [--repeat FAULT | --database-storms | --liveness | --backups] [--no-sqlite] [--jobs N]
+const usage = `npm run sim:world -- [--seed N [--journal FILE] | --seeds COUNT [--first-seed N] [--step KIND] [--database] [--first]] [--repeat FAULT | --database-storms | --liveness | --backups] [--one-node] [--no-sqlite] [--jobs N]
        npm run sim:world -- --crash-points [--procedure NAME] [--every N] [--from N] [--to N] [--journal FILE] [--jobs N]`
 
 const seedFlags = ['seed', 'seeds', 'first-seed', 'step', 'repeat'] as const
@@ -62,7 +62,7 @@ function seedJobs(): Job[] {
   if (!hasDriver) console.log(`SQLite machines run in memory instead; they need ${neededDriver}`)
   return options.seeds.map((seed) => async (thread) => {
     const { repeated, usesSqlite } = options
-    const plan = planOf(seed)
+    const plan = options.hasOneNode ? { ...planOf(seed), nodeCount: 1 } : planOf(seed)
     const result = await thread.run(usesSqlite ? plan : withoutSqlite(plan))
     if (options.journalFile !== undefined) writeFileSync(options.journalFile, result.journal)
     const flags = [`--seed ${seed}`]
@@ -70,6 +70,7 @@ function seedJobs(): Job[] {
     if (options.hasDatabaseStorms) flags.push('--database-storms')
     if (options.checksLiveness) flags.push('--liveness')
     if (options.checksBackups) flags.push('--backups')
+    if (options.hasOneNode) flags.push('--one-node')
     if (!usesSqlite) flags.push('--no-sqlite')
     report.add(`seed ${seed}`, flags.join(' '), result)
   })
@@ -137,6 +138,7 @@ function parseFlags() {
       'database-storms': flag,
       liveness: flag,
       backups: flag,
+      'one-node': flag,
       'no-sqlite': flag,
       'crash-points': flag,
     },
@@ -146,7 +148,7 @@ function parseFlags() {
 /** Fewer seeds than these may miss a case by chance. */
 function requiredOf(values: ReturnType<typeof parseFlags>, seedCount: number): readonly string[] {
   if (values['database-storms']) return seedCount >= 7 ? databaseCases : []
-  if (values.backups) return []
+  if (values.backups || values['one-node']) return []
   if (values.liveness) return seedCount >= 100 ? livenessEvents : []
   const isFiltered = values.database || (values.step ?? values.repeat) !== undefined
   return !isFiltered && seedCount >= 300 ? campaignEvents : []
@@ -164,6 +166,9 @@ function parseOptions() {
   }
   if (values.journal !== undefined && values.seed === undefined && !values['crash-points']) {
     throw new Error('--journal needs --seed')
+  }
+  if (values['one-node'] && !values.liveness && !values.backups) {
+    throw new Error('--one-node needs --liveness or --backups')
   }
   const foreign = values['crash-points'] ? seedFlags : crashPointFlags
   const stray = foreign.find((name) => values[name] !== undefined)
@@ -206,6 +211,7 @@ function parseOptions() {
     hasDatabaseStorms,
     checksLiveness: values.liveness,
     checksBackups: values.backups,
+    hasOneNode: values['one-node'],
     repeated: repeat as FaultKind | undefined,
     threadCount: count('jobs', availableParallelism()),
     journalFile: values.journal,
