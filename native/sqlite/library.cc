@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "os/mutex.h"
+#include "sqlite/mount/local_writes.h"
 #include "sqlite/mount/mounted_file.h"
 #include "sqlite/page_vfs.h"
 #include "sqlite/watchdog.h"
@@ -88,6 +89,7 @@ void NoteClosed(void* data) {
 int NoteConnection(sqlite3* database, char**, SqliteApi api) {
   NoteMountedConnection(api, database);
   ConnectionScope* const scope = current_scope;
+  if (scope == nullptr) WatchLocalWrites(api, database);
   if (scope == nullptr || scope->library_->api != api) return SQLITE_OK;
   const auto connection = std::make_shared<DriverConnection>(scope->library_);
   connection->database = database;

@@ -1,10 +1,12 @@
 /** The options of a mount, from `node.mount` or from `[mounts.PARTITION]` in a configuration file. */
+import { resolve } from 'node:path'
+
 import { ClustorError } from '../base/errors.js'
 import { didYouMean } from '../base/near-miss.js'
 import { readDirectory, readPartitionName } from './settings.js'
 import { parseDuration } from './units.js'
 
-/** How the connections of a mount wait: docs/reference/mounts.md. */
+/** How the connections of a mount wait, and what it reports: docs/reference/mounts.md. */
 export interface MountOptions {
   /** How old the state that a read sees may be. The process always sees its own commits. Default: 0, which is linearizable. */
   readonly staleMs?: number | undefined
@@ -12,9 +14,17 @@ export interface MountOptions {
   readonly timeoutMs?: number | undefined
   /** How long mounting waits for a majority, and for this node's replica. Default: 5 min. */
   readonly openTimeoutMs?: number | undefined
+  /** Refuses to mount beside the record of another cluster, instead of only reporting that. Default: false. */
+  readonly refuseNewCluster?: boolean | undefined
+  /** Leaves no file at the path while the database has no tables. Default: false. */
+  readonly missingWhenEmpty?: boolean | undefined
+  /** SQLite files, and directories of them, that the application may write to although they are not replicated. */
+  readonly localDatabases?: readonly string[] | undefined
 }
 
-export type MountSettings = Readonly<Record<keyof MountOptions, number>>
+export type MountSettings = {
+  readonly [Name in keyof MountOptions]-?: NonNullable<MountOptions[Name]>
+}
 
 export interface ConfiguredMount extends MountSettings {
   readonly partition: string
@@ -23,21 +33,28 @@ export interface ConfiguredMount extends MountSettings {
   readonly startLockMs: number
 }
 
-const defaults: MountSettings = { staleMs: 0, timeoutMs: 15_000, openTimeoutMs: 300_000 }
+const defaults: MountSettings = {
+  staleMs: 0,
+  timeoutMs: 15_000,
+  openTimeoutMs: 300_000,
+  refuseNewCluster: false,
+  missingWhenEmpty: false,
+  localDatabases: [],
+}
 const durationMsMax = 24 * 60 * 60_000
 
 /** @throws ERR_INVALID_ARGUMENT */
 export const readMountOptions = (options: unknown): MountSettings =>
-  readDurations(asTable(options, 'the options of mount'), defaults, 'mount')
+  readOptions(asTable(options, 'the options of mount'), defaults, 'mount')
 
 /** @throws ERR_INVALID_ARGUMENT */
 export function readMounts(value: unknown, source: string): ConfiguredMount[] {
   return Object.entries(asTable(value, `mounts in ${source}`)).map(([name, table]) => {
     const place = `[mounts.${name}] in ${source}`
-    const { path, ...durations } = asTable(table, place)
+    const { path, ...options } = asTable(table, place)
     return {
       partition: readPartitionName(name, source),
-      ...readDurations(durations, { ...defaults, startLockMs: 0 }, place),
+      ...readOptions(options, { ...defaults, startLockMs: 0 }, place),
       path: readMountPath(path, place),
     }
   })
@@ -52,31 +69,44 @@ export function readMountPath(value: unknown, place: string): string {
   return path
 }
 
-function readDurations<Name extends string>(
+/** The default of each option shows its type. */
+function readOptions<Settings extends MountSettings>(
   given: Readonly<Record<string, unknown>>,
-  initial: Readonly<Record<Name, number>>,
+  initial: Settings,
   place: string,
-): Record<Name, number> {
-  const durations: Record<string, number> = { ...initial }
-  for (const [name, value] of Object.entries(given)) {
-    if (!Object.hasOwn(initial, name))
-      throw invalid(`unknown option ${name} of ${place}${didYouMean(name, Object.keys(initial))}`)
-    if (value === undefined) continue
-    const durationMs = typeof value === 'string' ? parseDuration(value) : value
+): Settings {
+  const known = new Map<string, unknown>(Object.entries(initial))
+  const read = Object.entries(given).map(([name, value]): [string, unknown] => {
+    const [fallback, what] = [known.get(name), `${name} of ${place}`]
+    if (fallback === undefined)
+      throw invalid(`unknown option ${what}${didYouMean(name, [...known.keys()])}`)
+    if (value === undefined) return [name, fallback]
     // Only what is off by default can be turned off.
-    const msMin = initial[name as Name] === 0 ? 0 : 1
-    if (
-      typeof durationMs !== 'number' ||
-      !Number.isInteger(durationMs) ||
-      durationMs < msMin ||
-      durationMs > durationMsMax
-    )
-      throw invalid(
-        `${name} of ${place} must be a whole number of milliseconds from ${msMin} to ${durationMsMax}, or a duration such as "15s"`,
-      )
-    durations[name] = durationMs
-  }
-  return durations
+    if (typeof fallback === 'number')
+      return [name, readDuration(value, what, Math.min(fallback, 1))]
+    return [name, typeof fallback === 'boolean' ? readFlag(value, what) : readPaths(value, what)]
+  })
+  return { ...initial, ...Object.fromEntries(read) }
+}
+
+function readDuration(value: unknown, what: string, msMin: number): number {
+  const durationMs = typeof value === 'string' ? parseDuration(value) : value
+  const isWhole = typeof durationMs === 'number' && Number.isInteger(durationMs)
+  if (isWhole && durationMs >= msMin && durationMs <= durationMsMax) return durationMs
+  throw invalid(
+    `${what} must be a whole number of milliseconds from ${msMin} to ${durationMsMax}, or a duration such as "15s"`,
+  )
+}
+
+function readFlag(value: unknown, what: string): boolean {
+  if (typeof value === 'boolean') return value
+  throw invalid(`${what} must be true or false`)
+}
+
+function readPaths(value: unknown, what: string): string[] {
+  const isPath = (each: unknown): each is string => typeof each === 'string' && each !== ''
+  if (Array.isArray(value) && value.every(isPath)) return value.map((each) => resolve(each))
+  throw invalid(`${what} must be a list of files and directories, such as ["cache.db"]`)
 }
 
 function asTable(value: unknown, place: string): Readonly<Record<string, unknown>> {

@@ -14,6 +14,7 @@ export const mountSteps = [
   'commit',
   'release',
   'report',
+  'local-write',
 ] as const
 export const mountReplyFlags = { hasLock: 1, isConfirmed: 2, hasEngineWrite: 4 } as const
 

@@ -311,6 +311,7 @@ export class NodeParts {
         failingTasks: tasks.failing(),
         catchingUp: catchUp.facts(),
         machineProblems: this.typed.problems(),
+        mountNotes: this.typed.mounts.notes(),
         timesAhead: this.typed.timesAhead(),
         keyProblem: keys.problem,
         overrides: overrides.inForce,

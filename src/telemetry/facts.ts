@@ -213,6 +213,7 @@ export interface StandingFacts extends CopyFacts {
   readonly catchingUp?: readonly CatchUpFacts[]
   readonly failingTasks?: readonly FailingTaskFacts[]
   readonly machineProblems?: readonly MachineProblemFacts[]
+  readonly mountNotes?: readonly MountNoteFacts[]
   readonly timesAhead?: readonly TimeAheadFacts[]
   readonly state: 'active' | 'drained' | 'leaving'
   /** Another node has shown that the cluster no longer lists this one. */
@@ -405,6 +406,16 @@ export interface ProofFacts {
   readonly pendingEntries: number
   /** Which committed entry the partition has lost; null for none. */
   readonly loss: string | null
+}
+
+/** Something about a mount that its operator may not expect. */
+export interface MountNoteFacts {
+  /** Of a row in mount-reasons.ts. */
+  readonly code: string
+  readonly subject: string
+  readonly sentence: string
+  /** Replaces the row's remedy. */
+  readonly help?: string
 }
 
 /** A problem of a typed state machine whose replica keeps running. */

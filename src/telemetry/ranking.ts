@@ -142,6 +142,7 @@ const explains: Readonly<Partial<Record<string, Rule>>> = {
   'resource-exhausted': exhausted,
   'resource-low': repeats,
   'setting-differs': differs,
+  'mounts-differ': repeats,
   frozen: (cause, other) => other.subject === cause.subject && stopsWrites(other),
   'state-locked': (cause, other) =>
     other.subject === cause.subject &&

@@ -10,6 +10,7 @@ import { diskReasons } from './disk-reasons.js'
 import { eventReasons, harmfulDelayMs } from './event-reasons.js'
 import type { Reason } from './explanations.js'
 import type { Facts, LagFacts, SlowWriteFacts } from './facts.js'
+import { mountReasons } from './mount-reasons.js'
 import { nodeReasons } from './node-reasons.js'
 import { clearCommand, overrideReasons } from './override-reasons.js'
 import { outcomeReasons, settingReasons } from './outcome-reasons.js'
@@ -36,6 +37,7 @@ const foreignFileHelp = `Stop the node, move that file away, put the replica's o
 /** Every reason of the engine: its condition, its text and its remedy. Status, readiness, `clustor why`, the help of
  *  refusals and docs/reference/reasons.md all read this table. */
 export const reasonTable = {
+  ...mountReasons,
   ...copyReasons,
   ...divergenceReasons,
   ...nodeReasons,

@@ -1,4 +1,4 @@
-/** Tells the other nodes this node's compared settings, as JSON on the datagram channel `_settings`. Older versions drop them. */
+/** Tells the other nodes this node's compared settings, as JSON on a datagram channel. Older versions drop them. */
 import { notSet } from '../config/compared.js'
 import type { ComparedSettings } from '../config/compared.js'
 import type { SettingDifference } from './facts.js'
@@ -22,15 +22,15 @@ const valueLengthMax = 1_000
 
 export class SettingExchange {
   readonly #ports: SettingPorts
-  readonly #own: ComparedSettings
+  #own: ComparedSettings
   readonly #channel: ReturnType<SettingPorts['channel']>
   readonly #heard = new Map<string, ComparedSettings>()
   readonly #sentAtMs = new Map<string, number>()
 
-  constructor(ports: SettingPorts) {
+  constructor(ports: SettingPorts, channelName = '_settings') {
     this.#ports = ports
     this.#own = readSettings(ports.settings)
-    this.#channel = ports.channel('_settings', {
+    this.#channel = ports.channel(channelName, {
       receive: (from, payload) => {
         this.#heard.set(from, readSettings(JSON.parse(payload.toString()) as object))
       },
@@ -40,6 +40,13 @@ export class SettingExchange {
         this.#sentAtMs.delete(node)
       },
     })
+  }
+
+  /** Changed settings go to every node with the next `announce`. */
+  update(settings: ComparedSettings): void {
+    const own = readSettings(settings)
+    if (JSON.stringify(own) !== JSON.stringify(this.#own)) this.#sentAtMs.clear()
+    this.#own = own
   }
 
   /** Sends the settings to the nodes that have not got them lately. */

@@ -8,6 +8,7 @@ import { checkHealth } from '../../src/node/observe/readiness.js'
 import { fine, fineOrders } from './healthy-facts.js'
 import { eventCases } from './event-cases.js'
 import { machineCases } from './machine-cases.js'
+import { mountCases } from './mount-cases.js'
 
 const orders = (facts: Partial<PartitionFacts>): Partial<Facts> => ({
   partitions: [{ ...fineOrders, ...facts }],
@@ -204,6 +205,7 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
     'n1 keeps /d/trash/1, which may be the last copy of writes to orders: it has no leader.',
   ],
   ...machineCases,
+  ...mountCases,
   'time-ahead': [
     { timesAhead: [{ partition: 'jobs', aheadMs: 3_600_000 }] },
     'The time of jobs is 60 min ahead of the clock of n1, so its timers are late by up to that much.',

@@ -14,6 +14,8 @@ namespace {
 constexpr uint64_t kGraceNs = 1'000'000'000;
 // A commit gets one more second for each 2 MB.
 constexpr uint64_t kCommitNsPerByte = 500;
+// An application may have a database for each of its users.
+constexpr size_t kLocalPathsMax = 1000;
 
 struct MountTable {
   Mutex mutex;
@@ -55,6 +57,7 @@ std::shared_ptr<Mount> Mount::Open(const std::string& path, const MountServer* s
   if (mount->server_ != nullptr) return nullptr;
   mount->server_ = server;
   mount->server_thread_ = ThisThread();
+  mount->local_paths_.clear();
   return mount;
 }
 
@@ -65,6 +68,21 @@ std::shared_ptr<Mount> Mount::Find(const char* path) {
   if (mount == nullptr) return nullptr;
   const MutexLock lock(&mount->mutex_);
   return mount->server_ == nullptr ? nullptr : mount;
+}
+
+void Mount::NoteLocalWrite(const char* path) {
+  MountTable& table = TheMountTable();
+  const MutexLock table_lock(&table.mutex);
+  for (const auto& entry : table.mounts) {
+    Mount* const mount = entry.second.get();
+    const MutexLock lock(&mount->mutex_);
+    const bool is_of_node = mount->server_thread_ == ThisThread();
+    if (mount->server_ == nullptr || is_of_node || mount->local_paths_.contains(path)) continue;
+    if (mount->local_paths_.size() == kLocalPathsMax) mount->local_paths_.clear();
+    mount->local_paths_.emplace(path);
+    mount->Deliver(std::make_shared<MountRequest>(
+        MountRequest{.step = MountStep::kLocalWrite, .message = path}));
+  }
 }
 
 void Mount::Close(const MountServer* server) {

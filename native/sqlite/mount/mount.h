@@ -6,6 +6,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -26,9 +27,11 @@ enum class MountStep : uint8_t {
   kLockForStatement,
   // Also releases the lock.
   kCommit,
-  // These two get no reply.
+  // These three get no reply.
   kRelease,
   kReport,
+  // The process has committed to a file that is not mounted.
+  kLocalWrite,
 };
 
 struct MountReply {
@@ -55,7 +58,7 @@ struct MountRequest {
   // For kCommit.
   DraftChanges changes = {};
   bool changes_schema = false;
-  // For kReport.
+  // For kReport; the path for kLocalWrite.
   std::string message = {};
   // The mount sets the rest. The write lock belongs to a thread.
   uint32_t thread = 0;
@@ -78,6 +81,8 @@ class Mount {
   static std::shared_ptr<Mount> Open(const std::string& path, const MountServer* server);
   // Null unless the path is mounted.
   static std::shared_ptr<Mount> Find(const char* path);
+  // Tells every open mount, usually once for each path.
+  static void NoteLocalWrite(const char* path);
 
   // Fails the requests that wait. Does nothing unless `server` is the current one.
   void Close(const MountServer* server) EXCLUDES(mutex_);
@@ -104,6 +109,8 @@ class Mount {
   const MountServer* server_ GUARDED_BY(mutex_) = nullptr;
   uint32_t server_thread_ GUARDED_BY(mutex_) = 0;
   std::vector<uint32_t> writers_ GUARDED_BY(mutex_);
+  // The paths of kLocalWrite that the current server has been sent.
+  std::set<std::string, std::less<>> local_paths_ GUARDED_BY(mutex_);
   // The store of the newest confirmed request, and when that request began.
   std::shared_ptr<PageStore> confirmed_store_ GUARDED_BY(mutex_);
   uint64_t confirmed_ns_ GUARDED_BY(mutex_) = 0;

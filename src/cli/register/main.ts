@@ -7,9 +7,11 @@ import { isMainThread } from 'node:worker_threads'
 import { ClustorError } from '../../base/errors.js'
 import { absolutePlace, withAbsolutePaths } from '../../os/absolute-paths.js'
 import { attachDrivers } from '../../database/mount/drivers.js'
+import { newClusterRefusal, readMountRecord } from '../../database/mount/mount-record.js'
 import { claimMountPath } from '../../database/mount/placeholder.js'
 import { packageRoot } from '../../native/package-files.js'
 import { readApplicationConfig } from '../config-file.js'
+import type { ApplicationConfig } from '../config-file.js'
 import { noteError } from './shared.js'
 import { startNodeThread } from './start-thread.js'
 
@@ -24,6 +26,21 @@ function isTool(script: string): boolean {
   return realpathSync(script) === join(realpathSync(packageRoot), 'dist/src/cli/main.js')
 }
 
+/** The mount would refuse too, but only after the node has founded its cluster and filled a new data directory. */
+function assertNoNewCluster({ node, mounts }: ApplicationConfig): void {
+  const dataDir = resolve(node.dataDir)
+  const foundsAlone = node.join === null && node.members.length <= 1
+  const hasCluster = ['node.json', 'node.copy.json', 'restored.json'].some((name) =>
+    existsSync(join(dataDir, name)),
+  )
+  if (!foundsAlone || hasCluster) return
+  for (const mount of mounts.filter(({ refuseNewCluster }) => refuseNewCluster)) {
+    const path = existsSync(mount.path) ? realpathSync(mount.path) : resolve(mount.path)
+    const record = readMountRecord(path)
+    if (record !== null) throw newClusterRefusal(path, record, dataDir)
+  }
+}
+
 function startNode(): void {
   const config = readApplicationConfig(process.env)
   if (config === null) {
@@ -36,6 +53,7 @@ function startNode(): void {
   const directory = resolve(config.node.dataDir)
   if (process.env[takenVariable] === directory) return
   process.env[takenVariable] = directory
+  assertNoNewCluster(config)
   const mounts = config.mounts.map((mount) => ({
     ...mount,
     path: claimMountPath(mount.path, mount.partition),

@@ -6,7 +6,7 @@ import type { ConfiguredMount } from '../../config/mounts.js'
 import { runNode } from '../../index.js'
 import type { Node, NodeProgram } from '../../index.js'
 import { loadAddon } from '../../native/addon.js'
-import { abandonTransactions } from '../../node/databases/mounts.js'
+import { abandonTransactions, offerAfter } from '../../node/databases/mounts.js'
 import type { Mount } from '../../node/databases/mounts.js'
 import { openHostedNode, sayTroubles } from '../hosted-node.js'
 import { note, noteError, phases, startLockWaitMs } from './shared.js'
@@ -63,6 +63,11 @@ async function start(node: Node): Promise<void> {
   }
   // After a rejoin the application is running already.
   if (Atomics.load(phase, 0) !== phases.starting) return
+  await offerAfter(opened, takeStartLocks(node))
+  enter(phases.mounted)
+}
+
+async function takeStartLocks(node: Node): Promise<void> {
   // Every node takes its locks in the same order.
   for (const mount of mounts.toSorted((left, right) => (left.partition < right.partition ? -1 : 1)))
     if (mount.startLockMs > 0)
@@ -71,7 +76,6 @@ async function start(node: Node): Promise<void> {
         'the application to start on another node',
         takeStartLock(node, mount),
       )
-  enter(phases.mounted)
 }
 
 /** Resolves when the lock is held. That lasts until the application listens or ends, or for `startLockMs`. */

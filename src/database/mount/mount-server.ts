@@ -22,6 +22,12 @@ export interface ServerSettings {
   readonly timeoutMs: number
   /** Hears why a call of a connection has failed. */
   readonly onFailure: (message: string) => void
+  /** Called for each request of a connection. */
+  readonly onUse?: () => void
+  /** Called before a connection hears that its commit has succeeded. */
+  readonly onCommit?: () => void
+  /** Hears of a file that the process has written to, and that is not mounted. */
+  readonly onLocalWrite?: (path: string) => void
 }
 
 interface Request {
@@ -73,8 +79,10 @@ export class MountServer {
   #receive([handle, number, thread, leftMs, changesSchema, report]: MountRequestArguments): void {
     const step = mountSteps[number]
     if (step === 'report') this.#settings.onFailure(report)
+    else if (step === 'local-write') this.#settings.onLocalWrite?.(report)
     else if (step === 'release') this.#writers.get(thread)?.release()
     else {
+      this.#settings.onUse?.()
       const request = {
         handle,
         step,
@@ -115,6 +123,7 @@ export class MountServer {
   async #commit({ handle, thread, deadline, changesSchema }: Request): Promise<void> {
     const draft: Draft = { changesSchema, adopt: ({ store }) => this.#native.adopt(handle, store) }
     const write = await this.#writerOf(thread).commit(draft, deadline)
+    this.#settings.onCommit?.()
     this.#native.reply(this.#mount, handle, write.hasEngineWrite ? hasEngineWrite : 0, null)
   }
 

@@ -1,5 +1,14 @@
 /** The file at a mounted path is a short text, so that any other SQLite fails on it instead of creating a local database. */
-import { existsSync, mkdirSync, readFileSync, realpathSync, statSync, writeFileSync } from 'node:fs'
+import {
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
+import { readFile, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
@@ -7,6 +16,8 @@ import { ClustorError, messageOf } from '../../base/errors.js'
 const placeholder =
   'This path is a mount of a database that clustor replicates. Only the process of its node can open it.\n' +
   'For a plain SQLite file, run: clustor sql export PARTITION FILE\n'
+/** Processes that start together may each have appended the text. */
+const placeholderBytesMax = 16 * placeholder.length
 
 /** Creates the placeholder if it is missing. @returns the path as SQLite resolves it.
  *  @throws ERR_FILE_EXISTS if a mount would hide data; ERR_NOT_WRITABLE */
@@ -14,13 +25,48 @@ export function claimMountPath(path: string, partition: string): string {
   try {
     assertNoData(existsSync(path) ? realpathSync(path) : path, partition)
     mkdirSync(dirname(path), { recursive: true })
-    if (bytesOf(path) === 0) writeFileSync(path, placeholder, { flag: 'a' })
+    writeIfEmpty(path)
     return realpathSync(path)
   } catch (cause) {
     if (cause instanceof ClustorError) throw cause
     const message = `cannot mount ${partition} at ${path}: ${messageOf(cause)}; choose a path at which a file can be created`
     throw new ClustorError('ERR_NOT_WRITABLE', message, { cause, fields: { path } })
   }
+}
+
+/** @returns whether it is gone. */
+export function removePlaceholder(path: string): boolean {
+  try {
+    if (isUnused(path)) rmSync(path, { force: true })
+    return !existsSync(path)
+  } catch {
+    return false
+  }
+}
+
+/** Leaves another file at that path as it is. @returns false after a failure. */
+export function restorePlaceholder(path: string): boolean {
+  try {
+    writeIfEmpty(path)
+    return true
+  } catch {
+    return false
+  }
+}
+
+/** A file that cannot be read counts as intact. */
+export async function inspectPlaceholder(path: string): Promise<'intact' | 'deleted' | 'replaced'> {
+  try {
+    const stats = await stat(path)
+    const mayBeIntact = stats.isFile() && stats.size > 0 && stats.size <= placeholderBytesMax
+    return mayBeIntact && isPlaceholder(await readFile(path, 'utf8')) ? 'intact' : 'replaced'
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'ENOENT' ? 'deleted' : 'intact'
+  }
+}
+
+function writeIfEmpty(path: string): void {
+  if (bytesOf(path) === 0) writeFileSync(path, placeholder, { flag: 'a' })
 }
 
 function assertNoData(path: string, partition: string): void {
@@ -42,11 +88,11 @@ function assertNoData(path: string, partition: string): void {
   }
 }
 
-/** Processes that start together may each have appended the text. */
+const isPlaceholder = (text: string): boolean => text.replaceAll(placeholder, '') === ''
+
 const isUnused = (path: string): boolean =>
   bytesOf(path) === 0 ||
-  (bytesOf(path) <= 16 * placeholder.length &&
-    readFileSync(path, 'utf8').replaceAll(placeholder, '') === '')
+  (bytesOf(path) <= placeholderBytesMax && isPlaceholder(readFileSync(path, 'utf8')))
 
 const bytesOf = (path: string): number => statSync(path, { throwIfNoEntry: false })?.size ?? 0
 

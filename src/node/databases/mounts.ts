@@ -1,6 +1,6 @@
 import { ClustorError } from '../../base/errors.js'
 import { readMountOptions, readMountPath } from '../../config/mounts.js'
-import type { MountOptions } from '../../config/mounts.js'
+import type { MountOptions, MountSettings } from '../../config/mounts.js'
 import { readPartitionName } from '../../config/settings.js'
 import { Deadline } from '../../database/mount/deadline.js'
 import { MountServer } from '../../database/mount/mount-server.js'
@@ -9,9 +9,14 @@ import { claimMountPath } from '../../database/mount/placeholder.js'
 import { databaseOf } from '../../database/runtime/database.js'
 import type { OpenTransactions } from '../../database/runtime/open-transactions.js'
 import type { Replica } from '../../replica/replica.js'
+import { sqliteStoreOf } from '../../sqlite/store.js'
 import type { MachineProblemFacts } from '../../telemetry/facts.js'
 import { typedMachineOf } from '../partitions/typed-replica.js'
 import type { Outage } from '../replicas/lifecycle.js'
+import { MountSite } from './mount-site.js'
+import type { MountNote } from './mount-site.js'
+import { MountWatch } from './mount-watch.js'
+import type { MountWatchPorts } from './mount-watch.js'
 
 /** A path at which the SQLite drivers of this process open a replicated database. */
 export interface Mount {
@@ -21,12 +26,32 @@ export interface Mount {
   close(): Promise<void>
 }
 
-const servers = new WeakMap<Mount, MountServer>()
+interface MountParts {
+  readonly server: MountServer
+  readonly site: MountSite
+  /** Resolves when the replica has every acknowledged write. */
+  readonly catchUp: () => Promise<unknown>
+}
+
+const partsOf = new WeakMap<Mount, MountParts>()
 
 /** For a process that is ending, whose open transactions will never commit: a drain does not wait for them. */
-export const abandonTransactions = (mount: Mount): void => servers.get(mount)?.abandonTransactions()
+export const abandonTransactions = (mount: Mount): void =>
+  partsOf.get(mount)?.server.abandonTransactions()
 
-interface MountPorts {
+/** For an application that begins only after `waiting`, and must then find the files as the other nodes have left the databases. */
+export async function offerAfter(mounts: readonly Mount[], waiting: Promise<void>): Promise<void> {
+  const all = mounts.flatMap((mount) => partsOf.get(mount) ?? [])
+  for (const { site } of all) site.offeredMs = null
+  await waiting
+  for (const { site, catchUp } of all) {
+    if (site.settings.missingWhenEmpty) await catchUp()
+    site.revealUnlessEmpty()
+    site.offeredMs = performance.now()
+  }
+}
+
+interface MountPorts extends MountWatchPorts {
   readonly closing: AbortSignal
   readonly transactions: OpenTransactions
   readonly onProblem: (error: ClustorError) => void
@@ -41,21 +66,36 @@ const reportedMs = 60_000
 /** The same failure is logged at most this often. */
 const repeatMs = 5_000
 
+const contentSql = `
+  SELECT 1 FROM sqlite_schema WHERE tbl_name NOT GLOB '[_]clustor*' AND name NOT GLOB 'sqlite_*'
+  UNION ALL SELECT 1 FROM pragma_user_version WHERE user_version <> 0`
+
 /** The mounts of a node. */
 export class Mounts {
   readonly #ports: MountPorts
+  readonly #watch: MountWatch
   readonly #servers = new Set<MountServer>()
   /** The last one of each partition. */
   readonly #failures = new Map<string, { readonly error: string; readonly atMs: number }>()
 
   constructor(ports: MountPorts) {
     this.#ports = ports
+    this.#watch = new MountWatch(ports)
   }
 
   /** See Node.mount. */
   async open(partition: string, givenPath: string, options: MountOptions): Promise<Mount> {
-    const { closing, transactions } = this.#ports
-    const { openTimeoutMs, ...settings } = readMountOptions(options)
+    this.#watch.openingCount += 1
+    try {
+      return await this.#open(partition, givenPath, readMountOptions(options))
+    } finally {
+      this.#watch.openingCount -= 1
+    }
+  }
+
+  async #open(partition: string, givenPath: string, settings: MountSettings): Promise<Mount> {
+    const { closing } = this.#ports
+    const { openTimeoutMs } = settings
     const path = claimMountPath(
       readMountPath(givenPath, 'mount'),
       readPartitionName(partition, 'mount'),
@@ -69,16 +109,57 @@ export class Mounts {
     await this.#ports.openDatabase(partition, openTimeoutMs)
     await database.read(deadline)
     closing.throwIfAborted()
-    const onFailure = (cause: string): void => this.#noteFailure(partition, path, cause)
-    const server = new MountServer(database, { ...settings, path, transactions, onFailure })
-    this.#servers.add(server)
+    const isEmpty = (): boolean | null => this.#isEmpty(partition)
+    const site = new MountSite({ partition, path, settings, isEmpty })
+    await this.#watch.add(site)
+    const server = this.#serve(database, site)
     const close = (): Promise<void> => {
       if (this.#servers.delete(server)) server.close()
+      this.#watch.remove(site)
       return Promise.resolve()
     }
     const mount = { path, close }
-    servers.set(mount, server)
+    const catchUp = (): Promise<unknown> => database.read(new Deadline(openTimeoutMs, closing))
+    partsOf.set(mount, { server, site, catchUp })
     return mount
+  }
+
+  #serve(database: MountedDatabase, site: MountSite): MountServer {
+    const { closing, transactions } = this.#ports
+    const { partition, path, settings } = site
+    try {
+      closing.throwIfAborted()
+      const server = new MountServer(database, {
+        ...settings,
+        path,
+        transactions,
+        onFailure: (cause) => this.#noteFailure(partition, path, cause),
+        onUse: () => (site.isUsed = true),
+        onCommit: () => site.reveal(),
+        onLocalWrite: (file) => this.#watch.noteLocalWrite(file),
+      })
+      this.#servers.add(server)
+      return server
+    } catch (error) {
+      site.reveal()
+      this.#watch.remove(site)
+      throw error
+    }
+  }
+
+  #isEmpty(partition: string): boolean | null {
+    const machine = typedMachineOf(this.#ports.replica(partition))
+    if (machine === undefined) return null
+    try {
+      return sqliteStoreOf(machine.state).readOwn(contentSql, (query) => query.get() === undefined)
+    } catch {
+      // The replica is being replaced, or is damaged.
+      return null
+    }
+  }
+
+  notes(): MountNote[] {
+    return this.#watch.notes()
   }
 
   problems(): MachineProblemFacts[] {

@@ -20,7 +20,8 @@ import { assertInitialStateUnderAnyRules } from '../../machine/state/new-state.j
 import { keysOf, warnUnknown } from '../../options/check.js'
 import type { Replica } from '../../replica/replica.js'
 import type { MachineProblemFacts, TimeAheadFacts } from '../../telemetry/facts.js'
-import type { PeerTransport } from '../../transport/peer/transport.js'
+import type { Logger } from '../../telemetry/logger.js'
+import type { TcpPeerTransport } from '../../transport/peer/peer-transport.js'
 import type { CallOptions } from '../../transport/wire/call-options.js'
 import type { PeerHandlers } from '../common/peer-calls.js'
 import type { TaskGroup } from '../common/task-group.js'
@@ -63,7 +64,8 @@ export interface TypedPartitionPorts {
   readonly call: PeerNetwork['call']
   readonly callReplica: PeerNetwork['callReplica']
   readonly members: ClusterMembers
-  readonly transport: PeerTransport
+  readonly transport: TcpPeerTransport
+  readonly logger: Logger | undefined
   readonly forwarder: Forwarder
   readonly onProblem: (error: ClustorError) => void
 }
@@ -115,9 +117,10 @@ export class TypedPartitions {
     const { transactionWaitMs, transactionMsMax } = ports.config.options
     this.transactions = new OpenTransactions(transactionWaitMs + transactionMsMax)
     this.mounts = new Mounts({
+      ...ports,
+      channel: (name, listener) => transport.datagrams.open(name, listener),
       transactions: this.transactions,
       closing: this.#closing.signal,
-      onProblem: ports.onProblem,
       replica: (name) => this.#replica(name),
       outage: (name) => ports.host.lifecycleOf(name)?.outage ?? null,
       openDatabase: (name, timeoutMs) => this.#openToMount(name, timeoutMs),

@@ -1,0 +1,59 @@
+import type { Facts, MountNoteFacts } from './facts.js'
+import type { ReasonRow } from './reason-row.js'
+
+/** A note whose sentence and remedy come from the mount. @param help the remedy in general, for the documentation. */
+const note = (code: string, meaning: string, help: string): ReasonRow<MountNoteFacts> => ({
+  rank: 'note',
+  canWait: true,
+  meaning,
+  check: null,
+  errors: [],
+  find: ({ mountNotes = [] }: Facts) =>
+    mountNotes
+      .filter((each) => each.code === code)
+      .map((evidence) => ({ subject: evidence.subject, evidence })),
+  sentence: ({ sentence }) => sentence,
+  help,
+  helpOf: ({ help: own }) => own ?? null,
+})
+
+/** The first rows of the table in reasons.ts, so that they come before all other notes. */
+export const mountReasons = {
+  'mount-data-elsewhere': note(
+    'mount-data-elsewhere',
+    'The [record beside a mount](mounts.md#where-the-data-is) names another cluster or database than the one that is mounted now.',
+    'Stop the application, and set `dataDir` or the name of the mount back. `clustor sql export` saves what it has written since. If the change is intended, delete the record.',
+  ),
+  'mount-placeholder-changed': note(
+    'mount-placeholder-changed',
+    'The file at a mounted path was replaced or deleted, which does not change the database.',
+    'To load a file, move it away, and run `clustor sql import NAME FILE` with a new name, and mount that. To empty the database, drop its tables.',
+  ),
+  'local-database': note(
+    'local-database',
+    'The application has written to a SQLite file that is not mounted, and so is neither replicated nor backed up.',
+    'Mount it too. If each node may have its own, add the file or its directory to `localDatabases` of a mount. `clustor why` reports it until the application restarts.',
+  ),
+  'mount-unused': note(
+    'mount-unused',
+    'No connection has used a mount within 30 seconds of the start of the application.',
+    'Check that `path` is the file that the application opens, in this process, with better-sqlite3 or `node:sqlite`. `clustor why` stops reporting it at the first query.',
+  ),
+  'mounts-differ': note(
+    'mounts-differ',
+    'Running nodes mount different databases, or different ones under the same file name.',
+    'Unless that is intended, give each node the same `[mounts.NAME]` tables. `clustor partitions list` shows the databases.',
+  ),
+  'join-ignored': note(
+    'join-ignored',
+    'A node with a mount has the setting `join`, but runs a cluster of its own, because it has first started without it.',
+    'Export what you need with `clustor sql export PARTITION FILE`. Then stop the application, move DATA_DIR and the record beside the mount away, and start it again.',
+  ),
+  'mount-other-volume': note(
+    'mount-other-volume',
+    'At the first start of a mount, its `path` and `dataDir` are on different volumes. All data is in `dataDir`.',
+    'Make sure that DATA_DIR survives a deployment, or move it to the volume that does while the application is stopped. `clustor why` stops reporting it after a restart.',
+  ),
+} as const
+
+export type MountNoteCode = keyof typeof mountReasons

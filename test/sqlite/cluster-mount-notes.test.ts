@@ -1,0 +1,119 @@
+/** What an application under `clustor/register` is told when its data is elsewhere, local, or not what it takes it for. */
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import ava from 'ava'
+import type { ExecutionContext } from 'ava'
+
+import { runInProcess } from '../cluster/in-process-command.js'
+import { testNeeding } from '../support/needs.js'
+import { hasDriver, neededDriver } from './fixtures/driver.js'
+import { MountedCluster } from './fixtures/mounted-cluster.js'
+
+const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
+  testNeeding(neededDriver, hasDriver, title, body, ava.serial)
+
+const driver = new URL('fixtures/driver.js', import.meta.url).href
+const keepRunning = "console.log('up'); setInterval(() => undefined, 1000)"
+
+async function prepare(t: ExecutionContext, names = ['n1']) {
+  const cluster = new MountedCluster(await MountedCluster.prepare({ owner: t, names }))
+  const start = (script: string, name = 'n1') => {
+    const imports = `import fs from 'node:fs'\nimport { connect } from '${driver}'\n`
+    writeFileSync(cluster.homeOf(name, 'app.mjs'), imports + script)
+    return cluster.register(name, 'app.mjs')
+  }
+  const why = (name = 'n1') => runInProcess(['why', '--endpoints', cluster.endpoint(name)], {})
+  return { cluster, start, why }
+}
+
+test('a start without the earlier data directory says where that was, or is refused', async (t) => {
+  const { cluster, start, why } = await prepare(t)
+  const [first, second] = [cluster.dataDir('n1'), cluster.path('next-release')]
+  const count = "console.log(connect('app.db').prepare('SELECT count(*) AS n FROM a').get().n)"
+  cluster.configure('n1', { mount: { refuseNewCluster: true } })
+  t.like(await start("connect('app.db').exec('CREATE TABLE a AS SELECT 1')").finish(), { code: 0 })
+  const placeholder = readFileSync(cluster.homeOf('n1', 'app.db'))
+
+  cluster.configure('n1', { dataDir: second, mount: { refuseNewCluster: true } })
+  const refused = await start(count).finish()
+  t.is(refused.code, 1)
+  t.true(refused.stderr.includes(`had its data in ${first}`), refused.stderr)
+  t.false(existsSync(second))
+
+  cluster.configure('n1', { dataDir: second })
+  const app = start(`connect('other.db').exec('CREATE TABLE a (v)'); ${keepRunning}`)
+  await app.printed(/up/)
+  await app.printed(/other\.db/, 'stderr')
+  const { code, stdout } = await why()
+  t.is(code, 0, stdout)
+  t.regex(stdout.replace(/\s+/g, ' '), /does not see its earlier data.*other\.db/)
+  t.is(app.stderr.split(`had its data in ${first}`).length, 2, app.stderr)
+  await cluster.kill('n1', 'SIGTERM')
+
+  cluster.configure('n1', { dataDir: second, mount: { refuseNewCluster: true } })
+  t.regex((await start(count).finish()).stderr, /ERR_IDENTITY_MISMATCH/)
+  cluster.configure('n1', { mount: { refuseNewCluster: true } })
+  const back = await start(count).finish()
+  t.like(back, { code: 0, stdout: '1\n' })
+  t.notRegex(back.stderr, /had its data/)
+  t.deepEqual(readFileSync(cluster.homeOf('n1', 'app.db')), placeholder)
+})
+
+test('only databases that are written, and neither mounted, temporary nor declared, are named', async (t) => {
+  const { cluster, start } = await prepare(t)
+  cluster.configure('n1', { mount: { localDatabases: ['cache.db', 'users'] } })
+  // The record cannot be written, which stops nothing.
+  for (const name of ['users', 'app.db-clustor.json']) mkdirSync(cluster.homeOf('n1', name))
+  const script = `
+    const table = 'CREATE TABLE a (v); INSERT INTO a VALUES (1)'
+    for (const name of [':memory:', '', 'cache.db', 'users/1.db', 'users.db']) connect(name).exec(table)
+    connect('unjournaled.db').exec('PRAGMA journal_mode = OFF;' + table)
+    const db = connect('app.db')
+    db.exec(table + "; CREATE TEMP TABLE t (v); VACUUM; VACUUM INTO 'copy.db'")
+    connect('copy.db').exec('SELECT * FROM a')
+    db.exec("ATTACH 'attached.db' AS other; CREATE TABLE other.a (v); INSERT INTO other.a VALUES (1)")`
+
+  const { code, stderr } = await start(script).finish()
+
+  t.is(code, 0, stderr)
+  t.deepEqual(stderr.match(/[\w.]+(?=, which is neither replicated)/g), [
+    'users.db',
+    'unjournaled.db',
+    'attached.db',
+  ])
+})
+
+test('an empty database can appear as a missing file, and changes to the placeholder are reported', async (t) => {
+  const { cluster, start, why } = await prepare(t)
+  cluster.configure('n1', { mount: { missingWhenEmpty: true } })
+  const script = `
+    const isNew = !fs.existsSync('app.db')
+    const db = connect('app.db')
+    if (isNew) db.exec('CREATE TABLE a (v)')
+    db.exec('INSERT INTO a VALUES (1)')
+    console.log(isNew, fs.existsSync('app.db'))`
+  t.like(await start("connect('app.db').exec('SELECT 1')").finish(), { code: 0 })
+  t.like(await start(script).finish(), { stdout: 'true true\n' })
+  rmSync(cluster.homeOf('n1', 'app.db'))
+  const app = start(`${script}; ${keepRunning}`)
+  await app.printed(/^false true\nup/)
+
+  rmSync(cluster.homeOf('n1', 'app.db'))
+  await app.printed(/app\.db on n1 was deleted/, 'stderr')
+  writeFileSync(cluster.homeOf('n1', 'app.db'), 'a restored backup')
+  await app.printed(/app\.db on n1 was replaced/, 'stderr')
+
+  t.regex((await why()).stdout, /was\s+replaced/)
+})
+
+test('nodes that mount different databases at one path say so', async (t) => {
+  const { cluster, start, why } = await prepare(t, ['n1', 'n2'])
+  for (const name of cluster.names) cluster.configure(name)
+  const config = cluster.homeOf('n2', 'clustor.toml')
+  writeFileSync(config, readFileSync(config, 'utf8').replace('mounts.shop', 'mounts.app'))
+
+  const apps = cluster.names.map((name) => start(keepRunning, name))
+
+  const sentence = /The nodes mount different databases: shop on n1; app on n2/
+  for (const app of apps) await app.printed(sentence, 'stderr')
+  t.regex((await why('n2')).stdout.replace(/\s+/g, ' '), sentence)
+})
