@@ -1,9 +1,14 @@
 import { shellWord } from '../base/shell-word.js'
 import { formatBytes } from '../config/units.js'
 import { inPartitions, row, when } from './reason-row.js'
+import { resourceTable } from './resource-table.js'
 
 const mib = 1024 * 1024
 const syncMsMax = 20
+
+/** A log waits for a descriptor as it does for space, and its status has only the system's message. */
+const lacksDescriptors = (message: string): boolean =>
+  /too many open files|no file descriptors/i.test(message)
 
 export interface Space {
   readonly freeBytes: number
@@ -18,17 +23,21 @@ const isNearlyFull = ({ freeBytes, totalBytes }: Space): boolean =>
 export const diskReasons = {
   'disk-full': row({
     rank: 'fault',
-    meaning: 'A log rejects writes because the disk is full.',
+    meaning: 'A log rejects writes because the disk is full, or no file descriptor is left.',
     check: 'disks',
     errors: ['ERR_DISK_FULL', 'ERR_QUOTA_EXCEEDED', 'ERR_TOO_MANY_FILES'],
     find: inPartitions(({ diskFull }) => diskFull),
     sentence: ({ partition, value }, node) =>
-      `The disk of ${node} is full, and its replica of ${partition} rejects writes: ${value}`,
+      lacksDescriptors(String(value))
+        ? `${node} has no file descriptor left, and its replica of ${partition} rejects writes: ${value}`
+        : `The disk of ${node} is full, and its replica of ${partition} rejects writes: ${value}`,
     help: 'Free some space, but delete nothing in the data directory; writes resume automatically. `clustor log compact --partition PARTITION` removes log data that a snapshot covers.',
-    helpOf: ({ partition }, { partitions }) =>
-      partitions.some((each) => each.partition === partition && each.snapshotError !== null)
+    helpOf: ({ partition, value }, { partitions }) => {
+      if (lacksDescriptors(String(value))) return resourceTable.descriptors.help
+      return partitions.some((each) => each.partition === partition && each.snapshotError !== null)
         ? `The node cannot make room by itself, because its snapshot failed too. Enlarge the disk or free some space, but delete nothing in the data directory; writes resume automatically. Then \`clustor snapshot create --partition ${shellWord(partition)}\` compacts the log.`
-        : null,
+        : null
+    },
   }),
   'transfer-failed': row({
     rank: 'fault',

@@ -473,3 +473,12 @@ test('a node stays ready while at most half of its partitions have stopped', (t)
   t.is(state(stopped, stopped, fineOrders), 'unhealthy')
   t.is(state(full, fineOrders, fineOrders), 'unhealthy')
 })
+
+test('a log that waits for a file descriptor does not blame the disk', (t) => {
+  const facts = orders({ diskFull: 'open failed on segment-2.log: Too many open files' })
+
+  const [reason] = explain({ ...fine, ...facts })
+
+  t.regex(reason!.sentence, /^n1 has no file descriptor left/)
+  t.notRegex(reason!.help, /space/)
+})

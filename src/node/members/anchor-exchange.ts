@@ -4,6 +4,8 @@ import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import { readList } from '../../control-plane/known-member.js'
+import { asClustorError } from '../../replica/stop-errors.js'
+import { withDiskCode } from '../../snapshot/disk-error.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import { readAnchorRow } from './anchors.js'
 import type { AnchorRow, AnchorTable } from './anchors.js'
@@ -123,7 +125,9 @@ export class AnchorExchange {
     const mayExist = members.partitionFilter()
     const isOfUse = ({ replica, partition }: AnchorRow): boolean =>
       members.get(replica) !== null && mayExist(partition)
-    this.#saving = this.#saving.then(() => this.#table.save(isOfUse)).catch(onProblem)
+    this.#saving = this.#saving
+      .then(() => this.#table.save(isOfUse))
+      .catch((error: unknown) => onProblem(asClustorError(withDiskCode(error))))
     return this.#saving
   }
 }
