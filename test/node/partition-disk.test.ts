@@ -24,12 +24,15 @@ test('a spent reserve is refilled as soon as the log has been compacted', async 
   await until(() => reserveBytes() === 3 * mebibyte, { timeoutMs: 20_000 })
 })
 
-test('a snapshot leaves what a start needs in a data directory without logs', async (t) => {
-  const [dataDir, walDir] = [temporaryDirectory(t), temporaryDirectory(t)]
-  const disk = new PartitionDisk({ dataDir, walDir, snapshotDir: null } as NodeConfig)
-  disk.reserveFor(16 * mebibyte)
+test('a snapshot leaves what a start needs only on a volume without logs', async (t) => {
+  const keptWith = async (walDir: string): Promise<number> => {
+    const dataDir = temporaryDirectory(t)
+    const disk = new PartitionDisk({ dataDir, walDir, snapshotDir: null } as NodeConfig)
+    disk.reserveFor(16 * mebibyte)
+    while (await disk.spendReserve());
+    return statSync(reserveFileIn(dataDir), { throwIfNoEntry: false })?.size ?? 0
+  }
 
-  while (await disk.spendReserve());
-
-  t.is(statSync(reserveFileIn(dataDir)).size, startBytes)
+  t.is(await keptWith('/dev'), startBytes)
+  t.is(await keptWith(temporaryDirectory(t)), 0)
 })

@@ -3,7 +3,7 @@
  *  A partition has a directory on each, whose name is never used again and stands in its `current.json`. So putting a partition
  *  aside, or into the trash, stays one rename within the data directory. */
 import { createHash, randomBytes } from 'node:crypto'
-import { existsSync } from 'node:fs'
+import { existsSync, statSync } from 'node:fs'
 import { copyFile, readdir, stat } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 
@@ -107,4 +107,13 @@ async function copyDurably(from: string, to: string, names: readonly string[]): 
     }
   }
   await diskFiles.settle(to)
+}
+
+/** Null if that cannot be told. */
+export function deviceOf(directory: string): number | null {
+  try {
+    return statSync(directory).dev
+  } catch {
+    return null
+  }
 }

@@ -1,5 +1,4 @@
 /** The files at the path of one mount, and what they show about its data. */
-import { statSync } from 'node:fs'
 import { dirname } from 'node:path'
 
 import type { MountSettings } from '../../config/mounts.js'
@@ -18,6 +17,7 @@ import {
 } from '../../database/mount/placeholder.js'
 import type { MountNoteFacts } from '../../telemetry/facts.js'
 import type { MountNoteCode } from '../../telemetry/mount-reasons.js'
+import { deviceOf } from '../common/volumes.js'
 
 export interface MountNote extends MountNoteFacts {
   readonly code: MountNoteCode
@@ -130,8 +130,6 @@ export class MountSite {
   }
 
   #volumeNote({ node, dataDir }: Pick<MountOwner, 'node' | 'dataDir'>): MountNote | null {
-    const deviceOf = (directory: string): number | undefined =>
-      statSync(directory, { throwIfNoEntry: false })?.dev
     if (deviceOf(dirname(this.path)) === deviceOf(dataDir)) return null
     const sentence = `${this.path} on ${node} is only a placeholder, and its data is on another volume, in ${dataDir}`
     return { code: 'mount-other-volume', subject: this.partition, sentence }

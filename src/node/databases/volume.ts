@@ -11,6 +11,7 @@ import {
   shrinkReserve,
   startBytes,
 } from '../common/data-directory.js'
+import { deviceOf } from '../common/volumes.js'
 
 /** The reserve of a volume with databases. No write may make a database grow into it. */
 export const reserveBytesMin = 3 * 1024 * 1024
@@ -107,8 +108,6 @@ export class Volume {
     return changed
   }
 }
-
-const deviceOf = (directory: string): number | null => unlessFailing(() => statSync(directory).dev)
 
 function unlessFailing<Value>(measure: () => Value): Value | null {
   try {

@@ -5,7 +5,7 @@ import type { NodeConfig } from '../../config/node-config.js'
 import type { ReplicaDisk } from '../../replica/replica-options.js'
 import { reserveFileIn, shrinkReserve, startBytes } from '../common/data-directory.js'
 import { DiskSpace } from '../common/disk-space.js'
-import { directoriesOf } from '../common/volumes.js'
+import { deviceOf, directoriesOf } from '../common/volumes.js'
 import { LogBudget } from '../../replica/snapshots/log-budget.js'
 
 const stepBytes = 2 ** 20
@@ -22,8 +22,7 @@ export class PartitionDisk implements ReplicaDisk {
   readonly logBudget = new LogBudget()
   readonly #space: DiskSpace
   readonly #reserveFile: string
-  /** In a data directory without logs, a start finds no spare or headroom to give up. */
-  readonly #keptBytes: number
+  readonly #config: NodeConfig
   #reserveBytes = 0
   #growsFromMs = 0
   #growing: Promise<void> = Promise.resolve()
@@ -31,7 +30,7 @@ export class PartitionDisk implements ReplicaDisk {
   constructor(config: NodeConfig) {
     this.#space = new DiskSpace(...directoriesOf(config))
     this.#reserveFile = reserveFileIn(config.snapshotDir ?? config.dataDir)
-    this.#keptBytes = config.walDir !== null && config.snapshotDir === null ? startBytes : 0
+    this.#config = config
   }
 
   get isShort(): boolean {
@@ -58,6 +57,13 @@ export class PartitionDisk implements ReplicaDisk {
     this.#growsFromMs = performance.now() + releasedMs
     await this.#growing
     return await shrinkReserve(this.#reserveFile, this.#keptBytes)
+  }
+
+  /** On a volume without logs, a start finds no spare or headroom to give up. */
+  get #keptBytes(): number {
+    const { dataDir, walDir, snapshotDir } = this.#config
+    const hasNoLogs = walDir !== null && deviceOf(walDir) !== deviceOf(dataDir)
+    return hasNoLogs && snapshotDir === null ? startBytes : 0
   }
 
   async #growTo(bytes: number): Promise<void> {
