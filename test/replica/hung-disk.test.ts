@@ -5,6 +5,7 @@ import type { ReadyExecutor } from '../../src/replica/loop/ready-executor.js'
 import { cluster } from '../raft/support/cluster.js'
 
 const syncStallMs = 1_000
+const settings = { syncStallMs, tickMs: 10 }
 
 /** A leader of three whose own writes never complete. */
 function hangLeader() {
@@ -13,8 +14,8 @@ function hangLeader() {
   const { core } = leader
   leader.settle = () => leader.takeReadies()
   const executor = { durableIndex: core.lastIndex } as ReadyExecutor
-  const sender = { waitsForDisk: false }
-  const watch = new HungDisk({ core, executor, sender, settings: { syncStallMs } })
+  const sender = { waitsForDisk: false, cannotRead: false }
+  const watch = new HungDisk({ core, executor, sender, settings })
   const append = (): void => {
     leader.propose(40)
     three.settle()
@@ -46,3 +47,23 @@ test('it stays while a large write advances, and hands over once that is stuck',
 
   t.true(handsOver())
 })
+
+for (const commits of [false, true]) {
+  test(`a leader whose reads fail ${commits ? 'stays while its writes commit' : 'steps down once nothing commits'}`, (t) => {
+    const three = cluster(3).elect(1).tick(5)
+    const leader = three.replica(1)
+    const { core } = leader
+    const executor = { durableIndex: Infinity } as ReadyExecutor
+    const sender = { waitsForDisk: false, cannotRead: true }
+    const watch = new HungDisk({ core, executor, sender, settings })
+
+    for (const nowMs of [0, 1, syncStallMs, syncStallMs + 1]) {
+      t.is(core.status().role, 'leader')
+      if (commits) three.settle()
+      leader.propose(40)
+      watch.look(nowMs, false)
+    }
+
+    t.is(core.status().role, commits ? 'leader' : 'follower')
+  })
+}

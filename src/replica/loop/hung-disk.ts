@@ -9,9 +9,12 @@ import type { ReadyExecutor } from './ready-executor.js'
 interface HungDiskParts {
   readonly core: Core
   readonly executor: ReadyExecutor
-  readonly sender: Pick<MessageSender, 'waitsForDisk'>
-  readonly settings: Pick<ReplicaSettings, 'syncStallMs'>
+  readonly sender: Pick<MessageSender, 'waitsForDisk' | 'cannotRead'>
+  readonly settings: Pick<ReplicaSettings, 'syncStallMs' | 'tickMs'>
 }
+
+/** A leader that has stepped down has the longest log, and would win again if it campaigned first. */
+const reluctanceMs = 60_000
 
 /** A leader whose disk does not answer still sends heartbeats, so nobody would replace it. It hands over once the others have
  *  committed what it cannot store, because a machine with files of its own gets only entries that are durable here. If
@@ -22,6 +25,9 @@ export class HungDisk {
   #lastIndex = 0
   /** Since when the leader has waited for its next durable entry. */
   #waitsSinceMs = Infinity
+  #commitIndex = 0
+  /** Since when its reads have failed while entries wait for their commit. */
+  #failsSinceMs = Infinity
 
   constructor(parts: HungDiskParts) {
     this.#parts = parts
@@ -30,6 +36,24 @@ export class HungDisk {
   /** To be called every few ticks.
    *  @param isAppending whether a large write is under way. It would be lost with its leader, who stays as long as it advances. */
   look(nowMs: number, isAppending: boolean): void {
+    this.#lookAtReads(nowMs)
+    this.#lookAtWrites(nowMs, isAppending)
+  }
+
+  #lookAtReads(nowMs: number): void {
+    const { core, sender, settings } = this.#parts
+    const status = sender.cannotRead ? core.status() : null
+    const commitIndex = status?.commitIndex ?? 0
+    const isStuck = commitIndex === this.#commitIndex && core.lastIndex > commitIndex
+    this.#commitIndex = commitIndex
+    this.#failsSinceMs = status !== null && isStuck ? Math.min(this.#failsSinceMs, nowMs) : Infinity
+    if (status === null || nowMs - this.#failsSinceMs < settings.syncStallMs) return
+    if (!othersAreMajority(status)) return
+    core.deferCampaigns(Math.ceil(reluctanceMs / settings.tickMs))
+    core.surrenderLeadership()
+  }
+
+  #lookAtWrites(nowMs: number, isAppending: boolean): void {
     const { core, executor, sender, settings } = this.#parts
     const { durableIndex } = executor
     const { lastIndex } = core

@@ -1,3 +1,4 @@
+import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId, Term } from '../../base/ids.js'
 import { asIndex } from '../../base/ids.js'
 import type { EntryRange } from '../../raft/entry-range.js'
@@ -34,6 +35,8 @@ export class MessageSender {
   /** The newest append without entries, by follower. */
   readonly #deferred = new Map<ReplicaId, AppendEntries>()
   #latest: FrameBatch | null = null
+  /** The term of the last read, if it has failed. */
+  #failedReadTerm: Term | null = null
 
   constructor(source: FrameSource, ports: SenderPorts) {
     this.#source = source
@@ -47,6 +50,11 @@ export class MessageSender {
   /** Whether entries for a follower wait for this replica's disk. */
   get waitsForDisk(): boolean {
     return this.#waiting.size > 0
+  }
+
+  /** Whether this leader's last read of entries for a follower has failed, as it does without a free file descriptor. */
+  get cannotRead(): boolean {
+    return this.#failedReadTerm !== null && this.#failedReadTerm === this.#ports.leadingTerm()
   }
 
   /** The frames that were persisted in this turn: most appends carry exactly those. */
@@ -117,13 +125,16 @@ export class MessageSender {
       const { entries } = message
       if (entries === null) return
       const bytes = await this.#readAll(entries)
+      this.#failedReadTerm = null
       // The read took a while: what is not this leadership's own is not sent any more.
       if (this.#ports.leadingTerm() !== message.term) this.#waiting.delete(message.to)
       else {
         this.#ports.transmit({ message, frames: bytes })
         this.#sendWaiting(message.to)
       }
-    } catch {
+    } catch (error) {
+      const isCompacted = error instanceof ClustorError && error.code === 'ERR_INDEX_COMPACTED'
+      this.#failedReadTerm = isCompacted ? null : message.term
       this.#giveUp(message.to)
     }
   }
