@@ -13,7 +13,6 @@ import type {
   PartitionRow,
 } from '../../control-plane/administration.js'
 import type { ControlPartition } from '../../control-plane/control-state.js'
-import { gateClosedText } from '../../control-plane/gates.js'
 import { membersOf } from '../../control-plane/wanted-members.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { ClusterKeys } from './cluster-keys.js'
@@ -106,9 +105,7 @@ export class PartitionOperations {
     if (machine === lockMachine) this.#ports.authority.assertMayUse('cluster-locks')
     else control.assertMachine(machine)
     assertReplicas(replicas)
-    if (replicas !== undefined && !isPlaced(control)) {
-      throw gateClosed()
-    }
+    if (replicas !== undefined) this.#ports.authority.assertMayUse('placement')
     const views = await this.#ports.views.nodes()
     const wanted = {
       replicas: replicas === 0 ? null : (replicas ?? replicasDefault),
@@ -275,7 +272,7 @@ export class PartitionOperations {
     const { leaderCalls } = this.#ports
     const control = this.#ports.control()
     // A replica of an older version could not read the entry.
-    if (control !== null && !isPlaced(control)) throw gateClosed()
+    if (control !== null) this.#ports.authority.assertMayUse('placement')
     await this.assertExists(partition)
     const notes = fenceEpoch === 0 ? this.notesOf(kind, request) : null
     const { epoch, isOver } =
@@ -321,7 +318,7 @@ export class PartitionOperations {
       )
     }
     // Leaders of older versions do not know the question.
-    if (!isPlaced(control)) return
+    if (!this.#ports.authority.mayUse('placement')) return
     const confirm = (): Promise<unknown> => leaderCalls.run(name, { call: 'confirm' }, timeoutMs)
     await confirm().catch((error: unknown) => {
       // Right after a delete, the leader of before may be closing only now.
@@ -360,11 +357,6 @@ function assertRollbackTarget({ index, atMs, retainLogMs, endsEpoch }: RollbackR
   // The backup follows the log, so its end is no state to go back to.
   throw new ClustorError('ERR_INVALID_ARGUMENT', 'a rollback needs an index or a time')
 }
-
-const isPlaced = ({ state }: ControlPlane): boolean => state.gates.includes('placement')
-
-const gateClosed = (): ClustorError =>
-  new ClustorError('ERR_GATE_CLOSED', gateClosedText('placement'))
 
 function assertReplicas(replicas: number | undefined): void {
   if (replicas === undefined) return
