@@ -30,8 +30,6 @@ import { StatementContext, WriteRecorder } from './write-recorder.js'
 interface Trial {
   readonly context: StatementContext
   readonly recorder: WriteRecorder
-  /** The size of the database before it. */
-  readonly startBytes: number
   /** See StatementLogHost. */
   readonly logsResults: boolean
 }
@@ -47,6 +45,8 @@ export class InteractiveTransaction implements OpenTrial {
   readonly #machine: MachineParts
   readonly #onChange: () => void
   #trial: Trial | null = null
+  /** The size of the database before it. It is not measured when the turn begins, because the file may be closed for a conversion. */
+  #startBytes = 0
   /** Whether the writing connection holds its writes now. */
   #isOnConnection = false
   #releaseQueue: () => void = () => undefined
@@ -69,7 +69,6 @@ export class InteractiveTransaction implements OpenTrial {
     { logsResults }: Pick<Trial, 'logsResults'>,
   ): Promise<void> {
     const { state, metadata } = this.#machine
-    const { disk } = state
     const context = new StatementContext(
       Buffer.from(payload),
       Math.max(metadata.nowMs, timeOf(payload)),
@@ -77,7 +76,6 @@ export class InteractiveTransaction implements OpenTrial {
     this.#trial = {
       context,
       recorder: new WriteRecorder(context, bytesMax),
-      startBytes: disk.size().bytes,
       logsResults,
     }
     state.openTrial?.abort()
@@ -155,8 +153,8 @@ export class InteractiveTransaction implements OpenTrial {
     if (trial.recorder.isOverflowing) throw transactionTooLarge()
     if (part === 'next' && disk.bytesMax === Infinity) return value
     const { bytes } = disk.size()
-    this.addedBytes = Math.max(0, bytes - trial.startBytes)
-    if (bytes <= Math.max(disk.bytesMax, trial.startBytes)) return value
+    this.addedBytes = Math.max(0, bytes - this.#startBytes)
+    if (bytes <= Math.max(disk.bytesMax, this.#startBytes)) return value
     const message = `the transaction would grow the database beyond its max_page_count (${disk.bytesMax} bytes), so it was rolled back; delete rows, or raise that limit in connect`
     throw new ClustorError('ERR_DISK_FULL', message)
   }
@@ -173,6 +171,7 @@ export class InteractiveTransaction implements OpenTrial {
         write,
       )
     }
+    this.#startBytes = disk.size().bytes
     this.#isOnConnection = true
     if (this.areKeysOff) beginWithoutKeys(disk)
     else disk.begin()
