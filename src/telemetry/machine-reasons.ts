@@ -37,7 +37,7 @@ export const machineReasons = {
     find: problemsOf('damaged'),
     sentence: ({ partition, error }, node) =>
       `The database of ${partition} on ${node} must be replaced: ${error}`,
-    help: 'Start the other nodes of the partition; the replica then gets a new copy automatically, as `clustor repair` shows. With two voters, add a node. A single replica is rebuilt automatically if its log is complete, and the disk has room for three copies. Otherwise, if its backup was running before the damage, run `clustor backup create --partition PARTITION`, and then `clustor backup rollback --partition PARTITION --at TIME` with the current time; decline if that would abandon writes. Without such a backup, stop the node, and run `clustor sql salvage PARTITION FILE`, which exports all that is readable and names the rest.',
+    help: 'Start the other nodes of the partition; the replica then gets a new copy automatically, as `clustor repair` shows. With two voters, add a node. A single replica is rebuilt automatically if its log is complete and gives the same state again, and the disk has room for three copies. Otherwise, if its backup was running before the damage, run `clustor backup create --partition PARTITION`, and then `clustor backup rollback --partition PARTITION --at TIME` with the current time; decline if that would abandon writes. Without such a backup, stop the node, and run `clustor sql salvage PARTITION FILE`, which exports all that is readable and names the rest.',
   }),
   'state-disputed': row({
     rank: 'data',

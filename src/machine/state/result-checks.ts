@@ -71,6 +71,18 @@ export class ResultChecks {
     return dispute.openCause !== undefined || (this.isAwaitingVerdict && isDatabase(activation))
   }
 
+  /** Why a replay of the whole log may have made another state than the first run; null if it has made the same. */
+  get doubtAboutReplay(): string | null {
+    const { metadata, file } = this.#state
+    if (this.isDisputed) return describeDispute(metadata.dispute)
+    // Each write of pages has the checksum of the whole database.
+    if (metadata.database.logsPages) return null
+    if (!this.#code.checksResults) return 'its results are not checked'
+    if (metadata.dispute.foreign !== undefined) return 'another SQLite has run its statements'
+    if (file?.hasUserFunctions !== true) return null
+    return "its statements may call the program's SQL functions, whose results may have changed"
+  }
+
   /** @throws ERR_UNAVAILABLE while a write might be lost with the state that has answered it. */
   assertNoOpenDispute(): void {
     if (!this.hasOpenDispute) return

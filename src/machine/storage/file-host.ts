@@ -44,6 +44,8 @@ export interface FileCare {
   readonly wantedFormat: FileFormat
   /** Whether the file has to be of the format `wal`, and so needs a log that carries statements. */
   readonly needsStatements: boolean
+  /** Whether its SQL can call functions of JavaScript or of an extension. */
+  readonly hasUserFunctions: boolean
   /** Why the driver cannot use the page store; null if it can, or was not asked to. */
   readonly driverProblem: string | null
   /** The oldest key epoch that the file needs; 0 unless it is encrypted. */

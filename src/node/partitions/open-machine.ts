@@ -4,13 +4,14 @@ import path from 'node:path'
 import { callTableOf } from '../../apply/call-table.js'
 import type { MachineFactory, StateMachine } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
+import type { LogIndex } from '../../base/ids.js'
 import { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import { fileHosts } from '../../machine/storage/file-host.js'
 import type { RestoredSnapshot } from '../../replica/replica-start.js'
 import { machineDirectory } from '../common/data-directory.js'
 import { wrongMachine } from '../members/restored-cluster.js'
 import type { PartitionStorage } from '../replicas/partition-storage.js'
-import { restoreNewest } from '../replicas/restore-state.js'
+import { replayLog, restoreNewest } from '../replicas/restore-state.js'
 import { assertNotRetired } from '../replicas/retired-machines.js'
 import { isStateDamage } from '../replicas/state-rebuild.js'
 import type { StateRebuild } from '../replicas/state-rebuild.js'
@@ -34,8 +35,10 @@ interface OpenMachine {
 export async function openMachine(host: ReplicaHost, start: MachineStart): Promise<OpenMachine> {
   const { name, storage, rebuild } = start
   const open = (): Promise<OpenMachine> => openAsItIs(host, start)
-  const rebuilt = async (damage: string): Promise<OpenMachine> =>
-    (await rebuild.run(damage, open)) ?? open()
+  const rebuilt = async (damage: string): Promise<OpenMachine> => {
+    await rebuild.run(damage, storage, (index) => replayInto(host, start, index))
+    return open()
+  }
   const isPossible = (): Promise<boolean> => rebuild.isPossible(storage)
   const known = rebuild.takeKnownDamage()
   if (known !== null && (await isPossible())) return rebuilt(known)
@@ -50,6 +53,19 @@ export async function openMachine(host: ReplicaHost, start: MachineStart): Promi
   if (damage === null || !(await isPossible())) return opened
   await closeMachine(name, opened.machine, host.ports)
   return rebuilt(damage)
+}
+
+/** Makes the files of a machine that has none. @throws unless they hold the same state as after the first run of the log. */
+async function replayInto(host: ReplicaHost, start: MachineStart, index: LogIndex): Promise<void> {
+  const { machine, restored } = await openAsItIs(host, start)
+  try {
+    await replayLog(machine, start.storage.log, { from: restored, index })
+    const doubt = machine instanceof TypedMachine ? machine.checks.doubtAboutReplay : null
+    const problem = damageOf(machine) ?? doubt
+    if (problem !== null) throw new Error(problem)
+  } finally {
+    await closeMachine(start.name, machine, host.ports)
+  }
 }
 
 const damageOf = (machine: StateMachine): string | null =>

@@ -5,6 +5,7 @@ import { syncState } from '../../apply/state-machine.js'
 import type { StateMachine } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
 import { asIndex } from '../../base/ids.js'
+import type { LogIndex } from '../../base/ids.js'
 import { applierState, restoreMachine } from '../../replica/replica-start.js'
 import type { RestoredSnapshot } from '../../replica/replica-start.js'
 import type { StoredSnapshot } from '../../snapshot/stored-snapshot.js'
@@ -56,13 +57,21 @@ async function replayIfLost(
   if (durableIndexOf(machine) >= index || log.recovered.entries.lastIndex < index) return
   const start = (await hasOneVoter(snapshot)) ? await findReplayStart(storage) : null
   if (start === null) return
-  const state =
-    start === 'first-entry'
-      ? { appliedIndex: asIndex(0) }
-      : applierState(await restoreMachine(machine, start))
+  const from = start === 'first-entry' ? undefined : await restoreMachine(machine, start)
+  await replayLog(machine, log, { from, index })
+}
+
+/** Applies committed entries without a replica, and makes the machine's files durable.
+ *  @param from the snapshot that the machine has; undefined before the first entry. */
+export async function replayLog(
+  machine: StateMachine,
+  log: PartitionStorage['log'],
+  { from, index }: { readonly from: RestoredSnapshot | undefined; readonly index: LogIndex },
+): Promise<void> {
+  const state = from === undefined ? { appliedIndex: asIndex(0) } : applierState(from)
   const applier = new Applier(machine, { ...state, durableIndex: durableIndexOf(machine) })
   while (applier.seenIndex < index) {
     await applier.apply(await log.read(asIndex(applier.seenIndex + 1), index, replayBytesMax), null)
   }
-  await machine[syncState]?.({ index, signal: new AbortController().signal })
+  await machine[syncState]?.({ index: applier.appliedIndex, signal: new AbortController().signal })
 }

@@ -3,11 +3,13 @@ import { statfs } from 'node:fs/promises'
 import path from 'node:path'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
+import type { LogIndex } from '../../base/ids.js'
 import { decodeReplicaState } from '../../replica/snapshots/replica-state.js'
 import type { StoredSnapshot } from '../../snapshot/stored-snapshot.js'
 import { directoryBytes } from '../common/directory-bytes.js'
 import { moveStateAside, putStateBack } from './copies.js'
 import type { PartitionStorage } from './partition-storage.js'
+import { mayPass } from './stop-causes.js'
 
 export interface RebuildPorts {
   readonly dataDir: string
@@ -94,23 +96,28 @@ export class StateRebuild {
     return bavail * bsize >= roomFactor * (await directoryBytes(directory))
   }
 
-  /** Sets the files of the closed machine aside, and puts them back if `open` cannot rebuild the state.
-   *  @returns what `open` returns; null after a failure. */
-  async run<Opened>(damage: string, open: () => Promise<Opened>): Promise<Opened | null> {
-    const { dataDir, partition } = this.#ports
+  /** Sets the files of the closed machine aside, and puts them back if `replay` cannot make new ones up to the given entry. */
+  async run(
+    damage: string,
+    { log }: PartitionStorage,
+    replay: (index: LogIndex) => Promise<void>,
+  ): Promise<void> {
+    const { dataDir, partition, hasPeers } = this.#ports
+    const { hardState, entries } = log.recovered
     this.#lastMs = performance.now()
     this.#wasPossible = false
     const aside = await moveStateAside(dataDir, partition)
     try {
-      const opened = await open()
+      // With peers, the end of the log may have made one of them a voter.
+      await replay(hasPeers() ? hardState.commitIndex : entries.lastIndex)
       this.#report(
         `is rebuilt from its own log, with every write, because ${damage}. The damaged files are in ${aside}`,
       )
-      return opened
     } catch (error) {
+      // Another attempt would stop the partition again, for the same result.
+      if (!(error instanceof ClustorError && mayPass(error))) this.#lastMs = Infinity
       await putStateBack(dataDir, partition, aside)
       this.#report(`could not be rebuilt from its own log (${messageOf(error)}), and ${damage}`)
-      return null
     }
   }
 

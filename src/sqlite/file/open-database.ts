@@ -175,6 +175,10 @@ export class OpenDatabase {
     return this.#cleanReader().read(query, timeoutMs)
   }
 
+  get hasUserFunctions(): boolean {
+    return this.#functions.hasUserFunctions
+  }
+
   /** Whether a statement of the last query has tried to write. */
   get hasQueryTriedToWrite(): boolean {
     return this.#reader?.hasTriedToWrite === true

@@ -124,6 +124,10 @@ export class ReplicaFile implements FileCare {
     throw new StorageFault('failure', `${this.path} is not a file of the page store`)
   }
 
+  get hasUserFunctions(): boolean {
+    return this.open.database.hasUserFunctions
+  }
+
   get logsPages(): boolean {
     return (this.pageLog?.position ?? null) !== null
   }

@@ -53,10 +53,14 @@ export class FunctionGuard {
     this.#ports = ports
   }
 
+  get hasUserFunctions(): boolean {
+    this.#functions ??= own(() => this.#load())
+    return this.#functions.length + this.#ports.calls.names.size > 0
+  }
+
   /** @throws CallStopped; StorageFault; what the trial throws. */
   check<Value>(kind: TrialKind, trial: () => Value, logResults?: LogResults): Value {
-    this.#functions ??= own(() => this.#load())
-    if (this.#functions.length + this.#ports.calls.names.size === 0) return trial()
+    if (!this.hasUserFunctions) return trial()
     this.#trial = kind
     this.#logResults = logResults
     try {
