@@ -119,7 +119,7 @@ StatusOr<bool> PageLog::DecodePage(ConstPage* from, PageStore::View* committed) 
     if (!IsCompleteBefore(larger_count)) return Differs();
     if (Load64(from->data()) != progress.checksum) {
       if (!store_->options_.is_salvage) return Differs();
-      store_->NoteDamage("its pages differ from the log");
+      if (store_->status().lost_pages.empty()) store_->NoteDamage("its pages differ from the log");
       progress.checksum = Load64(from->data());
     }
     // The header has the page count, by which the store finds its position page.

@@ -90,7 +90,11 @@ Status PageStore::LoadFirstPage(Page start, uint64_t file_bytes) {
   oldest_epoch_ = summary.oldest_epoch;
   const StatusOr<bool> is_intact = sealer_->Open(0, page);
   RETURN_IF_ERROR(is_intact.status());
-  if (!*is_intact) return DamagedFile(path(), NameOfPage(0) + " does not match its checksum");
+  if (!*is_intact) {
+    const Status damage =
+        Noted(DamagedFile(path(), NameOfPage(0) + " does not match its checksum"));
+    if (!may_use_damaged()) return damage;
+  }
   if (secrecy_ == Secrecy::kEncrypted) RETURN_IF_ERROR(sealer_->RequireKey(oldest_epoch_));
   extent_ = {page_bytes, PageCountOf(page)};
   const bool is_cut_off = file_bytes / page_bytes < extent_.page_count && !options_.is_salvage;
@@ -118,8 +122,9 @@ StatusOr<uint32_t> PageStore::LoadPositionPage(uint64_t file_bytes) {
   std::vector<std::byte> page(extent_.page_bytes);
   RETURN_IF_ERROR(file_->ReadPage(number, page));
   const StatusOr<bool> is_intact = sealer_->Open(number, page);
-  if (!is_intact.ok() || !*is_intact) return extent_.page_count;
-  position_ = DecodePositionPage(page, first_page_->bytes()).value_or(LogPosition());
+  if (!is_intact.ok() || (!*is_intact && !may_use_damaged())) return extent_.page_count;
+  const ConstPage first_page = damage_.ok() ? first_page_->bytes() : ConstPage();
+  position_ = DecodePositionPage(page, first_page).value_or(LogPosition());
   return logs_pages() ? number + 1 : extent_.page_count;
 }
 
@@ -154,11 +159,10 @@ Status PageStore::OpenStored(uint32_t number, Page page) {
   const StatusOr<bool> is_intact = has_valid_epoch ? sealer_->Open(number, page) : false;
   RETURN_IF_ERROR(is_intact.status());
   if (!*is_intact) {
-    if (options_.is_salvage) {
-      lost_pages_.insert(number);
-      std::ranges::fill(page, std::byte{0});
-    }
-    return Damaged(NameOfPage(number) + " does not match its checksum");
+    if (!options_.is_salvage) return Damaged(NameOfPage(number) + " does not match its checksum");
+    // Its seal may be intact, and then still shows whether the other pages are current.
+    if (number != 0) lost_pages_.insert(number);
+    std::ranges::fill(page, std::byte{0});
   }
   if (!seals_.Observe(number, seal)) {
     return Damaged("the disk has lost a write of " + NameOfPage(number));
@@ -249,7 +253,7 @@ StatusOr<uint32_t> PageStore::Scan(uint32_t first, uint64_t bytes_max, ScanMode 
   {
     const MutexLock lock(&mutex_);
     RETURN_IF_ERROR(failure_);
-    RETURN_IF_ERROR(damage_);
+    if (!options_.is_salvage) RETURN_IF_ERROR(damage_);
     page.resize(extent_.page_bytes);
     page_count = seals_.page_count();
     file = file_;

@@ -47,7 +47,8 @@ struct PageStoreOptions {
   // collects a database that replaces the file.
   bool is_probe = false;
   // For a copy of a damaged file, which gets no checkpoint. A page that fails its check is lost
-  // instead of causing an error, and so are the logged changes to it.
+  // instead of causing an error, and so are the logged changes to it. The first page and the
+  // position page are used even then, unless they are encrypted.
   bool is_salvage = false;
 };
 
@@ -57,7 +58,7 @@ struct PageStoreStatus {
   uint32_t oldest_epoch = 0;
   Extent extent;
   LogPosition position;
-  // The first damage that was found.
+  // The first damage that was found. That of a salvage is about other pages than the lost ones.
   Status damage;
   // Of a salvage: the pages whose bytes mean nothing, as far as they have been read.
   std::vector<uint32_t> lost_pages = {};
@@ -222,6 +223,7 @@ class PageStore : public std::enable_shared_from_this<PageStore> {
   Status OpenStored(uint32_t number, Page page) REQUIRES(mutex_);
   // Records damage. Returns it, unless this is a salvage.
   Status Damaged(const std::string& why) REQUIRES(mutex_);
+  bool may_use_damaged() const { return options_.is_salvage && secrecy_ == Secrecy::kReadable; }
   Status Noted(Status status) REQUIRES(mutex_);
 
   // page_space.cc

@@ -37,8 +37,9 @@ std::vector<std::byte> EncodePositionPage(const LogPosition& position, ConstPage
 
 std::optional<LogPosition> DecodePositionPage(ConstPage page, ConstPage first_page) {
   const uint32_t byte_count = Load32(&page[kByteCountAt]);
-  const bool is_valid = std::memcmp(page.data(), kMagic, kFirstPageHashAt) == 0 &&
-                        Load64(&page[kFirstPageHashAt]) == PageHash(0, first_page) &&
+  const bool belongs =
+      first_page.empty() || Load64(&page[kFirstPageHashAt]) == PageHash(0, first_page);
+  const bool is_valid = std::memcmp(page.data(), kMagic, kFirstPageHashAt) == 0 && belongs &&
                         byte_count > 0 && byte_count <= kPositionBytesMax;
   if (!is_valid) return std::nullopt;
   const ConstPage bytes = page.subspan(kPositionAt, byte_count);

@@ -39,7 +39,8 @@ inline uint32_t PositionPageNumber(uint32_t page_count, size_t page_bytes) {
 }
 
 std::vector<std::byte> EncodePositionPage(const LogPosition& position, ConstPage first_page);
-// Nothing unless it is the position page that belongs to this first page.
+// Nothing unless it is the position page that belongs to this first page. An empty `first_page`
+// stands for a damaged one, and matches any.
 std::optional<LogPosition> DecodePositionPage(ConstPage page, ConstPage first_page);
 
 }  // namespace clustor

@@ -29,13 +29,13 @@ const app = defineDatabase({
 const fill = `
   CREATE TABLE t (id INTEGER PRIMARY KEY AUTOINCREMENT, v TEXT, size AS (length(v)));
   CREATE INDEX by_start ON t (substr(v, 1, 9));
-  CREATE TABLE keyed (k TEXT PRIMARY KEY, v) WITHOUT ROWID;
+  CREATE TABLE keyed (k TEXT, v, part DEFAULT 0, PRIMARY KEY (part, k COLLATE NOCASE DESC)) WITHOUT ROWID;
   CREATE TABLE users (name);
   CREATE VIEW names AS SELECT name FROM users;
   CREATE VIRTUAL TABLE texts USING fts5(body);
   WITH RECURSIVE s(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s LIMIT ${rowCount})
     INSERT INTO t (v) SELECT 'row' || i || '.' || printf('%.*c', iif(i % 20, 200, 9000), 'x') FROM s;
-  INSERT INTO keyed SELECT printf('key%04d', id), upper(substr(v, -300)) FROM t;
+  INSERT INTO keyed (k, v) SELECT printf('key%04d', id), upper(substr(v, -300)) FROM t;
   INSERT INTO texts VALUES ('green tea')`
 const shortLog = { segmentBytes: 128 * 1024, payloadBytesMax: 32 * 1024, logKeepBytes: 0 }
 
@@ -133,40 +133,43 @@ test('a compacted log is replayed from an earlier snapshot that holds the databa
   t.deepEqual(await (await handle()).queries.column(totals), wholeTotals)
 })
 
-test('a rebuild that fails puts the damaged file back, whose other tables go on serving', async (t) => {
-  let hasFunction = true
-  const withFunction = defineDatabase({
-    connect(file) {
-      const connection = connect(file)
-      if (hasFunction)
-        connection.function('answer', { deterministic: true, varargs: false }, () => 42)
-      return connection
-    },
-    commands: { exec: (db, sql: string) => db.exec(sql) },
-    queries: { column: (db, sql: string) => db.prepare<unknown>(sql).pluck().all() },
+for (const change of ['removed', 'changed']) {
+  test(`a rebuild with a ${change} SQL function puts the damaged file back, whose other tables go on serving`, async (t) => {
+    let answer: number | null = 42
+    const withFunction = defineDatabase({
+      connect(file) {
+        const connection = connect(file)
+        if (answer !== null)
+          connection.function('answer', { deterministic: true, varargs: false }, () => answer)
+        return connection
+      },
+      commands: { exec: (db, sql: string) => db.exec(sql) },
+      queries: { column: (db, sql: string) => db.prepare<unknown>(sql).pluck().all() },
+    })
+    const options = { names: ['n1'], machines: { withFunction }, databaseFormat: 'wal' as const }
+    await using cluster = await TestCluster.start(options)
+    const handle = () => cluster.node('n1').replicate('default', withFunction)
+    await (await handle()).commands.exec(fill)
+    await (await cluster.node('n1').whenOpen('default')).snapshot()
+    await (await handle()).commands.exec('INSERT INTO users VALUES (answer())')
+    await cluster.stop('n1')
+    const file = databaseIn(cluster.dataDir('n1'))
+    const bytes = readFileSync(file)
+    const page = bytes.lastIndexOf('row301.xxxxxxxxxxxx') & -pageBytes
+    writeFileSync(file, bytes.fill(0, page, page + pageBytes))
+    answer = change === 'removed' ? null : 43
+    const node = await cluster.open('n1')
+    const { queries } = await handle()
+
+    await t.throwsAsync(queries.column(totals, { timeoutMs: 200 }))
+
+    await until(() =>
+      cluster.problems.some(({ message }) => message.includes('could not be rebuilt')),
+    )
+    t.deepEqual(await until(() => queries.column('SELECT name FROM users')), [42])
+    t.deepEqual(await node.repairs.damagedFiles(), [])
   })
-  const options = { names: ['n1'], machines: { withFunction }, databaseFormat: 'wal' as const }
-  await using cluster = await TestCluster.start(options)
-  const handle = () => cluster.node('n1').replicate('default', withFunction)
-  await (await handle()).commands.exec(`${fill}; INSERT INTO users VALUES (answer())`)
-  await (await cluster.node('n1').whenOpen('default')).snapshot()
-  await cluster.stop('n1')
-  const file = databaseIn(cluster.dataDir('n1'))
-  const bytes = readFileSync(file)
-  const page = bytes.lastIndexOf('row301.xxxxxxxxxxxx') & -pageBytes
-  writeFileSync(file, bytes.fill(0, page, page + pageBytes))
-  hasFunction = false
-  const node = await cluster.open('n1')
-  const { queries } = await handle()
-
-  await t.throwsAsync(queries.column(totals, { timeoutMs: 200 }))
-
-  await until(() =>
-    cluster.problems.some(({ message }) => message.includes('could not be rebuilt')),
-  )
-  t.deepEqual(await until(() => queries.column('SELECT name FROM users')), [42])
-  t.deepEqual(await node.repairs.damagedFiles(), [])
-})
+}
 
 interface Salvaged {
   readonly tables: readonly { table: string; rows: number; lost: string[] }[]
@@ -220,6 +223,27 @@ test('why names the salvage, which keeps the writes that only a compacted log ha
     t: 600,
     by_start: 'index',
   })
+})
+
+test('a salvage reports an outdated page beside a damaged one, and reads around a damaged key', async (t) => {
+  const { cluster, handle, dataDir, file } = await start(t)
+  const before = readFileSync(file)
+  await (await handle()).commands.exec('UPDATE t SET v = upper(v) WHERE id = 301')
+  await cluster.stop('n1')
+  const bytes = readFileSync(file)
+  const outdated = before.lastIndexOf('row301.xxxxxxxxxxxx') & -pageBytes
+  before.copy(bytes, outdated, outdated, outdated + pageBytes)
+  writeFileSync(file, bytes)
+  flip(file, bytes.lastIndexOf('key0305'))
+  const result = path.join(temporaryDirectory(t), 'salvaged.db')
+
+  const words = ['sql', 'salvage', 'default', result, '--data-dir', dataDir, '--json']
+  const { stdout, stderr } = await runInProcess(words, {})
+
+  const { tables, problems } = JSON.parse(stdout) as Salvaged
+  t.regex(problems.join(), /Some rows may be outdated/, stderr)
+  const { rows } = tables.find(({ table }) => table === 'keyed')!
+  t.true(rows > rowCount - 20 && rows < rowCount, String(rows))
 })
 
 for (const isEncrypted of [false, true]) {

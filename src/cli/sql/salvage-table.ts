@@ -24,6 +24,13 @@ interface Scan {
   readonly isComplete: boolean
 }
 
+interface KeyColumn {
+  /** Quoted, like the collation. */
+  readonly name: string
+  readonly collation: string
+  readonly isDescending: boolean
+}
+
 const [rowidMin, rowidMax] = [-(2n ** 63n), 2n ** 63n - 1n]
 /** So many places between two damaged pages are tried for an intact one. */
 const probeCount = 2048n
@@ -35,7 +42,7 @@ export class TableSalvage {
   readonly #columns: readonly string[]
   /** A name of the rowid; null if the table has none, or if columns hide it. */
   readonly #rowid: string | null
-  readonly #key: readonly string[]
+  readonly #key: readonly KeyColumn[]
   readonly #lost: string[] = []
   #rowCount = 0
 
@@ -54,7 +61,10 @@ export class TableSalvage {
     this.#rowid =
       ['rowid', '_rowid_', 'oid'].find((name) => hasRowid && !taken.includes(name)) ?? null
     if (hasRowid && this.#rowid === null) throw new Error('its columns hide its rowid')
-    this.#key = this.#rowid === null ? select('WHERE pk ORDER BY pk').map(quoteName) : [this.#rowid]
+    this.#key =
+      this.#rowid === null
+        ? primaryKeyOf(connection, table)
+        : [{ name: this.#rowid, collation: 'BINARY', isDescending: false }]
   }
 
   run(): TableReport {
@@ -106,7 +116,12 @@ export class TableSalvage {
 
   /** Copies rows until the first that cannot be read. */
   #copy(direction: Direction, condition: string): Scan {
-    const order = `ORDER BY ${this.#key.map((name) => `x.${name} ${direction}`).join()}`
+    // In any other order than the stored one, SQLite would read all rows before it returns the first.
+    const terms = this.#key.map(({ name, collation, isDescending }) => {
+      const isReversed = isDescending !== (direction === 'DESC')
+      return `x.${name} COLLATE ${collation} ${isReversed ? 'DESC' : 'ASC'}`
+    })
+    const order = `ORDER BY ${terms.join()}`
     const scan = this.#scan(`${this.#from} WHERE ${condition} ${order}`)
     if (scan.count === 0) return scan
     const names = this.#rowid === null ? this.#columns : [this.#rowid, ...this.#columns]
@@ -120,7 +135,7 @@ export class TableSalvage {
   }
 
   #scan(clauses: string): Scan {
-    const key = this.#key.map((name) => `x.${name}`).join()
+    const key = this.#key.map(({ name }) => `x.${name}`).join()
     const statement = prepareExact(this.#connection, `SELECT ${this.#isEqual}, ${key} ${clauses}`)
     let count = 0
     let lastKey: unknown[] | null = null
@@ -137,7 +152,9 @@ export class TableSalvage {
 
   get #from(): string {
     const table = quoteName(this.#table)
-    const same = this.#key.map((name) => `y.${name} = x.${name}`).join(' AND ')
+    const same = this.#key
+      .map(({ name, collation }) => `y.${name} = x.${name} COLLATE ${collation}`)
+      .join(' AND ')
     // An index may be damaged too. A table without rowids is its own index, and takes no such clause.
     const hint = this.#rowid === null ? '' : 'NOT INDEXED'
     return `FROM zeros.${table} AS x ${hint} LEFT JOIN ones.${table} AS y ${hint} ON ${same}`
@@ -149,6 +166,17 @@ export class TableSalvage {
       this.#columns.map((name) => `+${alias}.${name} COLLATE BINARY`).join()
     return `((${row('x')}) IS (${row('y')}))`
   }
+}
+
+/** Of a table without rowids. */
+function primaryKeyOf(connection: SqliteConnection, table: string): KeyColumn[] {
+  const sql = `SELECT name, coll, "desc" FROM pragma_index_xinfo(?, 'main') WHERE key ORDER BY seqno`
+  const rows = prepareExact(connection, sql).all(table) as [string, string, bigint][]
+  return rows.map(([name, collation, isDescending]) => ({
+    name: quoteName(name),
+    collation: quoteName(collation),
+    isDescending: isDescending === 1n,
+  }))
 }
 
 /** Evenly spaced, and then at slowly growing distances from the lower end: most tables use only the first of all possible rowids. */

@@ -7,7 +7,7 @@ import { ClustorError, messageOf } from '../../base/errors.js'
 import { loneHost } from '../../machine/storage/lone-host.js'
 import { loadAddon } from '../../native/addon.js'
 import { toClustorError } from '../../native/native-error.js'
-import { pageFormats } from '../../native/pages.js'
+import { pageFormats, scanModes } from '../../native/pages.js'
 import type { NativePageStore } from '../../native/pages.js'
 import { inspectReplicaLog } from '../../wal/inspect.js'
 import { withKeys } from '../../wal/key-ring.js'
@@ -44,6 +44,10 @@ export async function salvagePages(
   const asItIs = { file: copy, pageBytes: 0, lostPages: [] }
   try {
     const format = pageFormats[pages.inspect(copy)]
+    if (format === 'foreign') {
+      const message = `the start of ${path.join(directory, 'machine', 'state.db')} is destroyed, so its pages cannot be read; restore a backup, or run .recover in SQLite's shell on a copy of that file`
+      throw new ClustorError('ERR_SNAPSHOT_CORRUPT', message, { fields: { path: directory } })
+    }
     if (format !== 'checksummed' && format !== 'encrypted') {
       const problem = 'The file has no checksums, so only damage that SQLite notices is found'
       return { ...asItIs, problems: [problem] }
@@ -91,6 +95,12 @@ async function salvageStore(
 ): Promise<SalvagedPages> {
   const { pages } = loadAddon()
   const problems: string[] = []
+  // Only all stored pages together show an outdated one, and the log may replace some.
+  let next = 0
+  do {
+    options.signal.throwIfAborted()
+    next = await pages.scan(store, next, chunkBytes, scanModes.verify)
+  } while (next !== 0)
   await applyLoggedPages(store, directory, options).catch((error: unknown) => {
     options.signal.throwIfAborted()
     const { code } = toClustorError(error)
@@ -102,8 +112,7 @@ async function salvageStore(
   await writeView(store, file, options.signal)
   const { pageBytes, pageCount, damage, lostPages: bytes = [] } = pages.status(store)
   const found = new Uint32Array(Uint8Array.from(bytes).buffer)
-  if (damage !== undefined && found.length === 0)
-    problems.push(`Some rows may be outdated, because ${damage}`)
+  if (damage !== undefined) problems.push(`Some rows may be outdated, because ${damage}`)
   const salvaged = { file, pageBytes, lostPages: [...found].filter((page) => page < pageCount) }
   await fillLostPages(salvaged, 0)
   return { ...salvaged, problems }
