@@ -3,8 +3,10 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import ava from 'ava'
 import type { ExecutionContext } from 'ava'
 
+import { until } from '../../src/testing.js'
 import { runInProcess } from '../cluster/in-process-command.js'
 import { testNeeding } from '../support/needs.js'
+import { patiently } from './fixtures/cluster.js'
 import { hasDriver, neededDriver } from './fixtures/driver.js'
 import { MountedCluster } from './fixtures/mounted-cluster.js'
 
@@ -22,29 +24,40 @@ async function prepare(t: ExecutionContext, names = ['n1']) {
     return cluster.register(name, 'app.mjs')
   }
   const why = (name = 'n1') => runInProcess(['why', '--endpoints', cluster.endpoint(name)], {})
-  return { cluster, start, why }
+  const exportData = () =>
+    runInProcess(['sql', 'export', 'shop', cluster.path('export.db')], {
+      CLUSTOR_CONFIG: cluster.homeOf('n1', 'clustor.toml'),
+    })
+  return { cluster, start, why, exportData }
 }
 
 test('a start without the earlier data directory says where that was, or is refused', async (t) => {
-  const { cluster, start, why } = await prepare(t)
+  const { cluster, start, why, exportData } = await prepare(t)
   const [first, second] = [cluster.dataDir('n1'), cluster.path('next-release')]
   const count = "console.log(connect('app.db').prepare('SELECT count(*) AS n FROM a').get().n)"
   cluster.configure('n1', { mount: { refuseNewCluster: true } })
+  // This founds the cluster, so the mount is created while a restarted node replays `_control`.
+  t.regex((await exportData()).stderr, /runs its node/)
   t.like(await start("connect('app.db').exec('CREATE TABLE a AS SELECT 1')").finish(), { code: 0 })
   const placeholder = readFileSync(cluster.homeOf('n1', 'app.db'))
 
-  cluster.configure('n1', { dataDir: second, mount: { refuseNewCluster: true } })
+  const path = cluster.homeOf('n1', 'app.db')
+  cluster.configure('n1', { dataDir: second, mount: { path, refuseNewCluster: true } })
   const refused = await start(count).finish()
   t.is(refused.code, 1)
   t.true(refused.stderr.includes(`had its data in ${first}`), refused.stderr)
+  t.regex((await exportData()).stderr, /had its data in/)
   t.false(existsSync(second))
 
   cluster.configure('n1', { dataDir: second })
   const app = start(`connect('other.db').exec('CREATE TABLE a (v)'); ${keepRunning}`)
   await app.printed(/up/)
   await app.printed(/other\.db/, 'stderr')
-  const { code, stdout } = await why()
-  t.is(code, 0, stdout)
+  // Notes leave the exit code at 0, once every partition has a leader.
+  const { stdout } = await until(async () => {
+    const result = await why()
+    return result.code === 0 && result
+  }, patiently)
   t.regex(stdout.replace(/\s+/g, ' '), /does not see its earlier data.*other\.db/)
   t.is(app.stderr.split(`had its data in ${first}`).length, 2, app.stderr)
   await cluster.kill('n1', 'SIGTERM')

@@ -7,11 +7,10 @@ import { isMainThread } from 'node:worker_threads'
 import { ClustorError } from '../../base/errors.js'
 import { absolutePlace, withAbsolutePaths } from '../../os/absolute-paths.js'
 import { attachDrivers } from '../../database/mount/drivers.js'
-import { newClusterRefusal, readMountRecord } from '../../database/mount/mount-record.js'
 import { claimMountPath } from '../../database/mount/placeholder.js'
 import { packageRoot } from '../../native/package-files.js'
 import { readApplicationConfig } from '../config-file.js'
-import type { ApplicationConfig } from '../config-file.js'
+import { assertNoNewCluster } from '../new-cluster.js'
 import { noteError } from './shared.js'
 import { startNodeThread } from './start-thread.js'
 
@@ -24,21 +23,6 @@ function isTool(script: string): boolean {
   if (toolName.test(basename(script))) return true
   if (packageRoot === null || !existsSync(script)) return false
   return realpathSync(script) === join(realpathSync(packageRoot), 'dist/src/cli/main.js')
-}
-
-/** The mount would refuse too, but only after the node has founded its cluster and filled a new data directory. */
-function assertNoNewCluster({ node, mounts }: ApplicationConfig): void {
-  const dataDir = resolve(node.dataDir)
-  const foundsAlone = node.join === null && node.members.length <= 1
-  const hasCluster = ['node.json', 'node.copy.json', 'restored.json'].some((name) =>
-    existsSync(join(dataDir, name)),
-  )
-  if (!foundsAlone || hasCluster) return
-  for (const mount of mounts.filter(({ refuseNewCluster }) => refuseNewCluster)) {
-    const path = existsSync(mount.path) ? realpathSync(mount.path) : resolve(mount.path)
-    const record = readMountRecord(path)
-    if (record !== null) throw newClusterRefusal(path, record, dataDir)
-  }
 }
 
 function startNode(): void {

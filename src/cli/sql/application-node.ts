@@ -7,6 +7,7 @@ import type { CommandContext } from '../context.js'
 import { defaultEndpoints } from '../flags.js'
 import type { ClientFlags } from '../flags.js'
 import { findLocalNode } from '../local-node.js'
+import { assertNoNewCluster } from '../new-cluster.js'
 
 /** Runs a command on a database that the configuration file mounts. While the application is stopped, this process runs its node:
  *  an import must come before the application's first write. */
@@ -20,6 +21,7 @@ export async function withApplicationNode<Flags extends ClientFlags>(
       ? readApplicationConfig(environment)
       : null
   if (config === null) return command(flags)
+  assertNoNewCluster(config)
   const { nodeId, dataDir } = config.node
   output.note(
     `the application is not running, so this command runs its node ${nodeId} in ${resolve(dataDir)}`,
