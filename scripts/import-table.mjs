@@ -142,6 +142,8 @@ export const rooms = {
       'admin',
     ],
     importsTypes: ['console'],
+    // A salvage applies a log of pages without opening SQLite.
+    importsFiles: ['src/sqlite/page-log/position.ts'],
   },
   toolkit: {
     pure: false,
@@ -165,6 +167,7 @@ export const rooms = {
       'src/key-value/extended-commands.ts',
       'src/database/describe-entry.ts',
       'src/database/mount/drivers.ts',
+      'src/database/mount/mount-record.ts',
       'src/database/mount/placeholder.ts',
       'src/native/addon.ts',
       'src/native/package-files.ts',
@@ -190,6 +193,8 @@ export const rooms = {
       'src/node/common/partition-settings.ts',
       'src/node/databases/mounts.ts',
       'src/node/last-error.ts',
+      'src/node/members/restored-cluster.ts',
+      'src/node/recovery/salvage-pages.ts',
       'src/node/replicas/stop-causes.ts',
       'src/client/client.ts',
       'src/machine/codec/replies.ts',
@@ -203,6 +208,7 @@ export const rooms = {
       'src/sqlite/driver/compiled-statement.ts',
       'src/sqlite/driver/connection.ts',
       'src/sqlite/guard/sql-rules.ts',
+      'src/sqlite/driver/sql-errors.ts',
       'src/sqlite/driver/sql-statements.ts',
       'src/machine/storage/rules.ts',
       'src/transport/wire/catalog.ts',

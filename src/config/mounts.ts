@@ -1,6 +1,4 @@
 /** The options of a mount, from `node.mount` or from `[mounts.PARTITION]` in a configuration file. */
-import { resolve } from 'node:path'
-
 import { ClustorError } from '../base/errors.js'
 import { didYouMean } from '../base/near-miss.js'
 import { readDirectory, readPartitionName } from './settings.js'
@@ -105,7 +103,7 @@ function readFlag(value: unknown, what: string): boolean {
 
 function readPaths(value: unknown, what: string): string[] {
   const isPath = (each: unknown): each is string => typeof each === 'string' && each !== ''
-  if (Array.isArray(value) && value.every(isPath)) return value.map((each) => resolve(each))
+  if (Array.isArray(value) && value.every(isPath)) return value
   throw invalid(`${what} must be a list of files and directories, such as ["cache.db"]`)
 }
 

@@ -264,12 +264,24 @@ export class NodeParts {
     return this.#clients?.address ?? this.base.config.clientListen
   }
 
+  #comparedSettings(): ReturnType<typeof comparedSettings> {
+    const { config, givenBackupTo, keys, credentials, votersMax } = this.base
+    return comparedSettings(
+      { ...config, backupTo: givenBackupTo },
+      {
+        hasKeys: keys.ringOf() !== undefined,
+        hasCertificates: credentials !== undefined,
+        votersMax: votersMax ?? defaultVotersMax,
+      },
+    )
+  }
+
   #openAdministration(
     { call }: PeerNetwork,
     catchUp: CatchUp,
     writes: WriteTelemetry,
   ): Administration {
-    const { config, members, keys, tasks, logger, credentials, votersMax } = this.base
+    const { config, members, keys, tasks, logger } = this.base
     const { reconciler, operations, overrides, comparisons, copies } = this.cluster
     return new Administration({
       cluster: config.cluster,
@@ -283,14 +295,7 @@ export class NodeParts {
       probe: (address) => this.forwarder.probe(address),
       tasks,
       logger,
-      settings: comparedSettings(
-        { ...config, backupTo: this.base.givenBackupTo },
-        {
-          hasKeys: keys.ringOf() !== undefined,
-          hasCertificates: credentials !== undefined,
-          votersMax: votersMax ?? defaultVotersMax,
-        },
-      ),
+      settings: this.#comparedSettings(),
       resources: () => [
         ...this.host.resources(),
         ...(this.#clients?.resources(config.options) ?? []),

@@ -48,7 +48,6 @@ export class SqliteStore implements DiskStore {
   readonly file: ReplicaFile
   readonly engine: string
   readonly bytesMax: number
-  /** What to report if a vacuum of a statement log has not shrunk the file. */
   vacuumFailure = vacuumNeedsSpace
   #lacksSpace = false
 

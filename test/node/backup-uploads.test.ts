@@ -120,8 +120,11 @@ test("a chunk that arrives after its leader was replaced does not corrupt the su
   await pause(1_000)
   const { machine } = currentWorld()!.main
   let isDelayed = false
-  machine.extraCallMs = (call, file) =>
-    call === 'rename' && /backup.*chunk-/.test(file) && (isDelayed = true) ? 7_000 : 0
+  machine.extraCallMs = (call, file) => {
+    if (call !== 'rename' || !/backup.*chunk-/.test(file)) return 0
+    isDelayed = true
+    return 7_000
+  }
   await Promise.all(['n1', 'n2'].map((name) => replicaOn(name).snapshot()))
   await until(() => isDelayed)
   await pause(100)

@@ -113,28 +113,25 @@ export function addSql(program: Command, context: CommandContext): void {
       .option('--baseline <migration>', 'the last migration that the file includes, or none'),
     evenIfStopped(importInto),
   )
-  add(
-    subcommand('export', 'write a consistent, plain SQLite file').argument(
-      '<file>',
-      'the file to create',
-    ),
-    evenIfStopped(exportFrom),
-  )
-  const salvageCommand = subcommand(
-    'salvage',
-    "export what is readable of a stopped node's damaged database",
-  )
-    .argument('<file>', 'the file to create')
-    .option('--data-dir <directory>', "the node's data directory; by default the configured one")
-    .option('--raw', "write the pages instead of the rows, for .recover in SQLite's shell")
-  addLogFlags(salvageCommand, '').action(
-    async (partition: string, file: string, flags: SalvageFlags) => {
-      const { salvage } = await import('../sql/salvage.js')
-      await salvage({ partition, file }, flags, context)
-    },
+  const exportCommand = subcommand('export', 'write a consistent, plain SQLite file')
+  add(exportCommand.argument('<file>', 'the file to create'), evenIfStopped(exportFrom))
+  addSalvage(
+    subcommand('salvage', "export what is readable of a stopped node's damaged database"),
+    context,
   )
   const vacuumCommand = subcommand('vacuum', 'give free pages back to the file system')
   add(addVacuumFlags(vacuumCommand), vacuum, workTimeoutMs)
+}
+
+function addSalvage(command: Command, context: CommandContext): void {
+  command
+    .argument('<file>', 'the file to create')
+    .option('--data-dir <directory>', "the node's data directory; by default the configured one")
+    .option('--raw', "write the pages instead of the rows, for .recover in SQLite's shell")
+  addLogFlags(command, '').action(async (partition: string, file: string, flags: SalvageFlags) => {
+    const { salvage } = await import('../sql/salvage.js')
+    await salvage({ partition, file }, flags, context)
+  })
 }
 
 const evenIfStopped =

@@ -41,6 +41,7 @@ function startNode(): void {
   const mounts = config.mounts.map((mount) => ({
     ...mount,
     path: claimMountPath(mount.path, mount.partition),
+    localDatabases: mount.localDatabases.map((each) => resolve(each)),
   }))
   const backupTo = absolutePlace(config.node.backupTo, resolve)
   startNodeThread({ node: { ...withAbsolutePaths(config.node, resolve), backupTo }, mounts })

@@ -77,6 +77,10 @@ export const databaseOf = (
   machine: { readonly database: DatabasePart | null } | undefined,
 ): Database | null => (machine?.database instanceof Database ? machine.database : null)
 
+const contentSql = `
+  SELECT 1 FROM sqlite_schema WHERE tbl_name NOT GLOB '[_]clustor*' AND name NOT GLOB 'sqlite_*'
+  UNION ALL SELECT 1 FROM pragma_user_version WHERE user_version <> 0`
+
 /** What a database needs from the node that runs it. */
 export interface NodePorts extends Pick<SwitchHost, 'firstLog'> {
   readonly lockPorts: LockPorts
@@ -148,6 +152,14 @@ export class Database implements DatabasePart, StatementLogHost, PageHost, Switc
 
   get file(): ReplicaFile {
     return sqliteStoreOf(this.#machine.state).file
+  }
+
+  /** Whether the application has stored nothing in it. @throws StorageFault */
+  get isEmpty(): boolean {
+    return sqliteStoreOf(this.#machine.state).readOwn(
+      contentSql,
+      (query) => query.get() === undefined,
+    )
   }
 
   get logStatus(): DatabaseLogStatus {

@@ -141,6 +141,8 @@ export interface DiskStore extends Store {
   adopt(connection: BackgroundConnection): void
   /** Shrinks the file, outside a transaction. Does nothing if the disk lacks the space for that. */
   vacuum(): void
+  /** What to report if a vacuum of a statement log has not shrunk the file. */
+  readonly vacuumFailure: string
   size(): { readonly bytes: number; readonly freeBytes: number }
   /** Why the files can no longer be trusted; null if no damage is known. It also looks for deleted files. */
   inspect(): string | null

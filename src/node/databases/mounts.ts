@@ -1,3 +1,5 @@
+import { resolve } from 'node:path'
+
 import { ClustorError } from '../../base/errors.js'
 import { readMountOptions, readMountPath } from '../../config/mounts.js'
 import type { MountOptions, MountSettings } from '../../config/mounts.js'
@@ -9,7 +11,6 @@ import { claimMountPath } from '../../database/mount/placeholder.js'
 import { databaseOf } from '../../database/runtime/database.js'
 import type { OpenTransactions } from '../../database/runtime/open-transactions.js'
 import type { Replica } from '../../replica/replica.js'
-import { sqliteStoreOf } from '../../sqlite/store.js'
 import type { MachineProblemFacts } from '../../telemetry/facts.js'
 import { typedMachineOf } from '../partitions/typed-replica.js'
 import type { Outage } from '../replicas/lifecycle.js'
@@ -66,10 +67,6 @@ const reportedMs = 60_000
 /** The same failure is logged at most this often. */
 const repeatMs = 5_000
 
-const contentSql = `
-  SELECT 1 FROM sqlite_schema WHERE tbl_name NOT GLOB '[_]clustor*' AND name NOT GLOB 'sqlite_*'
-  UNION ALL SELECT 1 FROM pragma_user_version WHERE user_version <> 0`
-
 /** The mounts of a node. */
 export class Mounts {
   readonly #ports: MountPorts
@@ -110,7 +107,13 @@ export class Mounts {
     await database.read(deadline)
     closing.throwIfAborted()
     const isEmpty = (): boolean | null => this.#isEmpty(partition)
-    const site = new MountSite({ partition, path, settings, isEmpty })
+    const localDatabases = settings.localDatabases.map((each) => resolve(each))
+    const site = new MountSite({
+      partition,
+      path,
+      settings: { ...settings, localDatabases },
+      isEmpty,
+    })
     await this.#watch.add(site)
     const server = this.#serve(database, site)
     const close = (): Promise<void> => {
@@ -148,10 +151,8 @@ export class Mounts {
   }
 
   #isEmpty(partition: string): boolean | null {
-    const machine = typedMachineOf(this.#ports.replica(partition))
-    if (machine === undefined) return null
     try {
-      return sqliteStoreOf(machine.state).readOwn(contentSql, (query) => query.get() === undefined)
+      return databaseOf(typedMachineOf(this.#ports.replica(partition)))?.isEmpty ?? null
     } catch {
       // The replica is being replaced, or is damaged.
       return null

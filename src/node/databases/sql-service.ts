@@ -29,7 +29,6 @@ import { runQuery, scriptName } from '../../machine/state/run-handler.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import type { Rules } from '../../machine/storage/rules.js'
 import type { Replica } from '../../replica/replica.js'
-import { sqliteStoreOf } from '../../sqlite/store.js'
 import { applyPatch, exportPatchOf } from '../../database/tasks/export-patch.js'
 import type { ExportPatch } from '../../database/tasks/export-patch.js'
 import { readInteger, readText } from '../../transport/wire/control-codec.js'
@@ -213,7 +212,7 @@ export class SqlService {
     else decodeReply(await this.#propose(machine, task), 'vacuum')
     const size = machine.state.disk.size()
     if (hasShrunk(size)) return encodeResult(size.bytes)
-    const message = `the leader could not vacuum ${this.#replica.name}: ${sqliteStoreOf(machine.state).vacuumFailure}`
+    const message = `the leader could not vacuum ${this.#replica.name}: ${machine.state.disk.vacuumFailure}`
     throw new ClustorError('ERR_REJECTED', message)
   }
 

@@ -3,7 +3,6 @@ import { setTimeout as pause } from 'node:timers/promises'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
-import { sqliteStoreOf } from '../../sqlite/store.js'
 import { hasShrunk } from '../../database/tasks/tasks.js'
 import type { Database } from '../../database/runtime/database.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
@@ -102,6 +101,6 @@ export class Vacuums {
       return longWork.vacuum()
     })
     if (!hasShrunk(this.#machine.state.disk.size()))
-      throw new Error(sqliteStoreOf(this.#machine.state).vacuumFailure)
+      throw new Error(this.#machine.state.disk.vacuumFailure)
   }
 }

@@ -20,7 +20,7 @@ import type { ReplicaHost } from './create-replica.js'
 
 interface MachineStart {
   readonly name: string
-  readonly stateMachine: MachineFactory<StateMachine>
+  readonly stateMachine: MachineFactory
   readonly storage: PartitionStorage
   readonly rebuild: StateRebuild
   readonly signal: AbortSignal

@@ -87,10 +87,11 @@ async function* partsOf(
     const batch = await log.read(asIndex(next), asIndex(lastIndex), batchBytesMax)
     const walker = new EntryWalker(batch)
     for (const { kind, count } of batch.range.runs) {
-      for (const end = next + count; next < end; next++, walker.next()) {
-        if (kind !== entryKinds.normal || !isPart(walker.payload())) continue
-        const part = decodePart(decodeProposal(walker.payload()).payload)
+      for (const end = next + count; next < end; next++) {
+        const isPages = kind === entryKinds.normal && isPart(walker.payload())
+        const part = isPages ? decodePart(decodeProposal(walker.payload()).payload) : null
         if (part !== null) yield [next, part]
+        walker.next()
       }
     }
   }

@@ -53,7 +53,10 @@ export async function salvagePages(
       return { ...asItIs, problems: [problem] }
     }
     const host = loneHost(() => format).pages
-    await withKeys(options.keys, (keys) => Promise.resolve(pages.setKeys(host, keys)))
+    await withKeys(options.keys, (keys) => {
+      pages.setKeys(host, keys)
+      return Promise.resolve()
+    })
     let store: NativePageStore
     try {
       store = pages.open(host, copy, 'salvage')

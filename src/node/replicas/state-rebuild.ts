@@ -76,7 +76,10 @@ export class StateRebuild {
     if (performance.now() - this.#checkedMs < recheckMs) return this.#wasPossible
     this.#checkedMs = performance.now()
     this.#wasPossible = false
-    void this.isPossible(storage).then((isPossible) => (this.#wasPossible = isPossible))
+    this.#check(storage).then(
+      (isPossible) => (this.#wasPossible = isPossible),
+      () => (this.#wasPossible = false),
+    )
     return false
   }
 
