@@ -22,6 +22,7 @@ find_package(Threads REQUIRED)
 add_compile_options(-fPIC)
 
 file(STRINGS ${CMAKE_CURRENT_SOURCE_DIR}/sources.txt CLUSTOR_SOURCES REGEX "\\.cc$")
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS sources.txt)
 # os/<system>_*.cc is compiled for that system alone; scripts/build-native.cjs has the same rule.
 if(APPLE)
   list(FILTER CLUSTOR_SOURCES EXCLUDE REGEX "^os/(linux|windows)_")
