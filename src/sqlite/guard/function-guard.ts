@@ -55,12 +55,16 @@ export class FunctionGuard {
 
   get hasUserFunctions(): boolean {
     this.#functions ??= own(() => this.#load())
-    return this.#functions.length + this.#ports.calls.names.size > 0
+    const names = this.#functions.map(({ name }) => name)
+    // Some builds of SQLite include its ICU extension.
+    const bundled = names.includes('icu_load_collation') ? ['icu_load_collation', 'regexp'] : []
+    return this.#ports.calls.names.size > 0 || names.some((name) => !bundled.includes(name))
   }
 
   /** @throws CallStopped; StorageFault; what the trial throws. */
   check<Value>(kind: TrialKind, trial: () => Value, logResults?: LogResults): Value {
-    if (!this.hasUserFunctions) return trial()
+    this.#functions ??= own(() => this.#load())
+    if (this.#functions.length + this.#ports.calls.names.size === 0) return trial()
     this.#trial = kind
     this.#logResults = logResults
     try {
