@@ -82,6 +82,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'sql serve': ['clustor sql serve shop --listen 127.0.0.1:8080'],
   'sql import': ['clustor sql import shop shop.db --baseline 0000_init'],
   'sql export': ['clustor sql export shop copy.db'],
+  'sql salvage': ['clustor sql salvage shop salvaged.db'],
   'sql vacuum': ['clustor sql vacuum shop'],
   rebuild: ['clustor rebuild', 'clustor rebuild --partition default --source n1'],
   repair: ['clustor repair', 'clustor repair n3 --wait', 'clustor repair --forget'],

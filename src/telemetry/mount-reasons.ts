@@ -22,7 +22,7 @@ export const mountReasons = {
   'mount-data-elsewhere': note(
     'mount-data-elsewhere',
     'The [record beside a mount](mounts.md#where-the-data-is) names another cluster or database than the one that is mounted now.',
-    'Stop the application, and set `dataDir` or the name of the mount back. `clustor sql export` saves what it has written since. If the change is intended, delete the record.',
+    'Stop the application, and set `dataDir` or the name of the mount back. `clustor sql export PARTITION FILE` saves what it has written since. If the change is intended, delete the record.',
   ),
   'mount-placeholder-changed': note(
     'mount-placeholder-changed',
