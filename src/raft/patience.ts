@@ -51,7 +51,8 @@ export function reluctanceTicks(state: CoreState): number {
   const { nowTicks, reluctantUntilTicks, tracker, limits, id } = state
   if (nowTicks >= reluctantUntilTicks) return 0
   const hasOthers = tracker.ids.some((each) => each !== id && tracker.isVoter(each))
-  return hasOthers ? 2 * limits.electionTicksMax : 0
+  // If it has led, its connections are still open, so the others are patient with it.
+  return hasOthers ? limits.patienceTicks + 2 * limits.electionTicksMax : 0
 }
 
 /** Ends a check-quorum interval. @returns whether the leader may stay. */

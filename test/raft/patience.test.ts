@@ -81,3 +81,15 @@ test('an announced stall is waited for without a connection, until it is forgott
   t.false(hasSuccessor(three.tick(199, 2, 3)))
   t.true(hasSuccessor(three.tick(70, 2, 3)))
 })
+
+test('a leader that steps down and defers its campaigns outwaits the patience of its followers', (t) => {
+  const three = led()
+  const { core } = three.replica(1)
+  core.deferCampaigns(1_000)
+  core.surrenderLeadership()
+
+  three.tick(200)
+
+  t.is(core.status().role, 'follower')
+  t.not(core.status().leader, 0)
+})
