@@ -29,7 +29,7 @@ export const livenessBugs: readonly PlantedBug[] = [
   {
     name: 'a leader whose disk hangs keeps leading',
     file: 'replica/loop/hung-disk.js',
-    text: '< settings.syncStallMs',
-    replacement: '< Infinity',
+    text: 'this.#waitsSinceMs < settings.syncStallMs',
+    replacement: 'this.#waitsSinceMs < Infinity',
   },
 ]
