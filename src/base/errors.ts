@@ -218,6 +218,22 @@ export interface ErrorDetails {
   readonly fields?: Readonly<Record<string, unknown>>
 }
 
+let rewrite: ((text: string) => string) | null = null
+
+/** From now on, the message and the text fields of each new error pass through this function. */
+export function rewriteErrorTexts(rewriteText: (text: string) => string): void {
+  rewrite = rewriteText
+}
+
+const rewritten = <Value>(value: Value): Value | string =>
+  rewrite !== null && typeof value === 'string' ? rewrite(value) : value
+
+function rewrittenFields(fields: ClustorError['fields']): ClustorError['fields'] {
+  const entries = rewrite === null ? [] : Object.entries(fields)
+  if (entries.every(([, value]) => Object.is(rewritten(value), value))) return fields
+  return Object.fromEntries(entries.map(([name, value]) => [name, rewritten(value)]))
+}
+
 /** The one error class of the package: branch on `code`, never on the message. */
 export class ClustorError extends Error {
   /** Identifies the failure; branch on it instead of the message. See docs/reference/errors.md. */
@@ -233,13 +249,13 @@ export class ClustorError extends Error {
 
   /** Derives `effect` and `retryable` from the code. */
   constructor(code: ErrorCode, message: string, details: ErrorDetails = {}) {
-    super(message, details.cause === undefined ? undefined : { cause: details.cause })
+    super(rewritten(message), details.cause === undefined ? undefined : { cause: details.cause })
     this.name = 'ClustorError'
     this.code = code
     this.effect = errorCodes[code].effect
     this.retryable = errorCodes[code].retryable
     this.outcome = details.outcome ?? 'not-applied'
-    this.fields = details.fields ?? {}
+    this.fields = rewrittenFields(details.fields ?? {})
   }
 }
 

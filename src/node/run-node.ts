@@ -2,6 +2,7 @@
 import { ClustorError } from '../base/errors.js'
 import { withAbsolutePaths } from '../os/absolute-paths.js'
 import { keysOf, warnUnknown } from '../options/check.js'
+import { readablePaths } from '../os/pinned-paths.js'
 import { clearLastError, writeLastError } from './last-error.js'
 import { Node } from './node.js'
 import { setAside } from './replicas/copies.js'
@@ -85,7 +86,7 @@ async function runUntilStopped(options: RunNodeOptions): Promise<void> {
     if (ending.kind === 'restart') await ending.task?.(stopping.signal)
     if (ending.kind === 'left-behind') {
       const aside = await (options.setAside?.() ?? setAside(options.dataDir))
-      options.onRejoin?.(ending.reason, aside)
+      options.onRejoin?.(ending.reason, readablePaths(aside))
     }
   } while (!stopping.signal.aborted)
 }

@@ -2,12 +2,12 @@
 import { realpathSync, statSync } from 'node:fs'
 import { isAbsolute, resolve } from 'node:path'
 
+import { pinnedPath } from './pinned-paths.js'
+
 /** The settings of a node that name a file or a directory, and those of its `tls` table. `backupTo` is resolved apart from them,
  *  because nodes compare it as it was given. */
 const pathNames = [
   'dataDir',
-  'walDir',
-  'snapshotDir',
   'keysFile',
   'identity',
   'certFile',
@@ -15,6 +15,9 @@ const pathNames = [
   'caFile',
   'revokedFile',
 ]
+
+/** These are never pinned, because each partition records its place on them. */
+const volumeNames = ['walDir', 'snapshotDir']
 
 /** A path that names the same file as the given one does now, also after a change of the working directory. */
 export function absolutePath(path: string): string {
@@ -27,10 +30,13 @@ export function absolutePath(path: string): string {
   return isAbsolute(path) ? path : `${base}/${path}`
 }
 
+/** The same, and where the system allows it also after the working directory was renamed. Show it with `readablePaths`. */
+const lastingPath = (path: string): string => pinnedPath(path) ?? absolutePath(path)
+
 /** The same for the place of a backup, which may be the URL of a bucket. */
 export function absolutePlace(
   place: string | null,
-  makeAbsolute: (path: string) => string = absolutePath,
+  makeAbsolute: (path: string) => string = lastingPath,
 ): string | null {
   return place === null || place.includes('://') ? place : makeAbsolute(place)
 }
@@ -39,11 +45,13 @@ export function absolutePlace(
  *  check can name it. */
 export function withAbsolutePaths<Settings extends object>(
   settings: Settings,
-  makeAbsolute: (path: string) => string = absolutePath,
+  makeAbsolute?: (path: string) => string,
 ): Settings {
   const entries = Object.entries(settings).map(([name, value]: [string, unknown]) => {
     if (name === 'tls' && isTable(value)) return [name, withAbsolutePaths(value, makeAbsolute)]
-    return [name, pathNames.includes(name) && isPath(value) ? makeAbsolute(value) : value]
+    if (!isPath(value)) return [name, value]
+    if (volumeNames.includes(name)) return [name, (makeAbsolute ?? absolutePath)(value)]
+    return [name, pathNames.includes(name) ? (makeAbsolute ?? lastingPath)(value) : value]
   })
   return { ...settings, ...(Object.fromEntries(entries) as Settings) }
 }

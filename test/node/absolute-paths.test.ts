@@ -1,6 +1,11 @@
-import { resolve } from 'node:path'
+import { join, resolve } from 'node:path'
 import test from 'ava'
+import { ClustorError } from '../../src/base/errors.js'
 import { absolutePlace, withAbsolutePaths } from '../../src/os/absolute-paths.js'
+import { readablePaths } from '../../src/os/pinned-paths.js'
+
+/** A value with each pinned path under its ordinary name. */
+const shown = (value: unknown): unknown => JSON.parse(readablePaths(JSON.stringify(value)))
 
 test('every path of a node becomes absolute, and nothing else changes', (t) => {
   const paths = { dataDir: 'd', walDir: 'w', snapshotDir: 's', keysFile: 'k', identity: 'i' }
@@ -10,7 +15,7 @@ test('every path of a node becomes absolute, and nothing else changes', (t) => {
 
   const given = { ...paths, nodeId: 'n1', tls: { ...files, nodes: ['n2'] } }
 
-  t.deepEqual<object, object>(withAbsolutePaths(given), {
+  t.deepEqual(shown(withAbsolutePaths(given)), {
     ...resolved(paths),
     nodeId: 'n1',
     tls: { ...resolved(files), nodes: ['n2'] },
@@ -21,8 +26,27 @@ test('a bucket, and a value that its check will refuse, stay as they are', (t) =
   const given = { dataDir: '', walDir: 7, tls: null }
 
   t.deepEqual(withAbsolutePaths(given), given)
-  t.deepEqual(
-    [absolutePlace('s3://bucket/prefix'), absolutePlace('b')],
-    ['s3://bucket/prefix', resolve('b')],
-  )
+  t.deepEqual(shown([absolutePlace('s3://bucket/prefix'), absolutePlace('b')]), [
+    's3://bucket/prefix',
+    resolve('b'),
+  ])
+})
+
+test('a path with `..` keeps its meaning when names are joined to it', (t) => {
+  for (const given of ['.', '..', '../d', 'test/../../d', 'missing/../d']) {
+    const { dataDir } = withAbsolutePaths({ dataDir: given })
+
+    t.is(resolve(readablePaths(join(dataDir, 'p'))), resolve(given, 'p'))
+  }
+})
+
+test('an error shows the ordinary name of a path, in its message and its fields', (t) => {
+  const { dataDir } = withAbsolutePaths({ dataDir: 'd' })
+
+  const error = new ClustorError('ERR_IO', `${dataDir} and '${dataDir}'`, {
+    fields: { path: dataDir, offset: 7 },
+  })
+
+  t.is(error.message, `${resolve('d')} and '${resolve('d')}'`)
+  t.deepEqual(error.fields, { path: resolve('d'), offset: 7 })
 })

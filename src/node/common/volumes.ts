@@ -9,6 +9,7 @@ import { basename, dirname, join, resolve } from 'node:path'
 
 import { ClustorError } from '../../base/errors.js'
 import type { NodeConfig } from '../../config/node-config.js'
+import { readablePaths } from '../../os/pinned-paths.js'
 import { readCurrent, writeCurrent } from '../../snapshot/current-file.js'
 import { diskFiles } from '../../snapshot/files.js'
 import type { Current } from '../../wal/current-log.js'
@@ -86,7 +87,8 @@ async function copyTo(
   parts: readonly string[],
 ): Promise<string> {
   // The next attempt finds what an interrupted one has left, and other nodes on the same volume do not.
-  const owner = createHash('sha256').update(resolve(directory)).digest('hex').slice(0, 12)
+  const path = readablePaths(resolve(directory))
+  const owner = createHash('sha256').update(path).digest('hex').slice(0, 12)
   const stage = join(volume, `${owner}.part`)
   await diskFiles.remove(stage)
   await copyDurably(directory, stage, parts)

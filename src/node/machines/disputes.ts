@@ -6,6 +6,7 @@ import { encodeEngineEntry } from '../../machine/entries/entries.js'
 import { describeDispute, versionsDiffer } from '../../machine/metadata/dispute-status.js'
 import { undecidedCauses } from '../../machine/metadata/verdict.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
+import { readablePaths } from '../../os/pinned-paths.js'
 import type { Replica } from '../../replica/replica.js'
 import type { MachineProblemFacts } from '../../telemetry/facts.js'
 import { readInteger, readText } from '../../transport/wire/control-codec.js'
@@ -102,7 +103,7 @@ export class Disputes {
         return {
           partition,
           kind: 'replaced',
-          error: `${cause}; that state is in ${directory}`,
+          error: `${cause}; that state is in ${readablePaths(directory)}`,
           hasOtherSqlite: cause.includes(versionsDiffer),
         }
       }),

@@ -12,6 +12,7 @@ import type { Options } from '../../config/options.js'
 import type { TimeCount } from '../../native/log-stats.js'
 import type { ClusterAdministration } from '../../control-plane/administration.js'
 import type { FeedViews } from '../../control-plane/feeds.js'
+import { readablePaths } from '../../os/pinned-paths.js'
 import type { Partition, Replica } from '../../replica/replica.js'
 import type { Samples } from '../../telemetry/metrics.js'
 import { Explanations } from '../../telemetry/explanations.js'
@@ -317,8 +318,8 @@ export class Administration {
     return {
       node,
       site: {
-        dataDir: path.resolve(dataDir),
-        keysFile: keysFile === null ? null : path.resolve(keysFile),
+        dataDir: readablePaths(path.resolve(dataDir)),
+        keysFile: keysFile === null ? null : readablePaths(path.resolve(keysFile)),
         commands: this.why.commands,
       },
       isInsecure,

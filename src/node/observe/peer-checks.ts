@@ -4,6 +4,7 @@
 import path from 'node:path'
 
 import type { ReplicaId } from '../../base/ids.js'
+import { readablePaths } from '../../os/pinned-paths.js'
 import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import type { Facts, IntactCopyFacts } from '../../telemetry/facts.js'
 import type { NodeChannel } from '../../transport/peer/datagrams.js'
@@ -81,7 +82,7 @@ export class PeerChecks {
     const intactCopies = leaderless.flatMap((own): IntactCopyFacts[] => {
       const { partition, lastIndex } = own
       const damage = majorityDamageOf(own, peers)
-      const directory = path.resolve(this.#ports.dataDir, partition)
+      const directory = readablePaths(path.resolve(this.#ports.dataDir, partition))
       return damage === null ? [] : [{ partition, lastIndex, directory, ...damage }]
     })
     return { clockSkew: clockSkewOf(peers), intactCopies }

@@ -2,6 +2,7 @@ import path from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 
 import { singleFlight } from '../../base/single-flight.js'
+import { readablePaths } from '../../os/pinned-paths.js'
 import { diskFiles } from '../../snapshot/files.js'
 import type { ReplacedFacts } from '../../telemetry/facts.js'
 import { listAside } from '../replicas/copies.js'
@@ -41,7 +42,7 @@ export class ReplacedReplicas {
       .filter((partition) => !partition.endsWith('.json'))
       .map((partition) => ({
         partition,
-        directory: path.join(aside, partition),
+        directory: readablePaths(path.join(aside, partition)),
         corruption: corrupt.find((each) => each.partition === partition)?.damage ?? null,
       }))
   }

@@ -2,6 +2,7 @@
 import { join } from 'node:path'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
+import { readablePaths } from '../../os/pinned-paths.js'
 import { diskFiles } from '../../snapshot/files.js'
 import { directoryBytes } from '../common/directory-bytes.js'
 import { withVolumes } from '../common/volumes.js'
@@ -52,11 +53,15 @@ export class UnusedCopies {
       }
       this.#evaluate().then(end, end)
     }
-    return this.#kept
+    return this.#kept.map(shown)
   }
 
   /** What stands in `damaged-<ms>/`. */
   async damagedFiles(): Promise<readonly DamagedFiles[]> {
+    return (await this.#damagedFiles()).map(shown)
+  }
+
+  async #damagedFiles(): Promise<readonly DamagedFiles[]> {
     const found = (await listAside(this.#ports.dataDir)).map(async (directory) => {
       const sizes = await Promise.all((await withVolumes(directory)).map(directoryBytes))
       return { directory, bytes: sizes.reduce((sum, bytes) => sum + bytes) }
@@ -66,7 +71,7 @@ export class UnusedCopies {
 
   /** Removes every `damaged-<ms>/` that is not needed. @returns what that was. @throws ERR_BUSY naming what was kept. */
   async forget(): Promise<readonly DamagedFiles[]> {
-    const found = await this.damagedFiles()
+    const found = await this.#damagedFiles()
     const needed = await Promise.all(found.map(({ directory }) => this.#neededIn(directory)))
     const removed = found.filter((_, at) => needed[at]?.length === 0)
     for (const { directory } of removed) await removeCopies(directory)
@@ -75,7 +80,7 @@ export class UnusedCopies {
     )
     const [first, ...others] = needed.flat()
     if (first !== undefined) throw stillNeeded(first, others.length, removed.length)
-    return removed
+    return removed.map(shown)
   }
 
   /** Removes what has been in the trash for more than a day and is not needed. */
@@ -127,6 +132,11 @@ export class UnusedCopies {
     return await guard.whyNeeded({ partition, directory, ...readCopyOrigin(directory) })
   }
 }
+
+const shown = <Copy extends { readonly directory: string }>(copy: Copy): Copy => ({
+  ...copy,
+  directory: readablePaths(copy.directory),
+})
 
 function stillNeeded(
   { partition, directory, why }: KeptCopy,
