@@ -1,15 +1,23 @@
 /** Finds the configuration file of this machine's node. */
 import { readFileSync } from 'node:fs'
 
+import type { ApplicationSettings } from '../config/application.js'
 import { environmentLayer, fileLayer } from '../config/config-layers.js'
 import type { ConfiguredMount } from '../config/mounts.js'
 import { resolveNodeConfig } from '../config/node-config.js'
 import type { NodeConfig } from '../config/node-config.js'
 
 /** The node that runs inside an application. */
-export interface ApplicationConfig {
+export interface ApplicationConfig extends ApplicationSettings {
   readonly node: NodeConfig
   readonly mounts: readonly ConfiguredMount[]
+}
+
+/** What every process with `clustor/register` needs of that configuration, also one whose environment lacks the node's settings. */
+export interface ApplicationFile extends Omit<ApplicationConfig, 'node'> {
+  readonly dataDir: string
+  /** @throws ERR_INVALID_ARGUMENT */
+  resolve(): ApplicationConfig
 }
 
 /** Where packages of clustor put the configuration of a node. */
@@ -22,12 +30,26 @@ export const configFileOf = (environment: NodeJS.ProcessEnv): string =>
   (namesMounts(textOf(applicationConfigFile)) ? applicationConfigFile : usualConfigFile)
 
 /** @returns null unless the file has mounts. @throws ERR_INVALID_ARGUMENT */
-export function readApplicationConfig(environment: NodeJS.ProcessEnv): ApplicationConfig | null {
+export const readApplicationConfig = (environment: NodeJS.ProcessEnv): ApplicationConfig | null =>
+  readApplicationFile(environment)?.resolve() ?? null
+
+/** The same, but it leaves the node's settings unchecked. */
+export function readApplicationFile(environment: NodeJS.ProcessEnv): ApplicationFile | null {
   const file = configFileOf(environment)
   const layer = fileLayer(textOf(file), file)
-  const { mounts = [] } = layer
-  if (mounts.length === 0) return null
-  return { node: resolveNodeConfig([layer, environmentLayer(environment)]), mounts }
+  const { mounts = [], application } = layer
+  if (application === undefined || mounts.length === 0) return null
+  const variable = (name: string): string | undefined =>
+    environment[name] === '' ? undefined : environment[name]
+  const settings = { ...application, main: variable('CLUSTOR_MAIN') ?? application.main, mounts }
+  return {
+    ...settings,
+    dataDir: variable('CLUSTOR_DATA_DIR') ?? String(layer.settings['dataDir']),
+    resolve: () => ({
+      ...settings,
+      node: resolveNodeConfig([layer, environmentLayer(environment)]),
+    }),
+  }
 }
 
 /** Whether the file mounts a partition. @throws ERR_INVALID_ARGUMENT */

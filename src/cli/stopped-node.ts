@@ -2,6 +2,7 @@
 import { readFile } from 'node:fs/promises'
 import path from 'node:path'
 import { shellWord } from '../base/shell-word.js'
+import type { ApplicationSettings } from '../config/application.js'
 import { fileLayer } from '../config/config-layers.js'
 import { verifyDirectory } from '../log.js'
 import { readLastError } from '../node/last-error.js'
@@ -18,6 +19,8 @@ import { findLogDirectories } from './log-directories.js'
 interface LocalConfig {
   readonly file: string
   readonly settings: Readonly<Partial<Record<string, string>>>
+  /** Present if the file has mounts. */
+  readonly application: ApplicationSettings | undefined
 }
 
 /** @param dataDir what a flag says. @returns null if this machine has no node. */
@@ -36,9 +39,7 @@ export async function explainStoppedNode(
   if (lock === 'held')
     return unresponsive(node, `a process holds its data directory ${directory}`, node)
   const last = await readLastError(directory)
-  const byHand =
-    config === null ? '' : `, or with \`clustor start --config ${shellWord(config.file)}\``
-  const start = `start ${node} with its service manager${byHand}`
+  const start = startOf(node, config)
   const reason = { subject: node, toldBy: node, rank: 'fault' } as const
   if (last !== null) {
     const sentence = `${node} exited at ${last.at}: ${last.message}${last.code === null ? '' : ` (${last.code})`}.`
@@ -65,6 +66,15 @@ export async function explainStoppedNode(
   const sentence = `${node} is not running, and has no data in ${directory}.`
   const help = `If a volume is missing, mount it. If the cluster is new or its other nodes have the data, ${start}.${restoreOf(directory, config)}`
   return { ...reason, code: 'node-empty', sentence, help }
+}
+
+function startOf(node: string, config: LocalConfig | null): string {
+  if (config === null) return `start ${node} with its service manager`
+  const { file, application } = config
+  if (application === undefined)
+    return `start ${node} with its service manager, or with \`clustor start --config ${shellWord(file)}\``
+  const script = application.main === null ? 'SCRIPT' : shellWord(application.main)
+  return `start the application of ${node} with its service manager, or with \`node --import clustor/register ${script}\``
 }
 
 /** The owner of a log empties its lock file when it closes, so one that is neither locked nor empty shows an unclean exit. */
@@ -108,10 +118,13 @@ async function configOf(
 ): Promise<LocalConfig | null> {
   const file = path.resolve(configFileOf(environment))
   const text = await readFile(file, 'utf8').catch(() => '')
-  const texts = Object.entries(fileLayer(text, file).settings).filter(
+  const { application, ...layer } = fileLayer(text, file)
+  const texts = Object.entries(layer.settings).filter(
     (entry): entry is [string, string] => typeof entry[1] === 'string',
   )
   const settings: LocalConfig['settings'] = Object.fromEntries(texts)
   const { dataDir } = settings
-  return dataDir !== undefined && path.resolve(dataDir) === directory ? { file, settings } : null
+  return dataDir !== undefined && path.resolve(dataDir) === directory
+    ? { file, settings, application }
+    : null
 }

@@ -6,7 +6,7 @@ import { invalidArgument } from '../base/values.js'
 import type { ClusterAdministration } from '../control-plane/administration.js'
 import { onAbort } from '../key-value/calls.js'
 import type { KeyValueClient } from '../key-value/client.js'
-import { limitWaiting } from '../key-value/lock.js'
+import { limitWaiting, queuePrefix } from '../key-value/lock.js'
 import type { Lock } from '../key-value/lock.js'
 import { keysOf, refuseUnknown } from '../options/check.js'
 
@@ -32,6 +32,12 @@ export interface ClusterLock {
   readonly held: HeldLock
   /** @throws ERR_LOCK_LOST unless the lock was held until now. */
   release(): Promise<void>
+}
+
+/** One that the calling thread renews. */
+export interface OwnClusterLock extends ClusterLock {
+  /** Replaces what `readLockHolder` returns. @throws as `Lock.update`. */
+  describe(holder: string): Promise<void>
 }
 
 /** A node or a client. */
@@ -74,7 +80,8 @@ export async function acquireClusterLock(
   host: LockHost,
   name: string,
   options: WithLockOptions,
-): Promise<ClusterLock> {
+  holder = holderName(),
+): Promise<OwnClusterLock> {
   refuseUnknown('withLock', options, optionKeys)
   using waiting = limitWaiting(options)
   const { signal } = waiting
@@ -84,11 +91,26 @@ export async function acquireClusterLock(
     openLockStore(host).then(resolve, reject)
   })
   const lock = await store
-    .lock(name, { ttlMs: options.ttlMs ?? ttlMsDefault, value: holderName(), signal })
+    .lock(name, { ttlMs: options.ttlMs ?? ttlMsDefault, value: holder, signal })
     .catch((error: unknown) => {
       throw signal.aborted ? signal.reason : error
     })
-  return { held: { token: lock.token, signal: lock.signal }, release: () => release(lock, name) }
+  return {
+    held: { token: lock.token, signal: lock.signal },
+    describe: (text) => lock.update(text),
+    release: () => release(lock, name),
+  }
+}
+
+/** @returns how the holder of a lock describes itself; null if the lock is free. @throws as `KeyValueClient.list`. */
+export async function readLockHolder(
+  host: LockHost,
+  name: string,
+  timeoutMs: number,
+): Promise<string | null> {
+  const range = { prefix: queuePrefix('_locks', name) }
+  const [first] = (await host.keyValue(lockPartition).list(range, { limit: 1, timeoutMs })).rows
+  return first === undefined ? null : Buffer.from(first.value).toString()
 }
 
 /** Creates the partition of the locks if the cluster lacks it. @throws as `createPartition`. */

@@ -1,6 +1,7 @@
 import { parse, TomlError } from 'smol-toml'
 import { ClustorError } from '../base/errors.js'
 import { nearMiss } from '../base/near-miss.js'
+import { splitApplicationSettings } from './application.js'
 import { readMounts } from './mounts.js'
 import type { ConfigLayer } from './node-config.js'
 import { settingNames } from './node-config.js'
@@ -16,7 +17,7 @@ const mountingDefaults = { cluster: 'app', dataDir: 'clustor-data' }
  *  @param path only repeated in refusals, as `path:line`.
  *  @throws ERR_INVALID_ARGUMENT with fields path, line and column when the text is not TOML. */
 export function fileLayer(text: string, path: string): ConfigLayer {
-  const { options = {}, mounts, ...settings } = parseToml(text, path)
+  const { options = {}, mounts, ...top } = parseToml(text, path)
   const lines = keyLines(text)
   const source = (name: string): string => {
     const line = lines.get(name) ?? lines.get(`options.${name}`) ?? lines.get(`[${name}`)
@@ -25,9 +26,11 @@ export function fileLayer(text: string, path: string): ConfigLayer {
   if (typeof options !== 'object' || options === null || Array.isArray(options)) {
     throw new ClustorError('ERR_INVALID_ARGUMENT', `${source('options')}: options must be a table`)
   }
+  const { application, settings } =
+    mounts === undefined ? { settings: top } : splitApplicationSettings(top, source)
   return {
     source,
-    ...(mounts !== undefined && { mounts: readMounts(mounts, path) }),
+    ...(application !== undefined && { application, mounts: readMounts(mounts, path) }),
     settings: {
       ...(mounts !== undefined && mountingDefaults),
       ...flattenTls(settings, source('tls')),
@@ -99,7 +102,13 @@ const plainValues = (aliases: ReadonlyMap<string, AliasValue>): Record<string, s
   Object.fromEntries([...aliases].map(([name, { value }]) => [name, value]))
 
 /** Variables that are ours without being an option of a node: the command reads them. */
-const ownVariables = ['CLUSTOR_CONFIG', 'CLUSTOR_ENDPOINTS', 'CLUSTOR_PARTITION']
+const ownVariables = [
+  'CLUSTOR_CONFIG',
+  'CLUSTOR_ENDPOINTS',
+  'CLUSTOR_PARTITION',
+  'CLUSTOR_MAIN',
+  'CLUSTOR_MIGRATOR',
+]
 
 function pick(
   names: readonly string[],

@@ -1,6 +1,7 @@
 /** The options of a mount, from `node.mount` or from `[mounts.PARTITION]` in a configuration file. */
 import { ClustorError } from '../base/errors.js'
 import { didYouMean } from '../base/near-miss.js'
+import { applicationSettingNames } from './application.js'
 import { readDirectory, readPartitionName } from './settings.js'
 import { parseDuration } from './units.js'
 
@@ -29,6 +30,8 @@ export interface ConfiguredMount extends MountSettings {
   readonly path: string
   /** The longest time for which a starting application keeps the others from starting; 0 for no lock. */
   readonly startLockMs: number
+  /** The start lock lasts until this URL answers 200; if it is empty, until the application listens. */
+  readonly readyUrl: string
 }
 
 const defaults: MountSettings = {
@@ -49,10 +52,15 @@ export const readMountOptions = (options: unknown): MountSettings =>
 export function readMounts(value: unknown, source: string): ConfiguredMount[] {
   return Object.entries(asTable(value, `mounts in ${source}`)).map(([name, table]) => {
     const place = `[mounts.${name}] in ${source}`
-    const { path, ...options } = asTable(table, place)
+    const { path, readyUrl, ...options } = asTable(table, place)
+    const misplaced = applicationSettingNames.find((each) => each in options)
+    if (misplaced !== undefined)
+      throw invalid(`${misplaced} of ${place} belongs at the top of the file, before any table`)
+    const settings = readOptions(options, { ...defaults, startLockMs: 0, readyUrl: '' }, place)
     return {
       partition: readPartitionName(name, source),
-      ...readOptions(options, { ...defaults, startLockMs: 0 }, place),
+      ...settings,
+      readyUrl: readReadyUrl(readyUrl, settings.startLockMs, place),
       path: readMountPath(path, place),
     }
   })
@@ -65,6 +73,15 @@ export function readMountPath(value: unknown, place: string): string {
   if (/^(:memory:$|file:|sqlite3?:)/.test(path))
     throw invalid(`path of ${place} is ${path}; give the plain path of a file, such as "app.db"`)
   return path
+}
+
+function readReadyUrl(value: unknown, startLockMs: number, place: string): string {
+  if (value === undefined) return ''
+  if (typeof value !== 'string' || !/^https?:\/\//.test(value) || !URL.canParse(value))
+    throw invalid(`readyUrl of ${place} must be a URL such as "http://127.0.0.1:3000/health"`)
+  if (startLockMs === 0)
+    throw invalid(`readyUrl of ${place} ends the start lock, so it needs startLockMs too`)
+  return value
 }
 
 /** The default of each option shows its type. */

@@ -1,5 +1,7 @@
 import { ClustorError } from '../base/errors.js'
 import { didYouMean } from '../base/near-miss.js'
+import { applicationSettingNames } from './application.js'
+import type { ApplicationSettings } from './application.js'
 import type { ConfiguredMount } from './mounts.js'
 import type { OptionLayer } from './resolve.js'
 import { resolveOptions } from './resolve.js'
@@ -100,6 +102,8 @@ export interface ConfigLayer {
   readonly options: Readonly<Record<string, unknown>>
   /** Only a file has these, and only `clustor/register` mounts them. */
   readonly mounts?: readonly ConfiguredMount[]
+  /** Present with `mounts`. */
+  readonly application?: ApplicationSettings
   /** What else a misspelt option may have meant. */
   readonly otherNames?: readonly string[]
 }
@@ -221,7 +225,7 @@ function unknownSetting(name: string, source: string): ClustorError {
 
 /** A line that is added at the end of a file falls under its last table. */
 function assertNoSettingAmongOptions({ options, source }: ConfigLayer): void {
-  const setting = settingNames.find((name) => name in options)
+  const setting = [...settingNames, ...applicationSettingNames].find((name) => name in options)
   if (setting === undefined) return
   const message = `${setting} in ${source(setting)} is misplaced: it belongs at the top of the file, before any table`
   throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { setting } })

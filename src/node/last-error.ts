@@ -1,5 +1,5 @@
 /** `last-error.json`: why a node has exited, for `clustor why` on its machine. Nothing depends on it, so every failure is ignored. */
-import { existsSync } from 'node:fs'
+import { existsSync, writeFileSync } from 'node:fs'
 import { readFile, rm } from 'node:fs/promises'
 import path from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -24,12 +24,28 @@ const survivalMs = 30_000
 
 const pathIn = (dataDir: string): string => path.join(dataDir, 'last-error.json')
 
-export async function writeLastError(dataDir: string, error: unknown): Promise<void> {
+/** Null if the error is not to be recorded. */
+function textOf(dataDir: string, error: unknown): string | null {
   const code = error instanceof ClustorError ? error.code : null
   // A directory that no node has used yet must stay empty.
-  if (foreign.includes(code) || !existsSync(path.join(dataDir, 'node.json'))) return
+  if (foreign.includes(code) || !existsSync(path.join(dataDir, 'node.json'))) return null
   const last: LastError = { at: new Date().toISOString(), code, message: messageOf(error) }
-  await replaceFile(pathIn(dataDir), `${JSON.stringify(last)}\n`).catch(() => undefined)
+  return `${JSON.stringify(last)}\n`
+}
+
+export async function writeLastError(dataDir: string, error: unknown): Promise<void> {
+  const text = textOf(dataDir, error)
+  if (text !== null) await replaceFile(pathIn(dataDir), text).catch(() => undefined)
+}
+
+/** For a process that must exit before its event loop runs. */
+export function writeLastErrorSync(dataDir: string, error: unknown): void {
+  const text = textOf(dataDir, error)
+  try {
+    if (text !== null) writeFileSync(pathIn(dataDir), text, { mode: 0o600 })
+  } catch {
+    // The process has printed the error too.
+  }
 }
 
 /** Options are checked before the directory is claimed, so `dataDir` may be invalid, or belong to a running node. */

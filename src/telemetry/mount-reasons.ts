@@ -54,6 +54,11 @@ export const mountReasons = {
     'At the first start of a mount, its `path` and `dataDir` are on different volumes. All data is in `dataDir`.',
     'Make sure that DATA_DIR survives a deployment, or move it to the volume that does while the application is stopped. `clustor why` stops reporting it after a restart.',
   ),
+  'start-lock-held': note(
+    'start-lock-held',
+    'An application holds the start lock of `startLockMs`, or waits for it. The sentence names the holder, and the time that it has left.',
+    "The lock ends when the holder's application is ready or ends, and at most 30 seconds after its process has died. If it takes too long, see that application's log, and check `readyUrl`. `clustor why` stops reporting it then.",
+  ),
 } as const
 
 export type MountNoteCode = keyof typeof mountReasons

@@ -68,7 +68,11 @@ test('an application imports its file, ends by itself, and grows from one node t
     const { spawnSync } = await import('node:child_process')
     process.exitCode = spawnSync(process.execPath, [...process.execArgv, '-e', 'process.exit(7)']).status`
   t.like(await startScript(cluster, script).finish(), { code: 7, stdout: '' })
-  t.throws(() => connect(file).exec('SELECT * FROM a'), { message: /not a database/ })
+  // The errors of better-sqlite3 are not native ones.
+  t.regex(
+    String(t.throws(() => connect(file).exec('SELECT * FROM a'), { any: true })),
+    /not a database/,
+  )
 
   await Promise.all(cluster.names.map((name) => cluster.startNode(name)))
   await using client = await Client.connect({ endpoints: [cluster.endpoint('n2')] })

@@ -1,42 +1,46 @@
 /** `clustor/register`: runs the node of the configuration file inside an application, and mounts its databases
  *  (docs/guide/existing-applications.md). It is synchronous, so that no module of the application is evaluated before that. */
-import { existsSync, realpathSync } from 'node:fs'
-import { basename, join, resolve } from 'node:path'
+import { resolve } from 'node:path'
 import { isMainThread } from 'node:worker_threads'
 
 import { ClustorError } from '../../base/errors.js'
 import { absolutePlace, withAbsolutePaths } from '../../os/absolute-paths.js'
 import { attachDrivers } from '../../database/mount/drivers.js'
 import { claimMountPath } from '../../database/mount/placeholder.js'
-import { packageRoot } from '../../native/package-files.js'
-import { readApplicationConfig } from '../config-file.js'
+import { writeLastErrorSync } from '../../node/last-error.js'
+import { readApplicationFile } from '../config-file.js'
+import type { ApplicationConfig } from '../config-file.js'
 import { assertNoNewCluster } from '../new-cluster.js'
+import { isTool, roleOf, scriptOf, takenVariable } from './process-role.js'
+import type { NodeRole } from './process-role.js'
 import { noteError } from './shared.js'
 import { startNodeThread } from './start-thread.js'
 
-/** Child processes inherit the flag that loads this module. This tells them whose data directory is taken. */
-const takenVariable = 'CLUSTOR_REGISTERED_DIRECTORY'
-/** With NODE_OPTIONS, package managers and the `clustor` command load this module too. They are not the application. */
-const toolName = /^(npm|npx|pnpm|pnpx|yarn|yarnpkg|corepack)(-cli|-[\d.]+)?(\.[cm]?js)?$/
-
-function isTool(script: string): boolean {
-  if (toolName.test(basename(script))) return true
-  if (packageRoot === null || !existsSync(script)) return false
-  return realpathSync(script) === join(realpathSync(packageRoot), 'dist/src/cli/main.js')
-}
-
-function startNode(): void {
-  const config = readApplicationConfig(process.env)
-  if (config === null) {
+function register(script: string | null): void {
+  const environment = process.env
+  const file = readApplicationFile(environment)
+  if (file === null) {
     // A child process may have another working directory.
-    if (takenVariable in process.env) return
-    const file = resolve(process.env['CLUSTOR_CONFIG'] ?? 'clustor.toml')
-    const message = `${file} cannot be read, or has no mount; it needs a table such as [mounts.shop] with path = "app.db"`
+    if (takenVariable in environment) return
+    const path = resolve(environment['CLUSTOR_CONFIG'] ?? 'clustor.toml')
+    const message = `${path} cannot be read, or has no mount; it needs a table such as [mounts.shop] with path = "app.db"`
     throw new ClustorError('ERR_INVALID_ARGUMENT', message)
   }
-  const directory = resolve(config.node.dataDir)
-  if (process.env[takenVariable] === directory) return
-  process.env[takenVariable] = directory
+  const dataDir = resolve(file.dataDir)
+  const role = roleOf({ script, environment, main: file.main, dataDir })
+  if (role.kind === 'bystander') return
+  environment[takenVariable] = dataDir
+  try {
+    startNode(file.resolve(), role.kind)
+  } catch (error) {
+    // The node's thread records its own errors.
+    writeLastErrorSync(dataDir, error)
+    throw error
+  }
+}
+
+function startNode(config: ApplicationConfig, role: NodeRole): void {
+  attachDrivers()
   assertNoNewCluster(config)
   const mounts = config.mounts.map((mount) => ({
     ...mount,
@@ -44,16 +48,16 @@ function startNode(): void {
     localDatabases: mount.localDatabases.map((each) => resolve(each)),
   }))
   const backupTo = absolutePlace(config.node.backupTo, resolve)
-  startNodeThread({ node: { ...withAbsolutePaths(config.node, resolve), backupTo }, mounts })
+  const node = { ...withAbsolutePaths(config.node, resolve), backupTo }
+  startNodeThread({ ...config, node, mounts, role })
 }
 
-if (!isMainThread) attachDrivers()
-else if (!isTool(process.argv[1] ?? '')) {
+if (isMainThread) {
   try {
-    attachDrivers()
-    startNode()
+    const script = scriptOf(process.argv, process.env)
+    if (!isTool(script)) register(script)
   } catch (error) {
     noteError(error)
     process.exit(1)
   }
-}
+} else attachDrivers()

@@ -4,10 +4,15 @@ import { writeSync } from 'node:fs'
 import { printable } from '../../base/control-characters.js'
 import { ClustorError, messageOf } from '../../base/errors.js'
 import type { ApplicationConfig } from '../config-file.js'
+import type { NodeRole } from './process-role.js'
 
 export const phases = { starting: 0, mounted: 1, ended: 2, unloadable: 3 } as const
 
-export interface ThreadData extends ApplicationConfig {
+export interface StartConfig extends ApplicationConfig {
+  readonly role: NodeRole
+}
+
+export interface ThreadData extends StartConfig {
   /** One of `phases`, in shared memory, because the application's thread waits for it without its event loop. */
   readonly phase: Int32Array
   /** The URL of thread.ts. */
@@ -28,6 +33,17 @@ export function note(text: string): void {
 
 export function noteError(error: unknown): void {
   note(error instanceof ClustorError ? `${error.message} (${error.code})` : messageOf(error))
+}
+
+/** The same for an error that has ended the node. Where two processes want its directory, it says how to tell them apart. */
+export function noteNodeError(error: unknown, { main, role }: StartConfig): void {
+  noteError(error)
+  if (!(error instanceof ClustorError) || error.code !== 'ERR_LOCKED') return
+  if (role === 'migrator') note("stop this node's application while its migrator runs")
+  else if (main === null)
+    note(
+      'every Node.js process with clustor/register tries to run the node. If one of the two is not the application, set main at the top of clustor.toml, such as main = "server.js"',
+    )
 }
 
 /** The longest wait for the lock of one mount: each of the other nodes may hold it first. */

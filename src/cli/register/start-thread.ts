@@ -7,9 +7,8 @@ import { ClustorError } from '../../base/errors.js'
 import { loadAddon } from '../../native/addon.js'
 import { registerThreadScript } from '../../native/package-files.js'
 import { yarnRemedy } from '../../os/yarn.js'
-import type { ApplicationConfig } from '../config-file.js'
 import { note, noteError, phases, startLockWaitMs } from './shared.js'
-import type { ThreadData, ThreadMessage } from './shared.js'
+import type { StartConfig, ThreadData, ThreadMessage } from './shared.js'
 
 const stopSignals = ['SIGINT', 'SIGTERM'] as const
 /** Added to the node's own time limits, which name the cause of a delay. */
@@ -28,7 +27,7 @@ import(script).catch((error) => {
 })`
 
 /** Blocks until the databases are mounted, or ends the process. @throws ERR_TIMEOUT; ERR_INVALID_ARGUMENT if the installation is incomplete. */
-export function startNodeThread(config: ApplicationConfig): void {
+export function startNodeThread(config: StartConfig): void {
   const phase = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT))
   const worker = new Worker(loader, {
     eval: true,

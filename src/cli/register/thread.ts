@@ -9,14 +9,18 @@ import { loadAddon } from '../../native/addon.js'
 import { abandonTransactions, offerAfter } from '../../node/databases/mounts.js'
 import type { Mount } from '../../node/databases/mounts.js'
 import { openHostedNode, sayTroubles } from '../hosted-node.js'
-import { note, noteError, phases, startLockWaitMs } from './shared.js'
+import { note, noteError, noteNodeError, phases } from './shared.js'
 import type { ThreadData, ThreadMessage } from './shared.js'
+import { StartLock } from './start-lock.js'
+
+type Mounted = readonly [ConfiguredMount, Mount]
 
 const signalPollMs = 100
 /** How often a start that takes long says why. */
 const waitingNoteMs = 10_000
 
-const { node: config, mounts, phase } = workerData as ThreadData
+const data = workerData as ThreadData
+const { node: config, mounts, phase } = data
 const native = loadAddon().mounts
 const listening = whenSent('listening')
 const opened: Mount[] = []
@@ -36,7 +40,7 @@ await runNode({
   open,
   onRejoin: ({ message }, aside) =>
     note(`${message}; the node is rejoining the cluster, and its old data is in ${aside}`),
-}).catch(noteError)
+}).catch((error: unknown) => noteNodeError(error, data))
 process.exit()
 
 async function open(): Promise<NodeProgram> {
@@ -57,41 +61,30 @@ async function open(): Promise<NodeProgram> {
 }
 
 async function start(node: Node): Promise<void> {
-  for (const { partition, path, startLockMs: _, ...options } of mounts) {
+  const all: Mounted[] = []
+  for (const settings of mounts) {
+    const { partition, path, startLockMs: _, readyUrl: __, ...options } = settings
     const mounting = node.mount(partition, path, options)
-    opened.push(await explainingDelay(node, `the database ${partition}`, mounting))
+    const mount = await explainingDelay(node, `the database ${partition}`, mounting)
+    opened.push(mount)
+    all.push([settings, mount])
   }
   // After a rejoin the application is running already.
   if (Atomics.load(phase, 0) !== phases.starting) return
-  await offerAfter(opened, takeStartLocks(node))
+  await offerAfter(opened, takeStartLocks(node, all))
   enter(phases.mounted)
 }
 
-async function takeStartLocks(node: Node): Promise<void> {
+async function takeStartLocks(node: Node, all: readonly Mounted[]): Promise<void> {
+  const locked = all.filter(([{ startLockMs }]) => startLockMs > 0)
   // Every node takes its locks in the same order.
-  for (const mount of mounts.toSorted((left, right) => (left.partition < right.partition ? -1 : 1)))
-    if (mount.startLockMs > 0)
-      await explainingDelay(
-        node,
-        'the application to start on another node',
-        takeStartLock(node, mount),
-      )
-}
-
-/** Resolves when the lock is held. That lasts until the application listens or ends, or for `startLockMs`. */
-function takeStartLock(node: Node, mount: ConfiguredMount): Promise<void> {
-  return new Promise((resolve, reject) => {
-    let onFailure = reject
-    const hold = (): Promise<unknown> => {
-      onFailure = noteError
-      resolve()
-      return Promise.race([listening, stopped, pause(mount.startLockMs)])
-    }
-    const held = node.withLock(`start/${mount.partition}`, hold, {
-      timeoutMs: startLockWaitMs(mount),
-    })
-    releases.push(held.catch((error: unknown) => onFailure(error)))
-  })
+  locked.sort(([left], [right]) => (left.partition < right.partition ? -1 : 1))
+  for (const [settings, mount] of locked) {
+    const lock = new StartLock(node, settings, mount)
+    const subject = 'the application to start on another node'
+    const held = await explainingDelay(node, subject, lock.acquire())
+    releases.push(lock.hold(held, { listening, stopped }))
+  }
 }
 
 function explainingDelay<Value>(node: Node, subject: string, work: Promise<Value>): Promise<Value> {

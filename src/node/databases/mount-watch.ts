@@ -71,6 +71,11 @@ export class MountWatch {
   }
 
   notes(): MountNote[] {
+    const passing = [...this.#sites].flatMap(({ passingNotes }) => [...passingNotes])
+    return [...this.#lastingNotes(), ...passing.flatMap((find) => find() ?? [])]
+  }
+
+  #lastingNotes(): MountNote[] {
     if (this.#sites.size === 0) return []
     const { nodeId } = this.#ports.config
     return [
@@ -130,7 +135,7 @@ export class MountWatch {
 
   #logNew(): void {
     const { logger, config } = this.#ports
-    for (const { code, subject, sentence, help } of this.notes()) {
+    for (const { code, subject, sentence, help } of this.#lastingNotes()) {
       if (this.#logged.has(sentence)) continue
       this.#logged.add(sentence)
       const remedy = mountReasons[code].help.replace('DATA_DIR', () => shellWord(config.dataDir))

@@ -40,6 +40,13 @@ const partsOf = new WeakMap<Mount, MountParts>()
 export const abandonTransactions = (mount: Mount): void =>
   partsOf.get(mount)?.server.abandonTransactions()
 
+/** Adds a note to `why` that describes a passing state, and so is not logged. @param find returns null while there is nothing to say. */
+export function addPassingNote(mount: Mount, find: () => MountNote | null): Disposable {
+  const notes = partsOf.get(mount)?.site.passingNotes
+  notes?.add(find)
+  return { [Symbol.dispose]: () => void notes?.delete(find) }
+}
+
 /** For an application that begins only after `waiting`, and must then find the files as the other nodes have left the databases. */
 export async function offerAfter(mounts: readonly Mount[], waiting: Promise<void>): Promise<void> {
   const all = mounts.flatMap((mount) => partsOf.get(mount) ?? [])
