@@ -515,3 +515,23 @@ test('a node answers the calls of others, and a refusal keeps its code and field
   })
   await closeAll(one)
 })
+
+test('a connection whose channel numbers are used up is replaced', async (t) => {
+  const [one, two] = await twoNodes()
+  const ignore = (): void => undefined
+  const sendOnce = (context: number): void => {
+    one.link.detach()
+    one.link = one.transport.attach(testPartition, ignore, ignore, openAdmission)
+    one.link.send(heartbeatOf(context, fromOneToTwo))
+  }
+  for (let count = 0; count < 65_536; count++) sendOnce(1)
+  await until(() => two.received.length === 65_536)
+
+  sendOnce(2)
+  await until(() => one.transport.status()[0]?.connects === 3)
+  sendOnce(3)
+
+  await until(() => two.received.length === 65_537)
+  t.is(contextsOf(two).at(-1), 3)
+  await closeAll(one, two)
+})

@@ -10,6 +10,7 @@ import {
   readText,
 } from '../wire/control-codec.js'
 import { frameHeadBytes, frameTypes, lengthPrefixBytes } from '../wire/frame-types.js'
+import { connectionLost } from '../wire/framed-socket.js'
 import type { FramedSocket } from '../wire/framed-socket.js'
 import type { DecodeFrames, MessageRoute } from '../wire/message-codec.js'
 import { messageBodyBytes, readMessage, writeMessage } from '../wire/message-codec.js'
@@ -68,7 +69,9 @@ export class PeerConnection {
   readonly #owner: ConnectionOwner
   readonly #options: ConnectionOptions
   readonly #sendChannels = new Map<AttachedPartition, SendChannel>()
-  readonly #partitionsSent: AttachedPartition[] = []
+  /** By channel number. A number is used once, because a late refusal must not reach another partition. */
+  readonly #partitionsSent = new Map<number, AttachedPartition>()
+  #nextNumber = 0
   /** By channel number; null for a refused one, what comes there is dropped. */
   readonly #receiveChannels = new Map<number, AttachedPartition | null>()
   /** What came on channels whose peer is being admitted. */
@@ -113,6 +116,7 @@ export class PeerConnection {
 
   /** A partition left: nothing is sent for it any more, and what comes for it is refused. */
   forget(partition: AttachedPartition): void {
+    this.#partitionsSent.delete(this.#sendChannels.get(partition)?.number ?? -1)
     this.#sendChannels.delete(partition)
     this.refuse(partition)
     // Its admission no longer counts, and the peer must open the channel again for a successor.
@@ -131,8 +135,14 @@ export class PeerConnection {
   }
 
   #newChannel(partition: AttachedPartition): SendChannel | null {
-    if (this.#partitionsSent.length === channelsMax) return null
-    const number = this.#partitionsSent.push(partition) - 1
+    if (this.#nextNumber === channelsMax) {
+      // The next connection begins at 0, which helps unless every number is still in use.
+      if (this.#sendChannels.size < channelsMax)
+        this.socket.close(connectionLost('its channel numbers are used up'))
+      return null
+    }
+    const number = this.#nextNumber++
+    this.#partitionsSent.set(number, partition)
     const channel: SendChannel = { number, retryAtMs: 0 }
     this.#sendChannels.set(partition, channel)
     this.#openChannel(number, partition)
@@ -268,7 +278,7 @@ export class PeerConnection {
   }
 
   #onChannelRefused(body: Buffer): void {
-    const partition = this.#partitionsSent[channelOf(body)]
+    const partition = this.#partitionsSent.get(channelOf(body))
     const channel = partition && this.#sendChannels.get(partition)
     if (channel === undefined) return
     channel.retryAtMs = this.#options.timers.now() + this.#options.channelRetryMs

@@ -282,13 +282,13 @@ export function writeAnswerRange(
   placeRange(buffer, offset + answerHeadBytes, bytes, start, end)
 }
 
-/** Refusals for overload come by the thousand, and share their error. */
-let lastError: { readonly error: unknown; readonly map: Buffer } | null = null
+/** Refusals for overload come by the thousand, and share their error. It is held weakly, because its stack holds its replica. */
+const encodedErrors = new WeakMap<object, Buffer>()
 
 export function writeError(writer: FrameWriter, request: number, error: unknown): void {
-  if (lastError === null || lastError.error !== error)
-    lastError = { error, map: encodeError(error) }
-  const { map } = lastError
+  const isObject = typeof error === 'object' && error !== null
+  const map = (isObject ? encodedErrors.get(error) : undefined) ?? encodeError(error)
+  if (isObject) encodedErrors.set(error, map)
   beginAnswer(writer, { type: frameTypes.error, request }, requestHeadBytes, map.length)
   writer.block(map)
 }
