@@ -14,6 +14,7 @@ export interface DeadlineHolder {
 /** Keeps the deadlines of a client: one timer, and only while requests are under way. */
 export class Deadlines {
   readonly #timers: Timers
+  /** Those that have had a request since the last look: a client may know thousands of idle partitions. */
   readonly #holders = new Set<DeadlineHolder>()
   #timer: Timer | null = null
 
@@ -21,12 +22,9 @@ export class Deadlines {
     this.#timers = timers
   }
 
-  add(holder: DeadlineHolder): void {
-    this.#holders.add(holder)
-  }
-
   /** A request with a deadline is under way. @returns its deadline. */
-  start(timeoutMs: number): number {
+  start(holder: DeadlineHolder, timeoutMs: number): number {
+    this.#holders.add(holder)
     this.#timer ??= this.#timers.after(precisionMs, this.#look)
     return this.#timers.now() + timeoutMs
   }
@@ -39,11 +37,10 @@ export class Deadlines {
   readonly #look = (): void => {
     this.#timer = null
     const now = this.#timers.now()
-    let busy = false
     for (const holder of this.#holders) {
       holder.expire(now)
-      busy ||= holder.busy
+      if (!holder.busy) this.#holders.delete(holder)
     }
-    if (busy) this.#timer = this.#timers.after(precisionMs, this.#look)
+    if (this.#holders.size > 0) this.#timer ??= this.#timers.after(precisionMs, this.#look)
   }
 }

@@ -77,7 +77,6 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
     }))
     this.#window = new SendWindow(context.options.inflightProposalsMax)
     route.addUser(this)
-    deadlines.add(this)
   }
 
   get busy(): boolean {
@@ -97,7 +96,7 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
     // A session waits by itself: the pace is learned only to say when a full queue has room again.
     if (!this.busy) this.#admission.admits(this.#context.timers.now())
     const waitMs = timeoutMs ?? this.#context.options.requestTimeoutMs
-    const deadlineMs = this.#deadlines.start(waitMs)
+    const deadlineMs = this.#deadlines.start(this, waitMs)
     const proposal = new Proposal(payload, deadlineMs, this, decode)
     proposal.calledMs = deadlineMs - waitMs
     if (signal !== undefined) this.#watch(proposal, signal)

@@ -73,7 +73,6 @@ export class RequestQueue implements RouteUser, DeadlineHolder {
     this.#backoff = new Backoff({ msMin: retryMsMin, msMax: retryMsMax }, context.random)
     this.#window = new SendWindow(context.options.inflightRequestsMax)
     route.addUser(this)
-    deadlines.add(this)
   }
 
   get busy(): boolean {
@@ -84,7 +83,10 @@ export class RequestQueue implements RouteUser, DeadlineHolder {
   send(repeatable: RepeatableRequest, { timeoutMs, signal }: CallOptions): Promise<Answered> {
     const refusal = this.#refusal(signal)
     if (refusal !== null) return Promise.reject(refusal)
-    const deadlineMs = this.#deadlines.start(timeoutMs ?? this.#context.options.requestTimeoutMs)
+    const deadlineMs = this.#deadlines.start(
+      this,
+      timeoutMs ?? this.#context.options.requestTimeoutMs,
+    )
     if (deadlineMs < this.#earliestDeadlineMs) this.#earliestDeadlineMs = deadlineMs
     return new Promise((resolve, reject) => {
       const request = new Request(repeatable, deadlineMs, this, resolve, reject)
