@@ -3,7 +3,11 @@ import { createHash } from 'node:crypto'
 
 /** The text of a file with these fields and their checksum. */
 export function toCheckedJson(content: object, indent = 2): string {
-  return `${JSON.stringify({ ...content, checksum: checksumOf(content) }, null, indent)}\n`
+  const text = JSON.stringify(content)
+  const checksum = checksumOf(text)
+  // The files without indentation are the large ones, so their text is made once.
+  if (indent === 0 && text !== '{}') return `${text.slice(0, -1)},"checksum":"${checksum}"}\n`
+  return `${JSON.stringify({ ...content, checksum }, null, indent)}\n`
 }
 
 /** The fields of a file, without the checksum. A file of an older version has none, and is taken as it is.
@@ -12,9 +16,10 @@ export function parseCheckedJson(text: string): Readonly<Record<string, unknown>
   const value: unknown = JSON.parse(text)
   if (typeof value !== 'object' || value === null) throw new Error('not a JSON object')
   const { checksum, ...content } = value as Record<string, unknown>
-  if (checksum !== undefined && checksum !== checksumOf(content)) throw new Error('wrong checksum')
+  if (checksum !== undefined && checksum !== checksumOf(JSON.stringify(content)))
+    throw new Error('wrong checksum')
   return content
 }
 
-const checksumOf = (content: object): string =>
-  createHash('sha256').update(JSON.stringify(content)).digest('hex').slice(0, 16)
+const checksumOf = (text: string): string =>
+  createHash('sha256').update(text).digest('hex').slice(0, 16)
