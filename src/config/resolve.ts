@@ -103,6 +103,9 @@ function merge(names: readonly OptionName[], layers: readonly OptionLayer[]): Pa
   // An election timeout that the user has chosen is the whole wait.
   const hasOwnTimeout = given.has('electionTimeoutMsMin') || given.has('electionTimeoutMsMax')
   if (hasOwnTimeout && !given.has('electionPatienceMs')) values.set('electionPatienceMs', 0)
+  // A silent follower makes up for noticing a hung leader later by shortening its patience.
+  if (values.get('electionPatienceMs') === 0 && !given.has('quiesceCreatedMs'))
+    values.set('quiesceCreatedMs', 1_000)
   checkTogether(values, given)
   // Every value has its row's type: the defaults have, and readOption returns nothing else.
   return Object.fromEntries(values)

@@ -12,7 +12,16 @@ import type { Message } from './messages.js'
 import { promotableLearner } from './promotion.js'
 import { propose } from './propose.js'
 import { deferCampaigns, expectStall, noteDisconnected } from './patience.js'
-import { noteUnreachable, probeUnreachable, wake, wakeFor } from './quiescence.js'
+import {
+  noteUnreachable,
+  passSilently,
+  probeUnreachable,
+  suspectLeader,
+  wake,
+  wakeFor,
+  wakeForProposal,
+  wakeGroup,
+} from './quiescence.js'
 import { askReadIndex } from './read-index.js'
 import type { AppliedState, CoreOptions } from './core-options.js'
 import type { CoreStatus } from './core-status.js'
@@ -88,7 +97,7 @@ export class Core {
   /** Proposes entries of one kind, all or none, and numbers them.
    *  @param byteLengths frame bytes of each entry, at least one entry; not kept. */
   propose(kind: EntryKind, byteLengths: Uint32Array): ProposeDecision {
-    wake(this.#state)
+    wakeForProposal(this.#state)
     const result = propose(this.#state, kind, byteLengths)
     this.#assertValid()
     return result
@@ -244,7 +253,17 @@ export class Core {
 
   /** Lets timers run again if the group is quiesced: somebody wants something that is not asked of the core. */
   wake(): void {
-    wake(this.#state)
+    wakeGroup(this.#state)
+  }
+
+  /** Wakes a quiesced follower whose leader's node has been silent for so many ticks. */
+  suspectLeader(silentTicks: number): void {
+    suspectLeader(this.#state, silentTicks)
+  }
+
+  /** So many ticks were left out because the group is quiesced. */
+  passSilently(count: number): void {
+    passSilently(this.#state, count)
   }
 
   /** Starts the wait for a leader, or the leader's wait for its quorum, afresh. For a process that was stalled:

@@ -1,8 +1,9 @@
 import { noReplica } from '../base/ids.js'
-import type { ReplicaId } from '../base/ids.js'
+import type { LogIndex, ReplicaId, Term } from '../base/ids.js'
 import { broadcastHeartbeat, sendHeartbeat } from './heartbeat.js'
 import type { Message } from './messages.js'
 import { isJoint } from './membership.js'
+import { respondToAppend } from './outbox.js'
 import { reachesQuorum } from './patience.js'
 import { restartElectionTimer, type CoreState } from './state.js'
 
@@ -39,11 +40,45 @@ export function quiesce(state: CoreState): void {
 
 /** Something happens: timers run again from here on. A leader tells everybody, and asks who is still there. */
 export function wake(state: CoreState): void {
+  if (endSilence(state) && state.role === 'leader') broadcastHeartbeat(state)
+}
+
+/** A leader's append tells everybody, so writes that come just too rarely to keep a group awake cost no more heartbeats. */
+export function wakeForProposal(state: CoreState): void {
+  if (state.role === 'leader') endSilence(state)
+  else wakeGroup(state)
+}
+
+/** @returns whether the replica was silent. */
+function endSilence(state: CoreState): boolean {
   state.activeTicks = state.nowTicks
-  if (!state.quiesced) return
+  if (!state.quiesced) return false
   state.quiesced = false
   restartElectionTimer(state)
-  if (state.role === 'leader') broadcastHeartbeat(state)
+  return true
+}
+
+/** Something is asked of this replica. A silent follower also wakes its leader, by repeating its last acknowledgement: two followers
+ *  that wake alone would elect another one. */
+export function wakeGroup(state: CoreState): void {
+  if (state.quiesced && state.role === 'follower' && state.leader !== noReplica) {
+    const noHint = { rejectHintIndex: 0 as LogIndex, rejectHintTerm: 0 as Term }
+    respondToAppend(state, state.leader, { index: state.commitIndex, rejected: false, ...noHint })
+  }
+  wake(state)
+}
+
+/** The leader's node has not answered for some ticks. They count against a silent follower's patience, so a leader that lives still
+ *  has a whole election timeout to answer. */
+export function suspectLeader(state: CoreState, silentTicks: number): void {
+  if (!state.quiesced || state.role !== 'follower') return
+  wakeGroup(state)
+  state.electionElapsedTicks = Math.min(silentTicks, state.limits.patienceTicks)
+}
+
+/** A silent replica gets no ticks, but its leadership still ages, and an announced stall or a probation still ends. */
+export function passSilently(state: CoreState, count: number): void {
+  if (state.quiesced) state.nowTicks += count
 }
 
 /** A message wakes, unless it is part of falling silent. */

@@ -29,7 +29,8 @@ export interface NodeAddress {
 }
 
 /** A replica's way to its peers. */
-export type ReplicaLink = Pick<PartitionLink, 'send' | 'detach'>
+export type ReplicaLink = Pick<PartitionLink, 'send' | 'detach'> &
+  Partial<Pick<PartitionLink, 'pulse'>>
 
 export interface ReplicaOptions<Machine extends StateMachine> {
   /** Of the partition. */

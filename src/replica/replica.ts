@@ -85,6 +85,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
   /** Those that wait for something to change. */
   #waiters: (() => void)[] = []
   #closing: Promise<void> | null = null
+  #installCount = 0
 
   /** @throws ERR_INDEX_COMPACTED when entries are missing before the log, or between the snapshot and the log. */
   constructor(options: ReplicaOptions<Machine>) {
@@ -102,6 +103,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
       restored,
       applier: this.#applier,
       send: (message) => this.#link.send(message),
+      pulse: () => this.#link.pulse,
       changed: () => this.wake(),
       stopped: (error) => this.#onStopped(error),
       transfers: () => this.#snapshots?.transfers,
@@ -362,6 +364,11 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     return { leads: this.#loop.role === 'leader', rests: this.#loop.clock.isResting }
   }
 
+  /** How often a change of the members was applied or installed: cheaper to ask than a status. */
+  get membershipChangeCount(): number {
+    return this.#membership.appliedCount + this.#installCount
+  }
+
   /** The term in which this replica leads; 0 if it does not. */
   get leadingTerm(): number {
     return this.#loop.role === 'leader' && !this.isStopped ? this.#loop.term : 0
@@ -523,6 +530,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
 
   async #install(): Promise<readonly ReplicaId[]> {
     const { description, state } = await this.snapshots.install()
+    this.#installCount += 1
     this.#options.membershipRestored?.(description.configuration, description.index)
     return state.former
   }

@@ -118,10 +118,10 @@ export const raftRows = {
   ),
   quiesceCreatedMs: milliseconds(
     'raft',
-    1_000,
+    100,
     0,
     3_600_000,
-    'Like quiesceMs, for partitions created at run time. Ignored with leaseMs.',
+    'Like quiesceMs, for partitions created at run time. Ignored with leaseMs. The default is 1 s if electionPatienceMs is 0.',
   ),
   loopStallMsMax: milliseconds(
     'raft',

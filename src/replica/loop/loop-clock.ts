@@ -1,5 +1,6 @@
+import { tickCounts } from '../../config/tick-counts.js'
+import type { Timing } from '../../config/tick-counts.js'
 import { deadlineTicks } from '../settings.js'
-import type { ReplicaSettings } from '../settings.js'
 import { SkippedTicks, StallGuard } from '../ticks.js'
 import type { CountedTick, TickDriver } from '../ticks.js'
 
@@ -12,8 +13,13 @@ export interface Tick extends CountedTick {
   readonly isForDeadlines: boolean
 }
 
-/** A silent replica takes every hundredth tick: once a second. */
-const silentTicks = 100
+/** A silent replica is `alert` for a moment if it fell silent soon after its last activity, and then `resting`. */
+type Pace = 'awake' | 'alert' | 'resting'
+
+/** A resting replica takes every hundredth tick: once a second. */
+const restingTicks = 100
+/** For this long after the last activity, a leader that hangs is noticed without a request. */
+const watchedMs = 1_000
 
 /** The clock of a replica: which ticks count, and which a silent one leaves out. */
 export class LoopClock {
@@ -22,13 +28,20 @@ export class LoopClock {
   readonly #skipped: SkippedTicks
   /** Ticks since the last look at the deadlines. */
   #count = 0
-  #isResting = false
+  /** Ticks between two calls. */
+  readonly #intervals: Readonly<Record<Pace, number>>
+  readonly #alertMs: number
+  #pace: Pace = 'awake'
+  #alertUntilMs = 0
   #running: { readonly onTick: () => void; readonly stop: () => void } | null = null
 
-  constructor(
-    ticks: TickDriver,
-    { tickMs, electionTimeoutMsMin }: Pick<ReplicaSettings, 'tickMs' | 'electionTimeoutMsMin'>,
-  ) {
+  constructor(ticks: TickDriver, timing: Timing) {
+    const { tickMs, electionTimeoutMsMin, quiesceMs } = timing
+    const alert = Math.min(2 * tickCounts(timing).heartbeatTicks, restingTicks)
+    this.#intervals = { awake: 1, alert, resting: restingTicks }
+    // It takes two polls and the wait for a ping to notice a hang at the end of the watched time.
+    const noticeMs = 2 * alert * tickMs + electionTimeoutMsMin
+    this.#alertMs = quiesceMs < watchedMs ? watchedMs - quiesceMs + noticeMs : 0
     this.#ticks = ticks
     this.#guard = new StallGuard({ tickMs, electionTimeoutMsMin }, ticks.nowMs())
     this.#skipped = new SkippedTicks(tickMs, ticks.nowMs())
@@ -39,13 +52,23 @@ export class LoopClock {
   }
 
   /** Whether ticks come rarely, and do not count. */
+  get isSilent(): boolean {
+    return this.#pace !== 'awake'
+  }
+
+  /** Whether nothing has happened for at least a second either. */
   get isResting(): boolean {
-    return this.#isResting
+    return this.#pace === 'resting'
+  }
+
+  /** Ticks between two calls while the replica is silent and does not rest yet. */
+  get alertTicks(): number {
+    return this.#intervals.alert
   }
 
   start(onTick: () => void): void {
     this.stop()
-    this.#running = { onTick, stop: this.#ticks.start(onTick, this.#isResting ? silentTicks : 1) }
+    this.#running = { onTick, stop: this.#ticks.start(onTick, this.#intervals[this.#pace]) }
   }
 
   stop(): void {
@@ -55,10 +78,15 @@ export class LoopClock {
 
   /** Rests while the replica is silent: thousands of partitions in which nothing happens would cost a processor else. */
   follow({ isSilent }: { readonly isSilent: boolean }): void {
-    if (isSilent === this.#isResting || this.#running === null) return
-    this.#isResting = isSilent
-    this.#guard.rest(this.#ticks.nowMs())
-    this.start(this.#running.onTick)
+    if (isSilent === this.isSilent) return
+    this.#alertUntilMs = this.#ticks.nowMs() + this.#alertMs
+    this.#changePace(!isSilent ? 'awake' : this.#alertMs > 0 ? 'alert' : 'resting')
+  }
+
+  /** A tick of a silent replica. */
+  tickSilently(): void {
+    if (this.#pace === 'alert' && this.#ticks.nowMs() >= this.#alertUntilMs)
+      this.#changePace('resting')
   }
 
   begin(): Tick {
@@ -74,5 +102,12 @@ export class LoopClock {
   /** Ticks that have passed besides those that the core was given. */
   takeSkipped(): number {
     return this.#skipped.take(this.#ticks.nowMs(), 0)
+  }
+
+  #changePace(pace: Pace): void {
+    if (this.#running === null) return
+    this.#pace = pace
+    this.#guard.rest(this.#ticks.nowMs())
+    this.start(this.#running.onTick)
   }
 }

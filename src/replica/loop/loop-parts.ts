@@ -12,6 +12,7 @@ import { Core } from '../../raft/core.js'
 import type { Message } from '../../raft/messages.js'
 import type { Acknowledgement } from '../../raft/ready.js'
 import type { SnapshotDescription } from '../../raft/snapshot-description.js'
+import type { NodePulse } from '../../transport/peer/transport.js'
 import type { PeerMessage } from '../../transport/wire/message-codec.js'
 import type { ReplicaLog } from '../../wal/replica-log.js'
 import type { PumpPorts } from './apply-pump.js'
@@ -49,6 +50,8 @@ export interface LoopParts {
   readonly writeTimes?: WriteTimes | undefined
   /** Never blocks; may drop the message and report the replica unreachable. */
   send(message: PeerMessage): void
+  /** Undefined where nodes cannot be pinged. */
+  pulse(): NodePulse | undefined
   /** The applied index, the role or the leader moved, or the loop stopped. */
   changed(): void
   /** Hear of offers of snapshots, to this replica and from it, and of one that was received and is of no use; undefined without
@@ -73,6 +76,7 @@ export type Input =
   | { readonly kind: 'durable'; readonly acknowledgement: Acknowledgement }
   | { readonly kind: 'expect-stall'; readonly durationMs: number }
   | { readonly kind: 'unreachable'; readonly replica: ReplicaId }
+  | { readonly kind: 'leader-silent'; readonly ticks: number }
   | { readonly kind: 'tick' }
   | { readonly kind: 'campaign' }
   | { readonly kind: 'transfer'; readonly request: TransferRequest }

@@ -8,6 +8,7 @@ import type { ClustorError } from '../../base/errors.js'
 import type { LogIndex, ReplicaId, Term } from '../../base/ids.js'
 import { noReplica } from '../../base/ids.js'
 import { invariant } from '../../base/invariant.js'
+import { tickCounts } from '../../config/tick-counts.js'
 import type { Core } from '../../raft/core.js'
 import type { MembershipChangeResult } from '../../raft/membership-change.js'
 import type { MembershipChange } from '../../raft/membership.js'
@@ -25,6 +26,7 @@ import { createCore } from './loop-parts.js'
 import type { Input, LoopParts, LoopPorts } from './loop-parts.js'
 import { FullDisk } from './full-disk.js'
 import { HungDisk } from './hung-disk.js'
+import { LeaderWatch } from './leader-watch.js'
 import { LearnerPromotion } from '../proposals/learner-promotion.js'
 import { MessageSender } from './message-sender.js'
 import { ProposalAdmission } from '../proposals/proposal-admission.js'
@@ -70,6 +72,7 @@ export class ReplicaLoop {
   readonly #fullDisk: FullDisk
   readonly #hungDisk: HungDisk
   readonly #readRounds: ReadRounds
+  readonly #leaderWatch: LeaderWatch
   #inputs: Input[] = []
   #scheduled = false
   #isTurning = false
@@ -125,6 +128,10 @@ export class ReplicaLoop {
       stalled: () => parts.changed(),
     })
     this.clock = new LoopClock(ticks, settings)
+    this.#leaderWatch = new LeaderWatch(() => parts.pulse(), {
+      pollTicks: this.clock.alertTicks,
+      electionTicksMin: tickCounts(settings).electionTicksMin,
+    })
     this.#fullDisk = new FullDisk({
       core: this.#core,
       executor: this.#executor,
@@ -223,9 +230,8 @@ export class ReplicaLoop {
   }
 
   tick(): void {
-    if (this.clock.isResting) this.#core.probeUnreachable()
+    if (this.clock.isSilent) this.#tickSilently()
     else this.input({ kind: 'tick' })
-    if (this.clock.isResting && this.#core.hasReady()) this.#schedule()
   }
 
   /** The applier's way to put a committed membership change in force.
@@ -313,6 +319,7 @@ export class ReplicaLoop {
     this.#scheduled = false
     this.#isTurning = true
     try {
+      if (this.clock.isSilent) this.#core.passSilently(this.clock.takeSkipped())
       do {
         this.#handleInputs()
         if (this.#intake.mayPropose && !this.#stage.isEmpty) this.#drainReady()
@@ -323,12 +330,31 @@ export class ReplicaLoop {
         if (!this.grace.isEmpty) this.#startDueTransfers()
       } while (this.#hasWork())
       if (!this.#transfers.isEmpty) this.#transfers.look(this.#core.status())
-      this.clock.follow({ isSilent: this.#core.isQuiesced && !this.#hasWaiters() })
+      this.#followSilence()
     } catch (error) {
       this.stop(asClustorError(error))
     } finally {
       this.#isTurning = false
     }
+  }
+
+  #followSilence(): void {
+    const isSilent = this.#core.isQuiesced && !this.#hasWaiters()
+    if (isSilent && !this.clock.isSilent) {
+      const leader = this.#role === 'leader' ? noReplica : this.#leader
+      this.#leaderWatch.begin(leader, this.#core.lastIndex)
+    }
+    this.clock.follow({ isSilent })
+  }
+
+  #tickSilently(): void {
+    const ticks = this.clock.isResting ? 0 : this.#leaderWatch.poll(this.#core.lastIndex)
+    if (ticks > 0) this.input({ kind: 'leader-silent', ticks })
+    this.clock.tickSilently()
+    // A probe carries the time, by which its round trip is measured.
+    this.#core.passSilently(this.clock.takeSkipped())
+    this.#core.probeUnreachable()
+    if (this.#core.hasReady()) this.#schedule()
   }
 
   /** Whether something has a deadline, or is to be tried again. */
@@ -382,6 +408,9 @@ export class ReplicaLoop {
         return
       case 'forget-leader':
         this.#core.forgetLeader()
+        return
+      case 'leader-silent':
+        this.#core.suspectLeader(input.ticks)
         return
       case 'tick':
         this.#tick()

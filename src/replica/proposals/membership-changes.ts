@@ -19,6 +19,7 @@ interface MembershipParts<Machine extends StateMachine> {
 
 /** Proposes changes of a partition's members, and puts the committed ones in force. */
 export class MembershipChanges<Machine extends StateMachine> {
+  appliedCount = 0
   readonly #parts: MembershipParts<Machine>
 
   constructor(parts: MembershipParts<Machine>) {
@@ -40,6 +41,7 @@ export class MembershipChanges<Machine extends StateMachine> {
     const { options, loop } = this.#parts
     const change = decodeMembershipChange(payload)
     const result = loop.applyMembership(change, index)
+    this.appliedCount += 1
     if (result.kind === 'changed') options.membershipApplied?.(result.configuration, index, change)
     return result
   }

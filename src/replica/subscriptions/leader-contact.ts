@@ -37,7 +37,7 @@ export class LeaderContact {
     const passedMs = nowMs - (this.#lastTickMs ?? nowMs)
     // A quiesced replica hears nothing by design; the transport wakes it when its leader becomes unreachable.
     // A follower with a full disk hears its leader, but takes no entries.
-    const isFed = role === 'leader' || clock.isResting || (this.#wasHeard && diskError === null)
+    const isFed = role === 'leader' || clock.isSilent || (this.#wasHeard && diskError === null)
     if (isFed) this.#silentMs = 0
     else this.#silentMs += Math.min(passedMs, countedTicksMax * this.#settings.tickMs)
     this.#wasHeard = false

@@ -29,6 +29,7 @@ import { systemTimers } from '../../os/timers.js'
 import type { Timer, Timers } from '../../base/timers.js'
 import type { PeerMessage } from '../wire/message-codec.js'
 import type {
+  NodePulse,
   PartitionKey,
   PartitionLink,
   PeerAdmission,
@@ -76,6 +77,10 @@ export class TcpPeerTransport implements PeerTransport {
       false,
     onProblem: (error) => this.#onProblem(error),
   })
+  readonly #pulse: NodePulse = {
+    receivedBytes: (replica) => this.#peers.get(replica)?.receivedBytes ?? 0,
+    ping: (replica) => this.#peers.get(replica)?.ping(),
+  }
   #identity: PeerIdentity
   readonly #options: OptionsOf<'transport'>
   readonly #timers: Timers
@@ -212,6 +217,7 @@ export class TcpPeerTransport implements PeerTransport {
     const attached: AttachedPartition = { key: partition, receive, unreachable, admission }
     this.#partitions.set(name, attached)
     return {
+      pulse: this.#pulse,
       send: (message) => {
         if (this.#partitions.get(name) !== attached) return
         this.#peers.get(message.message.to)?.send(attached, message)

@@ -62,6 +62,8 @@ export class Peer {
     connects: 0,
   }
   #receivedBytesBefore = 0
+  /** `receivedBytes` at the last `ping`. */
+  #pingedAtBytes = -1
 
   constructor(config: PeerConfig, context: PeerContext) {
     this.#config = config
@@ -74,6 +76,19 @@ export class Peer {
 
   get config(): PeerConfig {
     return this.#config
+  }
+
+  get receivedBytes(): number {
+    const [outgoing, incoming] = [this.#outgoing?.socket, this.#incoming?.socket]
+    return (
+      this.#receivedBytesBefore + (outgoing?.receivedBytes ?? 0) + (incoming?.receivedBytes ?? 0)
+    )
+  }
+
+  /** See NodePulse. */
+  ping(): void {
+    if (this.#pingedAtBytes !== this.receivedBytes) this.#active?.socket.ping()
+    this.#pingedAtBytes = this.receivedBytes
   }
 
   /** From the next attempt on it is dialed there; a connection that works stays. */
@@ -146,14 +161,13 @@ export class Peer {
   status(): PeerStatus {
     const { replica, node, address } = this.#config
     const connecting = this.#retry === null ? 'connecting' : 'waiting'
-    const open = [this.#outgoing, this.#incoming].map((each) => each?.socket.receivedBytes ?? 0)
     return {
       replica,
       node,
       address,
       state: this.#active === null ? connecting : 'connected',
       queuedBytes: this.#active?.socket.writer.queuedBytes ?? 0,
-      receivedBytes: open.reduce((sum, bytes) => sum + bytes, this.#receivedBytesBefore),
+      receivedBytes: this.receivedBytes,
       ...this.#counts,
       lastError: this.#lastError,
     }

@@ -36,8 +36,17 @@ export interface PeerAdmission {
   refused?(error: ClustorError): void
 }
 
+/** Tells whether the nodes of other replicas live, without a message of any partition. */
+export interface NodePulse {
+  /** All bytes that were read from the replica's node. */
+  receivedBytes(replica: ReplicaId): number
+  /** Asks that node for a sign of life, unless it still owes one. */
+  ping(replica: ReplicaId): void
+}
+
 /** A partition's way to its peers. */
 export interface PartitionLink {
+  readonly pulse: NodePulse
   /** Queues a message for `message.to`; everything that is queued in one turn leaves in one write per peer.
    *  Never blocks and never throws for the state of the network: a message that cannot be queued (no connection, queue full) is
    *  dropped, and `unreachable` is called on a later microtask. Messages to one peer arrive in order or not at all, save

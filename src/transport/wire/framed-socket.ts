@@ -124,7 +124,12 @@ export class FramedSocket {
     this.#heard = false
     if (this.#silentChecks >= silentChecksMax)
       giveUp(connectionLost('the remote end stopped responding'))
-    else if (this.#silentChecks >= silentChecksMax / 2) this.writer.frame(ping)
+    else if (this.#silentChecks >= silentChecksMax / 2) this.ping()
+  }
+
+  /** Asks the other side for a sign of life. */
+  ping(): void {
+    this.writer.frame(ping)
   }
 
   /** Says why, then ends the connection. */
