@@ -3,6 +3,10 @@ import type { Replica } from '../../replica/replica.js'
 /** The running replicas that a periodic task looks after, each with that task's own notes. */
 export class WatchedReplicas<Watched extends { readonly replica: Replica }> {
   readonly #byName = new Map<string, Watched>()
+  /** Null until the task first asks for them. */
+  #changed: Set<Watched> | null = null
+  /** Those whose next change is awaited. */
+  readonly #awaited = new WeakSet<Watched>()
   #start: (() => void) | null
 
   /** @param start is called for the first replica, so that a node without any sets no timer. */
@@ -13,6 +17,7 @@ export class WatchedReplicas<Watched extends { readonly replica: Replica }> {
   /** Takes the place of an earlier replica of the same partition. */
   add(watched: Watched): void {
     this.#byName.set(watched.replica.name, watched)
+    this.mark(watched)
     this.#start?.()
     this.#start = null
   }
@@ -28,5 +33,38 @@ export class WatchedReplicas<Watched extends { readonly replica: Replica }> {
       if (replica.isStopped) this.#byName.delete(replica.name)
     }
     return [...this.#byName.values()]
+  }
+
+  /** Those that are new or marked, or whose applied index, role or leader has changed since the last call, in that order of events.
+   *  Its cost does not depend on the number of the others. */
+  takeChanged(): Watched[] {
+    const changed = [...(this.#changed ?? this.#byName.values())]
+    this.#changed = new Set()
+    return changed.filter((watched) => this.#follow(watched))
+  }
+
+  /** The next `takeChanged` returns it. */
+  mark(watched: Watched): void {
+    this.#changed?.add(watched)
+  }
+
+  /** Something has changed that concerns all replicas. */
+  markAll(): void {
+    for (const watched of this.#byName.values()) this.mark(watched)
+  }
+
+  /** @returns whether it is still watched. */
+  #follow(watched: Watched): boolean {
+    const { replica } = watched
+    if (this.#byName.get(replica.name) !== watched) return false
+    if (replica.isStopped) return !this.#byName.delete(replica.name)
+    if (this.#awaited.has(watched)) return true
+    const onChange = (): void => {
+      this.#awaited.delete(watched)
+      this.mark(watched)
+    }
+    this.#awaited.add(watched)
+    replica.nextChange().then(onChange, onChange)
+    return true
   }
 }

@@ -34,19 +34,25 @@ export class PlacementSource implements StewardSource {
   readonly #ports: PlacementSourcePorts
   /** What `_control` does not know yet. */
   readonly #notes = new Map<string, HoldersNote>()
-  /** Counts what concerns all partitions: other nodes, and news that may have got lost. */
+  /** Counts what concerns all partitions: other nodes or gates, and news that may have got lost. */
   #revision = 0
   #nodes: ControlState['nodes'] | undefined
+  #gates: ControlState['gates'] | undefined
 
   constructor(ports: PlacementSourcePorts) {
     this.#ports = ports
   }
 
+  generation(): string {
+    return `${this.#revision} ${this.#ports.state()?.version}`
+  }
+
   revisionOf(name: string): number | undefined {
     if (this.#ports.followers?.(name)) return undefined
     const state = this.#ports.state()
-    if (state?.nodes !== this.#nodes) this.#revision += 1
+    if (state?.nodes !== this.#nodes || state?.gates !== this.#gates) this.#revision += 1
     this.#nodes = state?.nodes
+    this.#gates = state?.gates
     const known = state && partitionIn(state, name)
     // Each of these only rises. Who votes in a partition that is not placed depends on more than the nodes.
     const own = known?.replicas

@@ -1,5 +1,6 @@
 import type { WantedMembers } from '../../control-plane/membership-plan.js'
 import { systemTimers } from '../../os/timers.js'
+import type { Replica } from '../../replica/replica.js'
 import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import { asClustorError } from '../../transport/wire/control-codec.js'
 import type { PeerCalls } from '../common/peer-calls.js'
@@ -7,7 +8,6 @@ import { Admission } from '../members/admission.js'
 import type { AdmissionPorts } from '../members/admission.js'
 import type { StewardSource } from '../members/membership-source.js'
 import { MembershipSteward } from '../members/membership-steward.js'
-import type { StewardPorts } from '../members/membership-steward.js'
 import type { PartitionEvents } from '../partitions/host-ports.js'
 import type { Adoption } from './adoption.js'
 import type { ControlPlane } from './control-plane.js'
@@ -15,7 +15,7 @@ import type { Membership } from './membership.js'
 import { partitionIn } from './placement-source.js'
 
 interface ReconcilerPorts extends Omit<AdmissionPorts, 'partitions'> {
-  readonly partitions: StewardPorts['partitions']
+  readonly partitions: () => Iterable<Replica>
   readonly membership: Membership
   /** Null without `machines`. It is idle while the cluster has yet to adopt `_control`. */
   readonly plane: ControlPlane | null
@@ -51,6 +51,8 @@ export class Reconciler {
     calls.add(adoption?.peerHandlers() ?? {})
     // These promises reject only when the node closes.
     events.on('opened', (partition) => {
+      // The host holds replicas; programs see part of them.
+      this.#steward.add(partition as Replica)
       if (this.control === null) admission.opened(partition).catch(() => undefined)
     })
     events.on('membershipRestored', (found) => {

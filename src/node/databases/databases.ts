@@ -236,9 +236,10 @@ export class Databases {
   }
 
   #checkAll(): void {
-    for (const watched of this.#watched.running()) {
+    for (const watched of this.#watched.takeChanged()) {
       const { machine, migrating, triedRules } = watched
       const isPending = databaseOf(machine)?.isMigrated === false
+      if (isPending) this.#watched.mark(watched)
       const hasFailed = machine.migrationFailure !== null && triedRules === machine.metadata.rules
       const mayTry = migrating === null && !hasFailed
       // Without a leader, or while the partition is frozen, there is only waiting.

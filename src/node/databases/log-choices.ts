@@ -39,6 +39,8 @@ interface Watched {
   obstacle: { readonly text: string; readonly sinceMs: number } | null
   /** The members that needed a plain file when they were last asked. */
   plainNodes: readonly string[]
+  /** The members that have said, in this term and on their present connection, that they can apply pages. */
+  pageTakers: ReadonlySet<string>
   first: { readonly term: number; readonly log: LogRequest['log'] } | null
 }
 
@@ -50,6 +52,7 @@ interface Needs extends ControlMap {
 
 interface Member extends Needs {
   readonly node: string
+  readonly isAway: boolean
 }
 
 const lookMs = 500
@@ -66,6 +69,8 @@ const switchRoomFactor = 3
 export class LogChoices {
   readonly #ports: LogChoicePorts
   readonly #watched: WatchedReplicas<Watched>
+  /** At the last look. */
+  #connections = ''
   #surveyCount = 0
   /** Switches run one after the other. */
   #lastSwitch: Promise<unknown> = Promise.resolve()
@@ -80,7 +85,7 @@ export class LogChoices {
   /** @returns how that database learns with which log it begins. */
   add(replica: Replica, machine: TypedMachine, database: Database): NodePorts['firstLog'] {
     const state = { settledAt: '', notBeforeMs: 0, obstacle: null, plainNodes: [], first: null }
-    const watched: Watched = { replica, machine, database, ...state }
+    const watched: Watched = { replica, machine, database, ...state, pageTakers: new Set() }
     this.#watched.add(watched)
     return () => {
       const term = replica.leadingTerm
@@ -137,16 +142,16 @@ export class LogChoices {
         state === 'connected' ? `${replica}:${connects}` : '',
       )
       .join()
-    for (const watched of this.#watched.running()) {
+    if (connections !== this.#connections) this.#watched.markAll()
+    this.#connections = connections
+    for (const watched of this.#watched.takeChanged()) {
       const { replica, database, machine } = watched
       if (replica.leadingTerm === 0 || !database.isActive) continue
       const { logsPages = false } = machine.metadata.database
-      const circumstances = `${replica.leadingTerm} ${logsPages} ${connections}`
-      const isUnchanged = watched.settledAt.startsWith(`${circumstances} `)
-      if (performance.now() < watched.notBeforeMs || (isUnchanged && replica.activity.rests))
-        continue
-      const at = `${circumstances} ${memberIds(replica.status().configuration).join()}`
-      if (watched.settledAt !== at && this.#surveyCount < surveysMax)
+      const at = `${replica.leadingTerm} ${logsPages} ${replica.membershipChangeCount} ${connections}`
+      if (watched.settledAt === at) continue
+      this.#watched.mark(watched)
+      if (performance.now() >= watched.notBeforeMs && this.#surveyCount < surveysMax)
         this.#settle(watched, at).catch(() => undefined)
     }
   }
@@ -178,7 +183,9 @@ export class LogChoices {
     if (isPlain || logsPages) watched.obstacle = null
     if (isPlain && logsPages) await propose(watched, 'statements')
     if (isPlain) return !logsPages
-    if (logsPages) return silent === undefined
+    // A member that is away is asked when it connects.
+    if (logsPages)
+      return members.every(({ needsStatements, isAway }) => isAway || needsStatements !== undefined)
     const cramped = members.find(({ hasRoom }) => hasRoom === false)
     const obstacle =
       (silent && `${silent.node} does not answer, or has no running replica`) ??
@@ -207,13 +214,26 @@ export class LogChoices {
       throw new Error(`the replica on ${odd.node} differs from another, or could not be compared`)
   }
 
-  #survey({ replica }: Watched): Promise<Member[]> {
-    const { configuration, peers, partition, replica: self } = replica.status()
+  #survey(watched: Watched): Promise<Member[]> {
+    const { configuration, peers, partition, term, replica: self } = watched.replica.status()
+    const connections = this.#ports.peers().filter(({ state }) => state === 'connected')
+    const known = watched.machine.metadata.database.logsPages === true ? watched.pageTakers : null
+    const pageTakers = (watched.pageTakers = new Set<string>())
     const ask = async (id: ReplicaId): Promise<Member> => {
       const node = peers.find((peer) => peer.replica === id)?.node ?? `replica ${id}`
-      if (id === self) return { ...this.#ownNeeds(partition), node: this.#ports.config.nodeId }
-      const asked = this.#ports.callReplica(id, { call: 'log-needs', partition }, callTimeoutMs)
-      return { ...(await asked.catch(() => ({}))), node }
+      if (id === self)
+        return { ...this.#ownNeeds(partition), node: this.#ports.config.nodeId, isAway: false }
+      const connection = connections.find(({ replica }) => replica === id)
+      if (connection === undefined) return { node, isAway: true }
+      const key = `${term} ${id}:${connection.connects}`
+      const needs: Needs =
+        known?.has(key) === true
+          ? { needsStatements: false }
+          : await this.#ports
+              .callReplica(id, { call: 'log-needs', partition }, callTimeoutMs)
+              .catch(() => ({}))
+      if (needs.needsStatements === false) pageTakers.add(key)
+      return { ...needs, node, isAway: false }
     }
     return Promise.all(memberIds(configuration).map(ask))
   }

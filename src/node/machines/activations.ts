@@ -47,11 +47,16 @@ export interface ActivationPorts {
 
 interface Tracked {
   readonly replica: Replica
-  /** The term and the connections with which nothing was left to do. */
-  settledAt: string
+  readonly machine: TypedMachine
+  /** The term, the members and the connections with which nothing was left to do, and what was active then. */
+  settled: { readonly at: string; readonly activation: Activation } | null
   notBeforeMs: number
-  /** Whether the last look found nothing to do. */
-  isAtRest: boolean
+}
+
+interface Plan {
+  readonly to: Activation
+  /** Whether every connected member has made an offer. */
+  readonly isComplete: boolean
 }
 
 const machineGates = ['machine-storage', 'machine-rules', 'databases'] as const
@@ -68,6 +73,8 @@ export class Activations {
   readonly #tracked: WatchedReplicas<Tracked>
   /** By replica and kind; valid while the connection lasts. */
   readonly #offers = new Map<string, { readonly connects: number; readonly offer: Offer }>()
+  /** The calls for them that are under way, by the same key and the connection. */
+  readonly #asking = new Map<string, Promise<ControlMap>>()
   /** The connections and the gates at the last look. */
   #circumstances = ''
 
@@ -84,7 +91,7 @@ export class Activations {
     if (machine.code.newest.storage !== undefined) {
       new Timekeeper(machine, replica, this.#ports.onProblem).start()
     }
-    this.#tracked.add({ replica, settledAt: '', notBeforeMs: 0, isAtRest: false })
+    this.#tracked.add({ replica, machine, settled: null, notBeforeMs: 0 })
   }
 
   /** The partitions led here whose timers are late, because an earlier entry was stamped by a clock that was ahead. */
@@ -121,9 +128,45 @@ export class Activations {
     if (machine === undefined) return true
     if (machine.checks.isDisputed) return false
     const from = await replica.read(() => machine.activation, { forward: true, readGate: 'quorum' })
+    const plan = await this.#plan(replica, machine, from, { asksDisconnected: true })
+    if (plan === null) return false
+    const { to, isComplete } = plan
+    if (from.version === 0 && to.storage === 'sqlite') assertInitialState(machine.code, rulesOf(to))
+    if (isSameActivation(from, to) || !(await this.#canMigrate(replica, machine, from, to)))
+      return isComplete
+    const entry = encodeActivation({ from, to })
+    // A database refuses proposals until it is migrated, and its migration may need the newer rules.
+    if (replica.leadingTerm !== 0 && databaseOf(machine)?.isMigrated === false)
+      await machine.privileged('task', () => replica.propose(entry))
+    else await this.#ports.accessTo(replica.name).propose(entry, {})
+    // Another node's proposal may have come first.
+    return false
+  }
+
+  /** As `settle`, but a silent partition is woken only if it has something to activate. */
+  async #settleQuietly(replica: Replica, machine: TypedMachine): Promise<boolean> {
+    const from = machine.activation
+    if (machine.checks.isDisputed || from.version === 0) return this.settle(replica)
+    const plan = await this.#plan(replica, machine, from, { asksDisconnected: false })
+    if (plan === null) return false
+    return isSameActivation(from, plan.to) ? plan.isComplete : this.settle(replica)
+  }
+
+  /** @returns null if too few replicas have made an offer. @throws ERR_GATE_CLOSED */
+  async #plan(
+    replica: Replica,
+    machine: TypedMachine,
+    from: Activation,
+    { asksDisconnected }: { readonly asksDisconnected: boolean },
+  ): Promise<Plan | null> {
     const { configuration, replica: self } = replica.status()
     const others = [...memberIds(configuration)].filter((id) => id !== self)
-    const answers = await Promise.all(others.map((id) => this.#offerOf(id, replica.name)))
+    const isConnected = (id: ReplicaId): boolean => this.#peer(id)?.state === 'connected'
+    const answers = await Promise.all(
+      others.map(async (id) =>
+        asksDisconnected || isConnected(id) ? this.#offerOf(id, replica.name) : null,
+      ),
+    )
     // A silent replica keeps a partition as it is, but does not keep a new one from starting.
     const silent = from.version === 0 ? [] : [[from]]
     const closedGate = (offered: Pick<MachineVersion, 'version' | 'storage'>): Gate | undefined => {
@@ -146,20 +189,11 @@ export class Activations {
         `${gateClosedText(closed)}. If the cluster was first opened without the option machines, call node.cluster.finalizeUpgrade() once`,
       )
     const offers = [own, ...answers.flatMap((offer) => (offer ? [offer] : silent))]
-    if (2 * offers.length <= others.length + 1) return false
-    const common = commonActivation(from, offers)
-    const to = withNewestRules(common, this.#ports.mayUse)
-    if (from.version === 0 && to.storage === 'sqlite') assertInitialState(machine.code, rulesOf(to))
-    if (!isSameActivation(from, to) && (await this.#canMigrate(replica, machine, from, to))) {
-      const entry = encodeActivation({ from, to })
-      // A database refuses proposals until it is migrated, and its migration may need the newer rules.
-      if (replica.leadingTerm !== 0 && databaseOf(machine)?.isMigrated === false)
-        await machine.privileged('task', () => replica.propose(entry))
-      else await this.#ports.accessTo(replica.name).propose(entry, {})
-      // Another node's proposal may have come first.
-      return false
+    if (2 * offers.length <= others.length + 1) return null
+    return {
+      to: withNewestRules(commonActivation(from, offers), this.#ports.mayUse),
+      isComplete: others.every((id, at) => answers[at] !== null || !isConnected(id)),
     }
-    return others.every((id, at) => answers[at] !== null || this.#peer(id)?.state !== 'connected')
   }
 
   #look(): void {
@@ -167,21 +201,24 @@ export class Activations {
       .peers()
       .map(({ replica: id, connects, state }) => (state === 'connected' ? `${id}:${connects}` : id))
     const circumstances = `${connections.join()} ${watchedGates.map(this.#ports.mayUse).join()}`
-    const isUnchanged = circumstances === this.#circumstances
+    if (circumstances !== this.#circumstances) this.#tracked.markAll()
     this.#circumstances = circumstances
-    for (const tracked of this.#tracked.running()) {
-      const { replica } = tracked
-      if (isUnchanged && tracked.isAtRest && replica.activity.rests) continue
-      const at = `${replica.leadingTerm} ${circumstances} ${awaitedMembers(replica)}`
-      tracked.isAtRest = replica.leadingTerm === 0 || tracked.settledAt === at
-      if (tracked.isAtRest || performance.now() < tracked.notBeforeMs) continue
+    for (const tracked of this.#tracked.takeChanged()) {
+      const { replica, machine, settled } = tracked
+      if (replica.leadingTerm === 0) continue
+      const at = `${replica.leadingTerm} ${replica.membershipChangeCount} ${circumstances}`
+      const { activation } = machine
+      // A new leader may not have applied the latest activation when it first looks.
+      if (settled?.at === at && isSameActivation(settled.activation, activation)) continue
+      this.#tracked.mark(tracked)
+      if (performance.now() < tracked.notBeforeMs) continue
       tracked.notBeforeMs = Infinity
       const end = (isSettled: boolean): void => {
-        tracked.settledAt = isSettled ? at : ''
+        tracked.settled = isSettled ? { at, activation } : null
         tracked.notBeforeMs = isSettled ? 0 : performance.now() + retryMs
       }
       // Without a quorum, or while the partition is frozen, there is only waiting.
-      this.settle(replica).then(end, () => end(false))
+      this.#settleQuietly(replica, machine).then(end, () => end(false))
     }
   }
 
@@ -213,23 +250,25 @@ export class Activations {
     const known = this.#offers.get(key)
     if (state === 'connected' && known?.connects === connects) return known.offer
     const request = { call: 'machine-offer', partition, kind }
-    const { offer } = await this.#ports.call(address, request).catch(() => ({ offer: null }))
+    const { offer } = await this.#callOnce(`${connects} ${key}`, address, request)
     if (!Array.isArray(offer) || !offer.every(isActivation)) return null
     this.#offers.set(key, { connects, offer })
     return offer
   }
 
+  /** All partitions of a kind ask at the same moment when a connection has changed. */
+  #callOnce(key: string, address: string, request: ControlMap): Promise<ControlMap> {
+    const asking =
+      this.#asking.get(key) ??
+      this.#ports
+        .call(address, request)
+        .catch(() => ({}))
+        .finally(() => this.#asking.delete(key))
+    this.#asking.set(key, asking)
+    return asking
+  }
+
   #peer(id: ReplicaId): PeerStatus | undefined {
     return this.#ports.peers().find(({ replica }) => replica === id)
   }
-}
-
-/** The members of a partition whose leader has code that is not active yet: one that holds it back may be removed. */
-function awaitedMembers(replica: Replica): string {
-  const machine = replica.leadingTerm === 0 ? undefined : typedMachineOf(replica)
-  if (machine === undefined || isDatabase(machine.activation)) return ''
-  const { version, commands } = machine.activation
-  const { newest } = machine.code
-  const isActive = version === newest.version && commands.length === newest.commands.size
-  return isActive ? '' : memberIds(replica.status().configuration).join()
 }

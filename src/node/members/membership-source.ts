@@ -8,6 +8,8 @@ export interface StewardSource {
   wanted(status: PartitionStatus): WantedMembers | null
   /** Changes whenever `wanted` has to be asked again for a partition in which nothing happened; undefined: always. */
   revisionOf?(partition: string): number | undefined
+  /** Changes whenever `revisionOf` may have changed for any partition. */
+  generation?(): string
   /** What travels with the entry that adds a replica. */
   contextOf?(replica: ReplicaId): Uint8Array | undefined
   /** Replicas that are to lead nothing. */

@@ -9,11 +9,11 @@ import type { Timer, Timers } from '../../base/timers.js'
 import type { MembershipChange } from '../../raft/membership.js'
 import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import type { Partition, Replica } from '../../replica/replica.js'
+import { WatchedReplicas } from '../common/watched-replicas.js'
 import type { StewardSource } from './membership-source.js'
 
 /** What a steward needs from its node. */
 export interface StewardPorts {
-  readonly partitions: () => Iterable<Replica>
   readonly timers: Timers
   readonly source: () => StewardSource
   readonly isConnected: (replica: ReplicaId) => boolean
@@ -24,6 +24,8 @@ export interface StewardPorts {
 const lookMs = 100
 /** Partitions that a look takes in, at most. */
 const lookMax = 50
+/** A partition that is as wanted and has applied entries is examined again after this time. */
+const writtenLookMs = 2_000
 /** What lasts as long is told; learners need some time to catch up. */
 const patienceMs = 5_000
 
@@ -33,84 +35,110 @@ interface Delay {
   told: boolean
 }
 
+interface Tended {
+  readonly replica: Replica
+  isBusy: boolean
+  delay: Delay | null
+  /** The circumstances in which its members were last found as wanted, and how far it had applied then. */
+  settled: { readonly at: string; readonly appliedIndex: number; readonly atMs: number } | null
+}
+
 /** Brings the membership of the partitions that this node leads to what is wanted, one change at a time. A leader that fails
  *  leaves the rest to the next one: what is wanted stays the same. */
 export class MembershipSteward {
   readonly #ports: StewardPorts
-  readonly #busy = new Set<string>()
-  readonly #delays = new Map<string, Delay>()
-  /** Silent partitions that are as wanted, and by which revision. */
-  readonly #settled = new WeakMap<Partition, number>()
+  readonly #tended = new WatchedReplicas<Tended>(() => undefined)
   #timer: Timer
-  /** Where the next look begins. */
-  #position = 0
+  #generation: string | undefined
 
   constructor(ports: StewardPorts) {
     this.#ports = ports
     this.#timer = ports.timers.after(lookMs, () => this.#look())
   }
 
+  add(replica: Replica): void {
+    this.#tended.add({ replica, isBusy: false, delay: null, settled: null })
+  }
+
   /** Why the membership of a partition that this node leads is not as wanted yet; null when it is. */
   whyNot(partition: string): string | null {
-    return this.#delays.get(partition)?.why ?? null
+    return this.#tended.get(partition)?.delay?.why ?? null
   }
 
   close(): void {
     this.#timer.cancel()
   }
 
+  /** Of thousands it examines some at a time, and always those that are not as wanted. */
   #look(): void {
     this.#timer = this.#ports.timers.after(lookMs, () => this.#look())
-    for (const partition of this.#due()) {
-      if (this.#busy.has(partition.name)) continue
-      const status = partition.status()
-      const wanted = status.role === 'leader' ? this.#ports.source().wanted(status) : null
-      if (wanted === null) this.#delays.delete(partition.name)
-      else this.#advance(partition, status, wanted)
+    const generation = this.#ports.source().generation?.()
+    if (generation !== this.#generation) this.#tended.markAll()
+    this.#generation = generation
+    const examined: Tended[] = []
+    let count = 0
+    for (const tended of this.#tended.takeChanged()) {
+      const due = this.#whenDue(tended)
+      if (due === 'now' && (tended.delay !== null || count++ < lookMax)) examined.push(tended)
+      else if (due !== 'never') this.#tended.mark(tended)
+    }
+    for (const tended of examined) {
+      // After those that had to wait.
+      this.#tended.mark(tended)
+      this.#examine(tended)
     }
   }
 
-  /** All of them when they are few; of thousands some at a time, and always those that are not as wanted. */
-  #due(): readonly Partition[] {
-    const all = [...this.#ports.partitions()].filter((each) => this.#mayDiffer(each))
-    if (all.length <= lookMax) return all
-    const start = this.#position % all.length
-    this.#position = start + lookMax
-    return all.filter(
-      ({ name }, at) => (at >= start && at < start + lookMax) || this.#delays.has(name),
-    )
+  /** `never`: not before the replica or the source changes. */
+  #whenDue(tended: Tended): 'now' | 'later' | 'never' {
+    const { replica, settled, isBusy } = tended
+    if (isBusy) return 'later'
+    if (replica.leadingTerm === 0) {
+      tended.delay = null
+      return 'never'
+    }
+    if (settled === null || settled.at !== this.#circumstancesOf(replica)) return 'now'
+    if (settled.appliedIndex === replica.readLocal(() => null).appliedIndex) return 'never'
+    return this.#ports.timers.now() < settled.atMs + writtenLookMs ? 'later' : 'now'
   }
 
-  #mayDiffer(partition: Replica): boolean {
-    const { leads, rests } = partition.activity
-    if (!leads) return this.#delays.has(partition.name)
-    if (!rests) this.#settled.delete(partition)
-    return (
-      (this.#settled.get(partition) ?? -1) !== this.#ports.source().revisionOf?.(partition.name)
-    )
+  /** Null if the source cannot tell when its wish changes. */
+  #circumstancesOf({ name, term, membershipChangeCount }: Replica): string | null {
+    const revision = this.#ports.source().revisionOf?.(name)
+    return revision === undefined ? null : `${term} ${membershipChangeCount} ${revision}`
   }
 
-  #advance(partition: Partition, status: PartitionStatus, wanted: WantedMembers): void {
-    const { isConnected } = this.#ports
-    const source = this.#ports.source()
-    const [view, idle] = [leaderView(status, isConnected), source.idle()]
+  #examine(tended: Tended): void {
+    const status = tended.replica.status()
+    const wanted = status.role === 'leader' ? this.#ports.source().wanted(status) : null
+    tended.settled = null
+    if (wanted === null) tended.delay = null
+    else this.#advance(tended, status, wanted)
+  }
+
+  #advance(tended: Tended, status: PartitionStatus, wanted: WantedMembers): void {
+    const { isConnected, source, timers } = this.#ports
+    const { replica: partition } = tended
+    const [view, idle] = [leaderView(status, isConnected), source().idle()]
     const next = nextMembershipStep(view, wanted)
     const step = next.kind === 'change' ? next : (handOver(view, idle) ?? next)
     switch (step.kind) {
-      case 'settled':
+      case 'settled': {
+        const at = this.#circumstancesOf(partition)
         // A drained leader goes on looking for an heir.
-        if (!idle.includes(view.self))
-          this.#settled.set(partition, source.revisionOf?.(partition.name) ?? 0)
-        this.#delays.delete(partition.name)
+        if (at !== null && !idle.includes(view.self))
+          tended.settled = { at, appliedIndex: status.appliedIndex, atMs: timers.now() }
+        tended.delay = null
         return
+      }
       case 'wait':
-        this.#delay(partition.name, progressOf(step.late ?? [], status) ?? step.why)
+        this.#delay(tended, progressOf(step.late ?? [], status) ?? step.why)
         return
       case 'change':
-        this.#run(partition, () => this.#change(partition, status, step.change))
+        this.#run(tended, () => this.#change(partition, status, step.change))
         return
       case 'hand-over':
-        this.#run(partition, () => partition.transferLeadership(step.to))
+        this.#run(tended, () => partition.transferLeadership(step.to))
     }
   }
 
@@ -134,9 +162,8 @@ export class MembershipSteward {
     return context === undefined ? change : { ...change, context }
   }
 
-  #run(partition: Partition, act: () => Promise<unknown>): void {
-    const { name } = partition
-    this.#busy.add(name)
+  #run(tended: Tended, act: () => Promise<unknown>): void {
+    tended.isBusy = true
     act()
       .catch((error: unknown) => {
         // Another leader, another change under way, a leadership that has just begun: the next look finds out.
@@ -144,18 +171,18 @@ export class MembershipSteward {
           error instanceof ClustorError &&
           error.retryable &&
           error.code !== 'ERR_CONTROL_UNAVAILABLE'
-        if (!isPassing) this.#delay(name, messageOf(error))
+        if (!isPassing) this.#delay(tended, messageOf(error))
       })
-      .finally(() => this.#busy.delete(name))
+      .finally(() => (tended.isBusy = false))
   }
 
-  #delay(partition: string, why: string): void {
-    const known = this.#delays.get(partition)
+  #delay(tended: Tended, why: string): void {
+    const known = tended.delay
     if (known?.why !== why) {
-      this.#delays.set(partition, { why, sinceMs: this.#ports.timers.now(), told: false })
+      tended.delay = { why, sinceMs: this.#ports.timers.now(), told: false }
     } else if (!known.told && this.#ports.timers.now() - known.sinceMs > patienceMs) {
       known.told = true
-      const message = `the members of partition ${partition} have not reached their target: ${why}`
+      const message = `the members of partition ${tended.replica.name} have not reached their target: ${why}`
       this.#ports.onProblem(new ClustorError('ERR_MEMBERSHIP_BUSY', message))
     }
   }
