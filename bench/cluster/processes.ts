@@ -1,6 +1,6 @@
 import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 
 /** USER_HZ, the unit of CPU times in /proc. It is 100 on every processor that Node.js runs on. */
 const ticksPerSecond = 100
@@ -13,6 +13,11 @@ export function cpuSecondsOf(pids: readonly number[]): number {
 /** Resident memory of processes in bytes, from /proc. */
 export function residentBytesOf(pids: readonly number[]): number {
   return sum(pids.map(residentKilobytes)) * 1024
+}
+
+/** Open file descriptors of running processes, from /proc. */
+export function descriptorCountOf(pids: readonly number[]): number {
+  return sum(pids.map((pid) => readdirSync(`/proc/${pid}/fd`).length))
 }
 
 /** CPU seconds of this process and of its ended children. */

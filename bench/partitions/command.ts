@@ -1,13 +1,17 @@
+import { Option } from 'commander'
 import type { Command } from 'commander'
 import { diskTmpdir } from '../../src/os/disk-tmpdir.js'
 import { formatPartitionsReport } from './format.js'
 import { benchPartitions } from './run.js'
+import { benchMachines } from './stores.js'
+import type { BenchMachine } from './stores.js'
 import type { CommandContext } from '../../src/cli/context.js'
 import { readPositive } from '../../src/cli/flags.js'
 import { printReport } from '../report.js'
 
 interface PartitionsFlags {
   readonly count: number
+  readonly machine: BenchMachine
   readonly atOnce: number
   readonly busy: number
   readonly clients: number
@@ -22,6 +26,11 @@ export function addBenchPartitions(bench: Command, context: CommandContext): voi
     .command('partitions')
     .description('measure many partitions: idle, busy and during failover')
     .option('--count <count>', 'partitions', readPositive, 1_000)
+    .addOption(
+      new Option('--machine <name>', 'what the partitions are')
+        .choices(benchMachines)
+        .default('key-value'),
+    )
     .option('--at-once <count>', 'how many are created at the same time', readPositive, 16)
     .option('--busy <count>', 'how many are written to at the same time', readPositive, 100)
     .option('--clients <count>', 'writers of all busy partitions together', readPositive, 10_000)

@@ -18,6 +18,8 @@ export function formatPartitionsReport(report: PartitionsReport): {
     ],
     ['disk of a partition on each node', kibibytes(report.diskBytesEach)],
     ['memory of a partition on each node', kibibytes(report.memoryBytesEach)],
+    ['file descriptors of a node', report.descriptorCount.toFixed(0)],
+    ['messages for a lone write', report.loneWriteMessages.toFixed(0)],
     ['writes/s to one partition, at best', report.onePerSecond.toFixed(0)],
     [
       `… of ${report.clients} clients to ${report.busy} partitions`,
@@ -28,9 +30,16 @@ export function formatPartitionsReport(report: PartitionsReport): {
       'processor of the busiest node while it stays down',
       `${report.degradedCpuPercent.toFixed(1)} %`,
     ],
+    ['partitions that the death of a follower wakes', String(report.wokenCount)],
   ]
   return {
     notes: [formatMachine(report.machine)],
-    tables: [{ title: `${report.count} partitions on three node processes`, head: ['', ''], rows }],
+    tables: [
+      {
+        title: `${report.count} ${report.stateMachine} partitions on three node processes`,
+        head: ['', ''],
+        rows,
+      },
+    ],
   }
 }

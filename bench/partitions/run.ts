@@ -7,12 +7,16 @@ import { Client } from '../../src/client.js'
 import { runClosedLoop } from '../cluster/closed-loop.js'
 import type { Machine } from '../cluster/machine.js'
 import { describeMachine } from '../cluster/machine.js'
-import { cpuSecondsOf, residentBytesOf } from '../cluster/processes.js'
+import { cpuSecondsOf, descriptorCountOf, residentBytesOf } from '../cluster/processes.js'
 import { makeWorkDirectory } from '../work-directory.js'
+import { countAwake, countSent } from './census.js'
+import { createStore, openStore } from './stores.js'
+import type { BenchMachine, Store } from './stores.js'
 
 /** What to measure. */
 export interface PartitionsBench {
   readonly directory: string
+  readonly machine: BenchMachine
   readonly count: number
   /** Partitions that are being created at the same time. */
   readonly atOnce: number
@@ -28,6 +32,7 @@ export interface PartitionsBench {
 export interface PartitionsReport {
   readonly benchmark: 'partitions'
   readonly machine: Machine
+  readonly stateMachine: BenchMachine
   readonly count: number
   readonly createdPerSecond: number
   /** Processor time of the three nodes together for one of them: what a busy machine does not distort. */
@@ -36,10 +41,16 @@ export interface PartitionsReport {
   readonly idleCpuPercent: number
   readonly diskBytesEach: number
   readonly memoryBytesEach: number
+  /** Of a node, on average. */
+  readonly descriptorCount: number
+  /** Replication messages of all nodes for one write to a silent partition. */
+  readonly loneWriteMessages: number
   /** From `kill -9` of a node until every partition has answered a linearizable read. */
   readonly failoverMs: number
   /** As idleCpuPercent, while that node is down. */
   readonly degradedCpuPercent: number
+  /** Silent partitions that wake when a node dies that leads none. */
+  readonly wokenCount: number
   readonly busy: number
   readonly clients: number
   /** The most writes that one partition took, and those of all clients spread over the busy ones. */
@@ -49,7 +60,6 @@ export interface PartitionsReport {
 
 /** Time for partitions to fall silent. */
 const settleMs = 4_000
-const payloadBytes = 256
 /** A session has 1,024 proposals under way at most. */
 const clientsOfSession = 1_000
 
@@ -85,11 +95,14 @@ async function measure(cluster: DevCluster, bench: PartitionsBench): Promise<Par
   ]
   return {
     ...{ benchmark: 'partitions', machine: describeMachine(directory), count, busy, clients },
+    stateMachine: bench.machine,
     createdPerSecond: await createAll(client, bench),
     createCpuMs: ((cpuSecondsOf(pids) - cpu) * 1_000) / count,
     idleCpuPercent: await idleCpuPercent(cluster, bench),
     memoryBytesEach: (residentBytesOf(pids) - memory) / 3 / count,
     diskBytesEach: ((await bytesBelow(directory)) - disk) / 3 / count,
+    descriptorCount: descriptorCountOf(pids) / 3,
+    loneWriteMessages: await loneWriteMessages(cluster, client, bench),
     onePerSecond: Math.max(
       // All clients together may overload one partition, which would flatter the many.
       await writesPerSecond(cluster, {
@@ -102,6 +115,7 @@ async function measure(cluster: DevCluster, bench: PartitionsBench): Promise<Par
     busyPerSecond: await writesPerSecond(cluster, bench),
     failoverMs: await failOver(cluster, client, bench),
     degradedCpuPercent: await idleCpuPercent(cluster, bench),
+    wokenCount: await killFollower(cluster, bench),
   }
 }
 
@@ -120,7 +134,7 @@ async function connect({ endpoints }: DevCluster, signal: AbortSignal): Promise<
 async function createAll(client: Client, bench: PartitionsBench): Promise<number> {
   const tookMs = await forEachPartition(bench, (number) => {
     if (number % 100 === 0) bench.onProgress(`${number} partitions`)
-    return client.cluster.createPartition({ partition: `p${number}`, machine: 'key-value' })
+    return createStore(client, bench.machine, `p${number}`)
   })
   return (bench.count * 1_000) / tookMs
 }
@@ -131,11 +145,53 @@ async function failOver(
   bench: PartitionsBench,
 ): Promise<number> {
   const { signal } = bench
+  const stores = await openStores(client, bench)
   await pause(settleMs, undefined, { signal })
   bench.onProgress('killing n3')
   await cluster.kill('n3')
-  const options = { timeoutMs: 60_000 }
-  return forEachPartition(bench, (number) => client.keyValue(`p${number}`).get('k', options))
+  return forEachPartition(bench, async (number) => stores[number]?.read())
+}
+
+/** n3 has been down, so it leads nothing when it is back. */
+async function killFollower(cluster: DevCluster, bench: PartitionsBench): Promise<number> {
+  const { signal } = bench
+  bench.onProgress('starting n3, and killing it again')
+  cluster.start('n3')
+  do await pause(settleMs, undefined, { signal })
+  while (await countAwake(cluster, 0).then(Boolean, () => true))
+  await cluster.kill('n3')
+  return countAwake(cluster, settleMs)
+}
+
+/** Without the heartbeats of the partitions that are never silent. */
+async function loneWriteMessages(
+  cluster: DevCluster,
+  client: Client,
+  bench: PartitionsBench,
+): Promise<number> {
+  const { busy, signal } = bench
+  const stores = await openStores(client, { ...bench, count: busy })
+  const writeAll = async (): Promise<void> => {
+    for (const store of stores) await store.write('lone')
+    await pause(settleMs, undefined, { signal })
+  }
+  // The first write also opens a session.
+  await writeAll()
+  const idle = await countSent(cluster)
+  await pause(settleMs, undefined, { signal })
+  const before = await countSent(cluster)
+  await writeAll()
+  const after = await countSent(cluster)
+  const idlePerMs = (before.count - idle.count) / (before.atMs - idle.atMs)
+  return (after.count - before.count - idlePerMs * (after.atMs - before.atMs)) / busy
+}
+
+async function openStores(client: Client, bench: PartitionsBench): Promise<Store[]> {
+  const stores: Store[] = []
+  await forEachPartition(bench, async (number) => {
+    stores[number] = await openStore(client, bench.machine, `p${number}`)
+  })
+  return stores
 }
 
 /** @returns how long it took, in milliseconds. */
@@ -170,14 +226,12 @@ async function writesPerSecond(cluster: DevCluster, bench: PartitionsBench): Pro
   bench.onProgress(`${clients} clients write to ${busy} of them`)
   const length = Math.ceil(clients / busy / clientsOfSession)
   const connections = await Promise.all(Array.from({ length }, () => connect(cluster, signal)))
-  const stores = connections.flatMap((each) =>
-    Array.from({ length: busy }, (_, number) => each.keyValue(`p${number}`)),
-  )
-  const value = Buffer.alloc(payloadBytes, 'x')
   try {
+    const opened = connections.map((each) => openStores(each, { ...bench, count: busy }))
+    const stores = (await Promise.all(opened)).flat()
     const { operations, seconds } = await runClosedLoop({
       ...{ clients, signal, warmUpMs: 3_000, measuredMs: bench.seconds * 1_000 },
-      request: async (client) => stores[client % stores.length]?.put(`k${client}`, value),
+      request: async (client) => stores[client % stores.length]?.write(`k${client}`),
       onMeasured: () => undefined,
     })
     return operations / seconds
