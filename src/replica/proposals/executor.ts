@@ -70,6 +70,8 @@ export class Executor {
   #chain: Chain | null = null
   #hold: 'none' | 'pending' | 'released' = 'none'
   #heldBy: ProposalCall | null = null
+  /** The holder under which the last batch was made. */
+  #loggedBy: ProposalCall | null = null
   #suspended: SuspendedBatch | null = null
 
   constructor(parts: ExecutorParts, execute: () => Execution) {
@@ -107,9 +109,12 @@ export class Executor {
   /** Runs one batch, and takes its proposals from the queue. @returns null if nothing is to be appended. */
   run(term: Term): ExecutedEntries | null {
     if (this.#suspended !== null) return this.#resume(this.#suspended, term)
-    const { queue, settings, wake } = this.#parts
+    const { queue, settings, ticks, wake } = this.#parts
     const chain = this.#chainFor(term)
-    const queuedMs = queue.nextCall?.queuedMs ?? 0
+    const { holder } = this
+    // A holder's wait in the queue belongs to its first batch only.
+    const hasLogged = holder !== null && holder === this.#loggedBy
+    const queuedMs = hasLogged ? ticks.nowMs() : (queue.nextCall?.queuedMs ?? 0)
     const entries: ExecutedEntry[] = []
     this.#hold = 'none'
     const last = this.#fill(chain, entries)
@@ -136,6 +141,7 @@ export class Executor {
       last.start().then(release, release)
     }
     if (entries.length === 0 && parts === null) return null
+    this.#loggedBy = holder
     return new ExecutedEntries({ term, queuedMs, entries, parts }, settings)
   }
 
