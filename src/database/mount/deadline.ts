@@ -42,7 +42,9 @@ export class Deadline {
   race<Value>(promise: Promise<Value>): Promise<Value | null> {
     return new Promise((resolve, reject) => {
       const timer = setTimeout(resolve, this.leftMs, null).unref()
-      promise.finally(() => clearTimeout(timer)).then(resolve, reject)
+      const cancel = (): void => clearTimeout(timer)
+      promise.then(resolve, reject)
+      promise.then(cancel, cancel)
     })
   }
 

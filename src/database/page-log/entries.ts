@@ -46,15 +46,19 @@ export const replyEndOf = (bytes: Uint8Array, start: number): number =>
   start + callHeadBytes + readUint32(bytes, start + 7)
 
 /** Writes the first `partHeadBytes` of a payload. */
-export function writePartHead(payload: Buffer, part: Omit<Part, 'piece'>): void {
+export function writePartHead(
+  payload: Buffer,
+  part: GroupHead,
+  { isFirst, isLast }: Pick<Part, 'isFirst' | 'isLast'>,
+): void {
   payload[0] = partFormat
   payload.writeUIntLE(part.nowMs, 1, 6)
   payload.writeUIntLE(part.id, 7, 6)
   payload.writeUIntLE(part.base, 13, 6)
   writeUint32(payload, 19, part.callCount)
   payload[23] =
-    (part.isFirst ? kinds.first : 0) |
-    (part.isLast ? kinds.last : 0) |
+    (isFirst ? kinds.first : 0) |
+    (isLast ? kinds.last : 0) |
     (part.hasPages ? kinds.hasPages : 0) |
     (part.switchesTo === 'pages' ? kinds.toPages : 0) |
     (part.switchesTo === 'statements' ? kinds.toStatements : 0)

@@ -65,6 +65,8 @@ export interface LockProgress {
 export interface Granter {
   /** Whether a node holds the lock. */
   readonly isGranted: boolean
+  /** The id of the lock request that is granted, if this is its payload. It runs twice for each write, so this saves decoding it. */
+  grantedIdIn(payload: Uint8Array): string | null
   /** What the proposal of a lock request does next. @throws a ClustorError if its grant has ended. */
   next(
     id: string,
@@ -228,7 +230,16 @@ export class PageExecution implements Execution {
     }
     const write = batch.write ?? log.cut()
     this.#isAhead = true
-    const head = { ...write, nowMs: this.#nowMs, base: this.#base, callCount, switchesTo }
+    const { id, flags, hasPages } = write
+    const head = {
+      id,
+      flags,
+      hasPages,
+      nowMs: this.#nowMs,
+      base: this.#base,
+      callCount,
+      switchesTo,
+    }
     return new WriteParts(log, head, {
       onLast: (index) => (this.#base = index),
       onAbandoned: () => this.#host.granter.noteWrite(write.id, false),
@@ -321,6 +332,8 @@ export class PageExecution implements Execution {
     batch.isTimer = false
     const { payload } = frame.proposal
     if (payload[0] === statementsFormat) return entryOf(this.#available().statements(frame))
+    const grantedId = this.#host.granter.grantedIdIn(payload)
+    if (grantedId !== null) return this.#serveLock(grantedId, frame, batch)
     const entry = decodeAny(payload, this.#machine.activation)
     frame.isShared &&= entry.kind === 'command'
     switch (entry.kind) {

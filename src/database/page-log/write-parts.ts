@@ -32,7 +32,7 @@ export class WriteParts implements Parts {
     const endMax = Math.max(bytesMax, partHeadBytes + 1)
     if (room.length < endMax) room = Buffer.allocUnsafeSlow(endMax)
     const { byteCount, isLast } = this.#encode(room.subarray(partHeadBytes, endMax))
-    writePartHead(room, { ...this.#head, isFirst: this.#isFirst, isLast })
+    writePartHead(room, this.#head, { isFirst: this.#isFirst, isLast })
     this.#isFirst = false
     if (isLast) this.#ports.onLast(index)
     return { payload: room.subarray(0, partHeadBytes + byteCount), isLast }

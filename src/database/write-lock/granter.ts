@@ -4,6 +4,7 @@ import { afterApply, holdFor } from '../../apply/execution.js'
 import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import { invariant } from '../../base/invariant.js'
+import { databaseFormat, headerBytes } from '../../machine/entries/entries.js'
 import type { Granter } from '../page-log/execution.js'
 import { transactionLocked, transactionLost } from '../statements/transactions.js'
 import { encodeTask } from '../tasks/task-entry.js'
@@ -23,6 +24,9 @@ export interface LockRequest {
 }
 
 interface PendingRequest extends LockRequest {
+  readonly id: string
+  /** Of its proposal, before the header is stamped. */
+  readonly payload: Uint8Array
   readonly askedMs: number
   readonly granted: Promise<LeaderGrant>
   readonly resolve: (grant: LeaderGrant) => void
@@ -48,6 +52,7 @@ export class LockGranter implements Granter {
   readonly #awaited = new Map<number, AwaitedWrite>()
   readonly #watched = new Map<number, () => void>()
   #granted: LeaderGrant | null = null
+  #grantedRequest: PendingRequest | null = null
   #watch: NodeJS.Timeout | null = null
 
   constructor(ports: LockPorts) {
@@ -70,15 +75,15 @@ export class LockGranter implements Granter {
     let settle: Pick<PendingRequest, 'resolve' | 'reject'> | undefined
     const granted = new Promise<LeaderGrant>((resolve, reject) => (settle = { resolve, reject }))
     const { resolve, reject } = settle as NonNullable<typeof settle>
-    const request = { ...wanted, askedMs: performance.now(), granted, resolve, reject, grant: null }
+    const payload = encodeTask({ op: 'turn', id })
+    const askedMs = performance.now()
+    const request = { ...wanted, id, payload, askedMs, granted, resolve, reject, grant: null }
     this.#requests.set(id, request)
     this.#startWatch()
-    this.#ports
-      .proposeLockRequest(encodeTask({ op: 'turn', id }), { timeoutMs: proposalTimeoutMs })
-      .then(
-        () => this.#close(id, request, null),
-        (error: unknown) => this.#close(id, request, error),
-      )
+    this.#ports.proposeLockRequest(payload, { timeoutMs: proposalTimeoutMs }).then(
+      () => this.#close(id, request, null),
+      (error: unknown) => this.#close(id, request, error),
+    )
     return granted
   }
 
@@ -87,6 +92,14 @@ export class LockGranter implements Granter {
     const grant = this.#granted
     if (grant?.token !== token || grant.details.remoteHolder === null) return null
     return grant.details.term === this.#ports.leadingTerm() ? grant : null
+  }
+
+  grantedIdIn(payload: Uint8Array): string | null {
+    const request = this.#grantedRequest
+    if (request?.payload.length !== payload.length || payload[0] !== databaseFormat) return null
+    for (let at = headerBytes; at < payload.length; at++)
+      if (payload[at] !== request.payload[at]) return null
+    return request.id
   }
 
   next(id: string, leader: Parameters<Granter['next']>[1]): ReturnType<Granter['next']> {
@@ -150,6 +163,7 @@ export class LockGranter implements Granter {
       ports,
     )
     this.#granted = request.grant = grant
+    this.#grantedRequest = request
     request.resolve(grant)
     // The follower may need the entries before its grant, and no later append would tell it that they are committed.
     if (remoteHolder !== null)
@@ -171,7 +185,7 @@ export class LockGranter implements Granter {
     }
     const { log, term, remoteHolder } = grant.details
     const unlogged = grant.batches.splice(0)
-    if (this.#granted === grant) this.#granted = null
+    if (this.#granted === grant) this.#granted = this.#grantedRequest = null
     grant.end()
     for (const { write } of unlogged) this.noteWrite(write.id, false)
     // A replica that no longer leads may be staging the chunks of its successor, or using a grant of that one.
