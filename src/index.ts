@@ -10,6 +10,8 @@ export type {
   CommittedEntry,
   DatabaseFileStatus,
   DatabaseLogStatus,
+  ApplicationEnding,
+  ApplicationStatus,
   MachineContext,
   MachineFactory,
   SnapshotMoment,

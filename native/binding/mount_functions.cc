@@ -1,5 +1,6 @@
 #include "binding/mount_functions.h"
 
+#include <cstdlib>
 #include <iterator>
 #include <string>
 #include <utility>
@@ -119,9 +120,24 @@ Napi::Value FailMountRequest(Call info, ServedMount* served) {
   return info.Env().Undefined();
 }
 
-Napi::Value IsMountWriter(Call info, ServedMount* served) {
+template <bool (Mount::*method)(uint32_t)>
+Napi::Value AskAboutThread(Call info, ServedMount* served) {
   const auto thread = static_cast<uint32_t>(ToPosition(info[1]).value_or(0));
-  return Napi::Boolean::New(info.Env(), served->mount->IsWriter(thread));
+  return Napi::Boolean::New(info.Env(), (*served->mount.*method)(thread));
+}
+
+// Another server may have the path by now.
+template <void (Mount::*method)()>
+Napi::Value TellOpenMount(Call, ServedMount* served) {
+  if (served->function != nullptr) (*served->mount.*method)();
+  return {};
+}
+
+Napi::Value ConfirmMount(Call info, ServedMount* served) {
+  std::shared_ptr<PageStore> store = ToPageStore(info[1]);
+  if (!store) return ThrowUsage(info, "confirm takes a page store");
+  if (served->function != nullptr) served->mount->Confirm(std::move(store));
+  return {};
 }
 
 Napi::Value AdoptDraft(Call info) {
@@ -176,6 +192,9 @@ Napi::Value RaiseSignal(Call) {
   return {};
 }
 
+// In a worker, `process.exit` ends only that thread.
+Napi::Value EndProcess(Call info) { std::_Exit(static_cast<int>(ToPosition(info[0]).value_or(1))); }
+
 }  // namespace
 
 Napi::Object MountFunctions(Napi::Env env) {
@@ -184,7 +203,11 @@ Napi::Object MountFunctions(Napi::Env env) {
       {"close", OfMount<CloseMount>},
       {"reply", OfMount<ReplyToMount>},
       {"fail", OfMount<FailMountRequest>},
-      {"isWriter", OfMount<IsMountWriter>},
+      {"isWriter", OfMount<AskAboutThread<&Mount::IsWriter>>},
+      {"recallLock", OfMount<AskAboutThread<&Mount::RecallLock>>},
+      {"beginConfirmation", OfMount<TellOpenMount<&Mount::BeginConfirmation>>},
+      {"confirm", OfMount<ConfirmMount>},
+      {"endStaleReads", OfMount<TellOpenMount<&Mount::EndStaleReads>>},
       {"adopt", AdoptDraft},
       {"attach", AttachLibrary},
       {"enterCall", EnterDriverCall},
@@ -194,6 +217,7 @@ Napi::Object MountFunctions(Napi::Env env) {
       {"deferStopSignal", DeferSignal},
       {"hasStopSignal", HasSignal},
       {"raiseStopSignal", RaiseSignal},
+      {"endProcess", EndProcess},
   };
   const Napi::Object object = Napi::Object::New(env);
   for (const auto& [name, call] : functions) object.Set(name, Napi::Function::New(env, call, name));

@@ -14,7 +14,7 @@ export type Authenticate = (request: AdminRequest) => Caller | null | Promise<Ca
 export const serveKinds = ['all', 'product', 'probes'] as const
 export type Serve = (typeof serveKinds)[number]
 
-export const probePath = /^\/(health|healthz|livez|ready|readyz|metrics)(?=[/?]|$)/
+export const probePath = /^\/(health|healthz|livez|activez|ready|readyz|metrics)(?=[/?]|$)/
 
 /** What a route says of itself. */
 export interface RouteConfig {

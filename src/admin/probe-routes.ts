@@ -14,6 +14,7 @@ export function probeRoutes({
   health,
   why,
   registry,
+  isApplicationActive,
   metricsRole = 'none',
 }: AdminSubject): readonly Route[] {
   const metrics = singleFlight(async () => Buffer.from(await registry.metrics()))
@@ -42,6 +43,18 @@ export function probeRoutes({
   return [
     ...['/livez', '/healthz', '/health'].map(live),
     ...['/readyz', '/readyz/:check', '/ready'].map(ready),
+    {
+      method: 'get',
+      path: '/activez',
+      role: 'none',
+      summary:
+        "Probe for a proxy; 503 unless this node's application is the active one of `standby`.",
+      handle: (_, reply) => {
+        const isActive = isApplicationActive()
+        reply.code(isActive ? 200 : 503)
+        return { status: isActive ? 'active' : 'inactive' }
+      },
+    },
     {
       method: 'get',
       path: '/readyz/why',

@@ -23,6 +23,8 @@ export interface AdminSubject {
   readonly registry: MetricsRegistry
   /** Who may read the metrics; everybody by default. */
   readonly metricsRole?: 'none' | 'observer'
+  /** Whether this node runs an application with `standby` that is the active one. */
+  readonly isApplicationActive: () => boolean
   /** The node without its partitions. */
   status(): Readonly<Record<string, unknown>>
   partitions(): readonly PlainPartition[]

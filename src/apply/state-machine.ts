@@ -115,6 +115,30 @@ export interface MachineDescription {
   readonly databaseFile?: DatabaseFileStatus
   readonly databaseLog?: DatabaseLogStatus
   readonly temporaryBytes?: number
+  readonly application?: ApplicationStatus
+}
+
+/** How an active application has ended by itself. */
+export type ApplicationEnding = 'stopped' | 'crashed' | 'handover' | 'rolled-back'
+
+/** The last application with `standby` that became active on a database. */
+export interface ApplicationStatus {
+  /** The node on which it runs. */
+  readonly node: string
+  /** Grows by at least one with each takeover. */
+  readonly generation: number
+  /** When it became active, by its own clock. */
+  readonly sinceMs: number
+  /** The node of the application before it; null for the first. */
+  readonly previous: string | null
+  /** What happened to that one. `silent`: it was not heard for `failoverMs`. `restarted`: its own node started again without it. */
+  readonly cause: ApplicationEnding | 'first-start' | 'silent' | 'restarted'
+  /** How many applications in a row have crashed. A run of half a minute begins a new count. */
+  readonly crashCount: number
+  /** The node that an operator has chosen to follow it. */
+  readonly successor?: string
+  /** Absent while it runs, and if it was killed or is cut off. */
+  readonly ended?: { readonly how: ApplicationEnding; readonly atMs: number }
 }
 
 /** What the log of a `defineDatabase` partition carries. */

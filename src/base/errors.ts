@@ -163,6 +163,7 @@ export const errorCodes = {
   ERR_MACHINE_CHECK: row('refused', '`checkMachine` found a defect in the machine'),
   ERR_MIGRATION_FAILED: row('refused', 'a migration failed, and has changed nothing'),
   ERR_MOUNT_CALL_FAILED: row('later', 'a call of a mounted SQLite connection failed'),
+  ERR_DEPOSED: row('refused', 'an application with `standby` is no longer the active one'),
   ERR_NOT_DEPLOYED: row(
     'later',
     'the node that got the call lacks that command or query of the database',

@@ -49,6 +49,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'nodes drain': ['clustor nodes drain n2'],
   'nodes resume': ['clustor nodes resume n2'],
   members: ['clustor members', 'clustor members --partition orders'],
+  handover: ['clustor handover n2'],
   transfer: ['clustor transfer n2', 'clustor transfer n2 --partition orders'],
   'partitions list': ['clustor partitions list'],
   'partitions create': [

@@ -6,6 +6,7 @@ import { addDelete } from './commands/delete.js'
 import { addDiagnostics } from './commands/diagnostics.js'
 import { addDev } from './commands/dev.js'
 import { addGet } from './commands/get.js'
+import { addHandover } from './commands/handover.js'
 import { addKeys } from './commands/keys.js'
 import { addLease, addTtl } from './commands/lease.js'
 import { addLoad } from './commands/load.js'
@@ -95,7 +96,14 @@ const groups = {
   ],
   'Leases and locks:': [addLease, addTtl, addLock, addElect, addLeader],
   'Monitor:': [addStatus, addWhy, addWait, addConsole, addMembers, addDiagnostics],
-  'Change the cluster:': [addNodes, addPartitions, addTransfer, addOverride, addUpgrade],
+  'Change the cluster:': [
+    addNodes,
+    addPartitions,
+    addTransfer,
+    addHandover,
+    addOverride,
+    addUpgrade,
+  ],
   'Storage and recovery:': [addSnapshot, addBackup, addRepair, addRebuild, addLog, addRecover],
   'Security:': [addSecurity, addRoles, addKeys, addAudit],
   'Tools:': [addSelfTest, addCompletion],

@@ -30,7 +30,10 @@ export function fileLayer(text: string, path: string): ConfigLayer {
     mounts === undefined ? { settings: top } : splitApplicationSettings(top, source)
   return {
     source,
-    ...(application !== undefined && { application, mounts: readMounts(mounts, path) }),
+    ...(application !== undefined && {
+      application,
+      mounts: readMounts(mounts, path, application),
+    }),
     settings: {
       ...(mounts !== undefined && mountingDefaults),
       ...flattenTls(settings, source('tls')),

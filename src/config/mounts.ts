@@ -42,6 +42,8 @@ const defaults: MountSettings = {
   missingWhenEmpty: false,
   localDatabases: [],
 }
+/** With `standby` no other application writes, so a read needs no round trip. */
+const standbyStaleMs = 1_000
 const durationMsMax = 24 * 60 * 60_000
 
 /** @throws ERR_INVALID_ARGUMENT */
@@ -49,14 +51,19 @@ export const readMountOptions = (options: unknown): MountSettings =>
   readOptions(asTable(options, 'the options of mount'), defaults, 'mount')
 
 /** @throws ERR_INVALID_ARGUMENT */
-export function readMounts(value: unknown, source: string): ConfiguredMount[] {
+export function readMounts(
+  value: unknown,
+  source: string,
+  { standby } = { standby: false },
+): ConfiguredMount[] {
+  const usual = { ...defaults, staleMs: standby ? standbyStaleMs : 0 }
   return Object.entries(asTable(value, `mounts in ${source}`)).map(([name, table]) => {
     const place = `[mounts.${name}] in ${source}`
     const { path, readyUrl, ...options } = asTable(table, place)
     const misplaced = applicationSettingNames.find((each) => each in options)
     if (misplaced !== undefined)
       throw invalid(`${misplaced} of ${place} belongs at the top of the file, before any table`)
-    const settings = readOptions(options, { ...defaults, startLockMs: 0, readyUrl: '' }, place)
+    const settings = readOptions(options, { ...usual, startLockMs: 0, readyUrl: '' }, place)
     return {
       partition: readPartitionName(name, source),
       ...settings,
@@ -98,7 +105,7 @@ function readOptions<Settings extends MountSettings>(
     if (value === undefined) return [name, fallback]
     // Only what is off by default can be turned off.
     if (typeof fallback === 'number')
-      return [name, readDuration(value, what, Math.min(fallback, 1))]
+      return [name, readDuration(value, what, name === 'staleMs' ? 0 : Math.min(fallback, 1))]
     return [name, typeof fallback === 'boolean' ? readFlag(value, what) : readPaths(value, what)]
   })
   return { ...initial, ...Object.fromEntries(read) }

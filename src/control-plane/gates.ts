@@ -59,7 +59,10 @@ export const gateTable = {
     'A snapshot in a backup is stored under the hash of its manifest, so that the uploads of two leaders cannot mix, and a log object says which of its times a follower has noted.',
   'function-results':
     'A statement log carries the results of JavaScript functions that vary, such as a clock, instead of refusing their writes.',
-  'mount-reports': 'Nodes tell each other which databases they mount.',
+  'mount-reports':
+    'Nodes tell each other which databases they mount, and which write locks their mounts wait for.',
+  standby:
+    'A database records which node runs its application, and nodes tell each other whether theirs is active or waits.',
   // Gates open in alphabetical order, and this one must open before `data-origins`.
   'compatibility-marks':
     '`_control` records which partitions come straight from 0.4.0 or earlier, for the option `sqlCompatibility`.',

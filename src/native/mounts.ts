@@ -16,7 +16,13 @@ export const mountSteps = [
   'report',
   'local-write',
 ] as const
-export const mountReplyFlags = { hasLock: 1, isConfirmed: 2, hasEngineWrite: 4 } as const
+export const mountReplyFlags = {
+  hasLock: 1,
+  isConfirmed: 2,
+  hasEngineWrite: 4,
+  keepsLock: 8,
+  keepsLockForTransactions: 16,
+} as const
 
 /** The result codes of SQLite with which a call on a mount can fail, besides those that its driver reports itself. */
 export const mountResultCodes = {
@@ -60,7 +66,7 @@ export interface NativeMounts {
     serve: (...request: MountRequestArguments) => void,
   ): NativeMount | null
   close(mount: NativeMount): void
-  /** @param store null for a commit. @returns whether the connection was still waiting. */
+  /** @param store null for a commit that is not confirmed. @returns whether the connection was still waiting. */
   reply(
     mount: NativeMount,
     request: NativeMountRequest,
@@ -70,6 +76,11 @@ export interface NativeMounts {
   fail(mount: NativeMount, request: NativeMountRequest, code: number, message: string): void
   /** Whether a connection of that thread is in a write transaction. */
   isWriter(mount: NativeMount, thread: number): boolean
+  /** These four are those of native/sqlite/mount/mount.h. */
+  recallLock(mount: NativeMount, thread: number): boolean
+  beginConfirmation(mount: NativeMount): void
+  confirm(mount: NativeMount, store: NativePageStore): void
+  endStaleReads(mount: NativeMount): void
   /** See Draft::Adopt. */
   adopt(request: NativeMountRequest, store: NativePageStore): boolean
 
@@ -88,4 +99,6 @@ export interface NativeMounts {
   deferStopSignal(signal: number): void
   hasStopSignal(): boolean
   raiseStopSignal(): void
+  /** Ends all threads at once, without their exit listeners. */
+  endProcess(exitCode: number): never
 }

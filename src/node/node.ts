@@ -38,6 +38,7 @@ import type { ReplicateOptions } from './machines/typed-partitions.js'
 import type { Retain } from './common/option-groups.js'
 import type { NodeRepairs } from './replicas/repairs.js'
 import type { NodeStatus } from '../replica/status/node-status.js'
+import { attachApplications } from './standby/applications.js'
 import { openParts } from './open.js'
 import type { NodeParts } from './open.js'
 
@@ -71,6 +72,7 @@ export class Node {
   private constructor(parts: NodeParts) {
     this.#parts = parts
     this.#cluster = checkingRequests(parts.cluster.operations)
+    attachApplications(this, parts.typed.applications)
   }
 
   /** This node's name in the cluster, from the option `nodeId`. */

@@ -1,3 +1,4 @@
+import type { ApplicationFacts } from './application-reasons.js'
 import type { ThrottleReason } from '../flow/throttle.js'
 import type { ProgramCommands } from './explanations.js'
 import type { ResourceUse } from './resource-table.js'
@@ -213,6 +214,7 @@ export interface StandingFacts extends CopyFacts {
   readonly catchingUp?: readonly CatchUpFacts[]
   readonly failingTasks?: readonly FailingTaskFacts[]
   readonly machineProblems?: readonly MachineProblemFacts[]
+  readonly applications?: readonly ApplicationFacts[]
   readonly mountNotes?: readonly MountNoteFacts[]
   readonly timesAhead?: readonly TimeAheadFacts[]
   readonly state: 'active' | 'drained' | 'leaving'

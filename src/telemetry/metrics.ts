@@ -57,6 +57,16 @@ export const metricTable = {
     'partition',
   ),
   clustor_partition_snapshot_age_ms: gauge('Age of the newest snapshot here.', 'partition'),
+  clustor_application_active: gauge(
+    '1 on the node whose application is the active one, as `/activez` reports it. Only with `standby`.',
+    'partition',
+  ),
+  clustor_application_since_ms: gauge(
+    'Unix time at which the active application took over; the labels give its node and the cause.',
+    'partition',
+    'node',
+    'cause',
+  ),
   clustor_calls_total: counter(
     'Calls of a state machine, and statements of libraries, that ran on this node.',
     'partition',

@@ -41,8 +41,8 @@ export const mountReasons = {
   ),
   'mounts-differ': note(
     'mounts-differ',
-    'Running nodes mount different databases, or different ones under the same file name.',
-    'Unless that is intended, give each node the same `[mounts.NAME]` tables. `clustor partitions list` shows the databases.',
+    'Running nodes mount different databases, or different ones under the same file name, or only some have `standby`.',
+    'Unless that is intended, give each node the same `standby` and `[mounts.NAME]` tables. `clustor partitions list` shows the databases.',
   ),
   'join-ignored': note(
     'join-ignored',

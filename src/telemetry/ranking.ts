@@ -143,6 +143,10 @@ const explains: Readonly<Partial<Record<string, Rule>>> = {
   'resource-low': repeats,
   'setting-differs': differs,
   'mounts-differ': repeats,
+  'application-active': repeats,
+  'application-crashing': (cause, other) =>
+    repeats(cause, other) || isOneOf(other, 'application-inactive', 'application-active', absences),
+  'application-inactive': repeats,
   frozen: (cause, other) => other.subject === cause.subject && stopsWrites(other),
   'state-locked': (cause, other) =>
     other.subject === cause.subject &&

@@ -10,6 +10,7 @@ import { diskReasons } from './disk-reasons.js'
 import { eventReasons, harmfulDelayMs } from './event-reasons.js'
 import type { Reason } from './explanations.js'
 import type { Facts, LagFacts, SlowWriteFacts } from './facts.js'
+import { applicationReasons } from './application-reasons.js'
 import { mountReasons } from './mount-reasons.js'
 import { nodeReasons } from './node-reasons.js'
 import { clearCommand, overrideReasons } from './override-reasons.js'
@@ -38,6 +39,7 @@ const foreignFileHelp = `Stop the node, move that file away, put the replica's o
  *  refusals and docs/reference/reasons.md all read this table. */
 export const reasonTable = {
   ...mountReasons,
+  ...applicationReasons,
   ...copyReasons,
   ...divergenceReasons,
   ...nodeReasons,

@@ -8,6 +8,7 @@ import { checkHealth } from '../../src/node/observe/readiness.js'
 import { fine, fineOrders } from './healthy-facts.js'
 import { eventCases } from './event-cases.js'
 import { machineCases } from './machine-cases.js'
+import { applicationCases } from './application-cases.js'
 import { mountCases } from './mount-cases.js'
 
 const orders = (facts: Partial<PartitionFacts>): Partial<Facts> => ({
@@ -206,6 +207,7 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
   ],
   ...machineCases,
   ...mountCases,
+  ...applicationCases,
   'time-ahead': [
     { timesAhead: [{ partition: 'jobs', aheadMs: 3_600_000 }] },
     'The time of jobs is 60 min ahead of the clock of n1, so its timers are late by up to that much.',

@@ -58,6 +58,7 @@ std::shared_ptr<Mount> Mount::Open(const std::string& path, const MountServer* s
   mount->server_ = server;
   mount->server_thread_ = ThisThread();
   mount->local_paths_.clear();
+  mount->allows_stale_reads_ = true;
   return mount;
 }
 
@@ -90,6 +91,7 @@ void Mount::Close(const MountServer* server) {
   if (server_ != server) return;
   server_ = nullptr;
   confirmed_store_ = nullptr;
+  kept_ = {};
   replied_.Broadcast();
 }
 
@@ -98,16 +100,65 @@ bool Mount::Reply(MountRequest* request, MountReply reply) {
   {
     const MutexLock lock(&mutex_);
     if (request->reply) return false;
-    request->reply = std::move(reply);
+    SetReply(request, std::move(reply));
   }
   replied_.Broadcast();
   return true;
 }
 
-MountReply Mount::Ask(MountRequest given) {
-  const auto request = std::make_shared<MountRequest>(std::move(given));
-  const uint64_t start_ns = MonotonicNowNs();
+void Mount::SetReply(MountRequest* request, MountReply reply) {
+  const auto has = [&reply](MountReply::Flag flag) { return (reply.flags & flag) != 0; };
+  if (has(MountReply::kIsConfirmed)) NoteConfirmed(reply.store, request->start_ns);
+  const bool shows_commit = has(MountReply::kIsConfirmed) && confirmed_store_ == reply.store;
+  if (request->step == MountStep::kCommit && !shows_commit) committed_ns_ = MonotonicNowNs();
+  if (has(MountReply::kKeepsLock) && server_ != nullptr) {
+    kept_ = {request->thread, has(MountReply::kKeepsLockForTransactions), false, reply.store};
+  }
+  request->reply = std::move(reply);
+}
+
+void Mount::NoteConfirmed(std::shared_ptr<PageStore> store, uint64_t start_ns) {
+  if (server_ == nullptr || start_ns <= confirmed_ns_) return;
+  confirmed_store_ = std::move(store);
+  confirmed_ns_ = start_ns;
+}
+
+void Mount::BeginConfirmation() {
   const MutexLock lock(&mutex_);
+  confirming_ns_ = MonotonicNowNs();
+}
+
+void Mount::Confirm(std::shared_ptr<PageStore> store) {
+  const MutexLock lock(&mutex_);
+  NoteConfirmed(std::move(store), confirming_ns_);
+}
+
+void Mount::EndStaleReads() {
+  const MutexLock lock(&mutex_);
+  allows_stale_reads_ = false;
+}
+
+bool Mount::RecallLock(uint32_t thread) {
+  const MutexLock lock(&mutex_);
+  return kept_.thread == thread && std::exchange(kept_, {}).is_taken;
+}
+
+std::optional<MountReply> Mount::TakeKeptLock(MountStep step) {
+  const bool is_lock = step != MountStep::kRead && step != MountStep::kCommit;
+  if (!is_lock || kept_.thread != ThisThread() || !allows_stale_reads_) return std::nullopt;
+  const bool is_confirmed =
+      kept_.is_for_transactions && kept_.store == confirmed_store_ && IsFresh();
+  if (!is_confirmed && step != MountStep::kLockForStatement) return std::nullopt;
+  if (!Draft::IsReadable(kept_.store.get())) return std::nullopt;
+  kept_.is_taken = true;
+  const uint32_t confirmed = is_confirmed ? uint32_t{MountReply::kIsConfirmed} : 0;
+  return MountReply{.flags = MountReply::kHasLock | confirmed, .store = kept_.store};
+}
+
+MountReply Mount::Ask(MountRequest given) {
+  const MutexLock lock(&mutex_);
+  if (std::optional<MountReply> reply = TakeKeptLock(given.step)) return std::move(*reply);
+  const auto request = std::make_shared<MountRequest>(std::move(given));
   if (server_ != nullptr && server_thread_ == ThisThread()) {
     return {SQLITE_MISUSE, "a mount cannot be used on the thread of its node; use sqlClient there"};
   }
@@ -115,17 +166,13 @@ MountReply Mount::Ask(MountRequest given) {
     return {SQLITE_PROTOCOL, "the mount or its node is closed; nothing was changed"};
   }
   AwaitReply(request.get());
-  MountReply reply = std::move(*request->reply);
-  if (request->step == MountStep::kCommit) committed_ns_ = MonotonicNowNs();
-  if ((reply.flags & MountReply::kIsConfirmed) != 0 && start_ns > confirmed_ns_) {
-    confirmed_store_ = reply.store;
-    confirmed_ns_ = start_ns;
-  }
-  return reply;
+  return std::move(*request->reply);
 }
 
 void Mount::Tell(MountRequest request) {
   const MutexLock lock(&mutex_);
+  const bool returns_lock = request.step == MountStep::kRelease && kept_.thread == ThisThread();
+  if (returns_lock && std::exchange(kept_.is_taken, false)) return;
   Deliver(std::make_shared<MountRequest>(std::move(request)));
 }
 
@@ -134,7 +181,8 @@ bool Mount::Deliver(const std::shared_ptr<MountRequest>& request) {
   const Layer& layer = request->changes.layer;
   const uint64_t bytes = uint64_t{layer.extent.page_bytes} * layer.pages.size();
   request->thread = ThisThread();
-  request->deadline_ns = MonotonicNowNs() + server_->timeout_ns + bytes * kCommitNsPerByte;
+  request->start_ns = MonotonicNowNs();
+  request->deadline_ns = request->start_ns + server_->timeout_ns + bytes * kCommitNsPerByte;
   if (server_->deliver(request)) return true;
   server_ = nullptr;
   replied_.Broadcast();
@@ -147,10 +195,11 @@ void Mount::AwaitReply(MountRequest* request) {
   while (!request->reply) {
     const uint64_t now_ns = MonotonicNowNs();
     if (server_ != server) {
-      request->reply = MissingReply(request->step, "the mount or its node was closed");
+      SetReply(request, MissingReply(request->step, "the mount or its node was closed"));
     } else if (now_ns >= end_ns) {
-      request->reply = MissingReply(
-          request->step, "the node's thread has not replied within timeoutMs; run clustor why");
+      const char* const cause =
+          "the node's thread has not replied within timeoutMs; run clustor why";
+      SetReply(request, MissingReply(request->step, cause));
       const MountRequest report{.step = MountStep::kReport, .message = request->reply->message};
       Deliver(std::make_shared<MountRequest>(report));
     } else {
@@ -159,14 +208,15 @@ void Mount::AwaitReply(MountRequest* request) {
   }
 }
 
+bool Mount::IsFresh() const {
+  if (server_ == nullptr || confirmed_store_ == nullptr || !allows_stale_reads_) return false;
+  // The replica may not have applied this process's own last commit yet.
+  return confirmed_ns_ > committed_ns_ && MonotonicNowNs() - confirmed_ns_ < server_->stale_ns;
+}
+
 std::shared_ptr<PageStore> Mount::FreshStore() {
   const MutexLock lock(&mutex_);
-  // The replica may not have applied this process's own last commit yet.
-  if (server_ == nullptr || confirmed_store_ == nullptr || confirmed_ns_ <= committed_ns_) {
-    return nullptr;
-  }
-  const bool is_recent = MonotonicNowNs() - confirmed_ns_ < server_->stale_ns;
-  return is_recent && Draft::IsReadable(confirmed_store_.get()) ? confirmed_store_ : nullptr;
+  return IsFresh() && Draft::IsReadable(confirmed_store_.get()) ? confirmed_store_ : nullptr;
 }
 
 bool Mount::IsWriter(uint32_t thread) {

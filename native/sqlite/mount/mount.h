@@ -42,13 +42,18 @@ struct MountReply {
     kIsConfirmed = 2,
     // The engine has added a write of its own to the commit.
     kHasEngineWrite = 4,
+    // The store has the commit, and the node keeps the lock. The thread's next single statement
+    // takes it without a request.
+    kKeepsLock = 8,
+    // So does its next transaction, if the store is fresh.
+    kKeepsLockForTransactions = 16,
   };
 
   // A result code of SQLite.
   int code = 0;
   std::string message = {};
   uint32_t flags = 0;
-  // Set after a read or a lock.
+  // Set after a read or a lock, and after a commit that is confirmed.
   std::shared_ptr<PageStore> store = nullptr;
 };
 
@@ -62,6 +67,7 @@ struct MountRequest {
   std::string message = {};
   // The mount sets the rest. The write lock belongs to a thread.
   uint32_t thread = 0;
+  uint64_t start_ns = 0;
   uint64_t deadline_ns = 0;
   std::optional<MountReply> reply = std::nullopt;
 };
@@ -89,6 +95,13 @@ class Mount {
   // Returns whether the sender still waits.
   bool Reply(MountRequest* request, MountReply reply) EXCLUDES(mutex_);
   bool IsWriter(uint32_t thread) EXCLUDES(mutex_);
+  // Ends kKeepsLock. Returns whether the thread has taken the lock, and will commit or release.
+  bool RecallLock(uint32_t thread) EXCLUDES(mutex_);
+  // The node confirms its store without a request. That counts from the last BeginConfirmation.
+  void BeginConfirmation() EXCLUDES(mutex_);
+  void Confirm(std::shared_ptr<PageStore> store) EXCLUDES(mutex_);
+  // From now on, every read and every lock needs a reply.
+  void EndStaleReads() EXCLUDES(mutex_);
 
   // Blocks until the reply, or a little beyond the timeout.
   MountReply Ask(MountRequest request) EXCLUDES(mutex_);
@@ -101,6 +114,17 @@ class Mount {
   void EndWriting() EXCLUDES(mutex_);
 
  private:
+  struct KeptLock {
+    uint32_t thread = 0;
+    bool is_for_transactions = false;
+    bool is_taken = false;
+    std::shared_ptr<PageStore> store = nullptr;
+  };
+
+  std::optional<MountReply> TakeKeptLock(MountStep step) REQUIRES(mutex_);
+  void SetReply(MountRequest* request, MountReply reply) REQUIRES(mutex_);
+  void NoteConfirmed(std::shared_ptr<PageStore> store, uint64_t start_ns) REQUIRES(mutex_);
+  bool IsFresh() const REQUIRES(mutex_);
   bool Deliver(const std::shared_ptr<MountRequest>& request) REQUIRES(mutex_);
   void AwaitReply(MountRequest* request) REQUIRES(mutex_);
 
@@ -114,8 +138,11 @@ class Mount {
   // The store of the newest confirmed request, and when that request began.
   std::shared_ptr<PageStore> confirmed_store_ GUARDED_BY(mutex_);
   uint64_t confirmed_ns_ GUARDED_BY(mutex_) = 0;
-  // When the last commit ended.
+  uint64_t confirming_ns_ GUARDED_BY(mutex_) = 0;
+  // When the last commit ended that the store may lack.
   uint64_t committed_ns_ GUARDED_BY(mutex_) = 0;
+  bool allows_stale_reads_ GUARDED_BY(mutex_) = true;
+  KeptLock kept_ GUARDED_BY(mutex_);
 };
 
 }  // namespace clustor

@@ -2,6 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { Command } from 'commander'
 import type { NodeRow } from '../../client.js'
 import type { PartitionStatus } from '../../index.js'
+import { describeApplication } from '../../telemetry/application-reasons.js'
 import type { NodeView, UnreachedNode } from '../cluster-view.js'
 import { leaderOf, viewCluster } from '../cluster-view.js'
 import type { CommandContext } from '../context.js'
@@ -91,6 +92,8 @@ function show(nodes: readonly NodeView[], flags: StatusFlags, output: Output): v
   output.line(formatTable(head, nodes.map(rowOf), output, figures))
   const { machineVersion } = (leader?.details ?? {}) as { machineVersion?: unknown }
   if (typeof machineVersion === 'number') output.line(`machine version: ${machineVersion}`)
+  const { application } = (leader?.details ?? {}) as Pick<PartitionStatus, 'application'>
+  if (application) output.line(`application: active ${describeApplication(application)}`)
   for (const line of [...databaseLines(nodes), ...temporaryFileLines(nodes)]) output.line(line)
   for (const line of snapshotRemarks(nodes)) output.line(line)
   for (const line of nodes.flatMap(remarksOf)) output.line(output.red(line))

@@ -6,7 +6,7 @@ import { ClustorError, messageOf } from '../../base/errors.js'
 import type { ApplicationConfig } from '../config-file.js'
 import type { NodeRole } from './process-role.js'
 
-export const phases = { starting: 0, mounted: 1, ended: 2, unloadable: 3 } as const
+export const phases = { starting: 0, mounted: 1, ended: 2, unloadable: 3, standingBy: 4 } as const
 
 export interface StartConfig extends ApplicationConfig {
   readonly role: NodeRole
@@ -15,12 +15,14 @@ export interface StartConfig extends ApplicationConfig {
 export interface ThreadData extends StartConfig {
   /** One of `phases`, in shared memory, because the application's thread waits for it without its event loop. */
   readonly phase: Int32Array
+  /** The node's thread raises it each second, because a standby waits without a time limit. */
+  readonly pulse: Int32Array
   /** The URL of thread.ts. */
   readonly script: string
 }
 
-/** From the application's thread. `listening`: it has finished its start. */
-export type ThreadMessage = 'listening' | 'stop'
+/** From the application's thread. `listening`: it has finished its start. The other two say how it has ended. */
+export type ThreadMessage = 'listening' | 'stopped' | 'crashed'
 
 /** A worker's `process.stderr` would wait for the main thread, which may be blocked. */
 export function note(text: string): void {

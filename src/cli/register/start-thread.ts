@@ -13,6 +13,7 @@ import type { StartConfig, ThreadData, ThreadMessage } from './shared.js'
 const stopSignals = ['SIGINT', 'SIGTERM'] as const
 /** Added to the node's own time limits, which name the cause of a delay. */
 const marginMs = 60_000
+const silenceCountMax = 5
 
 /** The thread's program. Its `error` event cannot reach the application's thread, which is blocked, so it reports a failed import itself. */
 const loader = `
@@ -26,13 +27,18 @@ import(script).catch((error) => {
   }
 })`
 
-/** Blocks until the databases are mounted, or ends the process. @throws ERR_TIMEOUT; ERR_INVALID_ARGUMENT if the installation is incomplete. */
+/** Blocks until the application may begin, or ends the process. @throws ERR_TIMEOUT; ERR_INVALID_ARGUMENT if the installation is incomplete. */
 export function startNodeThread(config: StartConfig): void {
-  const phase = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT))
+  const [phase, pulse] = [sharedNumber(), sharedNumber()]
   const worker = new Worker(loader, {
     eval: true,
     name: 'clustor',
-    workerData: { ...config, phase, script: registerThreadScript().href } satisfies ThreadData,
+    workerData: {
+      ...config,
+      phase,
+      pulse,
+      script: registerThreadScript().href,
+    } satisfies ThreadData,
     // The application's loaders and preloaded modules are not for this thread.
     execArgv: [],
     env: { ...process.env, NODE_OPTIONS: '' },
@@ -54,16 +60,32 @@ export function startNodeThread(config: StartConfig): void {
     const message = `install clustor with its dependencies into node_modules, since the thread runs without the application's module hooks. ${yarnRemedy}`
     throw new ClustorError('ERR_INVALID_ARGUMENT', message)
   }
+  deferUnhandledSignals()
+  standBy(phase, pulse)
   // The thread has printed its error.
   if (Atomics.load(phase, 0) === phases.ended) process.exit(1)
-  deferUnhandledSignals()
   subscribe('tracing:net.server.listen:asyncStart', () => send('listening'))
-  afterExitListeners(() => {
+  afterExitListeners((exitCode) => {
     const { drainDelayMs, shutdownTimeoutMs } = config.node.options
-    send('stop')
+    // Programs use the codes above 128 to say that a signal has stopped them.
+    send(exitCode === 0 || exitCode > 128 ? 'stopped' : 'crashed')
     Atomics.wait(phase, 0, phases.mounted, drainDelayMs + 3 * shutdownTimeoutMs + marginMs)
     loadAddon().mounts.raiseStopSignal()
   })
+}
+
+const sharedNumber = (): Int32Array =>
+  new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT))
+
+/** A thread that runs out of memory ends without changing the phase. One long silence may be a suspension of the whole process.
+ *  @throws ERR_TIMEOUT */
+function standBy(phase: Int32Array, pulse: Int32Array): void {
+  let silenceCount = 0
+  while (Atomics.wait(phase, 0, phases.standingBy, marginMs) === 'timed-out') {
+    silenceCount = Atomics.exchange(pulse, 0, 0) === 0 ? silenceCount + 1 : 0
+    if (silenceCount === silenceCountMax)
+      throw new ClustorError('ERR_TIMEOUT', "the thread of this standby's node no longer runs")
+  }
 }
 
 /** While the application has no listener for a signal, the node's thread gets it. A new listener replaces that arrangement. */
@@ -78,14 +100,14 @@ function deferUnhandledSignals(): void {
 }
 
 /** The application's own listeners, which it adds later, may still use the database. */
-function afterExitListeners(callback: () => void): void {
+function afterExitListeners(callback: (exitCode: number) => void): void {
   const emitter: NodeJS.EventEmitter = process
   const emit = emitter.emit.bind(emitter)
   emitter.emit = (event: string | symbol, ...values: unknown[]) => {
     try {
       return emit(event, ...values)
     } finally {
-      if (event === 'exit') callback()
+      if (event === 'exit') callback(Number(process.exitCode ?? values[0] ?? 0))
     }
   }
 }

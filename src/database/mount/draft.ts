@@ -16,6 +16,8 @@ import { SubmittedWrite } from './submitted-write.js'
 /** A finished transaction of a mounted connection. */
 export interface Draft {
   readonly changesSchema: boolean
+  /** Set for a write of the engine, which neither marks the database as used nor counts against its size limit. */
+  readonly isInternal?: true
   /** Makes it a commit of the call. @returns false unless it was written on the newest pages of that log. */
   adopt(log: PageLog, call: WriteCall): boolean
 }
@@ -60,6 +62,7 @@ function adopt(draft: Draft, { host, log }: WriteLock, call: WriteCall): void {
       'the transaction has lost the write lock, after a change of leader or a long time, and another one has written'
     throw new ClustorError('ERR_ABORTED', message)
   }
+  if (draft.isInternal) return
   if (draft.changesSchema) {
     call.flags |= changeFlags.schema
     log.forgetSchema()

@@ -26,6 +26,8 @@ export interface ServerSettings {
   readonly onUse?: () => void
   /** Called before a connection hears that its commit has succeeded. */
   readonly onCommit?: () => void
+  /** Wraps each wait of a thread for the write lock, and may reject early. */
+  readonly watchLock?: (thread: number, locking: Promise<void>) => Promise<void>
   /** Hears of a file that the process has written to, and that is not mounted. */
   readonly onLocalWrite?: (path: string) => void
 }
@@ -40,7 +42,8 @@ interface Request {
 
 /** A deferred transaction may only read, so it waits no longer than this for another writer. */
 const optionalLockMs = 2_000
-const { hasLock, isConfirmed, hasEngineWrite } = mountReplyFlags
+const { hasLock, isConfirmed, hasEngineWrite, keepsLock, keepsLockForTransactions } =
+  mountReplyFlags
 
 /** Answers the requests of the connections that other threads have opened on one path (native/sqlite/mount/mount.h). */
 export class MountServer {
@@ -50,6 +53,7 @@ export class MountServer {
   readonly #settings: ServerSettings
   readonly #writers = new Map<number, ThreadWriter>()
   readonly #closing = new AbortController()
+  #isUsed = false
 
   /** @throws ERR_LOCKED if the path is mounted already. */
   constructor(database: MountedDatabase, settings: ServerSettings) {
@@ -76,12 +80,31 @@ export class MountServer {
     for (const writer of this.#writers.values()) writer.abandon()
   }
 
+  /** Lets the connections read for another `staleMs` without asking. Calls must not overlap. @throws as `MountedDatabase.read`. */
+  async confirm(deadline: Deadline): Promise<void> {
+    this.#native.beginConfirmation(this.#mount)
+    const { store } = await this.#database.read(deadline)
+    // The first read of a connection must still ask, which shows that the mount is used.
+    if (this.#isUsed) this.#native.confirm(this.#mount, store)
+  }
+
+  /** Whether a thread holds the write lock, and has written under it. */
+  isWriter(thread: number): boolean {
+    const holdsLock = this.#writers.get(thread)?.holdsLock === true
+    return holdsLock && this.#native.isWriter(this.#mount, thread)
+  }
+
+  endStaleReads(): void {
+    this.#native.endStaleReads(this.#mount)
+  }
+
   #receive([handle, number, thread, leftMs, changesSchema, report]: MountRequestArguments): void {
     const step = mountSteps[number]
     if (step === 'report') this.#settings.onFailure(report)
     else if (step === 'local-write') this.#settings.onLocalWrite?.(report)
     else if (step === 'release') this.#writers.get(thread)?.release()
     else {
+      this.#isUsed = true
       this.#settings.onUse?.()
       const request = {
         handle,
@@ -98,7 +121,10 @@ export class MountServer {
     const { step, deadline } = request
     if (step === 'read') return this.#read(request)
     if (step === 'commit') return this.#commit(request)
-    if (step !== 'lock-if-free') return this.#lock(request)
+    if (step !== 'lock-if-free') {
+      const locking = this.#lock(request)
+      return this.#settings.watchLock?.(request.thread, locking) ?? locking
+    }
     return this.#lock({ ...request, deadline: deadline.shortenedTo(optionalLockMs) }).catch(() => {
       this.#writers.get(request.thread)?.release()
       return this.#read(request)
@@ -122,9 +148,15 @@ export class MountServer {
 
   async #commit({ handle, thread, deadline, changesSchema }: Request): Promise<void> {
     const draft: Draft = { changesSchema, adopt: ({ store }) => this.#native.adopt(handle, store) }
-    const write = await this.#writerOf(thread).commit(draft, deadline)
+    const writer = this.#writerOf(thread)
+    const write = await writer.commit(draft, deadline)
     this.#settings.onCommit?.()
-    this.#native.reply(this.#mount, handle, write.hasEngineWrite ? hasEngineWrite : 0, null)
+    // A replica that has applied the commit has every write that was acknowledged before it.
+    const store = write.isApplied ? write.log.store : null
+    let flags = (write.hasEngineWrite ? hasEngineWrite : 0) | (store === null ? 0 : isConfirmed)
+    if (store !== null && writer.hasKeptLock)
+      flags |= keepsLock | (this.#database.isClaimed ? keepsLockForTransactions : 0)
+    this.#native.reply(this.#mount, handle, flags, store)
   }
 
   #fail({ handle, step, thread }: Request, error: unknown): void {
@@ -135,14 +167,16 @@ export class MountServer {
   }
 
   #writerOf(thread: number): ThreadWriter {
-    const writer =
+    const writer: ThreadWriter =
       this.#writers.get(thread) ??
       new ThreadWriter({
         database: this.#database,
         transactions: this.#settings.transactions,
         client: `a connection to ${this.#settings.path}`,
         isWriting: () => this.#native.isWriter(this.#mount, thread),
-        onIdle: () => this.#writers.delete(thread),
+        recallLock: () => this.#native.recallLock(this.#mount, thread),
+        // A request that was given up may end after the thread has got another writer.
+        onIdle: () => this.#writers.get(thread) === writer && this.#writers.delete(thread),
       })
     this.#writers.set(thread, writer)
     return writer
@@ -166,7 +200,7 @@ function failureOf(error: unknown, step: Request['step']): MountFailure {
     return failure('SQLITE_FULL', `database or disk is full: ${cause}`)
   if (code === 'ERR_FORBIDDEN')
     return failure('SQLITE_AUTH', `not authorized: ${cause}; nothing was stored`)
-  if (code === 'ERR_FROZEN')
+  if (code === 'ERR_FROZEN' || code === 'ERR_DEPOSED')
     return failure('SQLITE_READONLY', `attempt to write a readonly database: ${cause}`)
   if (code === 'ERR_ABORTED' || step === 'commit')
     return failure(

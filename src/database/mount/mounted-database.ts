@@ -1,7 +1,9 @@
 import { ClustorError, messageOf } from '../../base/errors.js'
 import { invariant } from '../../base/invariant.js'
+import type { MachineParts } from '../../machine/state/machine-parts.js'
 import type { PageLog } from '../../sqlite/page-log/page-log.js'
 import type { Database } from '../runtime/database.js'
+import type { Claim } from '../standby/claim.js'
 import type { BatchOutcome } from '../write-lock/grant.js'
 import type { WriteLock } from '../write-lock/write-lock.js'
 import { acquireLock, replicaBehind } from './acquire-lock.js'
@@ -21,18 +23,53 @@ export interface ReplicaPorts {
   read<Value>(serve: () => Value, timeoutMs: number): Promise<Value>
 }
 
+/** An active application takes the write lock anew after this long, so that no waiter is overlooked for longer. */
+const idleLockMs = 1_000
+
 /** The reads and commits of a mount, through elections and repairs (docs/explanation/mounts.md). */
 export class MountedDatabase {
   readonly #ports: ReplicaPorts
   /** Writes that may yet commit, each with whether its connection has stopped waiting. */
   readonly #undecided = new Map<SubmittedWrite, () => boolean>()
 
+  #claim: Claim | null = null
+
   constructor(ports: ReplicaPorts) {
     this.#ports = ports
   }
 
-  /** Waits until the replica has every acknowledged write. A write with an unknown outcome is then there, or never commits. */
-  async read(deadline: Deadline): Promise<PageLog> {
+  /** Whether this is the mount of an active application. */
+  get isClaimed(): boolean {
+    return this.#claim !== null
+  }
+
+  /** From now on, reads and commits succeed only while the database holds the fence of that claim. */
+  restrictTo(claim: Claim): void {
+    this.#claim = claim
+  }
+
+  /** Whether an active application may keep the lock although it is not writing. */
+  keepsIdleLock(lock: WriteLock): boolean {
+    if (this.#claim?.isHeld !== true || lock.ageMs >= idleLockMs || !lock.isValid) return false
+    const { ports } = lock.host
+    const isWanted = lock.isAwaited || lock.isAwaitedHere() || ports.isTransferring()
+    return ports.leadingTerm() !== 0 && !isWanted
+  }
+
+  /** Waits until the replica has every acknowledged write. A write with an unknown outcome is then there, or never commits.
+   *  @throws (by rejection) also as `Claim.assertMayRead`. */
+  read(deadline: Deadline): Promise<PageLog> {
+    return this.query(deadline, (machine, log) => {
+      this.#claim?.assertMayRead(machine)
+      return log
+    })
+  }
+
+  /** As `read`, whatever the claim. */
+  async query<Value>(
+    deadline: Deadline,
+    serve: (machine: MachineParts, log: PageLog) => Value,
+  ): Promise<Value> {
     for (const [write, isAbandoned] of this.#undecided) {
       if (!isAbandoned()) continue
       // The fence would wait for a stopped replica, even one that is not expected back.
@@ -40,12 +77,22 @@ export class MountedDatabase {
       await write.fence(deadline)
       this.#undecided.delete(write)
     }
-    return this.#retry(deadline, () => this.#ports.read(() => this.#replica().log, deadline.leftMs))
+    const onReplica = (): Value => {
+      const { writer, log } = this.#replica()
+      return serve(writer.machine, log)
+    }
+    return this.#retry(deadline, () => this.#ports.read(onReplica, deadline.leftMs))
+  }
+
+  /** The state of the replica, which may be behind. @throws why connections cannot use it now. */
+  get machine(): MachineParts {
+    return this.#replica().writer.machine
   }
 
   /** As `read`, and takes the write lock. A deposed leader may grant that, so it does not replace the read. */
   lock(deadline: Deadline): Promise<WriteLock> {
     return this.#retry(deadline, async () => {
+      this.#claim?.assertMayLock()
       // A fence would wait behind the lock.
       if (this.#undecided.size > 0) await this.read(deadline)
       const { writer } = this.#replica()
@@ -92,11 +139,16 @@ export class MountedDatabase {
     deadline: Deadline,
     options: { readonly isLast: boolean },
   ): Promise<SubmittedWrite | null> {
-    const write = await submitDraft(draft, lock, deadline, options).catch((error: unknown) => {
+    let write: SubmittedWrite | null
+    try {
+      // The draft is adopted only on this state, so no successor's fence can come in between.
+      if (lock.readsCommitted) this.#claim?.assertMayCommit(lock.host.machine)
+      write = await submitDraft(draft, lock, deadline, options)
+    } catch (error) {
       lock.release()
       lock.host.ports.stopIfInvariant(error)
       throw error
-    })
+    }
     if (write === null) {
       lock.release()
       return null
@@ -120,7 +172,7 @@ export class MountedDatabase {
   ): Promise<BatchOutcome> {
     this.#undecided.set(write, () => true)
     try {
-      return write.outcomeIn(await this.read(deadline))
+      return write.outcomeIn(await this.query(deadline, (_, log) => log))
     } catch (cause) {
       write.forget()
       lock.host.ports.stopIfInvariant(cause)

@@ -27,11 +27,19 @@ export class SubmittedWrite {
     this.#lock = lock
     this.hasEngineWrite = (write.flags & changeFlags.header) !== 0
     this.applied = new Promise((resolve) => (onApplied = resolve))
-    this.outcome = Promise.race([this.applied, outcome])
+    this.outcome = new Promise((resolve, reject) => {
+      void this.applied.then(resolve)
+      outcome.then(resolve, reject)
+    })
     this.forget = lock.host.granter.watchWrite(write.id, () => {
       this.#isApplied = true
       onApplied('committed')
     })
+  }
+
+  /** Of the replica on which it was written. */
+  get log(): PageLog {
+    return this.#lock.log
   }
 
   /** Whether this replica has applied it before `forget`. */

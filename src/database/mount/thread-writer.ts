@@ -2,6 +2,7 @@
  *
  *      idle --lock--> in-transaction --commit--> committed --lock--> in-transaction ...
  *
+ *  A thread takes a kept lock without a request, so the state can still be `committed` when its next commit arrives.
  *  `release` leads to `idle` from every state. A request that is waiting has taken the state with it, so this object is `idle` meanwhile.
  *  Losing the lock fails no transaction by itself, because a commit acquires it again. */
 import { invariant } from '../../base/invariant.js'
@@ -19,6 +20,8 @@ import type { SubmittedWrite } from './submitted-write.js'
 const readerHoldMs = 1_000
 /** A thread that writes again within this time is taken to be in a loop. Its lock is kept for as long after a commit. */
 const loopGapMs = 2
+/** How often the lock that is kept for an active application looks for other writers. */
+const lookMs = 10
 /** How long a kept lock waits for this replica to apply its last write. */
 const applyMs = 100
 
@@ -29,6 +32,8 @@ interface ThreadPorts {
   readonly client: string
   /** Whether the thread is in a write transaction. */
   isWriting(): boolean
+  /** Keeps the thread from taking a kept lock without a request. @returns whether it is using that lock now. */
+  recallLock(): boolean
   /** Called when this object has nothing left to remember. */
   onIdle(): void
 }
@@ -37,9 +42,10 @@ interface InTransaction {
   readonly kind: 'in-transaction'
   readonly lock: WriteLock
   readonly watched: WatchedTransaction
+  readonly startMs: number
 }
 
-/** A commit has just ended. The lock is kept only for a thread that is in a loop. */
+/** A commit has just ended. The lock is kept only for a thread that is in a loop, or for an active application. */
 interface Committed {
   readonly kind: 'committed'
   readonly lock: WriteLock | null
@@ -62,6 +68,14 @@ export class ThreadWriter {
     this.#ports = ports
   }
 
+  get holdsLock(): boolean {
+    return this.#state.lock?.isValid === true
+  }
+
+  get hasKeptLock(): boolean {
+    return this.#state.kind === 'committed' && this.#state.lock?.readsCommitted === true
+  }
+
   /** @returns the lock, and whether it was kept from the last commit. Such a lock comes without a linearizable read. */
   async lock(deadline: Deadline): Promise<{ readonly lock: WriteLock; readonly wasKept: boolean }> {
     this.#endTransaction ??= this.#ports.transactions.add()
@@ -76,16 +90,17 @@ export class ThreadWriter {
     if (kept === null) earlier.lock?.release()
     const lock = kept ?? (await this.#ports.database.lock(deadline).catch(this.#fail))
     this.#drop()
-    const watched = writerWatchOf(lock.host.machine).begin(this.#ports.client)
-    this.#enter({ kind: 'in-transaction', lock, watched })
+    this.#beginTransaction(lock)
     return { lock, wasKept: kept !== null }
   }
 
   /** @throws as `MountedDatabase.commit`. */
   async commit(draft: Draft, deadline: Deadline): Promise<SubmittedWrite> {
     this.#endTransaction ??= this.#ports.transactions.add()
-    const { lock } = this.#take()
-    const keepsLock = this.#isInLoop && lock !== null && lock.ageMs < lockShareMs
+    const earlier = this.#take()
+    if (earlier.kind === 'committed') this.#noteResumed(earlier)
+    const { lock } = earlier
+    const keepsLock = lock !== null && this.#mayKeep(lock)
     const write = await this.#ports.database
       .commit(draft, lock, deadline, { keepsLock })
       .catch(this.#fail)
@@ -101,9 +116,23 @@ export class ThreadWriter {
     this.#ports.onIdle()
   }
 
-  /** Releases the lock of a transaction that has not begun its commit. */
+  /** Releases the lock, unless a request is using it. */
   abandon(): void {
-    if (this.#state.kind === 'in-transaction') this.release()
+    if (this.#state.kind !== 'idle') this.release()
+  }
+
+  #mayKeep(lock: WriteLock): boolean {
+    return this.#ports.database.keepsIdleLock(lock) || (this.#isInLoop && lock.ageMs < lockShareMs)
+  }
+
+  #noteResumed({ write }: Committed): void {
+    this.#isInLoop = true
+    write.forget()
+  }
+
+  #beginTransaction(lock: WriteLock): void {
+    const watched = writerWatchOf(lock.host.machine).begin(this.#ports.client)
+    this.#enter({ kind: 'in-transaction', lock, watched, startMs: performance.now() })
   }
 
   readonly #fail = (error: unknown): never => {
@@ -120,13 +149,29 @@ export class ThreadWriter {
     invariant(this.#state.kind === 'idle', 'P16', { from: this.#state.kind, to: state.kind })
     this.#state = state
     if (state.kind === 'in-transaction') this.#watchHolder(state)
-    else this.#timer = setTimeout(() => this.release(), loopGapMs).unref()
+    else this.#watchKept(state)
+  }
+
+  #watchKept(state: Committed): void {
+    const { lock } = state
+    const isIdleKept = (): boolean => lock !== null && this.#ports.database.keepsIdleLock(lock)
+    const look = (): void => {
+      if (isIdleKept()) this.#watchKept(state)
+      else if (lock === null || !this.#ports.recallLock()) this.release()
+      else {
+        this.#take()
+        this.#noteResumed(state)
+        this.#endTransaction ??= this.#ports.transactions.add()
+        this.#beginTransaction(lock)
+      }
+    }
+    this.#timer = setTimeout(look, isIdleKept() ? lookMs : loopGapMs).unref()
   }
 
   #watchHolder(state: InTransaction): void {
-    const { lock, watched } = state
+    const { lock, watched, startMs } = state
     this.#timer = setTimeout(() => {
-      const hasExpired = lock.ageMs >= lock.host.ports.limits.transactionMsMax
+      const hasExpired = performance.now() - startMs >= lock.host.ports.limits.transactionMsMax
       if (hasExpired) watched.end('too-long')
       if (hasExpired || !lock.readsCommitted || !this.#ports.isWriting()) this.release()
       else this.#watchHolder(state)
@@ -147,6 +192,7 @@ export class ThreadWriter {
     this.#state = idle
     clearTimeout(this.#timer)
     if (state.kind === 'in-transaction') state.watched.end()
+    else if (state.lock !== null) this.#ports.recallLock()
     return state
   }
 }

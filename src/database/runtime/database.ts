@@ -1,6 +1,6 @@
 import type { Execution } from '../../apply/execution.js'
 import type { PackedEntries, PackedResults } from '../../apply/packed-batch.js'
-import type { DatabaseLogStatus } from '../../apply/state-machine.js'
+import type { ApplicationStatus, DatabaseLogStatus } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
 import type { TransactionWish } from '../../machine/entries/sql-partition.js'
 import { isDatabase } from '../../machine/metadata/machine-code.js'
@@ -37,6 +37,7 @@ import type { RemoteWriter } from '../statements/transactions.js'
 import { HeldImport } from '../tasks/held-import.js'
 import { LongWork } from '../tasks/long-work.js'
 import { SqlApplier } from '../statement-log/sql-applier.js'
+import { applicationOf } from '../standby/fence.js'
 import { StoppedTimers } from '../statements/stopped-timers.js'
 import { importInProgressError } from '../tasks/tasks.js'
 import { LockGranter } from '../write-lock/granter.js'
@@ -50,6 +51,7 @@ const emptyPlan: MigrationPlan = { steps: [], refusal: null, warnings: [] }
 
 const noGranter: Granter = {
   isGranted: false,
+  grantedIdIn: () => null,
   next: () => {
     throw transactionLost('replica-stopped')
   },
@@ -165,6 +167,10 @@ export class Database implements DatabasePart, StatementLogHost, PageHost, Switc
   get logStatus(): DatabaseLogStatus {
     if (this.logsPages) return { carries: 'pages' }
     return { carries: 'statements', fileBytes: this.file.storedBytes }
+  }
+
+  get application(): ApplicationStatus | null {
+    return this.writer?.isAvailable() === true ? applicationOf(this.#machine) : null
   }
 
   get stored(): DatabasePart['stored'] {

@@ -35,6 +35,8 @@ export interface LockPorts extends ClockPorts {
   leadingTerm(): number
   term(): number
   isStopped(): boolean
+  /** Whether this leader is handing over, or waits for the write lock to do so. */
+  isTransferring(): boolean
   /** Whether the gate `transaction-limits` is open. */
   usesLimitsGate(): boolean
   /** Resolves when the voters know of this node's last stall; null if they do. */

@@ -90,6 +90,8 @@ export class TransactionQueue {
     return file.logsPages ? file.pageLog : null
   }
 
+  readonly #hasWaiters = (): boolean => this.#waiting.length + this.#writer.waitingCount > 0
+
   async #serve(): Promise<void> {
     this.#isServing = true
     this.#expireWaiters()
@@ -136,7 +138,7 @@ export class TransactionQueue {
       grant.end()
       return false
     }
-    const lock = new WriteLock(this.#host, grant, log)
+    const lock = new WriteLock(this.#host, grant, log, this.#hasWaiters)
     await user.run(lock)
     invariant(lock.state === 'released', 'P15', { state: lock.state })
     return true
@@ -154,8 +156,10 @@ export class TransactionQueue {
 
   async #run(lock: WriteLock): Promise<void> {
     let onIdle = (): void => undefined
-    const hasWaiters = (): boolean => this.#waiting.length + this.#writer.waitingCount > 0
-    const runner = new TransactionRunner(lock, { hasWaiters, onIdle: () => onIdle() })
+    const runner = new TransactionRunner(lock, {
+      hasWaiters: this.#hasWaiters,
+      onIdle: () => onIdle(),
+    })
     do {
       const waiter = this.#waiting.shift()
       if (waiter === undefined) break

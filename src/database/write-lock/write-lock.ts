@@ -55,6 +55,8 @@ export class WriteLock {
   readonly log: PageLog
   /** Resolves when the holder has released it. */
   readonly released: Promise<void>
+  /** Whether another writer of this node waits for it. */
+  readonly isAwaitedHere: () => boolean
   readonly #grant: Grant
   readonly #guard: ConnectionGuard
   readonly #startMs = performance.now()
@@ -63,11 +65,12 @@ export class WriteLock {
   #isReleased = false
 
   /** @param log must have the pages of the grant's starting point. */
-  constructor(host: LockHost, grant: Grant, log: PageLog) {
+  constructor(host: LockHost, grant: Grant, log: PageLog, isAwaitedHere = (): boolean => false) {
     const { base, checksum } = grant.start
     invariant(log.newestChecksum === checksum, 'P11', { base })
     this.host = host
     this.log = log
+    this.isAwaitedHere = isAwaitedHere
     this.#grant = grant
     this.#guard = log.guardConnection()
     this.released = new Promise((resolve) => (this.#onRelease = resolve))

@@ -1,6 +1,6 @@
 import type { Execution } from '../../apply/execution.js'
 import type { PackedEntries, PackedResults } from '../../apply/packed-batch.js'
-import type { DatabaseLogStatus } from '../../apply/state-machine.js'
+import type { ApplicationStatus, DatabaseLogStatus } from '../../apply/state-machine.js'
 import type { ClustorError } from '../../base/errors.js'
 import type { RoleCheck } from '../../transport/wire/client-service.js'
 import type { EventFeed } from '../metadata/event-log.js'
@@ -21,6 +21,8 @@ export interface DatabasePart {
   readonly progress: string | null
   readonly applier: CallApplier
   readonly logStatus: DatabaseLogStatus
+  /** Null if no application with `standby` has used it, or the replica cannot tell now. */
+  readonly application: ApplicationStatus | null
   /** Where the log carries pages, these take the place of the metadata's. */
   readonly stored: { readonly timers: TimerSchedule; readonly events: EventFeed } | null
   /** Applies some of the entries without a result, if they belong to a log that carries pages.

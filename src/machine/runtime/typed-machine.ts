@@ -176,12 +176,14 @@ export class TypedMachine implements StateMachine {
     const progress = this.database?.progress ?? null
     const remarks = [dispute, this.migrationFailure, progress].filter((remark) => remark !== null)
     const file = this.state.isOnDisk ? this.state.file : null
+    const application = this.database?.application ?? null
     return {
       version: this.#migrationCount ?? this.activation.version,
       remarks,
       ...(file && { databaseFile: { format: file.format, keyEpoch: file.keyEpoch } }),
       ...(file && { temporaryBytes: file.temporaryBytes }),
       ...(file && this.database?.isActive === true && { databaseLog: this.database.logStatus }),
+      ...(application && { application }),
     }
   }
 

@@ -20,7 +20,7 @@ export type PeerCallName =
   | ('facts' | 'led' | 'load' | 'machine-offer')
   | ('machine-standing' | 'ask-replacement' | 'replace-outvoted' | 'offer-state' | 'expect-stall')
   | ('spare-space' | 'claim-space' | 'write-room')
-  | 'vacuum'
+  | ('vacuum' | 'application-silence')
 
 export type PeerHandler = (request: ControlMap) => Promise<ControlMap>
 export type PeerHandlers = Readonly<Partial<Record<PeerCallName, PeerHandler>>>

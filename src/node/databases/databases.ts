@@ -186,6 +186,7 @@ export class Databases {
       leadingTerm: () => replica.leadingTerm,
       term: () => replica.term,
       isStopped: () => replica.isStopped,
+      isTransferring: () => replica.isTransferring,
       limits: config.options,
       usesLimitsGate: () => authority.mayUse('transaction-limits'),
       isLockAwaited: () => replica.hasProposalBehindHead,

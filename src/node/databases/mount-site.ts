@@ -48,6 +48,8 @@ export class MountSite {
   /** Since when the application could have used the mount; null while it cannot yet. */
   offeredMs: number | null = performance.now()
   isUsed = false
+  /** Whether its application runs with `standby`. */
+  hasStandby = false
   /** Each finds a note for `why` that is not logged, because its figures keep changing. */
   readonly passingNotes = new Set<() => MountNote | null>()
   readonly #isEmpty: SiteParts['isEmpty']

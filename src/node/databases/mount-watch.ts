@@ -25,6 +25,7 @@ export interface MountWatchPorts extends Pick<SettingPorts, 'channel'> {
 const lookMs = 1_000
 /** The setting that lists a node's databases. The others are named after files, and a file's name has no slash. */
 const databasesSetting = '/'
+const standbySetting = '/standby'
 
 export class MountWatch {
   /** While a mount is being opened, the list of them is incomplete. */
@@ -108,6 +109,8 @@ export class MountWatch {
       return [name, databasesOf(sites.filter((each) => basename(each.path) === name))]
     })
     if (sites.length > 0) settings.unshift([databasesSetting, databasesOf(sites)])
+    if (sites.length > 0)
+      settings.push([standbySetting, String(sites.some(({ hasStandby }) => hasStandby))])
     this.#exchange.update(Object.fromEntries(settings))
     this.#exchange.announce(performance.now())
   }
@@ -119,7 +122,10 @@ export class MountWatch {
     if (first === undefined) return []
     const place = first.option === databasesSetting ? '' : ` at ${first.option}`
     const groups = first.values.map(({ value, nodes }) => `${value} on ${nodes.join(', ')}`)
-    const sentence = `The nodes mount different databases${place}: ${groups.join('; ')}`
+    const sentence =
+      first.option === standbySetting
+        ? `Several applications can write, because the nodes differ in standby: ${groups.join('; ')}`
+        : `The nodes mount different databases${place}: ${groups.join('; ')}`
     return [{ code: 'mounts-differ', subject: this.#ports.config.cluster, sentence }]
   }
 

@@ -1,6 +1,7 @@
 import { resolve } from 'node:path'
 
 import { ClustorError } from '../../base/errors.js'
+import { invariant } from '../../base/invariant.js'
 import { readMountOptions, readMountPath } from '../../config/mounts.js'
 import type { MountOptions, MountSettings } from '../../config/mounts.js'
 import { readPartitionName } from '../../config/settings.js'
@@ -14,6 +15,8 @@ import type { Replica } from '../../replica/replica.js'
 import type { MachineProblemFacts } from '../../telemetry/facts.js'
 import { typedMachineOf } from '../partitions/typed-replica.js'
 import type { Outage } from '../replicas/lifecycle.js'
+import type { StandbyMount } from '../standby/ports.js'
+import { Deadlocks } from './deadlocks.js'
 import { MountSite } from './mount-site.js'
 import type { MountNote } from './mount-site.js'
 import { MountWatch } from './mount-watch.js'
@@ -28,6 +31,7 @@ export interface Mount {
 }
 
 interface MountParts {
+  readonly database: MountedDatabase
   readonly server: MountServer
   readonly site: MountSite
   /** Resolves when the replica has every acknowledged write. */
@@ -47,10 +51,31 @@ export function addPassingNote(mount: Mount, find: () => MountNote | null): Disp
   return { [Symbol.dispose]: () => void notes?.delete(find) }
 }
 
+/** For an application that has not begun, and may never begin on this node. */
+export function withhold(mount: Mount): void {
+  const site = partsOf.get(mount)?.site
+  if (site !== undefined) site.offeredMs = null
+}
+
+/** The mount as `Applications.standBy` takes it. */
+export function standbyMountOf(mount: Mount): StandbyMount {
+  const parts = partsOf.get(mount)
+  invariant(parts !== undefined, 'P16', { path: mount.path })
+  const { database, server, site } = parts
+  site.hasStandby = true
+  return {
+    ...site.settings,
+    partition: site.partition,
+    database,
+    confirm: (deadline) => server.confirm(deadline),
+    endStaleReads: () => server.endStaleReads(),
+  }
+}
+
 /** For an application that begins only after `waiting`, and must then find the files as the other nodes have left the databases. */
 export async function offerAfter(mounts: readonly Mount[], waiting: Promise<void>): Promise<void> {
   const all = mounts.flatMap((mount) => partsOf.get(mount) ?? [])
-  for (const { site } of all) site.offeredMs = null
+  mounts.forEach(withhold)
   await waiting
   for (const { site, catchUp } of all) {
     if (site.settings.missingWhenEmpty) await catchUp()
@@ -78,13 +103,20 @@ const repeatMs = 5_000
 export class Mounts {
   readonly #ports: MountPorts
   readonly #watch: MountWatch
-  readonly #servers = new Set<MountServer>()
+  readonly #deadlocks: Deadlocks
+  /** With their partitions. */
+  readonly #servers = new Map<MountServer, string>()
   /** The last one of each partition. */
   readonly #failures = new Map<string, { readonly error: string; readonly atMs: number }>()
 
   constructor(ports: MountPorts) {
     this.#ports = ports
     this.#watch = new MountWatch(ports)
+    this.#deadlocks = new Deadlocks({
+      channel: ports.channel,
+      peers: () => ports.members.peers.map(({ node }) => node),
+      mayReport: () => ports.authority.mayUse('mount-reports'),
+    })
   }
 
   /** See Node.mount. */
@@ -130,7 +162,7 @@ export class Mounts {
     }
     const mount = { path, close }
     const catchUp = (): Promise<unknown> => database.read(new Deadline(openTimeoutMs, closing))
-    partsOf.set(mount, { server, site, catchUp })
+    partsOf.set(mount, { database, server, site, catchUp })
     return mount
   }
 
@@ -144,17 +176,25 @@ export class Mounts {
         path,
         transactions,
         onFailure: (cause) => this.#noteFailure(partition, path, cause),
+        watchLock: (thread, locking) => this.#watchLock(partition, thread, locking),
         onUse: () => (site.isUsed = true),
         onCommit: () => site.reveal(),
         onLocalWrite: (file) => this.#watch.noteLocalWrite(file),
       })
-      this.#servers.add(server)
+      this.#servers.set(server, partition)
       return server
     } catch (error) {
       site.reveal()
       this.#watch.remove(site)
       throw error
     }
+  }
+
+  #watchLock(partition: string, thread: number, locking: Promise<void>): Promise<void> {
+    if (this.#servers.size < 2) return locking
+    const holds = (): string[] =>
+      [...this.#servers].flatMap(([server, name]) => (server.isWriter(thread) ? name : []))
+    return this.#deadlocks.watch(partition, holds, locking)
   }
 
   #isEmpty(partition: string): boolean | null {
@@ -177,7 +217,7 @@ export class Mounts {
   }
 
   close(): void {
-    for (const server of this.#servers) server.close()
+    for (const server of this.#servers.keys()) server.close()
     this.#servers.clear()
   }
 

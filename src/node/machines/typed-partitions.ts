@@ -38,7 +38,8 @@ import { OpenTransactions } from '../../database/runtime/open-transactions.js'
 import { Databases } from '../databases/databases.js'
 import { Disputes } from './disputes.js'
 import { FileWatch } from './file-watch.js'
-import { Mounts } from '../databases/mounts.js'
+import { mountedDatabase, Mounts } from '../databases/mounts.js'
+import { Applications } from '../standby/applications.js'
 import { StateWatch } from './state-watch.js'
 
 /** How to create or open a typed partition. Without `timeoutMs`, `replicate` waits for as long as the cluster has no quorum. */
@@ -59,7 +60,7 @@ export interface TypedPartitionPorts {
   readonly reconciler: Pick<Reconciler, 'ready'>
   readonly operations: Pick<
     ClusterAdministration,
-    'createPartition' | 'partitions' | 'compareReplicas'
+    'createPartition' | 'partitions' | 'compareReplicas' | 'transferLeadership'
   >
   readonly call: PeerNetwork['call']
   readonly callReplica: PeerNetwork['callReplica']
@@ -83,6 +84,7 @@ const absentMs = 100
 /** The partitions of a node that run definitions of `defineMachine`. */
 export class TypedPartitions {
   readonly mounts: Mounts
+  readonly applications: Applications
   readonly transactions: OpenTransactions
   readonly #ports: TypedPartitionPorts
   readonly #activations: Activations
@@ -116,6 +118,7 @@ export class TypedPartitions {
     this.#files = new FileWatch(ports)
     const { transactionWaitMs, transactionMsMax } = ports.config.options
     this.transactions = new OpenTransactions(transactionWaitMs + transactionMsMax)
+    this.applications = this.#openApplications()
     this.mounts = new Mounts({
       ...ports,
       channel: (name, listener) => transport.datagrams.open(name, listener),
@@ -169,6 +172,7 @@ export class TypedPartitions {
       ...this.#files.peerHandlers(),
       ...this.#disputes.peerHandlers(),
       ...this.#databases.peerHandlers(),
+      ...this.applications.peerHandlers(),
     }
   }
 
@@ -204,6 +208,21 @@ export class TypedPartitions {
     if (snapshots.length === 0) return null
     const late = pause(this.#ports.config.options.shutdownTimeoutMs, undefined, { ref: false })
     return Promise.race([Promise.allSettled(snapshots), late])
+  }
+
+  #openApplications(): Applications {
+    const { config, transport, authority, operations } = this.#ports
+    return new Applications({
+      ...this.#ports,
+      node: config.nodeId,
+      closing: this.#closing.signal,
+      channel: (name, listener) => transport.datagrams.open(name, listener),
+      assertGateOpen: () => authority.assertMayUse('standby'),
+      replica: (name) => this.#replica(name),
+      database: (name) => mountedDatabase(name, () => this.#replica(name)),
+      requestLeadership: (partition) =>
+        operations.transferLeadership({ partition, to: config.nodeId }),
+    })
   }
 
   async #openToMount(name: string, timeoutMs: number): Promise<void> {

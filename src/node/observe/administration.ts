@@ -15,6 +15,7 @@ import type { FeedViews } from '../../control-plane/feeds.js'
 import { readablePaths } from '../../os/pinned-paths.js'
 import type { Partition, Replica } from '../../replica/replica.js'
 import type { Samples } from '../../telemetry/metrics.js'
+import { applicationSamples } from '../../telemetry/application-reasons.js'
 import { Explanations } from '../../telemetry/explanations.js'
 import type { Reason } from '../../telemetry/explanations.js'
 import type { Facts, StandingFacts } from '../../telemetry/facts.js'
@@ -75,6 +76,7 @@ export interface NodeView
   status(): NodeStatus
   peerStatus(): NodeStatus['peers']
   standing(): StandingFacts
+  readonly isApplicationActive: AdminSubject['isApplicationActive']
   /** See CatchUp.settle. */
   settle(): Promise<void>
   partition(name: string): Partition | undefined
@@ -387,6 +389,7 @@ export class Administration {
       ...gauges,
       ...machineSamples(this.#replicasOf(shown)),
       ...watchedSamples(facts, shown),
+      ...applicationSamples(facts),
       ...this.#view.writes.samples(),
     }
   }
@@ -400,6 +403,7 @@ export class Administration {
       pages,
       registry,
       requestsMax: this.#view.options.adminRequestsMax,
+      isApplicationActive: this.#view.isApplicationActive,
       metricsRole: this.#view.options.metricsPlain ? 'none' : 'observer',
       status: () => {
         const { partitions, peers, ...status } = this.#view.status()

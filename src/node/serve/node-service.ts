@@ -9,6 +9,7 @@ import type { Authority } from '../control/authority.js'
 import type { Membership } from '../control/membership.js'
 import type { NodeStatus } from '../../replica/status/node-status.js'
 import { plainNodeStatus } from '../../replica/status/node-status.js'
+import type { Applications } from '../standby/applications.js'
 import { operate } from './operate.js'
 import { operateRepairs } from './operate-repairs.js'
 import type { RepairedNode } from './operate-repairs.js'
@@ -24,15 +25,18 @@ interface ServiceParts {
   readonly authority: Authority
   readonly administration: Administration
   readonly guard: CallGuard
+  readonly typed: { readonly applications: Applications }
   /** Knows where partitions are that this node does not hold. */
   readonly membership: Pick<Membership, 'clientAddressOf' | 'clusterId'>
 }
+
+const handoverMsMax = 60 * 60_000
 
 /** A node as remote clients see it. */
 export const nodeService = (
   node: ServedNode,
   { cluster, nodeId, clientListen, options }: NodeConfig,
-  { host, authority, administration, guard, membership }: ServiceParts,
+  { host, authority, administration, guard, membership, typed }: ServiceParts,
 ): ClientService => ({
   cluster,
   clusterId: () => membership.clusterId,
@@ -69,6 +73,13 @@ export const nodeService = (
     if (operation.operation === 'diagnostics') {
       await guard.pass(caller, { call: 'diagnostics', needed: 'admin', arguments: {} })
       return administration.diagnostics()
+    }
+    if (operation.operation === 'handover') {
+      const { node: to, timeoutMs } = operation
+      await guard.pass(caller, { call: 'handover', needed: 'operator', arguments: { node: to } })
+      if (typeof to === 'string' && typeof timeoutMs === 'number' && timeoutMs > 0)
+        return typed.applications.handOver(to, Math.min(timeoutMs, handoverMsMax))
+      throw new ClustorError('ERR_INVALID_ARGUMENT', 'handover needs node and timeoutMs')
     }
     return operateRepairs(node, operation, entrance) ?? operate(node.cluster, operation, entrance)
   },

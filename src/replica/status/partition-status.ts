@@ -1,6 +1,7 @@
 import type { Fence } from '../../apply/fence.js'
 import { describeMachine } from '../../apply/state-machine.js'
 import type {
+  ApplicationStatus,
   DatabaseFileStatus,
   DatabaseLogStatus,
   Described,
@@ -50,6 +51,8 @@ export interface PartitionStatus {
   readonly databaseFile?: DatabaseFileStatus
   /** Of a database. */
   readonly databaseLog?: DatabaseLogStatus
+  /** Of a database that an application with `standby` has mounted. */
+  readonly application?: ApplicationStatus
   /** The disk space of a SQLite file's temporary files. They have no names, so `du` does not show them. */
   readonly temporaryBytes?: number
   /** Memory that the state takes, about; null when the machine does not tell. */
@@ -157,6 +160,7 @@ export function buildStatus(parts: StatusParts): PartitionStatus {
     ...(described?.databaseFile && { databaseFile: described.databaseFile }),
     ...(described?.temporaryBytes !== undefined && { temporaryBytes: described.temporaryBytes }),
     ...(described?.databaseLog && { databaseLog: described.databaseLog }),
+    ...(described?.application && { application: described.application }),
     stateBytes: parts.machine.stateBytes ?? null,
     replica: core.id,
     role: stopError === null ? core.role : 'stopped',

@@ -39,6 +39,7 @@ export class SimulatedMount {
       client: 'a mount',
       transactions: new OpenTransactions(0),
       isWriting: () => true,
+      recallLock: () => false,
       onIdle: () => undefined,
     })
   }

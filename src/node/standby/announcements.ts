@@ -1,0 +1,60 @@
+/** What the applications with `standby` say of themselves, on a datagram channel. None of it is stored, and safety does not depend on it. */
+import type { SettingPorts } from '../../telemetry/setting-exchange.js'
+
+export interface Announcement {
+  /** Of its process, as in its fences. */
+  readonly id: string
+  readonly role: 'active' | 'standby'
+  /** With the generation of its fence in each; 0 for a standby. */
+  readonly databases: readonly (readonly [partition: string, generation: number])[]
+  readonly failoverMs: number
+}
+
+export interface Heard extends Announcement {
+  readonly node: string
+  readonly atMs: number
+}
+
+/** Announcements in each `failoverMs`. */
+export const announcementCount = 10
+
+export class Announcements {
+  readonly #ports: Pick<SettingPorts, 'node' | 'peers'>
+  readonly #channel: ReturnType<SettingPorts['channel']>
+  /** The last one of each node, this one included. */
+  readonly #heard = new Map<string, Heard>()
+
+  constructor(ports: Pick<SettingPorts, 'node' | 'peers' | 'channel'>) {
+    this.#ports = ports
+    this.#channel = ports.channel('_standby', {
+      receive: (from, payload) => this.#note(from, JSON.parse(payload.toString()) as Announcement),
+      // The silence of an active application is counted from its last announcement.
+      disconnected: (node) => this.#heard.get(node)?.role === 'standby' && this.#heard.delete(node),
+    })
+  }
+
+  send(announcement: Announcement): void {
+    this.#note(this.#ports.node, announcement)
+    const payload = Buffer.from(JSON.stringify(announcement))
+    for (const node of this.#ports.peers()) this.#channel.send(node, payload)
+  }
+
+  /** How long ago an application last said that it is active; Infinity if this node has not heard that. */
+  silenceOf({ node, id }: { readonly node: string; readonly id: string }): number {
+    const heard = this.#heard.get(node)
+    return heard?.id === id && heard.role === 'active' ? performance.now() - heard.atMs : Infinity
+  }
+
+  /** Those that are not yet overdue. */
+  recent(): Heard[] {
+    const nowMs = performance.now()
+    return [...this.#heard.values()].filter(({ atMs, failoverMs }) => nowMs - atMs < failoverMs)
+  }
+
+  #note(node: string, announcement: Announcement): void {
+    this.#heard.set(node, { ...announcement, node, atMs: performance.now() })
+  }
+}
+
+export const generationIn = ({ databases }: Announcement, partition: string): number | undefined =>
+  databases.find(([name]) => name === partition)?.[1]

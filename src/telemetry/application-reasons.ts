@@ -1,0 +1,110 @@
+/** What `why`, `status` and the metrics say about applications with `standby`. */
+import type { ApplicationStatus } from '../apply/state-machine.js'
+import type { Facts } from './facts.js'
+import type { Samples } from './metrics.js'
+import { row } from './reason-row.js'
+import type { ReasonRow } from './reason-row.js'
+
+export interface ApplicationFacts {
+  /** The first of its databases. */
+  readonly partition: string
+  /** Null before the first takeover, and while this node's replica cannot tell. */
+  readonly status: ApplicationStatus | null
+  /** Whether the application of `status` has been heard within `failoverMs`. */
+  readonly isRunning: boolean
+  readonly isActiveHere: boolean
+  /** Whether the cluster has other nodes, but none of them waits. */
+  readonly lacksStandby: boolean
+  /** 0 once an application has outlasted its start. */
+  readonly crashCount: number
+  /** Set if this node's standby should have taken over by now. */
+  readonly overdue: { readonly obstacle: string | null } | null
+}
+
+const happenings: Readonly<Record<Exclude<ApplicationStatus['cause'], 'first-start'>, string>> = {
+  stopped: 'was stopped',
+  crashed: 'ended with an error',
+  handover: 'handed over',
+  'rolled-back': 'ended after a rollback',
+  silent: 'stopped answering',
+  restarted: 'was killed, and its node started again',
+}
+
+/** Such as "on n2 since 2030-01-01T10:00:00Z, after the one on n1 was stopped". */
+export function describeApplication(status: ApplicationStatus): string {
+  const { node, sinceMs, previous, cause, ended } = status
+  if (ended !== undefined)
+    return `nowhere; the one on ${node} ${happenings[ended.how]} at ${timeOf(ended.atMs)}`
+  const change =
+    cause === 'first-start'
+      ? 'its first start'
+      : `after the one on ${String(previous)} ${happenings[cause]}`
+  return `on ${node} since ${timeOf(sinceMs)}, ${change}`
+}
+
+const timeOf = (ms: number): string => new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z')
+
+const where =
+  (holds: (application: ApplicationFacts) => boolean): ReasonRow<ApplicationFacts>['find'] =>
+  ({ applications = [] }) =>
+    applications.filter(holds).map((evidence) => ({ subject: evidence.partition, evidence }))
+
+const common = { check: null, errors: [] } as const
+
+export const applicationReasons = {
+  'application-crashing': row<ApplicationFacts>({
+    ...common,
+    rank: 'fault',
+    meaning:
+      'Two or more applications with `standby` in a row have crashed soon after their start.',
+    find: where(({ crashCount }) => crashCount >= 2),
+    sentence: ({ partition, crashCount, status }) =>
+      `The application of ${partition} has crashed ${crashCount} times in a row, last on ${String(status?.ended ? status.node : status?.previous)}, so each takeover waits up to 16 s`,
+    help: "Read the application's log on that node, and deploy a fix or the previous version. Each crash also stops a node; `clustor start` runs one without its application.",
+  }),
+  'application-inactive': row<ApplicationFacts>({
+    ...common,
+    rank: 'outage',
+    meaning:
+      'A standby has heard of no active application for twice `failoverMs`, and has not taken over.',
+    find: where(({ overdue }) => overdue !== null),
+    sentence: ({ partition, overdue }, node) =>
+      `${node} hears of no active application of ${partition}, and has not taken over${typeof overdue?.obstacle === 'string' ? `: ${overdue.obstacle}` : ''}`,
+    help: 'A takeover is a write to each mounted database, so resolve what else `clustor why` reports. If another node is active, check the connection to it.',
+  }),
+  'no-standby': row<ApplicationFacts>({
+    ...common,
+    rank: 'note',
+    canWait: true,
+    meaning: 'The cluster has several nodes, but no application waits to replace the active one.',
+    find: where(({ isActiveHere, lacksStandby }) => isActiveHere && lacksStandby),
+    sentence: ({ partition }, node) =>
+      `No standby could replace the application of ${partition} on ${node}`,
+    help: 'Start the application on another node, with `standby = true`. `clustor start` runs only a node.',
+  }),
+  'application-active': row<ApplicationFacts>({
+    ...common,
+    rank: 'note',
+    canWait: true,
+    meaning:
+      'Says which node runs an application with `standby`, since when, and why that last changed.',
+    find: where(({ isRunning }) => isRunning),
+    sentence: ({ partition, status }) =>
+      `The application of ${partition} is active ${status === null ? '' : describeApplication(status)}`,
+    help: 'To move it, run `clustor handover` with the name of a standby.',
+  }),
+} as const
+
+export function applicationSamples({ applications = [] }: Facts): Samples {
+  return {
+    clustor_application_active: applications.map(({ partition, isActiveHere }) => ({
+      labels: { partition },
+      value: Number(isActiveHere),
+    })),
+    clustor_application_since_ms: applications.flatMap(({ partition, status, isRunning }) =>
+      status === null || !isRunning
+        ? []
+        : { labels: { partition, node: status.node, cause: status.cause }, value: status.sinceMs },
+    ),
+  }
+}
