@@ -7,6 +7,8 @@ import { Node } from '../../src/index.js'
 import type { NodeOptions } from '../../src/index.js'
 import { defineDatabase, sqlClient } from '../../src/sqlite.js'
 import { connect } from './bank.js'
+import { callsOf, callsOfNewFile, rateOf, schema, statements } from './mount-loads.js'
+import type { Calls } from './mount-loads.js'
 
 export interface MountOrder {
   readonly way: 'file' | 'mount' | 'stale mount' | 'sqlClient'
@@ -16,15 +18,6 @@ export interface MountOrder {
 
 type Thread = 'node' | 'application'
 
-const rowCount = 100_000
-const schema = `
-  CREATE TABLE accounts (id INTEGER PRIMARY KEY, balance INT, filler TEXT);
-  WITH RECURSIVE ids (id) AS (VALUES (0) UNION ALL SELECT id + 1 FROM ids LIMIT ${rowCount})
-  INSERT INTO accounts SELECT id, 0, printf('%84s', '') FROM ids`
-const statements = {
-  read: 'SELECT balance FROM accounts WHERE id = ?',
-  write: 'UPDATE accounts SET balance = balance + 1 WHERE id = ?',
-}
 const options = JSON.parse(process.argv[3] ?? '{}') as NodeOptions
 const pathOf = (way: MountOrder['way']): string => `${options.dataDir} ${way}.db`
 
@@ -54,36 +47,16 @@ async function runNodeThread(): Promise<void> {
   answer(async (order: MountOrder | 'read') =>
     order === 'read'
       ? { leads: node.partition('default')?.status().role === 'leader' }
-      : rateOf((id) => client.execute(statements[order.load], [id]), order),
+      : rateOf((id) => client.execute(statements[order.load], [id]), order.seconds),
   )
 }
 
 async function runApplicationThread(): Promise<void> {
-  const file = connect(pathOf('file'))
-  // A commit is then as durable as one on a single node.
-  file.exec(`PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; ${schema}`)
   // These are bound before the driver is wrapped, so the file pays nothing for mounts.
-  const calls = new Map([['file', callsOf(file)]])
+  const calls = new Map([['file', callsOfNewFile(pathOf('file'))]])
   await import('../../src/cli/register/main.js')
   for (const way of ['mount', 'stale mount'] as const) calls.set(way, callsOf(connect(pathOf(way))))
-  answer((order: MountOrder) => rateOf((calls.get(order.way) as Calls)[order.load], order))
-}
-
-type Calls = Record<MountOrder['load'], (id: number) => unknown>
-
-function callsOf(connection: ReturnType<typeof connect>): Calls {
-  const [read, write] = [connection.prepare(statements.read), connection.prepare(statements.write)]
-  return { read: read.get.bind(read), write: write.run.bind(write) }
-}
-
-async function rateOf(call: (id: number) => unknown, { seconds }: MountOrder): Promise<number> {
-  const startMs = performance.now()
-  let count = 0
-  for (; performance.now() - startMs < 1_000 * seconds; count++) {
-    const result = call(Math.floor(Math.random() * rowCount))
-    if (result instanceof Promise) await result
-  }
-  return count === 0 ? 0 : (1_000 * count) / (performance.now() - startMs)
+  answer((order: MountOrder) => rateOf((calls.get(order.way) as Calls)[order.load], order.seconds))
 }
 
 function answer(serve: (order: MountOrder) => Promise<unknown>): void {

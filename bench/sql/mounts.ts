@@ -1,5 +1,6 @@
-/** `clustor bench sql --mounts`: one caller on a follower, through a mount, through `sqlClient`, and on a plain file. */
+/** `clustor bench sql --mounts`: one caller through a mount, through `sqlClient`, and on a plain file. */
 import { rm } from 'node:fs/promises'
+import path from 'node:path'
 
 import type { ReportTable } from '../cluster/format.js'
 import { describeMachine, formatMachine } from '../cluster/machine.js'
@@ -9,6 +10,8 @@ import type { RunContext } from '../flags.js'
 import { makeWorkDirectory } from '../work-directory.js'
 import type { MountOrder } from './mount-member.js'
 import { BankNodes } from './nodes.js'
+import { benchStandby } from './standby.js'
+import type { StandbyRow } from './standby.js'
 
 const cases = {
   'point reads, file': { way: 'file', load: 'read', callers: 1 },
@@ -28,6 +31,7 @@ export interface MountReport {
   readonly machine: Machine
   /** The calls a second of each case, in each turn. */
   readonly slices: readonly Slice[]
+  readonly standby: readonly StandbyRow[]
 }
 
 const names = Object.keys(cases) as CaseName[]
@@ -38,6 +42,15 @@ const ratios: readonly (readonly [CaseName, CaseName])[] = [
   ['single writes, mounts on three nodes', 'single writes, mount'],
 ]
 const sliceSeconds = 0.5
+const standbyRuns = [
+  { nodeCount: 1, loads: ['write', 'request', 'read'] },
+  { nodeCount: 3, loads: ['write', 'read'] },
+] as const
+const loadNames = {
+  read: 'point reads',
+  write: 'single writes',
+  request: 'eight reads and one transaction',
+}
 
 /** The cases take turns on one cluster, so that each ratio compares neighbouring moments. */
 export async function benchMounts(
@@ -64,31 +77,58 @@ export async function benchMounts(
     await measure(warmUp / names.length)
     const slices: Slice[] = []
     while (slices.length * sliceSeconds < seconds) slices.push(await measure(sliceSeconds))
-    return { machine: describeMachine(context.directory), slices }
+    await nodes.kill()
+    const standby: StandbyRow[] = []
+    for (const run of standbyRuns) {
+      const plan = {
+        ...run,
+        sliceSeconds,
+        sliceCount: slices.length,
+        warmUp,
+        signal: context.signal,
+      }
+      standby.push(...(await benchStandby(path.join(directory, `standby-${run.nodeCount}`), plan)))
+    }
+    return { machine: describeMachine(context.directory), slices, standby }
   } finally {
     await nodes.kill()
     await rm(directory, { recursive: true, force: true })
   }
 }
 
-export function formatMountReport({ machine, slices }: MountReport): {
+export function formatMountReport({ machine, slices, standby }: MountReport): {
   notes: string[]
   tables: ReportTable[]
   conclusion: string[]
 } {
-  const rows = names.map((name) => [
-    name,
-    Math.round(median(slices.map((slice) => slice[name]))).toLocaleString('en-US'),
-  ])
+  const rows = names.map((name) => [name, formatRate(slices.map((slice) => slice[name]))])
   return {
     notes: [
       formatMachine(machine),
       `Medians of ${slices.length} alternating slices of ${sliceSeconds} s.`,
     ],
-    tables: [{ title: 'One caller on a follower', head: ['case', 'calls/s'], rows }],
+    tables: [
+      { title: 'One caller on a follower', head: ['case', 'calls/s'], rows },
+      standbyTable(standby),
+    ],
     conclusion: ratios.map(
       ([name, base]) =>
         `${name} ÷ ${base}: ${median(slices.map((slice) => slice[name] / slice[base])).toFixed(2)}`,
     ),
   }
 }
+
+function standbyTable(standby: readonly StandbyRow[]): ReportTable {
+  const rows = standby.map(({ load, nodeCount, pairs }) => [
+    loadNames[load],
+    String(nodeCount),
+    formatRate(pairs.map(({ mount }) => mount)),
+    formatRate(pairs.map(({ file }) => file)),
+    median(pairs.map(({ mount, file }) => mount / file)).toFixed(2),
+  ])
+  const head = ['case', 'nodes', 'mount, calls/s', 'file, calls/s', 'mount ÷ file']
+  return { title: 'One caller on the active node of standby', head, rows }
+}
+
+const formatRate = (rates: readonly number[]): string =>
+  Math.round(median(rates)).toLocaleString('en-US')
