@@ -47,7 +47,7 @@ const world =
     '--first',
     // A recorded seed must not depend on whether a driver is installed.
     ...(needsDatabase
-      ? [step === 'liveness' ? '--liveness' : '--database-storms']
+      ? [step === 'storm' ? '--database-storms' : `--${step}`]
       : [
           ...(step === 'uploads' ? ['--backups'] : [isRepeated ? '--repeat' : '--step', step]),
           '--no-sqlite',

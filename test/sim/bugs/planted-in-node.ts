@@ -1,6 +1,7 @@
 import type { WorldStep } from '../world/plan.js'
 import { livenessBugs } from './planted-against-liveness.js'
 import { databaseBugs } from './planted-in-database.js'
+import { standbyBugs } from './planted-in-standby.js'
 import type { PlantedBug } from './planted.js'
 
 /** Bugs of `src/node` and of the fence, which only `npm run sim:world` runs. */
@@ -9,13 +10,14 @@ export interface NodeBug extends PlantedBug {
   readonly step: WorldStep['kind']
   /** The step shows it so rarely that the seeds do nothing else. */
   readonly isRepeated?: boolean
-  /** The storms that aim at a database, or the seeds of the liveness phase, are searched instead. That needs a SQLite driver. */
+  /** The storms that aim at a database, or the seeds of that step's own flag, are searched instead. That needs a SQLite driver. */
   readonly needsDatabase?: boolean
 }
 
 export const nodeBugs: readonly NodeBug[] = [
   ...databaseBugs.map((bug) => ({ ...bug, step: 'storm' as const, needsDatabase: true })),
   ...livenessBugs.map((bug) => ({ ...bug, step: 'liveness' as const, needsDatabase: true })),
+  ...standbyBugs.map((bug) => ({ ...bug, step: 'standby' as const, needsDatabase: true })),
   {
     name: 'a repeated rollback runs again on another node',
     step: 'rollback-at',

@@ -19,6 +19,7 @@ import {
   setAside,
   setOnlyCopyAside,
 } from './faults/procedures.js'
+import { failOver } from './faults/standby.js'
 import { storm } from './faults/storm.js'
 import { troubleKinds } from './faults/troubles.js'
 import type { Trouble } from './faults/troubles.js'
@@ -61,6 +62,7 @@ export const faultRules = {
   storm: { run: storm },
   liveness: { run: checkLiveness, weight: 0 },
   uploads: { run: disturbUploads, weight: 0 },
+  standby: { run: failOver, weight: 0 },
 } as const satisfies Record<string, FaultRule>
 
 export type FaultKind = keyof typeof faultRules
@@ -170,6 +172,13 @@ export function drawBackupPlan(seed: number): WorldPlan {
     migration: null,
     walNode: null,
   }
+}
+
+/** An application with `standby` on every node. */
+export function drawStandbyPlan(seed: number): WorldPlan {
+  const plan = drawDatabaseStorm(seed)
+  const steps = plan.steps.map((step) => ({ ...step, kind: 'standby' as const }))
+  return { ...plan, steps, walNode: null }
 }
 
 /** The same plan with its typed machine in memory. */

@@ -212,7 +212,7 @@ export async function overlapFaults(step: FaultContext, length = stormLength): P
 const aimsAtDatabase = ({ partition, operator }: FaultContext): boolean =>
   partition === typedPartition && operator.program.storage === 'database'
 
-async function inject(step: FaultContext, kind: StormFault): Promise<void> {
+export async function inject(step: FaultContext, kind: StormFault): Promise<void> {
   const target = drawTarget(step)
   step.note(`${kind}: ${target.machine.name}`)
   await allFaults[kind](target)
