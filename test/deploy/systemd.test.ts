@@ -21,6 +21,14 @@ toolTest(
   },
 )
 
+toolTest('systemd-analyze', 'systemd accepts the unit of the standby example', (t) => {
+  const unit = path.join(temporaryDirectory(t), 'guestbook.service')
+  const text = readProjectFile('deploy/standby/guestbook.service')
+  writeFileSync(unit, text.replace('/usr/bin/node', process.execPath))
+
+  t.is(assertAccepted(t, 'systemd-analyze', ['verify', '--man=no', unit]), '')
+})
+
 test('the configuration beside the unit is valid as it stands, and when its examples are taken', (t) => {
   const text = readProjectFile('deploy/systemd/clustor.toml')
   const withExamples = text.replaceAll(/^# (?=\[|\w+ = )/gm, '')
