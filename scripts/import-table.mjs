@@ -230,7 +230,7 @@ export const rooms = {
 export const folders = {
   'src/node': layered([
     ...['common', 'keys', 'proofs', 'members', 'replicas', 'partitions', 'recovery', 'control'],
-    ...['observe', 'serve', 'databases', 'machines', 'thread', '.'],
+    ...['standby', 'observe', 'serve', 'databases', 'machines', 'thread', '.'],
   ]),
   'src/machine': layered([
     ...['codec', 'storage', 'memory', 'metadata', 'entries', 'state', 'runtime', '.'],
@@ -245,6 +245,7 @@ export const folders = {
       'page-log',
       'write-lock',
       'statement-log',
+      'standby',
       'runtime',
       'mount',
       'sessions',

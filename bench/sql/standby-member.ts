@@ -7,8 +7,13 @@ const connection = connect(process.argv[2] ?? '')
 connection.exec(schema)
 const calls = callsOf(connection)
 
+function fail(error: unknown): never {
+  console.error(error)
+  process.exit(1)
+}
+
 process.on('disconnect', () => process.exit())
 process.on('message', ({ load, seconds }: { load: Load; seconds: number }) => {
-  void rateOf(calls[load], seconds).then((rate) => process.send?.(rate))
+  rateOf(calls[load], seconds).then((rate) => process.send?.(rate), fail)
 })
 process.send?.('ready')

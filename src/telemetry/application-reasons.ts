@@ -1,25 +1,9 @@
 /** What `why`, `status` and the metrics say about applications with `standby`. */
 import type { ApplicationStatus } from '../apply/state-machine.js'
-import type { Facts } from './facts.js'
+import type { ApplicationFacts, Facts } from './facts.js'
 import type { Samples } from './metrics.js'
 import { row } from './reason-row.js'
 import type { ReasonRow } from './reason-row.js'
-
-export interface ApplicationFacts {
-  /** The first of its databases. */
-  readonly partition: string
-  /** Null before the first takeover, and while this node's replica cannot tell. */
-  readonly status: ApplicationStatus | null
-  /** Whether the application of `status` has been heard within `failoverMs`. */
-  readonly isRunning: boolean
-  readonly isActiveHere: boolean
-  /** Whether the cluster has other nodes, but none of them waits. */
-  readonly lacksStandby: boolean
-  /** 0 once an application has outlasted its start. */
-  readonly crashCount: number
-  /** Set if this node's standby should have taken over by now. */
-  readonly overdue: { readonly obstacle: string | null } | null
-}
 
 const happenings: Readonly<Record<Exclude<ApplicationStatus['cause'], 'first-start'>, string>> = {
   stopped: 'was stopped',

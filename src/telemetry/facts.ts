@@ -1,4 +1,4 @@
-import type { ApplicationFacts } from './application-reasons.js'
+import type { ApplicationStatus } from '../apply/state-machine.js'
 import type { ThrottleReason } from '../flow/throttle.js'
 import type { ProgramCommands } from './explanations.js'
 import type { ResourceUse } from './resource-table.js'
@@ -408,6 +408,23 @@ export interface ProofFacts {
   readonly pendingEntries: number
   /** Which committed entry the partition has lost; null for none. */
   readonly loss: string | null
+}
+
+/** An application with `standby`. */
+export interface ApplicationFacts {
+  /** The first of its databases. */
+  readonly partition: string
+  /** Null before the first takeover, and while this node's replica cannot tell. */
+  readonly status: ApplicationStatus | null
+  /** Whether the application of `status` has been heard within `failoverMs`. */
+  readonly isRunning: boolean
+  readonly isActiveHere: boolean
+  /** Whether the cluster has other nodes, but none of them waits. */
+  readonly lacksStandby: boolean
+  /** 0 once an application has outlasted its start. */
+  readonly crashCount: number
+  /** Set if this node's standby should have taken over by now. */
+  readonly overdue: { readonly obstacle: string | null } | null
 }
 
 /** Something about a mount that its operator may not expect. */

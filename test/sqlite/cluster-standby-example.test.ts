@@ -3,6 +3,7 @@ import { spawn, spawnSync } from 'node:child_process'
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import ava from 'ava'
+import type { ExecutionContext } from 'ava'
 
 import { freePortRange, TestProcess, until } from '../../src/testing.js'
 import { clustor, environmentOf } from '../cluster/command.js'
@@ -21,73 +22,106 @@ const replaced = (file: string, pairs: Record<string, string>): string =>
     readFileSync(example + file, 'utf8'),
   )
 
+class Example {
+  readonly cluster: MountedCluster
+  /** The proxy's. Each node has the next four: for peers, clients, probes and its application. */
+  readonly port: number
+
+  constructor(cluster: MountedCluster, port: number) {
+    this.cluster = cluster
+    this.port = port
+  }
+
+  readonly portOf = (name: string, offset: number): number =>
+    this.port + 1 + 4 * this.cluster.names.indexOf(name) + offset
+
+  readonly eachNode = (pairs: (name: string, host: string) => Record<string, string>) =>
+    Object.fromEntries(
+      this.cluster.names.flatMap((name, at) => Object.entries(pairs(name, `10.0.0.${at + 1}`))),
+    )
+}
+
+async function run(...words: string[]): Promise<void> {
+  const { code, stderr } = await clustor(words)
+  if (code !== 0) throw new Error(stderr)
+}
+
+async function install({ cluster, portOf, eachNode }: Example): Promise<void> {
+  const { names } = cluster
+  await run('security', 'init-ca', '--cluster=guestbook', '--out', cluster.path('ca'))
+  for (const name of names) {
+    const identity = cluster.homeOf(name, 'identity')
+    await run(
+      'security',
+      'issue',
+      '--ca',
+      cluster.path('ca'),
+      `--as=node/${name}`,
+      '--out',
+      identity,
+    )
+    const config = replaced('clustor.toml', {
+      ...eachNode((each, host) => ({
+        [`${host}:26021`]: `127.0.0.1:${portOf(each, 0)}`,
+        [`${host}:26031`]: `127.0.0.1:${portOf(each, 1)}`,
+      })),
+      '0.0.0.0:9090': `127.0.0.1:${portOf(name, 2)}`,
+      '/var/lib/guestbook': cluster.dataDir(name),
+      '/etc/guestbook/identity': identity,
+      '/mnt/backup': cluster.path('backup'),
+    })
+    writeFileSync(cluster.homeOf(name, 'clustor.toml'), config)
+    copyFileSync(`${example}server.mjs`, cluster.homeOf(name, 'server.mjs'))
+  }
+}
+
+function startProxy(t: ExecutionContext, { cluster, port, portOf, eachNode }: Example): void {
+  const { names } = cluster
+  // On one machine the probes have different ports, so each server gets a backend of its own, whose checks it tracks.
+  const checks = /^backend guestbook\n([^]*?)^ {2}server /m.exec(replaced('haproxy.cfg', {}))![1]!
+  const checkers = names.map(
+    (name) =>
+      `backend check-${name}\n${checks.replace('9090', String(portOf(name, 2)))}  server ${name} 127.0.0.1:${portOf(name, 3)}\n`,
+  )
+  const proxyConfig = replaced('haproxy.cfg', {
+    'bind :80': `bind 127.0.0.1:${port}`,
+    [checks]: '',
+    ...eachNode((name, host) => ({
+      [`${host}:3000`]: `127.0.0.1:${portOf(name, 3)} track check-${name}/${name}`,
+    })),
+  })
+  writeFileSync(cluster.path('haproxy.cfg'), [proxyConfig, ...checkers].join('\n'))
+  t.is(spawnSync('haproxy', ['-c', '-f', `${example}haproxy.cfg`]).status, 0)
+  const proxy = TestProcess.start(['haproxy', '-db', '-f', cluster.path('haproxy.cfg')])
+  t.teardown(() => proxy.kill())
+}
+
+function startApplication({ cluster, portOf }: Example, name: string): void {
+  const environment = {
+    ...patientVariables,
+    CLUSTOR_NODE_ID: name,
+    PORT: String(portOf(name, 3)),
+  }
+  const options = { cwd: cluster.homeOf(name), env: environmentOf({ environment }) }
+  cluster.adopt(name, spawn(process.execPath, ['--import', registerUrl, 'server.mjs'], options))
+}
+
+const textsOf = (entries: unknown) => [
+  ...new Set((entries as { text: string }[]).map(({ text }) => text)),
+]
+
 testNeeding(
   'Node.js 24 and HAProxy',
   canRun,
   'the example serves through a kill and a deployment, and its backup has every entry',
   async (t) => {
     const cluster = new MountedCluster(await MountedCluster.prepare({ owner: t }))
+    const site = new Example(cluster, await freePortRange(13))
+    const { port, portOf } = site
     const { names } = cluster
-    const port = await freePortRange(13)
-    const portOf = (name: string, offset: number): number =>
-      port + 1 + 4 * names.indexOf(name) + offset
-    const eachNode = (pairs: (name: string, host: string) => Record<string, string>) =>
-      Object.fromEntries(
-        names.flatMap((name, at) => Object.entries(pairs(name, `10.0.0.${at + 1}`))),
-      )
-    const run = async (...words: string[]) => t.like(await clustor(words), { code: 0 })
-    await run('security', 'init-ca', '--cluster=guestbook', '--out', cluster.path('ca'))
-    for (const name of names) {
-      const identity = cluster.homeOf(name, 'identity')
-      await run(
-        'security',
-        'issue',
-        '--ca',
-        cluster.path('ca'),
-        `--as=node/${name}`,
-        '--out',
-        identity,
-      )
-      const config = replaced('clustor.toml', {
-        ...eachNode((each, host) => ({
-          [`${host}:26021`]: `127.0.0.1:${portOf(each, 0)}`,
-          [`${host}:26031`]: `127.0.0.1:${portOf(each, 1)}`,
-        })),
-        '0.0.0.0:9090': `127.0.0.1:${portOf(name, 2)}`,
-        '/var/lib/guestbook': cluster.dataDir(name),
-        '/etc/guestbook/identity': identity,
-        '/mnt/backup': cluster.path('backup'),
-      })
-      writeFileSync(cluster.homeOf(name, 'clustor.toml'), config)
-      copyFileSync(`${example}server.mjs`, cluster.homeOf(name, 'server.mjs'))
-    }
-    // On one machine the probes have different ports, so each server gets a backend of its own, whose checks it tracks.
-    const checks = /^backend guestbook\n([^]*?)^ {2}server /m.exec(replaced('haproxy.cfg', {}))![1]!
-    const checkers = names.map(
-      (name) =>
-        `backend check-${name}\n${checks.replace('9090', String(portOf(name, 2)))}  server ${name} 127.0.0.1:${portOf(name, 3)}\n`,
-    )
-    const proxyConfig = replaced('haproxy.cfg', {
-      'bind :80': `bind 127.0.0.1:${port}`,
-      [checks]: '',
-      ...eachNode((name, host) => ({
-        [`${host}:3000`]: `127.0.0.1:${portOf(name, 3)} track check-${name}/${name}`,
-      })),
-    })
-    writeFileSync(cluster.path('haproxy.cfg'), [proxyConfig, ...checkers].join('\n'))
-    t.is(spawnSync('haproxy', ['-c', '-f', `${example}haproxy.cfg`]).status, 0)
-    const proxy = TestProcess.start(['haproxy', '-db', '-f', cluster.path('haproxy.cfg')])
-    t.teardown(() => proxy.kill())
-
-    const start = (name: string): void => {
-      const environment = {
-        ...patientVariables,
-        CLUSTOR_NODE_ID: name,
-        PORT: String(portOf(name, 3)),
-      }
-      const options = { cwd: cluster.homeOf(name), env: environmentOf({ environment }) }
-      cluster.adopt(name, spawn(process.execPath, ['--import', registerUrl, 'server.mjs'], options))
-    }
+    await install(site)
+    startProxy(t, site)
+    const start = (name: string): void => startApplication(site, name)
     const url = `http://127.0.0.1:${port}/`
     const post = (body: string) =>
       until(async () => (await fetch(url, { method: 'POST', body })).status === 201, patience)
@@ -116,9 +150,6 @@ testNeeding(
     await whenReady(stopped)
 
     const expected = ['first', 'after a kill', 'after a stop']
-    const textsOf = (entries: unknown) => [
-      ...new Set((entries as { text: string }[]).map(({ text }) => text)),
-    ]
     t.deepEqual(textsOf(await until(async () => (await fetch(url)).json(), patience)), expected)
     const active = await whenActive()
     const metrics = await (await fetch(`http://127.0.0.1:${portOf(active, 2)}/metrics`)).text()

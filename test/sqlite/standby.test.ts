@@ -176,7 +176,7 @@ test('a handover goes to the chosen node, and refuses one without a standby', as
   const { cluster, applications, active, standbys, activeNodes } = await standbyCluster(t)
   const [asked = '', chosen = ''] = standbys
   const ending = applications.get(active)!
-  void ending.ended.then(() => ending.standby.release('stopped', 1_000))
+  const released = ending.ended.then(() => ending.standby.release('stopped', 1_000))
   const service = applicationsOf(cluster.node(asked))
 
   await t.throwsAsync(service.handOver('n9', 5_000), {
@@ -190,6 +190,7 @@ test('a handover goes to the chosen node, and refuses one without a standby', as
     cause: 'handover',
   })
 
+  await released
   await until(() => activeNodes().length > 0)
   t.deepEqual(activeNodes(), [chosen])
 })

@@ -1,8 +1,5 @@
-import type {
-  ApplicationFacts,
-  applicationReasons,
-} from '../../src/telemetry/application-reasons.js'
-import type { Facts } from '../../src/telemetry/facts.js'
+import type { applicationReasons } from '../../src/telemetry/application-reasons.js'
+import type { ApplicationFacts, Facts } from '../../src/telemetry/facts.js'
 
 type Case = readonly [Partial<Facts>, string]
 

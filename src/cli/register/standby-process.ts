@@ -65,7 +65,8 @@ export class StandbyProcess {
     noteError(error)
     this.exitCode = replacedExitCode
     setTimeout(() => loadAddon().mounts.endProcess(replacedExitCode), deposedMs)
-    void this.release('crashed').then(() => run.fail(error))
+    const fail = (): void => run.fail(error)
+    this.release('crashed').then(fail, fail)
   }
 
   #handOver(successor: string): void {

@@ -28,7 +28,7 @@ export class SubmittedWrite {
     this.hasEngineWrite = (write.flags & changeFlags.header) !== 0
     this.applied = new Promise((resolve) => (onApplied = resolve))
     this.outcome = new Promise((resolve, reject) => {
-      void this.applied.then(resolve)
+      this.applied.then(resolve, reject)
       outcome.then(resolve, reject)
     })
     this.forget = lock.host.granter.watchWrite(write.id, () => {

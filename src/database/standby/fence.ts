@@ -3,10 +3,8 @@ import type { ApplicationStatus } from '../../apply/state-machine.js'
 import type { MachineMetadata } from '../../machine/metadata/machine-metadata.js'
 import type { MachineParts } from '../../machine/state/machine-parts.js'
 import { changeFlags } from '../../sqlite/page-log/page-writer.js'
+import type { WriteCall } from '../../sqlite/page-log/page-writer.js'
 import { sqliteStoreOf } from '../../sqlite/store.js'
-import type { Deadline } from '../mount/deadline.js'
-import type { Draft } from '../mount/draft.js'
-import type { MountedDatabase } from '../mount/mounted-database.js'
 
 export interface ApplicationFence extends ApplicationStatus {
   /** Of one process. Unlike a generation, it does not repeat after a rollback. */
@@ -44,32 +42,7 @@ export function applicationOf(machine: MachineParts): ApplicationStatus | null {
   }
 }
 
-/** Replaces the fence under the write lock, so that no other change comes in between.
- *  @param change may be called again. It returns null to leave the fence as it is.
- *  @returns what was stored. @throws (by rejection) as `MountedDatabase.commit`. */
-export async function changeFence(
-  database: MountedDatabase,
-  deadline: Deadline,
-  change: (current: ApplicationFence | null) => ApplicationFence | null,
-): Promise<ApplicationFence | null> {
-  const outcome: { fence?: ApplicationFence | null } = {}
-  const draft: Draft = {
-    changesSchema: false,
-    isInternal: true,
-    adopt(_, call) {
-      outcome.fence = change(fenceOf(database.machine))
-      if (outcome.fence === null) return false
-      const value = JSON.stringify(outcome.fence)
-      call.connection.run('REPLACE INTO _clustor_header VALUES (4, ?)', value)
-      call.flags |= changeFlags.header
-      return true
-    },
-  }
-  try {
-    const write = await database.commit(draft, null, deadline)
-    write.forget()
-  } catch (error) {
-    if (outcome.fence !== null) throw error
-  }
-  return outcome.fence ?? null
+export function saveFence(write: WriteCall, fence: ApplicationFence): void {
+  write.connection.run('REPLACE INTO _clustor_header VALUES (4, ?)', JSON.stringify(fence))
+  write.flags |= changeFlags.header
 }

@@ -15,7 +15,7 @@ interface OwnWait {
   readonly id: string
   readonly wants: string
   readonly startMs: number
-  holds(): string[]
+  readonly holds: () => string[]
   fail(error: ClustorError): void
 }
 

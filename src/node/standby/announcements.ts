@@ -39,7 +39,8 @@ export class Announcements {
     for (const node of this.#ports.peers()) this.#channel.send(node, payload)
   }
 
-  /** How long ago an application last said that it is active; Infinity if this node has not heard that. */
+  /** How long ago an application last said that it is active; Infinity if this node has not heard that, or has since heard
+   *  the next process of that node. */
   silenceOf({ node, id }: { readonly node: string; readonly id: string }): number {
     const heard = this.#heard.get(node)
     return heard?.id === id && heard.role === 'active' ? performance.now() - heard.atMs : Infinity

@@ -3,8 +3,9 @@ import { setTimeout as pause } from 'node:timers/promises'
 
 import type { ApplicationStatus } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
+import { changeFence } from '../../database/mount/change-fence.js'
 import { Deadline } from '../../database/mount/deadline.js'
-import { applicationOf, changeFence } from '../../database/standby/fence.js'
+import { applicationOf } from '../../database/standby/fence.js'
 import type { StandbyPorts } from './ports.js'
 
 const lookMs = 50

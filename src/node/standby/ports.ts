@@ -1,3 +1,4 @@
+import type { ClustorError } from '../../base/errors.js'
 import type { Deadline } from '../../database/mount/deadline.js'
 import type { MountedDatabase } from '../../database/mount/mounted-database.js'
 import type { ApplicationFence } from '../../database/standby/fence.js'
@@ -9,6 +10,7 @@ export interface StandbyPorts {
   readonly node: string
   readonly announcements: Announcements
   readonly closing: AbortSignal
+  readonly onProblem: (error: ClustorError) => void
   /** @throws ERR_GATE_CLOSED */
   assertGateOpen(): void
   replica(partition: string): Replica | undefined

@@ -10,10 +10,10 @@ import type { ApplicationEnding } from '../../apply/state-machine.js'
 import { messageOf } from '../../base/errors.js'
 import type { ClustorError } from '../../base/errors.js'
 import { areDifferentHistories } from '../../base/history.js'
+import { changeFence } from '../../database/mount/change-fence.js'
 import { Deadline } from '../../database/mount/deadline.js'
 import { Claim } from '../../database/standby/claim.js'
 import type { Loss } from '../../database/standby/claim.js'
-import { changeFence } from '../../database/standby/fence.js'
 import type { ApplicationFence } from '../../database/standby/fence.js'
 import { announcementCount, generationIn } from './announcements.js'
 import { HeldMount } from './held-mount.js'
@@ -190,7 +190,8 @@ export class Standby {
       ({ mount, claim, fence }) => new HeldMount(mount, claim, fence, this.#ports),
     )
     this.#announce()
-    for (const held of this.#held) void held.confirmRepeatedly((node) => this.#handOver(node))
+    for (const held of this.#held)
+      held.confirmRepeatedly((node) => this.#handOver(node)).catch(this.#ports.onProblem)
   }
 
   #announce(): void {

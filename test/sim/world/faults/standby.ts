@@ -104,7 +104,7 @@ class Applications {
   async supervise(name: string): Promise<void> {
     while (!this.#isStopping) {
       await this.#on(name, (node) => this.#run(name, node)).catch(ignoreFailure)
-      if (this.#running.delete(name) && !this.#isStopping) kill(this.#step.nodes.machine(name))
+      if (this.#running.delete(name)) kill(this.#step.nodes.machine(name))
       await sleep(100)
     }
   }
@@ -164,9 +164,10 @@ class Applications {
     const { generation } = application
     if (this.#starts.has(generation)) this.#step.fail(`generation ${generation} began twice`)
     this.#starts.set(generation, found.at(-1)?.id ?? 0)
-    void this.#repeat(() => this.#write(name, application))
-    void this.#repeat(() => this.#read(name, application))
-    if ((await application.ended) === 'handover') await standby.release('stopped', 1_000)
+    const writing = this.#repeat(() => this.#write(name, application))
+    const reading = this.#repeat(() => this.#read(name, application))
+    if ((await Promise.race([application.ended, writing, reading])) === 'handover')
+      await standby.release('stopped', 1_000)
     // A process needs a moment to end, in which its connections go on.
     await sleep(200)
   }
