@@ -33,6 +33,8 @@ const describedElsewhere = {
   'POST /v1/partitions':
     '`clustor partitions create`, with `partition`, `machine` and `replicas` (0 means all).',
   'POST /v1/partitions/:partition:move': '`clustor partitions move`, with `from` and `to`.',
+  'GET /v1/rebalance': '`clustor rebalance --dry-run`.',
+  'POST /v1/rebalance': '`clustor rebalance`.',
   'POST /v1/partitions/:partition:undelete': '`clustor partitions undelete`.',
   'DELETE /v1/partitions/:partition': '`clustor partitions delete`.',
   'POST /v1/partitions/:partition:freeze':

@@ -44,8 +44,11 @@ export type {
   AdministrationOptions,
   ClusterAdministration,
   MemberRow,
+  NodeBalance,
   NodeRow,
   PartitionRow,
+  RebalanceReport,
+  RebalanceStep,
   UpgradeReport,
 } from './control-plane/administration.js'
 export type { CallOptions, ProposalOptions, QueryOptions } from './transport/wire/call-options.js'

@@ -8,9 +8,12 @@ export type {
   ClusterAdministration,
   KeyRow,
   MemberRow,
+  NodeBalance,
   NodeRow,
   OverrideRequest,
   PartitionRow,
+  RebalanceReport,
+  RebalanceStep,
   RoleTable,
   UpgradeReport,
 } from './control-plane/administration.js'

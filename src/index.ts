@@ -23,8 +23,11 @@ export type {
   AdministrationOptions,
   ClusterAdministration,
   MemberRow,
+  NodeBalance,
   NodeRow,
   PartitionRow,
+  RebalanceReport,
+  RebalanceStep,
   UpgradeReport,
 } from './control-plane/administration.js'
 export { forceNodeRecovery } from './node/recovery/force-node.js'

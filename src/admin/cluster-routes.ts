@@ -48,6 +48,8 @@ const rows: readonly Row[] = [
     'movePartition',
     'Moves a replica from the node `from` to the node `to`.',
   ],
+  ['get', '/v1/rebalance', 'previewRebalance', 'The steps that a rebalance would take.'],
+  ['post', '/v1/rebalance', 'rebalance', 'Spreads replicas and leaders evenly over the nodes.'],
   [
     'post',
     '/v1/partitions/:partition::undelete',

@@ -51,6 +51,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   members: ['clustor members', 'clustor members --partition orders'],
   handover: ['clustor handover n2'],
   transfer: ['clustor transfer n2', 'clustor transfer n2 --partition orders'],
+  rebalance: ['clustor rebalance --dry-run', 'clustor rebalance'],
   'partitions list': ['clustor partitions list'],
   'partitions create': [
     'clustor partitions create orders',

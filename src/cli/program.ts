@@ -17,6 +17,7 @@ import { addNodes } from './commands/nodes.js'
 import { addPartitions } from './commands/partitions.js'
 import { addOverride } from './commands/override.js'
 import { addPut } from './commands/put.js'
+import { addRebalance } from './commands/rebalance.js'
 import { addRebuild } from './commands/rebuild.js'
 import { addRecover } from './commands/recover.js'
 import { addRoles } from './commands/roles.js'
@@ -101,6 +102,7 @@ const groups = {
     addPartitions,
     addTransfer,
     addHandover,
+    addRebalance,
     addOverride,
     addUpgrade,
   ],

@@ -9,6 +9,7 @@ import type {
   MemberRow,
   NodeRow,
   PartitionRow,
+  RebalanceReport,
   RoleTable,
   UpgradeReport,
 } from '../control-plane/administration.js'
@@ -73,6 +74,14 @@ export class ClusterClient implements ClusterAdministration {
 
   movePartition(request: Request<'movePartition'>): Promise<void> {
     return this.#change('movePartition', request)
+  }
+
+  rebalance(request: Request<'rebalance'> = {}): Promise<RebalanceReport> {
+    return this.#change('rebalance', request)
+  }
+
+  previewRebalance(): Promise<RebalanceReport> {
+    return this.#ask('previewRebalance')
   }
 
   freezePartition(request: Request<'freezePartition'>): Promise<{ readonly fenceEpoch: number }> {

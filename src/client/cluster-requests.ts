@@ -12,6 +12,8 @@ const furtherKeys: Partial<Record<AdministrationCall, readonly string[]>> = {
 const deletingCalls: readonly AdministrationCall[] = [
   'clearOverride',
   'deletePartition',
+  // It deletes the replicas that it has moved, and its caller may believe in a `dryRun`.
+  'rebalance',
   'rebuildReplicas',
   'removeNode',
   'replaceNode',
@@ -20,6 +22,7 @@ const deletingCalls: readonly AdministrationCall[] = [
 
 /** @throws ERR_INVALID_ARGUMENT for an unknown key of a call that deletes. Other calls warn of it. */
 export function checkClusterRequest(call: AdministrationCall, request: unknown): void {
+  if (request === undefined && argumentsOf(call).required.length === 0) return
   const known = [...argumentsOf(call).all, ...(furtherKeys[call] ?? []), ...commonKeys]
   const check = deletingCalls.includes(call) ? refuseUnknown : warnUnknown
   check(call, request, known)

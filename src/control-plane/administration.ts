@@ -149,6 +149,40 @@ export interface RolledBack extends RollbackPreview {
   readonly epoch: number
 }
 
+/** One change of a rebalance. */
+export interface RebalanceStep {
+  /** `move`: a replica goes to another node. `transfer`: the leadership does. */
+  readonly kind: 'move' | 'transfer'
+  /** The name of the partition. */
+  readonly partition: string
+  /** The name of the node that gives up the replica or the leadership. */
+  readonly from: string
+  /** The name of the node that gets it. */
+  readonly to: string
+}
+
+/** What a rebalance means for one node. */
+export interface NodeBalance {
+  /** The node's name, from its option `nodeId`. */
+  readonly node: string
+  /** How many partitions it holds and leads at the start. A move that is under way counts as complete. */
+  readonly before: { readonly replicas: number; readonly leaders: number }
+  /** The same at the end. */
+  readonly after: { readonly replicas: number; readonly leaders: number }
+  /** Why it gets no more replicas, such as `is drained`; null if it can. */
+  readonly obstacle: string | null
+}
+
+/** What a rebalance has done, or would do. */
+export interface RebalanceReport {
+  /** In order; empty if the cluster is as even as it can be. */
+  readonly steps: readonly RebalanceStep[]
+  /** Every node that is not leaving. */
+  readonly nodes: readonly NodeBalance[]
+  /** The partitions that could not be moved freely, each with the reason, such as `is frozen`. */
+  readonly skipped: readonly { readonly partition: string; readonly why: string }[]
+}
+
 /** The calls. Any node takes them, and passes them on to the one that can answer.
  *  All throw ERR_CONTROL_UNAVAILABLE when `_control` has no majority before the timeout; retrying is safe. */
 export interface ClusterAdministration {
@@ -221,6 +255,11 @@ export interface ClusterAdministration {
       readonly to: string
     } & AdministrationOptions,
   ): Promise<void>
+  /** Spreads replicas and leaders evenly over the nodes, with the fewest moves. A repetition continues an interrupted run, whatever
+   *  its `idempotencyKey`. @throws ERR_TIMEOUT: moves that have begun continue; ERR_GATE_CLOSED */
+  rebalance(request?: AdministrationOptions): Promise<RebalanceReport>
+  /** Tells what `rebalance` would do, and changes nothing. @throws ERR_GATE_CLOSED */
+  previewRebalance(): Promise<RebalanceReport>
   /** Its files wait for a day in `trash/` of each node. */
   deletePartition(request: { readonly partition: string } & AdministrationOptions): Promise<void>
   /** The partition refuses all writes from here on, ERR_FROZEN, and goes on to be read; every write that was answered before is in it.
@@ -305,6 +344,8 @@ export const administrationCalls = {
   replaceNode: 'admin',
   createPartition: 'admin',
   movePartition: 'admin',
+  rebalance: 'admin',
+  previewRebalance: 'observer',
   freezePartition: 'admin',
   thawPartition: 'admin',
   deletePartition: 'admin',

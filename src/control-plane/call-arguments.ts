@@ -16,6 +16,8 @@ const argumentTable: Readonly<Record<AdministrationCall, readonly string[]>> = {
   replaceNode: ['node', 'by'],
   createPartition: ['partition', 'machine', 'replicas?'],
   movePartition: ['partition', 'from', 'to'],
+  rebalance: [],
+  previewRebalance: [],
   freezePartition: ['partition', 'fenceEpoch?'],
   thawPartition: ['partition', 'fenceEpoch?'],
   deletePartition: ['partition'],

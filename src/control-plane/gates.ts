@@ -63,6 +63,8 @@ export const gateTable = {
     'Nodes tell each other which databases they mount, and which write locks their mounts wait for.',
   standby:
     'A database records which node runs its application, and nodes tell each other whether theirs is active or waits.',
+  rebalancing:
+    'Nodes tell each other their free space, their state machines and the sizes of their partitions, so that the cluster can be rebalanced.',
   // Gates open in alphabetical order, and this one must open before `data-origins`.
   'compatibility-marks':
     '`_control` records which partitions come straight from 0.4.0 or earlier, for the option `sqlCompatibility`.',

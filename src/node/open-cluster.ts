@@ -7,6 +7,8 @@ import type { Replica } from '../replica/replica.js'
 import type { PeerCalls } from './common/peer-calls.js'
 import { Adoption } from './control/adoption.js'
 import type { Authority } from './control/authority.js'
+import { rebalanceAutomatically } from './control/automatic-rebalance.js'
+import { BalanceSurvey } from './control/balance-survey.js'
 import { ClusterKeys } from './control/cluster-keys.js'
 import { ClusterOperations } from './control/cluster-operations.js'
 import { ControlPlane } from './control/control-plane.js'
@@ -35,6 +37,8 @@ export interface ClusterPorts extends Foundation, PeerNetwork {
   readonly host: PartitionHost
   readonly events: PartitionEvents
   readonly calls: PeerCalls
+  /** The databases that this node mounts. */
+  readonly mounted: () => ReadonlySet<string>
   /** What every node says of itself. */
   readonly facts: () => Promise<ClusterFacts>
 }
@@ -89,6 +93,7 @@ export function openCluster(given: ClusterPorts): ClusterParts {
       ...ports,
       whyNotSettled: (name) => reconciler.whyNotSettled(name),
     }),
+    survey: new BalanceSurvey(ports),
     keys: new ClusterKeys(ports),
     census: new CopyCensus(ports),
     overrides: new NodeOverrides({ ...ports, control }),
@@ -96,6 +101,7 @@ export function openCluster(given: ClusterPorts): ClusterParts {
   }
   const upgrades = new Upgrades(ports)
   const operations = new ClusterOperations({ ...ports, ...parts, control, upgrades, adoption })
+  rebalanceAutomatically({ ...ports, ...parts, control })
 
   leaderCalls.serve({
     ...leaderHandlers(

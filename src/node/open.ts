@@ -30,6 +30,7 @@ import type { NodeStatus } from '../replica/status/node-status.js'
 import { Administration } from './observe/administration.js'
 import { CatchUp } from './observe/catch-up.js'
 import { standingOf } from './observe/standing.js'
+import { UnderuseWatch } from './observe/underuse-watch.js'
 import { openCluster } from './open-cluster.js'
 import type { ClusterParts } from './open-cluster.js'
 import type { PartitionEvents } from './partitions/host-ports.js'
@@ -164,7 +165,8 @@ export class NodeParts {
     this.opener = new PartitionOpener(base, host, membership)
 
     const facts = (): Promise<ClusterFacts> => this.administration.watch.facts(0)
-    const cluster = (this.cluster = openCluster({ ...ports, membership, host, facts }))
+    const mounted = (): ReadonlySet<string> => this.typed.mounts.partitions
+    const cluster = (this.cluster = openCluster({ ...ports, membership, host, facts, mounted }))
     this.typed = new TypedPartitions({ ...ports, ...cluster, host, forwarder })
     const catchUp = new CatchUp({ host, members, events, reconciler: cluster.reconciler })
     this.administration = this.#openAdministration(network, catchUp, writes)
@@ -283,6 +285,7 @@ export class NodeParts {
   ): Administration {
     const { config, members, keys, tasks, logger } = this.base
     const { reconciler, operations, overrides, comparisons, copies } = this.cluster
+    const underuse = new UnderuseWatch(config.nodeId, this.authority, this.typed.mounts.partitions)
     return new Administration({
       cluster: config.cluster,
       node: config.nodeId,
@@ -325,6 +328,7 @@ export class NodeParts {
         isControlExpired: overrides.isInFallback,
       }),
       isApplicationActive: () => this.typed.applications.isActive,
+      underuse: (statuses) => underuse.find(statuses),
       settle: () => catchUp.settle(),
       isInsecure: config.insecure && config.tls === null,
       options: config.options,

@@ -136,6 +136,20 @@ export const controlReasons = {
         ? `Stop it once \`clustor nodes list\` no longer shows it. Until then, \`clustor nodes resume ${node}\` cancels the removal.`
         : null,
   }),
+  'node-underused': row({
+    rank: 'note',
+    canWait: true,
+    meaning:
+      'The node holds or leads at most a quarter as many partitions as another node, and at least eight fewer.',
+    check: null,
+    errors: [],
+    find: ({ underuse, node }) => (underuse ? [{ subject: node, evidence: underuse }] : []),
+    sentence: ({ what, own, crowded, count }, node) =>
+      what === 'replicas'
+        ? `${node} holds ${own} of the placed partitions, while ${crowded} holds ${count}`
+        : `${node} leads ${own} of its partitions, while ${crowded} leads ${count} of them`,
+    help: '`clustor rebalance` spreads replicas and leaders evenly; `clustor rebalance --dry-run` shows what it would do.',
+  }),
   frozen: row({
     meaning: 'A partition is frozen.',
     check: null,

@@ -215,6 +215,7 @@ export interface StandingFacts extends CopyFacts {
   readonly failingTasks?: readonly FailingTaskFacts[]
   readonly machineProblems?: readonly MachineProblemFacts[]
   readonly applications?: readonly ApplicationFacts[]
+  readonly underuse?: UnderuseFacts | null
   readonly mountNotes?: readonly MountNoteFacts[]
   readonly timesAhead?: readonly TimeAheadFacts[]
   readonly state: 'active' | 'drained' | 'leaving'
@@ -239,6 +240,14 @@ export interface StandingFacts extends CopyFacts {
     readonly missing: readonly string[]
   }[]
   readonly proofs: readonly ProofFacts[]
+}
+
+/** This node has far fewer replicas or leaderships than the node `crowded`. */
+export interface UnderuseFacts {
+  readonly what: 'replicas' | 'leaders'
+  readonly own: number
+  readonly crowded: string
+  readonly count: number
 }
 
 /** A replica that could not be opened again, or that has stopped because its partition has lost entries. */

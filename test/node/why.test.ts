@@ -74,6 +74,7 @@ const otherValues = {
   proposalBytesMax: 1 << 17,
   quiesceMs: 60_000,
   readGate: 'proven',
+  rebalanceAfterMs: 3_600_000,
   retainLogBytes: 1 << 20,
   retainLogMs: 5_000,
   sessionResultsMax: 7,

@@ -82,6 +82,7 @@ const answers: Readonly<Record<string, RegExp>> = {
   '/v1/incidents': /"unheard":\[\]/,
   '/v1/nodes': /"node":"n1".*"active"/,
   '/v1/placement': /"routingEpoch":1/,
+  '/v1/rebalance': /"steps":\[\].*"node":"n1"/,
   '/v1/upgrade': /"isDone":true/,
   '/v1/roles': /"DNS:web":"client"/,
   '/v1/overrides': /"value":20,"author":"spiffe:.*?operator\/operator"/,

@@ -34,6 +34,7 @@ const changes: readonly (readonly [route: string, path: string, body?: object])[
   ['DELETE /v1/repairs/aside', '/v1/repairs/aside'],
   ['POST /v1/nodes/{node}:drain', '/v1/nodes/n3:drain'],
   ['POST /v1/nodes/{node}:resume', '/v1/nodes/n3:resume'],
+  ['POST /v1/rebalance', '/v1/rebalance'],
   ['POST /v1/upgrade/finalize', '/v1/upgrade/finalize'],
   ['POST /v1/roles', '/v1/roles', { name: 'spiffe://mesh/till', role: 'observer' }],
   ['DELETE /v1/roles/{name}', `/v1/roles/${encodeURIComponent('spiffe://mesh/till')}`],

@@ -161,6 +161,10 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
     'The activation barrier b1 is Pending; not warm: orders.',
   ],
   'node-idle': [{ state: 'drained' }, 'n1 is drained and does not lead any partition.'],
+  'node-underused': [
+    { underuse: { what: 'replicas', own: 0, crowded: 'n2', count: 9 } },
+    'n1 holds 0 of the placed partitions, while n2 holds 9.',
+  ],
   frozen: [orders({ frozen: 3 }), 'orders refuses all writes: it is frozen with fence epoch 3.'],
   stopping: [{ isStopping: true }, 'n1 is stopping and transferring leadership.'],
   'partition-opening': [

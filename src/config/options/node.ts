@@ -156,6 +156,15 @@ export const nodeRows = {
     3_600_000,
     'Interval between durability proofs of a partition that receives writes.',
   ),
+  rebalanceAfterMs: compared(
+    milliseconds(
+      'node',
+      0,
+      0,
+      86_400_000,
+      'The leader of `_control` rebalances the cluster at this interval, once all nodes have been reachable for as long; 0 disables this.',
+    ),
+  ),
   drainDelayMs: milliseconds(
     'node',
     0,

@@ -16,6 +16,7 @@ export type PeerCallName =
   | ('epoch' | 'leave-epoch' | 'roll-back' | 'check-rollback' | 'accept-rollback')
   | ('keys' | 'prepare-keys')
   | 'end-override'
+  | ('capacity' | 'led-sizes')
   | ('is-converting' | 'log-needs')
   | ('facts' | 'led' | 'load' | 'machine-offer')
   | ('machine-standing' | 'ask-replacement' | 'replace-outvoted' | 'offer-state' | 'expect-stall')

@@ -11,6 +11,7 @@ import type {
   RollbackRequest,
   RolledBack,
   PartitionRow,
+  RebalanceReport,
 } from '../../control-plane/administration.js'
 import type { ControlPartition } from '../../control-plane/control-state.js'
 import { membersOf } from '../../control-plane/wanted-members.js'
@@ -32,11 +33,13 @@ import type { PartitionHost } from '../partitions/partition-host.js'
 import { withSilentNodes } from './placement-views.js'
 import { noControl } from './no-control.js'
 import type { PlacementViews } from './placement-views.js'
+import { RebalanceRun } from './rebalance-run.js'
+import type { RebalancePorts } from './rebalance-run.js'
 import { until } from './until.js'
 import type { Upgrades } from './upgrades.js'
 
 /** What the operations need from their node. */
-export interface ClusterOperationsPorts {
+export interface ClusterOperationsPorts extends Pick<RebalancePorts, 'survey' | 'logger'> {
   readonly members: ClusterMembers
   /** Null while the cluster has no `_control`. */
   readonly control: () => ControlPlane | null
@@ -146,6 +149,16 @@ export class PartitionOperations {
         return `the move of ${name} to ${to} waits: ${why}`
       },
     )
+  }
+
+  async rebalance({
+    timeoutMs = longTimeoutMs,
+  }: AdministrationOptions = {}): Promise<RebalanceReport> {
+    return await new RebalanceRun(this.#ports, this.control(), { timeoutMs }).run()
+  }
+
+  async previewRebalance(): Promise<RebalanceReport> {
+    return await new RebalanceRun(this.#ports, this.control(), { timeoutMs: longTimeoutMs }).plan()
   }
 
   async deletePartition({ partition: name, ...options }: Named): Promise<void> {

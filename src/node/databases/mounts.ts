@@ -101,6 +101,8 @@ const repeatMs = 5_000
 
 /** The mounts of a node. */
 export class Mounts {
+  /** Every database that was to be mounted since the node opened. A rebalance leaves them here. */
+  readonly partitions = new Set<string>()
   readonly #ports: MountPorts
   readonly #watch: MountWatch
   readonly #deadlocks: Deadlocks
@@ -136,6 +138,7 @@ export class Mounts {
       readMountPath(givenPath, 'mount'),
       readPartitionName(partition, 'mount'),
     )
+    this.partitions.add(partition)
     const deadline = new Deadline(openTimeoutMs, closing)
     const database = mountedDatabase(
       partition,

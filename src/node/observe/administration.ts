@@ -18,7 +18,7 @@ import type { Samples } from '../../telemetry/metrics.js'
 import { applicationSamples } from '../../telemetry/application-reasons.js'
 import { Explanations } from '../../telemetry/explanations.js'
 import type { Reason } from '../../telemetry/explanations.js'
-import type { Facts, StandingFacts } from '../../telemetry/facts.js'
+import type { Facts, StandingFacts, UnderuseFacts } from '../../telemetry/facts.js'
 import { HealthChecks } from '../../telemetry/health.js'
 import { packageVersion } from '../../telemetry/package-version.js'
 import { checkNames } from '../../telemetry/reason-row.js'
@@ -63,6 +63,7 @@ export interface NodeView
     Pick<ClusterWatchPorts, 'cluster' | 'call' | 'channel' | 'mayUse' | 'wanted'>,
     Pick<SelfWatchPorts, 'tasks' | 'logger' | 'settings' | 'resources' | 'recentEvents'> {
   readonly node: string
+  readonly underuse: (statuses: NodeStatus['partitions']) => UnderuseFacts | null
   readonly dataDir: string
   readonly keysFile: string | null
   /** The data directory, and those on other volumes. */
@@ -340,6 +341,7 @@ export class Administration {
       holders: this.#replicasOf(status.partitions).flatMap(holdersOf),
       syncMs: this.#syncs.medianMs,
       ...standing,
+      underuse: this.#view.underuse(status.partitions),
       readGate: this.#view.options.readGate,
       unsafeMounts: this.#unsafeMounts,
       slowWrites: this.#view.writes.slowWrites(slowWritesMs),

@@ -169,6 +169,8 @@ example 'partitions freeze'
 example 'partitions thaw'
 example 'partitions delete'
 example 'partitions undelete'
+example rebalance prints leaders
+example rebalance prints leaders
 example 'nodes replace'
 kill -9 "${nodes[0]}"
 join 5 10.0.0.2:26021
