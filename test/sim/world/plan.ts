@@ -20,6 +20,7 @@ import {
   setOnlyCopyAside,
 } from './faults/procedures.js'
 import { failOver } from './faults/standby.js'
+import { rebalance } from './faults/rebalance.js'
 import { storm } from './faults/storm.js'
 import { troubleKinds } from './faults/troubles.js'
 import type { Trouble } from './faults/troubles.js'
@@ -60,6 +61,7 @@ export const faultRules = {
   'rollback-at': { run: rollBackToTime, isTroubled: true },
   dispute: { run: dispute, variants: Object.keys(disputeCauses) },
   storm: { run: storm },
+  rebalance: { run: rebalance, isTroubled: true, weight: 0 },
   liveness: { run: checkLiveness, weight: 0 },
   uploads: { run: disturbUploads, weight: 0 },
   standby: { run: failOver, weight: 0 },
@@ -121,7 +123,11 @@ export function drawWorldPlan(seed: number): WorldPlan {
   const [storage, next] = anyOf(random, storageChoices)
   const step = integerBetween(random, 0, scenario.steps.length - 1)
   const migration = next === undefined ? null : { storage: next, step }
-  return { ...scenario, settings: drawSettings(random, { isStorm }), storage, migration }
+  const settings = drawSettings(random, { isStorm })
+  // Drawn last, so that recorded seeds keep their other steps.
+  const isRebalanced = !isStorm && integerBetween(random, 0, 7) === 0
+  const steps = [...scenario.steps, ...(isRebalanced ? [drawFault(random, 'rebalance')] : [])]
+  return { ...scenario, steps, settings, storage, migration }
 }
 
 /** One storm that aims only at a database, and leaves the other partitions almost idle. */
