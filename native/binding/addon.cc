@@ -1,4 +1,5 @@
 // The addon: what src/native/addon.ts declares as `NativeAddon`.
+#include "binding/driver_functions.h"
 #include "binding/frame_functions.h"
 #include "binding/inspect_functions.h"
 #include "binding/log_object.h"
@@ -16,7 +17,7 @@ namespace clustor {
 namespace {
 
 // Counted up when a function of the addon changes; the loader compares it with its own.
-constexpr int kInterfaceVersion = 17;
+constexpr int kInterfaceVersion = 18;
 
 // Only glibc has this function, and only glibc keeps much freed memory.
 void TrimMemory(const Napi::CallbackInfo&) {
@@ -46,6 +47,7 @@ Napi::Object Initialize(Napi::Env env, Napi::Object exports) {
   exports.Set("pages", PageFunctions(env));
   exports.Set("sqlite", SqliteFunctions(env));
   exports.Set("mounts", MountFunctions(env));
+  exports.Set("mountDrivers", DriverFunctions(env));
   return exports;
 }
 

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "binding/convert.h"
+#include "binding/driver_functions.h"
 #include "binding/handles.h"
 #include "binding/page_functions.h"
 #include "os/stop_signals.h"
@@ -155,15 +156,15 @@ Napi::Value AttachLibrary(Call info) {
   return info.Env().Undefined();
 }
 
-Napi::Value EnterDriverCall(Call) {
-  DriverCall::Current().Enter();
+Napi::Value EnterDriverCall(Call info) {
+  DriverCall::Current().Enter(ToTimedCall(info));
   return {};
 }
 
 template <bool has_thrown>
 Napi::Value LeaveDriverCall(Call info) {
   const DriverCall::Result result = DriverCall::Current().Leave(has_thrown);
-  if (result.code == SQLITE_OK) return Napi::Boolean::New(info.Env(), result.has_used_mount);
+  if (result.code == SQLITE_OK) return Napi::Number::New(info.Env(), result.connection);
   const Napi::Object failure = Napi::Object::New(info.Env());
   failure.Set("code", result.code);
   failure.Set("message", result.message);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "sqlite/mount/foreign_mount.h"
 #include "sqlite/mount/mounted_file.h"
 #include "sqlite/vfs_files.h"
 
@@ -35,6 +36,8 @@ int Open(sqlite3_vfs* vfs, const char* name, sqlite3_file* file, int flags, int*
     if (IsMountedFile(database)) return OpenMountedJournal(file, database);
   } else if (const std::shared_ptr<Mount> mount = Mount::Find(name)) {
     return OpenMountedFile(library.api, file, mount, name, flags);
+  } else if (OpenForeignMount(file, name)) {
+    return SQLITE_OK;
   } else if (scope != nullptr) {
     if (const auto store = scope->StoreFor(name))
       return OpenPagedFile(library.api, file, store, name);

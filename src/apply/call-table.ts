@@ -3,7 +3,7 @@ import { channel } from 'node:diagnostics_channel'
 
 import { withoutQuoted, withoutValues } from '../base/sql-values.js'
 
-/** A `statement` comes from a library, a `method` is one of a raw state machine, and a `function` is a migration or other work of the
+/** A `statement` comes from a library or a mount, a `method` is one of a raw state machine, and a `function` is a migration or other work of the
  *  engine. */
 export type CallKind = 'command' | 'query' | 'timer' | 'statement' | 'method' | 'function'
 
@@ -36,6 +36,19 @@ export interface StatementFailure {
   /** As for `noteCallError`. */
   readonly fault: string | null
   readonly violation?: string | undefined
+}
+
+/** The calls of one statement that another thread has made, added up. */
+export interface StatementSums {
+  /** Null if that thread had too many names. */
+  readonly name: string | null
+  readonly count: number
+  readonly errorCount: number
+  readonly totalMs: number
+  readonly longestMs: number
+  /** These two are the last of their kind, or empty. */
+  readonly fault: string
+  readonly violation: string
 }
 
 /** What the running call has reported about itself. */
@@ -214,6 +227,14 @@ export class CallTable {
     callChannel.publish(failure ? { ...call, error: failure.error } : call)
   }
 
+  /** Records the statements of a mount. They have taken no time from this thread, and their order is unknown, so they add to no share
+   *  and no streak. */
+  addStatements(sums: StatementSums): void {
+    const name = sums.name ?? otherNames
+    const row = this.#statements.get(name) ?? this.#newStatementRow(name)
+    row.addSums(sums, performance.now())
+  }
+
   /** Records work on a thread, which takes no time from the event loop. */
   recordBackground(name: string, durationMs: number): void {
     this.#rowOf('function', name).add(durationMs, newTrace())
@@ -303,8 +324,18 @@ class Row {
     if (hasFailed) this.#errorCount += 1
     else this.#faultStreak = 0
     if (fault === null) return
-    this.#fault = { message: withoutQuoted(fault).slice(0, textLengthMax), atMs: nowMs }
+    this.#noteFault(fault, nowMs)
     this.#faultStreak += 1
+  }
+
+  addSums(sums: StatementSums, nowMs: number): void {
+    this.usedMs = nowMs
+    this.#count += sums.count
+    this.#errorCount += sums.errorCount
+    this.#totalMs += sums.totalMs
+    this.#longestMs = Math.max(this.#longestMs, sums.longestMs)
+    if (sums.violation !== '') this.#violation = sums.violation
+    if (sums.fault !== '') this.#noteFault(sums.fault, nowMs)
   }
 
   summary(nowMs: number): Omit<CallSummary, 'kind' | 'name'> {
@@ -324,6 +355,10 @@ class Row {
           : { message: fault.message, streak: this.#faultStreak },
       ...(this.#violation !== undefined && { violation: this.#violation }),
     }
+  }
+
+  #noteFault(fault: string, atMs: number): void {
+    this.#fault = { message: withoutQuoted(fault).slice(0, textLengthMax), atMs }
   }
 
   #advance(nowMs: number): void {

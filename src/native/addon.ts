@@ -7,6 +7,7 @@ import { missingPackageAdvice, prebuildsFolder, packageRoot } from './package-fi
 import type { NativePages } from './pages.js'
 import type { NativeRowsClass } from './rows.js'
 import type { NativeSql } from './sql.js'
+import type { NativeMountDrivers } from './mount-drivers.js'
 import type { NativeMounts } from './mounts.js'
 import type { NativeSqlite } from './sqlite.js'
 
@@ -347,6 +348,7 @@ export interface NativeAddon {
   readonly pages: NativePages
   readonly sqlite: NativeSqlite
   readonly mounts: NativeMounts
+  readonly mountDrivers: NativeMountDrivers
   verifyDirectory(
     directory: string,
     walDirectory: string,
@@ -382,7 +384,7 @@ export interface NativeAddon {
 }
 
 /** Must equal kInterfaceVersion of native/binding/addon.cc. */
-const interfaceVersion = 17
+const interfaceVersion = 18
 
 let loaded: NativeAddon | null = null
 

@@ -1,4 +1,5 @@
 /** Mounted connections (native/binding/mount_functions.cc). */
+import type { NativeStatementName } from './mount-drivers.js'
 import type { Handle, NativePageStore } from './pages.js'
 import type { NativeLibrary } from './sqlite.js'
 
@@ -37,6 +38,7 @@ export const mountResultCodes = {
   SQLITE_CONSTRAINT: 19,
   SQLITE_MISUSE: 21,
   SQLITE_AUTH: 23,
+  SQLITE_NOTADB: 26,
   SQLITE_IOERR_READ: 266,
   SQLITE_IOERR_WRITE: 778,
   SQLITE_CONSTRAINT_FOREIGNKEY: 787,
@@ -86,12 +88,12 @@ export interface NativeMounts {
 
   /** Lets the connections of a driver find the mounts. */
   attach(library: NativeLibrary): void
-  /** See native/sqlite/mount/driver_call.h. */
-  enterCall(): void
-  /** @returns a failure, or else whether SQL was compiled for a mounted connection. */
-  leaveCall(): MountFailure | boolean
+  /** See native/sqlite/mount/driver_call.h, and TimedCall in statement_log.h. Keep the name alive until the call is left. */
+  enterCall(connection: number, name?: NativeStatementName, isContinued?: true): void
+  /** @returns a failure, or else the number of the mounted connection that has compiled SQL or taken a lock, or else the given one. */
+  leaveCall(): MountFailure | number
   /** The same after the driver has thrown. */
-  leaveFailedCall(): MountFailure | boolean
+  leaveFailedCall(): MountFailure | number
   /** The authorizer of mounted connections, with the arguments of one in `node:sqlite`. */
   authorize(...action: unknown[]): number
 

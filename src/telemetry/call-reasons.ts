@@ -27,12 +27,13 @@ function busiestCalls({ calls = [], slowWrites, refusedWrites }: Facts): CallFac
 }
 
 function holderSentence(holder: HolderFacts, node: string): string {
-  const { partition, client, statement, heldMs, isOpen, expiredCount } = holder
+  const { partition, client, statement, lastWrite = null, heldMs, isOpen, expiredCount } = holder
   const held = `all writes to ${partition} waiting for ${(heldMs / 1_000).toFixed(1)} s`
   const others = expiredCount - (isOpen ? 0 : 1)
   return [
     `A transaction of ${client}, running on ${node}, ${isOpen ? `has kept ${held}` : `kept ${held}, and was rolled back at a time limit`}`,
     ...(others > 0 ? [`${others} more reached a time limit within the last minute`] : []),
+    ...(lastWrite === null || lastWrite === statement ? [] : [`its last write is: ${lastWrite}`]),
     statement === null ? 'it sent no statement after BEGIN' : `its last statement is: ${statement}`,
   ].join('; ')
 }
@@ -55,7 +56,7 @@ export const callReasons = {
   'call-failing': row<CallFacts>({
     rank: ({ fault }) => ((fault?.streak ?? 0) >= streakMin ? 'degraded' : 'note'),
     meaning:
-      'A command, query, timer or library statement had a SQL error other than a constraint violation within the last minute, or was interrupted. It is a note unless three calls in a row failed.',
+      'A command, query, timer, or statement of a library or a mount had a SQL error other than a constraint violation within the last minute, or was interrupted. It is a note unless three calls in a row failed, and always for a mount.',
     check: null,
     errors: [],
     find: ({ calls = [] }) => calls.filter(({ fault }) => fault !== null).map(withSubject),

@@ -91,6 +91,7 @@ export interface HolderFacts {
   readonly partition: string
   readonly client: string
   readonly statement: string | null
+  readonly lastWrite?: string | null
   readonly heldMs: number
   readonly isOpen: boolean
   readonly expiredCount: number

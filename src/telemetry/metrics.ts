@@ -68,7 +68,7 @@ export const metricTable = {
     'cause',
   ),
   clustor_calls_total: counter(
-    'Calls of a state machine, and statements of libraries, that ran on this node.',
+    'Calls of a state machine, and statements of libraries and mounts, that ran on this node.',
     'partition',
     'kind',
     'name',

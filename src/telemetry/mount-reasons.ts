@@ -54,6 +54,11 @@ export const mountReasons = {
     'At the first start of a mount, its `path` and `dataDir` are on different volumes. All data is in `dataDir`.',
     'Make sure that DATA_DIR survives a deployment, or move it to the volume that does while the application is stopped. `clustor why` stops reporting it after a restart.',
   ),
+  'mount-blocking': note(
+    'mount-blocking',
+    'A thread of the application has spent at least a fifth of the last 10 seconds waiting for a mount. The sentence names the statement that has waited longest.',
+    'For reads, set `staleMs`, or make fewer queries. For writes, put many into one transaction. `clustor why` gives the remedy that applies.',
+  ),
   'start-lock-held': note(
     'start-lock-held',
     'An application holds the start lock of `startLockMs`, or waits for it. The sentence names the holder, and the time that it has left.',

@@ -1,7 +1,7 @@
 /** Who may start under `clustor/register`, and what `why` says about a start that waits or was refused. */
 import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { rmSync, writeFileSync } from 'node:fs'
+import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import ava from 'ava'
@@ -48,6 +48,9 @@ test('with main, a launcher and a health check leave the node to the application
   })
   cluster.configure('n1', { main: 'app.mjs' })
 
+  // The error of a wrong script does not depend on the placeholder, which no start has written yet.
+  t.regex(run(['migrate.mjs']).stderr, /app\.db is a mount .* runs \S+migrate\.mjs, and main is/)
+  t.false(existsSync(cluster.homeOf('n1', 'app.db')))
   const migrator = { CLUSTOR_MIGRATOR: 'migrate.mjs' }
   t.like(run(['launch.cjs', 'migrate.mjs'], migrator), { status: 0 })
   t.like(run(['launch.cjs', 'app.mjs']), { status: 0, stdout: '42\n' })

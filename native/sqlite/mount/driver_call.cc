@@ -10,6 +10,11 @@ DriverCall& DriverCall::Current() {
   return call;
 }
 
+void DriverCall::Enter(const TimedCall& call) {
+  ++depth_;
+  timer_.Enter(call);
+}
+
 DriverCall::Result DriverCall::Leave(bool has_thrown) {
   sqlite3* const database = std::exchange(rolled_back_, nullptr);
   if (database != nullptr && !has_thrown) {
@@ -22,7 +27,8 @@ DriverCall::Result DriverCall::Leave(bool has_thrown) {
     api_->exec(database, "ROLLBACK", nullptr, nullptr, nullptr);
   }
   --depth_;
-  return {std::exchange(code_, SQLITE_OK), message_, std::exchange(has_used_mount_, false)};
+  const uint32_t connection = timer_.Leave(has_thrown || has_failed());
+  return {std::exchange(code_, SQLITE_OK), message_, connection};
 }
 
 void DriverCall::Fail(int code, const char* message) {

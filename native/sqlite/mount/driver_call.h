@@ -8,6 +8,7 @@
 #include <cstdint>
 
 #include "sqlite/library.h"
+#include "sqlite/mount/call_timer.h"
 
 namespace clustor {
 
@@ -18,22 +19,22 @@ class DriverCall {
     int code;
     // Valid until the thread's next call.
     const char* message;
-    // Whether SQL was compiled for a mounted connection.
-    bool has_used_mount;
+    // The mounted connection that has compiled SQL or taken a lock, or else that of Enter.
+    uint32_t connection;
   };
 
   // Of the calling thread. A SQL function may make calls within a call.
   static DriverCall& Current();
 
-  void Enter() { ++depth_; }
+  void Enter(const TimedCall& call = {});
   // `has_thrown`: whether the driver has reported an error itself.
   Result Leave(bool has_thrown);
 
   bool is_running() const { return depth_ > 0; }
   bool has_failed() const { return code_ != SQLITE_OK; }
-  // These three do nothing outside a call. The first failure counts.
+  CallTimer& timer() { return timer_; }
+  // These two do nothing outside a call. The first failure counts.
   void Fail(int code, const char* message);
-  void NoteMount() { has_used_mount_ = is_running(); }
   // A write transaction has ended without a commit, and SQLite may have an error that says why.
   void NoteRollback(SqliteApi api, sqlite3* database);
   void NoteClosed(const sqlite3* database);
@@ -41,7 +42,7 @@ class DriverCall {
  private:
   uint32_t depth_ = 0;
   int code_ = SQLITE_OK;
-  bool has_used_mount_ = false;
+  CallTimer timer_;
   SqliteApi api_ = nullptr;
   sqlite3* rolled_back_ = nullptr;
   // Not a string: a driver may close its connections after the thread's destructors have run.

@@ -2,7 +2,7 @@
 
 #include <string_view>
 
-#include "sqlite/mount/driver_call.h"
+#include "sqlite/library.h"
 
 namespace clustor {
 namespace {
@@ -19,7 +19,6 @@ bool IsEngineTable(const char* schema, const char* table) {
 
 int ProtectEngineTables(void*, int action, const char* first, const char* second,
                         const char* schema, const char*) {
-  DriverCall::Current().NoteMount();
   switch (action) {
     // Tools do these to every table and index that they find.
     case SQLITE_ANALYZE:

@@ -6,6 +6,7 @@
 #include "sqlite/mount/driver_call.h"
 #include "sqlite/mount/engine_tables.h"
 #include "sqlite/mount/mounted_pages.h"
+#include "sqlite/mount/statement_log.h"
 #include "sqlite/vfs_files.h"
 
 namespace clustor {
@@ -15,10 +16,15 @@ namespace {
 constexpr int kSchemaNameVersion = 3039000;
 
 struct MountedFile {
-  ~MountedFile() { DriverCall::Current().NoteClosed(database); }
+  ~MountedFile() {
+    DriverCall::Current().NoteClosed(database);
+    StatementLog::Instance().Close(connection);
+  }
 
   const SqliteApi api;
   const bool is_read_only;
+  // Its number in the StatementLog.
+  const uint32_t connection;
   const HiddenSideFiles side_files;
   MountedPages pages;
   // Null if the file is attached to another database.
@@ -57,8 +63,7 @@ MountStep FirstStepOf(const MountedFile& file) {
   return api->get_autocommit(file.database) == 0 ? MountStep::kLockIfFree : MountStep::kRead;
 }
 
-int LockMounted(sqlite3_file* handle, int level) {
-  MountedFile& file = StateOf<MountedFile>(handle);
+int TakeMountedLock(MountedFile& file, int level) {
   if (file.database == nullptr) {
     return file.pages.Refuse(
         SQLITE_CANTOPEN,
@@ -70,6 +75,22 @@ int LockMounted(sqlite3_file* handle, int level) {
   const bool is_encrypted = file.pages.store()->secrecy() == Secrecy::kEncrypted;
   if (is_encrypted && !file.encryption) file.encryption.emplace();
   return SQLITE_OK;
+}
+
+int LockMounted(sqlite3_file* handle, int level) {
+  MountedFile& file = StateOf<MountedFile>(handle);
+  CallTimer& timer = DriverCall::Current().timer();
+  timer.NoteConnection(file.connection);
+  const int result = TakeMountedLock(file, level);
+  timer.NoteLock(file.connection, file.pages.has_lock());
+  return result;
+}
+
+// SQLite calls this whenever it compiles, which tells the running call its connection.
+int AuthorizeMounted(void* file, int action, const char* first, const char* second,
+                     const char* schema, const char* trigger) {
+  DriverCall::Current().timer().NoteConnection(static_cast<MountedFile*>(file)->connection);
+  return ProtectEngineTables(nullptr, action, first, second, schema, trigger);
 }
 
 int UnlockMounted(sqlite3_file* handle, int level) {
@@ -149,9 +170,9 @@ int OpenMountedFile(SqliteApi api, sqlite3_file* file, std::shared_ptr<Mount> mo
         "a mounted database cannot be opened with cache=shared, nolock or immutable");
   }
   const bool is_read_only = (flags & SQLITE_OPEN_READONLY) != 0;
-  return OpenWithState(
-      file, &kMountedMethods,
-      new MountedFile{api, is_read_only, HiddenSideFiles(name), MountedPages(std::move(mount))});
+  return OpenWithState(file, &kMountedMethods,
+                       new MountedFile{api, is_read_only, StatementLog::Instance().Open(name),
+                                       HiddenSideFiles(name), MountedPages(std::move(mount))});
 }
 
 int OpenMountedJournal(sqlite3_file* file, sqlite3_file* database) {
@@ -167,7 +188,7 @@ void NoteMountedConnection(SqliteApi api, sqlite3* database) {
   api->file_control(database, nullptr, SQLITE_FCNTL_FILE_POINTER, &file);
   if (!IsMountedFile(file)) return;
   StateOf<MountedFile>(file).database = database;
-  api->set_authorizer(database, ProtectEngineTables, nullptr);
+  api->set_authorizer(database, AuthorizeMounted, &StateOf<MountedFile>(file));
 }
 
 }  // namespace clustor

@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "os/thread.h"
 #include "sqlite/mount/driver_call.h"
 
 namespace clustor {
@@ -34,11 +35,19 @@ int MountedPages::BeginRead(MountStep step) {
   if (step == MountStep::kRead) {
     if (std::shared_ptr<PageStore> store = mount_->FreshStore()) return Pin(std::move(store));
   }
-  const MountReply reply = mount_->Ask({step});
+  const MountReply reply = Ask({step});
   if (reply.code != SQLITE_OK) return FailCall(reply.code, reply.message);
   has_lock_ = (reply.flags & MountReply::kHasLock) != 0;
   is_confirmed_ = (reply.flags & MountReply::kIsConfirmed) != 0;
   return Pin(reply.store);
+}
+
+MountReply MountedPages::Ask(MountRequest request) {
+  const bool is_read = request.step == MountStep::kRead;
+  const uint64_t start_ns = MonotonicNowNs();
+  MountReply reply = mount_->Ask(std::move(request));
+  DriverCall::Current().timer().NoteWait(is_read, MonotonicNowNs() - start_ns);
+  return reply;
 }
 
 int MountedPages::Pin(std::shared_ptr<PageStore> store) {
@@ -69,7 +78,7 @@ int MountedPages::BeginWrite() {
   // Waiting for another connection of this thread would never end.
   if (mount_->IsWriting()) return SQLITE_BUSY;
   if (!has_lock_) {
-    const MountReply reply = mount_->Ask({MountStep::kLock});
+    const MountReply reply = Ask({MountStep::kLock});
     if (reply.code != SQLITE_OK) return FailCall(reply.code, reply.message);
     has_lock_ = true;
   }
@@ -93,7 +102,7 @@ int MountedPages::Commit() {
   // SQLite truncates only afterwards.
   draft_->Truncate(uint64_t{header.page_count} * draft_->extent().page_bytes);
   const bool changes_schema = header.cookie != base_.cookie || !trusts_cookie_;
-  const MountReply reply = mount_->Ask({MountStep::kCommit, draft_->Changes(), changes_schema});
+  const MountReply reply = Ask({MountStep::kCommit, draft_->Changes(), changes_schema});
   has_lock_ = false;
   if (reply.code != SQLITE_OK) return FailCall(reply.code, reply.message);
   draft_->Settle();
@@ -138,7 +147,7 @@ void MountedPages::EndRead() {
 // The statement has committed nothing, so its lock may have come from a deposed leader.
 void MountedPages::ConfirmReads() {
   if (DriverCall::Current().has_failed() || !draft_) return;
-  const MountReply reply = mount_->Ask({MountStep::kRead});
+  const MountReply reply = Ask({MountStep::kRead});
   if (reply.code != SQLITE_OK) {
     FailCall(reply.code, reply.message);
   } else if (!draft_->IsCurrent()) {

@@ -34,6 +34,7 @@ class MountedPages {
   int WriteAt(uint64_t offset, ConstPage page);
   void Truncate(uint64_t bytes);
   uint64_t Bytes() const { return draft_ ? draft_->Bytes() : 0; }
+  bool has_lock() const { return has_lock_; }
   // REQUIRES: a transaction.
   const std::shared_ptr<PageStore>& store() const { return draft_->version().store; }
 
@@ -62,6 +63,8 @@ class MountedPages {
     uint32_t cookie = 0;
   };
 
+  // Mount::Ask, whose time counts as a wait of the running call.
+  MountReply Ask(MountRequest request);
   int Pin(std::shared_ptr<PageStore> store);
   int ReadHeader(Header* header);
   int WriteFirstPage(ConstPage page);

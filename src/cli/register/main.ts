@@ -11,7 +11,8 @@ import { writeLastErrorSync } from '../../node/last-error.js'
 import { readApplicationFile } from '../config-file.js'
 import type { ApplicationConfig } from '../config-file.js'
 import { assertNoNewCluster } from '../new-cluster.js'
-import { isTool, roleOf, scriptOf, takenVariable } from './process-role.js'
+import { announcePaths, inheritedPaths, refusePaths } from './bystander.js'
+import { childRole, isTool, roleOf, scriptOf, takenVariable } from './process-role.js'
 import type { NodeRole } from './process-role.js'
 import { noteError } from './shared.js'
 import { startNodeThread } from './start-thread.js'
@@ -21,14 +22,23 @@ function register(script: string | null): void {
   const file = readApplicationFile(environment)
   if (file === null) {
     // A child process may have another working directory.
-    if (takenVariable in environment) return
+    if (takenVariable in environment) {
+      refusePaths(inheritedPaths(environment), childRole(null).cause)
+      return
+    }
     const path = resolve(environment['CLUSTOR_CONFIG'] ?? 'clustor.toml')
     const message = `${path} cannot be read, or has no mount; it needs a table such as [mounts.shop] with path = "app.db"`
     throw new ClustorError('ERR_INVALID_ARGUMENT', message)
   }
   const dataDir = resolve(file.dataDir)
   const role = roleOf({ script, environment, main: file.main, dataDir })
-  if (role.kind === 'bystander') return
+  if (role.kind === 'bystander') {
+    refusePaths(
+      [...file.mounts.map(({ path }) => path), ...inheritedPaths(environment)],
+      role.cause,
+    )
+    return
+  }
   environment[takenVariable] = dataDir
   try {
     startNode(file.resolve(), role.kind)
@@ -47,6 +57,10 @@ function startNode(config: ApplicationConfig, role: NodeRole): void {
     path: claimMountPath(mount.path, mount.partition),
     localDatabases: mount.localDatabases.map((each) => resolve(each)),
   }))
+  announcePaths(
+    mounts.map(({ path }) => path),
+    process.env,
+  )
   const backupTo = absolutePlace(config.node.backupTo, resolve)
   const node = { ...withAbsolutePaths(config.node, resolve), backupTo }
   startNodeThread({ ...config, node, mounts, role })

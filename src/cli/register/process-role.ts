@@ -6,10 +6,14 @@ import { basename, isAbsolute, join, resolve } from 'node:path'
 
 import { packageRoot } from '../../native/package-files.js'
 
-export type ProcessRole =
-  | { readonly kind: NodeRole }
-  /** It does not run the node. `cause` completes "this process cannot open it, because". */
-  | { readonly kind: 'bystander'; readonly cause: string }
+export type ProcessRole = { readonly kind: NodeRole } | Bystander
+
+/** A process that does not run the node. */
+interface Bystander {
+  readonly kind: 'bystander'
+  /** Completes "this process cannot open the mount, because". */
+  readonly cause: string
+}
 
 /** A migrator runs the node of a stopped application, for one task. */
 export type NodeRole = 'application' | 'migrator'
@@ -63,7 +67,7 @@ export function roleOf({ script, environment, main, dataDir }: ProcessFacts): Pr
 }
 
 /** Of a process that has inherited `takenVariable`. */
-export function childRole(main: string | null): ProcessRole {
+export function childRole(main: string | null): Bystander {
   const launcher =
     main === null
       ? "If that is a launcher, such as cross-env or tsx, set main in clustor.toml to the application's script. Otherwise use"

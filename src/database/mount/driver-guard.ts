@@ -1,16 +1,30 @@
 import { loadAddon } from '../../native/addon.js'
+import type { NativeStatementName } from '../../native/mount-drivers.js'
 import type { MountFailure } from '../../native/mounts.js'
 import { KnexCommits } from './knex-commits.js'
 import { LostTransactions } from './lost-transactions.js'
+import { noShownError, shownErrorOf } from './statement-names.js'
+import { StatementRecorder } from './statement-recorder.js'
 import { withoutEngineTables } from './visible-tables.js'
+import { wrap } from './wrap.js'
+import type { Method } from './wrap.js'
 
-type Method = (this: object, ...values: unknown[]) => unknown
 type Authorizer = (...action: unknown[]) => number
+
+interface Connection {
+  readonly transactions: LostTransactions
+  /** In the addon; 0 if it is not mounted, and null until it has compiled SQL. */
+  number: number | null
+}
 
 /** What a statement or an iterator runs, and on which connection. */
 interface Source {
-  readonly transactions: LostTransactions
+  readonly connection: Connection
   readonly sql: string
+  /** Whether `prepare` has accepted the SQL. */
+  hasCompiled: boolean
+  /** Under which it is recorded; set when it first runs. */
+  name: NativeStatementName | undefined
 }
 
 /** The methods of statements and tag stores that run SQL. */
@@ -20,16 +34,16 @@ const iteratorMethods = ['next', 'return']
 const connectionMethods = ['close', 'applyChangeset', 'serialize', 'loadExtension', Symbol.dispose]
 const sqliteOk = 0
 
-/** Wraps the methods of one driver, so that each throws what a mount has met during it (native/sqlite/mount/driver_call.h). Other
- *  connections behave as before. */
+/** Wraps the methods of one driver, so that each throws what a mount has met during it (native/sqlite/mount/driver_call.h), and
+ *  its statement is recorded. Other connections behave as before. */
 export class DriverGuard {
   readonly #native = loadAddon().mounts
   readonly #errorOf: (failure: MountFailure) => Error
   readonly #knex = new KnexCommits()
+  readonly #recorder = new StatementRecorder()
+  readonly #connections = new WeakMap<object, Connection>()
   /** Of the statements and iterators that may use a mount. */
   readonly #sources = new WeakMap<object, Source>()
-  /** Of the last call. */
-  #outcome: MountFailure | boolean = false
 
   /** @param errorOf makes an error of the driver's own kind. */
   constructor(errorOf: (failure: MountFailure) => Error) {
@@ -37,13 +51,15 @@ export class DriverGuard {
   }
 
   guardConnections(prototype: object): void {
-    const { prepare, exec } = prototype as Readonly<Record<'prepare' | 'exec', Method>>
-    const known = new WeakMap<object, LostTransactions>()
-    const sourceOf = (connection: object, sql: unknown): Source => {
-      const transactions =
-        known.get(connection) ?? new LostTransactions(connection, exec.bind(connection))
-      known.set(connection, transactions)
-      return { transactions, sql: typeof sql === 'string' ? sql : '' }
+    const { exec } = prototype as Readonly<Record<'exec', Method>>
+    const sourceOf = (self: object, sql: unknown): Source => {
+      let connection = this.#connections.get(self)
+      if (connection === undefined) {
+        connection = { transactions: new LostTransactions(self, exec.bind(self)), number: null }
+        this.#connections.set(self, connection)
+      }
+      const text = typeof sql === 'string' ? sql : ''
+      return { connection, sql: text, hasCompiled: false, name: undefined }
     }
     for (const name of connectionMethods)
       wrap(prototype, name, (method, connection, values) =>
@@ -62,7 +78,7 @@ export class DriverGuard {
       )
       return store
     })
-    this.#guardAuthorizer(prototype, prepare)
+    this.#guardAuthorizer(prototype)
   }
 
   guardStatements(prototype: object): void {
@@ -73,8 +89,20 @@ export class DriverGuard {
   guardIterators(object: object): void {
     for (const name of iteratorMethods)
       wrap(object, name, (method, iterator, values) =>
-        this.#call(method, iterator, values, this.#sources.get(iterator)),
+        this.#call(method, iterator, values, this.#sources.get(iterator), undefined, true),
       )
+  }
+
+  /** @param database has the public `prepare` of that connection. @returns null unless the connection is mounted and open. */
+  mountedPathOf(connection: unknown, database: unknown): string | null {
+    const pathOf = (): string | null =>
+      loadAddon().mountDrivers.pathOf(this.#connections.get(connection as object)?.number ?? 0)
+    try {
+      if (pathOf() === null) probe(database)
+    } catch {
+      // It is closed, or no connection at all. The driver will say so.
+    }
+    return pathOf()
   }
 
   #guardRuns(
@@ -95,12 +123,12 @@ export class DriverGuard {
     }
   }
 
-  #guardAuthorizer(prototype: object, prepare: Method): void {
+  #guardAuthorizer(prototype: object): void {
     const isMounted = new WeakMap<object, boolean>()
     wrap(prototype, 'setAuthorizer', (method, connection, [authorizer]) => {
       if (!isMounted.has(connection)) {
-        this.#call(prepare, connection, ['SELECT 1'])
-        isMounted.set(connection, this.#outcome === true)
+        probe(connection)
+        isMounted.set(connection, this.#connections.get(connection)?.number !== 0)
       }
       const isValid = authorizer === null || typeof authorizer === 'function'
       return method.call(
@@ -114,50 +142,62 @@ export class DriverGuard {
 
   #prepare(method: Method, connection: object, values: unknown[], source: Source): unknown {
     let statement = this.#call(method, connection, values, source) as object
-    if (this.#outcome !== true) return statement
+    if ((source.connection.number ?? 0) === 0) return statement
     this.#knex.notePrepared(connection, source.sql)
     const visible = withoutEngineTables(source.sql)
     if (visible !== source.sql)
       statement = this.#call(method, connection, values.with(0, visible), source) as object
+    source.hasCompiled = true
     this.#sources.set(statement, source)
     return statement
   }
 
   /** Makes a call that starts the SQL of its source. */
-  #run(method: Method, self: object, values: unknown[], source?: Source): unknown {
-    return this.#call(method, self, values, source, source?.transactions.admit(source.sql))
+  #run(method: Method, self: object, values: unknown[], source: Source | undefined): unknown {
+    const wasInTransaction = source?.connection.transactions.admit(source.sql)
+    if (source !== undefined && source.connection.number !== 0)
+      source.name ??= this.#recorder.nameOf(source.sql)
+    return this.#call(method, self, values, source, wasInTransaction)
   }
 
+  /** @param isContinued whether it steps an iterator, whose statement has been counted. */
   #call(
     method: Method,
     self: object,
     values: unknown[],
-    source?: Source,
-    wasInTransaction = source?.transactions.isInTransaction ?? false,
+    source: Source | undefined,
+    wasInTransaction = source?.connection.transactions.isInTransaction ?? false,
+    isContinued = false,
   ): unknown {
     let result: unknown
-    this.#native.enterCall()
+    const number = source?.connection.number ?? 0
+    if (source?.name === undefined) this.#native.enterCall(number)
+    else if (isContinued) this.#native.enterCall(number, source.name, true)
+    else this.#native.enterCall(number, source.name)
     try {
       result = method.apply(self, values)
     } catch (error) {
-      this.#check(this.#native.leaveFailedCall(), source, wasInTransaction)
+      const outcome = this.#native.leaveFailedCall()
+      if (typeof outcome !== 'number') throw this.#fail(outcome, source, wasInTransaction)
+      if (outcome !== 0 && source !== undefined && source.sql !== '')
+        this.#recorder.addFailed(source.sql, source.hasCompiled, shownErrorOf(error, source.sql))
       throw error
     }
-    this.#check(this.#native.leaveCall(), source, wasInTransaction)
+    const outcome = this.#native.leaveCall()
+    if (typeof outcome !== 'number') throw this.#fail(outcome, source, wasInTransaction)
+    if (source !== undefined && source.sql !== '') source.connection.number = outcome
     return result
   }
 
-  #check(
-    outcome: MountFailure | boolean,
-    source: Source | undefined,
-    wasInTransaction: boolean,
-  ): void {
-    this.#outcome = outcome
-    if (typeof outcome === 'boolean') return
-    const error = this.#errorOf(outcome)
+  /** @returns the error for a failure of a mount. The node reports its cause, so it is counted without that. */
+  #fail(failure: MountFailure, source: Source | undefined, wasInTransaction: boolean): Error {
+    const error = this.#errorOf(failure)
     this.#knex.noteFailure(error)
-    source?.transactions.note(error, { sql: source.sql, wasInTransaction })
-    throw error
+    if (source === undefined) return error
+    const { connection, sql, hasCompiled } = source
+    if (sql !== '') this.#recorder.addFailed(sql, hasCompiled, noShownError)
+    connection.transactions.note(error, { sql, wasInTransaction })
+    return error
   }
 
   /** A program's own authorizer replaces the mount's, so it asks that one first. */
@@ -169,17 +209,7 @@ export class DriverGuard {
   }
 }
 
-/** Replaces a method, if the object has it. */
-function wrap(
-  object: object,
-  name: PropertyKey,
-  around: (method: Method, self: object, values: unknown[]) => unknown,
-): void {
-  const method = Reflect.get(object, name) as Method | undefined
-  if (method === undefined) return
-  const wrapper: Method = function (...values) {
-    return around(method, this, values)
-  }
-  Object.defineProperty(wrapper, 'name', { value: method.name })
-  Object.defineProperty(object, name, { value: wrapper, writable: true, configurable: true })
+/** Compiles SQL, which shows the guard whether the connection is mounted. */
+function probe(database: unknown): void {
+  ;(database as { prepare(sql: string): unknown }).prepare('SELECT 1')
 }

@@ -6,9 +6,11 @@ import { loadAddon } from '../../native/addon.js'
 import { mountResultCodes } from '../../native/mounts.js'
 import { loadThrough } from '../../sqlite/driver/extension.js'
 import type { Extensible } from '../../sqlite/driver/extension.js'
+import { guardBetterBackups, guardNodeBackups } from './backups.js'
+import type { Reader } from './backups.js'
 import { DriverGuard } from './driver-guard.js'
 
-type ConnectionClass = new (...settings: unknown[]) => Extensible
+type ConnectionClass = new (...settings: unknown[]) => Extensible & Reader
 
 /** The exports of better-sqlite3's binary. */
 interface BetterSqliteAddon {
@@ -40,7 +42,8 @@ export function attachDrivers(): void {
 }
 
 function attachNodeSqlite(): void {
-  const { DatabaseSync } = loadNodeSqlite() ?? {}
+  const sqlite = loadNodeSqlite() ?? {}
+  const { DatabaseSync } = sqlite
   if (DatabaseSync === undefined || !('loadExtension' in DatabaseSync.prototype)) return
   const sample = new DatabaseSync(':memory:', { allowExtension: true })
   const connection = sample as NodeSqliteConnection
@@ -57,6 +60,10 @@ function attachNodeSqlite(): void {
   if (iterator !== undefined && !Object.hasOwn(iterator, 'next'))
     guard.guardIterators(prototypeOf(iterator))
   guard.guardConnections(prototypeOf(sample))
+  guardNodeBackups(sqlite, {
+    mountedPathOf: (...source) => guard.mountedPathOf(...source),
+    openReadOnly: (path) => new DatabaseSync(path, { readOnly: true }),
+  })
   loadAddon().mounts.attach(loadThrough(sample))
 }
 
@@ -94,15 +101,18 @@ function attachBetterSqlite(
   settingCount: number,
 ): void {
   // Two names, three flags (in memory, read-only, must exist) and a timeout. Each version adds optional settings.
-  const settings = [':memory:', ':memory:', true, false, false, 0]
-  const sample = new Database(
-    ...Array.from({ length: settingCount }, (_, at) => settings[at] ?? null),
-  )
+  const open = (...settings: unknown[]): InstanceType<ConnectionClass> =>
+    new Database(...Array.from({ length: settingCount }, (_, at) => settings[at] ?? null))
+  const sample = open(':memory:', ':memory:', true, false, false, 0)
   const SqliteError = errorClassOf(sample)
   const guard = new DriverGuard(({ code, message }) => new SqliteError(message, nameOfCode(code)))
   guard.guardStatements(Statement.prototype)
   guard.guardIterators(StatementIterator.prototype)
   guard.guardConnections(prototypeOf(sample))
+  guardBetterBackups(prototypeOf(sample), {
+    mountedPathOf: (...source) => guard.mountedPathOf(...source),
+    openReadOnly: (path) => open(path, path, false, true, true, 0),
+  })
   loadAddon().mounts.attach(loadThrough(sample))
 }
 

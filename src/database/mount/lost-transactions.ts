@@ -9,7 +9,6 @@ import { savepointNameOf, splitScript } from '../statements/client-sql.js'
 interface TransactionState {
   readonly inTransaction?: boolean
   readonly isTransaction?: boolean
-  readonly isOpen?: boolean
 }
 
 interface Loss {
@@ -42,9 +41,12 @@ export class LostTransactions {
 
   get isInTransaction(): boolean {
     const connection = this.#connection
-    return (
-      connection.inTransaction ?? (connection.isOpen === true && connection.isTransaction === true)
-    )
+    try {
+      return connection.inTransaction ?? connection.isTransaction === true
+    } catch {
+      // `node:sqlite` throws if the connection is closed. Asking that first would slow down every call.
+      return false
+    }
   }
 
   /** Call it before the program's SQL runs. @returns whether a transaction is open.

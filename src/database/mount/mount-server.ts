@@ -12,6 +12,7 @@ import type { OpenTransactions } from '../runtime/open-transactions.js'
 import { Deadline } from './deadline.js'
 import type { Draft } from './draft.js'
 import type { MountedDatabase } from './mounted-database.js'
+import { holderStatementsOf } from './statement-recorder.js'
 import { ThreadWriter } from './thread-writer.js'
 
 export interface ServerSettings {
@@ -173,6 +174,7 @@ export class MountServer {
         database: this.#database,
         transactions: this.#settings.transactions,
         client: `a connection to ${this.#settings.path}`,
+        statementsOf: () => holderStatementsOf(this.#settings.path),
         isWriting: () => this.#native.isWriter(this.#mount, thread),
         recallLock: () => this.#native.recallLock(this.#mount, thread),
         // A request that was given up may end after the thread has got another writer.

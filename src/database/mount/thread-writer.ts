@@ -8,7 +8,7 @@
 import { invariant } from '../../base/invariant.js'
 import type { OpenTransactions } from '../runtime/open-transactions.js'
 import { writerWatchOf } from '../statements/writer-watch.js'
-import type { WatchedTransaction } from '../statements/writer-watch.js'
+import type { HolderStatements, WatchedTransaction } from '../statements/writer-watch.js'
 import { lockShareMs } from '../write-lock/write-lock.js'
 import type { WriteLock } from '../write-lock/write-lock.js'
 import type { Deadline } from './deadline.js'
@@ -30,6 +30,7 @@ interface ThreadPorts {
   readonly transactions: OpenTransactions
   /** Names the mount for operators. */
   readonly client: string
+  readonly statementsOf?: () => HolderStatements
   /** Whether the thread is in a write transaction. */
   isWriting(): boolean
   /** Keeps the thread from taking a kept lock without a request. @returns whether it is using that lock now. */
@@ -131,7 +132,10 @@ export class ThreadWriter {
   }
 
   #beginTransaction(lock: WriteLock): void {
-    const watched = writerWatchOf(lock.host.machine).begin(this.#ports.client)
+    const watched = writerWatchOf(lock.host.machine).begin(
+      this.#ports.client,
+      this.#ports.statementsOf,
+    )
     this.#enter({ kind: 'in-transaction', lock, watched, startMs: performance.now() })
   }
 

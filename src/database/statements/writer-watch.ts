@@ -10,11 +10,17 @@ export interface WatchedTransaction {
   end(loss?: LossCause | null): void
 }
 
-/** The transaction that has held the writer for long, or else the last one that has expired. */
-export interface HolderReport {
-  readonly client: string
-  /** Without its values; null before the first. */
+/** Without their values. */
+export interface HolderStatements {
+  /** The last one; null before the first. */
   readonly statement: string | null
+  /** Only a mount reports it. */
+  readonly lastWrite?: string | null
+}
+
+/** The transaction that has held the writer for long, or else the last one that has expired. */
+export interface HolderReport extends HolderStatements {
+  readonly client: string
   readonly heldMs: number
   readonly isOpen: boolean
   /** Within the last minute. */
@@ -25,11 +31,12 @@ interface Holder {
   readonly client: string
   readonly startMs: number
   sql: string | undefined
+  readonly statementsOf: (() => HolderStatements) | undefined
 }
 
 interface Expiry {
   readonly atMs: number
-  readonly report: Pick<HolderReport, 'client' | 'statement' | 'heldMs'>
+  readonly report: Pick<HolderReport, 'client' | 'statement' | 'lastWrite' | 'heldMs'>
 }
 
 const reportedMsMin = 1_000
@@ -63,8 +70,12 @@ export class WriterWatch {
     return this.#holder?.client
   }
 
-  begin(client = "this node's own process"): WatchedTransaction {
-    const holder: Holder = { client, startMs: performance.now(), sql: undefined }
+  /** @param statementsOf is for a transaction that runs on another thread, and so makes no `note`. */
+  begin(
+    client = "this node's own process",
+    statementsOf?: () => HolderStatements,
+  ): WatchedTransaction {
+    const holder: Holder = { client, startMs: performance.now(), sql: undefined, statementsOf }
     this.#holder = holder
     return {
       note: ({ steps }) => {
@@ -108,7 +119,11 @@ export class WriterWatch {
   }
 }
 
-const describe = ({ client, sql }: Holder): Pick<HolderReport, 'client' | 'statement'> => ({
+const describe = ({
   client,
-  statement: sql === undefined ? null : nameOfSql(sql),
+  sql,
+  statementsOf,
+}: Holder): HolderStatements & { readonly client: string } => ({
+  client,
+  ...(statementsOf?.() ?? { statement: sql === undefined ? null : nameOfSql(sql) }),
 })

@@ -37,6 +37,8 @@ interface SiteParts {
   readonly settings: MountSettings
   /** Null if the replica cannot tell now. */
   readonly isEmpty: () => boolean | null
+  /** Called at each inspection, about once a second. */
+  readonly onInspect?: () => void
 }
 
 const unusedMs = 30_000
@@ -53,16 +55,18 @@ export class MountSite {
   /** Each finds a note for `why` that is not logged, because its figures keep changing. */
   readonly passingNotes = new Set<() => MountNote | null>()
   readonly #isEmpty: SiteParts['isEmpty']
+  readonly #onInspect: SiteParts['onInspect']
   #recordNote: MountNote | null = null
   #change: 'deleted' | 'replaced' | null = null
   /** Whether the option `missingWhenEmpty` has removed the placeholder. */
   #isHidden = false
 
-  constructor({ partition, path, settings, isEmpty }: SiteParts) {
+  constructor({ partition, path, settings, isEmpty, onInspect }: SiteParts) {
     this.partition = partition
     this.path = path
     this.settings = settings
     this.#isEmpty = isEmpty
+    this.#onInspect = onInspect
   }
 
   /** Compares the record with this node. One that names other data stays, so that every start reports it.
@@ -95,6 +99,7 @@ export class MountSite {
   }
 
   async inspect(): Promise<void> {
+    this.#onInspect?.()
     this.revealUnlessEmpty()
     const mayBeMissing = this.#isHidden
     const state = await inspectPlaceholder(this.path)

@@ -1,5 +1,6 @@
 import { resolve } from 'node:path'
 
+import { callTableOf } from '../../apply/call-table.js'
 import { ClustorError } from '../../base/errors.js'
 import { invariant } from '../../base/invariant.js'
 import { readMountOptions, readMountPath } from '../../config/mounts.js'
@@ -11,12 +12,14 @@ import { MountedDatabase } from '../../database/mount/mounted-database.js'
 import { claimMountPath } from '../../database/mount/placeholder.js'
 import { databaseOf } from '../../database/runtime/database.js'
 import type { OpenTransactions } from '../../database/runtime/open-transactions.js'
+import { loadAddon } from '../../native/addon.js'
 import type { Replica } from '../../replica/replica.js'
 import type { MachineProblemFacts } from '../../telemetry/facts.js'
 import { typedMachineOf } from '../partitions/typed-replica.js'
 import type { Outage } from '../replicas/lifecycle.js'
 import type { StandbyMount } from '../standby/ports.js'
 import { Deadlocks } from './deadlocks.js'
+import { MountActivity } from './mount-activity.js'
 import { MountSite } from './mount-site.js'
 import type { MountNote } from './mount-site.js'
 import { MountWatch } from './mount-watch.js'
@@ -150,12 +153,18 @@ export class Mounts {
     closing.throwIfAborted()
     const isEmpty = (): boolean | null => this.#isEmpty(partition)
     const localDatabases = settings.localDatabases.map((each) => resolve(each))
+    const activity = new MountActivity(
+      { node: this.#ports.config.nodeId, partition, staleMs: settings.staleMs },
+      performance.now(),
+    )
     const site = new MountSite({
       partition,
       path,
       settings: { ...settings, localDatabases },
       isEmpty,
+      onInspect: () => this.#collect(activity, partition, path),
     })
+    site.passingNotes.add(() => activity.note())
     await this.#watch.add(site)
     const server = this.#serve(database, site)
     const close = (): Promise<void> => {
@@ -198,6 +207,12 @@ export class Mounts {
     const holds = (): string[] =>
       [...this.#servers].flatMap(([server, name]) => (server.isWriter(thread) ? name : []))
     return this.#deadlocks.watch(partition, holds, locking)
+  }
+
+  #collect(activity: MountActivity, partition: string, path: string): void {
+    const machine = typedMachineOf(this.#ports.replica(partition))
+    const sums = loadAddon().mountDrivers.takeSums(path)
+    activity.add(sums, machine && callTableOf(machine), performance.now())
   }
 
   #isEmpty(partition: string): boolean | null {

@@ -1,0 +1,148 @@
+/** What the node sees of an application under `clustor/register`, and what its backups and child processes get. */
+import { readFileSync } from 'node:fs'
+import ava from 'ava'
+import type { ExecutionContext } from 'ava'
+
+import { until } from '../../src/testing.js'
+import { clustor, untilOutput } from '../cluster/command.js'
+import { testNeeding } from '../support/needs.js'
+import { hasDriver, neededDriver } from './fixtures/driver.js'
+import type { App } from './fixtures/mounted-app.js'
+import { MountedCluster } from './fixtures/mounted-cluster.js'
+
+const driver = new URL('fixtures/driver.js', import.meta.url).href
+let cluster: MountedCluster
+const inApp = <Result, Input>(code: (app: App, input: Input) => Result, input?: Input) =>
+  cluster.run('n1', code, input)
+const command = (...words: string[]) => clustor([...words, '--endpoints', cluster.endpoint('n1')])
+const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
+  testNeeding(neededDriver, hasDriver, title, body, ava.serial)
+
+ava.before(async () => {
+  cluster = new MountedCluster(await MountedCluster.prepare({ names: ['n1'] }))
+  if (!hasDriver) return
+  // Only a node with that listener has metrics.
+  cluster.configure('n1', { adminListen: '127.0.0.1:0' })
+  await cluster.startNode('n1')
+  await inApp(({ db }) => db.exec('CREATE TABLE a (v UNIQUE)'))
+})
+ava.after.always(() => cluster.remove())
+
+test('the statements of all threads are counted by name, without values or local databases', async (t) => {
+  await inApp(async ({ db, open, attempt }, url) => {
+    for (const value of ['secret1', 'secret2', 'secret2'])
+      attempt(() => db.exec(`INSERT INTO a VALUES ('${value}')`))
+    const query = db.prepare('SELECT v FROM a WHERE v > ?')
+    query.get('secret')
+    query.all('secret')
+    Array.from(db.prepare('SELECT v AS iterated FROM a').iterate())
+    for (let round = 0; round < 3; round++) {
+      attempt(() => db.exec("INSERT INTO a VALUES ('it's secret')"))
+      attempt(() => db.prepare('SELECT secret FROM missing'))
+    }
+    open(':memory:').exec('CREATE TABLE only_local (v)')
+    const { Worker } = await import('node:worker_threads')
+    const source = `import { connect } from '${url}'; connect('app.db').exec('DELETE FROM a WHERE v = 7')`
+    ;(await import('node:fs')).writeFileSync('worker.mjs', source)
+    await (await import('node:events')).default.once(new Worker('./worker.mjs'), 'exit')
+  }, driver)
+
+  const file = cluster.path('diagnostics.json')
+  const text = await until(async () => {
+    await command('diagnostics', 'export', '--out', file)
+    const found = readFileSync(file, 'utf8')
+    return found.includes('DELETE FROM a') && found
+  })
+  const figuresOf = (name: string) =>
+    ['calls', 'call_errors'].map((metric) => {
+      const line = text.split('\\n').find((each) => {
+        return each.startsWith(`clustor_${metric}_total{`) && each.includes(`name=\\"${name}\\"`)
+      })
+      return Number(line?.split(' ').at(-1))
+    })
+  t.deepEqual(figuresOf('INSERT INTO a VALUES (?)'), [3, 1])
+  t.deepEqual(figuresOf('SELECT v FROM a WHERE v > ?'), [2, 0])
+  t.deepEqual(figuresOf('SELECT v AS iterated FROM a'), [1, 0])
+  t.deepEqual(figuresOf('INSERT … a …'), [3, 3])
+  t.deepEqual(figuresOf('SELECT … missing …'), [3, 3])
+  t.deepEqual(figuresOf('DELETE FROM a WHERE v = ?'), [1, 0])
+  t.notRegex(text, /secret|only_local/)
+  const { stdout } = await until(async () => {
+    const result = await command('why')
+    return result.code === 0 && result
+  })
+  t.regex(stdout, /SELECT … missing … .* failed in 3 of 3 calls on n1.*no such table: missing/)
+})
+
+test("why names the statement of the connection that holds the write lock, and not another's", async (t) => {
+  await inApp(({ db, open, column }) => {
+    db.exec("BEGIN; INSERT INTO a VALUES ('tea')")
+    column('SELECT max(v) FROM a')
+    column('SELECT count(*) FROM a', open())
+  })
+
+  const { stdout } = await untilOutput(() => command('why'), /has kept all writes to shop waiting/)
+
+  t.regex(
+    stdout,
+    /last write is: BEGIN; INSERT INTO a VALUES \(\?\); its last statement is: SELECT max/,
+  )
+  await inApp(({ db }) => db.exec('COMMIT'))
+})
+
+test('why reports an application that its reads block, with the statement and the remedy', async (t) => {
+  await inApp(({ db }) => {
+    const query = db.prepare("SELECT v FROM a WHERE v = 'tea'")
+    const timer = setInterval(() => Array.from({ length: 200 }, () => query.get()))
+    process.once('message', () => clearInterval(timer))
+  })
+
+  const { stdout } = await untilOutput(() => command('why'), /blocked the application on n1/)
+
+  await inApp(() => undefined)
+  t.regex(stdout, /\d+ % of the last .*linearizable reads.*: SELECT v FROM a WHERE v = \?/)
+  t.regex(stdout, /staleMs = 100/)
+})
+
+test('backup() copies one commit and ends, while other connections write and its own sees that', async (t) => {
+  const seen = await inApp(async ({ db, open, column }) => {
+    db.exec('DELETE FROM a; CREATE TABLE large AS SELECT zeroblob(1000000) AS v')
+    const [source, other] = [open(), open()]
+    const counts: unknown[] = []
+    const progress = (): number => {
+      if (counts.length === 50) throw new Error('the backup keeps beginning again')
+      other.exec(`INSERT INTO a VALUES (${counts.length})`)
+      counts.push(...column('SELECT count(*) FROM a', source))
+      return 50
+    }
+    type Backup = (...values: unknown[]) => Promise<unknown>
+    const own = source as { backup?: Backup }
+    const builtIn = () => process.getBuiltinModule('node:sqlite') as { backup: Backup }
+    await (own.backup?.('copy.db', { progress }) ??
+      builtIn().backup(source, 'copy.db', { rate: 50, progress }))
+    const copy = open('copy.db')
+    const checks = ['SELECT count(*) FROM a', 'SELECT length(v) FROM large', 'PRAGMA quick_check']
+    return { counts: counts.slice(0, 3), copied: checks.flatMap((sql) => column(sql, copy)) }
+  })
+
+  t.deepEqual(seen, { counts: [1, 2, 3], copied: [0, 1_000_000, 'ok'] })
+})
+
+test('a child process is told why it cannot open the mount, also from another directory', async (t) => {
+  const [here, elsewhere] = await inApp(async (_, url) => {
+    const { spawnSync } = await import('node:child_process')
+    const program = `const { connect } = await import('${url}')
+      connect(':memory:').exec('CREATE TABLE a (v)')
+      try { connect(process.argv[1]).exec('CREATE TABLE b (v)') }
+      catch ({ code, errcode, message }) { console.log(errcode ?? code, message) }`
+    const words = [...process.execArgv, '--input-type=module', '-e', program]
+    const run = (cwd: string, path: string) =>
+      spawnSync(process.execPath, [...words, path], { cwd, encoding: 'utf8' }).stdout
+    return [run('.', 'app.db'), run('..', 'n1-home/app.db')]
+  }, driver)
+
+  const message =
+    /^(26|SQLITE_NOTADB) file is not a database: \S+app\.db is a mount .* a child of the process that runs the node.* set main/
+  t.regex(here, message)
+  t.regex(elsewhere, message)
+})
