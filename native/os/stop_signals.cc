@@ -21,7 +21,8 @@ namespace {
 
 std::atomic<int> stop_signal{0};
 
-// The handler of Node.js restores the terminal before the process ends.
+// Where DeferStopSignal saves the action that it replaces. RaiseStopSignal reinstalls that action,
+// because Node.js's own handler restores the terminal's settings before the process ends.
 struct sigaction* EarlierActionOf(int signal) {
   static struct sigaction actions[2];
   return &actions[signal == SIGINT ? 0 : 1];

@@ -35,7 +35,8 @@ struct Layer {
   bool is_encoded = false;
   // The checksum of the pages that its changes were encoded against.
   uint64_t base_checksum = 0;
-  // By page number, the logged steps that may become patches when the layer is committed.
+  // By page number, the difference (page_diff.h) from the page's previous version, if it is small.
+  // The store can then keep a committed page as that difference (page_patch.h), to save memory.
   std::unordered_map<uint32_t, std::vector<std::byte>> small_steps = {};
 
   // Call it with the steps that lead to `image` from the previous version of its page.

@@ -71,7 +71,8 @@ class PageLog {
   Status Adopt();
   void DiscardStaged() { decoding_.reset(); }
 
-  // The size of the pages that the running call has committed. It takes constant time.
+  // The total size of the pages that SQLite has committed during the running call, before they
+  // reach the Raft log. It multiplies their count by the page size, so it takes constant time.
   uint64_t CallBytes();
   // Compares a bounded number of those pages, from `first` on, with their previous versions.
   // Errors: as PageStore::View::ReadAt.

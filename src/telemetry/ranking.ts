@@ -77,7 +77,8 @@ const cutOff: Rule = ({ subject }, other) =>
 const slowsDown: Rule = ({ toldBy }, other) =>
   isOneOf(other, lagging) && blamedBy(other).includes(toldBy)
 
-/** Whether slow writes have waited for a call: in the write queue, or for the state machine that was running it. */
+/** Whether `other` reports slow writes that the call named `label` has caused, on the partition and node of `cause`.
+ *  That is so if the call has held the write queue longest, or if it changes the state and the writes were slow in being applied. */
 const waitedForCall = (label: unknown, cause: ReportedReason, other: ReportedReason): boolean =>
   other.code === 'slow-writes' &&
   other.subject === cause.subject &&

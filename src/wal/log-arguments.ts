@@ -73,7 +73,7 @@ export const resetKeys = keysOf<ResetOptions>({ startIndex: 0, previousTerm: 0, 
 export const truncatePrefixKeys = keysOf<TruncatePrefixOptions>({ before: 0, exact: 0 })
 const proofKeys = keysOf<ProofOptions>({ count: 0 })
 const hardStateKeys = keysOf<LogHardState>({ term: 0, vote: 0, commitIndex: 0 })
-/** Looking up the global would cost each append as much as its copy. */
+/** Cached, because looking up `Uint8Array` is as slow as copying a small payload. */
 const Bytes = Uint8Array
 
 export function checkedPayload(payload: Uint8Array): Uint8Array {

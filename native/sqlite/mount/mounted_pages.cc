@@ -71,9 +71,10 @@ int MountedPages::BeginWrite() {
   if (DriverCall::Current().has_failed()) return SQLITE_PROTOCOL;
   if (!DriverCall::Current().is_running()) {
     return Refuse(SQLITE_READONLY,
-                  "a write was refused, because its driver could hide a failed commit; import "
-                  "clustor/register in each worker thread, and use clustor sql import instead of "
-                  "a backup into the mount");
+                  "a write was refused, because it did not come through a driver method whose "
+                  "commit clustor can check. If a worker thread made it, import clustor/register "
+                  "in each worker thread. If it was a backup() into the mount, use clustor sql "
+                  "import instead");
   }
   // Waiting for another connection of this thread would never end.
   if (mount_->IsWriting()) return SQLITE_BUSY;
@@ -114,7 +115,9 @@ int MountedPages::Commit() {
 
 int MountedPages::ConfirmCommit() {
   if (phase_ == Phase::kFailed || draft_->has_changes()) {
-    return Refuse(SQLITE_IOERR_WRITE, "SQLite has committed without a sync; nothing was stored");
+    return Refuse(SQLITE_IOERR_WRITE,
+                  "the transaction was not replicated, because SQLite ended it without the sync at "
+                  "which a mount commits; nothing was stored");
   }
   phase_ = Phase::kCommitted;
   return SQLITE_OK;

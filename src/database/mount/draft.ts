@@ -59,7 +59,7 @@ function adopt(draft: Draft, { host, log }: WriteLock, call: WriteCall): void {
   const engineSchema = draft.changesSchema ? engineSchemaOf(call) : null
   if (!draft.adopt(log, call)) {
     const message =
-      'the transaction has lost the write lock, after a change of leader or a long time, and another one has written'
+      'the transaction lost the write lock before its commit, and the database has changed since'
     throw new ClustorError('ERR_ABORTED', message)
   }
   if (draft.isInternal) return

@@ -22,7 +22,7 @@ export class Authority {
   #machine: ControlMachine | null = null
   #isLeaving = false
 
-  /** @param incidents this node's, and its copies of its peers'. */
+  /** @param incidents returns the incidents of this node and its peers. */
   constructor(members: ClusterMembers, incidents: () => readonly Incident[]) {
     this.#incidents = incidents
     this.#members = members

@@ -33,7 +33,8 @@ export class QueryConnection {
   constructor(connection: SqliteConnection, kind: FileKind) {
     try {
       connection.exec('PRAGMA busy_timeout = 0; PRAGMA query_only = ON')
-      // The first read opens the write-ahead log, which must be the writer's even if that is deleted later.
+      // SQLite opens `state.db-wal` at a connection's first read. Reading now opens the file that the writer uses.
+      // If that file were deleted before the first query, this connection would create an empty one, and miss commits.
       connection.exec(readSchema)
     } catch (error) {
       connection.close()
