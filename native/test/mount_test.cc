@@ -123,7 +123,8 @@ TEST(MountThreads, CountExactlyUntilTheMountIsClosed) {
   CHECK_OK(replica.Propose(&model, 9, &random).status());
   CHECK_OK(replica.log.Promote(PositionOf(1)));
   RequestQueue queue;
-  const MountServer server{0, 600'000'000'000, [&](auto request) { return queue.Push(request); }};
+  const MountServer server{1'000'000, 600'000'000'000,
+                           [&](auto request) { return queue.Push(request); }};
   const std::shared_ptr<Mount> mount = Mount::Open("/app.db", &server);
   std::atomic<uint32_t> acknowledged{0};
   std::vector<std::thread> threads(3);
@@ -144,9 +145,17 @@ TEST(MountThreads, CountExactlyUntilTheMountIsClosed) {
       const bool commits =
           random() % 5 != 0 && Draft::Adopt(request->changes) && !Replicate(&replica).empty();
       reply = {commits ? SQLITE_OK : SQLITE_BUSY};
+      if (commits && random() % 2 == 0) {
+        reply.flags = MountReply::kIsConfirmed | MountReply::kKeepsLock |
+                      MountReply::kKeepsLockForTransactions;
+        reply.store = replica.store;
+      }
       if (commits && ++count % 50 == 0) has_checkpoints &= MakeCheckpoint(replica.store.get()).ok();
     }
+    mount->BeginConfirmation();
     mount->Reply(request.get(), reply);
+    mount->Confirm(replica.store);
+    if (random() % 3 == 0) mount->RecallLock(request->thread);
   }
   mount->Close(&server);
   for (std::thread& thread : threads) thread.join();
@@ -155,6 +164,43 @@ TEST(MountThreads, CountExactlyUntilTheMountIsClosed) {
   CHECK(has_checkpoints);
   CHECK(acknowledged == kCommitCount);
   CHECK(LoadBig32(&ReadAll(&view).value()[24]) == 1 + kCommitCount);
+}
+
+TEST(MountThreads, TakeAKeptLockWithoutARequest) {
+  FaultEnv env;
+  const std::shared_ptr<PageStore> store = OpenStore(&env, Secrecy::kReadable).value();
+  RequestQueue queue;
+  constexpr uint64_t kLongNs = 600'000'000'000;
+  const MountServer server{kLongNs, kLongNs, [&](auto request) { return queue.Push(request); }};
+  const std::shared_ptr<Mount> mount = Mount::Open("/kept.db", &server);
+  uint32_t statement_flags = 0;
+  bool is_fresh = false;
+
+  std::thread connection([&] {
+    mount->Ask({MountStep::kCommit});
+    is_fresh = mount->FreshStore() == store;
+    statement_flags = mount->Ask({MountStep::kLockForStatement}).flags;
+    mount->Tell({MountStep::kRelease});
+    mount->Ask({MountStep::kLockForStatement});
+    // Only an active application takes it for a transaction.
+    mount->Ask({MountStep::kLock});
+  });
+  const std::shared_ptr<MountRequest> commit = queue.Pop();
+  mount->Reply(commit.get(),
+               {.flags = MountReply::kIsConfirmed | MountReply::kKeepsLock, .store = store});
+  const std::shared_ptr<MountRequest> next = queue.Pop();
+  const bool was_taken = mount->RecallLock(commit->thread);
+  mount->Reply(next.get(), {});
+  connection.join();
+  mount->EndStaleReads();
+  const bool is_fresh_at_end = mount->FreshStore() != nullptr;
+  mount->Close(&server);
+
+  CHECK(is_fresh);
+  CHECK(statement_flags == MountReply::kHasLock);
+  CHECK(next->step == MountStep::kLock);
+  CHECK(was_taken);
+  CHECK(!is_fresh_at_end);
 }
 
 TEST(MountThreads, StopWaitingForANodeThatDoesNotReply) {

@@ -135,6 +135,8 @@ export interface ApplicationStatus {
   readonly cause: ApplicationEnding | 'first-start' | 'silent' | 'restarted'
   /** How many applications in a row have crashed. A run of half a minute begins a new count. */
   readonly crashCount: number
+  /** Whether the reporting node has heard it within `failoverMs`. Only the status of a whole node has this. */
+  readonly isRunning?: boolean
   /** The node that an operator has chosen to follow it. */
   readonly successor?: string
   /** Absent while it runs, and if it was killed or is cut off. */

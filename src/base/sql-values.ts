@@ -60,6 +60,8 @@ const nameLengthMax = 200
 export function nameOfStatement(sql: string): string {
   const text = withoutValues(sql.slice(0, 50 * nameLengthMax), { hasCompiled: true })
     .replace(/^(CREATE [^(]*)\(.*/i, '$1…')
+    // SQLite takes any name there for a text, such as a key.
+    .replace(/^(ATTACH)\b.*/i, '$1 …')
     .replace(/\?(, ?\?)+/g, '?, …')
     .replace(/(\([^()]*\))(, ?\1)+/g, '$1')
   if (text.length <= nameLengthMax) return text

@@ -50,11 +50,11 @@ export const applicationReasons = {
     ...common,
     rank: 'outage',
     meaning:
-      'A standby has heard of no active application for twice `failoverMs`, and has not taken over.',
+      'No application is active: a standby has not taken over within twice `failoverMs`, or the active node is unreachable and none waits.',
     find: where(({ overdue }) => overdue !== null),
     sentence: ({ partition, overdue }, node) =>
       `${node} hears of no active application of ${partition}, and has not taken over${typeof overdue?.obstacle === 'string' ? `: ${overdue.obstacle}` : ''}`,
-    help: 'A takeover is a write to each mounted database, so resolve what else `clustor why` reports. If another node is active, check the connection to it.',
+    help: 'A takeover is a write to each mounted database, so resolve what else `clustor why` reports, and start the application on a node. If another node is active, check the connection to it.',
   }),
   'no-standby': row<ApplicationFacts>({
     ...common,
@@ -75,7 +75,7 @@ export const applicationReasons = {
     find: where(({ isRunning }) => isRunning),
     sentence: ({ partition, status }) =>
       `The application of ${partition} is active ${status === null ? '' : describeApplication(status)}`,
-    help: 'To move it, run `clustor handover` with the name of a standby.',
+    help: 'To move it to a standby, see `clustor handover --help`.',
   }),
 } as const
 

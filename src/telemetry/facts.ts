@@ -433,7 +433,7 @@ export interface ApplicationFacts {
   readonly lacksStandby: boolean
   /** 0 once an application has outlasted its start. */
   readonly crashCount: number
-  /** Set if this node's standby should have taken over by now. */
+  /** Set if this node's standby should have taken over by now, or no node has one to do so. */
   readonly overdue: { readonly obstacle: string | null } | null
 }
 

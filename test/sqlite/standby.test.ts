@@ -117,6 +117,39 @@ test('repeated crashes delay the next takeover, and why reports them', async (t)
   t.false((await reasonsOn('n1')).includes('application-crashing'))
 })
 
+test('a node whose application is killed at each start lets another one take over', async (t) => {
+  const { cluster, active, whenActive, reopen, statusOn } = await standbyCluster(t)
+  const nodes = []
+  for (let count = 0; count < 3 && (await whenActive()) === active; count++) {
+    await cluster.stop(active)
+    await reopen(active)
+    nodes.push(await whenActive())
+  }
+
+  t.true(nodes.length <= 2, nodes.join())
+  t.like(statusOn(await whenActive()), { previous: active, cause: 'silent' })
+})
+
+test('a node without a standby reports an application that is no longer heard', async (t) => {
+  const { cluster, applications, active, standbys, reasonsOn } = await standbyCluster(t)
+  const [other = ''] = standbys
+  const isRunning = () => cluster.node(other).status().partitions[0]?.application?.isRunning
+  for (const name of standbys) {
+    await cluster.stop(name)
+    applications.delete(name)
+    await cluster.open(name)
+    await until(isRunning)
+  }
+
+  await cluster.stop(active)
+  await pause(2 * failoverMs)
+
+  t.false(isRunning())
+  t.true((await reasonsOn(other)).includes('application-inactive'))
+  await cluster.open(active)
+  await until(async () => !(await reasonsOn(other)).includes('application-inactive'))
+})
+
 test('elections, a loss of the majority and a slow disk do not depose the application', async (t) => {
   const { cluster, active, standbys, activeNodes, statusOn, reopen, applications } =
     await standbyCluster(t)
@@ -183,6 +216,9 @@ test('a handover goes to the chosen node, and refuses one without a standby', as
     code: 'ERR_TRANSFER_REFUSED',
     message: new RegExp(`choose ${standbys.join(' or ')}`),
   })
+  await cluster.node(asked).cluster.freezePartition({ partition })
+  await t.throwsAsync(service.handOver(chosen, 5_000), { code: 'ERR_TRANSFER_REFUSED', message: /frozen/ })
+  await cluster.node(asked).cluster.thawPartition({ partition })
   t.like(await service.handOver(active, 5_000), { node: active, generation: 1 })
   t.like(await service.handOver(chosen, 5_000), {
     node: chosen,

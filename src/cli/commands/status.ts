@@ -93,7 +93,10 @@ function show(nodes: readonly NodeView[], flags: StatusFlags, output: Output): v
   const { machineVersion } = (leader?.details ?? {}) as { machineVersion?: unknown }
   if (typeof machineVersion === 'number') output.line(`machine version: ${machineVersion}`)
   const { application } = (leader?.details ?? {}) as Pick<PartitionStatus, 'application'>
-  if (application) output.line(`application: active ${describeApplication(application)}`)
+  if (application) {
+    const isSilent = application.isRunning === false && application.ended === undefined
+    output.line(`application: ${isSilent ? 'not heard; it was last active' : 'active'} ${describeApplication(application)}`)
+  }
   for (const line of [...databaseLines(nodes), ...temporaryFileLines(nodes)]) output.line(line)
   for (const line of snapshotRemarks(nodes)) output.line(line)
   for (const line of nodes.flatMap(remarksOf)) output.line(output.red(line))

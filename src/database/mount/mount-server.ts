@@ -139,6 +139,7 @@ export class MountServer {
 
   async #lock({ handle, step, thread, deadline }: Request): Promise<void> {
     const writer = this.#writerOf(thread)
+    for (const other of this.#writers.values()) if (other !== writer) other.yieldIdleLock()
     const { lock, wasKept } = await writer.lock(deadline)
     // The statement's own commit usually confirms what it has read.
     const confirmsLater = wasKept && step === 'lock-for-statement'

@@ -117,6 +117,12 @@ export class ThreadWriter {
     this.#ports.onIdle()
   }
 
+  /** Another thread wants the lock that may be kept for this one. */
+  yieldIdleLock(): void {
+    const state = this.#state
+    if (state.kind === 'committed' && this.#keepsIdle(state)) this.#recall(state)
+  }
+
   /** Releases the lock, unless a request is using it. */
   abandon(): void {
     if (this.#state.kind !== 'idle') this.release()
@@ -157,19 +163,21 @@ export class ThreadWriter {
   }
 
   #watchKept(state: Committed): void {
+    const look = (): void => (this.#keepsIdle(state) ? this.#watchKept(state) : this.#recall(state))
+    this.#timer = setTimeout(look, this.#keepsIdle(state) ? lookMs : loopGapMs).unref()
+  }
+
+  #keepsIdle({ lock }: Committed): boolean {
+    return lock !== null && this.#ports.database.keepsIdleLock(lock)
+  }
+
+  #recall(state: Committed): void {
     const { lock } = state
-    const isIdleKept = (): boolean => lock !== null && this.#ports.database.keepsIdleLock(lock)
-    const look = (): void => {
-      if (isIdleKept()) this.#watchKept(state)
-      else if (lock === null || !this.#ports.recallLock()) this.release()
-      else {
-        this.#take()
-        this.#noteResumed(state)
-        this.#endTransaction ??= this.#ports.transactions.add()
-        this.#beginTransaction(lock)
-      }
-    }
-    this.#timer = setTimeout(look, isIdleKept() ? lookMs : loopGapMs).unref()
+    if (lock === null || !this.#ports.recallLock()) return this.release()
+    this.#take()
+    this.#noteResumed(state)
+    this.#endTransaction ??= this.#ports.transactions.add()
+    this.#beginTransaction(lock)
   }
 
   #watchHolder(state: InTransaction): void {

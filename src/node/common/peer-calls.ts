@@ -21,7 +21,7 @@ export type PeerCallName =
   | ('facts' | 'led' | 'load' | 'machine-offer')
   | ('machine-standing' | 'ask-replacement' | 'replace-outvoted' | 'offer-state' | 'expect-stall')
   | ('spare-space' | 'claim-space' | 'write-room')
-  | ('vacuum' | 'application-silence')
+  | ('vacuum' | 'application-silence' | 'standby-readiness')
 
 export type PeerHandler = (request: ControlMap) => Promise<ControlMap>
 export type PeerHandlers = Readonly<Partial<Record<PeerCallName, PeerHandler>>>

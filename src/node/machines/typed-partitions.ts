@@ -217,6 +217,7 @@ export class TypedPartitions {
       node: config.nodeId,
       closing: this.#closing.signal,
       channel: (name, listener) => transport.datagrams.open(name, listener),
+      connectedNodes: () => transport.status().flatMap(({ node, state }) => (state === 'connected' ? node : [])),
       assertGateOpen: () => authority.assertMayUse('standby'),
       replica: (name) => this.#replica(name),
       database: (name) => mountedDatabase(name, () => this.#replica(name)),

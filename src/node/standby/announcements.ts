@@ -46,10 +46,19 @@ export class Announcements {
     return heard?.id === id && heard.role === 'active' ? performance.now() - heard.atMs : Infinity
   }
 
+  isActiveOn(node: string): boolean {
+    return this.recent().some((heard) => heard.node === node && heard.role === 'active')
+  }
+
+  /** With the last one of each application that was active when it fell silent. */
+  all(): Heard[] {
+    return [...this.#heard.values()]
+  }
+
   /** Those that are not yet overdue. */
   recent(): Heard[] {
     const nowMs = performance.now()
-    return [...this.#heard.values()].filter(({ atMs, failoverMs }) => nowMs - atMs < failoverMs)
+    return this.all().filter(({ atMs, failoverMs }) => nowMs - atMs < failoverMs)
   }
 
   #note(node: string, announcement: Announcement): void {

@@ -3,9 +3,11 @@ import type { ApplicationStatus } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
 import { databaseOf } from '../../database/runtime/database.js'
 import type { ApplicationFence } from '../../database/standby/fence.js'
+import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import type { ApplicationFacts } from '../../telemetry/facts.js'
 import type { SettingPorts } from '../../telemetry/setting-exchange.js'
 import { readInteger, readText } from '../../transport/wire/control-codec.js'
+import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { PeerHandlers } from '../common/peer-calls.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
 import type { PeerNetwork } from '../members/peer-network.js'
@@ -18,12 +20,14 @@ import type { StandbySettings } from './standby.js'
 import { settledMs } from './succession.js'
 
 export interface ApplicationPorts
-  extends Omit<StandbyPorts, 'announcements' | 'silenceAtLeader'>, Pick<SettingPorts, 'channel'> {
-  readonly members: Pick<ClusterMembers, 'peers'>
+  extends Omit<StandbyPorts, 'announcements' | 'silenceAtLeader' | 'hasPeers' | 'assertReadyOn'>, Pick<SettingPorts, 'channel'> {
+  readonly members: Pick<ClusterMembers, 'peers' | 'self'>
   readonly callReplica: PeerNetwork['callReplica']
+  readonly connectedNodes: () => readonly string[]
 }
 
 const callTimeoutMs = 1_000
+const readinessTimeoutMs = 2_000
 
 /** `clustor/register` needs them, but they are no part of a node's public API. */
 const applicationsByNode = new WeakMap<object, Applications>()
@@ -47,6 +51,8 @@ export class Applications {
     this.#ports = {
       ...ports,
       announcements: new Announcements({ ...ports, peers }),
+      hasPeers: () => ports.members.peers.length > 0,
+      assertReadyOn: (node) => this.#call(node, { call: 'standby-readiness' }, readinessTimeoutMs + callTimeoutMs),
       silenceAtLeader: (partition, fence) => this.#silenceAtLeader(partition, fence),
     }
   }
@@ -54,6 +60,18 @@ export class Applications {
   /** Whether this node's application is the active one. */
   get isActive(): boolean {
     return this.#own?.isActive ?? false
+  }
+
+  /** Whether the application that a fence names has been heard lately. */
+  isRunning({ node, ended }: Pick<ApplicationStatus, 'node' | 'ended'>): boolean {
+    return ended === undefined && this.#ports.announcements.isActiveOn(node)
+  }
+
+  /** Adds what a replica cannot know. */
+  readonly completeStatus = (status: PartitionStatus): PartitionStatus => {
+    const { application } = status
+    if (application === undefined) return status
+    return { ...status, application: { ...application, isRunning: this.isRunning(application) } }
   }
 
   /** Makes this node's application a standby. No connection may have used its mounts yet. */
@@ -67,6 +85,11 @@ export class Applications {
 
   peerHandlers(): PeerHandlers {
     return {
+      'standby-readiness': async () => {
+        if (this.#own === null) throw new ClustorError('ERR_UNAVAILABLE', 'it runs no standby')
+        await this.#own.assertReady(readinessTimeoutMs)
+        return {}
+      },
       'application-silence': (request) => {
         const application = { node: readText(request, 'node'), id: readText(request, 'id') }
         const silentMs = this.#ports.announcements.silenceOf(application)
@@ -77,38 +100,45 @@ export class Applications {
 
   /** One row for each application that runs or waits on any node, named after its first database. */
   facts(): ApplicationFacts[] {
-    const heard = this.#ports.announcements.recent()
+    const { announcements, connectedNodes } = this.#ports
+    const heard = announcements.recent()
+    // A node that is back, and announces nothing, no longer has `standby`.
+    const missed = announcements.all().filter(({ node, role }) => role === 'active' && !connectedNodes().includes(node))
     const own = this.#own?.partitions[0]
-    const names = new Set(
-      [own ?? [], heard.flatMap(({ databases }) => databases[0]?.[0] ?? [])].flat(),
-    )
+    const names = new Set([...heard, ...missed].flatMap(({ databases }) => databases[0]?.[0] ?? []))
+    if (own !== undefined) names.add(own)
     return [...names].map((partition) => {
       const status = databaseOf(typedMachineOf(this.#ports.replica(partition)))?.application ?? null
       const nodesAs = (wanted: string): string[] =>
         heard
           .filter((each) => each.role === wanted && generationIn(each, partition) !== undefined)
           .map(({ node }) => node)
-      const isRunning = status !== null && !status.ended && nodesAs('active').includes(status.node)
+      const isRunning = status !== null && this.isRunning(status)
+      const isAbandoned = nodesAs('active').length + nodesAs('standby').length === 0
       const hasSettled = isRunning && Date.now() - status.sinceMs > settledMs
       return {
         partition,
         status,
         isRunning,
         isActiveHere: partition === own && this.isActive,
-        lacksStandby: this.#ports.members.peers.length > 0 && nodesAs('standby').length === 0,
+        lacksStandby: this.#ports.hasPeers() && nodesAs('standby').length === 0,
         crashCount: hasSettled ? 0 : (status?.crashCount ?? 0),
-        overdue: partition === own ? (this.#own?.overdue ?? null) : null,
+        overdue: partition === own ? (this.#own?.overdue ?? null) : isAbandoned ? { obstacle: 'it has no standby' } : null,
       }
     })
   }
 
   async #silenceAtLeader(partition: string, { node, id }: ApplicationFence): Promise<number> {
-    const { members, announcements, callReplica } = this.#ports
-    const leader = this.#ports.replica(partition)?.status().leader
-    if (leader === this.#ports.node) return announcements.silenceOf({ node, id })
-    const peer = members.peers.find((each) => each.node === leader)
-    if (peer === undefined) throw new ClustorError('ERR_UNAVAILABLE', `${partition} has no leader`)
+    const leader = this.#ports.replica(partition)?.status().leader ?? null
+    if (leader === null) throw new ClustorError('ERR_UNAVAILABLE', `${partition} has no leader`)
     const request = { call: 'application-silence', node, id }
-    return readInteger(await callReplica(peer.replica, request, callTimeoutMs), 'silentMs')
+    return readInteger(await this.#call(leader, request, callTimeoutMs), 'silentMs')
+  }
+
+  async #call(node: string, request: ControlMap, timeoutMs: number): Promise<ControlMap> {
+    const { members, callReplica } = this.#ports
+    const replica = node === this.#ports.node ? members.self : members.peers.find((peer) => peer.node === node)?.replica
+    if (replica === undefined) throw new ClustorError('ERR_UNAVAILABLE', `${node} is not a member`)
+    return callReplica(replica, request, timeoutMs)
   }
 }

@@ -2,7 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 
 import type { ApplicationStatus } from '../../apply/state-machine.js'
-import { ClustorError } from '../../base/errors.js'
+import { ClustorError, messageOf } from '../../base/errors.js'
 import { changeFence } from '../../database/mount/change-fence.js'
 import { Deadline } from '../../database/mount/deadline.js'
 import { applicationOf } from '../../database/standby/fence.js'
@@ -11,7 +11,7 @@ import type { StandbyPorts } from './ports.js'
 const lookMs = 50
 
 /** Resolves when the application on a node is active.
- *  @throws (by rejection) ERR_TRANSFER_REFUSED unless it is waiting or active; ERR_TRANSFER_FAILED; ERR_TIMEOUT; as a write. */
+ *  @throws (by rejection) ERR_TRANSFER_REFUSED unless it is active, or waits and is ready; ERR_TRANSFER_FAILED; ERR_TIMEOUT; as a write. */
 export async function handOver(
   ports: StandbyPorts,
   to: string,
@@ -19,6 +19,10 @@ export async function handOver(
 ): Promise<ApplicationStatus> {
   ports.assertGateOpen()
   const partition = databaseOn(ports, to)
+  await ports.assertReadyOn(to).catch((cause: unknown) => {
+    const message = `${to} could not take over now, so nothing was changed: ${messageOf(cause)}`
+    throw new ClustorError('ERR_TRANSFER_REFUSED', message, { cause, fields: { node: to } })
+  })
   const database = ports.database(partition)
   const deadline = new Deadline(timeoutMs, ports.closing)
   const isDone = ({ node, ended }: ApplicationStatus): boolean => node === to && ended === undefined
@@ -27,8 +31,9 @@ export async function handOver(
   )
   while (!deadline.hasPassed) {
     const status = await database.query(deadline, applicationOf)
-    if (status !== null && isDone(status)) return status
-    if (status !== null && status.generation !== asked?.generation) {
+    // It announces that when it has fenced all its databases.
+    if (status !== null && isDone(status) && ports.announcements.isActiveOn(to)) return status
+    if (status !== null && !isDone(status) && status.generation !== asked?.generation) {
       const message = `${status.node} has taken over instead of ${to}; run clustor why`
       throw new ClustorError('ERR_TRANSFER_FAILED', message, { fields: { partition } })
     }

@@ -13,11 +13,14 @@ export interface StandbyPorts {
   readonly onProblem: (error: ClustorError) => void
   /** @throws ERR_GATE_CLOSED */
   assertGateOpen(): void
+  hasPeers(): boolean
   replica(partition: string): Replica | undefined
   /** For the fence itself, so without a claim. */
   database(partition: string): MountedDatabase
   /** As `Announcements.silenceOf`, on the leader of the database. */
   silenceAtLeader(partition: string, fence: ApplicationFence): Promise<number>
+  /** As `Standby.assertReady`, on that node. */
+  assertReadyOn(node: string): Promise<unknown>
   requestLeadership(partition: string): Promise<unknown>
 }
 

@@ -7,8 +7,7 @@ import { randomUUID } from 'node:crypto'
 import { setTimeout as pause } from 'node:timers/promises'
 
 import type { ApplicationEnding } from '../../apply/state-machine.js'
-import { messageOf } from '../../base/errors.js'
-import type { ClustorError } from '../../base/errors.js'
+import { ClustorError, messageOf } from '../../base/errors.js'
 import { areDifferentHistories } from '../../base/history.js'
 import { changeFence } from '../../database/mount/change-fence.js'
 import { Deadline } from '../../database/mount/deadline.js'
@@ -90,6 +89,17 @@ export class Standby {
     return isWaiting && isLate ? { obstacle: this.#obstacle } : null
   }
 
+  /** @throws (by rejection) why it could not take over now. */
+  async assertReady(timeoutMs: number): Promise<void> {
+    const deadline = new Deadline(timeoutMs, this.#ports.closing)
+    for (const { vacancy } of this.#places) {
+      const { partition, database } = vacancy
+      await database.read(deadline)
+      if (this.#ports.replica(partition)?.status().fence.isFrozen === true)
+        throw new ClustorError('ERR_FROZEN', `the database ${partition} is frozen`)
+    }
+  }
+
   /** Stops its reads and writes, and lets a standby take over at once. If that cannot be stored in time, one does after `failoverMs`. */
   async release(given: ApplicationEnding, timeoutMs: number): Promise<void> {
     this.#end()
@@ -129,6 +139,9 @@ export class Standby {
         this.#obstacle = null
         if (taken !== null && !isEnded()) {
           this.#activate(taken)
+          // Its first write must not time out while its predecessor may still read.
+          const excessMs = Math.max(...taken.map(({ claim, mount }) => claim.delayMs - mount.timeoutMs / 2))
+          if (excessMs > 0) await pause(excessMs, undefined, { signal: this.#ended.signal })
           return true
         }
       } catch (error) {
@@ -198,7 +211,7 @@ export class Standby {
     const { announcements } = this.#ports
     if (this.#held.length === 0) {
       const databases = this.partitions.map((partition) => [partition, 0] as const)
-      announcements.send({ ...this.#identity, role: 'standby', databases })
+      if (this.#obstacle === null) announcements.send({ ...this.#identity, role: 'standby', databases })
       return
     }
     this.#lookForSuccessor()

@@ -4,6 +4,7 @@ import type { MountedDatabase } from '../../database/mount/mounted-database.js'
 import { fenceOf } from '../../database/standby/fence.js'
 import type { ApplicationFence } from '../../database/standby/fence.js'
 import type { Identity, StandbyPorts } from './ports.js'
+import { settledMs } from './succession.js'
 
 /** The leader goes first: it is current, and needs no transfer of leadership. */
 const followerDelayMs = 150
@@ -55,8 +56,10 @@ export class Vacancy {
     if (fence?.id === this.#identity.id) return true
     if (fence === null || fence.ended !== undefined)
       return nowMs - this.#seenMs >= this.#delayAfterEnd()
-    // This process holds that node's directory, so the earlier one has ended.
-    return fence.node === this.#ports.node || this.#isSilent(fence)
+    if (fence.node !== this.#ports.node) return this.#isSilent(fence)
+    // This process holds that node's directory, so the earlier one has ended. One that keeps being killed lets the others go first.
+    const isRepeated = fence.cause === 'restarted' && Date.now() - fence.sinceMs < settledMs
+    return !isRepeated || !this.#ports.hasPeers() || nowMs - this.#seenMs >= 2 * this.#failoverMs
   }
 
   get #failoverMs(): number {
