@@ -77,7 +77,14 @@ const rows = {
     ['Settings that differ', 'short', { '{{instance}}': 'clustor_settings_differing' }],
     ['Age of backups', 'ms', { '{{instance}}': 'clustor_backup_age_ms' }],
     ['Active application', 'short', { '{{partition}} {{instance}}': 'clustor_application_active' }],
-    ['Time since the last takeover', 'ms', { '{{partition}} {{node}} {{cause}}': '1000 * time() - max by (partition, node, cause) (clustor_application_since_ms)' }],
+    [
+      'Time since the last takeover',
+      'ms',
+      {
+        '{{partition}} {{node}} {{cause}}':
+          '1000 * time() - max by (partition, node, cause) (clustor_application_since_ms)',
+      },
+    ],
   ],
   Partitions: [
     [

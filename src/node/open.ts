@@ -236,7 +236,9 @@ export class NodeParts {
       clientListen: this.#clientAddress,
       adminListen: this.administration.listener?.addresses ?? [],
       peers: this.transport.status(),
-      partitions: [...this.host.ofUser(), ...this.opener.pending()].map((each) => this.typed.applications.completeStatus(each.status())),
+      partitions: [...this.host.ofUser(), ...this.opener.pending()].map((each) =>
+        this.typed.applications.completeStatus(each.status()),
+      ),
     }
   }
 

@@ -75,7 +75,7 @@ export const applicationReasons = {
     find: where(({ isRunning }) => isRunning),
     sentence: ({ partition, status }) =>
       `The application of ${partition} is active ${status === null ? '' : describeApplication(status)}`,
-    help: 'To move it to a standby, see `clustor handover --help`.',
+    help: '`clustor status --partition PARTITION` shows it too. The command handover moves it to a standby.',
   }),
 } as const
 

@@ -217,7 +217,10 @@ test('a handover goes to the chosen node, and refuses one without a standby', as
     message: new RegExp(`choose ${standbys.join(' or ')}`),
   })
   await cluster.node(asked).cluster.freezePartition({ partition })
-  await t.throwsAsync(service.handOver(chosen, 5_000), { code: 'ERR_TRANSFER_REFUSED', message: /frozen/ })
+  await t.throwsAsync(service.handOver(chosen, 5_000), {
+    code: 'ERR_TRANSFER_REFUSED',
+    message: /frozen/,
+  })
   await cluster.node(asked).cluster.thawPartition({ partition })
   t.like(await service.handOver(active, 5_000), { node: active, generation: 1 })
   t.like(await service.handOver(chosen, 5_000), {

@@ -95,7 +95,9 @@ function show(nodes: readonly NodeView[], flags: StatusFlags, output: Output): v
   const { application } = (leader?.details ?? {}) as Pick<PartitionStatus, 'application'>
   if (application) {
     const isSilent = application.isRunning === false && application.ended === undefined
-    output.line(`application: ${isSilent ? 'not heard; it was last active' : 'active'} ${describeApplication(application)}`)
+    output.line(
+      `application: ${isSilent ? 'not heard; it was last active' : 'active'} ${describeApplication(application)}`,
+    )
   }
   for (const line of [...databaseLines(nodes), ...temporaryFileLines(nodes)]) output.line(line)
   for (const line of snapshotRemarks(nodes)) output.line(line)

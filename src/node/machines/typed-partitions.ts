@@ -217,7 +217,8 @@ export class TypedPartitions {
       node: config.nodeId,
       closing: this.#closing.signal,
       channel: (name, listener) => transport.datagrams.open(name, listener),
-      connectedNodes: () => transport.status().flatMap(({ node, state }) => (state === 'connected' ? node : [])),
+      connectedNodes: () =>
+        transport.status().flatMap(({ node, state }) => (state === 'connected' ? node : [])),
       assertGateOpen: () => authority.assertMayUse('standby'),
       replica: (name) => this.#replica(name),
       database: (name) => mountedDatabase(name, () => this.#replica(name)),

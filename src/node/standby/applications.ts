@@ -20,7 +20,9 @@ import type { StandbySettings } from './standby.js'
 import { settledMs } from './succession.js'
 
 export interface ApplicationPorts
-  extends Omit<StandbyPorts, 'announcements' | 'silenceAtLeader' | 'hasPeers' | 'assertReadyOn'>, Pick<SettingPorts, 'channel'> {
+  extends
+    Omit<StandbyPorts, 'announcements' | 'silenceAtLeader' | 'hasPeers' | 'assertReadyOn'>,
+    Pick<SettingPorts, 'channel'> {
   readonly members: Pick<ClusterMembers, 'peers' | 'self'>
   readonly callReplica: PeerNetwork['callReplica']
   readonly connectedNodes: () => readonly string[]
@@ -52,7 +54,8 @@ export class Applications {
       ...ports,
       announcements: new Announcements({ ...ports, peers }),
       hasPeers: () => ports.members.peers.length > 0,
-      assertReadyOn: (node) => this.#call(node, { call: 'standby-readiness' }, readinessTimeoutMs + callTimeoutMs),
+      assertReadyOn: (node) =>
+        this.#call(node, { call: 'standby-readiness' }, readinessTimeoutMs + callTimeoutMs),
       silenceAtLeader: (partition, fence) => this.#silenceAtLeader(partition, fence),
     }
   }
@@ -103,7 +106,9 @@ export class Applications {
     const { announcements, connectedNodes } = this.#ports
     const heard = announcements.recent()
     // A node that is back, and announces nothing, no longer has `standby`.
-    const missed = announcements.all().filter(({ node, role }) => role === 'active' && !connectedNodes().includes(node))
+    const missed = announcements
+      .all()
+      .filter(({ node, role }) => role === 'active' && !connectedNodes().includes(node))
     const own = this.#own?.partitions[0]
     const names = new Set([...heard, ...missed].flatMap(({ databases }) => databases[0]?.[0] ?? []))
     if (own !== undefined) names.add(own)
@@ -123,7 +128,12 @@ export class Applications {
         isActiveHere: partition === own && this.isActive,
         lacksStandby: this.#ports.hasPeers() && nodesAs('standby').length === 0,
         crashCount: hasSettled ? 0 : (status?.crashCount ?? 0),
-        overdue: partition === own ? (this.#own?.overdue ?? null) : isAbandoned ? { obstacle: 'it has no standby' } : null,
+        overdue:
+          partition === own
+            ? (this.#own?.overdue ?? null)
+            : isAbandoned
+              ? { obstacle: 'it has no standby' }
+              : null,
       }
     })
   }
@@ -137,7 +147,10 @@ export class Applications {
 
   async #call(node: string, request: ControlMap, timeoutMs: number): Promise<ControlMap> {
     const { members, callReplica } = this.#ports
-    const replica = node === this.#ports.node ? members.self : members.peers.find((peer) => peer.node === node)?.replica
+    const replica =
+      node === this.#ports.node
+        ? members.self
+        : members.peers.find((peer) => peer.node === node)?.replica
     if (replica === undefined) throw new ClustorError('ERR_UNAVAILABLE', `${node} is not a member`)
     return callReplica(replica, request, timeoutMs)
   }

@@ -140,7 +140,9 @@ export class Standby {
         if (taken !== null && !isEnded()) {
           this.#activate(taken)
           // Its first write must not time out while its predecessor may still read.
-          const excessMs = Math.max(...taken.map(({ claim, mount }) => claim.delayMs - mount.timeoutMs / 2))
+          const excessMs = Math.max(
+            ...taken.map(({ claim, mount }) => claim.delayMs - mount.timeoutMs / 2),
+          )
           if (excessMs > 0) await pause(excessMs, undefined, { signal: this.#ended.signal })
           return true
         }
@@ -211,7 +213,8 @@ export class Standby {
     const { announcements } = this.#ports
     if (this.#held.length === 0) {
       const databases = this.partitions.map((partition) => [partition, 0] as const)
-      if (this.#obstacle === null) announcements.send({ ...this.#identity, role: 'standby', databases })
+      if (this.#obstacle === null)
+        announcements.send({ ...this.#identity, role: 'standby', databases })
       return
     }
     this.#lookForSuccessor()
