@@ -32,7 +32,7 @@ export function formatSqlReport(report: SqlReport): {
     notes: [
       formatMachine(machine),
       ...new Set(measurements.map(({ system, version }) => `${system}: ${version}`)),
-      `${whole(scale * accountsPerBranch)} accounts; medians of ${rounds} × ${seconds} s. A ratio is the median of those of neighbouring slices. CPU time, bytes and calls are those of all nodes for one transaction; stall and memory are the largest of any node.`,
+      `${whole(scale * accountsPerBranch)} accounts; medians of ${rounds} × ${seconds} s. A ratio is the median of those within each round. CPU time, bytes and calls are those of all nodes for one transaction; stall and memory are the largest of any node.`,
     ],
     tables: loads.map((load) => ({
       title: load,

@@ -11,7 +11,7 @@ import type { Definition } from './clustor.js'
 import { loadPackage } from './libraries.js'
 import { findPostgres, Postgres } from './postgres.js'
 import { generatePrismaClient } from './prisma.js'
-import { isLibraryLoad, isShopLoad } from './system.js'
+import { baseLoadOf, isLibraryLoad, isShopLoad } from './system.js'
 import type { Load, LoadName, Sample, SqlSystem } from './system.js'
 
 /** `baseline` is `database` on another build, and `large` is `database` with more rows. */
@@ -52,9 +52,15 @@ export interface SqlReport {
   readonly restarts: readonly Restart[]
 }
 
-interface Running {
+export interface Running {
   readonly name: SystemName
   readonly system: SqlSystem
+}
+
+export interface Slice extends Running {
+  readonly load: LoadName
+  /** The loads whose tables show its result. */
+  readonly countsFor: readonly LoadName[]
 }
 
 const warmUpClients = 16
@@ -75,9 +81,9 @@ export async function benchSql(settings: SqlSettings, context: RunContext): Prom
       all.push({ name, system: await start(name, settings, { ...context, directory }) })
     }
     const measurements: Measurement[] = []
-    for (const load of settings.loads) {
-      const able = all.filter(({ name }) => name !== 'baseline' || !newLoads.includes(load))
-      measurements.push(...(await measureLoad(load, able, settings, context)))
+    for (const base of new Set(settings.loads.map(baseLoadOf))) {
+      const loads = settings.loads.filter((load) => baseLoadOf(load) === base)
+      measurements.push(...(await measureLoads(loads, all, settings, context)))
     }
     const restarts = settings.restart ? await measureRestarts(all, settings) : []
     return { machine: describeMachine(context.directory), settings, measurements, restarts }
@@ -125,30 +131,43 @@ function start(name: SystemName, settings: SqlSettings, context: RunContext): Pr
   return startClustor(name, options)
 }
 
-async function measureLoad(
-  load: LoadName,
+/** The slices of one round. PostgreSQL has one for all of `loads`, because they run the same code there. */
+export function slicesOf(loads: readonly LoadName[], all: readonly Running[]): Slice[] {
+  return all.flatMap(({ name, system }) =>
+    loads
+      .filter((load) => name !== 'baseline' || !newLoads.includes(load))
+      .slice(0, name === 'postgres' ? 1 : undefined)
+      .map((load) => ({ name, system, load, countsFor: name === 'postgres' ? loads : [load] })),
+  )
+}
+
+/** Measures the variants of one load in the same rounds. */
+async function measureLoads(
+  loads: readonly LoadName[],
   all: readonly Running[],
   { rounds, seconds, warmUpSeconds, clients: counts }: SqlSettings,
   { onProgress, signal }: RunContext,
 ): Promise<Measurement[]> {
-  const runSlice = async ({ name, system }: Running, slice: Load): Promise<Sample> => {
-    const sample = await system.measure(slice)
-    // Its checkpoint must not run into the slice of the next system.
-    if (all.length > 1 && name !== 'postgres' && !readingLoads.includes(load))
-      await pause(Math.min(idleMs, 250 * slice.seconds), undefined, { signal })
+  const slices = slicesOf(loads, all)
+  const run = async ({ name, system, load }: Slice, size: Omit<Load, 'load'>): Promise<Sample> => {
+    const sample = await system.measure({ load, ...size })
+    // Its checkpoint must not run into the next slice.
+    if (slices.length > 1 && name !== 'postgres' && !readingLoads.includes(load))
+      await pause(Math.min(idleMs, 250 * size.seconds), undefined, { signal })
     return sample
   }
-  onProgress(`${load}: warming up`)
-  for (const each of all)
-    await runSlice(each, { load, clients: warmUpClients, seconds: warmUpSeconds })
+  const title = loads.join(', ')
+  onProgress(`${title}: warming up`)
+  for (const slice of slices) await run(slice, { clients: warmUpClients, seconds: warmUpSeconds })
   const measurements: Measurement[] = []
   for (const clients of counts) {
     for (let round = 1; round <= rounds; round++) {
-      onProgress(`${load}, ${clients} clients: round ${round} of ${rounds}`)
-      for (const each of all) {
-        const sample = await runSlice(each, { load, clients, seconds })
-        const { version } = each.system
-        measurements.push({ system: each.name, version, load, clients, ...sample })
+      onProgress(`${title}, ${clients} clients: round ${round} of ${rounds}`)
+      for (const slice of slices) {
+        const sample = await run(slice, { clients, seconds })
+        const { version } = slice.system
+        for (const load of slice.countsFor)
+          measurements.push({ system: slice.name, version, load, clients, ...sample })
       }
     }
   }

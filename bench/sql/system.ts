@@ -29,6 +29,16 @@ export const isLibraryLoad = (load: LoadName): load is LibraryLoad =>
 export const isShopLoad = (load: LoadName): load is ShopLoad =>
   (shopLoads as readonly string[]).includes(load)
 
+const variants: Partial<Record<LoadName, ShopLoad>> = {
+  'orm-stale': 'orm-point',
+  'orm-libsql': 'orm-transaction',
+  'orm-leader': 'orm-transaction',
+}
+
+/** A variant runs the code of another load through another client of clustor. On PostgreSQL, the two are the same.
+ *  @returns that other load, or `load` if it is no variant. */
+export const baseLoadOf = (load: LoadName): LoadName => variants[load] ?? load
+
 /** For each unit of pgbench's scale, which has one branch. */
 export const accountsPerBranch = 100_000
 export const tellersPerBranch = 10
