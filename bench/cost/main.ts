@@ -1,4 +1,4 @@
-/** `npm run bench:cost`: what one replicated write costs in this build and in another (docs/reference/benchmarks.md).
+/** `npm run bench:cost`: what one replicated write costs in this build and in another (docs/reference/bench.md).
  *  The builds take turns in short slices, so that a change in the machine's speed affects both alike. */
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'

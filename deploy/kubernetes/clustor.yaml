@@ -1,4 +1,4 @@
-# Three nodes of clustor. docs/guide/containers.md says how to make the certificates that they read from the secret clustor-identity.
+# Three nodes of clustor. docs/guide/deploy.md says how to make the certificates that they read from the secret clustor-identity.
 apiVersion: v1
 kind: Service
 metadata:

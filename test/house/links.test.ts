@@ -9,7 +9,7 @@ import {
   readProjectFile,
 } from './project.js'
 
-const topLevel = ['README.md', 'CHANGELOG.md'].filter(projectFileExists)
+const topLevel = ['README.md', 'CHANGELOG.md', 'SECURITY.md'].filter(projectFileExists)
 
 interface Link {
   readonly page: string
@@ -52,12 +52,15 @@ test('every relative link of a page leads to a file and a heading', (t) => {
   )
 })
 
+/** Such a page remains only for the links of earlier releases. */
+const hasMoved = (page: string): boolean => /^This page has moved to /m.test(readProjectFile(page))
+
 test('the two indexes lead to every page', (t) => {
   const indexes = ['docs/README.md', 'docs/internals.md']
   const listed = indexes.flatMap(linksOf).map(({ target }) => path.join('docs', target))
 
   t.deepEqual(
-    projectFiles(['docs'], ['.md']).filter((page) => !listed.includes(page)),
+    projectFiles(['docs'], ['.md']).filter((page) => !listed.includes(page) && !hasMoved(page)),
     [],
   )
 })

@@ -9,8 +9,6 @@ import { testNeeding } from '../support/needs.js'
 
 /** The languages that another test reads from a page, because the commands go to several machines or take long. */
 const typedElsewhere: Partial<Record<string, readonly string[]>> = {
-  // containers.test.ts
-  'docs/guide/containers.md': ['sh'],
   // test/sqlite/cluster-tutorial.test.ts
   'README.md': ['js'],
   'docs/tutorial.md': ['sh', 'js', 'sql'],

@@ -8,17 +8,36 @@ npm() {
 # Node.js 20 has no driver of its own.
 node -e "require('node:sqlite')" 2>/dev/null || install_sqlite
 
-type_until 'bench fsync'
+type_until 'sql create'
 retry grep -q Ctrl-C "$said"
 started=$said
-
-# A few writes show that the command works.
-sed -i 's/$/ --operations 5 --rounds 1/' "${blocks[0]}"
-prints Verdict type_next
 
 grep -qF "$(grep -o 'sql shop "CREATE.*' "${blocks[0]}")" "$started"
 prints tea type_next
 
+# A few writes show that the command works.
+type_until 'bench fsync'
+sed -i 's/$/ --operations 5 --rounds 1/' "${blocks[0]}"
+prints Verdict type_next
+
+# The application has a folder of its own, and a node beside those of `npm start`.
+type_toml() (
+  mkdir -p application/node_modules
+  cd application
+  ln -s "$(dirname "$(realpath "$main")")/../../.." node_modules/clustor
+  { echo 'listen = "127.0.0.1:26050"'; echo 'clientListen = "127.0.0.1:26051"'; cat "$1"; } >clustor.toml
+  cat >app.js <<'JS'
+const { DatabaseSync } = await import('node:sqlite').catch(async () => ({
+  DatabaseSync: (await import('better-sqlite3')).default,
+}))
+new DatabaseSync('app.db').exec("CREATE TABLE orders (item TEXT); INSERT INTO orders VALUES ('scone')")
+JS
+  node --import clustor/register app.js
+  [[ -d clustor-data/shop ]]
+)
+type_next
+
+prints leader clustor status --partition shop
 leader=$(awk '/ leader / { print $1 }' ~/printed)
 kill_leader=$(grep "kill -9 .* # $leader$" "$started")
 eval "$kill_leader"
