@@ -61,9 +61,13 @@ async function stage(t: ExecutionContext, more: Partial<NodeOptions> = {}) {
   return { node, partition, directory, origin, call }
 }
 
+/** These nodes run no application with `standby`. */
+const failingProbes: Readonly<Partial<Record<string, RegExp>>> = { '/activez': /^503 / }
+
 /** What the answer of each route that reads has to hold. The node's certificate lasts an hour, which is a reason. */
 const answers: Readonly<Record<string, RegExp>> = {
   '/livez': /"ok"/,
+  '/activez': /"inactive"/,
   '/healthz': /"ok"/,
   '/health': /"ok"/,
   '/readyz': /"degraded".*"lifecycle"/,
@@ -149,7 +153,7 @@ test('every route that reads tells the least role that may call it what the node
   for (const { path: route, role } of reading) {
     const to = route.replace(/:(\w+)/, (_, name: string) => String(values[name]))
     const answer = await call(role, 'get', `${to}?partition_id=default&text=boxes`)
-    t.regex(answer, /^20[04] /, route)
+    t.regex(answer, failingProbes[route] ?? /^20[04] /, route)
     t.regex(answer, answers[route] ?? /$^/, route)
   }
 })
@@ -162,7 +166,8 @@ test('O04: every route refuses each role below its own, and no other', async (t)
     t.true(method === 'get' || mayDo(needed, 'operator'), route)
     for (const role of callerRoles) {
       const refusal = role === 'none' ? /^401 .*ERR_CERTIFICATE/ : /^403 .*ERR_FORBIDDEN/
-      const expected = mayDo(role, needed) ? /^(20\d|40[049]) / : refusal
+      const answer = failingProbes[route] ?? /^(20\d|40[049]) /
+      const expected = mayDo(role, needed) ? answer : refusal
       t.regex(await call(role, method, to), expected, `${role}: ${method} ${route}`)
     }
   }
@@ -218,9 +223,9 @@ test('a scrape has every metric of the table with its labels, and no other', asy
     labels.match(/\w+(?==")/g)?.filter((label) => label !== 'le') ?? [],
   ])
 
-  // Those of databases need a SQLite driver; test/sqlite checks them.
+  // Those of databases and their applications need a SQLite driver; test/sqlite checks them.
   const wanted = Object.entries(metricTable)
-    .filter(([name]) => !/^clustor_(database|transaction|write_queue)/.test(name))
+    .filter(([name]) => !/^clustor_(application|database|transaction|write_queue)/.test(name))
     .map(([name, { labels }]) => [name, labels])
   t.deepEqual(Object.fromEntries(found), Object.fromEntries(wanted))
   t.regex(await call('none', 'get', '/metrics'), /^401 /)
