@@ -230,7 +230,7 @@ export const rooms = {
 export const folders = {
   'src/node': layered([
     ...['common', 'keys', 'proofs', 'members', 'replicas', 'partitions', 'recovery', 'control'],
-    ...['standby', 'observe', 'serve', 'databases', 'machines', 'thread', '.'],
+    ...['standby', 'observe', 'serve', 'databases', 'machines', 'sleep', 'thread', '.'],
   ]),
   'src/machine': layered([
     ...['codec', 'storage', 'memory', 'metadata', 'entries', 'state', 'runtime', '.'],

@@ -54,6 +54,8 @@ export interface PartitionRow {
   readonly waitsFor: string | null
   /** The fence epoch with which it is frozen; null while it takes writes. */
   readonly frozen: number | null
+  /** True while it sleeps, and so needs no leader (option sleepAfterMs); otherwise absent. */
+  readonly isAsleep?: boolean
 }
 
 /** How far an upgrade is. */

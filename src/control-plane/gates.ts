@@ -65,6 +65,8 @@ export const gateTable = {
     'A database records which node runs its application, and nodes tell each other whether theirs is active or waits.',
   rebalancing:
     'Nodes tell each other their free space, their state machines and the sizes of their partitions, so that the cluster can be rebalanced.',
+  'sleeping-partitions':
+    'With the option `sleepAfterMs`, nodes agree to close idle partitions, and leave them closed when they start.',
   // Gates open in alphabetical order, and this one must open before `data-origins`.
   'compatibility-marks':
     '`_control` records which partitions come straight from 0.4.0 or earlier, for the option `sqlCompatibility`.',

@@ -165,7 +165,7 @@ export class Node {
     return this.#parts.opener.close(name)
   }
 
-  /** Resolves when a partition is open here: one that `_control` wants is opened by itself.
+  /** Resolves when a partition is open here: one that `_control` wants is opened by itself, and one that sleeps is woken.
    *  @throws ERR_CLOSED when the node closes. */
   whenOpen<Machine extends StateMachine>(name: string): Promise<Partition<Machine>> {
     return this.#parts.host.whenOpen(name)
@@ -256,7 +256,7 @@ export class Node {
     return runWithLock(() => acquireClusterLock(this, name, options), work)
   }
 
-  /** An open partition, or undefined. */
+  /** An open partition, or undefined, as for one that sleeps. */
   partition(name: string): Partition | undefined {
     return this.#parts.partition(name)
   }

@@ -20,6 +20,7 @@ import { noControl } from './control/no-control.js'
 import { NodeOverrides } from './control/node-overrides.js'
 import { PlacementViews } from './control/placement-views.js'
 import { Reconciler } from './control/reconciler.js'
+import { SleepingPartitions } from './control/sleeping-partitions.js'
 import { Upgrades } from './control/upgrades.js'
 import type { Foundation } from './foundation.js'
 import type { PeerNetwork } from './members/peer-network.js'
@@ -95,11 +96,12 @@ export function openCluster(given: ClusterPorts): ClusterParts {
     }),
     survey: new BalanceSurvey(ports),
     keys: new ClusterKeys(ports),
+    sleeping: new SleepingPartitions(ports),
     census: new CopyCensus(ports),
     overrides: new NodeOverrides({ ...ports, control }),
     rollbacks: new Rollbacks(ports),
   }
-  const upgrades = new Upgrades(ports)
+  const upgrades = new Upgrades({ ...ports, ...parts })
   const operations = new ClusterOperations({ ...ports, ...parts, control, upgrades, adoption })
   rebalanceAutomatically({ ...ports, ...parts, control })
 

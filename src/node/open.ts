@@ -42,6 +42,7 @@ import { PeerCalls } from './common/peer-calls.js'
 import { ClientListeners } from './serve/client-listeners.js'
 import { listenForPeers } from './serve/listen-for-peers.js'
 import { nodeService } from './serve/node-service.js'
+import { openSleep } from './sleep/open-sleep.js'
 import type { NodeRepairs } from './replicas/repairs.js'
 import type { AdminOptions } from '../admin/listener.js'
 import { keysOf, warnUnknown } from '../options/check.js'
@@ -79,6 +80,7 @@ async function openOn(
   // Peers call only in later turns of the event loop, when `parts` exists.
   const transport = await listenForPeers(config, members, {
     onCall: (request) => calls.answer(request),
+    onWanted: (name) => parts.host.sleepers.wake(name, 'peer'),
     onPull: (request) => parts.host.serveSnapshot(request),
     introduce: () => parts.membership.contact.introduce(),
     onHello: (hello) => parts.membership.contact.greet(hello),
@@ -168,6 +170,12 @@ export class NodeParts {
     const mounted = (): ReadonlySet<string> => this.typed.mounts.partitions
     const cluster = (this.cluster = openCluster({ ...ports, membership, host, facts, mounted }))
     this.typed = new TypedPartitions({ ...ports, ...cluster, host, forwarder })
+    openSleep({
+      ...ports,
+      ...cluster,
+      host,
+      channel: (name, listener) => transport.datagrams.open(name, listener),
+    })
     const catchUp = new CatchUp({ host, members, events, reconciler: cluster.reconciler })
     this.administration = this.#openAdministration(network, catchUp, writes)
 
@@ -228,6 +236,8 @@ export class NodeParts {
 
   status(): NodeStatus {
     const { config, members } = this.base
+    const { sleepers } = this.host
+    const awake = this.host.ofUser().filter(({ name }) => !sleepers.hides(name))
     return {
       cluster: config.cluster,
       node: config.nodeId,
@@ -236,9 +246,10 @@ export class NodeParts {
       clientListen: this.#clientAddress,
       adminListen: this.administration.listener?.addresses ?? [],
       peers: this.transport.status(),
-      partitions: [...this.host.ofUser(), ...this.opener.pending()].map((each) =>
+      partitions: [...awake, ...this.opener.pending()].map((each) =>
         this.typed.applications.completeStatus(each.status()),
       ),
+      ...(sleepers.isEnabled && { sleepingCount: sleepers.count }),
     }
   }
 

@@ -5,6 +5,8 @@ import type { KeyObject } from 'node:crypto'
 import { ClustorError } from '../base/errors.js'
 import { withKeys } from '../wal/key-ring.js'
 import type { KeyRing } from '../wal/key-ring.js'
+import { isSigned } from './manifest.js'
+import type { SnapshotManifest } from './manifest.js'
 
 /** Who may sign here, and with what new snapshots are encrypted. */
 export interface SnapshotKeys {
@@ -35,6 +37,17 @@ export function snapshotKeys(ring: KeyRing | undefined): Promise<SnapshotKeys> {
       trusted: allowPlain || activeMac === 0 ? null : trusted,
       activeDek,
     })
+  })
+}
+
+/** The epoch of the MAC key that has signed a manifest; 0 if the ring has none that did. @throws as `snapshotKeys`. */
+export function signingEpochOf(ring: KeyRing, manifest: SnapshotManifest): Promise<number> {
+  return withKeys(ring, (keys) => {
+    const epoch = keys?.macEpochs.findLast((_, at) => {
+      const signer = signerOf(keyAt(keys.bytes, keys.dekEpochs.length + at))
+      return isSigned(manifest, [createPublicKey(signer)])
+    })
+    return Promise.resolve(epoch ?? 0)
   })
 }
 

@@ -21,6 +21,22 @@ export const keyEpochsOf = (ring: KeyRing | undefined): Promise<KeyEpochs> =>
     ),
   )
 
+/** A hash of each key, by a name such as `data key 2` or `MAC key 2`. @throws as `keyEpochsOf`. */
+export const keyPrintsOf = (ring: KeyRing): Promise<Record<string, string>> =>
+  withKeys(ring, (keys) => {
+    const names = [
+      ...Array.from(keys?.dekEpochs ?? [], (epoch) => `data key ${epoch}`),
+      ...Array.from(keys?.macEpochs ?? [], (epoch) => `MAC key ${epoch}`),
+    ]
+    const printAt = (at: number): string =>
+      createHash('sha256')
+        .update('clustor key print v1')
+        .update(keys?.bytes.subarray(at * keyBytes, (at + 1) * keyBytes) ?? '')
+        .digest('hex')
+        .slice(0, 12)
+    return Promise.resolve(Object.fromEntries(names.map((name, at) => [name, printAt(at)])))
+  })
+
 function describe({ activeDek, activeMac, dekEpochs, macEpochs, bytes }: NativeKeys): KeyEpochs {
   const epochs = [...dekEpochs, ...macEpochs]
   const isComplete = (epoch: number): boolean =>

@@ -1,4 +1,5 @@
 /** Three embedded nodes with default timeouts, each a simulated process, that hold many partitions. Import `virtual-test.js` first. */
+import { existsSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
@@ -10,6 +11,15 @@ import type { SimulatedProcess } from '../sim/world/runtime/process.js'
 import { currentWorld } from '../sim/world/runtime/world.js'
 
 export const three = ['n1', 'n2', 'n3'] as const
+
+/** Fewer ticks and heartbeats make the long waits for sleep cheap. */
+export const quickSleep = {
+  sleepAfterMs: 1_000,
+  tickMs: 50,
+  heartbeatMs: 150,
+  electionTimeoutMsMin: 450,
+  electionTimeoutMsMax: 900,
+} satisfies Partial<NodeOptions>
 
 export class Crowd {
   readonly problems: ClustorError[] = []
@@ -85,8 +95,26 @@ export class Crowd {
     this.#running.delete(name)
   }
 
+  async stop(name: string): Promise<void> {
+    await this.on(name, (node) => node.close())
+    this.kill(name)
+  }
+
+  endpoint(name: string): string {
+    return this.#members[name]!.clientListen
+  }
+
+  /** Resolves when every running node has closed the partition, and has written its note. */
+  async untilAsleep(partition: string): Promise<void> {
+    const sleeps = (name: string): boolean =>
+      existsSync(`/machines/${name}/data/${partition}/asleep.json`) &&
+      this.status(name, partition) === undefined
+    await until(() => this.names.every(sleeps), { what: `${partition} asleep`, timeoutMs: 60_000 })
+    await pause(50)
+  }
+
   async connect(t: ExecutionContext, names: readonly string[] = three): Promise<Client> {
-    const endpoints = names.map((name) => this.#members[name]!.clientListen)
+    const endpoints = names.map((name) => this.endpoint(name))
     const client = await Client.connect({ endpoints })
     t.teardown(() => client.close())
     return client

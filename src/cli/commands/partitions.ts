@@ -190,10 +190,11 @@ const cellsOf = ({
   nodes,
   waitsFor,
   frozen,
+  isAsleep,
 }: PartitionRow): string[] => [
   partition,
   machine ?? '-',
-  leader ?? '-',
+  leader ?? (isAsleep === true ? '(asleep)' : '-'),
   String(voters),
   nodes.join(', '),
   [waitsFor ?? '', frozen === null ? '' : `frozen (fence epoch ${frozen})`]

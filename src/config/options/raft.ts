@@ -123,6 +123,13 @@ export const raftRows = {
     3_600_000,
     'Like quiesceMs, for partitions created at run time. Ignored with leaseMs. The default is 1 s if electionPatienceMs is 0.',
   ),
+  sleepAfterMs: milliseconds(
+    'raft',
+    0,
+    0,
+    30 * 86_400_000,
+    'Idle time after which a database or key-value store that was created at run time closes on all its nodes, until it is needed; 0 disables this. Set it on every node. Ignored with leaseMs.',
+  ),
   loopStallMsMax: milliseconds(
     'raft',
     1_000,

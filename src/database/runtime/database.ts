@@ -234,6 +234,15 @@ export class Database implements DatabasePart, StatementLogHost, PageHost, Switc
     return steps.length === 0 && refusal === null
   }
 
+  /** Whether it can serve, and has no transaction, import or long work that closing it would end. */
+  get isAtRest(): boolean {
+    const { transactions, statements, writer, longWork } = this
+    const openCount =
+      transactions.size + statements.snapshots.count + (writer?.queue.waitingCount ?? 0)
+    if (openCount > 0 || this.granter.isGranted || longWork.progress !== null) return false
+    return this.isActive && !longWork.isTrying && this.unavailableError === null
+  }
+
   /** Why this node's commands and queries cannot run. */
   get unavailableError(): ClustorError | null {
     const { metadata, checks } = this.#machine

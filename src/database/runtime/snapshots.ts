@@ -44,6 +44,10 @@ export class Snapshots {
     this.#host = host
   }
 
+  get count(): number {
+    return this.#count
+  }
+
   /** Begins one at the last commit. @returns null if the transaction must acquire the write lock instead. @throws ERR_UNAVAILABLE */
   open(): Snapshot | null {
     const machine = this.#machine

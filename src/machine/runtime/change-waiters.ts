@@ -12,6 +12,10 @@ export class ChangeWaiters {
   readonly #waiters = new Set<() => void>()
   #value = 0
 
+  get count(): number {
+    return this.#waiters.size
+  }
+
   /** Resolves with the number when it is not `seen`, and at the latest after `pollMs`. @throws ERR_BUSY */
   next(seen: number | null): Promise<number> {
     if (seen !== this.#value) return Promise.resolve(this.#value)

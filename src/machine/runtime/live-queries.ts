@@ -57,6 +57,10 @@ export class LiveQueries {
     this.#run = run
   }
 
+  get readerCount(): number {
+    return this.#readerCount
+  }
+
   /** Answers as soon as the reply differs from the reader's, and without a reply after `pollMs`. @throws ERR_BUSY */
   poll({ request, digest }: LivePoll): Uint8Array | Promise<Uint8Array> {
     if (this.#readerCount >= waitersMax) throw tooManyReaders()

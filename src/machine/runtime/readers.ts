@@ -16,6 +16,10 @@ export class Readers {
     this.#live = new LiveQueries(runQuery)
   }
 
+  get count(): number {
+    return this.#events.count + this.#state.count + this.#live.readerCount
+  }
+
   /** @throws ERR_BUSY */
   wait({ of, seen, live }: EngineQuery & { kind: 'wait' }): Uint8Array | Promise<Uint8Array> {
     if (live?.request instanceof Uint8Array) return this.#live.poll(live)

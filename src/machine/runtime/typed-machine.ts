@@ -142,6 +142,11 @@ export class TypedMachine implements StateMachine {
     return this.#limit.bytes
   }
 
+  /** The readers of events and live queries that wait here. */
+  get readerCount(): number {
+    return this.#readers.count
+  }
+
   get activation(): Activation {
     return this.metadata.activation
   }

@@ -17,6 +17,7 @@ export type PeerCallName =
   | ('keys' | 'prepare-keys')
   | 'end-override'
   | ('capacity' | 'led-sizes')
+  | 'asleep'
   | ('is-converting' | 'log-needs')
   | ('facts' | 'led' | 'load' | 'machine-offer')
   | ('machine-standing' | 'ask-replacement' | 'replace-outvoted' | 'offer-state' | 'expect-stall')
@@ -26,12 +27,16 @@ export type PeerCallName =
 export type PeerHandler = (request: ControlMap) => Promise<ControlMap>
 export type PeerHandlers = Readonly<Partial<Record<PeerCallName, PeerHandler>>>
 
+type Surround = (request: ControlMap, answer: () => Promise<ControlMap>) => Promise<ControlMap>
+
 /** A node that belongs to no cluster yet, or to another of the same name, may make these. */
 const discoveryCalls: readonly unknown[] = ['invite', 'whereabouts'] satisfies PeerCallName[]
 
 export class PeerCalls {
   readonly #table = new Map<unknown, { handle: PeerHandler; isActive: () => boolean }>()
   readonly #assertOwnCluster: (request: ControlMap) => void
+
+  #surround: Surround = (_request, answer) => answer()
 
   /** @param assertOwnCluster throws for a request from another cluster. */
   constructor(assertOwnCluster: (request: ControlMap) => void) {
@@ -46,12 +51,17 @@ export class PeerCalls {
     }
   }
 
+  /** Lets one function act before and after every handler. */
+  surround(surround: Surround): void {
+    this.#surround = surround
+  }
+
   /** @throws ERR_CLUSTER_MISMATCH; (rejects) ERR_PROTOCOL for an unknown call. */
   answer(request: ControlMap): Promise<ControlMap> {
     const { call } = request
     if (!discoveryCalls.includes(call)) this.#assertOwnCluster(request)
     const row = this.#table.get(call)
-    if (row?.isActive() === true) return row.handle(request)
+    if (row?.isActive() === true) return this.#surround(request, () => row.handle(request))
     return Promise.reject(
       new ClustorError('ERR_PROTOCOL', `unknown peer call ${JSON.stringify(call)}`),
     )

@@ -122,7 +122,8 @@ export class ControlPlane {
       held: () => members.held,
       hold: (held) => Promise.all([host.logs.save(), members.hold(held)]).then(() => undefined),
       isOpen: (name) => host.looksAfter(name),
-      open: ({ name, created, founders, holders }, stateMachine) => {
+      open: async ({ name, created, founders, holders }, stateMachine) => {
+        if (await host.sleepers.resume(name, created)) return
         const origin = { created, founders, hasChanged: holders.index > 0 }
         return unlessRepairing((repairing) =>
           host.open(name, { ...origin, stateMachine, repairing }),
@@ -131,6 +132,7 @@ export class ControlPlane {
       close: (name) => host.close(name),
       onProblem,
     })
+    host.sleepers.reopen = (name) => this.#keeper.reopen(name)
   }
 
   /** See Authority.state. */
@@ -318,11 +320,14 @@ export class ControlPlane {
     return leaving.map(({ replica }) => replica).filter((id) => held.has(id) && this.#reaches(id))
   }
 
-  /** The members of these partitions, and the holders of all placed ones. */
+  /** The members of these partitions and of the sleeping ones, and the holders of all placed ones. */
   #replicasIn(partitions: readonly Partition[]): ReadonlySet<ReplicaId> {
     const configurations = partitions.map((each) => memberIds(each.status().configuration))
+    const sleeping = this.#ports.host.sleepers.notes().map(([, { members }]) => members)
     const placed = this.state.partitions.filter(({ replicas }) => replicas !== null)
-    return new Set([...configurations, ...placed.map((each) => each.holders.replicas)].flat())
+    return new Set(
+      [...configurations, ...sleeping, ...placed.map((each) => each.holders.replicas)].flat(),
+    )
   }
 
   /** Deletes expired copies, and forgets the logs of partitions that can no longer be undeleted. */
@@ -344,7 +349,8 @@ export class ControlPlane {
     const leaving = this.state.nodes.filter(({ state }) => state === 'leaving')
     if (leaving.length === 0) return null
     const own = [...this.#ports.partitions()]
-    const names = new Set(own.map(({ name }) => name))
+    const sleeping = this.#ports.host.sleepers.notes().map(([name]) => name)
+    const names = new Set([...own.map(({ name }) => name), ...sleeping])
     // Those that are not placed are on every node, so what is open here tells of them.
     const isComplete = this.state.partitions.every(
       (each) => each.replicas !== null || names.has(each.name),

@@ -45,6 +45,8 @@ export class Keeper {
   /** Of each partition that is being opened or closed. None waits for another. */
   readonly #work = new Map<string, Promise<void>>()
   readonly #failures = new Map<string, Failure>()
+  /** Their directories are noted already, and writing that again takes as long as there are partitions. */
+  readonly #woken = new Set<string>()
   readonly #opening = new Semaphore(openingMax)
   /** What the next write of `held` changes; null forgets a directory. */
   #unwritten: Map<string, number | null> | null = null
@@ -61,6 +63,15 @@ export class Keeper {
     const held = Object.keys(this.#ports.held())
     for (const name of new Set([...held, ...this.#wanted.keys(), ...this.#failures.keys()]))
       this.#begin(name)
+  }
+
+  /** Opens a partition whose sleep has ended. Resolves after the first attempt; a failure is reported, and retried as any other. */
+  async reopen(name: string): Promise<void> {
+    await this.#work.get(name)
+    this.#woken.add(name)
+    this.#begin(name)
+    await this.#work.get(name)
+    this.#woken.delete(name)
   }
 
   wants(name: string): boolean {
@@ -142,7 +153,8 @@ export class Keeper {
     const { machines, trash, isOpen, open } = this.#ports
     const machine = machines[partition.machine] ?? builtInMachines[partition.machine]
     if (machine === undefined) throw unknownMachine(partition, machines)
-    await this.#hold(partition.name, partition.created)
+    if (!this.#woken.has(partition.name) || !this.#isHeld(partition))
+      await this.#hold(partition.name, partition.created)
     await this.#opening.run(async () => {
       if (this.#isClosed) return
       await trash.restore(partition)

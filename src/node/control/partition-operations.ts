@@ -35,6 +35,7 @@ import { noControl } from './no-control.js'
 import type { PlacementViews } from './placement-views.js'
 import { RebalanceRun } from './rebalance-run.js'
 import type { RebalancePorts } from './rebalance-run.js'
+import type { SleepingPartitions } from './sleeping-partitions.js'
 import { until } from './until.js'
 import type { Upgrades } from './upgrades.js'
 
@@ -48,6 +49,7 @@ export interface ClusterOperationsPorts extends Pick<RebalancePorts, 'survey' | 
   readonly host: PartitionHost
   readonly views: PlacementViews
   readonly census: CopyCensus
+  readonly sleeping: SleepingPartitions
   readonly upgrades: Upgrades
   readonly rollbacks: Rollbacks
   readonly staleScope: () => 'replica' | 'node'
@@ -84,13 +86,19 @@ export class PartitionOperations {
 
   async partitions(): Promise<readonly PartitionRow[]> {
     const { host, views, authority } = this.#ports
-    const led = await views.leaders()
+    const [led, sleeping] = await Promise.all([views.leaders(), this.#ports.sleeping.all()])
     const rows = authority.state.partitions.map((each): PartitionRow => {
       const { leader = null, voters, waitsFor = null, frozen = null } = led.get(each.name) ?? {}
       const nodes = membersOf(authority.state, each).map(({ node }) => node)
       const { name: partition, machine, routingEpoch } = each
       const seen = { leader, voters: voters ?? each.holders.replicas.length, waitsFor, frozen }
-      return { partition, machine, nodes, routingEpoch, ...seen }
+      const sleeper = leader === null ? sleeping.get(partition) : undefined
+      const asleep = sleeper && {
+        isAsleep: true,
+        voters: sleeper.voters.length,
+        frozen: sleeper.frozen,
+      }
+      return { partition, machine, nodes, routingEpoch, ...seen, ...asleep }
     })
     const known = new Set(rows.map(({ partition }) => partition))
     const own = host.ofUser().filter(({ name }) => !known.has(name))
@@ -180,6 +188,7 @@ export class PartitionOperations {
     const { members, rollbacks, isConnected, callReplica } = this.#ports
     const { partition: name, timeoutMs = longTimeoutMs } = request
     const endMs = performance.now() + timeoutMs
+    using _awake = this.#ports.host.sleepers.pin(name)
     const plan = await this.#planRollback(request)
     const { holders } = plan
     if (holders.some(({ replica }) => replica === members.self)) {
@@ -317,15 +326,20 @@ export class PartitionOperations {
   async #untilLed(name: string, { timeoutMs }: AdministrationOptions): Promise<void> {
     const { leaderCalls, host, members } = this.#ports
     const control = this.control()
+    using _awake = host.sleepers.pin(name)
     if (this.#ports.authority.partition(name) === undefined) await control.hearsAll()
     if (this.#ports.authority.holdersOf(name).some(({ replica }) => replica === members.self)) {
       const missing = (): string =>
         host.get(name) === undefined ? `is not open on ${members.own.node}` : 'has no leader'
       await until(
         // One that was deleted a moment ago may still be open under the name.
-        () =>
-          members.held[name] === this.#ports.authority.partition(name)?.created &&
-          (host.get(name)?.status().leader ?? null) !== null,
+        () => {
+          host.sleepers.rouse(name, 'work')
+          return (
+            members.held[name] === this.#ports.authority.partition(name)?.created &&
+            (host.get(name)?.status().leader ?? null) !== null
+          )
+        },
         { timeoutMs: timeoutMs ?? ledTimeoutMs, signal: this.#ports.signal },
         () => `partition ${name} exists, but ${missing()}`,
       )

@@ -116,10 +116,12 @@ export class PlacementViews {
   }
 
   async #measureLoad(): Promise<Load> {
-    const bytes = this.#ports.host.all().reduce((sum, partition) => {
+    const { host } = this.#ports
+    const sleepingBytes = host.sleepers.notes().reduce((sum, [, note]) => sum + note.bytes, 0)
+    const bytes = host.all().reduce((sum, partition) => {
       const { log, snapshots } = partition.status()
       return sum + log.diskBytes + (snapshots?.bytes ?? 0)
-    }, 0)
+    }, sleepingBytes)
     const { freeBytes, totalBytes } = this.#disk.space ?? (await this.#disk.look())
     return { bytes, whyNot: freeBytes < totalBytes * freeShareMin ? 'has a full disk' : null }
   }

@@ -14,6 +14,7 @@ import type { ClusterMembers } from '../members/cluster-members.js'
 import type { Authority } from './authority.js'
 import type { ControlPlane } from './control-plane.js'
 import type { LeaderCalls } from './leader-calls.js'
+import type { SleepingPartition, SleepingPartitions } from './sleeping-partitions.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
 
 /** What upgrades need from their node. */
@@ -22,6 +23,7 @@ export interface UpgradePorts {
   readonly authority: Authority
   readonly leaderCalls: LeaderCalls
   readonly host: PartitionHost
+  readonly sleeping: SleepingPartitions
   readonly isConnected: (replica: ReplicaId) => boolean
   readonly call: (address: string, request: ControlMap) => Promise<ControlMap>
   /** Asks every node now. A cached report could show a stopped node as running, and a second one would be restarted. */
@@ -104,13 +106,24 @@ export class Upgrades {
   async #partitions(): Promise<UpgradePartition[]> {
     const { host, authority } = this.#ports
     const all = [...host.all(), ...authority.state.partitions]
-    const names = [...new Set(all.map(({ name }) => name))]
-    const found: UpgradePartition[] = []
+    const sleeping = await this.#ports.sleeping.all()
+    const names = [...new Set(all.map(({ name }) => name))].filter((name) => !sleeping.has(name))
+    const found = Array.from(sleeping.values(), (each) => this.#membersOfSleeper(each))
     for (let at = 0; at < names.length; at += askedMax) {
       const some = names.slice(at, at + askedMax).map((name) => this.#membersOf(name))
       found.push(...(await Promise.all(some)))
     }
     return found
+  }
+
+  /** A voter is in step if its replica sleeps too. Any other is down, or is catching up. */
+  #membersOfSleeper({ partition, voters, index, indexes }: SleepingPartition): UpgradePartition {
+    const members = voters.map((replica): MemberRow => {
+      const node = this.#ports.members.get(replica)?.node ?? null
+      const lagEntries = index - (indexes.get(replica) ?? index)
+      return { node, replica, role: 'voter', lagEntries, isActive: indexes.has(replica) }
+    })
+    return { partition, members }
   }
 
   async #membersOf(partition: string): Promise<UpgradePartition> {

@@ -254,6 +254,10 @@ export class SqlService {
     } satisfies ImportPlan)
   }
 
+  get isExporting(): boolean {
+    return this.#export !== null
+  }
+
   /** Its result is the names of the migrations that the file includes. */
   #beginExport(machine: TypedMachine, request: ControlMap): Promise<Uint8Array> {
     const id = readText(request, 'id')

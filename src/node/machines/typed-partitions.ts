@@ -228,7 +228,9 @@ export class TypedPartitions {
   }
 
   async #openToMount(name: string, timeoutMs: number): Promise<void> {
-    const { reconciler, operations } = this.#ports
+    const { reconciler, operations, host } = this.#ports
+    // A connection of the application may use the mount at any time, so this is never released.
+    host.sleepers.pin(name)
     let kind: string | null | undefined
     // After a start, this node's own copy of the placement may not have the partition yet.
     await untilDone(name, { timeoutMs, closing: this.#closing.signal }, async () => {
@@ -276,6 +278,8 @@ export class TypedPartitions {
       const message = `partition ${name} runs the state machine ${known}, not ${kinds.join(' or ')}`
       throw new ClustorError('ERR_MACHINE_MISMATCH', message, { fields: { name, runs: known } })
     }
+    await this.#ports.host.sleepers.wake(name, 'use')
+    this.#ports.host.noteUse(name)
     const replica = this.#replica(name)
     if (replica !== undefined) await this.#activations.settle(replica).catch(unlessFrozen)
     return activationOf(machineAccessOf(forwarder.client, name), {})
@@ -284,7 +288,7 @@ export class TypedPartitions {
   #machineAccess(name: string, active: Activation): Required<MachineAccess> {
     return localAccess(
       machineAccessOf(this.#ports.forwarder.client, name, active),
-      () => this.#replica(name),
+      () => this.#usedReplica(name),
       this.transactions,
     )
   }
@@ -297,6 +301,13 @@ export class TypedPartitions {
       onProblem: this.#ports.onProblem,
       nextTerm: async (known, signal) => {
         const ended = (): boolean => signal.aborted || this.#closing.signal.aborted
+        // A job needs a leader, also while this node is not it. The wait may outlast the job.
+        const { sleepers } = this.#ports.host
+        using pin = sleepers.pin(partition)
+        const listening = new AbortController()
+        using _listener = { [Symbol.dispose]: () => listening.abort() }
+        signal.addEventListener('abort', () => pin[Symbol.dispose](), listening)
+        if (!ended()) sleepers.rouse(partition, 'use')
         while (termNow() === known && !ended()) {
           const replica = this.#replica(partition)
           const isRunning = replica !== undefined && !replica.isStopped
@@ -310,6 +321,13 @@ export class TypedPartitions {
         if (confirmed !== term) throw leadershipLost(partition, term)
       },
     }
+  }
+
+  #usedReplica(name: string): Replica | undefined {
+    const { host } = this.#ports
+    host.noteUse(name)
+    // Until its leader is known, it may not have replayed its log. The node's service holds the call meanwhile.
+    return host.sleepers.hides(name) ? undefined : this.#replica(name)
   }
 
   #replica(name: string): Replica | undefined {

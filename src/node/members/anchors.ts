@@ -34,7 +34,10 @@ export const anchorsFileOf = (dataDir: string): string => path.join(dataDir, 'an
 /** The newest anchor of each log that was told, and the file that keeps them (docs/reference/data-directory.md). */
 export class AnchorTable {
   readonly #file: string
-  #rows: ReadonlyMap<string, AnchorRow>
+  readonly #rows: Map<string, AnchorRow>
+  /** Null once a key has come or gone. */
+  #sortedKeys: readonly string[] | null = null
+  #revision = 0
   /** What the file held when the node was opened. */
   readonly #found: ReadonlyMap<string, AnchorRow>
   #isSaved = true
@@ -43,7 +46,12 @@ export class AnchorTable {
   constructor(dataDir: string, onProblem: (error: ClustorError) => void) {
     this.#file = anchorsFileOf(dataDir)
     this.#rows = new Map(readFile(this.#file, onProblem).map((row) => [keyOf(row), row]))
-    this.#found = this.#rows
+    this.#found = new Map(this.#rows)
+  }
+
+  /** Rises whenever something is learned. */
+  get revision(): number {
+    return this.#revision
   }
 
   /** The anchor that this data directory held itself, before any peer was asked. */
@@ -59,13 +67,16 @@ export class AnchorTable {
   learn(rows: readonly AnchorRow[]): void {
     const news = rows.filter((row) => isNewer(row, this.#rows.get(keyOf(row))))
     if (news.length === 0) return
-    this.#rows = new Map([...this.#rows, ...news.map((row) => [keyOf(row), row] as const)])
+    const count = this.#rows.size
+    for (const row of news) this.#rows.set(keyOf(row), row)
+    if (this.#rows.size !== count) this.#sortedKeys = null
+    this.#revision += 1
     this.#isSaved = false
   }
 
   /** A page of all rows, behind the key with which the page before it ended. */
   page(after: string, countMax: number): { rows: AnchorRow[]; next: string | null } {
-    const keys = [...this.#rows.keys()].filter((key) => key > after).sort()
+    const keys = (this.#sortedKeys ??= [...this.#rows.keys()].sort()).filter((key) => key > after)
     const rows = keys.slice(0, countMax).flatMap((key) => this.#rows.get(key) ?? [])
     return { rows, next: keys.length > countMax ? (keys[countMax - 1] ?? null) : null }
   }
@@ -75,7 +86,9 @@ export class AnchorTable {
   async save(isOfUse: (row: AnchorRow) => boolean): Promise<void> {
     if (this.#isSaved) return
     this.#isSaved = true
-    this.#rows = new Map([...this.#rows].filter(([, row]) => isOfUse(row)))
+    for (const [key, row] of this.#rows) {
+      if (!isOfUse(row) && this.#rows.delete(key)) this.#sortedKeys = null
+    }
     const anchors = [...this.#rows.values()]
     await replaceFile(this.#file, toCheckedJson({ format, anchors }, 0))
   }

@@ -26,10 +26,12 @@ import { SessionGate } from './session-gate.js'
 import { typedMachineOf } from './typed-replica.js'
 
 const noBytes = new Uint8Array(0)
+/** An import or a large reply takes several operations, which follow each other within this time. */
+const operationGapMs = 2_000
 
 /** They answer the operations `sql` and `statements`, and refuse those for a partition without a SQLite database. */
 export interface SqlServices {
-  readonly sql: { answer(request: ControlMap): Promise<unknown> }
+  readonly sql: { readonly isExporting: boolean; answer(request: ControlMap): Promise<unknown> }
   readonly statements: { answer(request: ControlMap, checkRole: RoleCheck): Promise<unknown> }
 }
 
@@ -42,6 +44,9 @@ export class ReplicaService implements PartitionService {
   readonly #typed: TypedMachine | undefined
   readonly #sqlServicesOf: (replica: Replica) => SqlServices
   #knownSqlServices: SqlServices | undefined
+  #isUsed = false
+  #operationCount = 0
+  #operatedMs = -Infinity
 
   /** @param sqlServicesOf is called for the first request that needs them. */
   constructor(replica: Replica, sqlServicesOf: (replica: Replica) => SqlServices) {
@@ -51,6 +56,24 @@ export class ReplicaService implements PartitionService {
     this.#cursors = new CursorCheck(replica)
     this.#typed = typedMachineOf(replica)
     this.machine = replica.status().machine
+  }
+
+  /** Whether an operation runs, or may be about to continue. */
+  get isOperating(): boolean {
+    if (this.#knownSqlServices?.sql.isExporting === true) return true
+    return this.#operationCount > 0 || performance.now() < this.#operatedMs + operationGapMs
+  }
+
+  /** A program has made a call. An operator's calls do not count. */
+  noteUse(): void {
+    this.#isUsed = true
+  }
+
+  /** Whether `noteUse` was called since the last time. */
+  takeUse(): boolean {
+    const isUsed = this.#isUsed
+    this.#isUsed = false
+    return isUsed
   }
 
   history(): PartitionHistory | null {
@@ -74,6 +97,7 @@ export class ReplicaService implements PartitionService {
     replies: Replies,
     { owner, tenant, checkRole }: Proposer,
   ): void {
+    this.noteUse()
     const refuse = (error: unknown): void => replies.failAll(error)
     const submit = (): void =>
       this.#replica.proposeBatch(payloads, { session: stamp, tenant }, new RemoteWaiter(replies))
@@ -90,6 +114,7 @@ export class ReplicaService implements PartitionService {
   }
 
   openSession(reply: Reply, owner: string | null = null): void {
+    this.noteUse()
     this.#replica.openSession({ owner }).then(
       ({ id }) => {
         reply.answer(id, noBytes)
@@ -101,6 +126,7 @@ export class ReplicaService implements PartitionService {
   }
 
   query(requests: readonly Uint8Array[], consistency: Consistency, replies: Replies): void {
+    this.noteUse()
     if (consistency === 'linearizable') this.#replica.readBatch(new RemoteReads(requests, replies))
     else
       for (const [position, request] of requests.entries())
@@ -113,13 +139,25 @@ export class ReplicaService implements PartitionService {
     pace: () => Promise<void>,
     { knowsHistories, history, checkRole, wantsProgress = false }: Subscriber,
   ): AsyncGenerator<readonly SubscriptionEntry[], void> {
+    this.noteUse()
     if (checkRole !== undefined) databaseOf(this.#typed)?.assertMaySubscribe(checkRole)
     if (!knowsHistories) await this.#cursors.assertWithinLog(fromIndex, signal)
     const start = { from: fromIndex, history: history ?? undefined, signal, wantsProgress }
     yield* this.#replica.subscriptions.remote(start, pace)
   }
 
-  async operate({ operation, ...request }: Operation, checkRole?: RoleCheck): Promise<unknown> {
+  async operate(request: Operation, checkRole?: RoleCheck): Promise<unknown> {
+    if (request.operation === 'statements') this.noteUse()
+    this.#operationCount += 1
+    try {
+      return await this.#operate(request, checkRole)
+    } finally {
+      this.#operationCount -= 1
+      this.#operatedMs = performance.now()
+    }
+  }
+
+  #operate({ operation, ...request }: Operation, checkRole?: RoleCheck): Promise<unknown> {
     if (operation === 'statements' && checkRole !== undefined)
       return this.#sqlServices.statements.answer(request, checkRole)
     if (operation === 'sql') return this.#sqlServices.sql.answer(request)

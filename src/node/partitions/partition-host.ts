@@ -4,6 +4,7 @@ import path from 'node:path'
 import type { StateMachine } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
 import { asReplica } from '../../base/ids.js'
+import { invariant } from '../../base/invariant.js'
 import type { TimeCount } from '../../native/log-stats.js'
 import type { Partition, Replica } from '../../replica/replica.js'
 import { SystemTicks } from '../../replica/ticks.js'
@@ -24,6 +25,8 @@ import type { LifecyclePorts } from '../replicas/lifecycle.js'
 import { watchLogs } from '../replicas/log-watch.js'
 import { PartitionDisk } from '../replicas/partition-disk.js'
 import type { LogRepair, Repair } from '../replicas/repairs.js'
+import { retire } from '../replicas/retired-machines.js'
+import type { SleepNote } from '../replicas/sleep-note.js'
 import { anchorOf } from './anchor-of.js'
 import type { ReplicaHost } from './create-replica.js'
 import type { PartitionHostPorts } from './host-ports.js'
@@ -31,6 +34,10 @@ import { internalService } from './internal-service.js'
 import { startPartition, stopPartition } from './running-partition.js'
 import type { OpenPartitionOptions, RunningPartition } from './running-partition.js'
 import { machineResources } from './key-value-host.js'
+import { findNeededKeys } from './sleeper-keys.js'
+import type { NeededKeys } from './sleeper-keys.js'
+import { Sleepers } from './sleepers.js'
+import { typedMachineOf } from './typed-replica.js'
 import { StateBudget } from './state-budget.js'
 import { DatabaseHost } from './database-host.js'
 import { HistoryBudget } from './history-budget.js'
@@ -43,6 +50,7 @@ const tendMs = 2_000
 /** The table of a node's partitions. */
 export class PartitionHost {
   readonly logs: KnownLogs
+  readonly sleepers: Sleepers
   readonly #ports: PartitionHostPorts
   readonly #lifecyclePorts: LifecyclePorts
   readonly #shared: ReplicaHost
@@ -54,6 +62,7 @@ export class PartitionHost {
   /** Those that wait for a partition to be open. */
   #waiting: (() => void)[] = []
   #isClosed = false
+  #rotationCount = 0
 
   constructor(ports: PartitionHostPorts) {
     const { config, members, tasks } = ports
@@ -61,6 +70,13 @@ export class PartitionHost {
     this.#keys = ports.keys
     this.logs = new KnownLogs(members)
     const [disk, keys] = [new PartitionDisk(config), (): KeyRing | undefined => this.#keys]
+    this.sleepers = new Sleepers({
+      ...ports,
+      keys,
+      running: (name) => this.#replicas.get(name)?.running,
+    })
+    // Whoever waits for a partition that turns out to sleep has to wake it.
+    this.sleepers.events.on('asleep', () => this.#wake())
     const ticks = new SystemTicks(config.options.tickMs)
     const stateBudget = new StateBudget(config.options.stateBytesMax)
     const historyBudget = new HistoryBudget()
@@ -74,7 +90,7 @@ export class PartitionHost {
       databases: new DatabaseHost(ports),
     }
     tasks.every('trim its watch history', trimMs, () =>
-      historyBudget.rebalance(this.#running().map(({ machine }) => machine)),
+      historyBudget.rebalance(this.running().map(({ machine }) => machine)),
     )
     const onOldDirectory = (name: string): void => this.#distrustOthers(name)
     const countFailure = ({ code }: ClustorError): void => {
@@ -99,7 +115,7 @@ export class PartitionHost {
 
   /** All of them, `_control` too. */
   all(): Replica[] {
-    return this.#running().map(({ replica }) => replica)
+    return this.running().map(({ replica }) => replica)
   }
 
   /** Without the node's own. */
@@ -108,23 +124,27 @@ export class PartitionHost {
   }
 
   resources(): ResourceUse[] {
-    return machineResources(this.#running(), this.#shared.stateBudget)
+    return machineResources(this.running(), this.#shared.stateBudget)
   }
 
   /** Names of those whose logs are being recovered or replaced. */
   opening(): string[] {
     return [...this.#replicas].flatMap(([name, { state }]) =>
-      state.kind === 'opening' || state.kind === 'awaiting-removal' ? name : [],
+      (state.kind === 'opening' && !this.sleepers.hides(name)) || state.kind === 'awaiting-removal'
+        ? name
+        : [],
     )
   }
 
   get(name: string): Partition | undefined {
-    return this.#replicas.get(name)?.running?.replica
+    return this.sleepers.holds(name) ? undefined : this.#replicas.get(name)?.running?.replica
   }
 
-  /** Whether a partition runs here, or is on its way to. */
+  /** Whether a partition runs here, is on its way to, or sleeps. */
   has(name: string): boolean {
-    return (this.#replicas.get(name)?.state.kind ?? 'failed') !== 'failed'
+    return (
+      this.sleepers.holds(name) || (this.#replicas.get(name)?.state.kind ?? 'failed') !== 'failed'
+    )
   }
 
   /** The same, or it will be opened again without being asked for. */
@@ -209,18 +229,19 @@ export class PartitionHost {
 
   /** What clients get. */
   serviceOf(name: string): PartitionService | null {
-    const service = this.#replicas.get(name)?.running?.service ?? null
+    const service =
+      this.sleepers.serviceOf(name) ?? this.#replicas.get(name)?.running?.service ?? null
     return service !== null && isInternal(name) ? internalService(service) : service
   }
 
   /** How long the syncs of each open log took. */
   syncTimes(): readonly (readonly TimeCount[])[] {
-    return this.#running().map(({ log }) => log.syncTimes())
+    return this.running().map(({ log }) => log.syncTimes())
   }
 
-  /** How far the open logs have come. */
+  /** How far the open and the sleeping logs have come. */
   anchors(): AnchorRow[] {
-    return this.#running().map(({ log, register, replica, created }) => ({
+    const open = this.running().map(({ log, register, replica, created }) => ({
       replica: this.#ports.members.self,
       partition: replica.name,
       created,
@@ -228,6 +249,7 @@ export class PartitionHost {
       epoch: register.epoch,
       ...anchorOf(replica),
     }))
+    return [...open, ...this.sleepers.anchors()]
   }
 
   /** @throws as Node.openPartition. */
@@ -272,6 +294,12 @@ export class PartitionHost {
         this.#wake()
         this.#afterConflict.delete(lifecycle)
         if (earlyError !== null) lifecycle.noteStopped(earlyError)
+        const distrust = this.sleepers.takeDistrust(name)
+        if (distrust !== undefined)
+          lifecycle.report({
+            log: 'distrusted',
+            error: new ClustorError('ERR_LOG_ROLLED_BACK', distrust),
+          })
       },
       stop: (running) => stopPartition(this.#shared, running),
       onRepair: options.repairing,
@@ -297,6 +325,11 @@ export class PartitionHost {
     const error = new ClustorError('ERR_LOG_CORRUPT', 'an operator requested a new copy', {
       fields: { isRequested: true },
     })
+    if (this.sleepers.holds(name)) {
+      this.sleepers.distrust(name, error.message)
+      this.sleepers.rouse(name, 'work')
+      return
+    }
     const replica = this.#replicas.get(name)
     if (replica !== undefined && this.#hasConflict(replica)) {
       // This cancels the rollback.
@@ -311,12 +344,50 @@ export class PartitionHost {
     throw new ClustorError('ERR_NOT_FOUND', message, { fields: { partition: name } })
   }
 
+  /** A program has a call for a partition, which delays its sleep. */
+  noteUse(name: string): void {
+    this.#replicas.get(name)?.running?.service.noteUse()
+  }
+
+  /** Whether the node's own work lets a running replica fall asleep now. */
+  maySleep(name: string): boolean {
+    if (this.#isClosed || this.#rotationCount > 0 || this.sleepers.isPinned(name)) return false
+    return (
+      this.#replicas.get(name)?.state.kind === 'running' && this.pendingRepair(name) === undefined
+    )
+  }
+
+  /** Closes a replica until it is needed. It stops at once, so that the note stays true. */
+  sleep(running: RunningPartition, note: Omit<SleepNote, keyof NeededKeys>): void {
+    const { replica, machine, snapshots } = running
+    const [{ name }, ring] = [replica, this.#keys]
+    invariant(this.maySleep(name), 'P7', { partition: name })
+    const fileEpoch = typedMachineOf(replica)?.state.file?.keyEpoch ?? 0
+    const directory = path.join(this.#ports.config.dataDir, name)
+    replica.fail(new ClustorError('ERR_CLOSED', `partition ${name} has fallen asleep`))
+    retire(machine)
+    const closed = this.#close(name).then(() =>
+      findNeededKeys(directory, ring, { snapshots, fileEpoch }),
+    )
+    this.sleepers.add(name, { ...note, logKeys: {}, stateKeys: {} }, closed)
+  }
+
   /** Closes a partition; its files stay. */
   async close(name: string): Promise<void> {
+    await Promise.all([this.sleepers.forget(name), this.#close(name)])
+  }
+
+  async #close(name: string): Promise<void> {
     const lifecycle = this.#replicas.get(name)
     if (lifecycle === undefined) return
-    await lifecycle.close()
-    if (this.#remove(lifecycle)) this.#ports.events.emit('closed', name)
+    try {
+      await lifecycle.close()
+    } finally {
+      // A sleeper that has failed to close is opened again.
+      if (this.sleepers.holds(name)) this.#remove(lifecycle)
+    }
+    if (this.#remove(lifecycle) || this.sleepers.holds(name))
+      this.#ports.events.emit('closed', name)
   }
 
   /** Closes all, and opens none any more. Their last status stays. */
@@ -324,12 +395,15 @@ export class PartitionHost {
     this.#isClosed = true
     this.#wake()
     await Promise.all([...this.#replicas.values()].map((lifecycle) => lifecycle.close()))
+    await this.sleepers.idle()
   }
 
   /** Resolves when a partition is open. @throws ERR_CLOSED */
   async whenOpen<Machine extends StateMachine>(name: string): Promise<Partition<Machine>> {
     for (;;) {
       this.#assertOpen()
+      this.sleepers.rouse(name, 'use')
+      this.noteUse(name)
       const partition = this.get(name)
       if (partition !== undefined) return partition as unknown as Partition<Machine>
       await new Promise<void>((resolve) => this.#waiting.push(resolve))
@@ -352,6 +426,17 @@ export class PartitionHost {
   /** @throws as Node.rotateKeys. */
   async rotateKeys(ring: KeyRing): Promise<void> {
     this.#assertOpen()
+    // None falls asleep meanwhile, so each partition is checked either as a sleeper or by its log.
+    this.#rotationCount += 1
+    try {
+      await this.sleepers.assertReadableWith(ring)
+      await this.#rotateOpenLogs(ring)
+    } finally {
+      this.#rotationCount -= 1
+    }
+  }
+
+  async #rotateOpenLogs(ring: KeyRing): Promise<void> {
     // A partition that opens meanwhile gets its turn too.
     const rotated = new Set<Replica>()
     for (let due = this.all(); due.length > 0; due = this.all().filter((r) => !rotated.has(r))) {
@@ -365,11 +450,13 @@ export class PartitionHost {
     this.#keys = ring
   }
 
-  #running(): RunningPartition[] {
+  /** Without those that are falling asleep. */
+  running(): RunningPartition[] {
     // Periodic tasks call this, and flatMap is several times slower.
     return [...this.#replicas.values()]
       .map(({ running }) => running)
       .filter((running) => running !== undefined)
+      .filter(({ replica }) => !this.sleepers.holds(replica.name))
   }
 
   /** A conflict is examined again after each change of `_control`, and counts until that has ended. */
@@ -390,6 +477,7 @@ export class PartitionHost {
     for (const lifecycle of this.#replicas.values()) {
       if (lifecycle.repair === null) lifecycle.report({ log: 'distrusted', error })
     }
+    for (const [name] of this.sleepers.notes()) this.sleepers.distrust(name, message)
   }
 
   /** Files of an open log were deleted. */

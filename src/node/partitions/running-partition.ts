@@ -5,6 +5,7 @@ import type { MachineFactory, StateMachine } from '../../apply/state-machine.js'
 import type { ClustorError } from '../../base/errors.js'
 import type { LogIndex } from '../../base/ids.js'
 import type { Replica } from '../../replica/replica.js'
+import type { SnapshotStore } from '../../snapshot/snapshot-store.js'
 import type { ReplicaLog } from '../../wal/replica-log.js'
 import type { Retain } from '../common/option-groups.js'
 import type { PeerRegister } from '../members/peer-register.js'
@@ -35,6 +36,7 @@ export interface OpenPartitionOptions<Machine extends StateMachine> extends Part
 export interface RunningPartition {
   readonly created: number
   readonly log: ReplicaLog
+  readonly snapshots: SnapshotStore
   readonly machine: StateMachine
   readonly register: PeerRegister
   readonly replica: Replica
@@ -89,7 +91,8 @@ export async function startPartition(
       new ReplicaService(replica, ports.sqlServicesOf),
       new PartitionProof(replica, created, register),
     ]
-    return { created, log, machine, register, replica, service, proof, barrier }
+    const { snapshots } = storage
+    return { created, log, snapshots, machine, register, replica, service, proof, barrier }
   } catch (error) {
     if (machine !== undefined) {
       stateBudget.remove(machine)

@@ -60,6 +60,17 @@ export class ProofCoordinator {
     }
   }
 
+  /** Whether the next periodic round would store a proof for it. */
+  isOwed(proof: PartitionProof): boolean {
+    const { options, isInUse } = this.#ports
+    return isInUse() && !options.answerBeforeSync && isDue(proof)
+  }
+
+  /** Does not wait for that round. */
+  async proveNow(proof: PartitionProof): Promise<void> {
+    if (this.isOwed(proof)) await this.#prove(proof)
+  }
+
   facts(): readonly ProofFacts[] {
     return this.#ports.proofs().map((proof) => ({
       partition: proof.replica.name,

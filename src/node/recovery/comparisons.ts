@@ -78,6 +78,10 @@ export class Comparisons {
     return this.#ports.host.all().flatMap((replica) => this.#known.get(replica)?.divergence ?? [])
   }
 
+  hasDivergence(replica: Replica): boolean {
+    return (this.#known.get(replica)?.divergence ?? null) !== null
+  }
+
   /** Compares now, at the leader, after any comparison that is under way.
    *  @param chosen see Poll. @throws ERR_GATE_CLOSED; as `propose`. */
   async compare(partition: string, chosen?: string): Promise<SettledComparison> {

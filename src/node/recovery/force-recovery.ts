@@ -19,6 +19,7 @@ import { assertComplete } from './complete-replica.js'
 import { withDirectoryOwner } from './directory-owner.js'
 import { endReplacement } from '../replicas/copies.js'
 import { hasRollbackFile, removeRollbackFile } from '../replicas/rollback-file.js'
+import { discardSleepNote, hasSleepNote } from '../replicas/sleep-note.js'
 import { inspectSurvivor, lastTermOf, usesGate } from '../replicas/survivor.js'
 import type { Survivor } from '../replicas/survivor.js'
 
@@ -83,6 +84,7 @@ export async function forceReplica(
   const asItIs = { unsafeFileSystem: true, ledgerCodec: 'auto' } as const
   const log = await openReplicaLog({ directory, identity: found, keys, ...asItIs })
   try {
+    if (hasSleepNote(directory)) await discardSleepNote(directory)
     return await force(log, survivor, lastIndexBefore, usesGate(dataDir, 'fenced-histories'))
   } finally {
     await log.close()

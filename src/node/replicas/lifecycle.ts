@@ -1,4 +1,6 @@
 /** The life of one replica on this node. It carries out what `decide` says, and nothing else opens or closes a log. */
+import path from 'node:path'
+
 import { reopenable } from '../../apply/state-machine.js'
 import type { StateMachine } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
@@ -21,6 +23,7 @@ import type { Finding } from './findings.js'
 import { probationMs, Reopening } from './reopening.js'
 import { Repair } from './repairs.js'
 import { retire } from './retired-machines.js'
+import { discardSleepNote, hasSleepNote } from './sleep-note.js'
 import { StateRebuild } from './state-rebuild.js'
 import { mayPass, recoveryOf } from './stop-causes.js'
 
@@ -350,6 +353,8 @@ export class ReplicaLifecycle<
   }
 
   async #tryToRun(signal: AbortSignal): Promise<Running | Finding> {
+    const directory = path.join(this.#ports.config.dataDir, this.spec.name)
+    if (hasSleepNote(directory)) await discardSleepNote(directory)
     const replaced = await readReplacedLog(this.#ports.config.dataDir, this.spec.name)
     this.#isReplacement = replaced !== null
     await fencePeers(this.#ports, this.spec, signal, () => {

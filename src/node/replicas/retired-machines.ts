@@ -11,6 +11,6 @@ export function retire(machine: StateMachine): void {
 /** @throws ERR_INVALID_ARGUMENT */
 export function assertNotRetired(machine: StateMachine, partition: string): void {
   if (!retired.has(machine)) return
-  const message = `partition ${partition} cannot be reopened after its disk error, because its stateMachine function has returned the same machine again; let it create a new one, and restart the node`
+  const message = `partition ${partition} cannot be reopened after its disk error or its sleep, because its stateMachine function has returned the same machine again; let it create a new one, and restart the node`
   throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { partition } })
 }

@@ -14,7 +14,7 @@ export function listenForPeers(
   { self, peers }: ClusterMembers,
   handlers: Pick<
     PeerTransportOptions,
-    'onCall' | 'onPull' | 'onProblem' | 'credentials' | 'introduce' | 'onHello'
+    'onCall' | 'onPull' | 'onWanted' | 'onProblem' | 'credentials' | 'introduce' | 'onHello'
   >,
 ): Promise<TcpPeerTransport> {
   return TcpPeerTransport.listen({

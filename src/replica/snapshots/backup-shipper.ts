@@ -104,6 +104,14 @@ export class BackupShipper {
     return this.#isActive ? (this.#shippedIndex ?? 0) + 1 : Infinity
   }
 
+  /** Whether the backup has everything that this replica owes it, and no upload is under way. */
+  get isCaughtUp(): boolean {
+    if (!this.#isActive) return true
+    const hasLog =
+      (this.#shippedIndex ?? -1) >= this.#parts.appliedIndex() && this.#wholeAt === null
+    return hasLog && this.#shipping === null && this.#lastError === null && this.#base.isCaughtUp
+  }
+
   get #isActive(): boolean {
     return this.#parts.isLeader() && this.#parts.backup.isEnabled
   }

@@ -60,6 +60,16 @@ export class BaseUploader {
     return this.#running !== null
   }
 
+  /** Whether the backup has the last verdict and the newest stored state, and no upload is unfinished. */
+  get isCaughtUp(): boolean {
+    const { newest } = this.#parts.store
+    const indexMin = Math.max(
+      newest?.hasMachineState === true ? newest.index : 0,
+      this.#verdictIndex,
+    )
+    return !this.isRunning && this.#upload === null && this.index >= indexMin
+  }
+
   /** After a start, a machine's files can hold a verdict that the replica has not reached again. */
   get #verdictIndex(): number {
     const index = this.#parts.verdictIndex()

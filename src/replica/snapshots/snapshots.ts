@@ -229,6 +229,17 @@ export class Snapshots {
     }
   }
 
+  /** @internal Whether a snapshot or a copy of the state is being made, read or received. */
+  get isWorking(): boolean {
+    const work = this.#taking ?? this.#reading ?? this.#copying ?? this.#recutting ?? this.#progress
+    return (work ?? this.transfers.incoming ?? this.copies.streamed) !== null
+  }
+
+  /** @internal Whether this replica has nothing to upload. */
+  get isBackedUp(): boolean {
+    return this.#shipper?.isCaughtUp ?? true
+  }
+
   /** @internal Whether the log waits for space. */
   get isLogFull(): boolean {
     return this.#ports.isLogFull()

@@ -21,6 +21,8 @@ export interface NodeStatus {
   readonly peers: readonly PeerStatus[]
   /** The partitions that are open or opening here, except internal ones such as `_control`. */
   readonly partitions: readonly PartitionStatus[]
+  /** How many further partitions sleep here; absent without the option sleepAfterMs. */
+  readonly sleepingCount?: number
 }
 
 /** The status of a replica as `Client.status` returns it. */

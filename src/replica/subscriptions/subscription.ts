@@ -38,6 +38,8 @@ export interface ChangeFeed {
   /** Resolves when the applied index has moved, the replica has stopped, or somebody called `wake`. */
   nextApplied(): Promise<void>
   wake(): void
+  /** A subscription has begun, or ended. */
+  count(change: 1 | -1): void
   /** Why there will be no more changes; null while there may be. */
   ended(): ClustorError | null
 }
@@ -81,6 +83,7 @@ export async function* changePages(
     feed.wake()
   }
   signal?.addEventListener('abort', wake)
+  feed.count(1)
   try {
     let next = from
     while (next <= to) {
@@ -109,6 +112,7 @@ export async function* changePages(
       next = asIndex(lastIndex + 1)
     }
   } finally {
+    feed.count(-1)
     signal?.removeEventListener('abort', wake)
   }
 }

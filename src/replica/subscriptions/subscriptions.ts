@@ -34,6 +34,7 @@ export class Subscriptions {
   readonly contact: LeaderContact
   readonly #parts: SubscriptionParts
   readonly #feed: ChangeFeed
+  #openCount = 0
   #waitingCount = 0
   #nextCheckMs = 0
 
@@ -51,8 +52,13 @@ export class Subscriptions {
       showsGroupEnds: () => options.showsGroupEnds?.() ?? false,
       nextApplied: () => this.#nextApplied(),
       wake,
+      count: (change) => (this.#openCount += change),
       ended: () => loop.stopError,
     }
+  }
+
+  get openCount(): number {
+    return this.#openCount
   }
 
   /** Whether a leader is known and was heard lately. */

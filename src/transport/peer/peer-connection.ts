@@ -29,6 +29,8 @@ export interface AttachedPartition {
 /** What a connection needs from the transport it belongs to. */
 export interface ConnectionOwner {
   findPartition(name: string): AttachedPartition | undefined
+  /** See PeerTransportOptions.onWanted. */
+  partitionWanted(name: string): Promise<void> | undefined
   /** The peer does not hold the partition, or does not admit this replica. */
   channelRefused(partition: AttachedPartition, error: ClustorError): void
   /** The peer was not admitted here. */
@@ -218,9 +220,29 @@ export class PeerConnection {
       known: readInteger(map, 'known'),
       ...(map['repaired'] === true && { repaired: true as const }),
     }
+    const isAttached = this.#owner.findPartition(key.name) !== undefined
+    const opening = isAttached ? undefined : this.#owner.partitionWanted(key.name)
+    if (opening === undefined) this.#accept(number, key, greeting)
+    else this.#acceptLater(opening, number, () => this.#accept(number, key, greeting))
+  }
+
+  #accept(number: number, key: PartitionKey, greeting: ChannelGreeting): void {
     const partition = this.#owner.findPartition(key.name)
     if (partition?.key.id !== key.id) this.#refuseChannel(number, unknownPartition(key))
     else this.#admit(number, partition, greeting)
+  }
+
+  #acceptLater(opening: Promise<void>, number: number, accept: () => void): void {
+    const bodies: Buffer[] = []
+    const end = (): void => {
+      if (this.#closed || this.#heldBodies.get(number) !== bodies) return
+      this.#heldBodies.delete(number)
+      accept()
+      this.socket.take(bodies)
+    }
+    this.#receiveChannels.set(number, null)
+    this.#heldBodies.set(number, bodies)
+    opening.then(end, end)
   }
 
   #admit(number: number, partition: AttachedPartition, greeting: ChannelGreeting): void {

@@ -59,6 +59,9 @@ export interface PeerTransportOptions extends PeerIdentity {
   readonly onCall?: CallHandler
   /** Finds what other nodes pull (`pull`); absent: they are refused. */
   readonly onPull?: PullHandler
+  /** Hears that a peer opens a channel to a partition that is not attached.
+   *  @returns a promise, which must not reject, if it is being opened for that; the channel waits meanwhile. */
+  readonly onWanted?: (partition: string) => Promise<void> | undefined
   /** Further keys of this node's hello. */
   readonly introduce?: () => ControlMap
   /** Sees the hello of every authenticated node with this cluster's name, known or not. @throws to refuse it. */
@@ -143,6 +146,7 @@ export class TcpPeerTransport implements PeerTransport {
       random: options.random,
       decodeFrames: options.decodeFrames,
       partitions: this.#partitions,
+      onWanted: options.onWanted ?? (() => undefined),
       datagrams: this.datagrams,
       introduce: options.introduce ?? (() => ({})),
       onProblem: this.#onProblem,

@@ -28,6 +28,8 @@ export interface PeerContext {
   readonly random: Random
   readonly decodeFrames: DecodeFrames
   readonly partitions: ReadonlyMap<string, AttachedPartition>
+  /** See PeerTransportOptions. */
+  readonly onWanted: (partition: string) => Promise<void> | undefined
   readonly datagrams: Datagrams
   /** Further keys of this node's hello. */
   readonly introduce: () => ControlMap
@@ -233,6 +235,7 @@ export class Peer {
       },
       {
         findPartition: (name) => partitions.get(name),
+        partitionWanted: this.#context.onWanted,
         channelRefused: (partition, error) => {
           partition.admission.refused?.(error)
           this.#noteProblem(error)

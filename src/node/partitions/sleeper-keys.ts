@@ -1,0 +1,89 @@
+/** Which keys a closed replica needs. An open log refuses a ring that lacks one; for a sleeping one, the node has to. */
+import { open, readdir } from 'node:fs/promises'
+import path from 'node:path'
+
+import { ClustorError } from '../../base/errors.js'
+import { readCurrent } from '../../snapshot/current-file.js'
+import { diskFiles } from '../../snapshot/files.js'
+import { signingEpochOf } from '../../snapshot/snapshot-keys.js'
+import type { SnapshotStore } from '../../snapshot/snapshot-store.js'
+import { keyPrintsOf } from '../../wal/key-epochs.js'
+import type { KeyRing } from '../../wal/key-ring.js'
+import type { KeyPrints, SleepNote } from '../replicas/sleep-note.js'
+
+export type NeededKeys = Pick<SleepNote, 'logKeys' | 'stateKeys'>
+
+/** In the header of a segment: docs/reference/wal-format.md. */
+const epochsOffset = 60
+
+const printsOfRing = new WeakMap<KeyRing, Promise<KeyPrints>>()
+
+/** @param state.fileEpoch the oldest key epoch of its database file; 0 for none.
+ *  @throws what the file system and the key provider say. */
+export async function findNeededKeys(
+  directory: string,
+  ring: KeyRing | undefined,
+  { snapshots, fileEpoch }: { readonly snapshots: SnapshotStore; readonly fileEpoch: number },
+): Promise<NeededKeys> {
+  if (ring === undefined) return { logKeys: {}, stateKeys: {} }
+  const names = [`data key ${fileEpoch}`]
+  for (const name of await snapshots.names()) {
+    // One that cannot be opened with the present keys is of no use already. Any other failure says nothing.
+    const found = await snapshots.find(name).catch(unlessUnusable)
+    if (found === null) continue
+    const { manifest } = found
+    names.push(`data key ${manifest.encryption.dek_epoch}`)
+    names.push(`MAC key ${await signingEpochOf(ring, manifest)}`)
+  }
+  const prints = Object.entries(await printsOf(ring))
+  const pick = (wanted: readonly string[]): KeyPrints =>
+    Object.fromEntries(prints.filter(([name]) => wanted.includes(name)))
+  return { logKeys: pick(await keysOfLog(directory)), stateKeys: pick(names) }
+}
+
+/** @throws ERR_KEY_UNKNOWN_EPOCH; ERR_KEY_WRONG; what the file system and the key provider say. */
+export async function assertHasKeys(
+  directory: string,
+  { logKeys, stateKeys }: NeededKeys,
+  ring: KeyRing | undefined,
+): Promise<void> {
+  const held = ring === undefined ? {} : await printsOf(ring)
+  const lacking = (needed: KeyPrints): string[] =>
+    Object.keys(needed).filter((name) => held[name] !== needed[name])
+  // `clustor log reencrypt` may have rewritten the log since.
+  const inUse = lacking(logKeys).length === 0 ? [] : await keysOfLog(directory)
+  const [key] = [...lacking(logKeys).filter((name) => inUse.includes(name)), ...lacking(stateKeys)]
+  if (key === undefined) return
+  const partition = path.basename(directory)
+  const isMissing = held[key] === undefined
+  const message = `the sleeping partition ${partition} needs ${key}, which the new keys ${isMissing ? 'lack' : 'replace with another one'}; keep that key. The keys in use were not changed`
+  const code = isMissing ? 'ERR_KEY_UNKNOWN_EPOCH' : 'ERR_KEY_WRONG'
+  throw new ClustorError(code, message, { fields: { partition } })
+}
+
+/** A key provider is asked once, and not for each of thousands of partitions. */
+function printsOf(ring: KeyRing): Promise<KeyPrints> {
+  const prints = printsOfRing.get(ring) ?? keyPrintsOf(ring)
+  printsOfRing.set(ring, prints)
+  prints.catch(() => printsOfRing.delete(ring))
+  return prints
+}
+
+async function keysOfLog(directory: string): Promise<string[]> {
+  const current = await readCurrent(diskFiles, directory)
+  const log = path.join(current.walVolume ?? directory, current.log)
+  const names: string[] = []
+  for (const segment of (await readdir(log)).filter((name) => /^segment-\d+\.log$/.test(name))) {
+    const file = await open(path.join(log, segment), 'r')
+    const epochs = Buffer.alloc(8)
+    await file.read(epochs, 0, epochs.length, epochsOffset).finally(() => file.close())
+    names.push(`data key ${epochs.readUInt32LE(0)}`, `MAC key ${epochs.readUInt32LE(4)}`)
+  }
+  return names
+}
+
+function unlessUnusable(error: unknown): null {
+  const codes = ['ERR_SNAPSHOT_CORRUPT', 'ERR_SNAPSHOT_REFUSED', 'ERR_KEY_UNKNOWN_EPOCH']
+  if (error instanceof ClustorError && codes.includes(error.code)) return null
+  throw error
+}

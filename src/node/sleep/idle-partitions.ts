@@ -1,0 +1,303 @@
+/** Puts idle partitions to sleep. The leader finishes what only an open partition can do, asks the members that it reaches, and closes
+ *  with them if all agree (docs/explanation/sleep.md). */
+import type { ReplicaId } from '../../base/ids.js'
+import { memberIds } from '../../raft/membership.js'
+import type { Replica } from '../../replica/replica.js'
+import type { PartitionStatus } from '../../replica/status/partition-status.js'
+import type { TaskGroup } from '../common/task-group.js'
+import type { Reconciler } from '../control/reconciler.js'
+import type { PartitionHost } from '../partitions/partition-host.js'
+import type { RunningPartition } from '../partitions/running-partition.js'
+import { typedMachineOf } from '../partitions/typed-replica.js'
+import type { Comparisons } from '../recovery/comparisons.js'
+import type { CircumstancePorts, Circumstances } from './circumstances.js'
+import { SleepChannel } from './sleep-messages.js'
+import type { Position, SleepChannelPorts, SleepMessage } from './sleep-messages.js'
+import { canSleep, staysOpen } from './stays-open.js'
+
+export interface IdlePorts extends CircumstancePorts, SleepChannelPorts {
+  readonly host: PartitionHost
+  readonly tasks: TaskGroup
+  readonly reconciler: Pick<Reconciler, 'expected' | 'control'>
+  readonly comparisons: Pick<Comparisons, 'compare' | 'hasDivergence'>
+  readonly isConnected: (replica: ReplicaId) => boolean
+}
+
+/** What is known of one open replica. Its times are monotonic, except `checkedMs`. */
+interface Idleness {
+  /** Null while it has been open only for the node's own work, or for a peer: then it need not wait for further calls. */
+  usedMs: number | null
+  /** Until then, what happens to it is taken for that work. */
+  ownWorkUntilMs: number
+  /** See SleepNote. */
+  checkedMs: number
+  /** Those of the last attempt. */
+  circumstances: string | null
+  nextAttemptMs: number
+  attemptCount: number
+  isPreparing: boolean
+  /** The question that the leader has asked last, and who has not agreed yet. */
+  poll: { readonly position: Position; readonly missing: Set<ReplicaId> } | null
+  nextCallMs: number
+}
+
+const lookMs = 250
+/** The pause between two attempts doubles. */
+const attemptMsMin = 500
+const attemptMsMax = 10_000
+/** Activations and migrations arrive as calls of a client. */
+const ownWorkMs = 3_000
+/** A replica without a leader calls the others this often. A learner has no other way to wake them. */
+const callMs = 2_000
+/** A sleep that ends sooner is not worth an election. */
+const sleepMsMin = 3_000
+/** More log than this is not left for each wake to replay. */
+const replayedBytesMax = 1024 * 1024
+/** Of a node at one time, so that thousands that were opened together do not all compare and close together. */
+const attemptsPerLookMax = 16
+const preparingMax = 8
+
+export class IdlePartitions {
+  readonly #ports: IdlePorts
+  readonly #circumstances: Circumstances
+  readonly #channel: SleepChannel
+  readonly #idleness = new WeakMap<Replica, Idleness>()
+  #preparingCount = 0
+
+  constructor(ports: IdlePorts, circumstances: Circumstances) {
+    const { events } = ports.host.sleepers
+    this.#ports = ports
+    this.#circumstances = circumstances
+    this.#channel = new SleepChannel(ports, (from, message) => this.#receive(from, message))
+    // The others open their replicas meanwhile, and not only when the first vote is asked for.
+    events.on('waking', (partition, { members }) =>
+      this.#channel.send(members, { kind: 'wake', partition }),
+    )
+    events.on('woken', (replica, { checkedMs }, cause) => {
+      const isForWork = { usedMs: null, ownWorkUntilMs: performance.now() + ownWorkMs }
+      Object.assign(this.#idlenessOf(replica), { checkedMs }, cause !== 'use' && isForWork)
+    })
+  }
+
+  start(): void {
+    this.#ports.tasks.every('put idle partitions to sleep', lookMs, () => this.#look())
+  }
+
+  #look(): void {
+    const { host, authority } = this.#ports
+    if (!authority.mayUse('sleeping-partitions')) return
+    const nowMs = performance.now()
+    const due: [RunningPartition, Idleness][] = []
+    for (const running of host.running().filter(canSleep)) {
+      const { replica } = running
+      const idleness = this.#update(running, nowMs)
+      if (replica.isStopped) continue
+      if (!replica.subscriptions.hasLeader) this.#callPeers(replica, idleness, nowMs)
+      const isDue = nowMs >= idleness.nextAttemptMs && this.#isUnused(idleness, nowMs)
+      if (isDue && replica.activity.leads && replica.activity.rests) due.push([running, idleness])
+    }
+    due.sort(([, a], [, b]) => a.nextAttemptMs - b.nextAttemptMs)
+    for (const each of due.slice(0, attemptsPerLookMax)) this.#attempt(...each, nowMs)
+  }
+
+  /** A leader also counts what it did not hear of as a call: a program may use a `Partition` directly. */
+  #update({ replica, service }: RunningPartition, nowMs: number): Idleness {
+    const idleness = this.#idlenessOf(replica)
+    const { leads, rests } = replica.activity
+    const isOwnWork = idleness.isPreparing || nowMs < idleness.ownWorkUntilMs
+    const isCalled = service.takeUse() && !(isOwnWork && idleness.usedMs === null)
+    const isActive = leads && !rests && !isOwnWork && idleness.usedMs !== null
+    if (isCalled || isActive) Object.assign(idleness, { usedMs: nowMs, attemptCount: 0 })
+    return idleness
+  }
+
+  #idlenessOf(replica: Replica): Idleness {
+    const nowMs = performance.now()
+    const idleness = this.#idleness.get(replica) ?? {
+      ...{ usedMs: nowMs, ownWorkUntilMs: 0, checkedMs: 0, isPreparing: false, poll: null },
+      ...{ nextAttemptMs: 0, attemptCount: 0, nextCallMs: nowMs + callMs },
+      circumstances: this.#circumstances.of(replica.name),
+    }
+    this.#idleness.set(replica, idleness)
+    return idleness
+  }
+
+  #isUnused({ usedMs }: Idleness, nowMs: number): boolean {
+    return usedMs === null || nowMs - usedMs >= this.#ports.config.options.sleepAfterMs
+  }
+
+  #callPeers(replica: Replica, idleness: Idleness, nowMs: number): void {
+    if (nowMs < idleness.nextCallMs) return
+    idleness.nextCallMs = nowMs + callMs
+    const { partition, configuration } = replica.status()
+    this.#channel.send(memberIds(configuration), { kind: 'wake', partition })
+  }
+
+  #attempt(running: RunningPartition, idleness: Idleness, nowMs: number): void {
+    const { members, isConnected, config } = this.#ports
+    const { replica } = running
+    const pauseMs = Math.min(attemptMsMin * 2 ** idleness.attemptCount++, attemptMsMax)
+    idleness.nextAttemptMs = nowMs + pauseMs
+    idleness.poll = null
+    // The tasks that act on a change get a moment to begin.
+    const before = idleness.circumstances
+    idleness.circumstances = this.#circumstances.of(replica.name)
+    const status = replica.status()
+    if (idleness.circumstances !== before || !this.#isReady(running, idleness, status)) return
+    const others = memberIds(status.configuration).filter((id) => id !== members.self)
+    const reached = others.filter(isConnected)
+    // Only anchors would tell a returning member what it has missed, and this option has none.
+    if (config.options.answerBeforeSync && reached.length < others.length) return
+    const position = positionOf(running, status)
+    idleness.poll = { position, missing: new Set(reached) }
+    this.#channel.send(reached, { kind: 'ask', partition: replica.name, ...position })
+    this.#conclude(running, idleness)
+  }
+
+  #conclude(running: RunningPartition, idleness: Idleness): void {
+    const { poll, checkedMs } = idleness
+    if (poll === null || poll.missing.size > 0) return
+    idleness.poll = null
+    const { partition, configuration, role, quiesced } = running.replica.status()
+    if (role !== 'leader' || !quiesced || !this.#agrees(running, poll.position)) return
+    const message = { kind: 'sleep', partition, ...poll.position, checkedMs } as const
+    this.#channel.send(memberIds(configuration), message)
+    this.#sleep(running, checkedMs)
+  }
+
+  #receive(from: ReplicaId, message: SleepMessage): void {
+    const { host } = this.#ports
+    const { partition } = message
+    if (message.kind === 'wake') {
+      host.sleepers.rouse(partition, 'peer')
+      return
+    }
+    const running = host.lifecycleOf(partition)?.running
+    if (running === undefined || running.replica.isStopped || !canSleep(running)) return
+    if (message.kind === 'agree') {
+      const idleness = this.#idlenessOf(running.replica)
+      if (idleness.poll === null || !isSamePosition(idleness.poll.position, message)) return
+      idleness.poll.missing.delete(from)
+      this.#conclude(running, idleness)
+      return
+    }
+    // If the leader closes anyway, that wakes this replica, and its campaign or its call wakes the others.
+    if (!this.#agrees(running, message)) return
+    if (message.kind === 'sleep') this.#sleep(running, message.checkedMs)
+    else this.#channel.send([from], { ...message, kind: 'agree' })
+  }
+
+  #agrees(running: RunningPartition, position: Position): boolean {
+    const nowMs = performance.now()
+    const [idleness, status] = [this.#update(running, nowMs), running.replica.status()]
+    return (
+      isSamePosition(positionOf(running, status), position) &&
+      this.#isUnused(idleness, nowMs) &&
+      this.#isReady(running, idleness, status)
+    )
+  }
+
+  /** Begins what is left to do, if nothing else is in the way. */
+  #isReady(running: RunningPartition, idleness: Idleness, status: PartitionStatus): boolean {
+    const { host, config, authority, comparisons } = this.#ports
+    const { partition: name, role } = status
+    const horizonMs = Date.now() + Math.max(config.options.sleepAfterMs, sleepMsMin)
+    if (idleness.isPreparing || !host.maySleep(name) || this.#circumstances.of(name) === null)
+      return false
+    if (authority.partition(name)?.created !== running.created) return false
+    if (staysOpen(running, status, { keyEpoch: host.databaseKeyEpoch, horizonMs })) return false
+    if (role === 'leader' && !this.#hasWantedMembers(status)) return false
+    if (comparisons.hasDivergence(running.replica)) return false
+    const steps = this.#stepsLeft(running, idleness, status)
+    if (steps.length > 0) this.#prepare(steps, idleness)
+    return steps.length === 0
+  }
+
+  #hasWantedMembers(status: PartitionStatus): boolean {
+    const { reconciler, authority } = this.#ports
+    const { partition, configuration } = status
+    const wanted = reconciler.expected(status)
+    const isPlaced = authority.partition(partition)?.replicas !== null
+    return (
+      wanted !== null &&
+      isSameSet(wanted.voters, configuration.incoming) &&
+      isSameSet(wanted.learners, configuration.learners) &&
+      (!isPlaced || authority.isSettled(partition))
+    )
+  }
+
+  /** The periodic tasks would do these too, but only if the partition stayed open until their turn. */
+  #stepsLeft(
+    { replica, proof }: RunningPartition,
+    idleness: Idleness,
+    status: PartitionStatus,
+  ): (() => Promise<unknown>)[] {
+    const { config, comparisons, reconciler } = this.#ports
+    const { logBytes = 0, pausedFor = null } = status.snapshots ?? {}
+    const isLong = logBytes > replayedBytesMax && pausedFor === null
+    const snapshot = isLong ? [() => replica.snapshot()] : []
+    if (status.role !== 'leader') return snapshot
+    const check = async (): Promise<void> => {
+      if (config.options.compareIntervalMs > 0) await comparisons.compare(replica.name)
+      idleness.checkedMs = Date.now()
+    }
+    const proofs = reconciler.control?.proofs
+    const isChecked = Date.now() < idleness.checkedMs + config.options.scrubPassMs
+    const closing = [
+      () => (replica.snapshots.isBackedUp ? Promise.resolve() : replica.snapshots.backUp()),
+      () => proofs?.proveNow(proof) ?? Promise.resolve(),
+    ]
+    const isComplete = replica.snapshots.isBackedUp && proofs?.isOwed(proof) !== true
+    if (isChecked && !isLong && isComplete) return []
+    return [...(isChecked ? [] : [check]), ...snapshot, ...closing]
+  }
+
+  #prepare(steps: readonly (() => Promise<unknown>)[], idleness: Idleness): void {
+    if (this.#preparingCount >= preparingMax) {
+      idleness.attemptCount = 0
+      return
+    }
+    const run = async (): Promise<void> => {
+      for (const step of steps) await step()
+    }
+    const end = (): void => {
+      this.#preparingCount -= 1
+      idleness.isPreparing = false
+      idleness.ownWorkUntilMs = performance.now() + ownWorkMs
+    }
+    this.#preparingCount += 1
+    idleness.isPreparing = true
+    // Each step reports its own failure, and a later attempt repeats it.
+    run().then(end, end)
+  }
+
+  #sleep(running: RunningPartition, checkedMs: number): void {
+    const { replica, created, log, register, service } = running
+    const { anchor, configuration, fence, log: files, snapshots } = replica.status()
+    const dueMs = typedMachineOf(replica)?.timers.nextDueMs ?? Infinity
+    this.#ports.host.sleep(running, {
+      created,
+      anchor: { incarnation: log.recovered.incarnation, epoch: register.epoch, ...anchor },
+      members: memberIds(configuration),
+      voters: configuration.incoming,
+      machine: service.machine,
+      frozen: fence.isFrozen ? fence.epoch : null,
+      bytes: files.diskBytes + (snapshots?.bytes ?? 0),
+      timerMs: dueMs === Infinity ? null : dueMs,
+      checkedMs,
+      circumstances: this.#circumstances.of(replica.name) ?? '',
+    })
+  }
+}
+
+const positionOf = ({ created }: RunningPartition, status: PartitionStatus): Position => ({
+  created,
+  term: status.term,
+  index: status.lastIndex,
+})
+
+const isSamePosition = (a: Position, b: Position): boolean =>
+  a.created === b.created && a.term === b.term && a.index === b.index
+
+const isSameSet = (a: readonly ReplicaId[], b: readonly ReplicaId[]): boolean =>
+  a.length === b.length && a.every((id) => b.includes(id))
