@@ -17,6 +17,7 @@ import {
   drawDatabaseStorm,
   drawLivenessPlan,
   drawRepeatedFault,
+  drawSleepPlan,
   drawStandbyPlan,
   drawWorldPlan,
   faultRules,
@@ -26,11 +27,11 @@ import type { FaultKind, WorldPlan } from './plan.js'
 import { campaignEvents, livenessEvents, Report } from './report.js'
 import { WorldThread } from './world-thread.js'
 
-const usage = `npm run sim:world -- [--seed N [--journal FILE] | --seeds COUNT [--first-seed N] [--step KIND] [--database] [--first]] [--repeat FAULT | --database-storms | --liveness | --backups | --standby] [--one-node] [--no-sqlite] [--jobs N]
+const usage = `npm run sim:world -- [--seed N [--journal FILE] | --seeds COUNT [--first-seed N] [--step KIND] [--database] [--first]] [--repeat FAULT | --database-storms | --liveness | --backups | --standby | --sleep] [--one-node] [--no-sqlite] [--jobs N]
        npm run sim:world -- --crash-points [--procedure NAME] [--every N] [--from N] [--to N] [--journal FILE] [--jobs N]`
 
 const seedFlags = ['seed', 'seeds', 'first-seed', 'step', 'repeat'] as const
-const planFamilies = ['database-storms', 'liveness', 'backups', 'standby'] as const
+const planFamilies = ['database-storms', 'liveness', 'backups', 'standby', 'sleep'] as const
 const crashPointFlags = ['procedure', 'from', 'to', 'every'] as const
 
 type Job = (thread: WorldThread) => Promise<void>
@@ -72,6 +73,7 @@ function seedJobs(): Job[] {
     if (options.checksLiveness) flags.push('--liveness')
     if (options.checksBackups) flags.push('--backups')
     if (options.checksStandby) flags.push('--standby')
+    if (options.checksSleep) flags.push('--sleep')
     if (options.hasOneNode) flags.push('--one-node')
     if (!usesSqlite) flags.push('--no-sqlite')
     report.add(`seed ${seed}`, flags.join(' '), result)
@@ -83,6 +85,7 @@ function planOf(seed: number): WorldPlan {
   if (options.checksLiveness) return drawLivenessPlan(seed)
   if (options.checksBackups) return drawBackupPlan(seed)
   if (options.checksStandby) return drawStandbyPlan(seed)
+  if (options.checksSleep) return drawSleepPlan(seed)
   if (hasDatabaseStorms) return drawDatabaseStorm(seed)
   return repeated === undefined ? drawWorldPlan(seed) : drawRepeatedFault(seed, repeated)
 }
@@ -142,6 +145,7 @@ function parseFlags() {
       liveness: flag,
       backups: flag,
       standby: flag,
+      sleep: flag,
       'one-node': flag,
       'no-sqlite': flag,
       'crash-points': flag,
@@ -152,7 +156,7 @@ function parseFlags() {
 /** Fewer seeds than these may miss a case by chance. */
 function requiredOf(values: ReturnType<typeof parseFlags>, seedCount: number): readonly string[] {
   if (values['database-storms']) return seedCount >= 7 ? databaseCases : []
-  if (values.backups || values.standby || values['one-node']) return []
+  if (values.backups || values.standby || values.sleep || values['one-node']) return []
   if (values.liveness) return seedCount >= 100 ? livenessEvents : []
   const isFiltered = values.database || (values.step ?? values.repeat) !== undefined
   return !isFiltered && seedCount >= 300 ? campaignEvents : []
@@ -215,6 +219,7 @@ function parseOptions() {
     hasDatabaseStorms,
     checksLiveness: values.liveness,
     checksBackups: values.backups,
+    checksSleep: values.sleep,
     checksStandby: values.standby,
     hasOneNode: values['one-node'],
     repeated: repeat as FaultKind | undefined,

@@ -81,12 +81,12 @@ export class WorldOperator extends Operator {
 
   /** @throws Violation unless the cluster converges without a remedy. */
   convergeUnaided(): Promise<void> {
-    return super.converge()
+    return this.#convergeAwake()
   }
 
   /** Whether the cluster converges without a remedy. */
   healsItself(): Promise<boolean> {
-    return super.converge(patienceMs).then(
+    return this.#convergeAwake(patienceMs).then(
       () => true,
       () => false,
     )
@@ -96,7 +96,7 @@ export class WorldOperator extends Operator {
   override async converge(): Promise<void> {
     const followed = new Set<string>()
     for (;;) {
-      const failure = await super.converge(patienceMs).then(() => null, describeError)
+      const failure = await this.#convergeAwake(patienceMs).then(() => null, describeError)
       if (failure === null) return
       // The other nodes need a moment to miss one that has exited.
       await sleep(2_000)
@@ -126,6 +126,11 @@ export class WorldOperator extends Operator {
     )
     for (const { node, problem } of replicas) expect(problem === null, `${node}: ${problem}`)
     return differing
+  }
+
+  async #convergeAwake(timeoutMs?: number): Promise<void> {
+    using _awake = this.program.keepAwake([...this.otherPartitions.keys()])
+    await super.converge(timeoutMs)
   }
 
   async #compare(partition: string): Promise<void> {

@@ -21,6 +21,7 @@ import {
 } from './faults/procedures.js'
 import { failOver } from './faults/standby.js'
 import { rebalance } from './faults/rebalance.js'
+import { sleepAndWake } from './faults/sleep.js'
 import { storm } from './faults/storm.js'
 import { troubleKinds } from './faults/troubles.js'
 import type { Trouble } from './faults/troubles.js'
@@ -30,6 +31,7 @@ import {
   drawDatabaseSettings,
   drawLivenessSettings,
   drawSettings,
+  drawSleepSettings,
 } from './settings.js'
 import type { WorldSettings } from './settings.js'
 import { typedPartition } from './workload/tally.js'
@@ -63,6 +65,7 @@ export const faultRules = {
   storm: { run: storm },
   rebalance: { run: rebalance, isTroubled: true, weight: 0 },
   liveness: { run: checkLiveness, weight: 0 },
+  sleep: { run: sleepAndWake, weight: 0 },
   uploads: { run: disturbUploads, weight: 0 },
   standby: { run: failOver, weight: 0 },
 } as const satisfies Record<string, FaultRule>
@@ -185,6 +188,24 @@ export function drawStandbyPlan(seed: number): WorldPlan {
   const plan = drawDatabaseStorm(seed)
   const steps = plan.steps.map((step) => ({ ...step, kind: 'standby' as const }))
   return { ...plan, steps, walNode: null }
+}
+
+/** Tenants that sleep and wake, and then the liveness phase with `sleepAfterMs`. Every fifth seed has five nodes, and every seventh one. */
+export function drawSleepPlan(seed: number): WorldPlan {
+  const random = new SeededRandom(~seed)
+  const step = (kind: FaultKind): WorldStep => ({
+    ...drawFault(random, kind),
+    partition: 'default',
+  })
+  return {
+    ...drawStorms(seed, random),
+    nodeCount: seed % 5 === 0 ? 5 : seed % 7 === 0 ? 1 : 3,
+    steps: [step('sleep'), step('liveness')],
+    settings: drawSleepSettings(random),
+    storage: 'memory',
+    migration: null,
+    walNode: null,
+  }
 }
 
 /** The same plan with its typed machine in memory. */

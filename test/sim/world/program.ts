@@ -1,4 +1,6 @@
 /** What the nodes of a world run: `clustor start`, with the options that only a program can give. */
+import { existsSync } from 'node:fs'
+
 import { KeyValueMachine, Node } from '../../../src/index.js'
 import type { NodeOptions, PartitionStatus } from '../../../src/index.js'
 import type { MachineHandle } from '../../../src/machine/handle.js'
@@ -11,6 +13,8 @@ import type { WorldPlan } from './plan.js'
 import type { SimulatedProcess } from './runtime/process.js'
 import { currentWorld } from './runtime/world.js'
 import type { World } from './runtime/world.js'
+import { sleepFlag } from './settings.js'
+import { tenantAfter, tenantMachine } from './workload/tenant.js'
 import { drawDatabase } from './workload/tally-database.js'
 import { editedCode, firstVersion, secondVersion, typedPartition } from './workload/tally.js'
 import type { Definition, State, tally, TallyStorage } from './workload/tally.js'
@@ -43,6 +47,8 @@ export class Program {
   mayDiverge = false
   /** Only this node gets the format `wal`, or with null none does. While it is undefined, all do in turn. */
   walNode: string | null | undefined
+  /** See `tenantAfter`. */
+  tenantDeployCount = 0
   /** Whether any version of the typed machine is a database. */
   readonly becomesDatabase: boolean
   readonly #world: World
@@ -52,9 +58,11 @@ export class Program {
   /** Of the nodes whose code is a database. */
   readonly #handles = new Map<SimulatedProcess, () => Promise<Handle>>()
   readonly #definitions = new WeakMap<Node, Definition>()
+  readonly #hasSleep: boolean
   #startCount = 0
 
-  constructor(world: World, { storage, migration, walNode }: WorldPlan) {
+  constructor(world: World, { storage, migration, walNode, settings }: WorldPlan) {
+    this.#hasSleep = settings.startFlags.includes(sleepFlag)
     this.walNode = walNode
     this.becomesDatabase = (migration?.storage ?? storage) === 'database'
     this.#world = world
@@ -116,6 +124,21 @@ export class Program {
     )
   }
 
+  /** Uses these partitions on every node that holds them, so that all their replicas can be examined. */
+  keepAwake(partitions: readonly string[]): Disposable {
+    const use = (): void => {
+      for (const [process, node] of this.#opened) {
+        const isHeld = (name: string): boolean =>
+          existsSync(`/machines/${process.machine.name}/data/${name}`)
+        const open = async () =>
+          Promise.allSettled(partitions.filter(isHeld).map((name) => node.whenOpen(name)))
+        process.call(open).catch(() => undefined)
+      }
+    }
+    const timer = this.#hasSleep ? setInterval(use, 500) : undefined
+    return { [Symbol.dispose]: () => clearInterval(timer) }
+  }
+
   runs(name: string): boolean {
     return [...this.#opened.keys()].some(({ isAlive, machine }) => isAlive && machine.name === name)
   }
@@ -172,7 +195,11 @@ export class Program {
     const definition = this.#definitionFor(process.machine.name)
     const node = await openNode({
       ...options,
-      machines: { ...machines, [typedPartition]: definition },
+      machines: {
+        ...machines,
+        [typedPartition]: definition,
+        ...(this.#hasSleep && { [tenantMachine]: tenantAfter(this.tenantDeployCount) }),
+      },
       databaseFormat: this.#formatFor(process.machine.name),
       ...(this.controlPlane === 'adopting' && { adopt: true }),
     })

@@ -8,7 +8,9 @@ import type { WorldResult } from './run-world.js'
 /** A campaign that never met one of these proves nothing about it. */
 export const campaignEvents = [
   ...stepKinds,
-  ...Object.keys(faultRules).filter((kind) => kind !== 'liveness' && kind !== 'uploads'),
+  ...Object.keys(faultRules).filter(
+    (kind) => !['liveness', 'uploads', 'standby', 'sleep'].includes(kind),
+  ),
   ...[...troubleKinds, ...Object.keys(stormFaults), 'flip', 'remove', 'revert', 'why'].map(
     (kind) => `${kind}:`,
   ),

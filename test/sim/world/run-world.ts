@@ -73,6 +73,7 @@ const kindsWithoutCoordination = [
   'volume-copy',
   'hasty-moves',
   'liveness',
+  'sleep',
 ]
 
 class Run implements SeedState {

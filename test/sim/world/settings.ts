@@ -108,6 +108,25 @@ export function drawBackupSettings(random: Random): WorldSettings {
   }
 }
 
+export const sleepFlag = '--sleep-after-ms=1s'
+
+/** Without leases, which exclude sleep. */
+export function drawSleepSettings(random: Random): WorldSettings {
+  const electionMs = 450
+  const rows = [
+    ...flagChoices.filter((row) => !row.includes(keysFlag)),
+    [keysFlag, keysFlag, ''],
+    ['', '--quiesce-created-ms=100ms'],
+    [sleepFlag],
+  ]
+  return {
+    startFlags: startFlagsOf(random, electionMs, rows),
+    electionMs,
+    latencyMsMax: anyOf(random, [0.55, 3, 15]),
+    syncMsMax: anyOf(random, [0.5, 3, 15]),
+  }
+}
+
 function startFlagsOf(random: Random, electionMs: number, rows: readonly string[][]): string[] {
   const drawn = rows.flatMap((row) => anyOf(random, row).split(' '))
   return [...commonFlags, ...timerFlags(electionMs), ...drawn.filter(Boolean)]

@@ -94,7 +94,7 @@ async function createPartition(operator: FaultContext['operator'], name: string)
   operator.otherPartitions.set(name, 'all')
 }
 
-function manageServices({ nodes }: FaultContext): Disposable {
+export function manageServices({ nodes }: FaultContext): Disposable {
   const timer = setInterval(() => {
     for (const name of nodes.exited) {
       if (failedStart.test(nodes.exitMessageOf(name))) nodes.launch(name)
@@ -103,14 +103,17 @@ function manageServices({ nodes }: FaultContext): Disposable {
   return { [Symbol.dispose]: () => clearInterval(timer) }
 }
 
-function untilStarted({ nodes, operator }: FaultContext, names: readonly string[]): Promise<void> {
+export function untilStarted(
+  { nodes, operator }: FaultContext,
+  names: readonly string[],
+): Promise<void> {
   return eventually('the nodes have started', () => {
     const missing = names.filter((name) => !operator.program.runs(name))
     expect(missing.length === 0, missing.map((name) => nodes.exitMessageOf(name) || name).join())
   })
 }
 
-function inject({ nodes, random, note }: FaultContext, name: string): Heal {
+export function inject({ nodes, random, note }: FaultContext, name: string): Heal {
   const kind = anyOf(random, Object.keys(lastingFaults) as LastingFault[])
   const others = nodes.names.filter((other) => other !== name).map((other) => nodes.machine(other))
   note(`${kind}: ${name}`)
