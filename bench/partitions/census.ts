@@ -5,6 +5,7 @@ import { Client } from '../../src/client.js'
 import type { PlainNodeStatus } from '../../src/replica/status/node-status.js'
 
 const pollMs = 20
+const sleepPollMs = 250
 
 /** Replication messages that the running nodes have sent so far, and when they were asked. */
 export async function countSent(cluster: DevCluster): Promise<{ count: number; atMs: number }> {
@@ -25,6 +26,22 @@ export async function countAwake(cluster: DevCluster, forMs: number): Promise<nu
     await pause(pollMs)
   } while (performance.now() < endMs)
   return awake.size
+}
+
+/** Resolves when each node has so many sleeping partitions, and has opened the others. */
+export async function untilAsleep(
+  cluster: DevCluster,
+  count: number,
+  signal: AbortSignal,
+): Promise<void> {
+  const areAsleep = async (): Promise<boolean> => {
+    await using nodes = await askEach(cluster)
+    return (await nodes.statuses()).every(
+      ({ sleepingCount, partitions }) =>
+        sleepingCount === count && partitions.some(({ leader }) => leader !== null),
+    )
+  }
+  while (!(await areAsleep().catch(() => false))) await pause(sleepPollMs, undefined, { signal })
 }
 
 async function askEach(

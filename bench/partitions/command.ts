@@ -3,6 +3,7 @@ import type { Command } from 'commander'
 import { diskTmpdir } from '../../src/os/disk-tmpdir.js'
 import { formatPartitionsReport } from './format.js'
 import { benchPartitions } from './run.js'
+import { benchSleep, formatSleepReport } from './sleep.js'
 import { benchMachines } from './stores.js'
 import type { BenchMachine } from './stores.js'
 import type { CommandContext } from '../../src/cli/context.js'
@@ -17,6 +18,7 @@ interface PartitionsFlags {
   readonly clients: number
   readonly seconds: number
   readonly dir: string
+  readonly sleep?: true
   readonly json?: true
 }
 
@@ -40,11 +42,13 @@ export function addBenchPartitions(bench: Command, context: CommandContext): voi
       'directory on the disk to use; test files are removed',
       diskTmpdir(),
     )
+    .option('--sleep', 'measure what they cost while they sleep, and the call that wakes one')
     .option('--json', 'print JSON')
     .action(async ({ dir: directory, ...flags }: PartitionsFlags) => {
       const onProgress = (text: string): void => context.output.note(text)
       const { signal } = context
-      const report = await benchPartitions({ ...flags, directory, onProgress, signal })
-      printReport(report, formatPartitionsReport, flags, context)
+      const bench = { ...flags, directory, onProgress, signal }
+      if (flags.sleep) printReport(await benchSleep(bench), formatSleepReport, flags, context)
+      else printReport(await benchPartitions(bench), formatPartitionsReport, flags, context)
     })
 }

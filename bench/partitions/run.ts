@@ -64,20 +64,27 @@ const settleMs = 4_000
 const clientsOfSession = 1_000
 
 /** Three node processes with default options that hold many partitions: idle, busy, and without one of the nodes. */
-export async function benchPartitions(bench: PartitionsBench): Promise<PartitionsReport> {
+export const benchPartitions = (bench: PartitionsBench): Promise<PartitionsReport> =>
+  withCluster(bench, [], measure)
+
+export async function withCluster<Report>(
+  bench: PartitionsBench,
+  flags: readonly string[],
+  run: (cluster: DevCluster, bench: PartitionsBench) => Promise<Report>,
+): Promise<Report> {
   const directory = await makeWorkDirectory(bench.directory)
   const cluster = new DevCluster({
     cluster: 'bench',
     directory,
     addresses: await freeAddresses(3),
-    nodeFlags: ['--durability=group'],
+    nodeFlags: ['--durability=group', ...flags],
     ephemeral: false,
     onLine: () => undefined,
     onExit: (name, how) => bench.onProgress(`${name} ended: ${how}`),
   })
   cluster.startAll()
   try {
-    return await measure(cluster, { ...bench, directory, busy: Math.min(bench.busy, bench.count) })
+    return await run(cluster, { ...bench, directory, busy: Math.min(bench.busy, bench.count) })
   } finally {
     await cluster.stopAll()
     await rm(directory, { recursive: true, force: true })
@@ -119,7 +126,7 @@ async function measure(cluster: DevCluster, bench: PartitionsBench): Promise<Par
   }
 }
 
-async function connect({ endpoints }: DevCluster, signal: AbortSignal): Promise<Client> {
+export async function connect({ endpoints }: DevCluster, signal: AbortSignal): Promise<Client> {
   for (;;) {
     try {
       const client = await Client.connect({ endpoints, signal })
@@ -131,7 +138,7 @@ async function connect({ endpoints }: DevCluster, signal: AbortSignal): Promise<
   }
 }
 
-async function createAll(client: Client, bench: PartitionsBench): Promise<number> {
+export async function createAll(client: Client, bench: PartitionsBench): Promise<number> {
   const tookMs = await forEachPartition(bench, (number) => {
     if (number % 100 === 0) bench.onProgress(`${number} partitions`)
     return createStore(client, bench.machine, `p${number}`)
@@ -210,7 +217,7 @@ async function forEachPartition(
 }
 
 /** Of the busiest process. */
-async function idleCpuPercent(
+export async function idleCpuPercent(
   { pids }: DevCluster,
   { seconds, signal, onProgress }: PartitionsBench,
 ): Promise<number> {
