@@ -194,7 +194,10 @@ Napi::Value RaiseSignal(Call) {
 }
 
 // In a worker, `process.exit` ends only that thread.
-Napi::Value EndProcess(Call info) { std::_Exit(static_cast<int>(ToPosition(info[0]).value_or(1))); }
+Napi::Value EndProcess(Call info) {
+  if (const auto code = ToPosition(info[0])) std::_Exit(static_cast<int>(*code));
+  return ThrowUsage(info, "endProcess takes an exit code");
+}
 
 }  // namespace
 
