@@ -9,12 +9,13 @@ import { StartedNodes } from '../cluster/started-nodes.js'
 import { queries } from '../deploy/dashboard.js'
 import { toolTest } from '../deploy/tool.js'
 import { hasDriver, neededDriver } from '../sqlite/fixtures/driver.js'
+import { MountedCluster } from '../sqlite/fixtures/mounted-cluster.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
 const names = ['n1', 'n2', 'n3'] as const
 const [readyNodes = '', withoutLeader = ''] = queries
 /** The only typed partitions of `clustor start` are databases, which need a SQLite driver. */
-const ofDatabases = /clustor_(call|timers|database|transaction|write_queue)/
+const ofDatabases = /clustor_(application|call|timers|database|transaction|write_queue)/
 
 if (!hasDriver)
   test.skip(`the queries about databases have data too (needs ${neededDriver})`, () => undefined)
@@ -22,7 +23,7 @@ if (!hasDriver)
 toolTest('prometheus', 'every query of the dashboard has data from a live cluster', async (t) => {
   const admins = await freeAddresses(names.length)
   const nodes = await startNodes(t, admins)
-  const valuesOf = await startPrometheus(t, admins)
+  const valuesOf = await startPrometheus(t, admins, hasDriver ? [await startApplication(t)] : [])
   const untilIs = (query: string, value: number): Promise<unknown> =>
     until(async () => (await valuesOf(query))[0] === value)
   const flags = [`--endpoints=${nodes.endpoint('n1')}`, `--identity=${nodes.directory}/admin/maria`]
@@ -75,15 +76,29 @@ async function startNodes(t: ExecutionContext, admins: readonly string[]): Promi
   return nodes
 }
 
+/** A cluster of its own, with `standby`. @returns the address of its metrics. */
+async function startApplication(t: ExecutionContext): Promise<string> {
+  const [adminListen = ''] = await freeAddresses(1)
+  const cluster = new MountedCluster(await MountedCluster.prepare({ owner: t, names: ['n1'] }))
+  cluster.configure('n1', { standby: true, adminListen })
+  await cluster.startNode('n1')
+  return adminListen
+}
+
 /** @returns a function that answers a query, with Grafana's variables filled in. */
 async function startPrometheus(
   t: ExecutionContext,
-  targets: readonly string[],
+  nodes: readonly string[],
+  applications: readonly string[],
 ): Promise<(query: string) => Promise<number[]>> {
   const directory = temporaryDirectory(t)
   const [listen = ''] = await freeAddresses(1)
-  const job = { job_name: 'clustor', scrape_interval: '1s', static_configs: [{ targets }] }
-  writeFileSync(`${directory}/prometheus.yml`, JSON.stringify({ scrape_configs: [job] }))
+  const jobs = Object.entries({ nodes, applications }).map(([name, targets]) => ({
+    job_name: name,
+    scrape_interval: '1s',
+    static_configs: [{ targets }],
+  }))
+  writeFileSync(`${directory}/prometheus.yml`, JSON.stringify({ scrape_configs: jobs }))
   const prometheus = TestProcess.start([
     'prometheus',
     `--config.file=${directory}/prometheus.yml`,
@@ -92,7 +107,8 @@ async function startPrometheus(
   ])
   t.teardown(() => prometheus.kill())
   return async (template) => {
-    const query = template.replaceAll('$__rate_interval', '5m').replaceAll('$job', 'clustor')
+    const job = template.includes('clustor_application') ? 'applications' : 'nodes'
+    const query = template.replaceAll('$__rate_interval', '5m').replaceAll('$job', job)
     const answer = await fetch(`http://${listen}/api/v1/query?query=${encodeURIComponent(query)}`)
     const { data } = (await answer.json()) as { data: { result: { value: [number, string] }[] } }
     return data.result.map(({ value }) => Number(value[1]))
