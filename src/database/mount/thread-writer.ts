@@ -64,6 +64,8 @@ export class ThreadWriter {
   /** Set from the request for the lock until the outcome is known, while a draining node waits. */
   #endTransaction: (() => void) | null = null
   #timer: NodeJS.Timeout | undefined
+  /** Unlike that one, it outlasts a state, which saves a timer for each commit. */
+  #lookTimer: NodeJS.Timeout | null = null
 
   constructor(ports: ThreadPorts) {
     this.#ports = ports
@@ -163,8 +165,16 @@ export class ThreadWriter {
   }
 
   #watchKept(state: Committed): void {
-    const look = (): void => (this.#keepsIdle(state) ? this.#watchKept(state) : this.#recall(state))
-    this.#timer = setTimeout(look, this.#keepsIdle(state) ? lookMs : loopGapMs).unref()
+    if (this.#keepsIdle(state)) this.#lookTimer ??= setTimeout(this.#look, lookMs).unref()
+    else this.#timer = setTimeout(() => this.#recall(state), loopGapMs).unref()
+  }
+
+  readonly #look = (): void => {
+    const state = this.#state
+    this.#lookTimer = null
+    if (state.kind !== 'committed') return
+    if (this.#keepsIdle(state)) this.#watchKept(state)
+    else this.#recall(state)
   }
 
   #keepsIdle({ lock }: Committed): boolean {
