@@ -42,7 +42,7 @@ async function runNodeThread(): Promise<void> {
   const bank = defineDatabase({ connect, migrations: [{ name: 'accounts', sql: schema }] })
   const node = await Node.open({ ...options, machines: { bank } })
   const client = sqlClient(await node.replicate('default', bank, { timeoutMs: 120_000 }))
-  await node.mount('default', pathOf('mount'))
+  await node.mount('default', pathOf('mount'), { localDatabases: [pathOf('file')] })
   await node.mount('default', pathOf('stale mount'), { staleMs: 100 })
   answer(async (order: MountOrder | 'read') =>
     order === 'read'

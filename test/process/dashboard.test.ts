@@ -43,10 +43,10 @@ toolTest('prometheus', 'every query of the dashboard has data from a live cluste
     await t.notThrowsAsync(until(hasData), query)
   }
   await untilIs(withoutLeader, 0)
-  await untilIs('sum(clustor_partition_leader{partition="default"})', 1)
-  await untilIs('sum(clustor_proposals_total{outcome="applied"}) > bool 0', 1)
+  await untilIs('sum(clustor_partition_leader{job="$job",partition="default"})', 1)
+  await untilIs('sum(clustor_proposals_total{job="$job",outcome="applied"}) > bool 0', 1)
   await untilIs(
-    'count(histogram_quantile(0.99, clustor_wal_fsync_latency_ms_bucket) > 0 < 5000)',
+    'count(histogram_quantile(0.99, clustor_wal_fsync_latency_ms_bucket{job="$job"}) > 0 < 5000)',
     3,
   )
   await untilIs('max(clustor_backups_failing) > bool 0', 1)
