@@ -2,7 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { DevCluster } from '../../src/cli/dev/dev-cluster.js'
 import { Client } from '../../src/client.js'
-import type { PlainNodeStatus } from '../../src/replica/status/node-status.js'
+import type { PlainNodeStatus } from '../../src/client.js'
 
 const pollMs = 20
 const sleepPollMs = 250

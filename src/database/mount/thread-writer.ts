@@ -183,7 +183,10 @@ export class ThreadWriter {
 
   #recall(state: Committed): void {
     const { lock } = state
-    if (lock === null || !this.#ports.recallLock()) return this.release()
+    if (lock === null || !this.#ports.recallLock()) {
+      this.release()
+      return
+    }
     this.#take()
     this.#noteResumed(state)
     this.#endTransaction ??= this.#ports.transactions.add()
