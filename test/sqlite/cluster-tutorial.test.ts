@@ -43,7 +43,7 @@ async function packInto(folder: string): Promise<void> {
 /** @param cwd a new folder beside the tutorial's project. */
 async function typeReadme(t: ExecutionContext, cwd: string): Promise<void> {
   mkdirSync(cwd)
-  const blocks = blocksOf('README.md').filter(({ language }) => language === 'sh')
+  const blocks = blocksOf('README.md').filter(({ language }) => ['sh', 'toml'].includes(language))
   const { code, report } = await type(t, {
     script: 'README-tarball',
     blocks,
