@@ -4,6 +4,8 @@ import path from 'node:path'
 import { Client, ClustorError } from '../client.js'
 import type { TlsSettings } from '../security.js'
 import { fileLayer } from '../config/config-layers.js'
+import { readAnyNodeFile } from '../node/members/node-file.js'
+import type { NodeRecord } from '../node/members/node-file.js'
 import { pathLengthProblem } from '../transport/socket-file.js'
 import { configFileOf } from './config-file.js'
 import { knownNodes } from './known-nodes.js'
@@ -15,6 +17,8 @@ export interface WayIn {
   /** The node's own files; absent where nobody asks for certificates. */
   readonly identity?: TlsSettings
 }
+
+const identifyMs = 2_000
 
 /** @param dataDir what a flag says.
  *  @returns null when no node runs here, as far as anybody can tell without a flag.
@@ -36,6 +40,38 @@ export async function findLocalNode(
     const isAbsent = code === 'ENOENT' || code === 'ERR_UNAVAILABLE'
     if (isAbsent && dataDir === undefined) return null
     throw isAbsent ? (tooDeep(socket) ?? notRunning(directory)) : error
+  }
+}
+
+/** Another cluster may listen at the default addresses while the node that the environment names is still starting.
+ *  @returns the address at which that node answers; all of them unless the environment names the directory of a node.
+ *  @throws ERR_UNAVAILABLE if it answers at none. */
+export async function narrowToNamedNode(
+  endpoints: readonly string[],
+  environment: NodeJS.ProcessEnv,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const isNamed = (environment['CLUSTOR_CONFIG'] ?? environment['CLUSTOR_DATA_DIR']) !== undefined
+  const directory = isNamed ? await dataDirectory(undefined, environment) : undefined
+  const owner = directory === undefined ? null : ownerOf(directory)
+  if (directory === undefined || owner === null) return endpoints
+  const nodeAt = async (endpoint: string): Promise<string> => {
+    const settings = { cluster: owner.cluster, requestTimeoutMs: identifyMs, signal }
+    await using client = await Client.connect({ endpoints: [endpoint], ...settings })
+    return (await client.status<{ readonly node: string }>({ signal })).node
+  }
+  for (const endpoint of endpoints) {
+    if ((await nodeAt(endpoint).catch(() => null)) === owner.node) return [endpoint]
+  }
+  throw notRunning(directory)
+}
+
+function ownerOf(directory: string): NodeRecord | null {
+  try {
+    return readAnyNodeFile(directory)
+  } catch {
+    // The node reports a damaged file itself.
+    return null
   }
 }
 

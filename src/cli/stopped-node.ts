@@ -64,7 +64,7 @@ export async function explainStoppedNode(
     }
   }
   const sentence = `${node} is not running, and has no data in ${directory}.`
-  const help = `If a volume is missing, mount it. If the cluster is new or its other nodes have the data, ${start}.${restoreOf(directory, config)}`
+  const help = `If a volume is missing, mount it. If its first start was refused, its output says why. If the cluster is new or its other nodes have the data, ${start}.${restoreOf(directory, config)}`
   return { ...reason, code: 'node-empty', sentence, help }
 }
 

@@ -5,6 +5,7 @@ import { Client, ClustorError } from '../../client.js'
 import type { CommandContext } from '../context.js'
 import type { ClientFlags } from '../flags.js'
 import { addConnectionFlags, defaultEndpoints, useLocalNode } from '../flags.js'
+import { narrowToNamedNode } from '../local-node.js'
 
 const lookMs = 200
 const askMs = 2_000
@@ -41,7 +42,8 @@ async function obstacles(command: Command, context: CommandContext): Promise<str
   try {
     await useLocalNode(command, context)
     const flags = command.opts<ClientFlags>()
-    const asked = awaited(flags).map((endpoints) => failedChecks({ ...flags, endpoints }, context))
+    const groups = await awaited(flags, context)
+    const asked = groups.map((endpoints) => failedChecks({ ...flags, endpoints }, context))
     // Otherwise connections to slow nodes pile up while another node refuses at once.
     await Promise.allSettled(asked)
     return (await Promise.all(asked)).flat()
@@ -53,8 +55,14 @@ async function obstacles(command: Command, context: CommandContext): Promise<str
 }
 
 /** Groups of addresses, of which one each has to be ready. */
-function awaited({ endpoints }: ClientFlags): (readonly string[])[] {
-  if (endpoints === defaultEndpoints) return [endpoints]
+async function awaited(
+  { endpoints, identity }: ClientFlags,
+  { environment, signal }: CommandContext,
+): Promise<(readonly string[])[]> {
+  if (endpoints === defaultEndpoints)
+    return [
+      identity === undefined ? await narrowToNamedNode(endpoints, environment, signal) : endpoints,
+    ]
   const local = endpoints.filter((endpoint) => endpoint.startsWith('unix:'))
   return (local.length > 0 ? local : endpoints).map((endpoint) => [endpoint])
 }
