@@ -26,7 +26,7 @@ async function withWrite(t: ExecutionContext, names = ['n1']) {
     (await node.partition(partition)!.propose(putCommand('key', 'v'))).index
   const stop = async (): Promise<number> => {
     const startMs = performance.now()
-    await node.drain()
+    await cluster.node('n1').drain()
     await cluster.stop('n1')
     return performance.now() - startMs
   }
@@ -59,6 +59,18 @@ test('a close without a drain uploads nothing', async (t) => {
   await cluster.stop('n1')
 
   t.is(await lastIndex(), index - 1)
+})
+
+test('a single node that drains before its election uploads what its last run left out', async (t) => {
+  const { cluster, index, stop } = await withWrite(t)
+  await cluster.stop('n1')
+  await cluster.open('n1')
+  const replica = await cluster.node('n1').whenOpen(partition)
+  t.not(replica.status().role, 'leader')
+
+  await stop()
+
+  t.true((await lastIndex()) >= index)
 })
 
 test('nodes that drain together leave no write out', async (t) => {

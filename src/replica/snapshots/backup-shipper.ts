@@ -25,11 +25,13 @@ import type { ReplicaPosition } from './applied-times.js'
 import { assertLeader, BaseUploader } from './base-uploader.js'
 import type { BaseParts } from './base-uploader.js'
 import { LastUploads } from './last-uploads.js'
+import type { LastUploadPorts } from './last-uploads.js'
 import type { UploadDeadline } from './upload-deadline.js'
 import type { WriteTimes } from './write-times.js'
 
 /** What a shipper needs of its replica. */
-export interface BackupParts extends ReplicaPosition, BaseParts {
+export interface BackupParts
+  extends ReplicaPosition, BaseParts, Pick<LastUploadPorts, 'isTakingOver' | 'campaign'> {
   readonly writeTimes: WriteTimes | undefined
   /** The term of the last applied entry. */
   appliedTerm(): number

@@ -69,6 +69,9 @@ function createShipper<Machine extends StateMachine>(
     verdictIndex: () => options.verdictIndex?.() ?? 0,
     hasLeader: () => loop.hasLeader,
     isLeader: () => loop.role === 'leader',
+    isTakingOver: () =>
+      canLeadAlone(loop) && (loop.role !== 'leader' || applier.appliedTerm < loop.term),
+    campaign: () => loop.input({ kind: 'campaign' }),
     term: () => loop.term,
     appliedIndex: () => applier.appliedIndex,
     appliedTerm: () => applier.appliedTerm,
@@ -79,6 +82,13 @@ function createShipper<Machine extends StateMachine>(
     onLeftOut: (error) => options.onBackupLeftOut?.(error),
   }
   return new BackupShipper(parts, settings.backupLagMs)
+}
+
+function canLeadAlone(loop: ReplicaLoop): boolean {
+  if (loop.stopError !== null || loop.diskError !== null) return false
+  const { id, abstains, configuration } = loop.coreStatus()
+  const voters = new Set([...configuration.incoming, ...configuration.outgoing])
+  return !abstains && voters.size === 1 && voters.has(id)
 }
 
 function snapshotFailed(partition: string, cause: ClustorError): ClustorError {

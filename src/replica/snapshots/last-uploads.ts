@@ -3,6 +3,8 @@
  *  The first runs beside the transfer of the leadership, because the successor may be stopping too. The second runs when the replica
  *  has stopped, so that no write is acknowledged after it. Both upload only applied entries, which are committed, so a leader that has
  *  lost its majority may still do so. */
+import { setTimeout as pause } from 'node:timers/promises'
+
 import { ClustorError } from '../../base/errors.js'
 import { asClustorError } from '../stop-errors.js'
 import type { ReplicaPosition } from './applied-times.js'
@@ -11,6 +13,9 @@ import type { UploadDeadline } from './upload-deadline.js'
 /** What the last uploads need from the shipper. */
 export interface LastUploadPorts extends ReplicaPosition {
   readonly partition: string
+  /** Whether this replica is the only voter, and has yet to elect itself and apply its log. */
+  isTakingOver(): boolean
+  campaign(): void
   /** The last entry in the backup; null if the shipper does not know. */
   shippedIndex(): number | null
   /** Uploads the applied entries. */
@@ -18,6 +23,9 @@ export interface LastUploadPorts extends ReplicaPosition {
   readonly probe: () => Promise<unknown>
   onLeftOut(error: ClustorError): void
 }
+
+const takeOverMsMax = 2_000
+const pollMs = 5
 
 export class LastUploads {
   /** When the drain began. */
@@ -46,6 +54,7 @@ export class LastUploads {
 
   /** Ignores errors, because `finish` tries again. */
   async begin(): Promise<void> {
+    if (this.#ports.isTakingOver()) await this.#takeOver()
     await this.#upload()
   }
 
@@ -62,6 +71,13 @@ export class LastUploads {
     const message = `the node has stopped, and the backup of partition ${partition} ${missing}: ${failure.message}. Keep the data directory; the next leader uploads them`
     const details = { cause: failure, fields: { partition, lastIndex } }
     this.#ports.onLeftOut(new ClustorError('ERR_BACKUP_INCOMPLETE', message, details))
+  }
+
+  /** A node that stops right after its start has applied nothing yet, so it would leave the partition out. */
+  async #takeOver(): Promise<void> {
+    if (!this.#ports.isLeader()) this.#ports.campaign()
+    const endMs = performance.now() + Math.min(takeOverMsMax, this.#deadline.leftMs / 2)
+    while (this.#ports.isTakingOver() && performance.now() < endMs) await pause(pollMs)
   }
 
   /** @returns why entries are still missing; null if none are, or another replica uploads them. */

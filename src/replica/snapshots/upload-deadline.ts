@@ -19,6 +19,10 @@ export class UploadDeadline {
     this.#endMs = performance.now() + timeoutMs
   }
 
+  get leftMs(): number {
+    return this.#endMs - (this.#suspendedMs ?? performance.now())
+  }
+
   /** The time until the next `run` does not count, because the program decides when `close` follows `drain`. */
   suspend(): void {
     this.#suspendedMs ??= performance.now()
