@@ -104,14 +104,16 @@ test('why reports an application that its reads block, with the statement and th
   t.regex(stdout, /staleMs = 100/)
 })
 
-test('backup() copies one commit and ends, while other connections write and its own sees that', async (t) => {
-  const seen = await inApp(async ({ db, open, column }) => {
-    db.exec('DELETE FROM a; CREATE TABLE large AS SELECT zeroblob(1000000) AS v')
-    const [source, other] = [open(), open()]
+/** One connection inserts a row after each step. `counts` are the rows that the source then sees. */
+const backUpUnderWrites = (writerName: 'source' | 'other') =>
+  inApp(async ({ db, open, column }, name) => {
+    db.exec('DELETE FROM a; CREATE TABLE IF NOT EXISTS large AS SELECT zeroblob(1000000) AS v')
+    const source = open()
+    const writer = name === 'source' ? source : open()
     const counts: unknown[] = []
     const progress = (): number => {
       if (counts.length === 50) throw new Error('the backup keeps beginning again')
-      other.exec(`INSERT INTO a VALUES (${counts.length})`)
+      writer.exec(`INSERT INTO a VALUES (${counts.length})`)
       counts.push(...column('SELECT count(*) FROM a', source))
       return 50
     }
@@ -122,10 +124,23 @@ test('backup() copies one commit and ends, while other connections write and its
       builtIn().backup(source, 'copy.db', { rate: 50, progress }))
     const copy = open('copy.db')
     const checks = ['SELECT count(*) FROM a', 'SELECT length(v) FROM large', 'PRAGMA quick_check']
-    return { counts: counts.slice(0, 3), copied: checks.flatMap((sql) => column(sql, copy)) }
-  })
+    return { counts, copied: checks.flatMap((sql) => column(sql, copy)) }
+  }, writerName)
 
-  t.deepEqual(seen, { counts: [1, 2, 3], copied: [0, 1_000_000, 'ok'] })
+test('backup() includes what its own connection writes meanwhile', async (t) => {
+  const { counts, copied } = await backUpUnderWrites('source')
+
+  t.true(counts.length > 3)
+  t.deepEqual(copied, [counts.length, 1_000_000, 'ok'])
+})
+
+test('backup() copies one commit and ends, while other connections write and its own sees that', async (t) => {
+  const { counts, copied } = await backUpUnderWrites('other')
+
+  const [rowCount, ...rest] = copied
+  t.is(counts.at(-1), counts.length)
+  t.true(Number(rowCount) < counts.length)
+  t.deepEqual(rest, [1_000_000, 'ok'])
 })
 
 test('a child process is told why it cannot open the mount, also from another directory', async (t) => {
