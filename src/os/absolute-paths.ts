@@ -30,8 +30,13 @@ export function absolutePath(path: string): string {
   return isAbsolute(path) ? path : `${base}/${path}`
 }
 
-/** The same, and where the system allows it also after the working directory was renamed. Show it with `readablePaths`. */
-const lastingPath = (path: string): string => pinnedPath(path) ?? absolutePath(path)
+/** The same, also after the working directory was renamed. Show it with `readablePaths`.
+ *  A relative path that cannot be pinned stays relative: a caller can avoid `process.chdir` or pass an absolute path, but has no other
+ *  way to follow a rename. Windows does not allow such a rename. */
+function lastingPath(path: string): string {
+  const staysRelative = !isAbsolute(path) && process.platform !== 'win32'
+  return pinnedPath(path) ?? (staysRelative ? path : absolutePath(path))
+}
 
 /** The same for the place of a backup, which may be the URL of a bucket. */
 export function absolutePlace(

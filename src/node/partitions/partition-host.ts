@@ -484,10 +484,10 @@ export class PartitionHost {
   #unlinked(name: string): void {
     const { nodeId, dataDir } = this.#ports.config
     const message = `${nodeId} has stopped serving: its data directory ${dataDir} was deleted, moved or unmounted. Put it back and restart the node. If it is gone and the other nodes hold the data, restart the node to let it rejoin`
-    const error = new ClustorError('ERR_DIRECTORY_LOST', message, { fields: { path: dataDir } })
+    const error = new ClustorError('ERR_LOG_CORRUPT', message, { fields: { path: dataDir } })
     if (this.#replicas.get(name)?.report({ log: 'unlinked', error }) !== 'reopen') return
     const deleted = `log files in ${path.join(dataDir, name)} were deleted while they were in use`
-    this.#ports.onProblem(stopped(name, new ClustorError('ERR_DIRECTORY_LOST', deleted)))
+    this.#ports.onProblem(stopped(name, new ClustorError('ERR_LOG_CORRUPT', deleted)))
   }
 
   #wake(): void {
