@@ -1,7 +1,7 @@
 import { Option } from 'commander'
 import type { Command } from 'commander'
 import type { CommandContext } from '../../src/cli/context.js'
-import { readPositive, readPositives } from '../../src/cli/flags.js'
+import { readBytes, readPositive, readPositives } from '../../src/cli/flags.js'
 import { addRunFlags, listOption, runContextOf } from '../flags.js'
 import type { BenchFlags } from '../flags.js'
 import { printReport } from '../report.js'
@@ -25,6 +25,7 @@ interface SqlFlags extends Omit<BenchFlags, 'payload'> {
   readonly baseline?: string
   readonly largeScale?: number
   readonly mounts?: true
+  readonly largeWrite?: number
 }
 
 /** `clustor bench sql`. */
@@ -80,6 +81,14 @@ export function addBenchSql(bench: Command, context: CommandContext): void {
         'restart',
         'rounds',
       ]),
+    )
+    .addOption(
+      new Option(
+        '--large-write <size>',
+        'with --mounts, also measure the memory for one transaction of this size',
+      )
+        .argParser(readBytes)
+        .implies({ mounts: true }),
     )
   addRunFlags(command, 3).action((flags: SqlFlags) => measure(flags, context))
 }

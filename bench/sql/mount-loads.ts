@@ -6,6 +6,7 @@ export type Calls = Record<Load, (id: number) => unknown>
 
 const rowCount = 100_000
 const requestReadCount = 8
+const blobBytes = 100_000
 
 export const schema = `
   CREATE TABLE accounts (id INTEGER PRIMARY KEY, balance INT, filler TEXT);
@@ -35,6 +36,27 @@ export function callsOf(connection: ReturnType<typeof connect>): Calls {
     exec('COMMIT')
   }
   return { read, write, request }
+}
+
+/** What one large transaction has cost its process. */
+export interface LargeWrite {
+  readonly bytes: number
+  readonly seconds: number
+  /** The peak resident memory. */
+  readonly peakBytesBefore: number
+  readonly peakBytesAfter: number
+}
+
+export function writeLarge(connection: ReturnType<typeof connect>, bytes: number): LargeWrite {
+  const peakBytes = (): number => 1_024 * process.resourceUsage().maxRSS
+  connection.exec('CREATE TABLE blobs (content BLOB)')
+  const insert = connection.prepare('INSERT INTO blobs VALUES (randomblob(?))')
+  const [peakBytesBefore, startMs] = [peakBytes(), performance.now()]
+  connection.exec('BEGIN IMMEDIATE')
+  for (let left = bytes; left > 0; left -= blobBytes) insert.run(Math.min(left, blobBytes))
+  connection.exec('COMMIT')
+  const seconds = (performance.now() - startMs) / 1_000
+  return { bytes, seconds, peakBytesBefore, peakBytesAfter: peakBytes() }
 }
 
 /** A commit to it is as durable as one on a single node. */

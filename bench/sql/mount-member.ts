@@ -7,13 +7,15 @@ import { Node } from '../../src/index.js'
 import type { NodeOptions } from '../../src/index.js'
 import { defineDatabase, sqlClient } from '../../src/sqlite.js'
 import { connect } from './bank.js'
-import { callsOf, callsOfNewFile, rateOf, schema, statements } from './mount-loads.js'
+import { callsOf, callsOfNewFile, rateOf, schema, statements, writeLarge } from './mount-loads.js'
 import type { Calls } from './mount-loads.js'
 
 export interface MountOrder {
   readonly way: 'file' | 'mount' | 'stale mount' | 'sqlClient'
   readonly load: 'read' | 'write'
   readonly seconds: number
+  /** Asks for one transaction of this size instead. The answer is a `LargeWrite`. */
+  readonly largeBytes?: number
 }
 
 type Thread = 'node' | 'application'
@@ -56,7 +58,11 @@ async function runApplicationThread(): Promise<void> {
   const calls = new Map([['file', callsOfNewFile(pathOf('file'))]])
   await import('../../src/cli/register/main.js')
   for (const way of ['mount', 'stale mount'] as const) calls.set(way, callsOf(connect(pathOf(way))))
-  answer((order: MountOrder) => rateOf((calls.get(order.way) as Calls)[order.load], order.seconds))
+  answer(async ({ way, load, seconds, largeBytes }: MountOrder) =>
+    largeBytes === undefined
+      ? rateOf((calls.get(way) as Calls)[load], seconds)
+      : writeLarge(connect(pathOf(way)), largeBytes),
+  )
 }
 
 function answer(serve: (order: MountOrder) => Promise<unknown>): void {

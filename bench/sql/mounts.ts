@@ -2,12 +2,14 @@
 import { rm } from 'node:fs/promises'
 import path from 'node:path'
 
+import { formatSize } from '../../src/cli/quantities.js'
 import type { ReportTable } from '../cluster/format.js'
 import { describeMachine, formatMachine } from '../cluster/machine.js'
 import type { Machine } from '../cluster/machine.js'
 import { median } from '../cluster/statistics.js'
 import type { RunContext } from '../flags.js'
 import { makeWorkDirectory } from '../work-directory.js'
+import type { LargeWrite } from './mount-loads.js'
 import type { MountOrder } from './mount-member.js'
 import { BankNodes } from './nodes.js'
 import { benchStandby } from './standby.js'
@@ -32,6 +34,14 @@ export interface MountReport {
   /** The calls a second of each case, in each turn. */
   readonly slices: readonly Slice[]
   readonly standby: readonly StandbyRow[]
+  readonly largeWrite: LargeWrite | null
+}
+
+interface MountSettings {
+  readonly seconds: number
+  readonly warmUp: number
+  /** Bytes. */
+  readonly largeWrite?: number
 }
 
 const names = Object.keys(cases) as CaseName[]
@@ -54,7 +64,7 @@ const loadNames = {
 
 /** The cases take turns on one cluster, so that each ratio compares neighbouring moments. */
 export async function benchMounts(
-  { seconds, warmUp }: { readonly seconds: number; readonly warmUp: number },
+  { seconds, warmUp, largeWrite: largeBytes }: MountSettings,
   context: RunContext,
 ): Promise<MountReport> {
   const directory = await makeWorkDirectory(context.directory)
@@ -77,6 +87,7 @@ export async function benchMounts(
     await measure(warmUp / names.length)
     const slices: Slice[] = []
     while (slices.length * sliceSeconds < seconds) slices.push(await measure(sliceSeconds))
+    const largeWrite = largeBytes === undefined ? null : await measureLargeWrite(nodes, largeBytes)
     await nodes.kill()
     const standby: StandbyRow[] = []
     for (const run of standbyRuns) {
@@ -89,14 +100,22 @@ export async function benchMounts(
       }
       standby.push(...(await benchStandby(path.join(directory, `standby-${run.nodeCount}`), plan)))
     }
-    return { machine: describeMachine(context.directory), slices, standby }
+    return { machine: describeMachine(context.directory), slices, standby, largeWrite }
   } finally {
     await nodes.kill()
     await rm(directory, { recursive: true, force: true })
   }
 }
 
-export function formatMountReport({ machine, slices, standby }: MountReport): {
+async function measureLargeWrite(nodes: BankNodes, largeBytes: number): Promise<LargeWrite | null> {
+  const idle: MountOrder = { way: 'mount', load: 'write', seconds: 0 }
+  const replies = await nodes.ask<LargeWrite | number>((position) =>
+    position === 0 ? { ...idle, largeBytes } : idle,
+  )
+  return replies.find((reply) => typeof reply === 'object') ?? null
+}
+
+export function formatMountReport({ machine, slices, standby, largeWrite }: MountReport): {
   notes: string[]
   tables: ReportTable[]
   conclusion: string[]
@@ -110,6 +129,7 @@ export function formatMountReport({ machine, slices, standby }: MountReport): {
     tables: [
       { title: 'One caller on a follower', head: ['case', 'calls/s'], rows },
       standbyTable(standby),
+      ...(largeWrite === null ? [] : [largeWriteTable(largeWrite)]),
     ],
     conclusion: ratios.map(
       ([name, base]) =>
@@ -128,6 +148,19 @@ function standbyTable(standby: readonly StandbyRow[]): ReportTable {
   ])
   const head = ['case', 'nodes', 'mount, calls/s', 'file, calls/s', 'mount ÷ file']
   return { title: 'One caller on the active node of standby', head, rows }
+}
+
+function largeWriteTable({
+  bytes,
+  seconds,
+  peakBytesBefore,
+  peakBytesAfter,
+}: LargeWrite): ReportTable {
+  return {
+    title: "One transaction through a follower's mount",
+    head: ['size', 'peak memory before', 'after', 'seconds'],
+    rows: [[...[bytes, peakBytesBefore, peakBytesAfter].map(formatSize), seconds.toFixed(1)]],
+  }
 }
 
 const formatRate = (rates: readonly number[]): string =>
