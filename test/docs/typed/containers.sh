@@ -12,6 +12,20 @@ source <(grep -v '^docker build' blocks/00.sh)
 retry prints hello docker exec n1 clustor get greeting
 docker rm --force n1
 
+# A mounted application keeps its rows when its container is replaced.
+cp --recursive deploy/standby/ guestbook
+sed --in-place '/^identity/d; /^backupTo/d; /^\[members/,$d' guestbook/clustor.toml
+env --chdir "$ROOT" npm pack --ignore-scripts --silent --pack-destination "$PWD/guestbook"
+docker build --tag guestbook "$PWD/guestbook"
+for entry in first second; do
+  docker run --detach --name guestbook --network host --volume guestbook:/var/lib/guestbook guestbook
+  retry curl --silent --fail --data $entry http://127.0.0.1:3000
+  prints first curl --silent http://127.0.0.1:3000
+  docker stop guestbook
+  ended_well guestbook
+  docker rm guestbook
+done
+
 source "$ROOT/test/docs/typed/kubernetes.sh"
 type_next
 for n in 0 1 2; do start_pod clustor-$n; done
