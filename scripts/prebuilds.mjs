@@ -45,6 +45,6 @@ export function tooLarge(binaries) {
     .filter(({ file, bytes }) => bytes > bytesMaxOf(file))
     .map(
       ({ file, bytes }) =>
-        `${file} has ${String(bytes)} bytes, ${String(bytesMaxOf(file))} are allowed: docs/guide/packaging.md, "Size", says how to bring it down`,
+        `${file} has ${String(bytes)} bytes, ${String(bytesMaxOf(file))} are allowed: docs/reference/packaging.md, "Size", says how to bring it down`,
     )
 }

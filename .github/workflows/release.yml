@@ -1,5 +1,5 @@
 # Builds the binaries of all platforms on Linux x64, stages the packages, and tests those packages on a machine of each kind.
-# Started by hand; it publishes nothing. It has been linted but never run (docs/guide/packaging.md).
+# Started by hand; it publishes nothing. It has been linted but never run (docs/reference/packaging.md).
 name: release
 
 on:

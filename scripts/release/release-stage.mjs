@@ -48,7 +48,7 @@ if (complaints.length === 0) {
 } else {
   for (const complaint of complaints) console.error(`clustor: ${complaint}`)
   console.error(
-    'clustor: nothing is staged; docs/guide/packaging.md says where each binary comes from',
+    'clustor: nothing is staged; docs/reference/packaging.md says where each binary comes from',
   )
   process.exitCode = 1
 }

@@ -1,5 +1,5 @@
 // Builds for another platform with zig and tests the result on Linux x64: the addon in a runtime of that platform, then the C++
-// tests. docs/guide/packaging.md lists the programs that each platform needs.
+// tests. docs/reference/packaging.md lists the programs that each platform needs.
 //   node scripts/release/test-platform.mjs musl|windows [--addon]
 // `--addon` leaves out the C++ tests.
 
