@@ -30,6 +30,12 @@ export interface PeerView {
   readonly isUnreachable: boolean
 }
 
+/** What a change of members is planned from. */
+export interface PlanningView extends LeaderView {
+  /** The silent members that are taken for gone. Any other may be healthy, and only not heard yet. */
+  readonly absent: readonly ReplicaId[]
+}
+
 /** What a leader does next. */
 export type MembershipStep =
   | { readonly kind: 'settled' }
@@ -44,7 +50,7 @@ const lagEntriesMax = 10_000
 
 /** The next step: learners come first, votes when they have caught up, and who is not wanted goes last, so that no moment has
  *  fewer copies than before. No step leaves a configuration whose majority is not there. */
-export function nextMembershipStep(view: LeaderView, wanted: WantedMembers): MembershipStep {
+export function nextMembershipStep(view: PlanningView, wanted: WantedMembers): MembershipStep {
   const { configuration } = view
   if (configuration.outgoing.length > 0) return wait('a joint configuration change is in progress')
   return (
@@ -76,23 +82,27 @@ function addition({ configuration }: LeaderView, wanted: WantedMembers): MaybeSt
 }
 
 /** Promoting its successor first would raise the majority while the absent voter still counts: one more failure would stop the partition. */
-function removalOfAbsent(view: LeaderView, { voters, learners }: WantedMembers): MaybeStep {
-  const absent = view.configuration.incoming.find(
-    (id) => !voters.includes(id) && !learners.includes(id) && !isActive(view, id),
-  )
+function removalOfAbsent(view: PlanningView, wanted: WantedMembers): MaybeStep {
+  const absent = leavingVoters(view, wanted).find((id) => view.absent.includes(id))
   const step = absent === undefined ? undefined : withoutVote(view, 'remove', absent, [])
   return step?.kind === 'change' ? step : undefined
 }
 
-function promotion(view: LeaderView, { voters }: WantedMembers): MaybeStep {
+function promotion(view: PlanningView, wanted: WantedMembers): MaybeStep {
   const ready = view.configuration.learners.find(
-    (id) => voters.includes(id) && hasCaughtUp(view, id),
+    (id) => wanted.voters.includes(id) && hasCaughtUp(view, id),
   )
   if (ready === undefined) return undefined
+  // Each of these either answers soon, or turns out to be absent and is removed first.
+  const late = leavingVoters(view, wanted).filter(
+    (id) => !isActive(view, id) && !view.absent.includes(id),
+  )
+  if (late.length > 0)
+    return { kind: 'wait', why: `replica ${late.join(', ')} has not answered yet`, late }
   return ifMajorityIsThere(view, [...view.configuration.incoming, ready], 'add-voter', ready)
 }
 
-function demotion(view: LeaderView, { voters, learners }: WantedMembers): MaybeStep {
+function demotion(view: PlanningView, { voters, learners }: WantedMembers): MaybeStep {
   const voter = dispensable(
     view,
     voters,
@@ -101,7 +111,7 @@ function demotion(view: LeaderView, { voters, learners }: WantedMembers): MaybeS
   return voter === undefined ? undefined : withoutVote(view, 'add-learner', voter, learners)
 }
 
-function removal(view: LeaderView, { voters, learners }: WantedMembers): MaybeStep {
+function removal(view: PlanningView, { voters, learners }: WantedMembers): MaybeStep {
   const { incoming, learners: present } = view.configuration
   const isUnwanted = (id: ReplicaId): boolean => !voters.includes(id) && !learners.includes(id)
   const learner = present.find(isUnwanted)
@@ -113,12 +123,13 @@ function removal(view: LeaderView, { voters, learners }: WantedMembers): MaybeSt
 
 /** A voter that is gone adds nothing while its successor catches up; one that is there still does. */
 function dispensable(
-  view: LeaderView,
+  view: PlanningView,
   wanted: readonly ReplicaId[],
   unwanted: readonly ReplicaId[],
 ): ReplicaId | undefined {
   const isComplete = wanted.every((id) => view.configuration.incoming.includes(id))
-  return unwanted.find((id) => !isActive(view, id)) ?? (isComplete ? unwanted[0] : undefined)
+  if (!isComplete) return unwanted.find((id) => view.absent.includes(id))
+  return unwanted.find((id) => !isActive(view, id)) ?? unwanted[0]
 }
 
 function latecomer({ configuration }: LeaderView, { voters }: WantedMembers): MaybeStep {
@@ -154,6 +165,9 @@ function ifMajorityIsThere(
   const why = `only ${activeCount} of the ${voters.length} voters would be reachable without replica ${id}`
   return { kind: 'wait', why, late: voters.filter((voter) => !isReachable(view, voter)) }
 }
+
+const leavingVoters = (view: LeaderView, { voters, learners }: WantedMembers): ReplicaId[] =>
+  view.configuration.incoming.filter((id) => !voters.includes(id) && !learners.includes(id))
 
 const isActive = ({ self, peers }: LeaderView, id: ReplicaId): boolean =>
   id === self || peers.some(({ replica, isActive: active }) => replica === id && active)

@@ -21,6 +21,8 @@ export const quickSleep = {
   electionTimeoutMsMax: 900,
 } satisfies Partial<NodeOptions>
 
+const address = (): string => `127.0.0.1:${currentWorld()!.network.nextPort()}`
+
 export class Crowd {
   readonly problems: ClustorError[] = []
   readonly #options: Partial<NodeOptions>
@@ -39,7 +41,6 @@ export class Crowd {
   }
 
   private constructor(options: Partial<NodeOptions>) {
-    const address = (): string => `127.0.0.1:${currentWorld()!.network.nextPort()}`
     this.#options = options
     this.#members = Object.fromEntries(
       three.map((name) => [name, { listen: address(), clientListen: address() }]),
@@ -66,7 +67,7 @@ export class Crowd {
         cluster: 'test',
         nodeId: name,
         dataDir: `/machines/${name}/data`,
-        members: this.#members,
+        ...(name in this.#members && { members: this.#members }),
         startSmall: true,
         onProblem: (error) => this.problems.push(error),
         ...this.#options,
@@ -74,6 +75,13 @@ export class Crowd {
       }),
     )
     this.#running.set(name, { node: node!, process })
+  }
+
+  /** Adds a node that is not in the members table. */
+  async join(name: string, more: Partial<NodeOptions> = {}): Promise<void> {
+    const join = Object.values(this.#members).map(({ listen }) => listen)
+    await this.open(name, { listen: address(), clientListen: address(), join, ...more })
+    await this.on(name, (node) => node.ready())
   }
 
   /** Only for looking: calls belong in `on`. */

@@ -2,7 +2,7 @@ import test from 'ava'
 
 import { asIndex, asReplica } from '../../src/base/ids.js'
 import { nextMembershipStep } from '../../src/control-plane/membership-plan.js'
-import type { LeaderView, MembershipStep } from '../../src/control-plane/membership-plan.js'
+import type { MembershipStep, PlanningView } from '../../src/control-plane/membership-plan.js'
 import type { ReplicaChange } from '../../src/raft/membership.js'
 
 interface Given {
@@ -10,6 +10,8 @@ interface Given {
   readonly learners?: readonly number[]
   /** Who was heard of late, besides the leader, replica 1. */
   readonly active: readonly number[]
+  /** Who is silent, but not yet taken for gone. */
+  readonly unheard?: readonly number[]
   /** Whose connection was lost since. */
   readonly unreachable?: readonly number[]
   /** Who lacks most of the log. */
@@ -18,10 +20,18 @@ interface Given {
 
 const ids = (numbers: readonly number[] = []) => numbers.map(asReplica)
 
-function view({ voters, learners, active, unreachable = [], behind = [] }: Given): LeaderView {
+function view({
+  voters,
+  learners,
+  active,
+  unreachable = [],
+  behind = [],
+  unheard = [],
+}: Given): PlanningView {
   const others = [...voters, ...(learners ?? [])].filter((id) => id !== 1)
   return {
     self: asReplica(1),
+    absent: ids(others.filter((id) => !active.includes(id) && !unheard.includes(id))),
     lastIndex: asIndex(100_000),
     configuration: {
       incoming: ids(voters),
@@ -51,6 +61,25 @@ const cases: readonly {
   readonly learners?: readonly number[]
   readonly expected: MembershipStep | 'wait'
 }[] = [
+  {
+    name: 'a leaving voter that is not heard yet stays while its successor catches up',
+    given: { voters: [1, 2, 3], learners: [4], active: [2, 4], unheard: [3], behind: [4] },
+    wanted: [1, 2, 4],
+    expected: 'wait',
+  },
+  {
+    name: 'a voter that is not heard yet is not demoted before its successor votes',
+    given: { voters: [1, 2, 3], learners: [4], active: [2, 4], unheard: [3], behind: [4] },
+    wanted: [1, 2, 4],
+    learners: [3],
+    expected: 'wait',
+  },
+  {
+    name: 'a promotion waits until the leaving voter has answered or is absent',
+    given: { voters: [1, 2, 3], learners: [4], active: [2, 4], unheard: [3] },
+    wanted: [1, 2, 4],
+    expected: 'wait',
+  },
   {
     name: 'a membership that is as wanted stays',
     given: { voters: [1, 2, 3], active: [2, 3] },

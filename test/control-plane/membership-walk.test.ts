@@ -43,23 +43,18 @@ class Walk {
   step(wanted: WantedMembers): boolean {
     const { configuration, leader } = this
     const members = [...configuration.incoming, ...configuration.learners]
-    const next = nextMembershipStep(
-      {
-        self: leader,
-        configuration,
-        lastIndex: asIndex(1_000_000),
-        peers: members
-          .filter((id) => id !== leader)
-          .map((replica) => ({
-            replica,
-            matchIndex: asIndex(this.#caughtUp.has(replica) ? 1_000_000 : 1),
-            // A node that has just died was still heard of lately.
-            isActive: this.#alive.has(replica) || this.#below(2) === 0,
-            isUnreachable: !this.#alive.has(replica),
-          })),
-      },
-      wanted,
-    )
+    const peers = members
+      .filter((id) => id !== leader)
+      .map((replica) => ({
+        replica,
+        matchIndex: asIndex(this.#caughtUp.has(replica) ? 1_000_000 : 1),
+        // A node that has just died was still heard of lately.
+        isActive: this.#alive.has(replica) || this.#below(2) === 0,
+        isUnreachable: !this.#alive.has(replica),
+      }))
+    const absent = peers.filter(({ isActive }) => !isActive).map(({ replica }) => replica)
+    const view = { self: leader, configuration, lastIndex: asIndex(1_000_000), peers, absent }
+    const next = nextMembershipStep(view, wanted)
     if (next.kind === 'hand-over') this.leader = next.to
     if (next.kind !== 'change') return next.kind === 'settled'
     const result = changeMembership(configuration, next.change)

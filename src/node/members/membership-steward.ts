@@ -10,6 +10,7 @@ import type { MembershipChange } from '../../raft/membership.js'
 import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import type { Partition, Replica } from '../../replica/replica.js'
 import { WatchedReplicas } from '../common/watched-replicas.js'
+import { Absences } from './absences.js'
 import type { StewardSource } from './membership-source.js'
 
 /** What a steward needs from its node. */
@@ -39,6 +40,8 @@ interface Tended {
   readonly replica: Replica
   isBusy: boolean
   delay: Delay | null
+  /** Null while its members are as wanted. */
+  absences: Absences | null
   /** The circumstances in which its members were last found as wanted, and how far it had applied then. */
   settled: { readonly at: string; readonly appliedIndex: number; readonly atMs: number } | null
 }
@@ -48,16 +51,18 @@ interface Tended {
 export class MembershipSteward {
   readonly #ports: StewardPorts
   readonly #tended = new WatchedReplicas<Tended>(() => undefined)
+  readonly #startMs: number
   #timer: Timer
   #generation: string | undefined
 
   constructor(ports: StewardPorts) {
     this.#ports = ports
+    this.#startMs = ports.timers.now()
     this.#timer = ports.timers.after(lookMs, () => this.#look())
   }
 
   add(replica: Replica): void {
-    this.#tended.add({ replica, isBusy: false, delay: null, settled: null })
+    this.#tended.add({ replica, isBusy: false, delay: null, absences: null, settled: null })
   }
 
   /** Why the membership of a partition that this node leads is not as wanted yet; null when it is. */
@@ -112,7 +117,7 @@ export class MembershipSteward {
     const status = tended.replica.status()
     const wanted = status.role === 'leader' ? this.#ports.source().wanted(status) : null
     tended.settled = null
-    if (wanted === null) tended.delay = null
+    if (wanted === null) tended.delay = tended.absences = null
     else this.#advance(tended, status, wanted)
   }
 
@@ -120,7 +125,10 @@ export class MembershipSteward {
     const { isConnected, source, timers } = this.#ports
     const { replica: partition } = tended
     const [view, idle] = [leaderView(status, isConnected), source().idle()]
-    const next = nextMembershipStep(view, wanted)
+    if (tended.absences?.term !== status.term)
+      tended.absences = new Absences(status.term, this.#startMs, isConnected)
+    const absent = tended.absences.update(view, timers.now())
+    const next = nextMembershipStep({ ...view, absent }, wanted)
     const step = next.kind === 'change' ? next : (handOver(view, idle) ?? next)
     switch (step.kind) {
       case 'settled': {
@@ -128,7 +136,7 @@ export class MembershipSteward {
         // A drained leader goes on looking for an heir.
         if (at !== null && !idle.includes(view.self))
           tended.settled = { at, appliedIndex: status.appliedIndex, atMs: timers.now() }
-        tended.delay = null
+        tended.delay = tended.absences = null
         return
       }
       case 'wait':
