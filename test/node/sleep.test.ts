@@ -260,3 +260,16 @@ test('a key that a sleeping partition needs is not retired', async (t) => {
 
   t.is(await read(await crowd.connect(t, ['n1'])), 'first')
 })
+
+test('a call goes on to another node if the disk of the first hangs during the wake', async (t) => {
+  const { crowd, store } = await start(t)
+
+  for (const name of three) {
+    const heal = currentWorld()!.machine(name).disk.hang()
+    const other = await crowd.connect(t, [name, ...three.filter((each) => each !== name)])
+    await t.notThrowsAsync(Promise.all([store.put('key', name), read(other)]))
+    heal()
+    await store.get('key')
+    await crowd.untilAsleep('p')
+  }
+})

@@ -9,7 +9,6 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { ClustorError } from '../../base/errors.js'
 import type { Replica } from '../../replica/replica.js'
 import { asClustorError } from '../../replica/stop-errors.js'
-import type { PartitionService } from '../../transport/wire/client-service.js'
 import type { KeyRing } from '../../wal/key-ring.js'
 import type { AnchorRow } from '../members/anchors.js'
 import {
@@ -55,6 +54,8 @@ interface SleeperPorts extends Pick<
 
 /** Calls wait this long for an election; then they get the answers of a partition without a leader. */
 const leaderWaitMs = 1_000
+/** Calls wait this long for the replica to open; then clients try another node, because this one's disk may hang. */
+const openWaitMs = 2_000
 /** Beyond this many, a client's call wakes no further partition. */
 const wakingMax = 256
 /** A wake that takes longer is shown as a replica that is being opened. */
@@ -193,7 +194,7 @@ export class Sleepers {
   }
 
   /** Undefined unless calls have to wait for a wake. */
-  serviceOf(name: string): PartitionService | undefined {
+  serviceOf(name: string): SleepingService | undefined {
     const sleeper = this.#byName.get(name)
     if (sleeper === undefined) return undefined
     const { created, anchor, machine } = sleeper.note
@@ -263,10 +264,15 @@ export class Sleepers {
       if (cause === 'use') sleeper.wake.cause = cause
       return sleeper.wake
     }
+    const refuseCalls = (): void => {
+      if (this.#byName.get(name) === sleeper) this.serviceOf(name)?.release(null)
+    }
     const open = async (): Promise<void> => {
+      const timer = setTimeout(refuseCalls, openWaitMs).unref()
       await sleeper.idle
       wake.isReleased = true
       if (this.#byName.get(name) === sleeper) await this.reopen(name)
+      clearTimeout(timer)
       if (cause !== 'peer') this.#ports.running(name)?.replica.campaign()
     }
     const wake: Wake = { sinceMs: performance.now(), cause, isReleased: false, opened: open() }

@@ -25,7 +25,7 @@ export class SleepingService implements PartitionService {
   readonly machine: string | null
   readonly #parts: SleepingParts
   #held: HeldCall[] = []
-  /** Undefined until the wake has ended; null if no replica runs then. */
+  /** Undefined while calls wait; null if the wake has failed or is overdue. */
   #successor: PartitionService | null | undefined
 
   constructor(parts: SleepingParts) {
