@@ -1,14 +1,16 @@
 /** docs/explanation/sleep.md. test/node/sleep.test.ts has what does not depend on the machine. */
 import { test } from '../sim/world/virtual-test.js'
+import { statfs } from 'node:fs/promises'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
-import { KeyRing } from '../../src/index.js'
+import { defineMachine, KeyRing } from '../../src/index.js'
 import type { NodeOptions } from '../../src/index.js'
 import { defineDatabase, sqlClient } from '../../src/sqlite.js'
 import { until } from '../../src/testing.js'
 import { Crowd, quickSleep, three } from '../cluster/crowd.js'
 import { connectSimulated } from '../sim/world/runtime/sqlite.js'
+import { currentWorld } from '../sim/world/runtime/world.js'
 
 const patiently = { timeoutMs: 60_000 }
 const migrations = [
@@ -123,4 +125,33 @@ test('an activation of keys re-encrypts a sleeping database', async (t) => {
     return reencrypted.size === 3
   }, patiently)
   await t.notThrowsAsync(crowd.untilAsleep('p'))
+})
+
+test('a rebalance knows the size and the version of a sleeping database', async (t) => {
+  const outdated = defineMachine({ initial: () => ({}), commands: {}, queries: {} })
+  const crowd = await Crowd.start(t, { machines: { tenant }, ...quickSleep })
+  const { cluster } = await crowd.connect(t)
+  const names = ['large', 'larger', 'largest', 'small']
+  for (const name of names) {
+    const sql = `INSERT INTO a VALUES (zeroblob(${name === 'small' ? 1 : 3_000_000}))`
+    await crowd.on('n1', async (node) => sqlClient(await node.replicate(name, tenant)).execute(sql))
+  }
+  for (const name of names) await crowd.untilAsleep(name)
+  const moved = async (): Promise<string[]> =>
+    (await cluster.previewRebalance()).steps.flatMap(({ kind, partition }) =>
+      kind === 'move' ? partition : [],
+    )
+
+  await crowd.join('n4', { machines: { tenant: outdated } })
+  t.deepEqual(await moved(), [])
+
+  await crowd.join('n5')
+  t.is((await moved()).length, 3)
+  const roomBytes = 2_500_000
+  const { blocks, bsize } = await statfs('/machines/n5/data')
+  currentWorld()!
+    .machine('n5')
+    .disk.fill((blocks * bsize) / 10 + roomBytes)
+  t.deepEqual(await moved(), ['small'])
+  t.is(crowd.node('n1').status().sleepingCount, names.length)
 })

@@ -16,7 +16,7 @@ export type PeerCallName =
   | ('epoch' | 'leave-epoch' | 'roll-back' | 'check-rollback' | 'accept-rollback')
   | ('keys' | 'prepare-keys')
   | 'end-override'
-  | ('capacity' | 'led-sizes')
+  | ('capacity' | 'replica-sizes')
   | 'asleep'
   | ('is-converting' | 'log-needs')
   | ('facts' | 'led' | 'load' | 'machine-offer')

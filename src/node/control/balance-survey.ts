@@ -22,19 +22,20 @@ import { directoriesOf } from '../common/volumes.js'
 import type { PeerNetwork } from '../members/peer-network.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
 import { typedMachineOf } from '../partitions/typed-replica.js'
+import type { SleepNote } from '../replicas/sleep-note.js'
 import type { Machines } from './keeper.js'
 
 export interface BalanceSurveyPorts {
   readonly config: NodeConfig
-  readonly host: Pick<PartitionHost, 'all'>
+  readonly host: Pick<PartitionHost, 'all' | 'sleepers'>
   readonly machines: Machines | undefined
   /** The databases that this node mounts. */
   readonly mounted: () => ReadonlySet<string>
   readonly callReplica: PeerNetwork['callReplica']
 }
 
-/** A partition as its leader describes it. */
-interface LedRow {
+/** A partition as one of its replicas describes it, open or asleep. */
+interface ReplicaRow {
   readonly partition: string
   readonly bytes: number
   /** Replica ids. */
@@ -42,11 +43,12 @@ interface LedRow {
   /** Of a typed state machine; otherwise 0. */
   readonly version: number
   readonly isFrozen: boolean
+  readonly leads: boolean
 }
 
 interface Answer extends BalancedNode {
   readonly mounts: ReadonlySet<string>
-  readonly led: readonly LedRow[]
+  readonly held: readonly ReplicaRow[]
 }
 
 /** A rebalance leaves this share of a disk free. */
@@ -67,30 +69,27 @@ export class BalanceSurvey {
   peerHandlers(): PeerHandlers {
     return {
       capacity: () => this.#ownCapacity(),
-      'led-sizes': async ({ after }) => ({ rows: await this.#ownRows(String(after)) }),
+      'replica-sizes': async ({ after }) => ({ rows: await this.#ownRows(String(after)) }),
     }
   }
 
   async take(state: ControlState): Promise<BalanceFacts> {
     const present = membersOf(state, { replicas: null, members: [] })
     const nodes = await Promise.all(present.map((node) => this.#ask(node)))
-    const led = new Map(
-      nodes.flatMap(({ node, led: rows }) => rows.map((row) => [row.partition, { ...row, node }])),
-    )
-    const meanBytes = [...led.values()].reduce((sum, { bytes }) => sum + bytes / led.size, 0)
+    const rows = mergeRows(nodes)
     const partitions = state.partitions.map((each): BalancedPartition => {
       const { name: partition, machine, replicas } = each
-      const row = led.get(partition)
+      const row = rows.get(partition)
       const voters = present.filter(({ replica }) => row?.voters.includes(replica))
       return {
         partition,
         needs: needsOf(machine, row?.version ?? 0),
-        bytes: row?.bytes ?? meanBytes,
+        bytes: row?.bytes ?? 0,
         members: replicas === null ? namesOf(present) : each.members,
         voters: replicas === null ? namesOf(voters) : null,
-        leader: row?.node ?? null,
+        leader: row?.leads === true ? row.node : null,
         mountedOn: namesOf(nodes.filter(({ mounts }) => mounts.has(partition))),
-        obstacle: row?.isFrozen === true ? 'is frozen' : null,
+        obstacle: obstacleOf(row),
       }
     })
     return { nodes, partitions }
@@ -101,22 +100,22 @@ export class BalanceSurvey {
       this.#ports.callReplica(replica, request, callTimeoutMs)
     try {
       const capacity = await call({ call: 'capacity' })
-      const led: LedRow[] = []
+      const held: ReplicaRow[] = []
       for (let count = rowsMax; count === rowsMax;) {
-        const { rows } = await call({ call: 'led-sizes', after: led.at(-1)?.partition ?? '' })
+        const { rows } = await call({ call: 'replica-sizes', after: held.at(-1)?.partition ?? '' })
         const page = readList(rows).map(readRow)
-        led.push(...page)
+        held.push(...page)
         count = page.length
       }
       return {
-        ...{ node, zone, led, state: state === 'active' ? 'active' : 'drained' },
+        ...{ node, zone, held, state: state === 'active' ? 'active' : 'drained' },
         roomBytes: Number(capacity['roomBytes']),
         machines: readNames(capacity['machines']),
         mounts: readNames(capacity['mounts']),
       }
     } catch {
       const none = new Set<string>()
-      return { node, zone, state: 'silent', roomBytes: 0, machines: none, mounts: none, led: [] }
+      return { node, zone, state: 'silent', roomBytes: 0, machines: none, mounts: none, held: [] }
     }
   }
 
@@ -135,24 +134,64 @@ export class BalanceSurvey {
     }
   }
 
-  #ownRows(after: string): Promise<readonly LedRow[]> {
-    const page = this.#ports.host
-      .all()
-      .filter(({ name, activity }) => name > after && activity.leads && !isInternal(name))
-      .sort((a, b) => (a.name < b.name ? -1 : 1))
+  #ownRows(after: string): Promise<readonly ReplicaRow[]> {
+    const { host } = this.#ports
+    const sources = new Map<string, () => Promise<ReplicaRow>>()
+    // A replica that is waking has not replayed its log yet, so its note comes first.
+    for (const [name, note] of host.sleepers.notes())
+      sources.set(name, () => Promise.resolve(rowOfSleeper(name, note)))
+    for (const replica of host.all()) {
+      if (!sources.has(replica.name) && !replica.isStopped)
+        sources.set(replica.name, () => this.#rowOf(replica))
+    }
+    const page = [...sources]
+      .filter(([name]) => name > after && !isInternal(name))
+      .sort(([a], [b]) => (a < b ? -1 : 1))
       .slice(0, rowsMax)
-    return Promise.all(page.map((replica) => this.#rowOf(replica)))
+    return Promise.all(page.map(([, read]) => read()))
   }
 
-  async #rowOf(replica: Replica): Promise<LedRow> {
-    const { partition, log, snapshots, configuration, fence } = replica.status()
+  async #rowOf(replica: Replica): Promise<ReplicaRow> {
+    const { partition, log, snapshots, configuration, fence, role } = replica.status()
     const version = typedMachineOf(replica)?.activation.version ?? 0
     const machineBytes = await directoryBytes(
       join(this.#ports.config.dataDir, partition, 'machine'),
     )
     const bytes = log.diskBytes + (snapshots?.bytes ?? 0) + machineBytes
-    return { partition, bytes, version, voters: configuration.incoming, isFrozen: fence.isFrozen }
+    return {
+      partition,
+      bytes,
+      version,
+      voters: configuration.incoming,
+      isFrozen: fence.isFrozen,
+      leads: role === 'leader',
+    }
   }
+}
+
+function rowOfSleeper(partition: string, note: SleepNote): ReplicaRow {
+  const { bytes, fileBytes, version, voters, frozen } = note
+  return {
+    partition,
+    bytes: bytes + fileBytes,
+    version,
+    voters,
+    isFrozen: frozen !== null,
+    leads: false,
+  }
+}
+
+/** The leader's row counts. Without a leader some replicas may lag, so the highest version counts, and then the largest size. */
+function mergeRows(nodes: readonly Answer[]): Map<string, ReplicaRow & { readonly node: string }> {
+  const ascending = nodes
+    .flatMap(({ node, held }) => held.map((row) => ({ ...row, node })))
+    .sort((a, b) => Number(a.leads) - Number(b.leads) || a.version - b.version || a.bytes - b.bytes)
+  return new Map(ascending.map((row) => [row.partition, row]))
+}
+
+function obstacleOf(row: ReplicaRow | undefined): string | null {
+  if (row === undefined) return 'has no replica that answers'
+  return row.isFrozen ? 'is frozen' : null
 }
 
 const needsOf = (kind: string, version: number): string =>
@@ -165,7 +204,7 @@ const namesOf = (nodes: readonly { readonly node: string }[]): string[] =>
 const readNames = (value: unknown): Set<string> =>
   new Set(Array.isArray(value) ? value.map(String) : [])
 
-function readRow(value: unknown): LedRow {
+function readRow(value: unknown): ReplicaRow {
   const map = readRecord(value)
   return {
     partition: readWord(map, 'partition'),
@@ -173,5 +212,6 @@ function readRow(value: unknown): LedRow {
     voters: readList(map['voters']).map(Number),
     version: readCount(map['version'], 'version'),
     isFrozen: map['isFrozen'] === true,
+    leads: map['leads'] === true,
   }
 }

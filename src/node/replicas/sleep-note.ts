@@ -24,6 +24,10 @@ export interface SleepNote {
   readonly frozen: number | null
   /** Of its log and its newest snapshot. */
   readonly bytes: number
+  /** Of its database file; otherwise 0. */
+  readonly fileBytes: number
+  /** The active version of a typed state machine; otherwise 0. */
+  readonly version: number
   /** When its next timer is due, by the wall clock; null without one. */
   readonly timerMs: number | null
   /** When its replicas were last compared, by the wall clock. */

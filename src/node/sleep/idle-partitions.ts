@@ -274,7 +274,8 @@ export class IdlePartitions {
   #sleep(running: RunningPartition, checkedMs: number): void {
     const { replica, created, log, register, service } = running
     const { anchor, configuration, fence, log: files, snapshots } = replica.status()
-    const dueMs = typedMachineOf(replica)?.timers.nextDueMs ?? Infinity
+    const typed = typedMachineOf(replica)
+    const dueMs = typed?.timers.nextDueMs ?? Infinity
     this.#ports.host.sleep(running, {
       created,
       anchor: { incarnation: log.recovered.incarnation, epoch: register.epoch, ...anchor },
@@ -283,6 +284,8 @@ export class IdlePartitions {
       machine: service.machine,
       frozen: fence.isFrozen ? fence.epoch : null,
       bytes: files.diskBytes + (snapshots?.bytes ?? 0),
+      fileBytes: typed?.state.file?.bytes ?? 0,
+      version: typed?.activation.version ?? 0,
       timerMs: dueMs === Infinity ? null : dueMs,
       checkedMs,
       circumstances: this.#circumstances.of(replica.name) ?? '',
