@@ -182,6 +182,7 @@ function simulations(scope) {
     worldJob('sim:liveness', '--liveness', '--seeds', 6, '--first-seed', seed),
     worldJob('sim:backups', '--backups', '--seeds', 2, '--first-seed', seed),
     worldJob('sim:standby', '--standby', '--seeds', 2, '--first-seed', seed),
+    worldJob('sim:sleep', '--sleep', '--seeds', 3, '--first-seed', seed),
     worldJob('sim:world', '--seeds', 4, '--first-seed', seed),
     optional(scope, isMore, worldJob('sim:world-more', '--seeds', 4, '--first-seed', seed + 4)),
     worldJob('sim:world-crash-points', ...crashPoints(7)),

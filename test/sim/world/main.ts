@@ -11,6 +11,7 @@ import { hasDriver, neededDriver } from '../../sqlite/fixtures/driver.js'
 import { crashPointPlan, procedures } from './crash-points.js'
 import type { ProcedureName } from './crash-points.js'
 import { databaseCases } from './database-cases.js'
+import { sleepEvents } from './faults/tenant-operations.js'
 import { interruptions } from './faults/troubles.js'
 import {
   drawBackupPlan,
@@ -156,7 +157,8 @@ function parseFlags() {
 /** Fewer seeds than these may miss a case by chance. */
 function requiredOf(values: ReturnType<typeof parseFlags>, seedCount: number): readonly string[] {
   if (values['database-storms']) return seedCount >= 7 ? databaseCases : []
-  if (values.backups || values.standby || values.sleep || values['one-node']) return []
+  if (values.backups || values.standby || values['one-node']) return []
+  if (values.sleep) return seedCount >= 50 ? sleepEvents : []
   if (values.liveness) return seedCount >= 100 ? livenessEvents : []
   const isFiltered = values.database || (values.step ?? values.repeat) !== undefined
   return !isFiltered && seedCount >= 300 ? campaignEvents : []

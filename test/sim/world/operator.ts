@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 
+import type { Client } from '../../../src/client.js'
 import type { Journal } from '../../campaign/journal.js'
 import { Operator } from '../../campaign/operator.js'
 import { describeError, eventually, expect, Violation } from '../../campaign/violation.js'
@@ -20,6 +21,11 @@ interface OperatorOptions {
   readonly note: (event: string) => void
 }
 
+interface Contents {
+  readonly rows: unknown
+  readonly read: (client: Client) => Promise<unknown>
+}
+
 /** How long the cluster gets to heal by itself, and after each remedy. */
 const patienceMs = 15_000
 
@@ -30,6 +36,8 @@ export class WorldOperator extends Operator {
   readonly traffic: Traffic
   readonly typed: TallyClients
   readonly lateRequests = new LateRequests()
+  /** Of partitions that get no more writes. The restored backup must have the same. */
+  readonly finalContents = new Map<string, Contents>()
   readonly #note: OperatorOptions['note']
 
   constructor(

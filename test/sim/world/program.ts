@@ -49,6 +49,8 @@ export class Program {
   walNode: string | null | undefined
   /** See `tenantAfter`. */
   tenantDeployCount = 0
+  /** The feature gates that upgrades have brought. */
+  readonly gates: string[] = []
   /** Whether any version of the typed machine is a database. */
   readonly becomesDatabase: boolean
   readonly #world: World
@@ -200,6 +202,7 @@ export class Program {
         [typedPartition]: definition,
         ...(this.#hasSleep && { [tenantMachine]: tenantAfter(this.tenantDeployCount) }),
       },
+      ...(this.gates.length > 0 && { gates: [...this.gates] }),
       databaseFormat: this.#formatFor(process.machine.name),
       ...(this.controlPlane === 'adopting' && { adopt: true }),
     })

@@ -46,6 +46,12 @@ export async function compareWithBackup(operator: WorldOperator): Promise<void> 
     program.noiseOn(copy),
     program.noiseOn(nodes.names[0]!),
   )
+  for (const [partition, contents] of operator.finalContents) {
+    const found = await eventually(`the restored ${partition} is readable`, () =>
+      contents.read(client),
+    )
+    checkEqual(`the restored ${partition}`, found, contents.rows)
+  }
   for (const partition of operator.live.keys()) {
     // Leases expire in both clusters, but not at the same moment.
     await eventually(`the restored ${partition} equals the running one`, async () => {

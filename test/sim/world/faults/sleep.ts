@@ -1,20 +1,18 @@
-/** Tenants fall asleep and are woken at random, among faults, timers, key rotations, backups, deployments and rebalances. */
+/** Tenants fall asleep and are woken at random, among faults, timers, key rotations, backups, deployments, upgrades and rebalances. */
 import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 
 import { integerBetween } from '../../../../src/base/random.js'
 import type { Client } from '../../../../src/client.js'
 import type { SleepNote } from '../../../../src/node/replicas/sleep-note.js'
-import { rotateKeyFile } from '../../../../src/wal/key-file.js'
-import { backUpCluster } from '../../../campaign/operations/backups.js'
 import { anyOf } from '../../../campaign/plan.js'
 import { eventually, expect } from '../../../campaign/violation.js'
 import type { FaultContext } from '../fault-context.js'
-import { keysFile, keysFlag } from '../settings.js'
 import { check, ignoreOutage } from '../workload/checks.js'
 import { tenantAfter, tenantMachine } from '../workload/tenant.js'
 import type { TenantRow } from '../workload/tenant.js'
 import { inject, manageServices, untilStarted } from './liveness.js'
+import { tenantOperations } from './tenant-operations.js'
 
 interface Tenant {
   readonly name: string
@@ -35,8 +33,7 @@ const roundCount = 7
 const patiently = { timeoutMs: 20_000 }
 const definition = tenantAfter(0)
 
-/** One of them follows each round of calls. */
-const events: Readonly<Record<string, (run: Run) => Promise<unknown>>> = {
+const faults: Readonly<Record<string, (run: Run) => Promise<unknown>>> = {
   fault: duringFault,
   'another fault': duringFault,
   'power cut': async ({ step }) => {
@@ -44,27 +41,9 @@ const events: Readonly<Record<string, (run: Run) => Promise<unknown>>> = {
     await sleep(500)
     await untilStarted(step, step.nodes.names)
   },
-  'key rotation': async ({ step: { nodes, settings } }) => {
-    if (!settings.startFlags.includes(keysFlag)) return
-    rotateKeyFile(keysFile)
-    await eventually('the keys are activated', () =>
-      nodes.ask(nodes.names, ({ cluster }) => cluster.activateKeys()),
-    )
-  },
-  backup: ({ step }) => backUpCluster(step.operator),
-  deployment: async ({ step }) => {
-    step.operator.program.tenantDeployCount += 1
-    for (const name of step.nodes.names) {
-      await step.nodes.restart(name)
-      await untilStarted(step, [name])
-    }
-  },
-  rebalance: ({ step: { nodes } }) =>
-    eventually('the cluster is rebalanced', () =>
-      nodes.ask(nodes.names, ({ cluster }) => cluster.rebalance(patiently)),
-    ),
 }
 
+/** Each round has calls, and one fault or operation during or after them. */
 export async function sleepAndWake(step: FaultContext): Promise<void> {
   const { operator, random, note } = step
   using _manager = manageServices(step)
@@ -72,10 +51,14 @@ export async function sleepAndWake(step: FaultContext): Promise<void> {
   await using client = await operator.traffic.connect()
   const run: Run = { step, client, tenants, lastId: 0, lastDueMs: 0 }
   for (let round = 0; round < roundCount; round++) {
-    await callSome(run)
-    const event = anyOf(random, Object.keys(events))
-    note(`tenants: ${event}`)
-    await events[event]!(run)
+    const event = anyOf(random, Object.keys({ ...faults, ...tenantOperations }))
+    const calls = callSome(run)
+    const act = async (): Promise<void> => {
+      await (anyOf(random, [true, false]) ? calls : sleep(integerBetween(random, 0, 6_000)))
+      note(`tenants: ${event}`)
+      await (faults[event]?.(run) ?? tenantOperations[event]!(step))
+    }
+    await Promise.all([calls, act()])
   }
   note('tenants: no more calls')
   await sleep(Math.max(0, run.lastDueMs - Date.now()))
@@ -88,6 +71,10 @@ export async function sleepAndWake(step: FaultContext): Promise<void> {
     const lost = [...tenant.acknowledged].find((id) => !rows.some((row) => row.id === id))
     check(lost === undefined, `${tenant.name} has lost the write or timer ${lost}`)
     check(new Set(rows.map(({ id }) => id)).size === rows.length, `${tenant.name} has a row twice`)
+    operator.finalContents.set(tenant.name, {
+      rows,
+      read: (other) => read({ client: other }, tenant),
+    })
   }
 }
 
@@ -97,9 +84,11 @@ async function createTenants({ operator, nodes, random }: FaultContext): Promise
     isDatabase,
     acknowledged: new Set<number>(),
   }))
+  // Two placed partitions give a new node something to take.
+  const onEveryNode = anyOf(random, [...tenants, null])?.name
   for (const { name: partition, isDatabase } of tenants) {
     const machine = isDatabase ? tenantMachine : 'key-value'
-    const replicas = nodes.names.length < 3 ? 0 : anyOf(random, [0, 3, 3] as const)
+    const replicas = nodes.names.length < 3 || partition === onEveryNode ? 0 : 3
     await operator.administer(`create ${partition}`, (cluster, options) =>
       cluster.createPartition({ partition, machine, replicas, ...options }),
     )
@@ -154,7 +143,10 @@ async function checkRead(run: Run, tenant: Tenant): Promise<void> {
   await read(run, tenant)
 }
 
-async function read({ client }: Run, { name, isDatabase }: Tenant): Promise<readonly TenantRow[]> {
+async function read(
+  { client }: Pick<Run, 'client'>,
+  { name, isDatabase }: Tenant,
+): Promise<readonly TenantRow[]> {
   if (isDatabase)
     return (await client.machine(name, definition, patiently)).queries.rows(undefined, patiently)
   const rows: TenantRow[] = []
