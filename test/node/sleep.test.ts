@@ -273,3 +273,19 @@ test('a call goes on to another node if the disk of the first hangs during the w
     await crowd.untilAsleep('p')
   }
 })
+
+test('a note that the disk has refused is written later, without a wake', async (t) => {
+  const { crowd, store } = await start(t)
+  const { disk } = currentWorld()!.machine('n3')
+  await store.put('key', 'second')
+  await until(() => crowd.status('n3', 'p')?.leader)
+  disk.failingPrefix = noteOf('n3')
+  await until(() => crowd.status('n3', 'p') === undefined, patiently)
+  await pause(1_000)
+
+  disk.failingPrefix = null
+
+  t.false(existsSync(noteOf('n3')))
+  t.deepEqual(await crowd.awakeWithin(1_000, ['p']), [])
+  t.true(existsSync(noteOf('n3')))
+})

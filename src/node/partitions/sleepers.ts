@@ -58,6 +58,8 @@ const leaderWaitMs = 1_000
 const openWaitMs = 2_000
 /** Beyond this many, a client's call wakes no further partition. */
 const wakingMax = 256
+/** Notes that are written again at one time. */
+const rewritesMax = 16
 /** A wake that takes longer is shown as a replica that is being opened. */
 const hiddenMs = 5_000
 
@@ -77,6 +79,8 @@ export class Sleepers {
   readonly #pinCounts = new Map<string, number>()
   /** Until the replica runs. */
   readonly #distrusted = new Map<string, string>()
+  /** Those whose note could not be written. */
+  readonly #unwritten = new Set<string>()
   #wakingCount = 0
 
   constructor(ports: SleeperPorts) {
@@ -150,7 +154,7 @@ export class Sleepers {
       const keys = await closed
       sleeper.note = { ...sleeper.note, ...keys }
       // Without the file, the next start opens the replica.
-      await writeSleepNote(this.#directoryOf(name), sleeper.note).catch(() => undefined)
+      await this.#writeNote(name, sleeper).catch(() => undefined)
     }
     const fail = (error: unknown): void => {
       this.#ports.onProblem(asClustorError(error))
@@ -218,7 +222,7 @@ export class Sleepers {
     if (sleeper.wake !== null) return
     sleeper.note = { ...sleeper.note, distrust: why }
     sleeper.idle = sleeper.idle
-      .then(() => writeSleepNote(this.#directoryOf(name), sleeper.note))
+      .then(() => this.#writeNote(name, sleeper))
       .catch((error: unknown) => this.#ports.onProblem(asClustorError(error)))
     this.events.emit('asleep', name)
   }
@@ -249,13 +253,33 @@ export class Sleepers {
     if (hasSleepNote(directory)) await discardSleepNote(directory)
   }
 
+  /** Tries again to write the notes that a failing disk has refused. */
+  rewriteNotes(): void {
+    for (const name of [...this.#unwritten].slice(0, rewritesMax)) {
+      this.#unwritten.delete(name)
+      const sleeper = this.#byName.get(name)
+      if (sleeper?.wake !== null) continue
+      sleeper.idle = sleeper.idle.then(() => this.#writeNote(name, sleeper)).catch(() => undefined)
+    }
+  }
+
   /** Resolves when no note is being written. */
   async idle(): Promise<void> {
     await Promise.all(Array.from(this.#byName.values(), ({ idle }) => idle))
   }
 
+  async #writeNote(name: string, { note }: Sleeper): Promise<void> {
+    try {
+      await writeSleepNote(this.#directoryOf(name), note)
+    } catch (error) {
+      this.#unwritten.add(name)
+      throw error
+    }
+  }
+
   #add(name: string, sleeper: Sleeper): void {
     this.#byName.set(name, sleeper)
+    this.#unwritten.delete(name)
     this.events.emit('asleep', name)
   }
 

@@ -63,6 +63,7 @@ export class Patrol {
     const nowMs = performance.now()
     for (const name of this.#fresh) this.#examine(name, nowMs)
     this.#fresh.clear()
+    sleepers.rewriteNotes()
     this.#ringAlarms()
     this.#survey(nowMs)
     for (const [name, untilMs] of this.#visits) if (nowMs >= untilMs) this.#visits.delete(name)
