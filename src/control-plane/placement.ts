@@ -33,6 +33,21 @@ export interface Placement {
   readonly obstacles: readonly PlacementObstacle[]
 }
 
+/** Sizes count as equal if they differ by no more than these bytes, or this share. */
+const similar = { bytes: 64 * 2 ** 20, share: 0.1 }
+
+/** Gives nodes of a similar size the same one, so that their numbers of partitions decide. Those are exact, whereas sizes are seconds
+ *  old: a burst of creations would all go to the same nodes. It runs before a command is proposed, so it needs no gate. */
+export function levelSizes(views: readonly NodeView[]): NodeView[] {
+  let level = -Infinity
+  return views
+    .toSorted((a, b) => a.bytes - b.bytes)
+    .map((view) => {
+      if (view.bytes - level > Math.max(similar.bytes, level * similar.share)) level = view.bytes
+      return { ...view, bytes: level }
+    })
+}
+
 /** Chooses one node after the other, so that each one is the best beside those before it. */
 export function placePartition(request: PlacementRequest): Placement {
   const newest = [...new Map(request.nodes.map((node) => [node.node, node])).values()]

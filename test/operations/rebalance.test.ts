@@ -98,6 +98,22 @@ test('three nodes grow to five and shrink again under load, and end evenly loade
   for (const name of namesOf(9)) t.is(await cluster.count(name), await written)
 })
 
+test('a burst of creations is spread evenly', async (t) => {
+  const cluster = await crowded(t, 1)
+  await join(cluster, 'n4')
+  await join(cluster, 'n5')
+  await sleep(3_000)
+  const operations = cluster.node('n1').cluster
+
+  await Promise.all(
+    namesOf(5)
+      .slice(1)
+      .map((partition) => operations.createPartition({ partition, machine: 'key-value' })),
+  )
+
+  t.deepEqual(movesOf(await operations.previewRebalance()), [])
+})
+
 test('another node continues an interrupted run, and overlapping runs repeat no move', async (t) => {
   const cluster = await crowded(t, 8)
   await join(cluster, 'n4')

@@ -1,5 +1,6 @@
 /** What nodes tell each other so that somebody can say where a partition goes, and where each one is. */
 import { readList, readRecord, readWord, readCount } from '../../control-plane/known-member.js'
+import { levelSizes } from '../../control-plane/placement.js'
 import type { NodeView } from '../../control-plane/placement.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
@@ -74,7 +75,7 @@ export class PlacementViews {
       }
     })
     const { bytes, whyNot } = await this.#ownLoad()
-    return [{ node: members.own.node, bytes, whyNot }, ...(await Promise.all(others))]
+    return levelSizes([{ node: members.own.node, bytes, whyNot }, ...(await Promise.all(others))])
   }
 
   /** Node → what it leads. Nodes that do not answer lead nothing that is known. */
