@@ -19,6 +19,8 @@ export class Machine {
   hasDescriptors = true
   /** False from a power failure until the next process starts. */
   isOn = true
+  /** What its processes have written to sockets. */
+  sent = { packets: 0, bytes: 0 }
 
   constructor(world: World, name: string) {
     this.world = world

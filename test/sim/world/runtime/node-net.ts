@@ -199,7 +199,12 @@ class Socket extends Duplex {
   #send(packet: Packet): void {
     const peer = this.#peer
     if (peer === null) return
-    if (packet instanceof Buffer) this.#world.record(packet)
+    if (packet instanceof Buffer) {
+      this.#world.record(packet)
+      const { sent } = this.#process.machine
+      sent.packets += 1
+      sent.bytes += packet.length
+    }
     if (peer.#process.isAlive) {
       this.#inFlight.push(packet)
       this.#transmit(peer)
