@@ -364,6 +364,11 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     return { leads: this.#loop.role === 'leader', rests: this.#loop.clock.isResting }
   }
 
+  /** @internal Calls back whenever `activity.rests` becomes false. */
+  onRestEnd(listener: () => void): void {
+    this.#loop.clock.onRestEnd(listener)
+  }
+
   /** How often a change of the members was applied or installed: cheaper to ask than a status. */
   get membershipChangeCount(): number {
     return this.#membership.appliedCount + this.#installCount

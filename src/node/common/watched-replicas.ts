@@ -1,5 +1,8 @@
 import type { Replica } from '../../replica/replica.js'
 
+/** Of thousands of replicas, a task visits so many without a reason. */
+const turnCount = 25
+
 /** The running replicas that a periodic task looks after, each with that task's own notes. */
 export class WatchedReplicas<Watched extends { readonly replica: Replica }> {
   readonly #byName = new Map<string, Watched>()
@@ -7,6 +10,10 @@ export class WatchedReplicas<Watched extends { readonly replica: Replica }> {
   #changed: Set<Watched> | null = null
   /** Those whose next change is awaited. */
   readonly #awaited = new WeakSet<Watched>()
+  /** Those that are marked when a rest ends. */
+  readonly #followed = new WeakSet<Watched>()
+  /** The names that are left of the current rotation, the next one last. */
+  #rotation: string[] = []
   #start: (() => void) | null
 
   /** @param start is called for the first replica, so that a node without any sets no timer. */
@@ -41,6 +48,36 @@ export class WatchedReplicas<Watched extends { readonly replica: Replica }> {
     const changed = [...(this.#changed ?? this.#byName.values())]
     this.#changed = new Set()
     return changed.filter((watched) => this.#follow(watched))
+  }
+
+  /** As `takeChanged`, with all that do not rest: a replica that is stuck changes nothing. */
+  takeActive(): Watched[] {
+    const active = this.takeChanged()
+    for (const watched of active) {
+      if (!watched.replica.activity.rests) this.mark(watched)
+      if (!this.#followed.has(watched)) watched.replica.onRestEnd(() => this.mark(watched))
+      this.#followed.add(watched)
+    }
+    return active
+  }
+
+  /** The next few in rotation, for what no event announces, such as damage to a file. */
+  takeInTurn(): Watched[] {
+    if (this.#byName.size <= turnCount) return this.running()
+    const taken = new Set<Watched>()
+    while (taken.size < Math.min(turnCount, this.#byName.size)) {
+      if (this.#rotation.length === 0) this.#rotation = [...this.#byName.keys()].reverse()
+      const name = this.#rotation.pop() ?? ''
+      const watched = this.get(name)
+      if (watched === undefined) this.#byName.delete(name)
+      else taken.add(watched)
+    }
+    return [...taken]
+  }
+
+  /** Those of `takeInTurn` and of `takeActive`. It is empty only if none runs. */
+  takeDue(): Watched[] {
+    return [...new Set([...this.takeInTurn(), ...this.takeActive()])]
   }
 
   /** The next `takeChanged` returns it. */

@@ -51,7 +51,6 @@ export type StateFile = Database['file']
 interface Account {
   readonly replica: Replica
   readonly file: StateFile
-  claim: Claim | null
 }
 
 const mebibyte = 1024 * 1024
@@ -74,6 +73,7 @@ export class DiskBudget {
   readonly #replicas: BudgetPorts['replicas']
   readonly #accounts: WatchedReplicas<Account>
   readonly #inMemory: WatchedReplicas<MemoryAccount>
+  readonly #claims = new Map<Account, Claim>()
   readonly #unusedLogs = new UnusedLogs()
   readonly #dataVolume: Volume
   /** The same object as `#dataVolume`, unless `walDir` is on another file system. */
@@ -123,7 +123,7 @@ export class DiskBudget {
   }
 
   addFile(replica: Replica, file: StateFile): void {
-    this.#accounts.add({ replica, file, claim: null })
+    this.#accounts.add({ replica, file })
     this.#makeRoomToStart()
     // The next poll tries again.
     this.#refillReserves().catch(() => undefined)
@@ -162,7 +162,7 @@ export class DiskBudget {
   async claim(partition: string, index: number, size: ClaimSize): Promise<ClaimResult> {
     const account = this.#accounts.get(partition) ?? this.#inMemory.get(partition)
     if (account === undefined) return { kind: 'unknown' }
-    if ('file' in account) account.claim = null
+    if ('file' in account) this.#claims.delete(account)
     if (size.pageBytes === 0) return { kind: 'room' }
     const { replica } = account
     await replica.readAt(asIndex(index), () => null, { timeoutMs: catchUpMs }).catch(() => null)
@@ -193,7 +193,8 @@ export class DiskBudget {
       demand = borrowed
     }
     // The write may go ahead without evidence, so its space is claimed in that case too.
-    account.claim = { ...demand, index, lastIndex: index, untilMs: performance.now() + claimMs }
+    const untilMs = performance.now() + claimMs
+    this.#claims.set(account, { ...demand, index, lastIndex: index, untilMs })
     await this.#releaseReserves()
     return { kind: isSettled ? 'room' : 'unknown' }
   }
@@ -263,10 +264,13 @@ export class DiskBudget {
   }
 
   #claimed(): Need {
-    return {
-      dataBytes: this.#sum(({ claim }) => claim?.dataBytes ?? 0),
-      logBytes: this.#sum(({ claim }) => claim?.logBytes ?? 0),
+    const sum = { dataBytes: 0, logBytes: 0 }
+    for (const [{ replica }, { dataBytes, logBytes }] of this.#claims) {
+      if (replica.isStopped) continue
+      sum.dataBytes += checkedBytes(replica.name, dataBytes)
+      sum.logBytes += checkedBytes(replica.name, logBytes)
     }
+    return sum
   }
 
   /** What the checkpoints of committed pages are going to take. */
@@ -403,9 +407,17 @@ export class DiskBudget {
 
   async #look(): Promise<void> {
     const hasPlenty = this.#logVolume.freeBytes >= plentyBytes
-    for (const account of this.#inMemory.running())
+    if (!hasPlenty) this.#inMemory.markAll()
+    for (const account of this.#inMemory.takeDue()) {
       if (!hasPlenty || account.isShort) await account.poll()
-    const accounts = this.#accounts.running()
+      if (account.isShort) this.#inMemory.mark(account)
+    }
+    for (const [account, claim] of this.#claims) {
+      if (account.replica.isStopped || !renew(claim, account.replica)) this.#claims.delete(account)
+    }
+    // The checkpoint of a resting replica can run out of space too.
+    if (this.spareBytes < plentyBytes) this.#accounts.markAll()
+    const accounts = this.#accounts.takeDue()
     if (accounts.length > 0) await this.#lookAtFiles(accounts)
     else await this.#lookWithoutFiles()
   }
@@ -418,11 +430,11 @@ export class DiskBudget {
 
   async #lookAtFiles(accounts: readonly Account[]): Promise<void> {
     for (const account of accounts) {
-      const { replica, file, claim } = account
+      const { replica, file } = account
       // The index in a status also counts the chunks of an incomplete write, which may be staged a second time.
       if (file.pageLog?.isReceiving)
         file.pageLog.noteApplied(replica.readLocal(() => null).appliedIndex)
-      if (claim !== null && !renew(claim, replica)) account.claim = null
+      if (isStuck(account)) this.#accounts.mark(account)
     }
     const { spareBytes } = this
     const isAnyStuck = accounts.some(isStuck) || (spareBytes === 0 && this.#isControlStuck)

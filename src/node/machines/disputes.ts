@@ -75,7 +75,7 @@ export class Disputes {
     this.#ports = ports
     this.#watched = new WatchedReplicas(() => {
       ports.tasks.every('settle disputes', checkMs, () => {
-        for (const watched of this.#watched.running()) this.#check(watched)
+        for (const watched of this.#watched.takeDue()) this.#check(watched)
       })
       ports.tasks.every('list its outvoted states', listMs, () => this.#listCopies())
     })
@@ -148,9 +148,13 @@ export class Disputes {
     const { isDisputed, isOutvoted } = machine.checks
     if (isDisputed && !watched.wasDisputed) this.#begin(watched)
     watched.wasDisputed = isDisputed
-    if (isDisputed ? !isOutvoted : this.#isUncomparedCopy(watched)) this.#compare(watched)
-    if (machine.metadata.dispute.openCause !== undefined) this.#resumeOpenDispute(watched)
-    if (!shouldHandOver(machine) || watched.isAsking) return
+    const needsComparison = isDisputed ? !isOutvoted : this.#isUncomparedCopy(watched)
+    const isOpen = machine.metadata.dispute.openCause !== undefined
+    const isUnfit = shouldHandOver(machine)
+    if (needsComparison || isOpen || isUnfit) this.#watched.mark(watched)
+    if (needsComparison) this.#compare(watched)
+    if (isOpen) this.#resumeOpenDispute(watched)
+    if (!isUnfit || watched.isAsking) return
     watched.isAsking = true
     const end = (): void => {
       watched.isAsking = false

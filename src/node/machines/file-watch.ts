@@ -38,8 +38,6 @@ interface Watched {
 type FileProblem = Omit<MachineProblemFacts, 'partition'>
 
 const checkMs = 500
-/** Of thousands of databases, some at a time. */
-const filesPerCheck = 25
 const callTimeoutMs = 1_000
 const retryMs = 30_000
 /** Two replicas that have claimed the turn at once both wait, for a random part of this. */
@@ -51,7 +49,8 @@ const blockedMsMin = 10_000
 export class FileWatch {
   readonly #ports: FileWatchPorts
   readonly #watched: WatchedReplicas<Watched>
-  #checkCount = 0
+  /** One file at a time takes disk space and a thread. */
+  #rewriting: Watched | null = null
 
   constructor(ports: FileWatchPorts) {
     this.#ports = ports
@@ -110,18 +109,15 @@ export class FileWatch {
 
   #checkAll(): void {
     const nowMs = performance.now()
-    const running = this.#watched.running()
-    // One file at a time takes disk space and a thread.
-    let mayRewrite = running.every(({ work }) => work === 'none' || work === 'scrubbing')
-    const roundCount = Math.ceil(running.length / filesPerCheck)
-    const round = this.#checkCount++ % roundCount
-    for (const watched of running.filter((_, position) => position % roundCount === round)) {
+    if (this.#rewriting?.work === 'none' || this.#rewriting?.replica.isStopped)
+      this.#rewriting = null
+    for (const watched of this.#watched.takeDue()) {
       noteVoters(watched)
       if (watched.file.failure !== null) watched.replica.fail(watched.file.failure)
       if (watched.replica.isStopped || watched.work !== 'none') continue
       if (!this.#needsRewrite(watched.file)) watched.failure = null
-      else if (mayRewrite && nowMs >= watched.retryAtMs) {
-        mayRewrite = false
+      else if (this.#rewriting === null && nowMs >= watched.retryAtMs) {
+        this.#rewriting = watched
         this.#begin(watched, 'rewriting', () => this.#rewrite(watched))
         continue
       }

@@ -32,8 +32,6 @@ interface Watched {
 
 const checkMs = 500
 const callTimeoutMs = 1_000
-/** Of thousands of databases, some at a time. */
-const inspectionsMax = 25
 /** A shorter wait is not worth a report or a change of leader. */
 const waitingCountMin = 3
 /** Every replica may have the same problem, and they would pass the leadership around. */
@@ -44,6 +42,8 @@ const checksPerTransfer = 10
 export class StateWatch {
   readonly #ports: StateWatchPorts
   readonly #watched: WatchedReplicas<Watched>
+  /** Those that need a snapshot. */
+  readonly #migrated = new Set<Watched>()
   #checkCount = 0
 
   constructor(ports: StateWatchPorts) {
@@ -92,16 +92,17 @@ export class StateWatch {
   }
 
   #checkAll(): void {
-    const running = this.#watched.running()
-    const roundCount = Math.ceil(running.length / inspectionsMax)
-    const round = this.#checkCount++ % roundCount
+    const inTurn = new Set(this.#watched.takeInTurn())
     const failures: unknown[] = []
-    for (const [position, watched] of running.entries()) {
+    this.#checkCount += 1
+    for (const watched of new Set([...inTurn, ...this.#watched.takeActive()])) {
       const isWaiting = watched.replica.applyError !== null
+      if (isWaiting) this.#watched.mark(watched)
+      if (needsSnapshot(watched)) this.#migrated.add(watched)
       watched.waitingCount = isWaiting ? watched.waitingCount + 1 : 0
       if (watched.waitingCount % checksPerTransfer === waitingCountMin) tryHandOver(watched.replica)
       try {
-        if (isWaiting || position % roundCount === round) this.#inspect(watched)
+        if (isWaiting || inTurn.has(watched)) this.#inspect(watched)
       } catch (error) {
         failures.push(error)
       }
@@ -139,11 +140,12 @@ export class StateWatch {
   /** A rejected migration may be corrected, and the code of a successful one deleted. Neither can be replayed after that, nor
    *  can disputed commands. */
   async #followMigrations(): Promise<void> {
-    for (const watched of this.#watched.running()) {
+    for (const watched of [...this.#migrated]) {
       const { replica, machine } = watched
       const { migrationIndex, checks } = machine
-      const isDue = watched.snapshotIndex < Math.max(migrationIndex, checks.unrepeatableIndex)
-      if (!isDue || checks.isDisputed || replica.isStopped || replica.applyError !== null) continue
+      const isDue = needsSnapshot(watched) && !replica.isStopped
+      if (!isDue) this.#migrated.delete(watched)
+      if (!isDue || checks.isDisputed || replica.applyError !== null) continue
       // A snapshot that was already being taken is from before the entry.
       watched.snapshotIndex = (await replica.snapshot()).index
       if (checks.unrepeatableIndex > 0) replica.fillEmptyReplicasFromSnapshot()
@@ -156,6 +158,9 @@ export class StateWatch {
     }
   }
 }
+
+const needsSnapshot = ({ machine, snapshotIndex }: Watched): boolean =>
+  snapshotIndex < Math.max(machine.migrationIndex, machine.checks.unrepeatableIndex)
 
 /** An empty replica may lack the code of the version with which the log begins. */
 function skipFirstVersion(replica: Replica, machine: TypedMachine): void {

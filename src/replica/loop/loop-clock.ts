@@ -32,6 +32,7 @@ export class LoopClock {
   readonly #intervals: Readonly<Record<Pace, number>>
   readonly #alertMs: number
   #pace: Pace = 'awake'
+  readonly #restListeners: (() => void)[] = []
   #alertUntilMs = 0
   #running: { readonly onTick: () => void; readonly stop: () => void } | null = null
 
@@ -64,6 +65,11 @@ export class LoopClock {
   /** Ticks between two calls while the replica is silent and does not rest yet. */
   get alertTicks(): number {
     return this.#intervals.alert
+  }
+
+  /** Calls back whenever a rest ends. */
+  onRestEnd(listener: () => void): void {
+    this.#restListeners.push(listener)
   }
 
   start(onTick: () => void): void {
@@ -106,6 +112,7 @@ export class LoopClock {
 
   #changePace(pace: Pace): void {
     if (this.#running === null) return
+    if (this.isResting) for (const listener of this.#restListeners) listener()
     this.#pace = pace
     this.#guard.rest(this.#ticks.nowMs())
     this.start(this.#running.onTick)
