@@ -3,6 +3,7 @@ import type { ControlChange, HoldersNote } from './control-command.js'
 import { accept, refuse, unchanged } from './control-outcome.js'
 import type { ControlOutcome } from './control-outcome.js'
 import type { ControlPartition, ControlState, DeletedPartition, Holders } from './control-state.js'
+import { loadsOf, partitionIn } from './partition-index.js'
 import { obstacleText, placePartition } from './placement.js'
 import type { NodeView } from './placement.js'
 import { membersOf, wantedMembers } from './wanted-members.js'
@@ -18,7 +19,7 @@ export function createPartition(
 ): ControlOutcome {
   const { name, machine, atLeast, views } = change
   const replicas = isPlaced(state) ? change.replicas : null
-  const known = named(state, name)
+  const known = partitionIn(state, name)
   if (known?.machine === machine) return unchanged(state)
   if (known !== undefined) {
     const message = `partition ${name} exists, with machine ${known.machine}`
@@ -53,7 +54,7 @@ export function deletePartition(
   { name }: ChangeOf<'delete-partition'>,
   atMs: number,
 ): ControlOutcome {
-  const known = named(state, name)
+  const known = partitionIn(state, name)
   if (known === undefined) return refuse(state, 'ERR_INVALID_ARGUMENT', noPartition(name))
   const partitions = without(state, known)
   if (!isPlaced(state)) return accept(state, { partitions })
@@ -66,7 +67,7 @@ export function undeletePartition(
   { name }: ChangeOf<'undelete-partition'>,
   atMs: number,
 ): ControlOutcome {
-  if (named(state, name) !== undefined) return unchanged(state)
+  if (partitionIn(state, name) !== undefined) return unchanged(state)
   const found = keptOf(state, atMs).findLast((each) => each.name === name)
   if (found === undefined) {
     const message = `no partition ${name} was deleted within the last day`
@@ -87,7 +88,7 @@ export function movePartition(
   state: ControlState,
   { name, from, to }: ChangeOf<'move-partition'>,
 ): ControlOutcome {
-  const known = named(state, name)
+  const known = partitionIn(state, name)
   if (known === undefined) return refuse(state, 'ERR_INVALID_ARGUMENT', noPartition(name))
   const { members, routingEpoch } = known
   if (members.includes(to) && !members.includes(from)) return unchanged(state)
@@ -174,15 +175,6 @@ function founded(
   return { ...partition, founders, holders: { replicas: founders, index: 0 } }
 }
 
-/** How many partitions each node is to hold, of those that are placed. */
-function loadsOf({ partitions }: ControlState): Map<string, number> {
-  const loads = new Map<string, number>()
-  for (const { members } of partitions) {
-    for (const node of members) loads.set(node, (loads.get(node) ?? 0) + 1)
-  }
-  return loads
-}
-
 function withNote(partition: ControlPartition, note: HoldersNote | undefined): ControlPartition {
   if (note?.created !== partition.created || !isLater(note, partition.holders)) return partition
   const { name: _name, created: _created, ...holders } = note
@@ -200,9 +192,6 @@ const isPlaced = ({ gates }: ControlState): boolean => gates.includes('placement
 
 const keptOf = ({ deleted }: ControlState, atMs: number): readonly DeletedPartition[] =>
   deleted.filter((each) => each.deletedMs + deletedMs > atMs)
-
-const named = ({ partitions }: ControlState, name: string): ControlPartition | undefined =>
-  partitions.find((each) => each.name === name)
 
 const without = ({ partitions }: ControlState, gone: ControlPartition): ControlPartition[] =>
   partitions.filter((each) => each !== gone)

@@ -67,6 +67,8 @@ export const gateTable = {
     'Nodes tell each other their free space, their state machines and the sizes of their partitions, so that the cluster can be rebalanced.',
   'sleeping-partitions':
     'With the option `sleepAfterMs`, nodes agree to close idle partitions, and leave them closed when they start.',
+  'incremental-metadata':
+    'A node with many partitions writes the changed rows of `node.json` and `anchors.json` apart from the others.',
   // Gates open in alphabetical order, and this one must open before `data-origins`.
   'compatibility-marks':
     '`_control` records which partitions come straight from 0.4.0 or earlier, for the option `sqlCompatibility`.',

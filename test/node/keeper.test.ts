@@ -14,6 +14,11 @@ const orders = (created: number) => [
   firstPartition({ name: 'orders', machine: 'key-value', created, founders: [] }),
 ]
 
+function holding(held: HeldPartitions, name: string, created: number | null): HeldPartitions {
+  const { [name]: _, ...others } = held
+  return created === null ? others : { ...others, [name]: created }
+}
+
 /** A data directory in which each creation of a partition writes its number. */
 class Directory {
   /** Creations that began with no files, and those that found the files of another one. */
@@ -41,7 +46,7 @@ class Directory {
         restore: (creation) => step(() => trash.restore(creation)),
       },
       held: () => this.#held,
-      hold: (held) => step(() => (this.#held = held)),
+      hold: (name, created) => step(() => (this.#held = holding(this.#held, name, created))),
       isOpen: () => isOpen,
       open: ({ created }) => step(() => this.#open(created)).then(() => (isOpen = true)),
       close: () => step(() => (isOpen = false)),
@@ -112,7 +117,7 @@ test('a partition waits neither for one that hangs nor for one that fails', asyn
     machines: { 'key-value': () => new KeyValueMachine() },
     trash: new Trash(temporaryDirectory(t)),
     held: () => held,
-    hold: (next) => Promise.resolve(void (held = next)),
+    hold: (name, created) => Promise.resolve(void (held = holding(held, name, created))),
     isOpen: (name) => opened.has(name),
     open: ({ name }) => {
       if (name === 'hangs') return new Promise(() => undefined)

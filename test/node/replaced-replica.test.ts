@@ -4,7 +4,8 @@ import path from 'node:path'
 import { test } from '../sim/world/virtual-test.js'
 import { asReplica } from '../../src/base/ids.js'
 import { ClustorError } from '../../src/base/errors.js'
-import { readAnyNodeFile, writeNodeFile } from '../../src/node/members/node-file.js'
+import { readAnyNodeFile } from '../../src/node/members/node-file.js'
+import { NodeFileWriter } from '../../src/node/members/node-file-writer.js'
 import type { MembershipChange, ReplicaChange } from '../../src/raft/membership.js'
 import { until } from '../../src/testing.js'
 import {
@@ -23,7 +24,7 @@ const change = (kind: ReplicaChange['kind'], id: number): MembershipChange => ({
 async function wipe(cluster: LoopbackCluster, name: string): Promise<void> {
   await cluster.stop(name)
   await rm(path.join(cluster.options(name).dataDir, partitionName), { recursive: true })
-  await writeNodeFile(cluster.dataDir(name), {
+  await new NodeFileWriter(cluster.dataDir(name)).write({
     ...readAnyNodeFile(cluster.dataDir(name))!,
     logs: {},
   })

@@ -2,7 +2,8 @@ import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 
 import { test } from '../sim/world/virtual-test.js'
-import { readAnyNodeFile, writeNodeFile } from '../../src/node/members/node-file.js'
+import { readAnyNodeFile } from '../../src/node/members/node-file.js'
+import { NodeFileWriter } from '../../src/node/members/node-file-writer.js'
 import { until } from '../../src/testing.js'
 import { LoopbackCluster, putCommand } from '../cluster/loopback-cluster.js'
 import { OperatedCluster } from '../cluster/operated-cluster.js'
@@ -133,7 +134,7 @@ test('an upgraded cluster goes on when a node that was removed before it had an 
     const { belonging, ...record } = readAnyNodeFile(cluster.dataDir(name))!
     const { clusterId: _, ...rest } = belonging!
     const directory = name === 'n1' ? 'from-an-earlier-release' : record.directory
-    await writeNodeFile(cluster.dataDir(name), {
+    await new NodeFileWriter(cluster.dataDir(name)).write({
       ...record,
       directory,
       belonging: name === 'n1' ? belonging : rest,

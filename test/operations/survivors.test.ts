@@ -3,7 +3,8 @@ import { join } from 'node:path'
 import { test } from '../sim/world/virtual-test.js'
 import type { ExecutionContext } from 'ava'
 import { asIndex } from '../../src/base/ids.js'
-import { readAnyNodeFile, writeNodeFile } from '../../src/node/members/node-file.js'
+import { readAnyNodeFile } from '../../src/node/members/node-file.js'
+import { NodeFileWriter } from '../../src/node/members/node-file-writer.js'
 import type { NodeOptions } from '../../src/node/node-options.js'
 import { forceRecovery } from '../../src/node/recovery/force-recovery.js'
 import { replaceLog } from '../../src/node/replicas/copies.js'
@@ -79,7 +80,7 @@ test('a survivor that is forced in the middle of its repair leads', async (t) =>
   for (const name of cluster.names) await cluster.stop(name)
   await replaceLog(cluster.dataDir('n1'), partitionName, asIndex(1_000))
   const logs = { [partitionName]: { created: 0, isReleased: true } } as const
-  await writeNodeFile(cluster.dataDir('n1'), { ...readAnyNodeFile(cluster.dataDir('n1'))!, logs })
+  await new NodeFileWriter(cluster.dataDir('n1')).write({ ...readAnyNodeFile(cluster.dataDir('n1'))!, logs })
   await cluster.start('n1', { anchorWaitMs: 0 })
   await cluster.stop('n1')
 

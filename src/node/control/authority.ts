@@ -8,11 +8,11 @@ import type {
 import { gateClosedText, hasLegacyDatabases } from '../../control-plane/gates.js'
 import type { Gate } from '../../control-plane/gates.js'
 import { membersOf } from '../../control-plane/wanted-members.js'
+import { partitionIn } from '../../control-plane/partition-index.js'
 import { isUpgradeToPageLogs } from '../../telemetry/incidents.js'
 import type { Incident } from '../../telemetry/incidents.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
 import { ControlMachine } from './control-machine.js'
-import { partitionIn } from './placement-source.js'
 
 /** What this node knows of its cluster's decisions. Its readers need not ask whether there is a control plane: without one the
  *  state stays empty, and every gate counts as open, because nobody could open it. */

@@ -6,6 +6,7 @@ import type { ControlCommand } from '../../control-plane/control-command.js'
 import { assertGatesKnown } from '../../control-plane/gates.js'
 import { emptyControlState } from '../../control-plane/control-state.js'
 import type { ControlResult, ControlState } from '../../control-plane/control-state.js'
+import { moveIndex } from '../../control-plane/partition-index.js'
 import { readStoredState, storedState } from '../../control-plane/stored-state.js'
 
 /** The state machine of `_control`: commands and snapshots are JSON. */
@@ -55,6 +56,7 @@ export class ControlMachine implements StateMachine {
     }
     const { state, result } = applyControl(this.#state, command)
     if (state.gates !== this.#state.gates) assertGatesKnown(state.gates, this.#knownGates)
+    moveIndex(this.#state.partitions, state.partitions)
     this.#state = state
     return result
   }

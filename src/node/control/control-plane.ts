@@ -20,6 +20,7 @@ import { assertGatesKnown } from '../../control-plane/gates.js'
 import type { KnownMember } from '../../control-plane/known-member.js'
 import { readMember, readWords } from '../../control-plane/known-member.js'
 import { isHeldBy } from '../../control-plane/wanted-members.js'
+import { partitionIn } from '../../control-plane/partition-index.js'
 import { memberIds } from '../../raft/membership.js'
 import { asClustorError } from '../../replica/stop-errors.js'
 import { withDiskCode } from '../../snapshot/disk-error.js'
@@ -31,7 +32,7 @@ import { announcement, epochBeginning, founding, identification } from './contro
 import type { Authority } from './authority.js'
 import { encodeControlCommand } from './control-machine.js'
 import type { ControlMachine } from './control-machine.js'
-import { partitionIn, PlacementSource } from './placement-source.js'
+import { PlacementSource } from './placement-source.js'
 import { Keeper } from './keeper.js'
 import type { Machines } from './keeper.js'
 import { Trash } from '../replicas/copies.js'
@@ -97,6 +98,8 @@ export class ControlPlane {
   #firstOpened: Promise<void> = Promise.resolve()
   /** Why `node.json` lacks what `_control` said last. */
   #followError: ClustorError | null = null
+  /** The newest state that `node.json` has. */
+  #followed: ControlState | null = null
   #wasLeaving = false
   #emptying = Promise.resolve()
 
@@ -120,7 +123,7 @@ export class ControlPlane {
       trash: new Trash(config.dataDir, () => members.self),
       machines,
       held: () => members.held,
-      hold: (held) => Promise.all([host.logs.save(), members.hold(held)]).then(() => undefined),
+      hold: (name, created) => Promise.all([host.logs.save(), members.hold(name, created)]).then(() => undefined),
       isOpen: (name) => host.looksAfter(name),
       open: async ({ name, created, founders, holders }, stateMachine) => {
         if (await host.sleepers.resume(name, created)) return
@@ -248,8 +251,11 @@ export class ControlPlane {
     obey(state)
     this.#following = this.#firstOpened
       .then(() => members.follow(state))
+      .then(() => (this.#followed = state))
       .then(
         () => {
+          // Of the states that have shared a write, only the last one matters.
+          if (this.#followed !== state) return
           // An open partition serves clients, among them those whose revocation is still to be replayed.
           if (members.knowsRules) this.#keeper.want(this.#heldHere(state))
         },

@@ -2,6 +2,7 @@ import type { MachineFactory } from '../../apply/state-machine.js'
 import { ClustorError, messageOf } from '../../base/errors.js'
 import { lockMachine } from '../../client/cluster-lock.js'
 import type { ControlPartition } from '../../control-plane/control-state.js'
+import { differenceOf } from '../../control-plane/partition-index.js'
 import { KeyValueMachine } from '../../key-value/machine.js'
 import { Semaphore } from '../../os/semaphore.js'
 import type { HeldPartitions } from '../members/node-file.js'
@@ -18,7 +19,8 @@ export interface KeeperPorts {
   readonly machines: Machines
   /** Which creation of each partition the directories here belong to, durably. */
   readonly held: () => HeldPartitions
-  readonly hold: (held: HeldPartitions) => Promise<void>
+  /** Null forgets the directory. */
+  readonly hold: (name: string, created: number | null) => Promise<void>
   readonly isOpen: (name: string) => boolean
   readonly open: (partition: ControlPartition, machine: MachineFactory) => Promise<unknown>
   readonly close: (name: string) => Promise<void>
@@ -41,16 +43,15 @@ const builtInMachines: Machines = { [lockMachine]: () => new KeyValueMachine() }
  *  creation each directory belongs to, and never gives the files of a deleted partition to a new one of its name. */
 export class Keeper {
   readonly #ports: KeeperPorts
-  #wanted = new Map<string, ControlPartition>()
+  readonly #wanted = new Map<string, ControlPartition>()
+  /** The last wish; null before the first. */
+  #list: readonly ControlPartition[] | null = null
   /** Of each partition that is being opened or closed. None waits for another. */
   readonly #work = new Map<string, Promise<void>>()
   readonly #failures = new Map<string, Failure>()
-  /** Their directories are noted already, and writing that again takes as long as there are partitions. */
+  /** Their directories are noted already, so they need not wait for a write that is under way. */
   readonly #woken = new Set<string>()
   readonly #opening = new Semaphore(openingMax)
-  /** What the next write of `held` changes; null forgets a directory. */
-  #unwritten: Map<string, number | null> | null = null
-  #written: Promise<void> = Promise.resolve()
   #isClosed = false
 
   constructor(ports: KeeperPorts) {
@@ -59,9 +60,14 @@ export class Keeper {
 
   /** What is wanted from now on. The newest wish counts, and what is done already stays. */
   want(partitions: readonly ControlPartition[]): void {
-    this.#wanted = new Map(partitions.map((each) => [each.name, each]))
-    const held = Object.keys(this.#ports.held())
-    for (const name of new Set([...held, ...this.#wanted.keys(), ...this.#failures.keys()]))
+    const { held, isOpen } = this.#ports
+    const { removed, added } = differenceOf(this.#list ?? [], partitions)
+    const found = this.#list === null ? Object.keys(held()) : []
+    this.#list = partitions
+    for (const { name } of removed) this.#wanted.delete(name)
+    for (const each of added) this.#wanted.set(each.name, each)
+    const due = [...removed, ...added, ...partitions.filter(({ name }) => !isOpen(name))]
+    for (const name of [...found, ...due.map((each) => each.name), ...this.#failures.keys()])
       this.#begin(name)
   }
 
@@ -134,27 +140,12 @@ export class Keeper {
     return wish === undefined || isOpen(name) ? null : () => this.#open(wish)
   }
 
-  /** Changes that are made at about the same time share one write, since that is as long as there are partitions. */
-  #hold(name: string, created: number | null): Promise<void> {
-    if (this.#unwritten === null) {
-      const changes = (this.#unwritten = new Map<string, number | null>())
-      const write = (): Promise<void> => {
-        this.#unwritten = null
-        const rows = Object.entries({ ...this.#ports.held(), ...Object.fromEntries(changes) })
-        return this.#ports.hold(Object.fromEntries(rows.filter(isHeldRow)))
-      }
-      this.#written = this.#written.then(write, write)
-    }
-    this.#unwritten.set(name, created)
-    return this.#written
-  }
-
   async #open(partition: ControlPartition): Promise<void> {
     const { machines, trash, isOpen, open } = this.#ports
     const machine = machines[partition.machine] ?? builtInMachines[partition.machine]
     if (machine === undefined) throw unknownMachine(partition, machines)
     if (!this.#woken.has(partition.name) || !this.#isHeld(partition))
-      await this.#hold(partition.name, partition.created)
+      await this.#ports.hold(partition.name, partition.created)
     await this.#opening.run(async () => {
       if (this.#isClosed) return
       await trash.restore(partition)
@@ -166,7 +157,7 @@ export class Keeper {
     const { trash, close } = this.#ports
     await close(creation.name)
     await trash.put(creation)
-    await this.#hold(creation.name, null)
+    await this.#ports.hold(creation.name, null)
   }
 
   #fail(name: string, error: ClustorError): void {
@@ -182,8 +173,6 @@ export class Keeper {
     this.#failures.delete(name)
   }
 }
-
-const isHeldRow = (row: [string, number | null]): row is [string, number] => row[1] !== null
 
 function failed(what: string, cause: unknown): ClustorError {
   const reason = messageOf(cause)

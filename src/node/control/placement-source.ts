@@ -5,6 +5,7 @@ import { isLater } from '../../control-plane/apply-partition.js'
 import type { ControlChange, HoldersNote } from '../../control-plane/control-command.js'
 import type { ControlPartition, ControlState } from '../../control-plane/control-state.js'
 import type { WantedMembers } from '../../control-plane/membership-plan.js'
+import { partitionIn } from '../../control-plane/partition-index.js'
 import { wantedMembers } from '../../control-plane/wanted-members.js'
 import { memberIds } from '../../raft/membership.js'
 import type { PartitionStatus } from '../../replica/status/partition-status.js'
@@ -44,7 +45,9 @@ export class PlacementSource implements StewardSource {
   }
 
   generation(): string {
-    return `${this.#revision} ${this.#ports.state()?.version}`
+    const state = this.#ports.state()
+    // A creation raises both numbers, and concerns no other partition.
+    return `${this.#revision} ${state && state.version - state.partitions.length}`
   }
 
   revisionOf(name: string): number | undefined {
@@ -137,18 +140,6 @@ export class PlacementSource implements StewardSource {
     await storeCommitIndex(partition)
     return note
   }
-}
-
-const indexes = new WeakMap<ControlState['partitions'], ReadonlyMap<string, ControlPartition>>()
-
-/** Finds a partition among thousands; the index lasts until one of them changes. */
-export function partitionIn(
-  { partitions }: ControlState,
-  name: string,
-): ControlPartition | undefined {
-  const index = indexes.get(partitions) ?? new Map(partitions.map((each) => [each.name, each]))
-  indexes.set(partitions, index)
-  return index.get(name)
 }
 
 const isSameSet = (a: readonly ReplicaId[], b: readonly ReplicaId[]): boolean =>

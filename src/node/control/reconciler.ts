@@ -1,4 +1,5 @@
 import type { WantedMembers } from '../../control-plane/membership-plan.js'
+import { partitionIn } from '../../control-plane/partition-index.js'
 import { systemTimers } from '../../os/timers.js'
 import type { Replica } from '../../replica/replica.js'
 import type { PartitionStatus } from '../../replica/status/partition-status.js'
@@ -12,7 +13,6 @@ import type { PartitionEvents } from '../partitions/host-ports.js'
 import type { Adoption } from './adoption.js'
 import type { ControlPlane } from './control-plane.js'
 import type { Membership } from './membership.js'
-import { partitionIn } from './placement-source.js'
 
 interface ReconcilerPorts extends Omit<AdmissionPorts, 'partitions'> {
   readonly partitions: () => Iterable<Replica>

@@ -7,10 +7,10 @@ import type {
 } from '../../control-plane/administration.js'
 import type { ControlNode } from '../../control-plane/control-state.js'
 import { votersMax } from '../../control-plane/wanted-members.js'
+import { partitionIn } from '../../control-plane/partition-index.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import { controlPartition } from './control-plane.js'
 import type { ControlPlane } from './control-plane.js'
-import { partitionIn } from './placement-source.js'
 import { longTimeoutMs } from './partition-operations.js'
 import { until } from './until.js'
 

@@ -36,8 +36,8 @@ const pageRows = 150
 export class AnchorExchange {
   readonly #ports: AnchorExchangePorts
   readonly #table: AnchorTable
-  /** What each of the others has heard, row by row. */
-  readonly #told = new Map<ReplicaId, ReadonlySet<string>>()
+  /** What each of the others has heard, by partition. */
+  readonly #told = new Map<ReplicaId, ReadonlyMap<string, AnchorRow>>()
   #own = (): readonly AnchorRow[] => []
   #saving: Promise<void> = Promise.resolve()
 
@@ -106,15 +106,15 @@ export class AnchorExchange {
     const rows = config.options.answerBeforeSync ? [] : this.#own().filter(({ index }) => index > 0)
     if (members.peers.length === 0) return
     this.#table.learn(rows)
-    const byText = new Map(rows.map((row) => [JSON.stringify(row), row]))
+    const byPartition = new Map(rows.map((row) => [row.partition, row]))
     const told = members.peers.map(async ({ replica, address }) => {
       const known = this.#told.get(replica)
-      const news = [...byText].flatMap(([text, row]) => (known?.has(text) === true ? [] : row))
+      const news = rows.filter((row) => !isSame(row, known?.get(row.partition)))
       for (let at = 0; at < news.length; at += pageRows) {
         const request = { call: 'note-anchors', rows: news.slice(at, at + pageRows) }
         await call(address, request, timeoutMs)
       }
-      this.#told.set(replica, new Set(byText.keys()))
+      this.#told.set(replica, byPartition)
     })
     // Whoever did not hear it hears it the next time.
     await Promise.allSettled([...told, this.#save()])
@@ -122,12 +122,19 @@ export class AnchorExchange {
 
   #save(): Promise<void> {
     const { members, onProblem } = this.#ports
-    const mayExist = members.partitionFilter()
-    const isOfUse = ({ replica, partition }: AnchorRow): boolean =>
-      members.get(replica) !== null && mayExist(partition)
+    const save = (): Promise<void> => {
+      const replicas = new Set(members.replicaIds)
+      return this.#table.save(
+        ({ replica, partition }) => replicas.has(replica) && members.mayExist(partition),
+        members.belonging?.gates.includes('incremental-metadata'),
+      )
+    }
     this.#saving = this.#saving
-      .then(() => this.#table.save(isOfUse))
+      .then(save)
       .catch((error: unknown) => onProblem(asClustorError(withDiskCode(error))))
     return this.#saving
   }
 }
+
+const isSame = (row: AnchorRow, other: AnchorRow | undefined): boolean =>
+  row.index === other?.index && row.epoch === other.epoch && row.incarnation === other.incarnation

@@ -1,5 +1,6 @@
 /** How far the logs of all replicas are known to have come: what tells an old copy of a log from the newest one. */
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
 import path from 'node:path'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
@@ -28,24 +29,34 @@ export interface AnchorRow extends Anchor {
 }
 
 const format = 1
+/** A smaller table is always written whole. */
+const splitRowsMin = 500
 
 export const anchorsFileOf = (dataDir: string): string => path.join(dataDir, 'anchors.json')
 
 /** The newest anchor of each log that was told, and the file that keeps them (docs/reference/data-directory.md). */
 export class AnchorTable {
   readonly #file: string
+  readonly #recentFile: string
   readonly #rows: Map<string, AnchorRow>
+  /** The rows that `#file` lacks. The newer row of the two files counts, so a crash between their writes does no harm. */
+  readonly #recent = new Map<string, AnchorRow>()
+  #hasRecentFile: boolean
   /** Null once a key has come or gone. */
   #sortedKeys: readonly string[] | null = null
   #revision = 0
   /** What the file held when the node was opened. */
   readonly #found: ReadonlyMap<string, AnchorRow>
-  #isSaved = true
+  #isSaved: boolean
 
   /** @param onProblem hears of a file that cannot be read. The table then begins empty, and learns from the other nodes. */
   constructor(dataDir: string, onProblem: (error: ClustorError) => void) {
     this.#file = anchorsFileOf(dataDir)
     this.#rows = new Map(readFile(this.#file, onProblem).map((row) => [keyOf(row), row]))
+    this.#recentFile = `${this.#file}.recent`
+    this.#hasRecentFile = existsSync(this.#recentFile)
+    if (this.#hasRecentFile) this.learn(readFile(this.#recentFile, onProblem))
+    this.#isSaved = true
     this.#found = new Map(this.#rows)
   }
 
@@ -68,7 +79,11 @@ export class AnchorTable {
     const news = rows.filter((row) => isNewer(row, this.#rows.get(keyOf(row))))
     if (news.length === 0) return
     const count = this.#rows.size
-    for (const row of news) this.#rows.set(keyOf(row), row)
+    for (const row of news) {
+ const key = keyOf(row)
+ this.#rows.set(key, row)
+ this.#recent.set(key, row)
+}
     if (this.#rows.size !== count) this.#sortedKeys = null
     this.#revision += 1
     this.#isSaved = false
@@ -76,22 +91,50 @@ export class AnchorTable {
 
   /** A page of all rows, behind the key with which the page before it ended. */
   page(after: string, countMax: number): { rows: AnchorRow[]; next: string | null } {
-    const keys = (this.#sortedKeys ??= [...this.#rows.keys()].sort()).filter((key) => key > after)
+    const all = (this.#sortedKeys ??= [...this.#rows.keys()].sort())
+    const start = positionAfter(all, after)
+    const keys = all.slice(start, start + countMax + 1)
     const rows = keys.slice(0, countMax).flatMap((key) => this.#rows.get(key) ?? [])
     return { rows, next: keys.length > countMax ? (keys[countMax - 1] ?? null) : null }
   }
 
   /** Writes the file when something is new. One call at a time.
-   *  @param isOfUse forgets the logs of replicas and partitions that there are no more. */
-  async save(isOfUse: (row: AnchorRow) => boolean): Promise<void> {
+   *  @param isOfUse forgets the logs of replicas and partitions that there are no more.
+   *  @param maySplit whether recent rows may go into a file of their own. */
+  async save(isOfUse: (row: AnchorRow) => boolean, maySplit = false): Promise<void> {
     if (this.#isSaved) return
     this.#isSaved = true
+    const { size } = this.#rows
+    // The square root balances the bytes of the two files.
+    if (!maySplit || size < splitRowsMin || this.#recent.size > 16 * Math.sqrt(size))
+      return this.#saveWhole(isOfUse)
+    this.#hasRecentFile = true
+    await writeFile(this.#recentFile, this.#recent)
+  }
+
+  async #saveWhole(isOfUse: (row: AnchorRow) => boolean): Promise<void> {
+    const included = [...this.#recent]
     for (const [key, row] of this.#rows) {
       if (!isOfUse(row) && this.#rows.delete(key)) this.#sortedKeys = null
     }
-    const anchors = [...this.#rows.values()]
-    await replaceFile(this.#file, toCheckedJson({ format, anchors }, 0))
+    await writeFile(this.#file, this.#rows)
+    for (const [key, row] of included) if (this.#recent.get(key) === row) this.#recent.delete(key)
+    if (this.#hasRecentFile) await rm(this.#recentFile, { force: true })
+    this.#hasRecentFile = false
   }
+}
+
+const writeFile = (file: string, rows: ReadonlyMap<string, AnchorRow>): Promise<void> =>
+  replaceFile(file, toCheckedJson({ format, anchors: [...rows.values()] }, 0))
+
+function positionAfter(sortedKeys: readonly string[], key: string): number {
+  let [low, high] = [0, sortedKeys.length]
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if ((sortedKeys[middle] ?? '') > key) high = middle
+    else low = middle + 1
+  }
+  return low
 }
 
 /** Reads a row of another node or of the file. @throws ERR_PROTOCOL */

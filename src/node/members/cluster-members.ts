@@ -4,6 +4,7 @@ import type { ReplicaId } from '../../base/ids.js'
 import { asReplica, noReplica } from '../../base/ids.js'
 import type { ClusterRules, ControlState } from '../../control-plane/control-state.js'
 import { adoptionGate, assertGatesKnown } from '../../control-plane/gates.js'
+import { partitionIn } from '../../control-plane/partition-index.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import type { NodeAddress } from '../../replica/replica-options.js'
 import type { PeerConfig } from '../../transport/wire/handshake.js'
@@ -14,8 +15,8 @@ import {
   lacksControl,
   newRecord,
   readNodeFile,
-  writeNodeFile,
 } from './node-file.js'
+import { NodeFileWriter } from './node-file-writer.js'
 import { clusterIdOf } from './cluster-id.js'
 import { decideStart } from './decide-start.js'
 import type { StartEvidence, StartKind } from './decide-start.js'
@@ -30,7 +31,6 @@ import {
 } from './restored-cluster.js'
 import type { RestoredCluster } from './restored-cluster.js'
 
-const partitionsPerMs = 20
 const addressesMax = 16
 
 /** The members of the cluster as this node knows them, on its disk and in memory. */
@@ -39,6 +39,9 @@ export class ClusterMembers {
   readonly knownGates: readonly string[]
   readonly #config: NodeConfig
   readonly #retired = new Set<number>()
+  readonly #file: NodeFileWriter
+  /** Changed in place, because a copy takes as long as there are partitions. It inherits nothing, so any name is a plain key. */
+  readonly #held = Object.create(null) as Record<string, number>
   #record: NodeRecord
   #writing: Promise<void> = Promise.resolve()
   #isWriteWaiting = false
@@ -59,7 +62,7 @@ export class ClusterMembers {
   #changed: () => void = () => undefined
 
   /** Reads what the directory says, and decides what its configuration alone can decide.
-   *  @throws as readNodeFile, assertOwnLogs, writeNodeFile and assertGatesKnown. */
+   *  @throws as readNodeFile, assertOwnLogs, NodeFileWriter.write and assertGatesKnown. */
   static async open(
     config: NodeConfig,
     knownGates: readonly string[] = [],
@@ -76,16 +79,17 @@ export class ClusterMembers {
     )
     const start = (members.#start = decideStart(members.#startEvidence()))
     if (start === 'refuse') throw restoredWithOthers(dataDir)
-    if (members.#restored !== null) members.#record = { ...record, rules: members.#restored.rules }
+    if (members.#restored !== null) members.#record = { ...members.#record, rules: members.#restored.rules }
     if (start === 'configured' || start === 'restored') await members.belongTo(members.#evident())
-    else if (found === null) await writeNodeFile(dataDir, record)
+    else if (found === null) await members.#file.write(record)
     return members
   }
 
   private constructor(config: NodeConfig, record: NodeRecord, knownGates: readonly string[]) {
     this.knownGates = knownGates
     this.#config = config
-    this.#record = record
+    this.#file = new NodeFileWriter(config.dataDir)
+    this.#record = { ...record, held: Object.assign(this.#held, record.held) }
     this.#own = new OwnAddresses(config, record.addresses?.at(-1))
   }
 
@@ -253,8 +257,16 @@ export class ClusterMembers {
   }
 
   /** Changes fields of `node.json`; undefined removes one. Resolves when that is durable. */
-  update(fields: Pick<NodeRecord, 'logs' | 'addresses' | 'isContested'>): Promise<void> {
+  update(fields: Pick<NodeRecord, 'addresses' | 'isContested'>): Promise<void> {
     this.#record = { ...this.#record, ...fields }
+    return this.#write()
+  }
+
+  /** The same for `logs`. @param changed the partitions whose rows differ from those of the last call. */
+  updateLogs(logs: NonNullable<NodeRecord['logs']>, changed: readonly string[]): Promise<void> {
+    const isFirst = this.#record.logs === undefined
+    for (const name of isFirst ? Object.keys(logs) : changed) this.#file.noteChange(name)
+    this.#record = { ...this.#record, logs }
     return this.#write()
   }
 
@@ -263,11 +275,11 @@ export class ClusterMembers {
     return this.#record.belonging?.version ?? 0
   }
 
-  /** Tells whether there may be a partition of a name, as far as `_control` was followed until now. */
-  partitionFilter(): (partition: string) => boolean {
-    if (this.version === 0) return () => true
-    const names = new Set(this.#record.belonging?.partitions.map(({ name }) => name))
-    return (partition) => partition.startsWith('_') || names.has(partition)
+  /** Whether there may be a partition of a name, as far as `_control` was followed until now. */
+  mayExist(partition: string): boolean {
+    const { belonging } = this.#record
+    if (belonging === null || belonging.version === 0 || partition.startsWith('_')) return true
+    return partitionIn(belonging, partition) !== undefined
   }
 
   /** The creations of partitions whose directories are here. */
@@ -356,9 +368,12 @@ export class ClusterMembers {
     await this.#write()
   }
 
-  /** Notes which creations the directories here belong to. */
-  hold(held: HeldPartitions): Promise<void> {
-    this.#record = { ...this.#record, held }
+  /** Notes which creation the directory of a partition belongs to; null forgets the directory. */
+  hold(partition: string, created: number | null): Promise<void> {
+    if ((this.#held[partition] ?? null) === created) return this.written()
+    if (created === null) Reflect.deleteProperty(this.#held, partition)
+    else this.#held[partition] = created
+    this.#file.noteChange(partition)
     return this.#write()
   }
 
@@ -396,11 +411,10 @@ export class ClusterMembers {
   #write(): Promise<void> {
     if (this.#isWriteWaiting) return this.#writing
     const write = async (): Promise<void> => {
-      // The file is as long as there are partitions: the more it costs, the more changes share a write.
-      const waitMs = Math.floor((this.#record.belonging?.partitions.length ?? 0) / partitionsPerMs)
+      const waitMs = this.#file.pauseMs(this.#record)
       if (waitMs > 0) await pause(waitMs)
       this.#isWriteWaiting = false
-      return writeNodeFile(this.#config.dataDir, this.#record)
+      return this.#file.write(this.#record)
     }
     this.#isWriteWaiting = true
     this.#writing = this.#writing.then(write, write)

@@ -1,15 +1,11 @@
 /** `node.json` in the data directory of a node: who it is, and the members of its cluster (docs/reference/data-directory.md). */
 import { randomUUID } from 'node:crypto'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { readFile, rm } from 'node:fs/promises'
 import path from 'node:path'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
-import { parseCheckedJson, toCheckedJson } from '../../os/checked-json.js'
-import { replaceFile } from '../../os/replace-file.js'
-import { makingRoom } from '../../snapshot/disk-error.js'
-import { reserveFileIn, shrinkReserve } from '../common/data-directory.js'
+import { parseCheckedJson } from '../../os/checked-json.js'
 import { adoptionGate } from '../../control-plane/gates.js'
 import type { KnownMember } from '../../control-plane/known-member.js'
 import {
@@ -24,6 +20,8 @@ import {
 } from '../../control-plane/known-member.js'
 import { readControlPartition, readRules } from '../../control-plane/control-command.js'
 import type { ClusterRules, ControlPartition } from '../../control-plane/control-state.js'
+import { repairTwins } from './twin-files.js'
+import type { TwinFiles } from './twin-files.js'
 
 /** A node's place in its cluster. It never changes, but for the members. */
 export interface Belonging {
@@ -91,11 +89,20 @@ export interface NodeRecord {
 }
 
 /** Gates are written as format 2, so that versions from before there were any refuse the file as well. */
-const formats = { withoutGates: 1, withGates: 2 }
-/** No other node can supply this file, so it is written twice. */
-export const nodeFileNames = { copy: 'node.copy.json', original: 'node.json' }
+export const nodeFileFormats = { withoutGates: 1, withGates: 2, withBase: 3 }
+export const nodeFileNames = { copy: 'node.copy.json', original: 'node.json', bases: 'node.json.d' }
 const pathIn = (dataDir: string): string => path.join(dataDir, nodeFileNames.original)
-const copyIn = (dataDir: string): string => path.join(dataDir, nodeFileNames.copy)
+
+export const nodeFilesIn = (dataDir: string): TwinFiles => ({
+  file: pathIn(dataDir),
+  copy: path.join(dataDir, nodeFileNames.copy),
+})
+
+/** See NodeFileWriter. */
+export const baseFilesIn = (dataDir: string, id: string): TwinFiles => ({
+  file: path.join(dataDir, nodeFileNames.bases, `${id}.json`),
+  copy: path.join(dataDir, nodeFileNames.bases, `${id}.copy.json`),
+})
 
 /** Reads the file; null when there is none.
  *  @throws ERR_LOG_CORRUPT when it has not its form; ERR_FORMAT_NEWER; ERR_IDENTITY_MISMATCH when the directory is another node's. */
@@ -115,61 +122,22 @@ export function readAnyNodeFile(dataDir: string): NodeRecord | null {
   return existsSync(file) ? parse(file) : null
 }
 
-/** Replaces the file, durably. One call at a time. @throws what the file system says. */
-export async function writeNodeFile(dataDir: string, record: NodeRecord): Promise<void> {
-  const hasGates = (record.belonging?.gates.length ?? 0) > 0
-  const format = hasGates ? formats.withGates : formats.withoutGates
-  // It is written at every change, and with many partitions indentation would be most of it.
-  const indent = (record.belonging?.partitions.length ?? 0) > 20 ? 0 : 2
-  const text = toCheckedJson({ format, ...record }, indent)
-  // The copy is only a spare, and the next start writes it again: its failure must not stop a node on a full disk.
-  const copied = replaceFile(copyIn(dataDir), text).catch(() => removeCopy(dataDir))
-  await makingRoom(
-    () => replaceFile(pathIn(dataDir), text),
-    () => shrinkReserve(reserveFileIn(dataDir)),
-  ).finally(() => copied)
-}
-
-/** Makes the file and its copy equal. The file counts unless it is corrupt, or is missing beside the logs of partitions.
+/** Makes the file and its copy equal, and likewise its base. The file counts unless it is corrupt, or is missing beside the logs of partitions.
  *  @throws what the file system says. */
 export async function repairNodeFile(
   dataDir: string,
   onProblem: (error: ClustorError) => void,
 ): Promise<void> {
-  const [file, copy] = [pathIn(dataDir), copyIn(dataDir)]
-  // The file may be newer than its copy, so an error that can pass, such as a wrong permission, must not replace it.
-  const [text, copyText] = await Promise.all([
-    readIntact(file, ['ENOENT', 'EIO']),
-    readIntact(copy).catch(() => null),
-  ])
-  if (text === copyText) return
-  if (text !== null) await replaceFile(copy, text).catch(() => removeCopy(dataDir))
-  else if (copyText !== null && (existsSync(file) || isInUse(dataDir))) {
-    await replaceFile(file, copyText)
-    const message = `${file} was corrupt or missing, and was restored from ${copy}. Check this machine's disk`
-    onProblem(new ClustorError('ERR_LOG_CORRUPT', message, { fields: { path: file } }))
-  }
+  const text = await repairTwins(nodeFilesIn(dataDir), () => isInUse(dataDir), onProblem)
+  const map = text === null ? {} : parseCheckedJson(text)
+  if (map['format'] !== nodeFileFormats.withBase) return
+  const id = readWord(readRecord(map['base']), 'id')
+  await repairTwins(baseFilesIn(dataDir, id), () => true, onProblem)
 }
 
 /** A copy that an emptied directory has kept must not give a restored cluster its former identity. */
 const isInUse = (dataDir: string): boolean =>
   holdsPartitions(dataDir) && !existsSync(path.join(dataDir, 'restored.json'))
-
-const removeCopy = (dataDir: string): Promise<void> =>
-  rm(copyIn(dataDir), { force: true }).catch(() => undefined)
-
-/** Null for a file that fails its checksum, or that cannot be read with one of these errors. */
-async function readIntact(file: string, errors: readonly string[] = []): Promise<string | null> {
-  try {
-    const text = await readFile(file, 'utf8')
-    parseCheckedJson(text)
-    return text
-  } catch (error) {
-    const { code } = error as NodeJS.ErrnoException
-    if (code === undefined || errors.includes(code)) return null
-    throw error
-  }
-}
 
 /** The record of a directory that holds nothing yet. */
 export const newRecord = (cluster: string, node: string): NodeRecord => ({
@@ -187,10 +155,7 @@ export const holdsPartitions = (dataDir: string): boolean =>
 
 function parse(file: string): NodeRecord {
   try {
-    const map = parseCheckedJson(readFileSync(file, 'utf8'))
-    if (typeof map['format'] === 'number' && map['format'] > formats.withGates) {
-      throw newer(map['format'])
-    }
+    const map = readFields(file)
     return {
       cluster: readWord(map, 'cluster'),
       node: readWord(map, 'node'),
@@ -206,6 +171,49 @@ function parse(file: string): NodeRecord {
     if (cause instanceof ClustorError && cause.code === 'ERR_FORMAT_NEWER') throw cause
     const message = `${file} is corrupt (${messageOf(cause)}). If the other nodes hold all its partitions, move the data directory aside and start the node with an empty one; keep the old directory until clustor why reports no problems`
     throw new ClustorError('ERR_LOG_CORRUPT', message, { cause, fields: { path: file } })
+  }
+}
+
+type Fields = Readonly<Record<string, unknown>>
+
+function readFields(file: string): Fields {
+  const text = readFileSync(file, 'utf8')
+  const map = parseCheckedJson(text)
+  const { format } = map
+  if (typeof format === 'number' && format > nodeFileFormats.withBase) throw newer(format)
+  try {
+    return format === nodeFileFormats.withBase ? withBase(path.dirname(file), map) : map
+  } catch (error) {
+    // A node that runs in another process may just have replaced its base.
+    if (readFileSync(file, 'utf8') !== text) return readFields(file)
+    throw error
+  }
+}
+
+/** Adds the rows that have not changed since the base was written. */
+function withBase(dataDir: string, map: Fields): Fields {
+  const [reference, belonging] = [readRecord(map['base']), readRecord(map['belonging'])]
+  const base = readBase(dataDir, readWord(reference, 'id'))
+  const removed = new Set<unknown>(readRows(reference['removed'], String))
+  const partitions = readRows(base['partitions'], readRecord)
+    .filter(({ name }) => !removed.has(name))
+    .concat(readRows(belonging['partitions'], readRecord))
+  const merged = (table: string): Fields => {
+    const rows = Object.entries({ ...readRecord(base[table] ?? {}), ...readRecord(map[table]) })
+    return Object.fromEntries(rows.filter(([, row]) => row !== null))
+  }
+  const logs = map['logs'] === undefined ? undefined : merged('logs')
+  return { ...map, belonging: { ...belonging, partitions }, held: merged('held'), logs }
+}
+
+function readBase(dataDir: string, id: string): Fields {
+  const { file } = baseFilesIn(dataDir, id)
+  try {
+    const base = parseCheckedJson(readFileSync(file, 'utf8'))
+    if (base['id'] !== id) throw new Error('wrong id')
+    return base
+  } catch (cause) {
+    throw new Error(`its base ${file} cannot be read: ${messageOf(cause)}`, { cause })
   }
 }
 
@@ -251,5 +259,5 @@ const readHeld = (value: unknown): HeldPartitions =>
 const newer = (found: number): ClustorError =>
   new ClustorError(
     'ERR_FORMAT_NEWER',
-    `node.json has format ${found}, but this version supports ${formats.withGates}`,
+    `node.json has format ${found}, but this version supports ${nodeFileFormats.withBase}`,
   )

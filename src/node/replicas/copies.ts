@@ -50,8 +50,9 @@ export async function setAside(dataDir: string): Promise<string> {
   await diskFiles.makeDirectory(aside)
   const names = await readdir(dataDir)
   const logs = names.filter((name) => existsSync(path.join(dataDir, name, 'identity.json')))
+  const { copy, original, bases } = nodeFileNames
   // Who it was goes last: after a crash in between it is still known that these files are nobody's any more.
-  for (const name of [...logs, 'restored.json', nodeFileNames.copy, nodeFileNames.original]) {
+  for (const name of [...logs, 'restored.json', copy, original, bases]) {
     if (names.includes(name)) await diskFiles.move(path.join(dataDir, name), path.join(aside, name))
   }
   for (const name of logs) await endReaders(path.join(aside, name))

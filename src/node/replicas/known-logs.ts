@@ -6,12 +6,12 @@ import type { LogRecord } from '../members/node-file.js'
 
 /** Keeps the field `logs` of `node.json`. Every change is durable when it resolves. */
 export class KnownLogs {
-  readonly #members: Pick<ClusterMembers, 'record' | 'update' | 'version'>
+  readonly #members: Pick<ClusterMembers, 'record' | 'updateLogs' | 'version'>
   /** Changed in place, because a copy takes as long as there are partitions. It inherits nothing, so any name is a plain key. */
   readonly #logs = Object.create(null) as Record<string, LogRecord>
   #written: Promise<void> = Promise.resolve()
 
-  constructor(members: Pick<ClusterMembers, 'record' | 'update' | 'version'>) {
+  constructor(members: Pick<ClusterMembers, 'record' | 'updateLogs' | 'version'>) {
     const { logs, held } = members.record
     // An older version recorded only what `_control` had placed here.
     const placed = Object.entries(members.version > 0 ? { ...held, _control: 0 } : {})
@@ -62,15 +62,15 @@ export class KnownLogs {
   async prune(isGone: (name: string, created: number) => boolean): Promise<void> {
     const gone = Object.entries(this.#logs).filter(([name, { created }]) => isGone(name, created))
     for (const [name] of gone) Reflect.deleteProperty(this.#logs, name)
-    if (gone.length > 0) await this.#write()
+    if (gone.length > 0) await this.#write(gone.map(([name]) => name))
   }
 
   #put(name: string, record: LogRecord): Promise<void> {
     this.#logs[name] = record
-    return this.#write()
+    return this.#write([name])
   }
 
-  #write(): Promise<void> {
-    return (this.#written = this.#members.update({ logs: this.#logs }))
+  #write(changed: readonly string[] = []): Promise<void> {
+    return (this.#written = this.#members.updateLogs(this.#logs, changed))
   }
 }
