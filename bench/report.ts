@@ -25,7 +25,7 @@ export function printReport<Report>(
   for (const line of conclusion) output.line(line)
 }
 
-interface FormattedReport {
+export interface FormattedReport {
   readonly notes: readonly string[]
   readonly tables: readonly ReportTable[]
   /** Lines that follow the tables. */

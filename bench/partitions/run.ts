@@ -28,15 +28,20 @@ export interface PartitionsBench {
   readonly signal: AbortSignal
 }
 
+export interface CreationCost {
+  readonly createdPerSecond: number
+  /** Processor time of the three nodes together for one partition, which a busy machine distorts least. */
+  readonly createCpuMs: number
+  /** The same for the last quarter of them. */
+  readonly lastCreateCpuMs: number
+}
+
 /** The whole measurement, as `--json` prints it. */
-export interface PartitionsReport {
+export interface PartitionsReport extends CreationCost {
   readonly benchmark: 'partitions'
   readonly machine: Machine
   readonly stateMachine: BenchMachine
   readonly count: number
-  readonly createdPerSecond: number
-  /** Processor time of the three nodes together for one of them: what a busy machine does not distort. */
-  readonly createCpuMs: number
   /** Of a node, in percent of a core, while nothing happens; the busiest one. */
   readonly idleCpuPercent: number
   readonly diskBytesEach: number
@@ -62,6 +67,9 @@ export interface PartitionsReport {
 const settleMs = 4_000
 /** A session has 1,024 proposals under way at most. */
 const clientsOfSession = 1_000
+
+/** An overloaded machine should give slow figures, and not end the run. */
+const requestTimeoutMs = 60_000
 
 /** Three node processes with default options that hold many partitions: idle, busy, and without one of the nodes. */
 export const benchPartitions = (bench: PartitionsBench): Promise<PartitionsReport> =>
@@ -95,16 +103,14 @@ async function measure(cluster: DevCluster, bench: PartitionsBench): Promise<Par
   const { count, busy, clients, directory, signal } = bench
   const { pids } = cluster
   await using client = await connect(cluster, signal)
-  const [memory, cpu, disk] = [
+  const [memory, disk] = [
     residentBytesOf(pids),
-    cpuSecondsOf(pids),
     await bytesBelow(directory),
   ]
   return {
     ...{ benchmark: 'partitions', machine: describeMachine(directory), count, busy, clients },
     stateMachine: bench.machine,
-    createdPerSecond: await createAll(client, bench),
-    createCpuMs: ((cpuSecondsOf(pids) - cpu) * 1_000) / count,
+    ...(await createAll(cluster, client, bench)),
     idleCpuPercent: await idleCpuPercent(cluster, bench),
     memoryBytesEach: (residentBytesOf(pids) - memory) / 3 / count,
     diskBytesEach: ((await bytesBelow(directory)) - disk) / 3 / count,
@@ -129,7 +135,7 @@ async function measure(cluster: DevCluster, bench: PartitionsBench): Promise<Par
 export async function connect({ endpoints }: DevCluster, signal: AbortSignal): Promise<Client> {
   for (;;) {
     try {
-      const client = await Client.connect({ endpoints, signal })
+      const client = await Client.connect({ endpoints, signal, requestTimeoutMs })
       await client.keyValue('default').put('ready', 'yes')
       return client
     } catch {
@@ -138,12 +144,23 @@ export async function connect({ endpoints }: DevCluster, signal: AbortSignal): P
   }
 }
 
-export async function createAll(client: Client, bench: PartitionsBench): Promise<number> {
-  const tookMs = await forEachPartition(bench, (number) => {
-    if (number % 100 === 0) bench.onProgress(`${number} partitions`)
-    return createStore(client, bench.machine, `p${number}`)
+export async function createAll({ pids }: DevCluster, client: Client, bench: PartitionsBench): Promise<CreationCost> {
+  const { count } = bench
+  const lastCount = Math.ceil(count / 4)
+  const cpuMs = (): number => cpuSecondsOf(pids) * 1_000
+  const startMs = cpuMs()
+  let [doneCount, lastStartMs] = [0, startMs]
+  const tookMs = await forEachPartition(bench, async (number) => {
+    await createStore(client, bench.machine, `p${number}`)
+    doneCount += 1
+    if (doneCount === count - lastCount) lastStartMs = cpuMs()
+    if (doneCount % 100 === 0) bench.onProgress(`${doneCount} partitions`)
   })
-  return (bench.count * 1_000) / tookMs
+  return {
+    createdPerSecond: (count * 1_000) / tookMs,
+    createCpuMs: (cpuMs() - startMs) / count,
+    lastCreateCpuMs: (cpuMs() - lastStartMs) / lastCount,
+  }
 }
 
 async function failOver(
@@ -193,7 +210,7 @@ async function loneWriteMessages(
   return (after.count - before.count - idlePerMs * (after.atMs - before.atMs)) / busy
 }
 
-async function openStores(client: Client, bench: PartitionsBench): Promise<Store[]> {
+export async function openStores(client: Client, bench: PartitionsBench): Promise<Store[]> {
   const stores: Store[] = []
   await forEachPartition(bench, async (number) => {
     stores[number] = await openStore(client, bench.machine, `p${number}`)
@@ -247,7 +264,7 @@ async function writesPerSecond(cluster: DevCluster, bench: PartitionsBench): Pro
   }
 }
 
-async function bytesBelow(directory: string): Promise<number> {
+export async function bytesBelow(directory: string): Promise<number> {
   const names = await readdir(directory, { recursive: true })
   let bytes = 0
   for (const name of names) {

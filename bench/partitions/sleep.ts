@@ -1,14 +1,13 @@
 /** `clustor bench partitions --sleep`: what sleeping partitions cost, beside the same cluster without them. */
 import { setTimeout as pause } from 'node:timers/promises'
 import type { DevCluster } from '../../src/cli/dev/dev-cluster.js'
-import type { ReportTable } from '../cluster/format.js'
-import { describeMachine, formatMachine } from '../cluster/machine.js'
+import { describeMachine } from '../cluster/machine.js'
 import type { Machine } from '../cluster/machine.js'
 import { cpuSecondsOf, descriptorCountOf, residentBytesOf } from '../cluster/processes.js'
+import { median } from '../cluster/statistics.js'
 import { untilAsleep } from './census.js'
-import { connect, createAll, idleCpuPercent, withCluster } from './run.js'
-import type { PartitionsBench } from './run.js'
-import { openStore } from './stores.js'
+import { bytesBelow, connect, createAll, idleCpuPercent, openStores, withCluster } from './run.js'
+import type { CreationCost, PartitionsBench } from './run.js'
 import type { BenchMachine } from './stores.js'
 
 /** After a restart of all nodes. */
@@ -18,17 +17,20 @@ interface Cost {
   /** Of a node, on average. */
   readonly descriptorCount: number
   readonly residentBytes: number
+  readonly diskBytes: number
   /** Of the busiest node. */
   readonly idleCpuPercent: number
 }
 
-export interface SleepReport {
+export interface SleepReport extends CreationCost {
   readonly benchmark: 'sleeping-partitions'
   readonly machine: Machine
   readonly stateMachine: BenchMachine
   readonly count: number
   readonly empty: Cost
   readonly asleep: Cost
+  /** Of a node that has created them all, before its restart. */
+  readonly usedResidentBytes: number
   /** Medians of a write to a partition that sleeps, and to one that is open and silent. */
   readonly firstCallMs: number
   readonly loneWriteMs: number
@@ -44,11 +46,11 @@ async function measure(cluster: DevCluster, bench: PartitionsBench): Promise<Sle
   const { count, signal, directory, machine: stateMachine } = bench
   await using client = await connect(cluster, signal)
   const empty = await restart(cluster, { ...bench, count: 0 })
-  await createAll(client, bench)
+  const creation = await createAll(cluster, client, bench)
   await untilAsleep(cluster, count, signal)
+  const usedResidentBytes = residentBytesOf(cluster.pids) / 3
   const asleep = await restart(cluster, bench)
-  const names = Array.from({ length: Math.min(count, sampleCountMax) }, (_, at) => `p${at}`)
-  const stores = await Promise.all(names.map((name) => openStore(client, stateMachine, name)))
+  const stores = await openStores(client, { ...bench, count: Math.min(count, sampleCountMax) })
   await Promise.all(stores.map((store) => store.write('first')))
   await untilAsleep(cluster, count, signal)
   const [firstCalls, loneWrites]: [number[], number[]] = [[], []]
@@ -62,9 +64,9 @@ async function measure(cluster: DevCluster, bench: PartitionsBench): Promise<Sle
   }
   return {
     ...{ benchmark: 'sleeping-partitions', machine: describeMachine(directory) },
-    ...{ stateMachine, count, empty, asleep },
-    firstCallMs: medianOf(firstCalls),
-    loneWriteMs: medianOf(loneWrites),
+    ...{ stateMachine, count, empty, asleep, usedResidentBytes, ...creation },
+    firstCallMs: median(firstCalls),
+    loneWriteMs: median(loneWrites),
   }
 }
 
@@ -79,30 +81,7 @@ async function restart(cluster: DevCluster, bench: PartitionsBench): Promise<Cos
     idleCpuPercent: await idleCpuPercent(cluster, bench),
     descriptorCount: descriptorCountOf(pids) / 3,
     residentBytes: residentBytesOf(pids) / 3,
+    diskBytes: (await bytesBelow(bench.directory)) / 3,
   }
 }
 
-const medianOf = (values: readonly number[]): number =>
-  values.toSorted((a, b) => a - b)[values.length >> 1] ?? 0
-
-/** The report for people. */
-export function formatSleepReport(report: SleepReport): { notes: string[]; tables: ReportTable[] } {
-  const row = (title: string, format: (cost: Cost) => string): string[] => [
-    title,
-    format(report.empty),
-    format(report.asleep),
-  ]
-  const rows = [
-    row('processor time of a restart, all nodes', (cost) => `${cost.restartCpuMs.toFixed(0)} ms`),
-    row('file descriptors of a node', (cost) => cost.descriptorCount.toFixed(0)),
-    row('memory of a node', (cost) => `${(cost.residentBytes / 2 ** 20).toFixed(0)} MiB`),
-    row('processor of the busiest node', (cost) => `${cost.idleCpuPercent.toFixed(1)} %`),
-    ['a write that wakes a partition', '', `${report.firstCallMs.toFixed(1)} ms`],
-    ['a lone write to an open one', '', `${report.loneWriteMs.toFixed(1)} ms`],
-  ]
-  const title = `sleeping ${report.stateMachine} partitions on three node processes`
-  return {
-    notes: [formatMachine(report.machine)],
-    tables: [{ title, head: ['', 'none', String(report.count)], rows }],
-  }
-}
