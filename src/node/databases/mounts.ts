@@ -93,6 +93,7 @@ interface MountPorts extends MountWatchPorts {
   readonly onProblem: (error: ClustorError) => void
   replica(partition: string): Replica | undefined
   outage(partition: string): Outage | null
+  keepAwake(partition: string): Disposable
   /** Opens the partition, or creates it. */
   openDatabase(partition: string, timeoutMs: number): Promise<unknown>
 }
@@ -126,6 +127,7 @@ export class Mounts {
 
   /** See Node.mount. */
   async open(partition: string, givenPath: string, options: MountOptions): Promise<Mount> {
+    using _awake = this.#ports.keepAwake(partition)
     this.#watch.openingCount += 1
     try {
       return await this.#open(partition, givenPath, readMountOptions(options))
@@ -167,7 +169,10 @@ export class Mounts {
     site.passingNotes.add(() => activity.note())
     await this.#watch.add(site)
     const server = this.#serve(database, site)
+    // A connection of the application may use the mount at any time.
+    const awake = this.#ports.keepAwake(partition)
     const close = (): Promise<void> => {
+      awake[Symbol.dispose]()
       if (this.#servers.delete(server)) server.close()
       this.#watch.remove(site)
       return Promise.resolve()

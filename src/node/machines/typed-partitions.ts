@@ -126,6 +126,7 @@ export class TypedPartitions {
       closing: this.#closing.signal,
       replica: (name) => this.#replica(name),
       outage: (name) => ports.host.lifecycleOf(name)?.outage ?? null,
+      keepAwake: (name) => ports.host.sleepers.pin(name),
       openDatabase: (name, timeoutMs) => this.#openToMount(name, timeoutMs),
     })
     this.#states = new StateWatch({
@@ -228,9 +229,7 @@ export class TypedPartitions {
   }
 
   async #openToMount(name: string, timeoutMs: number): Promise<void> {
-    const { reconciler, operations, host } = this.#ports
-    // A connection of the application may use the mount at any time, so this is never released.
-    host.sleepers.pin(name)
+    const { reconciler, operations } = this.#ports
     let kind: string | null | undefined
     // After a start, this node's own copy of the placement may not have the partition yet.
     await untilDone(name, { timeoutMs, closing: this.#closing.signal }, async () => {
