@@ -2,6 +2,7 @@ import { decodeAny } from '../../database/entries/recorded-entry.js'
 import { databaseOf } from '../../database/runtime/database.js'
 import { writerWatchOf } from '../../database/statements/writer-watch.js'
 import type { ReplicaId } from '../../base/ids.js'
+import { statementsFormat } from '../../machine/entries/entries.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import type { QueueHolder } from '../../replica/proposals/queue-waits.js'
 
@@ -13,6 +14,7 @@ export function describeHold(
 ): QueueHolder {
   const grant = databaseOf(machine)?.writer?.granter.current
   if (grant !== undefined) return transactionsOf(grant.client ?? nameOf(grant.remoteHolder))
+  if (payload[0] === statementsFormat) return { kind: 'task', name: 'statements' }
   const entry = decodeAny(payload, machine.activation)
   if (entry.kind !== 'task') return { kind: 'task', name: entry.kind }
   const { task } = entry
