@@ -103,10 +103,7 @@ async function measure(cluster: DevCluster, bench: PartitionsBench): Promise<Par
   const { count, busy, clients, directory, signal } = bench
   const { pids } = cluster
   await using client = await connect(cluster, signal)
-  const [memory, disk] = [
-    residentBytesOf(pids),
-    await bytesBelow(directory),
-  ]
+  const [memory, disk] = [residentBytesOf(pids), await bytesBelow(directory)]
   return {
     ...{ benchmark: 'partitions', machine: describeMachine(directory), count, busy, clients },
     stateMachine: bench.machine,
@@ -144,7 +141,11 @@ export async function connect({ endpoints }: DevCluster, signal: AbortSignal): P
   }
 }
 
-export async function createAll({ pids }: DevCluster, client: Client, bench: PartitionsBench): Promise<CreationCost> {
+export async function createAll(
+  { pids }: DevCluster,
+  client: Client,
+  bench: PartitionsBench,
+): Promise<CreationCost> {
   const { count } = bench
   const lastCount = Math.ceil(count / 4)
   const cpuMs = (): number => cpuSecondsOf(pids) * 1_000

@@ -84,4 +84,3 @@ async function restart(cluster: DevCluster, bench: PartitionsBench): Promise<Cos
     diskBytes: (await bytesBelow(bench.directory)) / 3,
   }
 }
-

@@ -20,6 +20,7 @@ import type { KnownMember } from './known-member.js'
 import { gateClosedText, gateOfChange, hasLegacyDatabases } from './gates.js'
 import type { Gate } from './gates.js'
 import { changeOverrides, hasExpired, isSameScope, overridesMax } from './overrides.js'
+import { moveIndex } from './partition-index.js'
 import { noteProofs } from './proofs.js'
 
 /** How long the answer to a command with a key is kept. */
@@ -34,16 +35,23 @@ export function applyControl(before: ControlState, command: ControlCommand): Con
   const gate = isNodeRole ? 'feeds' : gateOfChange[change.kind]
   // Versions that do not know the change leave the state as it is: the answer is not kept either.
   if (gate !== null && !isOpen(before, gate)) return refuse(before, ...gateClosed(gate))
-  if (key === undefined) return applyChange(before, command)
+  if (key === undefined) return applyIndexed(before, command)
   const known = before.answers.find((answer) => answer.key === key.id && answer.untilMs > atMs)
   if (known !== undefined) {
     const isSame = known.digest === key.digest
     return isSame ? { state: before, result: known.result } : refuse(before, ...keyReused(key.id))
   }
-  const { state, result } = applyChange(before, command)
-  const kept = state.answers.filter(({ untilMs }) => untilMs > atMs).slice(1 - answersMax)
+  const { state, result } = applyIndexed(before, command)
+  const isKept = ({ untilMs }: { readonly untilMs: number }): boolean => untilMs > atMs
+  const kept = state.answers.every(isKept) ? state.answers : state.answers.filter(isKept)
   const answer = { key: key.id, digest: key.digest, untilMs: atMs + answerMs, result }
-  return { state: { ...state, answers: [...kept, answer] }, result }
+  return { state: { ...state, answers: kept.slice(1 - answersMax).concat(answer) }, result }
+}
+
+function applyIndexed(before: ControlState, command: ControlCommand): ControlOutcome {
+  const outcome = applyChange(before, command)
+  moveIndex(before.partitions, outcome.state.partitions)
+  return outcome
 }
 
 type ChangeOf<Kind extends ControlChange['kind']> = Extract<ControlChange, { kind: Kind }>

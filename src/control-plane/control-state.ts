@@ -114,7 +114,7 @@ export interface ControlState {
   readonly roles: Readonly<Record<string, Role>>
   /** Serial number of a revoked certificate → when it ends anyway, in ms since 1970. */
   readonly revoked: Readonly<Record<string, number>>
-  /** The newest proof of each partition (proofs.ts); absent before the first. */
+  /** The newest proof of each partition (proofs.ts); absent before the first. Later states change it in place. */
   readonly proofs?: Readonly<Record<string, DurabilityProof>>
   /** The epoch of the keys that all nodes write with; absent until one is activated. */
   readonly keyEpoch?: number | undefined
@@ -139,3 +139,7 @@ export const emptyControlState: ControlState = {
   gates: [],
   answers: [],
 }
+
+/** Rises with the version, except when a partition is added: that concerns no other one. */
+export const versionOfExisting = ({ version, partitions }: ControlState): number =>
+  version - partitions.length

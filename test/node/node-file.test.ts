@@ -38,7 +38,10 @@ async function start(t: ExecutionContext, gates = ['incremental-metadata']) {
     await writer.write({ ...identity, belonging, held, logs })
     const found = readAnyNodeFile(directory)!
     const lines = (list: readonly ControlPartition[]): string =>
-      list.map(({ name, created }) => `${name} ${created}`).sort().join()
+      list
+        .map(({ name, created }) => `${name} ${created}`)
+        .sort()
+        .join()
     t.is(lines(found.belonging!.partitions), lines(partitions))
     t.true(isDeepStrictEqual([found.held, found.logs], [held, logs]))
   }
@@ -89,7 +92,13 @@ test('a write that fails after its new base leaves the earlier record, and can b
 test('a damaged base is restored from its copy, moves with node.json, and is missed', async (t) => {
   const { directory, bases } = await start(t)
   const problems: string[] = []
-  writeFileSync(join(bases, readdirSync(bases).find((name) => !name.includes('copy'))!), '{')
+  writeFileSync(
+    join(
+      bases,
+      readdirSync(bases).find((name) => !name.includes('copy'))!,
+    ),
+    '{',
+  )
 
   await repairNodeFile(directory, ({ code }) => problems.push(code))
   const aside = await setAside(directory)
@@ -111,7 +120,10 @@ test('recent anchors are written apart from the others, and survive restarts', a
   }
 
   t.deepEqual([await save(600, 1), await save(2, 2), await save(1, 3)], [false, true, true])
-  t.deepEqual(['p0', 'p1', 'p2'].map((name) => open().found(replica, name)?.index), [3, 2, 1])
+  t.deepEqual(
+    ['p0', 'p1', 'p2'].map((name) => open().found(replica, name)?.index),
+    [3, 2, 1],
+  )
   t.false(await save(500, 4))
   const first = open().page('', 300)
   const second = open().page(first.next!, 300)

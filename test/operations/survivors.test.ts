@@ -80,7 +80,10 @@ test('a survivor that is forced in the middle of its repair leads', async (t) =>
   for (const name of cluster.names) await cluster.stop(name)
   await replaceLog(cluster.dataDir('n1'), partitionName, asIndex(1_000))
   const logs = { [partitionName]: { created: 0, isReleased: true } } as const
-  await new NodeFileWriter(cluster.dataDir('n1')).write({ ...readAnyNodeFile(cluster.dataDir('n1'))!, logs })
+  await new NodeFileWriter(cluster.dataDir('n1')).write({
+    ...readAnyNodeFile(cluster.dataDir('n1'))!,
+    logs,
+  })
   await cluster.start('n1', { anchorWaitMs: 0 })
   await cluster.stop('n1')
 

@@ -6,7 +6,6 @@ import type { ControlCommand } from '../../control-plane/control-command.js'
 import { assertGatesKnown } from '../../control-plane/gates.js'
 import { emptyControlState } from '../../control-plane/control-state.js'
 import type { ControlResult, ControlState } from '../../control-plane/control-state.js'
-import { moveIndex } from '../../control-plane/partition-index.js'
 import { readStoredState, storedState } from '../../control-plane/stored-state.js'
 
 /** The state machine of `_control`: commands and snapshots are JSON. */
@@ -37,7 +36,7 @@ export class ControlMachine implements StateMachine {
   }
 
   async *snapshot(): AsyncGenerator<Uint8Array> {
-    // One chunk, taken before the next batch: the state is small, and never changed in place.
+    // One chunk, taken before the next batch.
     yield await Promise.resolve(Buffer.from(JSON.stringify(storedState(this.#state))))
   }
 
@@ -56,7 +55,6 @@ export class ControlMachine implements StateMachine {
     }
     const { state, result } = applyControl(this.#state, command)
     if (state.gates !== this.#state.gates) assertGatesKnown(state.gates, this.#knownGates)
-    moveIndex(this.#state.partitions, state.partitions)
     this.#state = state
     return result
   }

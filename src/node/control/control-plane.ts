@@ -123,7 +123,8 @@ export class ControlPlane {
       trash: new Trash(config.dataDir, () => members.self),
       machines,
       held: () => members.held,
-      hold: (name, created) => Promise.all([host.logs.save(), members.hold(name, created)]).then(() => undefined),
+      hold: (name, created) =>
+        Promise.all([host.logs.save(), members.hold(name, created)]).then(() => undefined),
       isOpen: (name) => host.looksAfter(name),
       open: async ({ name, created, founders, holders }, stateMachine) => {
         if (await host.sleepers.resume(name, created)) return

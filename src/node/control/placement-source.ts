@@ -3,6 +3,7 @@ import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import { isLater } from '../../control-plane/apply-partition.js'
 import type { ControlChange, HoldersNote } from '../../control-plane/control-command.js'
+import { versionOfExisting } from '../../control-plane/control-state.js'
 import type { ControlPartition, ControlState } from '../../control-plane/control-state.js'
 import type { WantedMembers } from '../../control-plane/membership-plan.js'
 import { partitionIn } from '../../control-plane/partition-index.js'
@@ -46,8 +47,7 @@ export class PlacementSource implements StewardSource {
 
   generation(): string {
     const state = this.#ports.state()
-    // A creation raises both numbers, and concerns no other partition.
-    return `${this.#revision} ${state && state.version - state.partitions.length}`
+    return `${this.#revision} ${state && versionOfExisting(state)}`
   }
 
   revisionOf(name: string): number | undefined {

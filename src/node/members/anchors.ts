@@ -80,10 +80,10 @@ export class AnchorTable {
     if (news.length === 0) return
     const count = this.#rows.size
     for (const row of news) {
- const key = keyOf(row)
- this.#rows.set(key, row)
- this.#recent.set(key, row)
-}
+      const key = keyOf(row)
+      this.#rows.set(key, row)
+      this.#recent.set(key, row)
+    }
     if (this.#rows.size !== count) this.#sortedKeys = null
     this.#revision += 1
     this.#isSaved = false

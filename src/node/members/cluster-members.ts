@@ -10,12 +10,7 @@ import type { NodeAddress } from '../../replica/replica-options.js'
 import type { PeerConfig } from '../../transport/wire/handshake.js'
 import type { KnownMember } from '../../control-plane/known-member.js'
 import type { Belonging, HeldPartitions, NodeRecord } from './node-file.js'
-import {
-  holdsPartitions,
-  lacksControl,
-  newRecord,
-  readNodeFile,
-} from './node-file.js'
+import { holdsPartitions, lacksControl, newRecord, readNodeFile } from './node-file.js'
 import { NodeFileWriter } from './node-file-writer.js'
 import { clusterIdOf } from './cluster-id.js'
 import { decideStart } from './decide-start.js'
@@ -79,7 +74,8 @@ export class ClusterMembers {
     )
     const start = (members.#start = decideStart(members.#startEvidence()))
     if (start === 'refuse') throw restoredWithOthers(dataDir)
-    if (members.#restored !== null) members.#record = { ...members.#record, rules: members.#restored.rules }
+    if (members.#restored !== null)
+      members.#record = { ...members.#record, rules: members.#restored.rules }
     if (start === 'configured' || start === 'restored') await members.belongTo(members.#evident())
     else if (found === null) await members.#file.write(record)
     return members

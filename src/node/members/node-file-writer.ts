@@ -120,7 +120,9 @@ function textOf(
   changed: readonly string[],
 ): string {
   const rowsOf = (table: Readonly<Record<string, unknown>>): object =>
-    Object.fromEntries(changed.map((name) => [name, Object.hasOwn(table, name) ? table[name] : null]))
+    Object.fromEntries(
+      changed.map((name) => [name, Object.hasOwn(table, name) ? table[name] : null]),
+    )
   const tables = { held: rowsOf(record.held), logs: record.logs && rowsOf(record.logs) }
   return toCheckedJson({ format: nodeFileFormats.withBase, ...record, ...tables, base }, 0)
 }

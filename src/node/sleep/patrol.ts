@@ -1,6 +1,7 @@
 /** Wakes the sleeping partitions that have work without a call: a timer, other circumstances, missed writes, or a check that is due. */
 import type { ReplicaId } from '../../base/ids.js'
 import type { NodeConfig } from '../../config/node-config.js'
+import { versionOfExisting } from '../../control-plane/control-state.js'
 import type { TaskGroup } from '../common/task-group.js'
 import type { Authority } from '../control/authority.js'
 import type { AnchorTable } from '../members/anchors.js'
@@ -90,7 +91,8 @@ export class Patrol {
     const { authority, anchorTable, members, sleepers, isConnected } = this.#ports
     if (nowMs < this.#surveyed.atMs + surveyMs) return
     const connected = members.peers.map(({ replica }) => replica).filter(isConnected)
-    const basis = `${authority.currentState?.version} ${anchorTable.revision} ${connected.join()}`
+    const state = authority.currentState
+    const basis = `${state && versionOfExisting(state)} ${anchorTable.revision} ${connected.join()}`
     if (basis === this.#surveyed.basis && Date.now() < this.#surveyed.nextCheckMs) return
     this.#surveyed = { basis, atMs: nowMs, nextCheckMs: Infinity }
     for (const [name] of sleepers.notes()) this.#examine(name, nowMs)
