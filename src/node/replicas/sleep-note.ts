@@ -1,8 +1,9 @@
 /** `asleep.json`: what a node must know of a replica that it leaves closed (docs/reference/data-directory.md). Without the file the
  *  replica is simply opened, so it is written without a sync, and removed durably before anything changes the log. */
-import { existsSync } from 'node:fs'
-import { readFile, rm, writeFile } from 'node:fs/promises'
+import { existsSync, readFileSync } from 'node:fs'
+import { rm, writeFile } from 'node:fs/promises'
 import path from 'node:path'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 
 import type { ReplicaId } from '../../base/ids.js'
 import { parseCheckedJson, toCheckedJson } from '../../os/checked-json.js'
@@ -46,8 +47,10 @@ const fileIn = (directory: string): string => path.join(directory, 'asleep.json'
 
 /** Null unless the directory has an intact note. */
 export async function readSleepNote(directory: string): Promise<SleepNote | null> {
+  // A start reads thousands, and the thread pool would cost several times as much as the read.
+  await nextTurn()
   try {
-    const { format: found, ...note } = parseCheckedJson(await readFile(fileIn(directory), 'utf8'))
+    const { format: found, ...note } = parseCheckedJson(readFileSync(fileIn(directory), 'utf8'))
     // The checksum vouches for the fields.
     return found === format ? (note as unknown as SleepNote) : null
   } catch {
