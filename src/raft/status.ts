@@ -37,7 +37,9 @@ export function describeStatus(state: CoreState): CoreStatus {
   }
 }
 
+/** There is none while a snapshot replaces the log, because the terms of the durable entries are no longer known. */
 function anchorOf({ log, commitIndex, persistence }: CoreState): LogPosition {
   const index = asIndex(Math.min(commitIndex, persistence.durableIndex))
-  return { index, term: log.termAt(index) ?? asTerm(0) }
+  const term = log.termAt(index)
+  return term === undefined ? { index: asIndex(0), term: asTerm(0) } : { index, term }
 }

@@ -36,6 +36,7 @@ const cases = [
   { name: 'the last entry of a run', index: 9, term: 2, expected: true },
   { name: 'the first entry of the next one', index: 10, term: 4, expected: true },
   { name: 'another entry of that index', index: 10, term: 3, expected: false },
+  { name: 'an entry whose term was not told', index: 10, term: 0, expected: true },
   { name: 'an entry behind the end', index: 13, term: 4, expected: false },
   { name: 'an entry that a snapshot took the place of', index: 4, term: 1, expected: true },
 ] as const

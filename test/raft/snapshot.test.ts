@@ -105,6 +105,18 @@ test('a snapshot is acknowledged only when it is durable', (t) => {
   t.like(replica.core.status(), { durableIndex: 9, appliedIndex: 9 })
 })
 
+test('a replica has no anchor until the snapshot that replaces its log is durable', (t) => {
+  const replica = clusterOf([{ terms: [1] }, { terms: [] }, { terms: [] }]).replica(1)
+  replica.step(append({ term: 3, prevIndex: 1, prevTerm: 1, terms: [], commitIndex: 1 }))
+  replica.settle()
+
+  replica.step(installSnapshot({ term: 3, index: 9, snapshotTerm: 2 }))
+  t.like(replica.core.status(), { durableIndex: 1, anchor: { index: 0, term: 0 } })
+  replica.settle()
+
+  t.like(replica.core.status().anchor, { index: 9, term: 2 })
+})
+
 test('a Ready with a snapshot replaces the log, also entries that were to be written', (t) => {
   const { core } = clusterOf([{ terms: [1, 1, 1] }, { terms: [] }]).replica(1)
   core.step(append({ term: 2, prevIndex: 1, prevTerm: 1, terms: [2] }))

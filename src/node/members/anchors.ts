@@ -156,7 +156,8 @@ export function readAnchorRow(value: unknown): AnchorRow {
 export function holdsAnchor(entries: RecoveredEntries, { index, term }: Anchor): boolean {
   if (index > entries.lastIndex) return false
   let end = Number(entries.firstIndex)
-  if (index < end) return true
+  // Up to 0.6.0, a replica told the term 0 while it installed a snapshot.
+  if (index < end || term === 0) return true
   const run = entries.runs.find(({ count }) => index < (end += count))
   return run?.term === term
 }
