@@ -134,13 +134,11 @@ test('backup() includes what its own connection writes meanwhile', async (t) => 
   t.deepEqual(copied, [counts.length, 1_000_000, 'ok'])
 })
 
-test('backup() copies one commit and ends, while other connections write and its own sees that', async (t) => {
+test('backup() ends while another connection keeps writing, and has all its writes', async (t) => {
   const { counts, copied } = await backUpUnderWrites('other')
 
-  const [rowCount, ...rest] = copied
   t.is(counts.at(-1), counts.length)
-  t.true(Number(rowCount) < counts.length)
-  t.deepEqual(rest, [1_000_000, 'ok'])
+  t.deepEqual(copied, [counts.length, 1_000_000, 'ok'])
 })
 
 test('a child process is told why it cannot open the mount, also from another directory', async (t) => {

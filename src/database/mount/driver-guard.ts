@@ -93,8 +93,8 @@ export class DriverGuard {
       )
   }
 
-  /** @param database has the public `prepare` of that connection. @returns null unless the connection is mounted and open. */
-  mountedPathOf(connection: unknown, database: unknown): string | null {
+  /** @param database has the public `prepare` of that connection. @returns false for a closed one. */
+  isMounted(connection: unknown, database: unknown): boolean {
     const pathOf = (): string | null =>
       loadAddon().mountDrivers.pathOf(this.#connections.get(connection as object)?.number ?? 0)
     try {
@@ -102,7 +102,7 @@ export class DriverGuard {
     } catch {
       // It is closed, or no connection at all. The driver will say so.
     }
-    return pathOf()
+    return pathOf() !== null
   }
 
   #guardRuns(

@@ -7,10 +7,9 @@ import { mountResultCodes } from '../../native/mounts.js'
 import { loadThrough } from '../../sqlite/driver/extension.js'
 import type { Extensible } from '../../sqlite/driver/extension.js'
 import { guardBetterBackups, guardNodeBackups } from './backups.js'
-import type { Reader } from './backups.js'
 import { DriverGuard } from './driver-guard.js'
 
-type ConnectionClass = new (...settings: unknown[]) => Extensible & Reader
+type ConnectionClass = new (...settings: unknown[]) => Extensible
 
 /** The exports of better-sqlite3's binary. */
 interface BetterSqliteAddon {
@@ -60,10 +59,7 @@ function attachNodeSqlite(): void {
   if (iterator !== undefined && !Object.hasOwn(iterator, 'next'))
     guard.guardIterators(prototypeOf(iterator))
   guard.guardConnections(prototypeOf(sample))
-  guardNodeBackups(sqlite, {
-    mountedPathOf: (...source) => guard.mountedPathOf(...source),
-    openReadOnly: (path) => new DatabaseSync(path, { readOnly: true }),
-  })
+  guardNodeBackups(sqlite, (...source) => guard.isMounted(...source))
   loadAddon().mounts.attach(loadThrough(sample))
 }
 
@@ -101,18 +97,16 @@ function attachBetterSqlite(
   settingCount: number,
 ): void {
   // Two names, three flags (in memory, read-only, must exist) and a timeout. Each version adds optional settings.
-  const open = (...settings: unknown[]): InstanceType<ConnectionClass> =>
-    new Database(...Array.from({ length: settingCount }, (_, at) => settings[at] ?? null))
-  const sample = open(':memory:', ':memory:', true, false, false, 0)
+  const settings = [':memory:', ':memory:', true, false, false, 0]
+  const sample = new Database(
+    ...Array.from({ length: settingCount }, (_, at) => settings[at] ?? null),
+  )
   const SqliteError = errorClassOf(sample)
   const guard = new DriverGuard(({ code, message }) => new SqliteError(message, nameOfCode(code)))
   guard.guardStatements(Statement.prototype)
   guard.guardIterators(StatementIterator.prototype)
   guard.guardConnections(prototypeOf(sample))
-  guardBetterBackups(prototypeOf(sample), {
-    mountedPathOf: (...source) => guard.mountedPathOf(...source),
-    openReadOnly: (path) => open(path, path, false, true, true, 0),
-  })
+  guardBetterBackups(prototypeOf(sample), (...source) => guard.isMounted(...source))
   loadAddon().mounts.attach(loadThrough(sample))
 }
 
