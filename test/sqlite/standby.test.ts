@@ -205,6 +205,24 @@ test('a standby that cannot hear the application asks the leader before it takes
   t.deepEqual(activeNodes(), [active])
 })
 
+test('the active node answers a handover before it stops', async (t) => {
+  const { cluster, applications, active, standbys } = await standbyCluster(t)
+  const [chosen = ''] = standbys
+  const ending = applications.get(active)!
+  const handover = applicationsOf(cluster.node(active)).handOver(chosen, 10_000)
+  await ending.ended
+
+  // The fence is released late, as on a slow disk.
+  const released = pause(1_500).then(() => ending.standby.release('stopped', 1_000))
+  const stopped = cluster
+    .node(active)
+    .drain()
+    .then(() => cluster.stop(active))
+
+  t.like(await handover, { node: chosen })
+  await Promise.all([released, stopped])
+})
+
 test('a handover goes to the chosen node, and refuses one without a standby', async (t) => {
   const { cluster, applications, active, standbys, activeNodes } = await standbyCluster(t)
   const [asked = '', chosen = ''] = standbys

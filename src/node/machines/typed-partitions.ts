@@ -221,6 +221,7 @@ export class TypedPartitions {
       connectedNodes: () =>
         transport.status().flatMap(({ node, state }) => (state === 'connected' ? node : [])),
       assertGateOpen: () => authority.assertMayUse('standby'),
+      delayDrain: () => this.transactions.add(),
       replica: (name) => this.#replica(name),
       database: (name) => mountedDatabase(name, () => this.#replica(name)),
       requestLeadership: (partition) =>

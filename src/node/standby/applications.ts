@@ -26,6 +26,8 @@ export interface ApplicationPorts
   readonly members: Pick<ClusterMembers, 'peers' | 'self'>
   readonly callReplica: PeerNetwork['callReplica']
   readonly connectedNodes: () => readonly string[]
+  /** A drain waits until the returned function is called, or for `shutdownTimeoutMs`. */
+  readonly delayDrain: () => () => void
 }
 
 const callTimeoutMs = 1_000
@@ -83,7 +85,9 @@ export class Applications {
   }
 
   handOver(to: string, timeoutMs: number): Promise<ApplicationStatus> {
-    return handOver(this.#ports, to, timeoutMs)
+    // On the active node, the handover itself causes a drain, and the reply must be sent before the node closes.
+    const allowDrain = this.#ports.delayDrain()
+    return handOver(this.#ports, to, timeoutMs).finally(() => setImmediate(allowDrain))
   }
 
   peerHandlers(): PeerHandlers {

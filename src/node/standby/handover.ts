@@ -39,7 +39,8 @@ export async function handOver(
     }
     await pause(lookMs)
   }
-  const message = `${to} has not taken over within ${timeoutMs} ms; it may still do so, which clustor why shows`
+  const when = ports.closing.aborted ? `before ${ports.node} stopped` : `within ${timeoutMs} ms`
+  const message = `${to} has not taken over ${when}; it may still do so, which clustor why shows`
   throw new ClustorError('ERR_TIMEOUT', message, { outcome: 'unknown', fields: { partition } })
 }
 
