@@ -4,7 +4,7 @@ import path from 'node:path'
 import { Client, ClustorError } from '../client.js'
 import type { TlsSettings } from '../security.js'
 import { fileLayer } from '../config/config-layers.js'
-import { readAnyNodeFile } from '../node/members/node-file.js'
+import { holdsPartitions, readAnyNodeFile } from '../node/members/node-file.js'
 import type { NodeRecord } from '../node/members/node-file.js'
 import { pathLengthProblem } from '../transport/socket-file.js'
 import { configFileOf } from './config-file.js'
@@ -55,6 +55,7 @@ export async function narrowToNamedNode(
   const directory = isNamed ? await dataDirectory(undefined, environment) : undefined
   const owner = directory === undefined ? null : ownerOf(directory)
   if (directory === undefined || owner === null) return endpoints
+  if (owner === 'not-started') throw notRunning(directory)
   const nodeAt = async (endpoint: string): Promise<string> => {
     const settings = { cluster: owner.cluster, requestTimeoutMs: identifyMs, signal }
     await using client = await Client.connect({ endpoints: [endpoint], ...settings })
@@ -66,11 +67,12 @@ export async function narrowToNamedNode(
   throw notRunning(directory)
 }
 
-function ownerOf(directory: string): NodeRecord | null {
+/** A restored directory has logs, but names its node only from its first start on. */
+function ownerOf(directory: string): NodeRecord | 'not-started' | null {
   try {
-    return readAnyNodeFile(directory)
+    return readAnyNodeFile(directory) ?? (holdsPartitions(directory) ? 'not-started' : null)
   } catch {
-    // The node reports a damaged file itself.
+    // The directory is missing, or has a damaged file, which its node reports.
     return null
   }
 }

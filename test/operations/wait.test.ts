@@ -30,6 +30,9 @@ test('another cluster at the default port does not end the wait for a named node
 
   t.is(code, 3)
   t.regex(stderr, /no node runs with the data directory \/shop/)
+  // As after a restore.
+  for (const name of ['node.json', 'node.copy.json']) rmSync(`/shop/${name}`)
+  t.like(await wait('/shop'), { code: 3 })
 })
 
 test('a named node without its local socket is found at the default port', async (t) => {
