@@ -60,6 +60,7 @@ export class Program {
   /** Of the nodes whose code is a database. */
   readonly #handles = new Map<SimulatedProcess, () => Promise<Handle>>()
   readonly #definitions = new WeakMap<Node, Definition>()
+  readonly #closing = new WeakSet<Node>()
   readonly #hasSleep: boolean
   #startCount = 0
 
@@ -141,8 +142,12 @@ export class Program {
     return { [Symbol.dispose]: () => clearInterval(timer) }
   }
 
+  /** A node that is closing, because its start has failed, does not run. */
   runs(name: string): boolean {
-    return [...this.#opened.keys()].some(({ isAlive, machine }) => isAlive && machine.name === name)
+    return [...this.#opened].some(
+      ([{ isAlive, machine }, node]) =>
+        isAlive && machine.name === name && !this.#closing.has(node),
+    )
   }
 
   /** Calls `replicate` anew in the process of a node. @returns false if that process has no node, or ends first. */
@@ -210,9 +215,18 @@ export class Program {
     if (!process.isAlive) return node
     this.#opened.set(process, node)
     this.#definitions.set(node, definition)
+    this.#watchClose(node)
     process.onExit(() => this.#opened.delete(process))
     if (this.storage === 'database') this.#offerHandle(process, node, definition)
     return node
+  }
+
+  #watchClose(node: Node): void {
+    const close = node.close.bind(node)
+    node.close = (...given) => {
+      this.#closing.add(node)
+      return close(...given)
+    }
   }
 
   #formatFor(name: string): (typeof formats)[number] {
