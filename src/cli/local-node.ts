@@ -1,11 +1,10 @@
 /** Finds the cluster through the node of this machine: there no flag and no certificate is needed. */
+import { existsSync } from 'node:fs'
 import { access, readFile } from 'node:fs/promises'
 import path from 'node:path'
 import { Client, ClustorError } from '../client.js'
 import type { TlsSettings } from '../security.js'
 import { fileLayer } from '../config/config-layers.js'
-import { holdsPartitions, readAnyNodeFile } from '../node/members/node-file.js'
-import type { NodeRecord } from '../node/members/node-file.js'
 import { pathLengthProblem } from '../transport/socket-file.js'
 import { configFileOf } from './config-file.js'
 import { knownNodes } from './known-nodes.js'
@@ -16,6 +15,12 @@ export interface WayIn {
   readonly endpoints: readonly string[]
   /** The node's own files; absent where nobody asks for certificates. */
   readonly identity?: TlsSettings
+}
+
+/** The fields of `node.json` that say whose directory it is. */
+interface Owner {
+  readonly cluster: string
+  readonly node: string
 }
 
 const identifyMs = 2_000
@@ -53,7 +58,7 @@ export async function narrowToNamedNode(
 ): Promise<readonly string[]> {
   const isNamed = (environment['CLUSTOR_CONFIG'] ?? environment['CLUSTOR_DATA_DIR']) !== undefined
   const directory = isNamed ? await dataDirectory(undefined, environment) : undefined
-  const owner = directory === undefined ? null : ownerOf(directory)
+  const owner = directory === undefined ? null : await ownerOf(directory)
   if (directory === undefined || owner === null) return endpoints
   if (owner === 'not-started') throw notRunning(directory)
   const nodeAt = async (endpoint: string): Promise<string> => {
@@ -67,13 +72,12 @@ export async function narrowToNamedNode(
   throw notRunning(directory)
 }
 
-/** A restored directory has logs, but names its node only from its first start on. */
-function ownerOf(directory: string): NodeRecord | 'not-started' | null {
+/** A restored directory names its node only from its first start on. */
+async function ownerOf(directory: string): Promise<Owner | 'not-started' | null> {
   try {
-    return readAnyNodeFile(directory) ?? (holdsPartitions(directory) ? 'not-started' : null)
+    return JSON.parse(await readFile(path.join(directory, 'node.json'), 'utf8')) as Owner
   } catch {
-    // The directory is missing, or has a damaged file, which its node reports.
-    return null
+    return existsSync(path.join(directory, 'restored.json')) ? 'not-started' : null
   }
 }
 

@@ -1,5 +1,5 @@
 import { test } from '../sim/world/virtual-test.js'
-import { rmSync } from 'node:fs'
+import { renameSync, rmSync } from 'node:fs'
 
 import { Node } from '../../src/index.js'
 import { clustor } from '../cluster/command.js'
@@ -31,7 +31,7 @@ test('another cluster at the default port does not end the wait for a named node
   t.is(code, 3)
   t.regex(stderr, /no node runs with the data directory \/shop/)
   // As after a restore.
-  for (const name of ['node.json', 'node.copy.json']) rmSync(`/shop/${name}`)
+  renameSync('/shop/node.json', '/shop/restored.json')
   t.like(await wait('/shop'), { code: 3 })
 })
 
