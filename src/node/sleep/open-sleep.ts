@@ -1,5 +1,7 @@
+import type { Archive } from '../../snapshot/backup/archive.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { PeerCallName, PeerCalls } from '../common/peer-calls.js'
+import { BackupAudit } from './backup-audit.js'
 import { Circumstances } from './circumstances.js'
 import { IdlePartitions } from './idle-partitions.js'
 import type { IdlePorts } from './idle-partitions.js'
@@ -8,6 +10,7 @@ import type { PatrolPorts } from './patrol.js'
 
 interface SleepPorts extends IdlePorts, Omit<PatrolPorts, 'sleepers'> {
   readonly calls: PeerCalls
+  readonly archive: Archive | null
 }
 
 /** These name a partition, and are answered as well without its replica. */
@@ -26,5 +29,8 @@ export function openSleep(ports: SleepPorts): void {
   })
   const circumstances = new Circumstances(ports)
   new IdlePartitions(ports, circumstances).start()
-  new Patrol({ ...ports, sleepers }, circumstances).start()
+  const patrol = new Patrol({ ...ports, sleepers }, circumstances)
+  patrol.start()
+  const { archive } = ports
+  if (archive !== null) new BackupAudit({ ...ports, archive }, patrol).start()
 }

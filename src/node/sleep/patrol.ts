@@ -59,6 +59,19 @@ export class Patrol {
     this.#ports.tasks.every('wake sleeping partitions', lookMs, () => this.#look())
   }
 
+  /** Wakes a partition as soon as few others are awake for the patrol. */
+  enqueue(name: string): void {
+    this.#waiting.set(name, performance.now())
+  }
+
+  /** Whether this node comes first among the connected voters, and is not about to wake the partition anyway. */
+  isResponsibleFor(name: string, note: SleepNote): boolean {
+    const { members, isConnected } = this.#ports
+    const rank = rankOf(members.self, note)
+    const isPreceded = note.voters.some((voter) => rankOf(voter, note) < rank && isConnected(voter))
+    return !isPreceded && !this.#waiting.has(name)
+  }
+
   #look(): void {
     const { sleepers } = this.#ports
     const nowMs = performance.now()
