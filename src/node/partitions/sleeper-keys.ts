@@ -35,10 +35,16 @@ export async function findNeededKeys(
     names.push(`data key ${manifest.encryption.dek_epoch}`)
     names.push(`MAC key ${await signingEpochOf(ring, manifest)}`)
   }
-  const prints = Object.entries(await printsOf(ring))
-  const pick = (wanted: readonly string[]): KeyPrints =>
-    Object.fromEntries(prints.filter(([name]) => wanted.includes(name)))
-  return { logKeys: pick(await keysOfLog(directory)), stateKeys: pick(names) }
+  return { logKeys: await findLogKeys(directory, ring), stateKeys: await pickPrints(ring, names) }
+}
+
+export const findLogKeys = async (directory: string, ring: KeyRing): Promise<KeyPrints> =>
+  pickPrints(ring, await keysOfLog(directory))
+
+/** Whether the next ring lacks or replaces a key of the current one. */
+export async function retiresKeys(current: KeyRing, next: KeyRing): Promise<boolean> {
+  const kept = await printsOf(next)
+  return Object.entries(await printsOf(current)).some(([name, print]) => kept[name] !== print)
 }
 
 /** @throws ERR_KEY_UNKNOWN_EPOCH; ERR_KEY_WRONG; what the file system and the key provider say. */
@@ -59,6 +65,12 @@ export async function assertHasKeys(
   const message = `the sleeping partition ${partition} needs ${key}, which the new keys ${isMissing ? 'lack' : 'replace with another one'}; keep that key. The keys in use were not changed`
   const code = isMissing ? 'ERR_KEY_UNKNOWN_EPOCH' : 'ERR_KEY_WRONG'
   throw new ClustorError(code, message, { fields: { partition } })
+}
+
+async function pickPrints(ring: KeyRing, names: readonly string[]): Promise<KeyPrints> {
+  return Object.fromEntries(
+    Object.entries(await printsOf(ring)).filter(([name]) => names.includes(name)),
+  )
 }
 
 /** A key provider is asked once, and not for each of thousands of partitions. */

@@ -20,7 +20,7 @@ import {
 import type { SleepNote } from '../replicas/sleep-note.js'
 import type { PartitionHostPorts } from './host-ports.js'
 import type { RunningPartition } from './running-partition.js'
-import { assertHasKeys } from './sleeper-keys.js'
+import { assertHasKeys, findLogKeys, retiresKeys } from './sleeper-keys.js'
 import type { NeededKeys } from './sleeper-keys.js'
 import { SleepingService } from './sleeping-service.js'
 
@@ -62,6 +62,7 @@ const wakingMax = 256
 const rewritesMax = 16
 /** A wake that takes longer is shown as a replica that is being opened. */
 const hiddenMs = 5_000
+const revealPollMs = 10
 
 export class Sleepers {
   readonly events = new EventEmitter<{
@@ -172,6 +173,13 @@ export class Sleepers {
     return sleeper && this.#beginWake(name, sleeper, cause).opened
   }
 
+  /** Wakes a partition for an operator, and resolves when reports include it again, or it is overdue. */
+  async reveal(name: string): Promise<void> {
+    using _awake = this.pin(name)
+    this.rouse(name, 'work')
+    while (this.hides(name)) await pause(revealPollMs)
+  }
+
   /** As `wake`, for a caller that does not wait. */
   rouse(name: string, cause: WakeCause): void {
     const sleeper = this.#byName.get(name)
@@ -236,9 +244,14 @@ export class Sleepers {
 
   /** @throws as `assertHasKeys`, for the first sleeper that these keys would make unreadable. */
   async assertReadableWith(ring: KeyRing): Promise<void> {
+    const current = this.#ports.keys()
+    if (this.count === 0 || current === undefined || !(await retiresKeys(current, ring))) return
     for (const [name, sleeper] of [...this.#byName]) {
       await sleeper.idle
-      await assertHasKeys(this.#directoryOf(name), sleeper.note, ring)
+      const [directory, { note }] = [this.#directoryOf(name), sleeper]
+      // `clustor log reencrypt` may have given the log keys that its note lacks.
+      const logKeys = await findLogKeys(directory, current).catch(() => note.logKeys)
+      await assertHasKeys(directory, { ...note, logKeys }, ring)
     }
   }
 
