@@ -17,8 +17,8 @@ export function operationRoutes(subject: AdminSubject): readonly Route[] {
     role: 'operator',
     call: kind,
     summary,
-    handle: (request: AdminRequest, reply: AdminReply) => {
-      const { partition } = partitionOf(subject, parameter(request, 'partition'))
+    handle: async (request: AdminRequest, reply: AdminReply) => {
+      const { partition } = await partitionOf(subject, parameter(request, 'partition'))
       reply.code(202)
       return operations.start(kind, partition, () => subject.work(kind, partition))
     },
@@ -51,8 +51,8 @@ export function operationRoutes(subject: AdminSubject): readonly Route[] {
 }
 
 function storageRoutes(subject: AdminSubject): readonly Route[] {
-  const named = (request: AdminRequest): string =>
-    partitionOf(subject, parameter(request, 'partition')).partition
+  const named = async (request: AdminRequest): Promise<string> =>
+    (await partitionOf(subject, parameter(request, 'partition'))).partition
   const report = async (): Promise<object> => ({
     repairs: subject.repairs().list(),
     aside: await subject.repairs().damagedFiles(),
@@ -63,7 +63,9 @@ function storageRoutes(subject: AdminSubject): readonly Route[] {
       path: '/v1/partitions/:partition/snapshots',
       role: 'observer',
       summary: 'The snapshots on this node, the newest first.',
-      handle: async (request) => ({ snapshots: await subject.work('snapshots', named(request)) }),
+      handle: async (request) => ({
+        snapshots: await subject.work('snapshots', await named(request)),
+      }),
     },
     {
       method: 'get',
@@ -78,8 +80,8 @@ function storageRoutes(subject: AdminSubject): readonly Route[] {
       role: 'admin',
       call: 'repair',
       summary: "Starts replacing this node's replica with a copy from the others.",
-      handle: (request, reply) => {
-        subject.repairs().replace(named(request))
+      handle: async (request, reply) => {
+        subject.repairs().replace(await named(request))
         reply.code(202)
         return report()
       },

@@ -43,7 +43,7 @@ export function seedAdminRoutes(subject: AdminSubject): readonly Route[] {
       return { partition_id: partition, target_replica_id: leader, accepted: true }
     }),
     post('snapshot-trigger', snapshot, 'Compatibility form of `:snapshot`.', async (request) => {
-      const { partition } = partitionOf(subject, text(request, 'partition_id'))
+      const { partition } = await partitionOf(subject, text(request, 'partition_id'))
       await subject.work('snapshot', partition)
       return { partition_id: partition, accepted: true }
     }),
@@ -74,19 +74,19 @@ const report = (
   path: `/admin/${name}`,
   role: 'observer',
   summary: `${summary} With \`?partition_id=NAME\`.`,
-  handle: ({ query }) => {
+  handle: async ({ query }) => {
     const { partition_id: partition } = query as { readonly partition_id?: string }
     if (partition === undefined) {
       throw new ClustorError('ERR_INVALID_ARGUMENT', 'the query lacks partition_id')
     }
     const routing = { routing_epoch: String(subject.routingEpochOf(partition)) }
-    return { partition_id: partition, ...routing, ...answer(partitionOf(subject, partition)) }
+    return { partition_id: partition, ...routing, ...answer(await partitionOf(subject, partition)) }
   },
 })
 
 async function throttleSnapshots(subject: AdminSubject, request: AdminRequest): Promise<object> {
   const { overrides } = subject
-  const { partition } = partitionOf(subject, text(request, 'partition_id'))
+  const { partition } = await partitionOf(subject, text(request, 'partition_id'))
   const isOpen = bodyOf(request)['enable'] === true
   const reason = isOpen ? 'set through the admin API' : text(request, 'reason')
   const about = { partition, author: authorOf(request), reason }
@@ -102,7 +102,7 @@ async function throttleSnapshots(subject: AdminSubject, request: AdminRequest): 
 /** @throws ERR_INVALID_ARGUMENT; ERR_CONTROL_UNAVAILABLE for `Group` during the fallback to strict. */
 async function setDurability(subject: AdminSubject, request: AdminRequest): Promise<object> {
   const { overrides } = subject
-  const { partition } = partitionOf(subject, text(request, 'partition_id'))
+  const { partition } = await partitionOf(subject, text(request, 'partition_id'))
   const mode = text(request, 'target_mode')
   const wanted = mode === 'Strict' ? 'strict' : 'group'
   if (!['Strict', 'Group', 'Relaxed'].includes(mode)) {

@@ -12,8 +12,8 @@ export function seedRoutes(subject: AdminSubject): readonly Route[] {
     path: `/why/${question}/:partition`,
     role: 'observer',
     summary: 'Compatibility form of `/v1/why`, for one condition.',
-    handle: (request) => {
-      const status = partitionOf(subject, parameter(request, 'partition'))
+    handle: async (request) => {
+      const status = await partitionOf(subject, parameter(request, 'partition'))
       return { header: headerOf(status, subject), ...answer(status), runtime_terms: [] }
     },
   })
@@ -64,8 +64,8 @@ const readyWhy = (subject: AdminSubject): Route => ({
   path: '/readyz/why/:partition',
   role: 'observer',
   summary: "Compatibility form of a partition's status.",
-  handle: (request) => {
-    const { partition, leader, commitIndex, appliedIndex, why } = partitionOf(
+  handle: async (request) => {
+    const { partition, leader, commitIndex, appliedIndex, why } = await partitionOf(
       subject,
       parameter(request, 'partition'),
     )

@@ -45,8 +45,12 @@ function periodOf({ query }: AdminRequest): number {
   throw new ClustorError('ERR_INVALID_ARGUMENT', 'since must be one duration, such as 30min or 12h')
 }
 
-/** @throws ERR_PARTITION_UNKNOWN */
-export function partitionOf(subject: AdminSubject, partition: string | undefined): PlainPartition {
+/** Wakes it if it sleeps. @throws ERR_PARTITION_UNKNOWN */
+export async function partitionOf(
+  subject: AdminSubject,
+  partition: string | undefined,
+): Promise<PlainPartition> {
+  if (partition !== undefined) await subject.wake(partition)
   const found = subject.partitions().find((status) => status.partition === partition)
   if (found !== undefined) return found
   throw new ClustorError('ERR_PARTITION_UNKNOWN', `this node holds no partition ${partition}`, {

@@ -28,6 +28,8 @@ export interface AdminSubject {
   /** The node without its partitions. */
   status(): Readonly<Record<string, unknown>>
   partitions(): readonly PlainPartition[]
+  /** Resolves when `partitions` includes one that was asleep. */
+  readonly wake: (partition: string) => Promise<void>
   /** Undefined without a control plane. */
   proofOf(partition: string): ProofFacts | undefined
   /** 0 without a control plane. */

@@ -38,6 +38,7 @@ export interface UnreachedNode {
 }
 
 const probeTimeoutMs = 1_000
+const wakeTimeoutMs = 5_000
 const pollMs = 25
 
 /** Asks every endpoint for itself. Nodes that do not answer within a second are rows without figures. */
@@ -48,6 +49,30 @@ export async function viewCluster(
   identity?: ClientOptions['identity'],
 ): Promise<NodeView[]> {
   return Promise.all(endpoints.map((endpoint) => viewNode(endpoint, partition, signal, identity)))
+}
+
+/** As `viewCluster`, and wakes the partition on the nodes where it sleeps. They are woken in turn, so that only the first campaigns. */
+export async function viewAwake(
+  ...[endpoints, partition, signal, identity]: Parameters<typeof viewCluster>
+): Promise<NodeView[]> {
+  const views = await viewCluster(endpoints, partition, signal, identity)
+  const wake = async (endpoint: string): Promise<boolean> => {
+    await using client = await Client.connect({
+      endpoints: [endpoint],
+      identity,
+      signal,
+      requestTimeoutMs: wakeTimeoutMs,
+    })
+    // This waits for the wake, and fails at once on a node without the partition.
+    await client.operate(partition, { operation: 'snapshots' }, { signal })
+    return true
+  }
+  let hasWoken = false
+  for (const view of views) {
+    if (view.reachable || view.code !== 'ERR_PARTITION_UNKNOWN') continue
+    if (await wake(view.endpoint).catch(() => false)) hasWoken = true
+  }
+  return hasWoken ? viewCluster(endpoints, partition, signal, identity) : views
 }
 
 /** The node that the reachable nodes agree on as leader and that says so itself; null while there is none. */

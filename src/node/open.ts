@@ -348,6 +348,7 @@ export class NodeParts {
       status: () => this.status(),
       partition: (name) => this.partition(name),
       replica: (name) => this.host.get(name) as Replica | undefined,
+      wake: (name) => this.host.sleepers.reveal(name),
       leaderlessMs: (name) => this.host.lifecycleOf(name)?.leaderlessMs ?? 0,
       administration: () => operations,
       feeds: this.feeds,

@@ -1,5 +1,11 @@
 import test from 'ava'
-import { LoopbackCluster, calmElections, putCommand } from '../cluster/loopback-cluster.js'
+import { until } from '../../src/testing.js'
+import {
+  LoopbackCluster,
+  calmElections,
+  machines,
+  putCommand,
+} from '../cluster/loopback-cluster.js'
 import { ask } from './admin-client.js'
 import type { Answer } from './admin-client.js'
 
@@ -49,4 +55,17 @@ test('a call that lacks something is told what, and one for nothing is 404', asy
   t.is(lacking.status, 400)
   t.like(lacking.json, { error: { code: 'ERR_INVALID_ARGUMENT', fields: { name: 'machine' } } })
   t.is(unknown.status, 404)
+})
+
+test('a route about a sleeping partition wakes it', async (t) => {
+  const cluster = await LoopbackCluster.create(['n1'])
+  t.teardown(() => cluster.remove())
+  await cluster.start('n1', { machines, sleepAfterMs: 1_000, admin: { listen: '127.0.0.1:0' } })
+  const node = cluster.node('n1')
+  await node.cluster.createPartition({ partition: 'tenant', machine: Object.keys(machines)[0]! })
+  await until(() => node.status().sleepingCount === 1)
+
+  const answer = await ask(node.admin?.addresses[0] ?? '', '/v1/partitions/tenant')
+
+  t.like(answer, { status: 200, json: { partition: 'tenant' } })
 })

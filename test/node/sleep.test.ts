@@ -5,8 +5,9 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
 import type { Client } from '../../src/client.js'
-import { forceRecovery, KeyRing, KeyValueMachine } from '../../src/index.js'
+import { forceRecovery, KeyRing, KeyValueMachine, listBackup } from '../../src/index.js'
 import type { NodeOptions } from '../../src/index.js'
+import { rewriteDirectory } from '../../src/log.js'
 import { until } from '../../src/testing.js'
 import { clustor } from '../cluster/command.js'
 import { Crowd, quickSleep, three } from '../cluster/crowd.js'
@@ -17,6 +18,12 @@ const patiently = { timeoutMs: 60_000 }
 const noteOf = (name: string): string => `/machines/${name}/data/p/asleep.json`
 const read = async (client: Client): Promise<string> =>
   String((await client.keyValue('p').get('key'))?.value)
+
+const ringOf = (...epochs: number[]): KeyRing => {
+  const keys = Object.fromEntries(epochs.map((epoch) => [epoch, Buffer.alloc(32, epoch % 8)]))
+  const active = Math.max(...epochs)
+  return KeyRing.fromBytes({ dek: keys, mac: keys, activeDek: active, activeMac: active })
+}
 
 /** The partition `p` has one key, and sleeps. */
 async function start(t: ExecutionContext, options: Partial<NodeOptions> = {}, replicas = 3) {
@@ -239,11 +246,6 @@ test('it wakes for a check once in scrubPassMs', async (t) => {
 })
 
 test('a key that a sleeping partition needs is not retired', async (t) => {
-  const ringOf = (...epochs: number[]): KeyRing => {
-    const keys = Object.fromEntries(epochs.map((epoch) => [epoch, Buffer.alloc(32, epoch % 8)]))
-    const active = Math.max(...epochs)
-    return KeyRing.fromBytes({ dek: keys, mac: keys, activeDek: active, activeMac: active })
-  }
   const crowd = await Crowd.start(t, { machines, ...quickSleep, keys: ringOf(1) })
   const rotate = (ring: KeyRing) => crowd.on('n1', (node) => node.rotateKeys(ring))
   await rotate(ringOf(1, 2))
@@ -288,4 +290,43 @@ test('a note that the disk has refused is written later, without a wake', async 
   t.false(existsSync(noteOf('n3')))
   t.deepEqual(await crowd.awakeWithin(1_000, ['p']), [])
   t.true(existsSync(noteOf('n3')))
+})
+
+test('nor is a key retired with which a sleeping log was rewritten offline', async (t) => {
+  const { crowd } = await start(t, { keys: ringOf(1) })
+  await crowd.stop('n1')
+  await rewriteDirectory('/machines/n1/data/p', { keys: ringOf(1, 2), ledgerCodec: 'auto' })
+  await crowd.open('n1', { keys: ringOf(1, 2) })
+  await until(() => crowd.node('n1').status().sleepingCount === 1)
+
+  const rotation = crowd.on('n1', (node) => node.rotateKeys(ringOf(1)))
+
+  await t.throwsAsync(rotation, { message: /sleeping partition p needs data key 2/ })
+})
+
+test('it wakes if its backup is lost, and not while that is intact', async (t) => {
+  mkdirSync('/backup')
+  const { crowd } = await start(t, { backupTo: '/backup' })
+  const backedUp = async () => (await listBackup('/backup')).find((each) => each.partition === 'p')
+  const { cluster, lastIndex } = (await backedUp())!
+  t.deepEqual(await crowd.awakeWithin(12_000, ['p']), [])
+
+  rmSync(`/backup/${cluster}/p`, { recursive: true })
+
+  await until(async () => Number((await backedUp())?.lastIndex) >= lastIndex, patiently)
+  await crowd.untilAsleep('p')
+})
+
+test('clustor status wakes the partition that it is asked for', async (t) => {
+  const { crowd } = await start(t)
+  const endpoints = three.map((name) => crowd.endpoint(name)).join()
+
+  const { stdout } = await clustor(['status', '-p', 'p', '-e', endpoints])
+  await crowd.untilAsleep('p')
+  const startMs = performance.now()
+  const unknown = await clustor(['status', '-p', 'q', '-e', endpoints])
+
+  t.deepEqual(stdout.match(/(?<=:\d+ +)[a-z]+/g)?.sort(), ['follower', 'follower', 'leader'])
+  t.is(unknown.stdout.match(/no such partition/g)?.length, 3)
+  t.true(performance.now() - startMs < 2_000)
 })

@@ -4,7 +4,7 @@ import type { NodeRow } from '../../client.js'
 import type { PartitionStatus } from '../../index.js'
 import { describeApplication } from '../../telemetry/application-reasons.js'
 import type { NodeView, UnreachedNode } from '../cluster-view.js'
-import { leaderOf, viewCluster } from '../cluster-view.js'
+import { leaderOf, viewAwake } from '../cluster-view.js'
 import type { CommandContext } from '../context.js'
 import { exitCodes } from '../exit-codes.js'
 import type { ClientFlags } from '../flags.js'
@@ -57,7 +57,7 @@ async function viewWithLeader(
   { endpoints, partition, identity }: ClientFlags,
   signal: AbortSignal,
 ): Promise<NodeView[]> {
-  const views = await viewCluster(
+  const views = await viewAwake(
     await withoutGuesses({ endpoints, identity, signal }),
     partition,
     signal,
@@ -73,7 +73,7 @@ async function viewWithLeader(
   const others = rows
     .filter((row) => row.clientListen !== '' && !isAsked(row))
     .map(({ clientListen }) => clientListen)
-  return [...views, ...(await viewCluster(others, partition, signal, identity))]
+  return [...views, ...(await viewAwake(others, partition, signal, identity))]
 }
 
 function show(nodes: readonly NodeView[], flags: StatusFlags, output: Output): void {

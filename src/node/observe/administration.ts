@@ -78,6 +78,7 @@ export interface NodeView
   peerStatus(): NodeStatus['peers']
   standing(): StandingFacts
   readonly isApplicationActive: AdminSubject['isApplicationActive']
+  readonly wake: AdminSubject['wake']
   /** See CatchUp.settle. */
   settle(): Promise<void>
   partition(name: string): Partition | undefined
@@ -419,6 +420,7 @@ export class Administration {
         }
       },
       partitions: () => this.#view.status().partitions.map(plainStatus),
+      wake: this.#view.wake,
       proofOf: (name) => this.#view.standing().proofs.find(({ partition }) => partition === name),
       routingEpochOf: (partition) =>
         this.#view.wanted().partitions.find(({ name }) => name === partition)?.routingEpoch ?? 0,
