@@ -103,7 +103,10 @@ async function openProgram(
 function servesWithout(node: Node, error: unknown): boolean {
   if (!(error instanceof ClustorError) || !mayPass(error)) return false
   const hasControl = node.partition('_control') !== undefined
-  return hasControl && node.status().partitions.some(({ partition }) => !isInternal(partition))
+  const { partitions, sleepingCount = 0 } = node.status()
+  return (
+    hasControl && (sleepingCount > 0 || partitions.some(({ partition }) => !isInternal(partition)))
+  )
 }
 
 /** Whoever closes the terminal of a node wants it to end; without one, SIGHUP asks a service to read its files. */
