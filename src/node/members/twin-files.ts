@@ -34,10 +34,12 @@ export async function repairTwins(
   onProblem: (error: ClustorError) => void,
 ): Promise<string | null> {
   // The file may be newer than its copy, so an error that can pass, such as a wrong permission, must not replace it.
-  const [text, copyText] = await Promise.all([
-    readIntact(file, ['ENOENT', 'EIO']),
-    readIntact(copy).catch(() => null),
+  const [found, foundCopy] = await Promise.all([
+    readUnless(file, ['ENOENT', 'EIO']),
+    readUnless(copy).catch(() => null),
   ])
+  const text = ifIntact(found)
+  const copyText = foundCopy === found ? text : ifIntact(foundCopy)
   if (text !== null && text !== copyText) await writeCopy(copy, text)
   if (text !== null || copyText === null || !(existsSync(file) || isExpected())) return text
   await replaceFile(file, copyText)
@@ -50,15 +52,23 @@ export async function repairTwins(
 const writeCopy = (copy: string, text: string): Promise<void> =>
   replaceFile(copy, text).catch(() => rm(copy, { force: true }).catch(() => undefined))
 
-/** Null for a file that fails its checksum, or that cannot be read with one of these errors. */
-async function readIntact(file: string, errors: readonly string[] = []): Promise<string | null> {
+/** Null for a file that cannot be read with one of these errors. */
+async function readUnless(file: string, errors: readonly string[] = []): Promise<string | null> {
   try {
-    const text = await readFile(file, 'utf8')
-    parseCheckedJson(text)
-    return text
+    return await readFile(file, 'utf8')
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
     if (code === undefined || errors.includes(code)) return null
     throw error
+  }
+}
+
+/** Null for a text that fails its checksum. */
+function ifIntact(text: string | null): string | null {
+  try {
+    if (text !== null) parseCheckedJson(text)
+    return text
+  } catch {
+    return null
   }
 }
