@@ -330,3 +330,17 @@ test('clustor status wakes the partition that it is asked for', async (t) => {
   t.is(unknown.stdout.match(/no such partition/g)?.length, 3)
   t.true(performance.now() - startMs < 2_000)
 })
+
+test('a node with sleepers does not leave a long log of _control for its next start', async (t) => {
+  const crowd = await Crowd.start(t, { machines, ...quickSleep })
+  const snapshots = () => crowd.status('n1', '_control')!.snapshots!
+  const changes = ['drainNode', 'resumeNode'] as const
+  let count = 0
+
+  for (; count < 600 && snapshots().index === 0; count++)
+    await crowd.on('n1', ({ cluster }) => cluster[changes[count % 2]!]({ node: 'n3' }))
+  await until(() => snapshots().index > 0)
+
+  t.true(count > 100)
+  t.true(snapshots().logBytes < 1024 * 1024)
+})

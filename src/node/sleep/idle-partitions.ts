@@ -52,7 +52,7 @@ const callMs = 2_000
 /** A sleep that ends sooner is not worth an election. */
 const sleepMsMin = 3_000
 /** More log than this is not left for each wake to replay. */
-const replayedBytesMax = 1024 * 1024
+export const replayedBytesMax = 1024 * 1024
 /** Of a node at one time, so that thousands that were opened together do not all compare and close together. */
 const attemptsPerLookMax = 16
 const preparingMax = 8

@@ -1,9 +1,10 @@
 import type { Archive } from '../../snapshot/backup/archive.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { PeerCallName, PeerCalls } from '../common/peer-calls.js'
+import { controlPartition } from '../control/control-plane.js'
 import { BackupAudit } from './backup-audit.js'
 import { Circumstances } from './circumstances.js'
-import { IdlePartitions } from './idle-partitions.js'
+import { IdlePartitions, replayedBytesMax } from './idle-partitions.js'
 import type { IdlePorts } from './idle-partitions.js'
 import { Patrol } from './patrol.js'
 import type { PatrolPorts } from './patrol.js'
@@ -15,6 +16,8 @@ interface SleepPorts extends IdlePorts, Omit<PatrolPorts, 'sleepers'> {
 
 /** These name a partition, and are answered as well without its replica. */
 const passiveCalls: readonly unknown[] = ['machine-offer', 'end-override'] satisfies PeerCallName[]
+
+const controlLookMs = 1_000
 
 /** Starts what the option `sleepAfterMs` needs. Without it, a node has no further task and answers nothing about sleep. */
 export function openSleep(ports: SleepPorts): void {
@@ -31,6 +34,21 @@ export function openSleep(ports: SleepPorts): void {
   new IdlePartitions(ports, circumstances).start()
   const patrol = new Patrol({ ...ports, sleepers }, circumstances)
   patrol.start()
+  ports.tasks.every('take snapshots of _control', controlLookMs, () => snapshotControl(ports))
   const { archive } = ports
   if (archive !== null) new BackupAudit({ ...ports, archive }, patrol).start()
+}
+
+/** A start opens no sleeper, so replaying their creations would be much of its work. */
+async function snapshotControl({ host }: SleepPorts): Promise<void> {
+  const control = host.get(controlPartition)
+  const {
+    logBytes = 0,
+    bytes = 0,
+    pausedFor = null,
+    lastError = null,
+  } = control?.status().snapshots ?? {}
+  // After a failure, the replica's own schedule tries again.
+  if (pausedFor !== null || lastError !== null) return
+  if (logBytes > Math.max(replayedBytesMax, 2 * bytes)) await control?.snapshot()
 }
