@@ -141,6 +141,28 @@ test('backup() ends while another connection keeps writing, and has all its writ
   t.deepEqual(copied, [counts.length, 1_000_000, 'ok'])
 })
 
+test('backup() waits for a transaction that its own connection begins meanwhile', async (t) => {
+  const copied = await inApp(async ({ db, open, column }) => {
+    db.exec('DELETE FROM a; CREATE TABLE IF NOT EXISTS large AS SELECT zeroblob(1000000) AS v')
+    const source = open()
+    let hasBegun = false
+    const progress = ({ totalPages = 0, remainingPages = 0 }): void => {
+      if (hasBegun || remainingPages === totalPages) return
+      hasBegun = true
+      source.exec('BEGIN; INSERT INTO a VALUES (1)')
+      setTimeout(() => source.exec('COMMIT'), 200)
+    }
+    type Backup = (...values: unknown[]) => Promise<unknown>
+    const own = source as { backup?: Backup }
+    const builtIn = () => process.getBuiltinModule('node:sqlite') as { backup: Backup }
+    await (own.backup?.('copy.db', { progress }) ??
+      builtIn().backup(source, 'copy.db', { progress }))
+    return column('SELECT v FROM a', open('copy.db'))
+  })
+
+  t.deepEqual(copied, [1])
+})
+
 test('a child process is told why it cannot open the mount, also from another directory', async (t) => {
   const [here, elsewhere] = await inApp(async (_, url) => {
     const { spawnSync } = await import('node:child_process')

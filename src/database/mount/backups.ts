@@ -4,6 +4,7 @@
  *  written. After several restarts, the backup copies all pages in one step, which reads one commit. So the copy has every write up
  *  to its last step, as that of a file does. */
 import { syncBuiltinESMExports } from 'node:module'
+import { setTimeout as pause } from 'node:timers/promises'
 
 import { absolutePath } from '../../os/absolute-paths.js'
 import { wrap } from './wrap.js'
@@ -21,6 +22,9 @@ const allPages = 2 ** 31 - 1
 /** The pages that `node:sqlite` copies in a step. */
 const nodeRateDefault = 100
 const nodeOptionNames = ['source', 'target', 'rate', 'progress']
+/** SQLITE_OK, which `node:sqlite` reports if the first step finds its connection in a write transaction, and SQLITE_BUSY. */
+const busyCodes: readonly unknown[] = [0, 5]
+const busyPauseMs = 5
 
 /** @param sqlite the exports of `node:sqlite`. */
 export function guardNodeBackups(sqlite: object, isMounted: IsMounted): void {
@@ -45,7 +49,9 @@ export function guardNodeBackups(sqlite: object, isMounted: IsMounted): void {
     const copying = method.call(self, database, path, { ...options, progress: onProgress })
     return (copying as Promise<unknown>).catch((error: unknown) => {
       if (error !== cancellation) throw error
-      return method.call(self, database, samePath, { ...options, rate: allPages })
+      return untilNotBusy(() =>
+        method.call(self, database, samePath, { ...options, rate: allPages }),
+      )
     })
   })
   syncBuiltinESMExports()
@@ -68,7 +74,20 @@ export function guardBetterBackups(prototype: object, isMounted: IsMounted): voi
   })
 }
 
-/** Counts the restarts of a backup, which SQLite does not report. */
+/** `node:sqlite` waits for its connection's write transaction in every step but the first. The caller's backup is past that step. */
+async function untilNotBusy(copy: () => unknown): Promise<unknown> {
+  for (;;) {
+    try {
+      return await copy()
+    } catch (error) {
+      if (!busyCodes.includes((error as { readonly errcode?: unknown } | null)?.errcode))
+        throw error
+    }
+    await pause(busyPauseMs)
+  }
+}
+
+/** Counts the restarts of a backup, which SQLite does not report. A second step that has to wait looks like a restart too. */
 class Restarts {
   #copiedCount = 0
   #count = 0
