@@ -40,6 +40,8 @@ export interface ReplicaOptions<Machine extends StateMachine> {
   readonly history?: () => PartitionHistory
   /** Hears when the state machine's code makes a snapshot fail, once for each new reason. */
   readonly onSnapshotFailed?: (error: ClustorError) => void
+  /** Whether a peer may be waiting until its admission is stored. */
+  readonly hasUnsavedPeers?: () => boolean
   /** Why no proposal for the state machine is accepted now; null if they are. */
   readonly writeRefusal?: () => ClustorError | null
   /** Whether subscribers get the last entry of each group, with an empty payload; by default they do not. */

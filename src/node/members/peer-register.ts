@@ -125,16 +125,20 @@ export class PeerRegister implements PeerAdmission {
     }
     if (this.#epoch === 0 && epoch > 0) this.#learn(() => (this.#epoch = epoch))
     if (this.#isNews(replica, incarnation)) this.#learn(() => this.#know(replica, incarnation))
-    return this.#version === this.#durableVersion ? undefined : this.#write()
+    return this.isSaved ? undefined : this.#write()
   }
 
   refused(error: ClustorError): void {
     if (!this.#isClosed && error.fields['replica'] === this.#replica) this.#onRefused?.(error)
   }
 
+  get isSaved(): boolean {
+    return this.#version === this.#durableVersion
+  }
+
   /** Resolves when all that is known is in the file: the log that told it may be cut. */
   async save(): Promise<void> {
-    if (this.#version !== this.#durableVersion) await this.#write()
+    if (!this.isSaved) await this.#write()
   }
 
   /** Admits nobody any more; resolves when nothing is being written. */

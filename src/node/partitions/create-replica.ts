@@ -90,6 +90,7 @@ export function createReplica<Machine extends StateMachine>(
     onBackupLeftOut: (error) => host.ports.onProblem(error),
     onSnapshotFailed: (error) => host.ports.onProblem(error),
     beforeCut: () => register.save(),
+    hasUnsavedPeers: () => !register.isSaved,
     disk: host.disk,
     membershipRestored,
     pullSnapshot: (peer, contentHash) =>

@@ -37,6 +37,8 @@ export interface LoopParts {
   readonly log: ReplicaLog
   /** See ReplicaOptions. */
   readonly abstainBefore?: LogIndex | undefined
+  /** See ReplicaOptions. */
+  readonly hasUnsavedPeers?: () => boolean
   readonly applier: Applier
   /** The snapshot at which the applier begins; null for a log that is replayed from its first entry. */
   readonly restored: RestoredSnapshot | null

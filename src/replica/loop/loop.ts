@@ -25,6 +25,7 @@ import { FrameStage } from './frame-stage.js'
 import { createCore } from './loop-parts.js'
 import type { Input, LoopParts, LoopPorts } from './loop-parts.js'
 import { FullDisk } from './full-disk.js'
+import { HeartbeatPause } from './heartbeat-pause.js'
 import { HungDisk } from './hung-disk.js'
 import { LeaderWatch } from './leader-watch.js'
 import { LearnerPromotion } from '../proposals/learner-promotion.js'
@@ -71,6 +72,7 @@ export class ReplicaLoop {
   readonly #times: ProposalTimes
   readonly #fullDisk: FullDisk
   readonly #hungDisk: HungDisk
+  readonly #heartbeatPause: HeartbeatPause
   readonly #readRounds: ReadRounds
   readonly #leaderWatch: LeaderWatch
   #inputs: Input[] = []
@@ -142,6 +144,11 @@ export class ReplicaLoop {
       executor: this.#executor,
       sender: this.#sender,
       settings,
+    })
+    this.#heartbeatPause = new HeartbeatPause({
+      core: this.#core,
+      settings,
+      isShutOff: () => this.#fullDisk.mayShutOutPeers(parts.hasUnsavedPeers),
     })
     this.#readRounds = new ReadRounds({
       core: this.#core,
@@ -439,6 +446,7 @@ export class ReplicaLoop {
     const tick = this.clock.begin()
     const { nowMs, skippedCount, isForDeadlines } = tick
     this.#core.skipTicks(skippedCount)
+    this.#heartbeatPause.tick(nowMs)
     this.#tickCore(tick)
     this.#sender.sendDeferred()
     this.source.release(this.#core)
@@ -557,6 +565,7 @@ export class ReplicaLoop {
         if (this.#stopError === null) this.#sender.send(message)
       },
       transmit: (message) => {
+        if (this.#heartbeatPause.isActive) return
         if (message.message.kind === 'install-snapshot') {
           this.#parts.transfers()?.offering(message.message.to)
         }
