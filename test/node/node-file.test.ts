@@ -13,7 +13,7 @@ import { loadsOf, moveIndex, partitionIn } from '../../src/control-plane/partiti
 import { AnchorTable } from '../../src/node/members/anchors.js'
 import { newRecord, readAnyNodeFile, repairNodeFile } from '../../src/node/members/node-file.js'
 import { NodeFileWriter } from '../../src/node/members/node-file-writer.js'
-import { setAside } from '../../src/node/replicas/copies.js'
+import { listCopiesIn, setAside } from '../../src/node/replicas/copies.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
 const replica = asReplica(1)
@@ -105,6 +105,7 @@ test('a damaged base is restored from its copy, moves with node.json, and is mis
 
   t.deepEqual(problems, ['ERR_LOG_CORRUPT'])
   t.is(readAnyNodeFile(aside)?.held['p0'], 2)
+  t.deepEqual(await listCopiesIn(aside), [])
   rmSync(join(aside, 'node.json.d'), { recursive: true })
   t.throws(() => readAnyNodeFile(aside), { code: 'ERR_LOG_CORRUPT', message: /its base/ })
 })

@@ -2,7 +2,7 @@
 import path from 'node:path'
 
 import { diskFiles } from '../../snapshot/files.js'
-import { listAside, outvotedFileName, removeCopies } from '../replicas/copies.js'
+import { listAside, listCopiesIn, outvotedFileName, removeCopies } from '../replicas/copies.js'
 
 export interface OutvotedCopy {
   readonly partition: string
@@ -15,8 +15,7 @@ export interface OutvotedCopy {
 export async function listOutvotedCopies(dataDir: string): Promise<OutvotedCopy[]> {
   const copies: OutvotedCopy[] = []
   for (const directory of (await listAside(dataDir)).sort()) {
-    for (const partition of await diskFiles.list(directory)) {
-      if (partition.endsWith('.json')) continue
+    for (const partition of await listCopiesIn(directory)) {
       const cause = await diskFiles.read(path.join(directory, partition, outvotedFileName))
       if (cause !== null) copies.push({ partition, directory, cause: cause.toString() })
     }

@@ -3,9 +3,8 @@ import { setTimeout as pause } from 'node:timers/promises'
 
 import { singleFlight } from '../../base/single-flight.js'
 import { readablePaths } from '../../os/pinned-paths.js'
-import { diskFiles } from '../../snapshot/files.js'
 import type { ReplacedFacts } from '../../telemetry/facts.js'
-import { listAside } from '../replicas/copies.js'
+import { listAside, listCopiesIn } from '../replicas/copies.js'
 import type { LogRepair } from '../replicas/repairs.js'
 
 /** Well below the second after which a node that does not report counts as silent. */
@@ -38,12 +37,10 @@ export class ReplacedReplicas {
     const corrupt = this.#repairs().filter(
       (each) => each.isCorrupt === true && each.sinceMs <= atMs,
     )
-    return (await diskFiles.list(aside))
-      .filter((partition) => !partition.endsWith('.json'))
-      .map((partition) => ({
-        partition,
-        directory: readablePaths(path.join(aside, partition)),
-        corruption: corrupt.find((each) => each.partition === partition)?.damage ?? null,
-      }))
+    return (await listCopiesIn(aside)).map((partition) => ({
+      partition,
+      directory: readablePaths(path.join(aside, partition)),
+      corruption: corrupt.find((each) => each.partition === partition)?.damage ?? null,
+    }))
   }
 }

@@ -38,6 +38,12 @@ export async function listAside(dataDir: string): Promise<string[]> {
   return (await diskFiles.list(dataDir)).filter(isAsideName).map((name) => path.join(dataDir, name))
 }
 
+/** The partitions in one of those. A whole node that was set aside has its own files there too. */
+export async function listCopiesIn(aside: string): Promise<string[]> {
+  const names = await diskFiles.list(aside)
+  return names.filter((name) => !name.endsWith('.json') && name !== nodeFileNames.bases)
+}
+
 /** Removes the directory of a partition, or one with several of them; what names the other volumes goes last. */
 export async function removeCopies(directory: string): Promise<void> {
   for (const each of await withVolumes(directory)) await diskFiles.remove(each)

@@ -3,10 +3,9 @@ import { join } from 'node:path'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
 import { readablePaths } from '../../os/pinned-paths.js'
-import { diskFiles } from '../../snapshot/files.js'
 import { directoryBytes } from '../common/directory-bytes.js'
 import { withVolumes } from '../common/volumes.js'
-import { listAside, removeCopies, Trash } from './copies.js'
+import { listAside, listCopiesIn, removeCopies, Trash } from './copies.js'
 import type { CopyGuard } from './copy-guard.js'
 import { obstacleToPutBack, readCopyOrigin } from './copy-origin.js'
 import type { DamagedFiles } from './repairs.js'
@@ -112,7 +111,7 @@ export class UnusedCopies {
   }
 
   async #neededIn(aside: string): Promise<readonly KeptCopy[]> {
-    const names = (await diskFiles.list(aside)).filter((name) => !name.endsWith('.json'))
+    const names = await listCopiesIn(aside)
     const copies = names.map(async (partition) => {
       const directory = join(aside, partition)
       try {
