@@ -75,7 +75,9 @@ export function openCluster(given: ClusterPorts): ClusterParts {
     keys: () => host.keys,
   })
   const isRepairing = (name: string): boolean => host.pendingRepair(name) !== undefined
-  const copies = new UnusedCopies({ dataDir: config.dataDir, guard, isRepairing })
+  const sleeping = new SleepingPartitions(ports)
+  const findAsleep = host.sleepers.isEnabled ? () => sleeping.findClosed() : null
+  const copies = new UnusedCopies({ dataDir: config.dataDir, guard, isRepairing, findAsleep })
   const obey = (rules: ClusterRules): void => {
     given.credentials?.obey(rules)
     given.keys.follow(rules.keyEpoch)
@@ -96,7 +98,7 @@ export function openCluster(given: ClusterPorts): ClusterParts {
     }),
     survey: new BalanceSurvey(ports),
     keys: new ClusterKeys(ports),
-    sleeping: new SleepingPartitions(ports),
+    sleeping,
     census: new CopyCensus(ports),
     overrides: new NodeOverrides({ ...ports, control }),
     rollbacks: new Rollbacks(ports),

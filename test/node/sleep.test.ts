@@ -216,6 +216,21 @@ test('a lost log is replaced although the other replicas sleep', async (t) => {
   await t.notThrowsAsync(crowd.untilAsleep('p'))
 })
 
+test('health checks do not wake it for the files that a repair has set aside', async (t) => {
+  const { crowd } = await start(t)
+  await crowd.on('n3', (node) => Promise.resolve(node.repairs.replace('p')))
+  await until(() => crowd.node('n3').repairs.list()[0]?.state === 'done', patiently)
+  await crowd.untilAsleep('p')
+  await crowd.stop('n3')
+  await crowd.open('n3')
+
+  const awake = crowd.awakeWithin(4_000, ['p'])
+  await crowd.on('n3', (node) => node.health.report())
+
+  t.deepEqual(await awake, [])
+  t.is((await crowd.on('n3', (node) => node.repairs.forget())).length, 1)
+})
+
 test('a forced recovery discards the note', async (t) => {
   const { crowd } = await start(t)
   await crowd.stop('n1')

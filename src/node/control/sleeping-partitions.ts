@@ -17,7 +17,7 @@ import type { Authority } from './authority.js'
 export interface SleepingPorts extends Pick<PeerNetwork, 'callReplica'> {
   readonly members: ClusterMembers
   readonly authority: Pick<Authority, 'gates'>
-  readonly host: Pick<PartitionHost, 'sleepers'>
+  readonly host: Pick<PartitionHost, 'sleepers' | 'lifecycleOf'>
 }
 
 /** What one node says of a replica that sleeps there. */
@@ -63,6 +63,14 @@ export class SleepingPartitions {
     }
     await Promise.all([members.self, ...members.peers.map(({ replica }) => replica)].map(ask))
     return found
+  }
+
+  /** Those of `all`, and those that are held here and are not open: a starting node may not have read their notes yet. */
+  async findClosed(): Promise<(partition: string) => boolean> {
+    const { members, host } = this.#ports
+    const found = await this.all()
+    return (name) =>
+      found.has(name) || (Object.hasOwn(members.held, name) && host.lifecycleOf(name) === undefined)
   }
 
   async #rowsOf(replica: ReplicaId): Promise<readonly SleepingRow[]> {

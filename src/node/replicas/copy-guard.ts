@@ -34,12 +34,8 @@ export class CopyGuard {
 
   /** @returns why the copy must stay; null if it may go. */
   async whyNeeded(copy: UnusedCopy): Promise<string | null> {
-    const { partition, clusterId } = copy
-    if (areOtherClusters(clusterId, this.#ports.clusterId()))
-      return 'it belongs to another cluster of the same name'
-    const fate = this.#fateOf(copy)
-    if (fate === 'deleted') return null
-    if (fate === 'unknown') return `the cluster has no record of ${partition}, nor of its deletion`
+    const [{ partition }, why] = [copy, this.whyForeign(copy)]
+    if (why !== null || this.#fateOf(copy) === 'deleted') return why
     try {
       return await this.#compare(copy, await this.#ports.confirm(partition))
     } catch (error) {
@@ -48,6 +44,15 @@ export class CopyGuard {
         ? `${partition} has no leader that could confirm its other copies`
         : `it cannot be compared with ${partition}: ${messageOf(error)}`
     }
+  }
+
+  /** The reasons of `whyNeeded` that take no call to a leader. Null does not mean that the copy may go. */
+  whyForeign(copy: UnusedCopy): string | null {
+    if (areOtherClusters(copy.clusterId, this.#ports.clusterId()))
+      return 'it belongs to another cluster of the same name'
+    return this.#fateOf(copy) === 'unknown'
+      ? `the cluster has no record of ${copy.partition}, nor of its deletion`
+      : null
   }
 
   #fateOf({ partition: name, created }: UnusedCopy): ReturnType<typeof fateOf> {

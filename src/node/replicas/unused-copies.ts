@@ -8,6 +8,7 @@ import { withVolumes } from '../common/volumes.js'
 import { listAside, listCopiesIn, removeCopies, Trash } from './copies.js'
 import type { CopyGuard } from './copy-guard.js'
 import { obstacleToPutBack, readCopyOrigin } from './copy-origin.js'
+import type { UnusedCopy } from './copy-origin.js'
 import type { DamagedFiles } from './repairs.js'
 
 /** A copy that may be the last one of some writes. */
@@ -22,10 +23,15 @@ export interface KeptCopy {
 /** What the copies need from their node. */
 export interface UnusedCopyPorts {
   readonly dataDir: string
-  readonly guard: Pick<CopyGuard, 'whyNeeded'>
+  readonly guard: Pick<CopyGuard, 'whyNeeded' | 'whyForeign'>
   /** Whether this node's replica of a partition is still being filled. */
   readonly isRepairing: (partition: string) => boolean
+  /** Finds the partitions that a call to their leader would wake. Null without `sleepAfterMs`. */
+  readonly findAsleep: (() => Promise<(partition: string) => boolean>) | null
 }
+
+/** Says why a copy is kept; null if no reason is known. */
+type Judge = (copy: UnusedCopy) => Promise<string | null>
 
 /** How long `clustor why` may show an earlier evaluation. */
 const freshMs = 2_000
@@ -38,6 +44,8 @@ export class UnusedCopies {
   #kept: readonly KeptCopy[] = []
   #dueMs = 0
   readonly #redundantUntilMs = new Map<string, number>()
+  /** With `sleepAfterMs`, the copies that were found redundant: asking again and again would keep their partitions awake. */
+  readonly #confirmed = new Set<string>()
 
   constructor(ports: UnusedCopyPorts) {
     this.#ports = ports
@@ -71,7 +79,8 @@ export class UnusedCopies {
   /** Removes every `damaged-<ms>/` that is not needed. @returns what that was. @throws ERR_BUSY naming what was kept. */
   async forget(): Promise<readonly DamagedFiles[]> {
     const found = await this.#damagedFiles()
-    const needed = await Promise.all(found.map(({ directory }) => this.#neededIn(directory)))
+    const judge: Judge = (copy) => this.#ports.guard.whyNeeded(copy)
+    const needed = await Promise.all(found.map(({ directory }) => this.#neededIn(directory, judge)))
     const removed = found.filter((_, at) => needed[at]?.length === 0)
     for (const { directory } of removed) await removeCopies(directory)
     this.#kept = this.#kept.filter(
@@ -92,30 +101,47 @@ export class UnusedCopies {
   }
 
   async #evaluate(): Promise<void> {
-    const { dataDir, guard, isRepairing } = this.#ports
+    const { dataDir, isRepairing } = this.#ports
     const nowMs = performance.now()
     const due = (await listAside(this.#ports.dataDir)).filter(
       (each) => (this.#redundantUntilMs.get(each) ?? 0) <= nowMs,
     )
+    const expired = await new Trash(dataDir).expired(Date.now())
+    const judge = this.#judgeForReports()
     const damaged = due.map(async (directory) => {
-      const needed = await this.#neededIn(directory)
+      const needed = await this.#neededIn(directory, judge)
       if (needed.length === 0) this.#redundantUntilMs.set(directory, nowMs + redundantMs)
       // A repair is a reason of its own.
       return needed.filter(({ partition }) => !isRepairing(partition))
     })
-    const trashed = (await new Trash(dataDir).expired(Date.now())).map(async (copy) => {
-      const why = await guard.whyNeeded(copy)
+    const trashed = expired.map(async (copy) => {
+      const why = await judge(copy)
       return why === null ? [] : [{ partition: copy.partition, directory: copy.directory, why }]
     })
     this.#kept = (await Promise.all([...damaged, ...trashed])).flat()
   }
 
-  async #neededIn(aside: string): Promise<readonly KeptCopy[]> {
+  /** A report wakes no partition, so its answers must not decide a deletion. */
+  #judgeForReports(): Judge {
+    const { guard, findAsleep } = this.#ports
+    if (findAsleep === null) return (copy) => guard.whyNeeded(copy)
+    let asleep: ReturnType<typeof findAsleep> | undefined
+    return async (copy) => {
+      if (this.#confirmed.has(copy.directory)) return null
+      const isAsleep = await (asleep ??= findAsleep())
+      if (isAsleep(copy.partition)) return guard.whyForeign(copy)
+      const why = await guard.whyNeeded(copy)
+      if (why === null) this.#confirmed.add(copy.directory)
+      return why
+    }
+  }
+
+  async #neededIn(aside: string, judge: Judge): Promise<readonly KeptCopy[]> {
     const names = await listCopiesIn(aside)
     const copies = names.map(async (partition) => {
       const directory = join(aside, partition)
       try {
-        const why = await this.#whyNeeded(partition, directory)
+        const why = await this.#whyNeeded(partition, directory, judge)
         if (why === null) return []
         return [{ partition, directory, why, isOnlyReplica: obstacleToPutBack(directory) === null }]
       } catch (error) {
@@ -125,10 +151,9 @@ export class UnusedCopies {
     return (await Promise.all(copies)).flat()
   }
 
-  async #whyNeeded(partition: string, directory: string): Promise<string | null> {
-    const { guard, isRepairing } = this.#ports
-    if (isRepairing(partition)) return `partition ${partition} is still being repaired`
-    return await guard.whyNeeded({ partition, directory, ...readCopyOrigin(directory) })
+  async #whyNeeded(partition: string, directory: string, judge: Judge): Promise<string | null> {
+    if (this.#ports.isRepairing(partition)) return `partition ${partition} is still being repaired`
+    return await judge({ partition, directory, ...readCopyOrigin(directory) })
   }
 }
 
