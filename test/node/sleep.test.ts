@@ -4,6 +4,9 @@ import { cpSync, existsSync, mkdirSync, rmSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
+// A module cannot be loaded in virtual time.
+import '../../src/cli/context.js'
+import '../../src/cli/run.js'
 import type { Client } from '../../src/client.js'
 import { forceRecovery, KeyRing, KeyValueMachine, listBackup } from '../../src/index.js'
 import type { NodeOptions } from '../../src/index.js'
@@ -182,13 +185,15 @@ test('it sleeps only once it is backed up, and is backed up and rolled back whil
   await crowd.untilAsleep('p')
 })
 
-test('an old copy of a data directory gets new copies of its sleeping replicas', async (t) => {
+test('an old copy of a data directory is ready once each sleeping replica has a new copy', async (t) => {
   const { crowd, client } = await start(t)
   const [dataDir, copy] = ['/machines/n3/data', '/machines/n3/copy']
+  await client.cluster.createPartition({ partition: 'q', machine: 'store' })
+  await crowd.untilAsleep('q')
   await crowd.stop('n3')
   cpSync(dataDir, copy, { recursive: true })
   await crowd.open('n3')
-  await client.keyValue('default').put('key', 'later')
+  for (const partition of ['default', 'q']) await client.keyValue(partition).put('key', 'later')
   await pause(11_000)
   await crowd.stop('n3')
   rmSync(dataDir, { recursive: true })
@@ -196,13 +201,18 @@ test('an old copy of a data directory gets new copies of its sleeping replicas',
 
   await crowd.open('n3')
 
-  const repairOf = () =>
-    crowd
-      .node('n3')
-      .repairs.list()
-      .find(({ partition }) => partition === 'p')
-  await until(() => repairOf()?.state === 'done', patiently)
-  await t.notThrowsAsync(crowd.untilAsleep('p'))
+  const { health, repairs } = crowd.node('n3')
+  const states = () =>
+    ['p', 'q'].map((name) => repairs.list().find(({ partition }) => partition === name)?.state)
+  const isReady = async () => (await crowd.on('n3', () => health.report())).status !== 'unhealthy'
+  await until(isReady, patiently)
+  t.deepEqual(states(), ['done', 'done'])
+  for (const partition of ['p', 'q']) await crowd.untilAsleep(partition)
+  t.deepEqual(states(), ['done', 'done'])
+  const replaced = crowd.problems.flatMap(
+    ({ message }) => /^\S+ \S+ gets a new/.exec(message) ?? [],
+  )
+  t.deepEqual(replaced, [...new Set(replaced)])
 })
 
 test('a lost log is replaced although the other replicas sleep', async (t) => {

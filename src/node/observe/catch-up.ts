@@ -10,7 +10,7 @@ import type { PartitionEvents } from '../partitions/host-ports.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
 
 export interface CatchUpPorts {
-  readonly host: Pick<PartitionHost, 'get' | 'opening' | 'repairs'>
+  readonly host: Pick<PartitionHost, 'get' | 'opening' | 'repairs' | 'sleepers'>
   readonly members: Pick<ClusterMembers, 'hasControl'>
   readonly events: PartitionEvents
   readonly reconciler: Pick<Reconciler, 'expected'>
@@ -41,6 +41,14 @@ export class CatchUp {
     ports.events.on('opened', (replica) => this.#opened(replica))
     ports.events.on('started', () => this.#started())
     ports.events.on('closed', (name) => this.#waiting.delete(name))
+    ports.host.sleepers.events.on('asleep', (name) => this.#asleep(name))
+  }
+
+  /** A sleeper counts only if it is found to need a new copy before the node has caught up. */
+  #asleep(name: string): void {
+    const isAtStart = this.#isStarting || this.#waiting.size > 0
+    if (isAtStart && this.#ports.host.sleepers.isDistrusted(name))
+      this.#waiting.set(name, { isEmptied: true, hasEntries: false })
   }
 
   #opened(replica: Partition): void {

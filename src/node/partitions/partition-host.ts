@@ -56,6 +56,8 @@ export class PartitionHost {
   readonly #shared: ReplicaHost
   readonly #replicas = new Map<string, HostedReplica>()
   readonly #failureCounts = new Map<string, number>()
+  /** The last repair that a replica had completed when it fell asleep. */
+  readonly #earlierRepairs = new Map<string, LogRepair>()
   /** Those that took the place of one with a rollback conflict, until they run. */
   readonly #afterConflict = new WeakSet<HostedReplica>()
   #keys: KeyRing | undefined
@@ -164,7 +166,10 @@ export class PartitionHost {
 
   /** Since the node was opened. */
   repairs(): LogRepair[] {
-    return [...this.#replicas.values()].flatMap(({ repair }) => repair?.row ?? [])
+    const open = [...this.#replicas.values()].flatMap(({ repair }) => repair?.row ?? [])
+    const rows = new Map(this.#earlierRepairs)
+    for (const row of [...this.sleepers.repairs(), ...open]) rows.set(row.partition, row)
+    return [...rows.values()]
   }
 
   /** The replicas that could not be opened again, and those that prove a loss. */
@@ -295,7 +300,8 @@ export class PartitionHost {
         this.#afterConflict.delete(lifecycle)
         if (earlyError !== null) lifecycle.noteStopped(earlyError)
         const distrust = this.sleepers.takeDistrust(name)
-        if (distrust !== undefined)
+        // Opening may have found a fault of its own, and replaced the log already.
+        if (distrust !== undefined && lifecycle.repair === null)
           lifecycle.report({
             log: 'distrusted',
             error: new ClustorError('ERR_LOG_ROLLED_BACK', distrust),
@@ -364,6 +370,8 @@ export class PartitionHost {
     invariant(this.maySleep(name), 'P7', { partition: name })
     const fileEpoch = typedMachineOf(replica)?.state.file?.keyEpoch ?? 0
     const directory = path.join(this.#ports.config.dataDir, name)
+    const repair = this.#replicas.get(name)?.repair?.row
+    if (repair !== undefined) this.#earlierRepairs.set(name, repair)
     replica.fail(new ClustorError('ERR_CLOSED', `partition ${name} has fallen asleep`))
     retire(machine)
     const closed = this.#close(name).then(() =>
@@ -374,6 +382,7 @@ export class PartitionHost {
 
   /** Closes a partition; its files stay. */
   async close(name: string): Promise<void> {
+    this.#earlierRepairs.delete(name)
     await Promise.all([this.sleepers.forget(name), this.#close(name)])
   }
 
@@ -474,10 +483,12 @@ export class PartitionHost {
   #distrustOthers(rolledBack: string): void {
     const message = `the data directory was restored from an older copy, as the log of ${rolledBack} shows`
     const error = new ClustorError('ERR_LOG_ROLLED_BACK', message)
-    for (const lifecycle of this.#replicas.values()) {
-      if (lifecycle.repair === null) lifecycle.report({ log: 'distrusted', error })
+    const isNew = (name: string): boolean =>
+      this.#earlierRepairs.has(name) || (this.#replicas.get(name)?.repair ?? null) !== null
+    for (const [name, lifecycle] of this.#replicas) {
+      if (!isNew(name)) lifecycle.report({ log: 'distrusted', error })
     }
-    for (const [name] of this.sleepers.notes()) this.sleepers.distrust(name, message)
+    this.sleepers.distrustAll(message, isNew)
   }
 
   /** Files of an open log were deleted. */

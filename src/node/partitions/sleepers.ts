@@ -11,6 +11,7 @@ import type { Replica } from '../../replica/replica.js'
 import { asClustorError } from '../../replica/stop-errors.js'
 import type { KeyRing } from '../../wal/key-ring.js'
 import type { AnchorRow } from '../members/anchors.js'
+import type { LogRepair } from '../replicas/repairs.js'
 import {
   discardSleepNote,
   hasSleepNote,
@@ -79,7 +80,9 @@ export class Sleepers {
   readonly #inherited: Map<string, number>
   readonly #pinCounts = new Map<string, number>()
   /** Until the replica runs. */
-  readonly #distrusted = new Map<string, string>()
+  readonly #distrusted = new Map<string, LogRepair>()
+  /** Why the notes that a start has yet to read are from an old copy of the directory. */
+  #inheritedDistrust: string | undefined
   /** Those whose note could not be written. */
   readonly #unwritten = new Set<string>()
   #wakingCount = 0
@@ -138,13 +141,14 @@ export class Sleepers {
     if (!isInherited || !hasSleepNote(directory)) return false
     const note = await readSleepNote(directory)
     if (note?.created !== created) return false
-    if (note.distrust !== undefined) this.#distrusted.set(name, note.distrust)
+    if (note.distrust !== undefined) this.#noteDistrust(name, note.distrust)
     if (!this.isEnabled || !this.#ports.mayUse('sleeping-partitions')) return false
     const hasKeys = await assertHasKeys(directory, note, this.#ports.keys()).then(
       () => true,
       () => false,
     )
     if (hasKeys) this.#add(name, { note, idle: Promise.resolve(), service: null, wake: null })
+    if (this.#inheritedDistrust !== undefined) this.distrust(name, this.#inheritedDistrust)
     return hasKeys
   }
 
@@ -226,7 +230,8 @@ export class Sleepers {
   distrust(name: string, why: string): void {
     const sleeper = this.#byName.get(name)
     if (sleeper === undefined || this.#ports.running(name)?.replica.isStopped === false) return
-    this.#distrusted.set(name, why)
+    if (this.#distrusted.has(name)) return
+    this.#noteDistrust(name, why)
     if (sleeper.wake !== null) return
     sleeper.note = { ...sleeper.note, distrust: why }
     sleeper.idle = sleeper.idle
@@ -235,9 +240,24 @@ export class Sleepers {
     this.events.emit('asleep', name)
   }
 
+  /** The same for every sleeper that `isNew` does not vouch for, and for those whose notes have not been read yet. */
+  distrustAll(why: string, isNew: (name: string) => boolean): void {
+    this.#inheritedDistrust = why
+    for (const name of this.#byName.keys()) if (!isNew(name)) this.distrust(name, why)
+  }
+
+  /** The repairs that begin when their replicas wake. */
+  repairs(): LogRepair[] {
+    return [...this.#distrusted.values()]
+  }
+
+  isDistrusted(name: string): boolean {
+    return this.#distrusted.has(name)
+  }
+
   /** To be called when a replica runs. @returns why it must be replaced; undefined if it need not. */
   takeDistrust(name: string): string | undefined {
-    const why = this.#distrusted.get(name)
+    const why = this.#distrusted.get(name)?.damage
     this.#distrusted.delete(name)
     return why
   }
@@ -288,6 +308,17 @@ export class Sleepers {
       this.#unwritten.add(name)
       throw error
     }
+  }
+
+  #noteDistrust(partition: string, damage: string): void {
+    const sinceMs = Date.now()
+    this.#distrusted.set(partition, {
+      partition,
+      damage,
+      sinceMs,
+      state: 'waiting',
+      obstacle: null,
+    })
   }
 
   #add(name: string, sleeper: Sleeper): void {
