@@ -3,6 +3,7 @@ import type { ClusterFacts } from '../console/facts.js'
 import type { RollbackRequest } from '../control-plane/administration.js'
 import type { ClusterRules } from '../control-plane/control-state.js'
 import { readWords } from '../control-plane/known-member.js'
+import { Semaphore } from '../os/semaphore.js'
 import type { Replica } from '../replica/replica.js'
 import type { PeerCalls } from './common/peer-calls.js'
 import { Adoption } from './control/adoption.js'
@@ -55,6 +56,8 @@ export interface ClusterParts {
 
 /** Time for an election. */
 const confirmTimeoutMs = 3_000
+/** Each question may wake a partition, and hundreds that wake together elect no leader in that time. */
+const confirmingMax = 8
 
 export function openCluster(given: ClusterPorts): ClusterParts {
   const { config, members, authority, membership, host, calls, machines, signal } = given
@@ -68,10 +71,12 @@ export function openCluster(given: ClusterPorts): ClusterParts {
     leaderCalls,
   }
 
+  const confirming = new Semaphore(host.sleepers.isEnabled ? confirmingMax : Infinity)
   const guard = new CopyGuard({
     clusterId: () => members.clusterId,
     state: () => authority.currentState,
-    confirm: (partition) => leaderCalls.run(partition, { call: 'confirm' }, confirmTimeoutMs),
+    confirm: (partition) =>
+      confirming.run(() => leaderCalls.run(partition, { call: 'confirm' }, confirmTimeoutMs)),
     keys: () => host.keys,
   })
   const isRepairing = (name: string): boolean => host.pendingRepair(name) !== undefined
