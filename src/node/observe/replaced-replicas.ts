@@ -28,15 +28,15 @@ export class ReplacedReplicas {
   }
 
   readonly #look = singleFlight(async (): Promise<void> => {
-    const found = (await listAside(this.#dataDir)).map((aside) => this.#replicasIn(aside))
+    const asides = await listAside(this.#dataDir)
+    const repairs = asides.length === 0 ? [] : this.#repairs()
+    const found = asides.map((aside) => this.#replicasIn(aside, repairs))
     this.#found = (await Promise.all(found)).flat()
   })
 
-  async #replicasIn(aside: string): Promise<ReplacedFacts[]> {
+  async #replicasIn(aside: string, repairs: readonly LogRepair[]): Promise<ReplacedFacts[]> {
     const atMs = Number(path.basename(aside).split('-')[1])
-    const corrupt = this.#repairs().filter(
-      (each) => each.isCorrupt === true && each.sinceMs <= atMs,
-    )
+    const corrupt = repairs.filter((each) => each.isCorrupt === true && each.sinceMs <= atMs)
     return (await listCopiesIn(aside)).map((partition) => ({
       partition,
       directory: readablePaths(path.join(aside, partition)),

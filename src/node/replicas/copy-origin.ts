@@ -32,10 +32,21 @@ export async function noteOrigin(
   await diskFiles.replace(join(dataDir, partition, 'origin.json'), text)
 }
 
+type NodeFileReader = typeof readAnyNodeFile
+
+/** Reads each `node.json` once. It has a row for every partition, so a read for each copy would take quadratic time. */
+export function cachingReader(): NodeFileReader {
+  const records = new Map<string, ReturnType<NodeFileReader>>()
+  return (dataDir) => {
+    if (!records.has(dataDir)) records.set(dataDir, readAnyNodeFile(dataDir))
+    return records.get(dataDir) ?? null
+  }
+}
+
 /** A whole node that was set aside has its `node.json` beside the copies; one copy from an older version has nothing.
  *  @throws when the file that tells is there and cannot be read. */
-export function readCopyOrigin(directory: string): CopyOrigin {
-  const node = readAnyNodeFile(dirname(directory))
+export function readCopyOrigin(directory: string, read = readAnyNodeFile): CopyOrigin {
+  const node = read(dirname(directory))
   if (node !== null) {
     return {
       clusterId: node.belonging?.clusterId ?? null,
@@ -57,13 +68,13 @@ export function readCopyOrigin(directory: string): CopyOrigin {
 
 /** Why a copy in `damaged-<ms>/` is not the only replica of a partition that its node is to hold; null if it is.
  *  @throws as readAnyNodeFile. */
-export function obstacleToPutBack(directory: string): string | null {
+export function obstacleToPutBack(directory: string, read = readAnyNodeFile): string | null {
   const [name, aside] = [basename(directory), dirname(directory)]
   const isCopy = isAsideName(basename(aside)) && existsSync(join(directory, 'identity.json'))
-  const before = isCopy ? readAnyNodeFile(aside) : null
+  const before = isCopy ? read(aside) : null
   if (!before?.belonging)
     return 'it is not a partition that clustor recover set-aside has moved to DATA_DIR/damaged-<ms>/'
-  const { node = '', belonging = null } = readAnyNodeFile(dirname(aside)) ?? {}
+  const { node = '', belonging = null } = read(dirname(aside)) ?? {}
   const moveBack = `move the contents of ${aside} back into an empty data directory instead`
   if (belonging === null) return `the node has not joined its cluster again; ${moveBack}`
   if (belonging.clusterId !== before.belonging.clusterId)

@@ -7,7 +7,7 @@ import { directoryBytes } from '../common/directory-bytes.js'
 import { withVolumes } from '../common/volumes.js'
 import { listAside, listCopiesIn, removeCopies, Trash } from './copies.js'
 import type { CopyGuard } from './copy-guard.js'
-import { obstacleToPutBack, readCopyOrigin } from './copy-origin.js'
+import { cachingReader, obstacleToPutBack, readCopyOrigin } from './copy-origin.js'
 import type { UnusedCopy } from './copy-origin.js'
 import type { DamagedFiles } from './repairs.js'
 
@@ -138,22 +138,21 @@ export class UnusedCopies {
 
   async #neededIn(aside: string, judge: Judge): Promise<readonly KeptCopy[]> {
     const names = await listCopiesIn(aside)
+    const read = cachingReader()
     const copies = names.map(async (partition) => {
       const directory = join(aside, partition)
       try {
-        const why = await this.#whyNeeded(partition, directory, judge)
+        const why = this.#ports.isRepairing(partition)
+          ? `partition ${partition} is still being repaired`
+          : await judge({ partition, directory, ...readCopyOrigin(directory, read) })
         if (why === null) return []
-        return [{ partition, directory, why, isOnlyReplica: obstacleToPutBack(directory) === null }]
+        const isOnlyReplica = obstacleToPutBack(directory, read) === null
+        return [{ partition, directory, why, isOnlyReplica }]
       } catch (error) {
         return [{ partition, directory, why: messageOf(error) }]
       }
     })
     return (await Promise.all(copies)).flat()
-  }
-
-  async #whyNeeded(partition: string, directory: string, judge: Judge): Promise<string | null> {
-    if (this.#ports.isRepairing(partition)) return `partition ${partition} is still being repaired`
-    return await judge({ partition, directory, ...readCopyOrigin(directory) })
   }
 }
 
