@@ -71,18 +71,8 @@ export function openCluster(given: ClusterPorts): ClusterParts {
     leaderCalls,
   }
 
-  const confirming = new Semaphore(host.sleepers.isEnabled ? confirmingMax : Infinity)
-  const guard = new CopyGuard({
-    clusterId: () => members.clusterId,
-    state: () => authority.currentState,
-    confirm: (partition) =>
-      confirming.run(() => leaderCalls.run(partition, { call: 'confirm' }, confirmTimeoutMs)),
-    keys: () => host.keys,
-  })
-  const isRepairing = (name: string): boolean => host.pendingRepair(name) !== undefined
   const sleeping = new SleepingPartitions(ports)
-  const findAsleep = host.sleepers.isEnabled ? () => sleeping.findClosed() : null
-  const copies = new UnusedCopies({ dataDir: config.dataDir, guard, isRepairing, findAsleep })
+  const copies = openCopies(ports, sleeping)
   const obey = (rules: ClusterRules): void => {
     given.credentials?.obey(rules)
     given.keys.follow(rules.keyEpoch)
@@ -132,4 +122,27 @@ export function openCluster(given: ClusterPorts): ClusterParts {
     'admit-gates': (request) => members.admitGates(readWords(request, 'gates')).then(() => ({})),
   })
   return { reconciler, operations, overrides: parts.overrides, comparisons, copies }
+}
+
+function openCopies(
+  {
+    config,
+    members,
+    authority,
+    host,
+    leaderCalls,
+  }: ClusterPorts & { readonly leaderCalls: LeaderCalls },
+  sleeping: SleepingPartitions,
+): UnusedCopies {
+  const confirming = new Semaphore(host.sleepers.isEnabled ? confirmingMax : Infinity)
+  const guard = new CopyGuard({
+    clusterId: () => members.clusterId,
+    state: () => authority.currentState,
+    confirm: (partition) =>
+      confirming.run(() => leaderCalls.run(partition, { call: 'confirm' }, confirmTimeoutMs)),
+    keys: () => host.keys,
+  })
+  const isRepairing = (name: string): boolean => host.pendingRepair(name) !== undefined
+  const findAsleep = host.sleepers.isEnabled ? () => sleeping.findClosed() : null
+  return new UnusedCopies({ dataDir: config.dataDir, guard, isRepairing, findAsleep })
 }

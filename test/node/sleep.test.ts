@@ -228,7 +228,10 @@ test('a lost log is replaced although the other replicas sleep', async (t) => {
 
 test('health checks do not wake it for the files that a repair has set aside', async (t) => {
   const { crowd } = await start(t)
-  await crowd.on('n3', (node) => Promise.resolve(node.repairs.replace('p')))
+  await crowd.on('n3', ({ repairs }) => {
+    repairs.replace('p')
+    return Promise.resolve()
+  })
   await until(() => crowd.node('n3').repairs.list()[0]?.state === 'done', patiently)
   await crowd.untilAsleep('p')
   await crowd.stop('n3')
