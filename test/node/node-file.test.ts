@@ -13,7 +13,8 @@ import { loadsOf, moveIndex, partitionIn } from '../../src/control-plane/partiti
 import { AnchorTable } from '../../src/node/members/anchors.js'
 import { newRecord, readAnyNodeFile, repairNodeFile } from '../../src/node/members/node-file.js'
 import { NodeFileWriter } from '../../src/node/members/node-file-writer.js'
-import { listCopiesIn, setAside } from '../../src/node/replicas/copies.js'
+import { listAside, listCopiesIn, setAside } from '../../src/node/replicas/copies.js'
+import { diskFiles } from '../../src/snapshot/files.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
 const replica = asReplica(1)
@@ -87,6 +88,21 @@ test('a write that fails after its new base leaves the earlier record, and can b
   t.is(readAnyNodeFile(directory)?.held['p0'], 2)
   rmSync(obstacle, { recursive: true })
   await writeAndCompare()
+})
+
+test.serial('node.json is readable after a crash just behind its move', async (t) => {
+  const { directory } = await start(t)
+  const working = { ...diskFiles }
+  t.teardown(() => void Object.assign(diskFiles, working))
+  diskFiles.move = async (from, to) => {
+    await working.move(from, to)
+    if (from.endsWith('node.json')) throw new Error('crash')
+  }
+
+  await t.throwsAsync(setAside(directory), { message: 'crash' })
+
+  const [aside] = await listAside(directory)
+  t.is(readAnyNodeFile(aside!)?.held['p0'], 2)
 })
 
 test('a damaged base is restored from its copy, moves with node.json, and is missed', async (t) => {

@@ -57,12 +57,23 @@ export async function setAside(dataDir: string): Promise<string> {
   const names = await readdir(dataDir)
   const logs = names.filter((name) => existsSync(path.join(dataDir, name, 'identity.json')))
   const { copy, original, bases } = nodeFileNames
+  // `node.json` is unreadable without its base, so that must be on both sides while it moves.
+  if (names.includes(bases)) await copyFiles(path.join(dataDir, bases), path.join(aside, bases))
   // Who it was goes last: after a crash in between it is still known that these files are nobody's any more.
-  for (const name of [...logs, 'restored.json', copy, original, bases]) {
+  for (const name of [...logs, 'restored.json', copy, original]) {
     if (names.includes(name)) await diskFiles.move(path.join(dataDir, name), path.join(aside, name))
   }
+  if (names.includes(bases)) await diskFiles.remove(path.join(dataDir, bases))
   for (const name of logs) await endReaders(path.join(aside, name))
   return aside
+}
+
+async function copyFiles(from: string, to: string): Promise<void> {
+  await diskFiles.makeDirectory(to)
+  for (const name of await diskFiles.list(from)) {
+    const content = await diskFiles.read(path.join(from, name))
+    if (content !== null) await diskFiles.replace(path.join(to, name), content.toString())
+  }
 }
 
 /** Gives a closed partition the files in `staged`. @returns the directory in which its own ones are, `damaged-<ms>`. */
