@@ -29,12 +29,6 @@ export class FullDisk {
     return this.#error
   }
 
-  /** Whether writes are refused, and connections may fail too: each needs a descriptor, and a new peer must first be recorded. */
-  mayShutOutPeers(hasUnsavedPeers: (() => boolean) | undefined): boolean {
-    if (this.#error === null) return false
-    return this.#error.code === 'ERR_TOO_MANY_FILES' || hasUnsavedPeers?.() === true
-  }
-
   refused(error: ClustorError): void {
     this.#error = error
     this.#tickCount = 0

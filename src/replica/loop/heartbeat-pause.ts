@@ -1,12 +1,14 @@
 import type { Term } from '../../base/ids.js'
 import type { Core } from '../../raft/core.js'
 import type { ReplicaSettings } from '../settings.js'
+import type { ReadyExecutor } from './ready-executor.js'
 
 interface HeartbeatPauseParts {
   readonly core: Core
   readonly settings: Pick<ReplicaSettings, 'syncStallMs' | 'electionTimeoutMsMax'>
-  /** Whether the disk refuses this replica's writes, and the same fault may keep healthy peers from connecting. */
-  readonly isShutOff: () => boolean
+  readonly executor: Pick<ReadyExecutor, 'durableIndex'>
+  /** Whether healthy peers may fail to connect: each needs a file descriptor, and a new one must first be recorded on the disk. */
+  readonly mayShutOutPeers: () => boolean
 }
 
 /** The first pause lasts this many election timeouts. Each further one doubles, because the followers may be slow. */
@@ -19,6 +21,7 @@ export class HeartbeatPause {
   readonly #parts: HeartbeatPauseParts
   /** The term in which the leader is shut off; null while it is not. */
   #term: Term | null = null
+  #durableIndex = 0
   #isPausing = false
   /** When the pause ends, or the next one begins. */
   #dueMs = 0
@@ -34,8 +37,11 @@ export class HeartbeatPause {
 
   /** To be called before each tick of the core. */
   tick(nowMs: number): void {
-    const { core, settings, isShutOff } = this.#parts
-    const term = isShutOff() ? core.leadingTerm : null
+    const { core, executor, settings, mayShutOutPeers } = this.#parts
+    const { durableIndex } = executor
+    const isWaiting = core.lastIndex > durableIndex && durableIndex === this.#durableIndex
+    const term = isWaiting && mayShutOutPeers() ? core.leadingTerm : null
+    this.#durableIndex = durableIndex
     if (term !== this.#term) {
       this.#term = term
       this.#pauseCount = 0

@@ -147,8 +147,10 @@ export class ReplicaLoop {
     })
     this.#heartbeatPause = new HeartbeatPause({
       core: this.#core,
+      executor: this.#executor,
       settings,
-      isShutOff: () => this.#fullDisk.mayShutOutPeers(parts.hasUnsavedPeers),
+      mayShutOutPeers: () =>
+        this.#fullDisk.error?.code === 'ERR_TOO_MANY_FILES' || parts.hasUnsavedPeers?.() === true,
     })
     this.#readRounds = new ReadRounds({
       core: this.#core,
