@@ -67,3 +67,26 @@ for (const commits of [false, true]) {
     t.is(core.status().role, commits ? 'leader' : 'follower')
   })
 }
+
+for (const isDiskFull of [false, true]) {
+  test(`a leader whose follower waits for its snapshot ${isDiskFull ? 'stays on a full disk' : 'steps down on a hung disk'}`, (t) => {
+    const three = cluster(3).elect(1).tick(5)
+    const leader = three.replica(1)
+    const { core } = leader
+    const status = core.status()
+    const progress = status.progress.map((peer) => ({
+      ...peer,
+      recentActive: true,
+      state: peer.id === 3 ? ('snapshot' as const) : peer.state,
+    }))
+    core.status = () => ({ ...status, progress })
+    const executor = { durableIndex: core.lastIndex, isDiskFull } as ReadyExecutor
+    const sender = { waitsForDisk: false, cannotRead: false }
+    const watch = new HungDisk({ core, executor, sender, settings })
+
+    leader.propose(40)
+    for (const nowMs of [0, 1, syncStallMs + 1]) watch.look(nowMs, false)
+
+    t.is(core.leadingTerm !== null, isDiskFull)
+  })
+}

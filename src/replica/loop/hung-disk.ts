@@ -18,7 +18,7 @@ const reluctanceMs = 60_000
 
 /** A leader whose disk does not answer still sends heartbeats, so nobody would replace it. It hands over once the others have
  *  committed what it cannot store, because a machine with files of its own gets only entries that are durable here. If
- *  it cannot even send them its entries, it steps down. */
+ *  it cannot even send them its entries or its snapshot, it steps down. */
 export class HungDisk {
   readonly #parts: HungDiskParts
   #durableIndex = 0
@@ -67,10 +67,17 @@ export class HungDisk {
     if (nowMs - this.#waitsSinceMs < settings.syncStallMs) return
     const status = core.status()
     const successor = successorWithRoom(status, durableIndex)
-    if (sender.waitsForDisk && othersAreMajority(status)) core.surrenderLeadership()
+    // A full disk can still be read, so its snapshot arrives.
+    const holdsBackSnapshot =
+      successor === noReplica && !executor.isDiskFull && status.progress.some(awaitsSnapshot)
+    const cannotSend = sender.waitsForDisk || holdsBackSnapshot
+    if (cannotSend && othersAreMajority(status)) core.surrenderLeadership()
     else if (successor !== noReplica) core.transferLeadership(successor)
   }
 }
+
+const awaitsSnapshot = ({ learner, state }: CoreStatus['progress'][number]): boolean =>
+  !learner && state === 'snapshot'
 
 function othersAreMajority({ progress, id }: CoreStatus): boolean {
   const voters = progress.filter(({ learner }) => !learner)
