@@ -84,7 +84,6 @@ test('a leader whose rows differ does not make them those of all', async (t) => 
   const { cluster, on, restart } = await pageCluster(t, plain)
   await (await on('n1')).commands.add('right')
   await restart('n2', paged)
-  await restart('n3', paged)
   await restart('n1', paged)
   alterDatabase(machineOn(cluster, 'n1'), "UPDATE a SET v = 'wrong'")
   const read = (db: unknown) => (db as SqlDatabase).prepare<string>('SELECT v FROM a').pluck().all()
@@ -94,6 +93,8 @@ test('a leader whose rows differ does not make them those of all', async (t) => 
     return cluster.node('n1').cluster.transferLeadership({ partition: 'default', to: 'n1' })
   })
 
+  // Until now, its plain file has kept the switch from coming before the damage.
+  await restart('n3', paged)
   await pause(20_000)
 
   t.deepEqual(machineOn(cluster, 'n2').state.disk.read(read), ['right'])
