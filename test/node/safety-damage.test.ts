@@ -140,6 +140,9 @@ for (const [damageName, damage] of Object.entries(damages)) {
     const directory = cluster.dataDir('n1')
     await advance(cluster)
     const earlier = filesIn(directory)
+    // Otherwise node.json does not change.
+    if (damageName === 'an earlier version')
+      await cluster.node('n1').cluster.createPartition({ partition: 'later', machine: 'key-value' })
     await advance(cluster)
     let count = keyCount
     const damaged: string[] = []
