@@ -76,6 +76,7 @@ const writeAgainMs = 3_000
 /** Only a cluster that is just being founded is looked at. */
 const readyLookMs = 10
 const choreTimeoutMs = 5_000
+const soleElectionMs = 1_000
 /** A decision takes an election at most, however long the work behind it may take. */
 const decideMsMax = 10_000
 
@@ -217,9 +218,12 @@ export class ControlPlane {
   /** Whether everything that was decided before is known here: the leader, who decides, may be another node. */
   async hearsAll(): Promise<boolean> {
     const partition = this.#ports.host.get(controlPartition)
-    const options = { anywhere: true, timeoutMs: choreTimeoutMs }
-    // Without a leader nobody can tell; whoever waits asks again.
-    return partition?.read(() => true, options).catch(() => false) ?? false
+    if (partition === undefined) return false
+    // Without a leader nobody can tell; whoever waits asks again. A single node that has just started soon has one.
+    const options = isElectingItself(partition)
+      ? { forward: true, timeoutMs: soleElectionMs }
+      : { anywhere: true, timeoutMs: choreTimeoutMs }
+    return partition.read(() => true, options).catch(() => false)
   }
 
   /** @throws ERR_INVALID_ARGUMENT when no node of this program runs such a machine. */
@@ -414,3 +418,9 @@ const digestOf = (change: ControlChange): string =>
   createHash('sha256')
     .update(JSON.stringify({ ...change, views: undefined, note: undefined }))
     .digest('hex')
+
+function isElectingItself(partition: Partition): boolean {
+  const { leader, diskFull, replica, configuration } = partition.status()
+  const voters = [...configuration.incoming, ...configuration.outgoing]
+  return leader === null && diskFull === null && voters.length === 1 && voters[0] === replica
+}
