@@ -134,21 +134,11 @@ export class ReplicaLoop {
       pollTicks: this.clock.alertTicks,
       electionTicksMin: tickCounts(settings).electionTicksMin,
     })
-    this.#fullDisk = new FullDisk({
-      core: this.#core,
-      executor: this.#executor,
-      proposals: this.proposals,
-    })
-    this.#hungDisk = new HungDisk({
-      core: this.#core,
-      executor: this.#executor,
-      sender: this.#sender,
-      settings,
-    })
+    const disk = { core: this.#core, executor: this.#executor, settings }
+    this.#fullDisk = new FullDisk({ ...disk, proposals: this.proposals })
+    this.#hungDisk = new HungDisk({ ...disk, sender: this.#sender })
     this.#heartbeatPause = new HeartbeatPause({
-      core: this.#core,
-      executor: this.#executor,
-      settings,
+      ...disk,
       mayShutOutPeers: () =>
         this.#fullDisk.error?.code === 'ERR_TOO_MANY_FILES' || parts.hasUnsavedPeers?.() === true,
     })
