@@ -12,6 +12,7 @@
       'native/binding/addon.cc',
       'native/binding/completion_queue.cc',
       'native/binding/log_object.cc',
+      'native/binding/loop_waker.cc',
       'native/binding/row_table_object.cc',
       'native/crypto/aead.cc',
       'native/crypto/block_iv.cc',

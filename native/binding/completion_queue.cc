@@ -9,18 +9,12 @@
 namespace clustor {
 
 Status CompletionQueue::Open(Napi::Env env, Napi::Function complete) {
-  const Napi::String name = Napi::String::New(env, "clustor.log");
-  napi_threadsafe_function function = nullptr;
-  const napi_status created = napi_create_threadsafe_function(
-      env, nullptr, nullptr, name, 0, 1, nullptr, nullptr, this, CallJs, &function);
-  if (created != napi_ok) return Status(StatusCode::kInternal, "no thread-safe function");
-  // An idle log must not keep the process alive.
-  if (napi_unref_threadsafe_function(env, function) != napi_ok) {
-    return Status(StatusCode::kInternal, "the thread-safe function cannot be released");
-  }
+  StatusOr<std::shared_ptr<LoopWaker>> waker = LoopWaker::Of(env);
+  if (!waker.ok()) return waker.status();
+  id_ = waker.value()->Join(this);
   complete_ = Napi::Persistent(complete);
   const MutexLock lock(&mutex_);
-  function_ = function;
+  waker_ = std::move(waker.value());
   return Status::Ok();
 }
 
@@ -31,10 +25,9 @@ void CompletionQueue::OnComplete(Completion completion) {
   } else {
     completions_.push_back(std::move(completion));
   }
-  if (call_queued_ || held_back_ || function_ == nullptr) return;
+  if (call_queued_ || held_back_ || waker_ == nullptr) return;
   // Fails only while the environment goes down, and then nobody listens.
-  call_queued_ =
-      napi_call_threadsafe_function(function_, nullptr, napi_tsfn_nonblocking) == napi_ok;
+  call_queued_ = waker_->Wake(id_);
 }
 
 void CompletionQueue::Submitted(uint64_t sequence) {
@@ -49,30 +42,19 @@ void CompletionQueue::HoldBack() {
 
 void CompletionQueue::Finish() {
   Deliver();
-  napi_threadsafe_function function = nullptr;
-  {
-    const MutexLock lock(&mutex_);
-    std::swap(function, function_);
-  }
-  if (function != nullptr) {
-    const napi_status released = napi_release_threadsafe_function(function, napi_tsfn_abort);
-    static_cast<void>(released);  // It fails only when Node has taken it down already.
-  }
+  KeepAlive(false);
+  if (const std::shared_ptr<LoopWaker> waker = TakeWaker()) waker->Leave(id_);
   complete_.Reset();
 }
 
 void CompletionQueue::Stop() {
-  {
-    const MutexLock lock(&mutex_);
-    function_ = nullptr;  // Node owns it from here on: it goes down with the environment.
-  }
+  if (const std::shared_ptr<LoopWaker> waker = TakeWaker()) waker->Abandon(id_);
   complete_.Reset();
 }
 
-void CompletionQueue::CallJs(napi_env env, napi_value, void* context, void*) {
-  if (env == nullptr) return;  // The environment goes down.
-  const Napi::HandleScope scope(env);
-  static_cast<CompletionQueue*>(context)->Deliver();
+std::shared_ptr<LoopWaker> CompletionQueue::TakeWaker() {
+  const MutexLock lock(&mutex_);
+  return std::exchange(waker_, nullptr);
 }
 
 void CompletionQueue::Deliver() {
@@ -105,17 +87,15 @@ void CompletionQueue::DeliverOne(const Completion& completion) {
 }
 
 void CompletionQueue::KeepAlive(bool wanted) {
-  if (wanted == keeps_alive_ || complete_.IsEmpty()) return;
-  napi_threadsafe_function function = nullptr;
-  {
-    const MutexLock lock(&mutex_);
-    function = function_;
+  if (wanted == keeps_alive_) return;
+  const MutexLock lock(&mutex_);
+  if (waker_ == nullptr) return;
+  keeps_alive_ = wanted;
+  if (wanted) {
+    waker_->Hold();
+  } else {
+    waker_->Unhold();
   }
-  if (function == nullptr) return;
-  const napi_env env = complete_.Env();
-  const napi_status status = wanted ? napi_ref_threadsafe_function(env, function)
-                                    : napi_unref_threadsafe_function(env, function);
-  if (status == napi_ok) keeps_alive_ = wanted;
 }
 
 }  // namespace clustor

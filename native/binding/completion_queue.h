@@ -1,25 +1,24 @@
-// CompletionQueue: carries the outcomes of writes from the thread that commits to JavaScript. One
-// ThreadSafeFunction per log; at most one call of it is queued at any time, however many groups
-// complete meanwhile, and neighbouring successes travel as one.
+// CompletionQueue: carries the outcomes of a log's writes from the thread that commits to JavaScript.
+// At most one wake-up is queued at any time, however many groups complete meanwhile, and neighbouring
+// successes travel as one.
 //
-// Teardown (docs/explanation/native.md): Node destroys ThreadSafeFunctions while an environment
-// goes down, and a call into a destroyed one hangs. So the owner adds its cleanup hook after Open,
-// hooks run last in first out, and the hook calls Stop before Node gets there. After Stop nothing
-// is called.
+// The owner adds its cleanup hook after Open, and the hook calls Stop (loop_waker.h).
 #pragma once
 
 #include <cstdint>
 #include <deque>
+#include <memory>
 #include <vector>
 
 #include "base/status.h"
+#include "binding/loop_waker.h"
 #include "binding/node_addon_api.h"
 #include "os/mutex.h"
 #include "wal/log.h"
 
 namespace clustor {
 
-class CompletionQueue final : public CompletionSink {
+class CompletionQueue final : public CompletionSink, private LoopWaker::Listener {
  public:
   CompletionQueue() = default;
   // REQUIRES: Stop or Finish was called, or Open failed.
@@ -48,15 +47,16 @@ class CompletionQueue final : public CompletionSink {
   // Delivers what has completed, from within a call of JavaScript. JavaScript thread.
   void Deliver();
 
-  // Delivers what is left and lets go of the ThreadSafeFunction. The log was closed before.
-  // JavaScript thread.
+  // Delivers what is left and leaves the waker. The log was closed before. JavaScript thread.
   void Finish();
 
   // Nothing is delivered after this returns. For the cleanup hook; JavaScript thread.
   void Stop();
 
  private:
-  static void CallJs(napi_env env, napi_value callback, void* context, void* data);
+  void OnWake() override { Deliver(); }
+  // Null if it was taken before.
+  std::shared_ptr<LoopWaker> TakeWaker();
   void DeliverOne(const Completion& completion);
   void KeepAlive(bool wanted);
 
@@ -69,9 +69,11 @@ class CompletionQueue final : public CompletionSink {
   // Taken over and not told yet. What is told may ask for Deliver again: the order stays.
   std::deque<Completion> delivering_;
 
-  // Held while the ThreadSafeFunction is called, so that Stop waits for that call.
+  // Held while the waker is called, so that Stop waits for that call.
   Mutex mutex_;
-  napi_threadsafe_function function_ GUARDED_BY(mutex_) = nullptr;
+  std::shared_ptr<LoopWaker> waker_ GUARDED_BY(mutex_);
+  // Constant after Open.
+  LoopWaker::ListenerId id_ = 0;
   bool call_queued_ GUARDED_BY(mutex_) = false;
   bool held_back_ GUARDED_BY(mutex_) = false;
   std::vector<Completion> completions_ GUARDED_BY(mutex_);

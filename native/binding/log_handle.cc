@@ -7,7 +7,7 @@ namespace clustor {
 StatusOr<std::shared_ptr<LogHandle>> LogHandle::Create(Napi::Env env, Napi::Function complete) {
   std::shared_ptr<LogHandle> handle(new LogHandle);
   RETURN_IF_ERROR(handle->completions_.Open(env, complete));
-  // After the ThreadSafeFunction: hooks run last in, first out (completion_queue.h).
+  // After the ThreadSafeFunctions: hooks run last in, first out (loop_waker.h).
   if (napi_add_env_cleanup_hook(env, OnEnvironmentCleanup, handle.get()) != napi_ok) {
     handle->completions_.Finish();
     return Status(StatusCode::kInternal, "no cleanup hook");

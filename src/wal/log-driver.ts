@@ -1,3 +1,5 @@
+import { AsyncResource } from 'node:async_hooks'
+
 import { ClustorError } from '../base/errors.js'
 import { Fifo } from '../base/fifo.js'
 import type { Timers } from '../base/timers.js'
@@ -97,8 +99,11 @@ export class LogDriver {
   ): Promise<{ readonly driver: LogDriver; readonly recovery: NativeRecovery }> {
     // Nothing completes before something is submitted, and that needs the driver.
     const drivers: LogDriver[] = []
+    // The logs of a thread share their way back to it, and with it the asynchronous context of the first.
+    const context = new AsyncResource('clustor.log')
     const complete: NativeCompletion = (throughSequence, durableIndex, error) => {
-      for (const driver of drivers) driver.#complete(throughSequence, durableIndex, error)
+      for (const driver of drivers)
+        context.runInAsyncScope(driver.#complete, driver, throughSequence, durableIndex, error)
     }
     const { progress, ended } = watchOpening(settings, host)
     let isSealing = false
