@@ -199,8 +199,13 @@ function withBase(dataDir: string, map: Fields): Fields {
     .filter(({ name }) => !removed.has(name))
     .concat(readRows(belonging['partitions'], readRecord))
   const merged = (table: string): Fields => {
-    const rows = Object.entries({ ...readRecord(base[table] ?? {}), ...readRecord(map[table]) })
-    return Object.fromEntries(rows.filter(([, row]) => row !== null))
+    // The base was parsed for this call, and copying its thousands of rows would take as long again.
+    const rows = readRecord(base[table] ?? {})
+    for (const [name, value] of Object.entries(readRecord(map[table]))) {
+      if (value === null) Reflect.deleteProperty(rows, name)
+      else Object.defineProperty(rows, name, { value, enumerable: true, configurable: true })
+    }
+    return rows
   }
   const logs = map['logs'] === undefined ? undefined : merged('logs')
   return { ...map, belonging: { ...belonging, partitions }, held: merged('held'), logs }

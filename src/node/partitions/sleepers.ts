@@ -4,7 +4,7 @@
  *  a start. So no decision about sleep can cost more than time. */
 import { EventEmitter } from 'node:events'
 import path from 'node:path'
-import { setTimeout as pause } from 'node:timers/promises'
+import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises'
 
 import { ClustorError } from '../../base/errors.js'
 import type { Replica } from '../../replica/replica.js'
@@ -138,8 +138,7 @@ export class Sleepers {
     const isInherited = this.#inherited.get(name) === created
     this.#inherited.delete(name)
     const directory = this.#directoryOf(name)
-    if (!isInherited || !hasSleepNote(directory)) return false
-    const note = await readSleepNote(directory)
+    const note = isInherited ? readSleepNote(directory) : null
     if (note?.created !== created) return false
     if (note.distrust !== undefined) this.#noteDistrust(name, note.distrust)
     if (!this.isEnabled || !this.#ports.mayUse('sleeping-partitions')) return false
@@ -149,6 +148,8 @@ export class Sleepers {
     )
     if (hasKeys) this.#add(name, { note, idle: Promise.resolve(), service: null, wake: null })
     if (this.#inheritedDistrust !== undefined) this.distrust(name, this.#inheritedDistrust)
+    // Thousands of synchronous reads must not block the event loop.
+    await nextTurn()
     return hasKeys
   }
 

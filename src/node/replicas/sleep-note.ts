@@ -3,7 +3,6 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { rm, writeFile } from 'node:fs/promises'
 import path from 'node:path'
-import { setImmediate as nextTurn } from 'node:timers/promises'
 
 import type { ReplicaId } from '../../base/ids.js'
 import { parseCheckedJson, toCheckedJson } from '../../os/checked-json.js'
@@ -46,9 +45,8 @@ const format = 1
 const fileIn = (directory: string): string => path.join(directory, 'asleep.json')
 
 /** Null unless the directory has an intact note. */
-export async function readSleepNote(directory: string): Promise<SleepNote | null> {
+export function readSleepNote(directory: string): SleepNote | null {
   // A start reads thousands, and the thread pool would cost several times as much as the read.
-  await nextTurn()
   try {
     const { format: found, ...note } = parseCheckedJson(readFileSync(fileIn(directory), 'utf8'))
     // The checksum vouches for the fields.
