@@ -68,7 +68,7 @@ export const gateTable = {
   'sleeping-partitions':
     'With the option `sleepAfterMs`, nodes agree to close idle partitions, and leave them closed when they start.',
   'incremental-metadata':
-    'A node with many partitions writes the changed rows of `node.json` and `anchors.json` apart from the others.',
+    'A node with many partitions writes the changed rows of `node.json` and `anchors.json` apart from the others. A starting node fetches only the anchors that differ from its own.',
   // Gates open in alphabetical order, and this one must open before `data-origins`.
   'compatibility-marks':
     '`_control` records which partitions come straight from 0.4.0 or earlier, for the option `sqlCompatibility`.',

@@ -1,7 +1,11 @@
-import { readFileSync, writeFileSync } from 'node:fs'
-import test from 'ava'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import test, { type ExecutionContext } from 'ava'
 
 import { asIndex, asReplica, asTerm } from '../../src/base/ids.js'
+import type { ControlMap } from '../../src/transport/wire/control-codec.js'
+import { AnchorExchange } from '../../src/node/members/anchor-exchange.js'
+import type { AnchorExchangePorts } from '../../src/node/members/anchor-exchange.js'
 import { AnchorTable, anchorsFileOf, holdsAnchor } from '../../src/node/members/anchors.js'
 import type { AnchorRow } from '../../src/node/members/anchors.js'
 import { entryKinds } from '../../src/raft/entry-range.js'
@@ -72,6 +76,72 @@ test('pages hold every anchor once', (t) => {
   const names = [...first.rows, ...second.rows].map(({ partition }) => partition)
   t.deepEqual(names, ['a', 'b', 'c'])
   t.is(second.next, null)
+})
+
+/** Lets a node with the rows `own` ask one with `others`. @returns what it then knows, and how many rows it has fetched. */
+async function ask(
+  t: ExecutionContext,
+  { own, others }: Record<'own' | 'others', AnchorRow[]>,
+  gates: string[],
+): Promise<{ table: AnchorTable; fetchedCount: number }> {
+  let fetchedCount = 0
+  const nodeWith = (
+    rows: AnchorRow[],
+    call?: (address: string, request: ControlMap) => unknown,
+  ) => {
+    const dataDir = temporaryDirectory(t)
+    mkdirSync(join(dataDir, 'orders'))
+    writeFileSync(join(dataDir, 'orders', 'identity.json'), '')
+    const anchorTable = new AnchorTable(dataDir, ignore)
+    anchorTable.learn(rows)
+    const config = { dataDir, options: { anchorWaitMs: 0 } }
+    const members = { peers: [{ address: 'other' }], belonging: { gates } }
+    const ports = { config, members, anchorTable, call } as unknown as AnchorExchangePorts
+    return { table: anchorTable, exchange: new AnchorExchange(ports) }
+  }
+  const { anchors } = nodeWith(others).exchange.peerHandlers()
+  const { table, exchange } = nodeWith(own, async (_address, request) => {
+    const answer = await anchors!(request)
+    fetchedCount += (answer['rows'] as unknown[]).length
+    return answer
+  })
+  await exchange.ask()
+  return { table, fetchedCount }
+}
+
+const thousands = Array.from({ length: 3_000 }, (_, number) =>
+  row({ replica: asReplica(1 + (number % 3)), partition: `tenant-${Math.floor(number / 3)}` }),
+)
+
+for (const changedCount of [0, 4, 80, 3_000]) {
+  test(`a starting node learns ${changedCount} newer anchors, and fetches little else`, async (t) => {
+    const changes = [{ index: 11 }, { epoch: 2, index: 1 }, { incarnation: 8 }, { replica: 4 }]
+    // 37 has no factor in common with 3,000, so the places differ.
+    const news = Array.from({ length: changedCount }, (_, number) => ({
+      ...thousands[(number * 37) % 3_000]!,
+      ...changes[number % 4],
+    })) as AnchorRow[]
+    const rows = { own: thousands, others: [...thousands.toReversed(), ...news] }
+
+    const whole = await ask(t, rows, [])
+    const { table, fetchedCount } = await ask(t, rows, ['incremental-metadata'])
+
+    t.true(whole.fetchedCount >= 3_000)
+    t.deepEqual(table.page('', Infinity), whole.table.page('', Infinity))
+    t.true(fetchedCount <= changedCount * 30, `it fetched ${fetchedCount} rows`)
+  })
+}
+
+test('the digests follow what a table learns and forgets', async (t) => {
+  const table = new AnchorTable(temporaryDirectory(t), ignore)
+  table.learn([row()])
+  const before = table.digests
+
+  table.learn([row({ partition: 'old' })])
+  t.not(table.digests, before)
+  await table.save(({ partition }) => partition !== 'old')
+
+  t.is(table.digests, before)
 })
 
 test('a corrupt file is reported by name, and ignored', async (t) => {

@@ -3,10 +3,11 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import type { NodeConfig } from '../../config/node-config.js'
-import { readList } from '../../control-plane/known-member.js'
+import { readCount, readList, readRows } from '../../control-plane/known-member.js'
 import { asClustorError } from '../../replica/stop-errors.js'
 import { withDiskCode } from '../../snapshot/disk-error.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
+import { differingBuckets } from './anchor-buckets.js'
 import { readAnchorRow } from './anchors.js'
 import type { AnchorRow, AnchorTable } from './anchors.js'
 import type { ClusterMembers } from './cluster-members.js'
@@ -70,7 +71,7 @@ export class AnchorExchange {
 
   peerHandlers(): PeerHandlers {
     return {
-      anchors: ({ after }) => Promise.resolve({ ...this.#table.page(String(after), pageRows) }),
+      anchors: (request) => Promise.resolve(this.#page(request)),
       'note-anchors': async ({ rows }) => {
         this.#table.learn(readList(rows).map(readAnchorRow))
         await this.#save()
@@ -85,12 +86,30 @@ export class AnchorExchange {
     await this.#saving
   }
 
-  /** @returns whether the node has told all that it knows. */
+  get #isIncremental(): boolean {
+    return this.#ports.members.belonging?.gates.includes('incremental-metadata') === true
+  }
+
+  /** The first request may bring the caller's digests. Later ones repeat the buckets that those have shown to differ. */
+  #page({ after, digests, buckets: repeated }: ControlMap): ControlMap {
+    if (typeof digests !== 'string' && repeated === undefined)
+      return this.#table.page(String(after), pageRows)
+    const buckets =
+      typeof digests === 'string'
+        ? differingBuckets(this.#table.digests, digests)
+        : readRows(repeated, (bucket) => readCount(bucket, 'buckets'))
+    return { ...this.#table.page(String(after), pageRows, new Set(buckets)), buckets }
+  }
+
+  /** @returns whether the node has told all that it knows and this one may not. */
   async #hear(address: string): Promise<boolean> {
     try {
+      let scope: ControlMap = this.#isIncremental ? { digests: this.#table.digests } : {}
       for (let after: string | null = ''; after !== null;) {
-        const answer: ControlMap = await this.#ports.call(address, { call: 'anchors', after })
+        const request = { call: 'anchors', after, ...scope }
+        const answer: ControlMap = await this.#ports.call(address, request)
         this.#table.learn(readList(answer['rows']).map(readAnchorRow))
+        scope = answer['buckets'] === undefined ? {} : { buckets: answer['buckets'] }
         after = typeof answer['next'] === 'string' ? answer['next'] : null
       }
       return true
@@ -126,7 +145,7 @@ export class AnchorExchange {
       const replicas = new Set(members.replicaIds)
       return this.#table.save(
         ({ replica, partition }) => replicas.has(replica) && members.mayExist(partition),
-        members.belonging?.gates.includes('incremental-metadata'),
+        this.#isIncremental,
       )
     }
     this.#saving = this.#saving

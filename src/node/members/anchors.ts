@@ -9,6 +9,7 @@ import { readCount, readRecord, readReplica, readWord } from '../../control-plan
 import type { RecoveredEntries } from '../../raft/core-options.js'
 import { parseCheckedJson, toCheckedJson } from '../../os/checked-json.js'
 import { replaceFile } from '../../os/replace-file.js'
+import { bucketOf, digestsOf } from './anchor-buckets.js'
 
 /** An entry that a log held, committed and durable. No log loses such an entry, so one that lacks it is an older copy. */
 export interface Anchor {
@@ -44,6 +45,8 @@ export class AnchorTable {
   #hasRecentFile: boolean
   /** Null once a key has come or gone. */
   #sortedKeys: readonly string[] | null = null
+  /** Null once a row has changed. */
+  #digests: string | null = null
   #revision = 0
   /** What the file held when the node was opened. */
   readonly #found: ReadonlyMap<string, AnchorRow>
@@ -85,17 +88,39 @@ export class AnchorTable {
       this.#recent.set(key, row)
     }
     if (this.#rows.size !== count) this.#sortedKeys = null
+    this.#digests = null
     this.#revision += 1
     this.#isSaved = false
   }
 
-  /** A page of all rows, behind the key with which the page before it ended. */
-  page(after: string, countMax: number): { rows: AnchorRow[]; next: string | null } {
-    const all = (this.#sortedKeys ??= [...this.#rows.keys()].sort())
-    const start = positionAfter(all, after)
-    const keys = all.slice(start, start + countMax + 1)
-    const rows = keys.slice(0, countMax).flatMap((key) => this.#rows.get(key) ?? [])
-    return { rows, next: keys.length > countMax ? (keys[countMax - 1] ?? null) : null }
+  /** For `differingBuckets`. */
+  get digests(): string {
+    return (this.#digests ??= digestsOf(this.#keys().flatMap((key) => this.#rows.get(key) ?? [])))
+  }
+
+  /** A page of rows, behind the key with which the page before it ended.
+   *  @param buckets leaves out the rows of all other buckets. */
+  page(
+    after: string,
+    countMax: number,
+    buckets?: ReadonlySet<number>,
+  ): { rows: AnchorRow[]; next: string | null } {
+    const keys = this.#keys()
+    const rows: AnchorRow[] = []
+    let last = after
+    for (let at = positionAfter(keys, after); at < keys.length; at += 1) {
+      const key = keys[at] ?? ''
+      const row = this.#rows.get(key)
+      if (row === undefined || buckets?.has(bucketOf(row)) === false) continue
+      if (rows.length === countMax) return { rows, next: last }
+      rows.push(row)
+      last = key
+    }
+    return { rows, next: null }
+  }
+
+  #keys(): readonly string[] {
+    return (this.#sortedKeys ??= [...this.#rows.keys()].sort())
   }
 
   /** Writes the file when something is new. One call at a time.
@@ -115,7 +140,10 @@ export class AnchorTable {
   async #saveWhole(isOfUse: (row: AnchorRow) => boolean): Promise<void> {
     const included = [...this.#recent]
     for (const [key, row] of this.#rows) {
-      if (!isOfUse(row) && this.#rows.delete(key)) this.#sortedKeys = null
+      if (isOfUse(row)) continue
+      this.#rows.delete(key)
+      this.#sortedKeys = null
+      this.#digests = null
     }
     await writeFile(this.#file, this.#rows)
     for (const [key, row] of included) if (this.#recent.get(key) === row) this.#recent.delete(key)
