@@ -26,7 +26,11 @@ export interface CallSummary {
   readonly recentShare: number
   readonly slowestStatement: string | null
   /** The last fault of the last minute, and how many calls have had one since the last success. */
-  readonly fault: { readonly message: string; readonly streak: number } | null
+  readonly fault: {
+    readonly message: string
+    readonly streak: number
+    readonly isOfMount?: true
+  } | null
   /** The kind of constraint that a statement has violated last, such as `SQLITE_CONSTRAINT_UNIQUE`. */
   readonly violation?: string
 }
@@ -297,7 +301,8 @@ class Row {
   #previousTotalMs = 0
   #statement: string | null = null
   #statementMs = 0
-  #fault: { readonly message: string; readonly atMs: number } | null = null
+  #fault: { readonly message: string; readonly atMs: number; readonly isOfMount: boolean } | null =
+    null
   #faultStreak = 0
 
   constructor(kind: CallKind, name: string) {
@@ -324,7 +329,7 @@ class Row {
     if (hasFailed) this.#errorCount += 1
     else this.#faultStreak = 0
     if (fault === null) return
-    this.#noteFault(fault, nowMs)
+    this.#noteFault(fault, nowMs, { isOfMount: false })
     this.#faultStreak += 1
   }
 
@@ -335,7 +340,7 @@ class Row {
     this.#totalMs += sums.totalMs
     this.#longestMs = Math.max(this.#longestMs, sums.longestMs)
     if (sums.violation !== '') this.#violation = sums.violation
-    if (sums.fault !== '') this.#noteFault(sums.fault, nowMs)
+    if (sums.fault !== '') this.#noteFault(sums.fault, nowMs, { isOfMount: true })
   }
 
   summary(nowMs: number): Omit<CallSummary, 'kind' | 'name'> {
@@ -352,13 +357,17 @@ class Row {
       fault:
         fault === null || nowMs - fault.atMs > faultMemoryMs
           ? null
-          : { message: fault.message, streak: this.#faultStreak },
+          : {
+              message: fault.message,
+              streak: this.#faultStreak,
+              ...(fault.isOfMount && { isOfMount: true }),
+            },
       ...(this.#violation !== undefined && { violation: this.#violation }),
     }
   }
 
-  #noteFault(fault: string, atMs: number): void {
-    this.#fault = { message: withoutQuoted(fault).slice(0, textLengthMax), atMs }
+  #noteFault(fault: string, atMs: number, { isOfMount }: { readonly isOfMount: boolean }): void {
+    this.#fault = { message: withoutQuoted(fault).slice(0, textLengthMax), atMs, isOfMount }
   }
 
   #advance(nowMs: number): void {

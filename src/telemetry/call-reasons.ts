@@ -38,6 +38,10 @@ function holderSentence(holder: HolderFacts, node: string): string {
   ].join('; ')
 }
 
+/** The node sees the errors that a mount's application gets, but not whether it expects them. */
+const mountFaultRemedy =
+  'The application may expect this error: some migrators provoke one to find out what the schema has. If the application works, nothing needs to be done, and `clustor why` stops reporting it after a minute. Otherwise look for this error in its log.'
+
 /** The rows of the table in reasons.ts that come from the table of calls. */
 export const callReasons = {
   'transaction-open': row<HolderFacts>({
@@ -56,13 +60,14 @@ export const callReasons = {
   'call-failing': row<CallFacts>({
     rank: ({ fault }) => ((fault?.streak ?? 0) >= streakMin ? 'degraded' : 'note'),
     meaning:
-      'A command, query, timer, or statement of a library or a mount had a SQL error other than a constraint violation within the last minute, or was interrupted. It is a note unless three calls in a row failed, and always for a mount.',
+      'A command, query, timer, or statement of a library or a mount had a SQL error other than a constraint violation within the last minute, or was interrupted. It is a note unless three calls in a row failed, and always for a mount, whose application may expect the error.',
     check: null,
     errors: [],
     find: ({ calls = [] }) => calls.filter(({ fault }) => fault !== null).map(withSubject),
     sentence: ({ kind, name, partition, errorCount, count, fault }, node) =>
       `The ${kind} ${name} of partition ${partition} has failed in ${errorCount} of ${count} calls on ${node}, most recently with: ${fault?.message}`,
     help: 'Deploy code that matches the schema, or correct the statement. `clustor sql run PARTITION "SELECT sql FROM sqlite_schema"` shows the schema.',
+    helpOf: ({ fault }) => (fault?.isOfMount === true ? mountFaultRemedy : null),
   }),
   'call-expensive': row<CallFacts>({
     rank: 'degraded',

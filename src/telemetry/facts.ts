@@ -83,7 +83,11 @@ export interface CallFacts {
   readonly totalMs: number
   readonly recentShare: number
   readonly slowestStatement: string | null
-  readonly fault: { readonly message: string; readonly streak: number } | null
+  readonly fault: {
+    readonly message: string
+    readonly streak: number
+    readonly isOfMount?: true
+  } | null
 }
 
 /** An interactive transaction that has kept the writers of a database waiting: see HolderReport. */

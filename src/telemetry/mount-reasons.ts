@@ -57,7 +57,7 @@ export const mountReasons = {
   'mount-blocking': note(
     'mount-blocking',
     'A thread of the application has spent at least a fifth of the last 10 seconds waiting for a mount. The sentence names the statement that has waited longest.',
-    'For reads, set `staleMs`, or make fewer queries. For writes, put many into one transaction. `clustor why` gives the remedy that applies.',
+    'For reads, set `staleMs`, or make fewer queries. For writes, put many into one transaction. If single calls wait for a second or longer, look for an outage or a long transaction instead. `clustor why` gives the remedy that applies.',
   ),
   'start-lock-held': note(
     'start-lock-held',

@@ -15,6 +15,8 @@ const sumsOf = (name: string, given: Partial<NativeStatementSums>): NativeStatem
   ...{ readWaitMs: 0, writeWaitMs: 0, fault: '', violation: '', ...given },
 })
 
+const parts = { node: 'n2', partition: 'shop', staleMs: 0, timeoutMs: 15_000 }
+
 test('a script has one short name without values', (t) => {
   const names = {
     "BEGIN; INSERT INTO a VALUES ('x;y', 2); -- secret": 'BEGIN; INSERT INTO a VALUES (?, …)',
@@ -51,12 +53,12 @@ test("a mount's statements count as no time of the node, and make no streak of f
 
   t.like(table.summaries()[0], {
     ...{ kind: 'statement', count: 500, errorCount: 500, totalMs: 45_000, longestMs: 20 },
-    ...{ recentShare: 0, fault: { message: 'no table', streak: 0 } },
+    ...{ recentShare: 0, fault: { message: 'no table', streak: 0, isOfMount: true } },
   })
 })
 
 test('the note has the share of the last ten seconds, the worst statement and its remedy', (t) => {
-  const activity = new MountActivity({ node: 'n2', partition: 'shop', staleMs: 0 }, 0)
+  const activity = new MountActivity(parts, 0)
   let nowMs = 0
   const pass = (seconds: number, waitMs: number, ...statements: NativeStatementSums[]) => {
     for (let second = 0; second < seconds; second++)
@@ -78,4 +80,24 @@ test('the note has the share of the last ten seconds, the worst statement and it
   t.regex(writes!.help!, /one transaction/)
   t.is(pass(7, 0), null)
   t.regex(pass(1, 15_000, sumsOf('SELECT', { readWaitMs: 15_000 }))!.sentence, /for 100 %/)
+})
+
+test('the note blames neither staleMs nor small transactions for calls that have stalled', (t) => {
+  const remedyOf = (given: Partial<NativeStatementSums>, timeoutMs = 15_000): string => {
+    const activity = new MountActivity({ ...parts, timeoutMs }, 0)
+    activity.add({ statements: [sumsOf('SQL', given)], waitMs: 5_000 }, undefined, 5_000)
+    return activity.note()!.help!
+  }
+
+  // Fast calls before the outage keep the mean low.
+  const read = remedyOf({ count: 2_000, longestMs: 4_800, readWaitMs: 5_000 })
+  const write = remedyOf({ count: 1, longestMs: 5_000, writeWaitMs: 5_000 })
+  const timedOut = remedyOf({ count: 10, longestMs: 500, readWaitMs: 5_000 }, 500)
+
+  for (const remedy of [read, write, timedOut]) {
+    t.regex(remedy, /n2 is cut off from the leader/)
+    t.notRegex(remedy, /staleMs|Put many writes/)
+  }
+  t.regex(write, /another transaction held the write lock/)
+  t.regex(remedyOf({ count: 25, longestMs: 300, readWaitMs: 5_000 }), /staleMs = 100/)
 })

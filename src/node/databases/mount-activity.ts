@@ -8,6 +8,7 @@ interface ActivityParts {
   readonly node: string
   readonly partition: string
   readonly staleMs: number
+  readonly timeoutMs: number
 }
 
 /** The sums of the time between two collections. */
@@ -20,11 +21,15 @@ interface Waits {
   count: number
   readWaitMs: number
   writeWaitMs: number
+  /** The part of both that comes from samples in which one call has stalled. */
+  stalledMs: number
 }
 
 const windowMs = 10_000
 /** Of the window. */
 const blockedShareMin = 0.2
+/** A call that waits this long has stalled: no round trip or commit of a healthy cluster explains it. */
+const stallMsMin = 1_000
 
 export class MountActivity {
   readonly #parts: ActivityParts
@@ -57,23 +62,28 @@ export class MountActivity {
     const percent = Math.round(100 * Math.min(1, share))
     const each = (waitMsOf(waits) / Math.max(1, waits.count)).toFixed(1)
     const cause = isReading ? 'linearizable reads' : 'the write lock and commits'
+    const hasStalled = waits.stalledMs > waitMsOf(waits) / 2
+    const usualRemedy = isReading ? this.#readRemedy() : writeRemedy
     return {
       code: 'mount-blocking',
       subject: partition,
       sentence: `The mount of ${partition} has blocked the application on ${node} for ${percent} % of the last ${Math.round(spanMs / 1_000)} s. This statement has waited longest, for ${cause}, at ${each} ms in each of ${waits.count} calls: ${name}`,
-      help: isReading ? this.#readRemedy() : writeRemedy,
+      help: hasStalled ? stallRemedy(node, isReading) : usualRemedy,
     }
   }
 
   /** The one that has waited longest comes first. */
   #waitsByStatement(): [string, Waits][] {
     const all = new Map<string, Waits>()
+    // A short `timeoutMs` ends a stalled call early.
+    const stallMs = Math.min(stallMsMin, this.#parts.timeoutMs / 2)
     for (const { name, ...sums } of this.#samples.flatMap(({ statements }) => statements)) {
       if (name === null) continue
-      const waits = all.get(name) ?? { count: 0, readWaitMs: 0, writeWaitMs: 0 }
+      const waits = all.get(name) ?? { count: 0, readWaitMs: 0, writeWaitMs: 0, stalledMs: 0 }
       waits.count += sums.count
       waits.readWaitMs += sums.readWaitMs
       waits.writeWaitMs += sums.writeWaitMs
+      if (Math.min(sums.longestMs, waitMsOf(sums)) >= stallMs) waits.stalledMs += waitMsOf(sums)
       all.set(name, waits)
     }
     return [...all]
@@ -91,7 +101,15 @@ export class MountActivity {
   }
 }
 
-const waitMsOf = ({ readWaitMs, writeWaitMs }: Waits): number => readWaitMs + writeWaitMs
+const waitMsOf = (waits: Pick<Waits, 'readWaitMs' | 'writeWaitMs'>): number =>
+  waits.readWaitMs + waits.writeWaitMs
+
+function stallRemedy(node: string, isReading: boolean): string {
+  const other = isReading
+    ? 'its replica was behind'
+    : 'another transaction held the write lock, or the commit was large'
+  return `Single calls have waited far longer than a round trip. That happens while ${node} is cut off from the leader or the majority is down, and also if ${other}. Solve the other problems that \`clustor why\` lists first; \`clustor why --since 1h\` adds those that have ended.`
+}
 
 const writeRemedy =
   'Put many writes into one transaction, which waits only at its beginning and at its commit, and keep the transactions of other writers short. To keep the event loop free, write in a worker thread or through `sqlClient` (docs/guide/sql-libraries.md).'

@@ -138,7 +138,7 @@ export class Mounts {
 
   async #open(partition: string, givenPath: string, settings: MountSettings): Promise<Mount> {
     const { closing } = this.#ports
-    const { openTimeoutMs } = settings
+    const { openTimeoutMs, staleMs, timeoutMs } = settings
     const path = claimMountPath(
       readMountPath(givenPath, 'mount'),
       readPartitionName(partition, 'mount'),
@@ -156,7 +156,7 @@ export class Mounts {
     const isEmpty = (): boolean | null => this.#isEmpty(partition)
     const localDatabases = settings.localDatabases.map((each) => resolve(each))
     const activity = new MountActivity(
-      { node: this.#ports.config.nodeId, partition, staleMs: settings.staleMs },
+      { node: this.#ports.config.nodeId, partition, staleMs, timeoutMs },
       performance.now(),
     )
     const site = new MountSite({
