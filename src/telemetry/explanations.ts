@@ -79,7 +79,7 @@ export class Explanations {
     this.#explainers.set(name, explain)
   }
 
-  /** Adds a row to the table of resources (docs/guide/troubleshooting.md); its name is the metrics' label.
+  /** Adds a row to the table of resources (docs/reference/reasons.md); its name is the metrics' label.
    *  @throws ERR_INVALID_ARGUMENT when the name is taken. */
   addResource(name: string, resource: BoundedResource): void {
     if (Object.hasOwn(resourceTable, name))

@@ -61,8 +61,7 @@ function describeExhaustion(use: ResourceUse, limit: number): string {
     : `is full (${describeUse(use)}): ${effect}`
 }
 
-const help =
-  'It depends on the [resource](../guide/troubleshooting.md#resources); `clustor why` prints it.'
+const help = 'It depends on the [resource](#resources); `clustor why` prints it.'
 
 /** The rows of the table in reasons.ts that are about the resources. */
 export const resourceReasons = {
