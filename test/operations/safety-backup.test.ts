@@ -1,4 +1,4 @@
-import { readdirSync, rmSync } from 'node:fs'
+import { cpSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from '../sim/world/virtual-test.js'
 
@@ -48,6 +48,32 @@ test('after backup create through one node, a clone serves every partition with 
     t.deepEqual(await client.cluster.roles(), { 'DNS:app.example': 'client' })
   })
   t.notRegex((await nodes.command(['why'], ['n4'])).stdout, /not finalized/)
+})
+
+test('a restore from a backup of two clusters asks only for the cluster, and then takes all its partitions', async (t) => {
+  const place = temporaryDirectory(t)
+  const nodes = await VirtualNodes.create(t, [`--backup-to=${place}`])
+  await nodes.start('n1', ['n1'])
+  await nodes.ask(['n1'], async (client) => {
+    await client.cluster.createPartition({ partition: 'orders', machine: 'key-value' })
+    await client.keyValue('orders').put('name', 'orders')
+  })
+  t.is((await nodes.command(['backup', 'create'], ['n1'])).code, 0)
+  await nodes.killAll()
+  cpSync(join(place, 'grown'), join(place, 'other'), { recursive: true })
+  const restore = ['backup', 'restore', place, `--to=${nodes.dataDir('n2')}`, '--cluster=grown']
+
+  const refused = await clustor(restore)
+  const restored = await clustor([...restore, '--from-cluster=grown'])
+
+  t.regex(refused.stderr, /; choose with --from-cluster/)
+  t.is(restored.code, 0, restored.stderr)
+  t.like(
+    readdirSync(nodes.dataDir('n2'))
+      .filter((name) => /^[a-z]+$/.test(name))
+      .sort(),
+    ['default', 'orders'],
+  )
 })
 
 test('verify exits with 1 for a gap, and prune removes it with the objects before the snapshot', async (t) => {

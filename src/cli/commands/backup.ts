@@ -330,7 +330,9 @@ async function choose(
   const isClear = others.every(({ cluster }) => takesSeveral && cluster === first?.cluster)
   if (first !== undefined && isClear) return [first, ...others]
   const names = all.map(({ cluster, partition }) => `${cluster}/${partition}`).join(', ')
-  const message = `${place} has ${names}; choose with --partition and --from-cluster`
+  // A clone takes all partitions of one cluster, and --partition would leave the others out.
+  const needsPartition = first === undefined || !takesSeveral
+  const message = `${place} has ${names}; choose with ${needsPartition ? '--partition and ' : ''}--from-cluster`
   throw new ClustorError('ERR_INVALID_ARGUMENT', message)
 }
 
