@@ -102,7 +102,7 @@ export class IncidentLog {
     )
     const others = this.#incidents.filter((each) => each !== earlier)
     const folded = earlier && {
-      ...worseOf(earlier, incident),
+      ...describeBoth(earlier, incident),
       startMs: earlier.startMs,
       endMs: incident.endMs,
       count: earlier.count + 1,
@@ -117,9 +117,15 @@ function oldestDisposable(incidents: readonly Incident[]): Incident | undefined 
   return incidents.find((each) => each.endMs !== null && each !== needed)
 }
 
-/** Repeated events are described by the longest, and anything else by the first. */
-const worseOf = (first: Incident, next: Incident): Incident =>
-  Number(next.evidence['longestMs']) > Number(first.evidence['longestMs']) ? next : first
+/** Repeated events are described by the longest, and anything else by the first. The elections of all partitions share an incident. */
+function describeBoth(first: Incident, next: Incident): Incident {
+  if (first.code === 'leader-lost' && first.evidence['partition'] !== next.evidence['partition'])
+    return {
+      ...first,
+      sentence: `Several partitions lost their leader and elected ${first.subject}.`,
+    }
+  return Number(next.evidence['longestMs']) > Number(first.evidence['longestMs']) ? next : first
+}
 
 export function incidentOf(problem: Problem, startMs: number): Incident {
   const { code, subject, sentence, help, evidence = {}, toldBy } = problem.cause

@@ -1,4 +1,5 @@
 import test from 'ava'
+import { reasonOfEvent } from '../../src/telemetry/event-reasons.js'
 import {
   IncidentLog,
   incidentOf,
@@ -40,6 +41,21 @@ test('a cause that returns soon continues its incident, and later begins another
     { startMs: 0, endMs: 60_010, count: 2 },
     { startMs: 3_600_000, endMs: 3_600_010, count: 1 },
   ])
+})
+
+test('the elections of several partitions are not all attributed to the first', (t) => {
+  const log = new IncidentLog()
+  const elect = (partition: string): string[] => {
+    const event = { kind: 'election', partition, count: 1, longestMs: 0, totalMs: 0 } as const
+    const cause = { ...reasonOfEvent(event, 'n1')!, toldBy: 'n1' }
+    log.add(incidentOf({ cause, consequences: [] }, 0))
+    return log.incidents.map(({ count, sentence }) => `${count}: ${sentence}`)
+  }
+
+  elect('shop')
+  t.deepEqual(elect('shop'), ['2: shop lost its leader and elected n1.'])
+  elect('stock')
+  t.deepEqual(elect('shop'), ['4: Several partitions lost their leader and elected n1.'])
 })
 
 test('the trace of an unfinalized upgrade to 0.5.0 is never evicted', (t) => {
