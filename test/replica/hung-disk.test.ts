@@ -1,5 +1,7 @@
 import test from 'ava'
 
+import { asIndex } from '../../src/base/ids.js'
+import type { CoreStatus } from '../../src/raft/core-status.js'
 import { HungDisk } from '../../src/replica/loop/hung-disk.js'
 import type { ReadyExecutor } from '../../src/replica/loop/ready-executor.js'
 import { cluster } from '../raft/support/cluster.js'
@@ -68,25 +70,47 @@ for (const commits of [false, true]) {
   })
 }
 
-for (const isDiskFull of [false, true]) {
-  test(`a leader whose follower waits for its snapshot ${isDiskFull ? 'stays on a full disk' : 'steps down on a hung disk'}`, (t) => {
-    const three = cluster(3).elect(1).tick(5)
-    const leader = three.replica(1)
-    const { core } = leader
-    const status = core.status()
-    const progress = status.progress.map((peer) => ({
-      ...peer,
-      recentActive: true,
-      state: peer.id === 3 ? ('snapshot' as const) : peer.state,
-    }))
-    core.status = () => ({ ...status, progress })
-    const executor = { durableIndex: core.lastIndex, isDiskFull } as ReadyExecutor
-    const sender = { waitsForDisk: false, cannotRead: false }
-    const watch = new HungDisk({ core, executor, sender, settings })
-
-    leader.propose(40)
-    for (const nowMs of [0, 1, syncStallMs + 1]) watch.look(nowMs, false)
-
-    t.is(core.leadingTerm !== null, isDiskFull)
-  })
+/** Whether a leader of three that stores nothing stays while replica 3 waits for its snapshot. */
+function staysWith(
+  change: (status: CoreStatus) => Partial<CoreStatus>,
+  { isDiskFull = false } = {},
+): boolean {
+  const leader = cluster(3).elect(1).tick(5).replica(1)
+  const { core } = leader
+  const status = core.status()
+  const progress = status.progress.map((peer) => ({
+    ...peer,
+    recentActive: true,
+    state: peer.id === 3 ? ('snapshot' as const) : peer.state,
+  }))
+  core.status = () => ({ ...status, progress, ...change(status) })
+  const executor = { durableIndex: core.lastIndex, isDiskFull } as ReadyExecutor
+  const sender = { waitsForDisk: false, cannotRead: false }
+  const watch = new HungDisk({ core, executor, sender, settings })
+  leader.propose(40)
+  for (const nowMs of [0, 1, syncStallMs + 1]) watch.look(nowMs, false)
+  return core.leadingTerm !== null
 }
+
+test('a leader whose follower waits for its snapshot steps down on a hung disk', (t) => {
+  t.false(staysWith(() => ({})))
+})
+
+test('it stays on a full disk', (t) => {
+  t.true(staysWith(() => ({}), { isDiskFull: true }))
+})
+
+test('it stays if a joint configuration can elect nobody without it', (t) => {
+  t.true(
+    staysWith(({ voters }) => ({ voters: { ...voters, outgoing: voters.incoming.slice(0, 2) } })),
+  )
+})
+
+test('it finishes a handover that has begun', (t) => {
+  t.true(
+    staysWith(({ commitIndex, voters }) => ({
+      commitIndex: asIndex(commitIndex + 1),
+      transferee: voters.incoming[1]!,
+    })),
+  )
+})

@@ -1,6 +1,8 @@
 import { noReplica } from '../../base/ids.js'
+import type { ReplicaId } from '../../base/ids.js'
 import type { CoreStatus } from '../../raft/core-status.js'
 import type { Core } from '../../raft/core.js'
+import { jointVoteResult } from '../../raft/quorum.js'
 import type { ReplicaSettings } from '../settings.js'
 import { successorWithRoom } from './full-disk.js'
 import type { MessageSender } from './message-sender.js'
@@ -69,7 +71,9 @@ export class HungDisk {
     const successor = successorWithRoom(status, durableIndex)
     // A full disk can still be read, so its snapshot arrives.
     const holdsBackSnapshot =
-      successor === noReplica && !executor.isDiskFull && status.progress.some(awaitsSnapshot)
+      status.commitIndex <= durableIndex &&
+      !executor.isDiskFull &&
+      status.progress.some(awaitsSnapshot)
     const cannotSend = sender.waitsForDisk || holdsBackSnapshot
     if (cannotSend && othersAreMajority(status)) core.surrenderLeadership()
     else if (successor !== noReplica) core.transferLeadership(successor)
@@ -79,8 +83,8 @@ export class HungDisk {
 const awaitsSnapshot = ({ learner, state }: CoreStatus['progress'][number]): boolean =>
   !learner && state === 'snapshot'
 
-function othersAreMajority({ progress, id }: CoreStatus): boolean {
-  const voters = progress.filter(({ learner }) => !learner)
-  const active = voters.filter((voter) => voter.id !== id && voter.recentActive)
-  return active.length > voters.length / 2
+function othersAreMajority({ progress, id, voters }: CoreStatus): boolean {
+  const isActive = (voter: ReplicaId): boolean =>
+    voter !== id && progress.some((peer) => peer.id === voter && peer.recentActive)
+  return jointVoteResult(voters, isActive) === 'vote-won'
 }
