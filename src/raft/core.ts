@@ -2,7 +2,7 @@ import type { LogIndex, ReplicaId, Term } from '../base/ids.js'
 import { invariant } from '../base/invariant.js'
 import { assertChangesApplied, assertValid } from './assertions.js'
 import { configure } from './configure.js'
-import { campaign } from './election.js'
+import { campaign, pollVoters } from './election.js'
 import type { EntryKind, EntryRange } from './entry-range.js'
 import { expireLease, hasLease } from './lease.js'
 import { maybeLeaveJoint, proposeMembership, takeAppliedChange } from './membership-proposal.js'
@@ -92,6 +92,11 @@ export class Core {
     wake(this.#state)
     campaign(this.#state)
     this.#assertValid()
+  }
+
+  /** A follower asks which voters have no leader and would elect it. The core does not act on their pre-votes. */
+  pollVoters(): void {
+    pollVoters(this.#state)
   }
 
   /** Proposes entries of one kind, all or none, and numbers them.
@@ -327,6 +332,10 @@ export class Core {
 
   get lastIndex(): LogIndex {
     return this.#state.log.lastIndex
+  }
+
+  get commitIndex(): LogIndex {
+    return this.#state.commitIndex
   }
 
   status(): CoreStatus {

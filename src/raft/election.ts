@@ -1,4 +1,4 @@
-import type { ReplicaId, Term } from '../base/ids.js'
+import { noReplica, type ReplicaId, type Term } from '../base/ids.js'
 import { promisesLease } from './lease.js'
 import { heldBackForLongestLog } from './longest-log.js'
 import { hasUnappliedChange } from './membership-proposal.js'
@@ -23,6 +23,21 @@ export function campaignAtOnce(state: CoreState): void {
   // It holds the leader's whole log.
   state.steppedBack = true
   startElection(state, { leadershipTransfer: true })
+}
+
+/** A follower asks the other voters for pre-votes, and goes on following. Only those that hear no leader answer. */
+export function pollVoters(state: CoreState): void {
+  const { role, limits, tracker, id: from, leader } = state
+  const hearsLeader = leader !== noReplica && state.electionElapsedTicks < limits.electionTicksMin
+  // Without these two, voters answer although they hear the leader, or elect another by themselves.
+  const isSticky = limits.preVote && limits.checkQuorum
+  if (role !== 'follower' || !hearsLeader || !isSticky || !mayCampaign(state)) return
+  const { index: lastIndex, term: lastTerm } = state.log.last
+  const term = (state.term + 1) as Term
+  for (const to of tracker.ids) {
+    if (to === from || to === leader || !tracker.isVoter(to)) continue
+    state.messages.push({ kind: 'pre-vote', from, to, term, lastIndex, lastTerm })
+  }
 }
 
 /** Counts an answer of a voter, and acts on the result. */
@@ -76,7 +91,7 @@ function winElection(state: CoreState): void {
 }
 
 function loseElection(state: CoreState): void {
-  becomeFollower(state, state.term, 0 as ReplicaId)
+  becomeFollower(state, state.term, noReplica)
 }
 
 interface Ballot {

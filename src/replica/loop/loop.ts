@@ -44,6 +44,7 @@ import { stepSnapshot } from '../snapshots/step-snapshot.js'
 import { asClustorError, asStopError, copyWith } from '../stop-errors.js'
 import { LoopClock } from './loop-clock.js'
 import type { Tick } from './loop-clock.js'
+import { StuckLeader } from './stuck-leader.js'
 import { Leaderless } from '../ticks.js'
 import { TransferGrace } from './transfer-grace.js'
 import { Transfers } from './transfers.js'
@@ -73,6 +74,7 @@ export class ReplicaLoop {
   readonly #fullDisk: FullDisk
   readonly #hungDisk: HungDisk
   readonly #heartbeatPause: HeartbeatPause
+  readonly #stuckLeader: StuckLeader
   readonly #readRounds: ReadRounds
   readonly #leaderWatch: LeaderWatch
   #inputs: Input[] = []
@@ -137,11 +139,8 @@ export class ReplicaLoop {
     const disk = { core: this.#core, executor: this.#executor, settings }
     this.#fullDisk = new FullDisk({ ...disk, proposals: this.proposals })
     this.#hungDisk = new HungDisk({ ...disk, sender: this.#sender })
-    this.#heartbeatPause = new HeartbeatPause({
-      ...disk,
-      mayShutOutPeers: () =>
-        this.#fullDisk.error?.code === 'ERR_TOO_MANY_FILES' || parts.hasUnsavedPeers?.() === true,
-    })
+    this.#heartbeatPause = new HeartbeatPause({ ...disk, hasUnsavedPeers: parts.hasUnsavedPeers })
+    this.#stuckLeader = new StuckLeader(disk)
     this.#readRounds = new ReadRounds({
       core: this.#core,
       reads: this.reads,
@@ -395,6 +394,7 @@ export class ReplicaLoop {
         return
       case 'unreachable':
         this.#core.reportUnreachable(input.replica)
+        this.#heartbeatPause.noteLost(input.replica)
         return
       case 'expect-stall':
         this.#core.expectStall(...stallTicks(input.durationMs, this.#parts.settings))
@@ -417,6 +417,7 @@ export class ReplicaLoop {
   }
 
   #step({ message, frames }: PeerMessage): void {
+    if (!this.#stuckLeader.admits(message)) return
     if (message.kind === 'install-snapshot' && this.#core.needsSnapshot(message.snapshot)) {
       this.#parts.transfers()?.offered(message)
       return
@@ -449,6 +450,7 @@ export class ReplicaLoop {
     this.#transfers.expire(nowMs)
     this.#promotion.look(nowMs)
     this.#hungDisk.look(nowMs, this.#intake.isAppending)
+    this.#stuckLeader.look(nowMs, this.#role === 'follower' && this.hasLeader ? this.#term : null)
   }
 
   /** A large write is lost with its leader, and its repetition would stall the next one just as long. So a leader that is appending one
