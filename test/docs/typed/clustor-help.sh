@@ -224,5 +224,17 @@ grep -q tea copy.db
 example 'sql vacuum'
 example 'sql serve' interrupted
 stop_nodes
+CLUSTOR_DATA_DIR=data example 'sql salvage'
+grep -q tea salvaged.db
 clustor dev
 example 'sql create'
+stop_nodes
+
+# An application with standbys.
+mkdir ~/standby
+cd ~/standby
+printf 'standby = true\n[mounts.guestbook]\npath = "guestbook.db"\n' >clustor.toml
+start_standbys clustor.toml
+cd n1
+example handover
+retry grep -qx running ../n2/output

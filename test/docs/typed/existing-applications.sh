@@ -12,6 +12,15 @@ type_next
 prints 'start 2' type_next
 clustor sql export shop copy.db
 
+mkdir standby
+cd standby
+type_next
+start_standbys clustor.toml
+cd n1
+prints n1 type_next
+retry grep -qx running ../n2/output
+cd
+
 clustor start --config clustor.toml
 mkdir second
 cd second

@@ -89,6 +89,29 @@ start_node() {
     --listen "${host:-127.0.0.1}:2602$1" --client-listen "${host:-127.0.0.1}:2603$1" "${@:2}"
 }
 
+# start_standbys CONFIG runs an application on guestbook.db in the new directories n1, n2 and n3, on ports that no page uses.
+# n1 is active. A copy writes "running" to its file `output` when it has started.
+start_standbys() {
+  local number join=()
+  for number in 1 2 3; do
+    mkdir "n$number"
+    cp "$1" "n$number/clustor.toml"
+    cat >"n$number/server.mjs" <<'JS'
+import Database from 'better-sqlite3'
+new Database('guestbook.db').exec('CREATE TABLE IF NOT EXISTS entries (text)')
+console.log('running')
+setInterval(() => {}, 1000)
+JS
+    env -C "n$number" "CLUSTOR_NODE_ID=n$number" CLUSTOR_ADMIN_LISTEN=none "${join[@]}" \
+      "CLUSTOR_LISTEN=127.0.0.1:2606$number" "CLUSTOR_CLIENT_LISTEN=127.0.0.1:2607$number" \
+      node --import clustor/register server.mjs &>"n$number/output" &
+    retry grep -qs "is a standby\|^running" "n$number/output"
+    retry grep -qx running n1/output
+    join=(CLUSTOR_JOIN=127.0.0.1:26061)
+  done
+  for number in 1 2 3; do (cd "n$number" && clustor wait --ready); done
+}
+
 stop_nodes() {
   kill "${nodes[@]}"
   wait "${nodes[@]}"
