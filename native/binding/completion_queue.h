@@ -1,6 +1,6 @@
-// CompletionQueue: carries the outcomes of a log's writes from the thread that commits to JavaScript.
-// At most one wake-up is queued at any time, however many groups complete meanwhile, and neighbouring
-// successes travel as one.
+// CompletionQueue: carries the outcomes of a log's writes from the thread that commits to
+// JavaScript. At most one wake-up is queued at any time, however many groups complete meanwhile,
+// and neighbouring successes travel as one.
 //
 // The owner adds its cleanup hook after Open, and the hook calls Stop (loop_waker.h).
 #pragma once

@@ -1,12 +1,13 @@
 // LoopWaker: lets any thread have the JavaScript thread of an environment call a listener. All logs
 // of an environment share one, because libuv checks every async handle whenever one is signaled.
 //
-// It has two ThreadSafeFunctions. Node empties the queue of one before it returns to the event loop,
-// so busy logs could keep it there. While one is being emptied, new calls therefore go to the other.
+// It has two ThreadSafeFunctions. Node empties the queue of one before it returns to the event
+// loop, so busy logs could keep it there. While one is being emptied, new calls therefore go to the
+// other.
 //
-// Teardown (docs/explanation/native.md): Node destroys ThreadSafeFunctions while an environment goes
-// down, and a call into a destroyed one hangs. So a listener adds its cleanup hook after Join, hooks
-// run last in first out, and the hook calls Abandon before Node gets there.
+// Teardown (docs/explanation/native.md): Node destroys ThreadSafeFunctions while an environment
+// goes down, and a call into a destroyed one hangs. So a listener adds its cleanup hook after Join,
+// hooks run last in first out, and the hook calls Abandon before Node gets there.
 #pragma once
 
 #include <array>
