@@ -45,7 +45,10 @@ test('a node that opens its partition, and one that lost its leader, are alive a
   const [address = ''] = await freeAddresses(1)
   const first = cluster.start('n1', { admin: { listen: address } })
 
-  const alone = await askWhenOpen(address, '/readyz/partitions')
+  const early = await askWhenOpen(address, '/readyz')
+  // The listener opens before the program asks for its partition. Until then, another check fails.
+  await until(async () => (await ask(address, '/readyz/partitions')).status !== 200)
+  const alone = await ask(address, '/readyz/partitions')
   await Promise.all([first, cluster.start('n2'), cluster.start('n3')])
   // n1 may be the last to hear of the leader.
   await until(async () => (await ask(address, '/readyz/partitions')).status === 200)
@@ -54,7 +57,7 @@ test('a node that opens its partition, and one that lost its leader, are alive a
   const left = await ask(address, '/readyz/partitions')
 
   t.is((await ask(address, '/livez')).status, 200)
-  t.deepEqual([alone.status, left.status], [503, 503])
+  t.deepEqual([early.status, alone.status, left.status], [503, 503, 503])
   t.regex(alone.text, /n1 is opening default: contacting its peers/)
   t.regex(left.text, /n1 has no leader for default in term \d/)
 })
