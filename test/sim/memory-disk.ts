@@ -13,6 +13,7 @@ export class MemoryDisk extends Disk<MemoryLog> {
   isFull = false
   readonly #random: Random
   readonly #faults: FaultCounts
+  #isRotPending = false
 
   constructor(random: Random, faults: FaultCounts) {
     super()
@@ -25,7 +26,10 @@ export class MemoryDisk extends Disk<MemoryLog> {
     this.open?.poison()
   }
 
+  /** Only a read finds damage, so this waits while a running process does not use its log. */
   rot(): void {
+    this.#isRotPending = this.open?.isInUse === false
+    if (this.#isRotPending) return
     this.#faults.bitRot += 1
     this.isRotten = true
     this.open?.quarantine(new ClustorError('ERR_LOG_QUARANTINED', 'a bit flipped'))
@@ -34,6 +38,7 @@ export class MemoryDisk extends Disk<MemoryLog> {
   calm(): void {
     this.flushPercent = 100
     this.isFull = false
+    this.#isRotPending = false
   }
 
   protected openLog(directory: string, startIndex?: LogIndex): Promise<ReplicaLog> {
@@ -47,6 +52,7 @@ export class MemoryDisk extends Disk<MemoryLog> {
   }
 
   protected stepLog(): void {
+    if (this.#isRotPending) this.rot()
     const log = this.open
     if (log === null || log.queuedWrites === 0) return
     if (this.isFull) {

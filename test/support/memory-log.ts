@@ -161,6 +161,11 @@ export class MemoryLog implements ReplicaLog {
     this.#listeners.push(listener)
   }
 
+  /** Whether a replica uses this log. While a snapshot replaces a log, neither the old nor the new one is in use. */
+  get isInUse(): boolean {
+    return !this.#closed && this.#listeners.length > 0
+  }
+
   /** What a scrubber does that finds damage. */
   quarantine(error: ClustorError): void {
     this.#quarantined = error
