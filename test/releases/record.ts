@@ -16,12 +16,14 @@ import { clusterScenario } from './scenarios/cluster.js'
 import { cratonScenario } from './scenarios/craton.js'
 import { databaseScenario } from './scenarios/database.js'
 import { logStateScenario } from './scenarios/log-state.js'
+import { logValuesScenario } from './scenarios/log-values.js'
 import { logScenario } from './scenarios/log.js'
 import { machinesScenario } from './scenarios/machines.js'
-import { mountScenario } from './scenarios/mount.js'
+import { mountScenario, standbyScenario } from './scenarios/mount.js'
 import { pageLogScenario } from './scenarios/page-log.js'
 import { memoryScenario, sqliteScenario } from './scenarios/storages.js'
 import { stopDatabase, stoppedDatabaseName } from './scenarios/stopped-database.js'
+import { restoredTenantsScenario, tenantsScenario } from './scenarios/tenants.js'
 
 const [release = '', checkout, ...parts] = process.argv.slice(2)
 if (checkout === undefined || !releases.includes(release)) {
@@ -49,6 +51,7 @@ if (parts.includes(stoppedDatabaseName)) {
 const engineScenarios = [
   logScenario,
   logStateScenario,
+  logValuesScenario,
   clusterScenario,
   machinesScenario,
   memoryScenario,
@@ -56,6 +59,9 @@ const engineScenarios = [
   databaseScenario,
   pageLogScenario,
   mountScenario,
+  standbyScenario,
+  tenantsScenario,
+  restoredTenantsScenario,
 ]
 for (const each of [...engineScenarios, cratonScenario, ceptraScenario, caxtonScenario]) {
   if (isWanted(each.name) && each.isIn(build)) await recordScenario(each)

@@ -9,7 +9,7 @@ import { fixturePath } from '../releases/fixtures.js'
 import { currentHabits, legacyHabits, habitsOf } from '../releases/library-habits.js'
 import { defineDatabaseShop, openShopNodes } from '../releases/scenarios/database-shop.js'
 import { databaseScenario } from '../releases/scenarios/database.js'
-import { mountScenario } from '../releases/scenarios/mount.js'
+import { mountScenario, standbyScenario } from '../releases/scenarios/mount.js'
 import { pagedFormatOf, pageLogScenario } from '../releases/scenarios/page-log.js'
 import {
   addExpired,
@@ -18,10 +18,19 @@ import {
   withSessions,
 } from '../releases/scenarios/stopped-database.js'
 import { sqliteScenario } from '../releases/scenarios/storages.js'
+import { restoredTenantsScenario, tenantsScenario } from '../releases/scenarios/tenants.js'
 import { testNeeding } from '../support/needs.js'
 import { hasDriver, hasStat4, neededDriver, neededForStat4 } from './fixtures/driver.js'
 
-for (const scenario of [sqliteScenario, databaseScenario, pageLogScenario, mountScenario]) {
+for (const scenario of [
+  sqliteScenario,
+  databaseScenario,
+  pageLogScenario,
+  mountScenario,
+  standbyScenario,
+  tenantsScenario,
+  restoredTenantsScenario,
+]) {
   declareScenario(scenario, (title, run) =>
     testNeeding(neededDriver, hasDriver, title, run, test.serial),
   )

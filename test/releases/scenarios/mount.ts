@@ -5,6 +5,7 @@ import path from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { stringify } from 'smol-toml'
 
+import type { ApplicationStatus } from '../../../src/apply/state-machine.js'
 import { until } from '../../../src/testing.js'
 import { connect } from '../../sqlite/fixtures/driver.js'
 import type { Scenario, Site, Source } from '../scenario.js'
@@ -31,26 +32,7 @@ export const mountScenario: Scenario = {
   endsWithKill: true,
   isIn: (build) => build.has('src/cli/register'),
 
-  async create(site) {
-    await site.run('clustor keys create keys.json')
-    await configure(site, 'data')
-    await configure(site, 'restored')
-    await importShop(site)
-    await this.start(site, 'data')
-    await run(
-      site,
-      notes,
-      'PRAGMA journal_mode = WAL; CREATE VIRTUAL TABLE notes USING fts5 (text)',
-    )
-    await addRows(site, 'early')
-    await clustor(site, 'snapshot create --partition=shop')
-    await run(site, shop, "ALTER TABLE orders ADD state TEXT DEFAULT 'open'")
-    await addRows(site, 'late')
-    await clustor(site, 'backup create')
-    await addRows(site, 'last')
-    await run(site, shop, `BEGIN IMMEDIATE; ${addOrders('never committed')}`)
-    await site.killAll()
-  },
+  create: (site) => createApplication(site),
 
   async restore(site) {
     await site.run('clustor backup restore backup --cluster=app --to=restored --keys=keys.json')
@@ -87,8 +69,44 @@ export const mountScenario: Scenario = {
   write: (site) => addRows(site, 'new'),
 }
 
-async function configure(site: Site, source: Source): Promise<void> {
+/** The same application with `standby`. It was killed while it was active, so both databases hold its fence. */
+export const standbyScenario: Scenario = {
+  ...mountScenario,
+  name: 'standby',
+  isIn: (build) => build.has('src/node/standby'),
+
+  create: (site) => createApplication(site, { standby: true }),
+
+  async read(site, source) {
+    const { nodes } = await site.json<{ nodes: [{ details: { application: ApplicationStatus } }] }>(
+      `clustor status --json --partition=shop --data-dir=${source}`,
+    )
+    const { application } = nodes[0].details
+    assert.ok(application.generation > 1, 'the application has replaced the recorded fence')
+    return { ...((await mountScenario.read(site, source)) as object), after: application.previous }
+  },
+}
+
+async function createApplication(site: Site, settings: object = {}): Promise<void> {
+  await site.run('clustor keys create keys.json')
+  await configure(site, 'data', settings)
+  await configure(site, 'restored', settings)
+  await importShop(site)
+  await mountScenario.start(site, 'data')
+  await run(site, notes, 'PRAGMA journal_mode = WAL; CREATE VIRTUAL TABLE notes USING fts5 (text)')
+  await addRows(site, 'early')
+  await clustor(site, 'snapshot create --partition=shop')
+  await run(site, shop, "ALTER TABLE orders ADD state TEXT DEFAULT 'open'")
+  await addRows(site, 'late')
+  await clustor(site, 'backup create')
+  await addRows(site, 'last')
+  await run(site, shop, `BEGIN IMMEDIATE; ${addOrders('never committed')}`)
+  await site.killAll()
+}
+
+async function configure(site: Site, source: Source, settings: object): Promise<void> {
   const config = {
+    ...settings,
     cluster: 'app',
     dataDir: source,
     listen: `${site.host}:7471`,
