@@ -1,5 +1,5 @@
 # An image with the files of the Debian package, from a checkout:
-#   docker build -f deploy/Dockerfile -t clustor:0.7.0 .
+#   docker build -f deploy/Dockerfile -t clustor:0.8.0 .
 FROM docker.io/library/node:22-bookworm AS build
 WORKDIR /checkout
 COPY package.json package-lock.json ./

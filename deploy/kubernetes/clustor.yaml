@@ -71,7 +71,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: clustor
-          image: clustor:0.7.0
+          image: clustor:0.8.0
           args: [start]
           env:
             - name: CLUSTOR_CLUSTER

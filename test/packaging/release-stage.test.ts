@@ -100,13 +100,13 @@ test('a release stages a package for every platform, each with its own binary, a
       return [manifest.name, version, ...os, ...cpu, ...libc, source].join(' ')
     })
   t.deepEqual(rows, [
-    'clustor-darwin-arm64 0.7.0 darwin arm64 darwin-arm64/clustor.node',
-    'clustor-darwin-x64 0.7.0 darwin x64 darwin-x64/clustor.node',
-    'clustor-linux-arm64-gnu 0.7.0 linux arm64 glibc linux-arm64/clustor.glibc.node',
-    'clustor-linux-arm64-musl 0.7.0 linux arm64 musl linux-arm64/clustor.musl.node',
-    'clustor-linux-x64-gnu 0.7.0 linux x64 glibc linux-x64/clustor.glibc.node',
-    'clustor-linux-x64-musl 0.7.0 linux x64 musl linux-x64/clustor.musl.node',
-    'clustor-win32-x64-msvc 0.7.0 win32 x64 win32-x64/clustor.node',
+    'clustor-darwin-arm64 0.8.0 darwin arm64 darwin-arm64/clustor.node',
+    'clustor-darwin-x64 0.8.0 darwin x64 darwin-x64/clustor.node',
+    'clustor-linux-arm64-gnu 0.8.0 linux arm64 glibc linux-arm64/clustor.glibc.node',
+    'clustor-linux-arm64-musl 0.8.0 linux arm64 musl linux-arm64/clustor.musl.node',
+    'clustor-linux-x64-gnu 0.8.0 linux x64 glibc linux-x64/clustor.glibc.node',
+    'clustor-linux-x64-musl 0.8.0 linux x64 musl linux-x64/clustor.musl.node',
+    'clustor-win32-x64-msvc 0.8.0 win32 x64 win32-x64/clustor.node',
   ])
 })
 

@@ -101,7 +101,7 @@ test('the command answers', (t) => {
 
   const run = t.context.consumer.run('node', command, '--version')
 
-  t.is(run.output.trim(), '0.7.0')
+  t.is(run.output.trim(), '0.8.0')
 })
 
 test('the shipped declarations compile in a strict project', (t) => {

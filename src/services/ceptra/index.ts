@@ -1,4 +1,4 @@
 export { CeptraClient } from './client.js'
 
 /** The version of the package, as package.json has it. */
-export const version = '0.7.0'
+export const version = '0.8.0'

@@ -35,7 +35,7 @@ for n in 0 1 2; do until_probes_pass clustor-$n; done
 clustor security issue --ca ca --as admin/maria --out maria
 chown -R 1000 maria
 by_pod() {
-  run_in shop --rm --volume "$PWD/maria:/maria" clustor:0.7.0 "${@:2}" --identity /maria --endpoints "$1.clustor.default.svc:26031"
+  run_in shop --rm --volume "$PWD/maria:/maria" clustor:0.8.0 "${@:2}" --identity /maria --endpoints "$1.clustor.default.svc:26031"
 }
 for n in 0 1 2; do by_pod clustor-$n put "through-$n" yes; done
 

@@ -1,2 +1,2 @@
 /** The version of the package, as package.json has it. */
-export const version = '0.7.0'
+export const version = '0.8.0'
