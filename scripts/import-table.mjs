@@ -149,7 +149,15 @@ export const rooms = {
   toolkit: {
     pure: false,
     imports: ['base', 'options', 'config', 'os', 'security'],
-    importsFiles: ['src/transport/plain-connections.ts'],
+    // DiskRecovery restarts a program of runNode by the engine's table of stop causes.
+    importsTypes: ['node', 'replica', 'telemetry'],
+    importsFiles: [
+      'src/node/replicas/reopening.ts',
+      'src/node/replicas/stop-causes.ts',
+      'src/replica/stop-errors.ts',
+      'src/transport/backoff.ts',
+      'src/transport/plain-connections.ts',
+    ],
     packages: ['commander', 'csv-parse', 'iconv-lite', 'string-width'],
   },
   testing: {

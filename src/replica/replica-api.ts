@@ -97,3 +97,4 @@ export type PartitionMember =
   | 'compact'
   | 'status'
   | 'nextChange'
+  | 'fail'

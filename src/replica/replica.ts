@@ -30,7 +30,7 @@ import type { PartitionStatus } from './status/partition-status.js'
 import { Session } from './sessions/session.js'
 import type { SessionAccess } from './sessions/session-access.js'
 import { SessionCommands } from './sessions/session-commands.js'
-import { asClustorError, asError } from './stop-errors.js'
+import { asClustorError, asError, asStopError } from './stop-errors.js'
 import { notLeader } from './not-leader.js'
 import type {
   ForwardedResult,
@@ -483,9 +483,10 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     if (error instanceof InvariantError) this.#loop.stop(asClustorError(error))
   }
 
-  /** Stops the replica for a failure of its machine's files that no call has met yet. */
-  fail(error: ClustorError): void {
-    this.#loop.stop(error)
+  /** Stops the replica for a failure of its machine's files outside `apply`, such as a failed sync in the background. The error
+   *  of a system call becomes ERR_IO. Nothing happens if the replica has stopped already. */
+  fail(error: unknown): void {
+    this.#loop.stop(asStopError(error))
   }
 
   /** For this long, it campaigns only after the other voters have had their chance. */

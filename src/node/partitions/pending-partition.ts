@@ -155,6 +155,13 @@ export class PendingPartition<
     return new Promise((resolve) => this.#waiters.add(resolve))
   }
 
+  fail(error: unknown): void {
+    this.#parts.opened.then(
+      (running) => running.fail(error),
+      () => undefined,
+    )
+  }
+
   #refuse(): Promise<never> {
     return Promise.reject(this.#stopError ?? notLeader(null, asTerm(0)))
   }
