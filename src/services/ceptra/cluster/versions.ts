@@ -11,6 +11,7 @@ import {
   lifecycleGate,
   overlapsGate,
   runsGate,
+  scaleGate,
 } from '../engine/installed.js'
 import { openAlertWarnings } from '../engine/open-alerts.js'
 import { overlapWarnings } from '../engine/overlap-warnings.js'
@@ -141,6 +142,7 @@ export class Versions {
     const isolated = fleet && node.usesGate(isolationGate)
     const runs = isolated && node.usesGate(runsGate)
     const edits = runs && node.usesGate(editsGate)
+    const overlaps = edits && node.usesGate(overlapsGate)
     const flags = {
       bounded: node.usesGate(boundedGate),
       ordered,
@@ -149,7 +151,8 @@ export class Versions {
       isolated,
       runs,
       edits,
-      overlaps: edits && node.usesGate(overlapsGate),
+      overlaps,
+      scaled: overlaps && node.usesGate(scaleGate),
     }
     return flagsOf((name) => flags[name])
   }

@@ -4,8 +4,9 @@ import { readLongLists, writeJsonLines } from './json-lines.js'
 import type { Partition, PartitionState } from './partition.js'
 
 /** Format 3 has all its JSON in the first line, 4 has long lists in further lines, 5 may hold `ordered` versions, 6 versions
- *  with the flag `fleet`, 7 `isolated` ones, 8 those with `runs`, 9 those with `edits`, and 10 those with `overlaps`. */
-const formats = [3, 4, 5, 6, 7, 8, 9, 10]
+ *  with the flag `fleet`, 7 `isolated` ones, 8 those with `runs`, 9 those with `edits`, 10 those with `overlaps`, and
+ *  11 `scaled` ones. */
+const formats = [3, 4, 5, 6, 7, 8, 9, 10, 11]
 
 /** The state of a partition: lines of JSON, then the records of the ids that it knows. Numbers are written so that they read
  *  back as the same doubles, and maps in the order of their insertion, which the log decides: replicas with the same state write the
@@ -25,6 +26,7 @@ export function encodeState(partition: Partition): Uint8Array[] {
 /** The flag of a version proves that every node reads the format behind its gate. */
 function formatOf({ active, staged, outbox }: PartitionState): number {
   const versions = [...active, ...staged.map(({ installed }) => installed)]
+  if (versions.some(({ scaled }) => scaled)) return 11
   if (versions.some(({ overlaps }) => overlaps)) return 10
   if (versions.some(({ edits }) => edits) || outbox.ledger?.carried !== undefined) return 9
   if (versions.some(({ runs }) => runs)) return 8

@@ -73,7 +73,7 @@ export function parseLine(line: string): unknown {
 }
 
 /** CEL's library tells types by `constructor`. With a field of that name, a sender could hide an event from every rule. */
-function withMaps(value: unknown): unknown {
+export function withMaps(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value
   if (Array.isArray(value)) return value.map(withMaps)
   const fields = Object.entries(value).map(([name, item]) => [name, withMaps(item)] as const)

@@ -15,6 +15,8 @@ export interface HealthState {
   /** The value of `evaluated` at each of the last errors. */
   errorsAt: number[]
   gaps: Gap[]
+  /** The leader's time when a sequence last dropped a match, while that makes the rule fail. Since format 11. */
+  droppedAtMs?: number
 }
 
 /** How long a field has been missing, in evaluations that needed it. */
@@ -41,6 +43,8 @@ export const [errorsMin, errorsWithin] = [3, 100]
 /** A field is lost after a gap of this length that is also so many times its longest earlier one. */
 export const [gapMin, gapFactor] = [64, 4]
 export const messageCharactersMax = 400
+/** A rule fails for so long after it has dropped a match. */
+const dropReportMs = 15 * 60_000
 const typePath = ['headers', 'type']
 
 /** What has become of the evaluations of a rule, or of one expression of a source. */
@@ -68,7 +72,8 @@ export class Health {
   }
 
   get isFailing(): boolean {
-    const { evaluated, errorsAt, gaps } = this.#state
+    const { evaluated, errorsAt, gaps, droppedAtMs } = this.#state
+    if (droppedAtMs !== undefined) return true
     return evaluated - (errorsAt.at(-errorsMin) ?? -Infinity) < errorsWithin || gaps.some(isLost)
   }
 
@@ -95,6 +100,18 @@ export class Health {
     state.errorsAt = [...state.errorsAt.slice(1 - errorsMin), state.evaluated]
     const error = this.#record(message, 1)
     if (!isReported) this.#onFailure?.(error)
+  }
+
+  /** Notes that a sequence has dropped a match, whose alert may now be missing. */
+  noteDrop(message: string, leaderMs: number): void {
+    this.#record(message, 1)
+    this.#state.droppedAtMs = leaderMs
+  }
+
+  /** Ends the failure that a dropped match has caused, if it is old enough. */
+  expireDrop(leaderMs: number): void {
+    const { droppedAtMs = Infinity } = this.#state
+    if (leaderMs - droppedAtMs > dropReportMs) delete this.#state.droppedAtMs
   }
 
   load(state: HealthState): void {

@@ -35,6 +35,9 @@ export const editsGate = 'ceptra-rule-edits'
 /** Behind this gate new versions have the flag `overlaps` (format 10). */
 export const overlapsGate = 'ceptra-overlapping-matches'
 
+/** Behind this gate new versions are `scaled` (format 11). */
+export const scaleGate = 'ceptra-0-8'
+
 /** A version of a bundle. Its proposer sets the flags, so that all replicas treat it alike. */
 export interface Version {
   readonly text: string
@@ -53,6 +56,8 @@ export interface Version {
   readonly edits?: true
   /** See `Dialect.overlaps`. Only set beside `edits`. */
   readonly overlaps?: true
+  /** See `Dialect.scaled`. Only set beside `overlaps`. */
+  readonly scaled?: true
 }
 
 /** The flags that a version can have. */
@@ -65,6 +70,7 @@ export const versionFlags = [
   'runs',
   'edits',
   'overlaps',
+  'scaled',
 ] as const
 
 /** The flags of a version that is defined with all gates open. */
@@ -76,6 +82,7 @@ export const currentFlags = {
   runs: true,
   edits: true,
   overlaps: true,
+  scaled: true,
 } as const
 
 /** Picks the flags that are set, always in the same order. */
@@ -93,6 +100,7 @@ export const compileVersion = ({
   runs,
   edits,
   overlaps,
+  scaled,
 }: Version): Bundle =>
   compileBundle(text, {
     legacy: ordered !== true,
@@ -101,6 +109,7 @@ export const compileVersion = ({
     runs: runs === true,
     edits: edits === true,
     overlaps: overlaps === true,
+    scaled: scaled === true,
   })
 
 interface InstalledPorts {

@@ -27,6 +27,11 @@ const bufferShare = 0.25
 /** Up to this share, windows keep old samples for backlogs. */
 const spareShare = 0.25
 
+/** One lane of a sequence may use this share of the room that everything else leaves for new series and lanes. */
+const laneShare = 1 / 5
+/** One lane of a sequence may always use this share of the budget. */
+const laneShareMin = 1 / 256
+
 export const isFull = (usedBytes: number, limitBytes: number): boolean =>
   usedBytes >= admissionShare * limitBytes
 
@@ -65,6 +70,17 @@ export class Account implements Charged {
   /** Whether existing series and lanes cannot grow either. */
   get isExhausted(): boolean {
     return this.bytes + this.#othersBytes >= this.#limitBytes && this.bytes >= this.#minimumBytes
+  }
+
+  /** What one lane of a sequence may use. The limit falls as the budget fills, so large lanes leave room for other rules.
+   *  @param chargedBytes the lane's present charge. */
+  laneBytesMax(chargedBytes: number): number {
+    const roomBytes = Math.max(
+      admissionShare * this.#limitBytes - this.#othersBytes,
+      admissionShare * this.#minimumBytes,
+    )
+    const freeBytes = roomBytes - (this.bytes - chargedBytes)
+    return Math.max(laneShare * freeBytes, laneShareMin * this.#limitBytes)
   }
 
   /** Says why something was refused, and what to do. */

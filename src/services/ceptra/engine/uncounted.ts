@@ -113,11 +113,15 @@ export class Uncounted {
     if (this.runs.length > runsMax) this.runs = this.runs.slice(runsMax / 4)
   }
 
+  /** The uncounted events since the last call. Those of earlier entries have waited for the watermark. */
+  takeAll(): (UncountedEvent & Position)[] {
+    return this.#notes.splice(0)
+  }
+
   /** Ends an entry. @returns the uncounted events of that entry. */
   take(entryIndex: number): UncountedEvent[] {
     if (this.#notes.length === 0) return []
-    return this.#notes
-      .splice(0)
+    return this.takeAll()
       .filter(({ index }) => index === entryIndex)
       .map(({ offset, reason, bundle, message }) => ({ offset, reason, bundle, message }))
   }

@@ -66,6 +66,7 @@ export class Backtest {
   /** Ends the file. @returns what the bundle says to the events that still waited for the watermark. */
   finish(): readonly DerivedEvent[] {
     this.#pipeline.finish()
+    this.#noteUncounted()
     return this.#derived.splice(0)
   }
 
@@ -80,12 +81,21 @@ export class Backtest {
     } else if (this.#isNew(event)) {
       this.#newest = Math.max(this.#newest, event.time)
       this.#pipeline.applyAll([event], { leaderMs: this.#newest, stampMs: this.#newest })
-      for (const { reason, message } of this.#pipeline.uncounted.take(event.index)) {
-        if (!this.#firstUncounted.has(reason))
-          this.#firstUncounted.set(reason, `line ${this.#line}, ${message}`)
-      }
+      this.#noteUncounted(event.index)
     }
     return this.#derived.length === 0 ? nothing : this.#derived.splice(0)
+  }
+
+  /** Keeps the first message for each reason. The line of an event that has waited for the watermark is no longer known.
+   *  @param current the index of the event in the current line. */
+  #noteUncounted(current?: number): void {
+    for (const { index, reason, message } of this.#pipeline.uncounted.takeAll()) {
+      if (this.#firstUncounted.has(reason)) continue
+      this.#firstUncounted.set(
+        reason,
+        index === current ? `line ${this.#line}, ${message}` : message,
+      )
+    }
   }
 
   /** Counts a repeated event, and refuses a different one with a known id. */

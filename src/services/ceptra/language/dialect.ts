@@ -15,6 +15,9 @@ export interface Dialect {
   /** Defined after the gate `ceptra-overlapping-matches` opened: in a sequence whose steps read earlier steps, a match ends only the
    *  unfinished matches that share an event with it. */
   readonly overlaps?: boolean
+  /** Defined after the gate `ceptra-0-8` opened: memory, not a count, limits the unfinished matches of a sequence and the backlog of a
+   *  sink. */
+  readonly scaled?: boolean
 }
 
 /** The dialect of a version that is defined with all gates open. */
@@ -25,4 +28,5 @@ export const currentDialect: Dialect = {
   runs: true,
   edits: true,
   overlaps: true,
+  scaled: true,
 }

@@ -22,6 +22,7 @@ import {
   lifecycleGate,
   overlapsGate,
   runsGate,
+  scaleGate,
 } from '../engine/installed.js'
 import { routes } from '../http/routes.js'
 import { startDuties } from '../partition/duties.js'
@@ -84,6 +85,7 @@ export class Ceptra {
         runsGate,
         editsGate,
         overlapsGate,
+        scaleGate,
       ],
       machines: { ceptra: partitions.makeMachine },
       partitions: partitions.names,

@@ -13,7 +13,7 @@ interface Event {
 }
 
 const withinSeconds = 12
-const releasedFlags = { ...currentFlags, overlaps: undefined }
+const releasedFlags = { ...currentFlags, overlaps: undefined, scaled: undefined }
 
 const sameOrder = (kind: string): string =>
   `'payload.kind == "${kind}" && payload.order == steps.placed.payload.order'`
@@ -116,7 +116,7 @@ test('a stored version keeps its alerts and its format, and a new one finds the 
 
   t.deepEqual([released.said, formatOf(released)], [[], '9'])
   t.like(current.said, [{ data: { first: 0, last: 3 } }])
-  t.is(formatOf(current), '10')
+  t.is(formatOf(current), '11')
 })
 
 test('a sequence whose steps read no earlier step still has one match at a time', (t) => {

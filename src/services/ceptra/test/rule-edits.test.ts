@@ -318,6 +318,7 @@ test('a version from before the gate changes its channel without an event', (t) 
     ...currentFlags,
     edits: undefined,
     overlaps: undefined,
+    scaled: undefined,
   })
   site.report(9, 40)
 

@@ -1,4 +1,5 @@
 import test from 'ava'
+import { currentFlags } from '../engine/installed.js'
 import { compileBundle } from '../language/bundle.js'
 import { Fleet, range } from './support/fleet.js'
 import { at, backtest, bundleOf, timeline } from './support/rules.js'
@@ -57,8 +58,8 @@ test('the payload and the annotations of an alert read its named steps', (t) => 
   ])
 })
 
-test('a lane with too many unfinished matches says so, and frees them when they expire', (t) => {
-  const fleet = new Fleet(sequenceOf(doubled))
+test('a lane of a version from before ceptra-0-8 keeps 100 unfinished matches, and frees them when they expire', (t) => {
+  const fleet = new Fleet(sequenceOf(doubled), { ...currentFlags, scaled: undefined })
   fleet.sendFrom(
     'a',
     range(0, 110).map((n) => n / 1_000),

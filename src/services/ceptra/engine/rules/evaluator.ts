@@ -9,7 +9,7 @@ import type { BundleHealth } from '../bundle-health.js'
 import type { PipelineClock } from '../clock.js'
 import { derivedId } from '../hash.js'
 import type { Health } from '../health.js'
-import { typeOf } from '../health.js'
+import { typeOf, valueAt } from '../health.js'
 import type { LabelValues } from '../lanes.js'
 import { laneKey } from '../lanes.js'
 import type { Account } from '../memory.js'
@@ -117,7 +117,7 @@ export class Evaluator {
   readonly isFleet: boolean
   /** The latest time at which one of its conditions may have been true. */
   lastTrueAt = -Infinity
-  readonly #health: Health
+  readonly health: Health
   readonly #variables: object
   readonly #window: RuleWindow
   readonly #lanePositions: readonly number[]
@@ -131,7 +131,7 @@ export class Evaluator {
     this.position = position
     this.context = context
     this.isFleet = bundle.dialect.fleet === true
-    this.#health = context.health.rules[position] as Health
+    this.health = context.health.rules[position] as Health
     const read = rule.condition.queries.flatMap((at) => queries[at] ?? [])
     this.windows = [...new Set(read.map(({ lanes }) => lanes))]
     this.#sums = read.flatMap(({ query, lanes }) =>
@@ -186,13 +186,13 @@ export class Evaluator {
   /** The value of a condition; undefined when it has none, which counts as an error. */
   test(expression: Expression = this.rule.when): unknown {
     const value = expression.attempt(this.#variables)
-    this.#health.note(expression, this.#variables, value)
+    this.health.note(expression, this.#variables, value)
     if (value === false) return value
     if (value === true) this.noteTrue(this.context.judgement.moment.at)
     if (value === undefined) this.context.counts.errors++
-    else if (value === true) this.#health.noteMatch()
+    else if (value === true) this.health.noteMatch()
     else if (value !== null) {
-      this.#health.fail(`\`${expression.source.trim()}\` is ${typeOf(value)}, not true or false`)
+      this.health.fail(`\`${expression.source.trim()}\` is ${typeOf(value)}, not true or false`)
     }
     return value
   }
@@ -200,6 +200,11 @@ export class Evaluator {
   /** Sets the variable `steps` of a sequence that names its steps. */
   bindSteps(steps: object): void {
     Object.assign(this.#variables, { steps })
+  }
+
+  /** A field of a variable for the current subject; null if it is missing. */
+  valueAt(path: readonly string[]): unknown {
+    return valueAt(this.#variables, path)
   }
 
   /** Whether a condition is true. A missing value is not counted: the event was tested before, or there is none. */

@@ -38,23 +38,32 @@ export class TimerQueue extends Heap<Slot> {
 /** The slot, its entries in the map and the queue, and their copy in a snapshot. */
 export const slotBytes = 384
 
-/** The lanes of a rule. Their states are plain data. */
+/** Converts the state of a lane to plain data and back. */
+interface StateCodec<State> {
+  save(state: State): unknown
+  load(saved: unknown): State
+}
+
+/** The lanes of a rule. Without a codec, their states are plain data. */
 export class LaneTable<State> implements TimerOwner {
   readonly rank: number
   readonly #timers: TimerQueue
   readonly #memory: Account
   readonly #onDue: (slot: Slot<State>, at: number) => void
+  readonly #codec: StateCodec<State>
   readonly #slots = new Map<string, Slot<State>>()
 
   /** @param onDue is called when the watermark passes a lane's timer. */
   constructor(
     { timers, memory }: { timers: TimerQueue; memory: Account },
     onDue: (slot: Slot<State>, at: number) => void,
+    codec: StateCodec<State> = { save: (state) => state, load: (saved) => saved as State },
   ) {
     this.rank = timers.nextRank()
     this.#timers = timers
     this.#memory = memory
     this.#onDue = onDue
+    this.#codec = codec
   }
 
   get size(): number {
@@ -115,13 +124,18 @@ export class LaneTable<State> implements TimerOwner {
   }
 
   save(): unknown {
-    return Array.from(this.slots, ({ key, state, bytes, due }) => [key, state, bytes, finite(due)])
+    return Array.from(this.slots, ({ key, state, bytes, due }) => [
+      key,
+      this.#codec.save(state),
+      bytes,
+      finite(due),
+    ])
   }
 
   /** Fills an empty table. */
-  load(saved: readonly [string, State, number, number | null][]): void {
+  load(saved: readonly [string, unknown, number, number | null][]): void {
     for (const [key, state, bytes, due] of saved) {
-      const slot = this.add(key, state)
+      const slot = this.add(key, this.#codec.load(state))
       this.charge(slot, bytes - slot.bytes)
       this.schedule(slot, due ?? Infinity)
     }

@@ -26,7 +26,8 @@ const runsMax = 100
 const stepBytes = 256
 
 /** A rule with a `sequence` whose steps have names, `next` or `not`. A step that reads an earlier one can hold for one run and not
- *  for another, so a lane keeps all its runs. */
+ *  for another, so a lane keeps all its runs. Only versions without the flag `scaled` run here, and their logs must replay to the
+ *  same results. */
 export class PatternRule implements RuleRunner {
   readonly evaluator: Evaluator
   readonly tables: RuleRunner['tables']

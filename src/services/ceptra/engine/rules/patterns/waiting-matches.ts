@@ -1,0 +1,69 @@
+import { firstWhere } from '../../search.js'
+import type { Draft, Evaluator } from '../evaluator.js'
+import { matchBytes } from '../evaluator.js'
+import { removeFrom } from './lists.js'
+import type { StagePlan } from './plan.js'
+import { Stage } from './stage.js'
+import type { StepValues } from './step-values.js'
+import { readValues } from './step-values.js'
+
+/** A match that fires at the end of `within`, unless a forbidden event comes first. Plain data. */
+export interface SavedMatch {
+  /** The time of its first event. */
+  readonly start: number
+  /** The values that the forbidding conditions read, as JSON. */
+  readonly text: string
+  readonly draft: Draft
+}
+
+interface WaitingMatch extends SavedMatch {
+  readonly steps: StepValues
+  readonly bytes: number
+}
+
+/** The matches of one lane that wait whether a forbidden event follows. */
+export class WaitingMatches {
+  /** Their charge to the budget. */
+  bytes = 0
+  /** In the order of their deadlines. */
+  readonly all: WaitingMatch[] = []
+  readonly #plan: StagePlan
+  readonly #stage = new Stage<WaitingMatch>()
+
+  constructor(plan: StagePlan) {
+    this.#plan = plan
+  }
+
+  /** How many matches every event is tested against. */
+  get scanCount(): number {
+    return this.#plan.isScanned ? this.all.length : 0
+  }
+
+  add({ start, text, draft }: SavedMatch): void {
+    const bytes = 256 + 4 * text.length + matchBytes(draft)
+    const match = { start, text, draft, steps: readValues(text), bytes }
+    this.all.splice(
+      firstWhere(this.all, (each) => each.start > start),
+      0,
+      match,
+    )
+    this.#stage.add(match)
+    this.bytes += bytes
+  }
+
+  delete(match: WaitingMatch): void {
+    removeFrom(this.all, match)
+    this.#stage.delete(match)
+    this.bytes -= match.bytes
+  }
+
+  /** Deletes the matches that the evaluator's current event forbids. */
+  cancel(evaluator: Evaluator): void {
+    for (const match of this.#stage.matching(this.#plan.forbidden, evaluator)) this.delete(match)
+  }
+
+  /** In the order in which they were added. */
+  save(): SavedMatch[] {
+    return this.#stage.items.map(({ start, text, draft }) => ({ start, text, draft }))
+  }
+}
