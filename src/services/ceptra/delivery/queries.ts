@@ -12,7 +12,7 @@ export interface SinkWork extends KeyedSink {
 }
 
 /** A sink as `status` shows it. */
-export interface SinkStatus extends Omit<SinkRecord, 'startSequence'> {
+export interface SinkStatus extends Omit<SinkRecord, 'startSequence' | 'keepsOverflow'> {
   readonly key: string
   /** Events that wait for it. */
   readonly backlog: number
@@ -89,6 +89,8 @@ export function deliveryStatus({ sinks: all, outbox }: Partition): {
   readonly sinks: readonly SinkStatus[]
   readonly backlog: number
   readonly backlogLongest: number
+  /** How close the slowest sink is to losing events, from 0 to 1. */
+  readonly backlogUtilization: number
   readonly dropped: number
   readonly setAside: number
 } {
@@ -115,6 +117,10 @@ export function deliveryStatus({ sinks: all, outbox }: Partition): {
     sinks,
     backlog: sinks.reduce((total, { backlog }) => total + backlog, 0),
     backlogLongest: Math.max(0, ...sinks.map(({ backlog }) => backlog)),
+    backlogUtilization: Math.max(
+      0,
+      ...all.map(({ key, sink }) => outbox.utilization(key, sink.channel)),
+    ),
     dropped: outbox.dropped,
     setAside: ledger.refused,
   }

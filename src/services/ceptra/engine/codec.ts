@@ -26,7 +26,8 @@ export function encodeState(partition: Partition): Uint8Array[] {
 /** The flag of a version proves that every node reads the format behind its gate. */
 function formatOf({ active, staged, outbox }: PartitionState): number {
   const versions = [...active, ...staged.map(({ installed }) => installed)]
-  if (versions.some(({ scaled }) => scaled)) return 11
+  const keepsOverflow = outbox.ledger?.records.some(([, record]) => record.keepsOverflow) === true
+  if (versions.some(({ scaled }) => scaled) || keepsOverflow) return 11
   if (versions.some(({ overlaps }) => overlaps)) return 10
   if (versions.some(({ edits }) => edits) || outbox.ledger?.carried !== undefined) return 9
   if (versions.some(({ runs }) => runs)) return 8

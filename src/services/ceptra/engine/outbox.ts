@@ -1,4 +1,5 @@
 import type { Derived, DerivedEvent } from './derived.js'
+import { countFitting, derivedBytes, derivedBytesMin } from './overflow.js'
 import { SinkLedger } from './sink-ledger.js'
 import type { LedgerState } from './sink-ledger.js'
 
@@ -12,8 +13,19 @@ export type Receipt = readonly [
   report?: { readonly problem: string; readonly isRefusal?: true },
 ]
 
-/** Derived events that a channel keeps; the oldest go first, delivered or not. */
+/** A channel keeps so many of its newest events, delivered or not. Older ones are its overflow, which it keeps only while a sink
+ *  with `keepsOverflow` waits for them, and within a budget. */
 export const channelMax = 20_000
+/** Removing the start of a long list copies the rest, so overflow is dropped in batches. */
+const droppedAtOnce = 100
+
+/** What an outbox needs of its partition. */
+interface OutboxPorts {
+  /** The keys of the sinks that take a channel. */
+  readonly sinksOf: (channel: string) => readonly string[]
+  /** The budget for the overflow of all channels. */
+  readonly limitBytes: () => number
+}
 
 /** What a partition has said, by channel, and how far each sink has taken it. */
 export class Outbox {
@@ -21,22 +33,50 @@ export class Outbox {
   #channels = new Map<string, Derived[]>()
   #cursors = new Map<string, number>()
   #sequence = 0
+  /** The charge for each channel that has overflow, and their sum. */
+  readonly #overflows = new Map<string, number>()
+  #overflowBytes = 0
+  readonly #ports: OutboxPorts
   /** Events that went before every sink had them. */
   dropped = 0
+
+  constructor(ports: OutboxPorts) {
+    this.#ports = ports
+  }
 
   /** The number of the newest event. */
   get sequence(): number {
     return this.#sequence
   }
 
-  /** @param sinks the keys of those that take its channel. */
-  add(derived: Omit<Derived, 'sequence'>, sinks: () => readonly string[]): Derived {
+  add(derived: Omit<Derived, 'sequence'>): Derived {
     const numbered = { ...derived, sequence: ++this.#sequence }
     const channel = this.#channels.get(derived.channel) ?? []
     this.#channels.set(derived.channel, channel)
     channel.push(numbered)
-    if (channel.length > channelMax) this.#dropOldest(channel, sinks())
+    if (channel.length <= channelMax) return numbered
+    if (!this.#overflows.has(derived.channel)) this.#release(derived.channel, channel)
+    const overflowing = channel.at(-channelMax - 1)
+    if (overflowing === undefined) return numbered
+    this.#charge(derived.channel, derivedBytes(overflowing))
+    this.#enforceBudget()
     return numbered
+  }
+
+  /** Frees the overflow that is no longer needed or allowed, after a delivery or a change of sinks or settings. */
+  trim(): void {
+    if (this.#overflowBytes === 0) return
+    for (const [name, events] of this.#channels) this.#release(name, events)
+    this.#enforceBudget()
+  }
+
+  /** How close a sink is to losing events, from 0 to 1. */
+  utilization(sink: string, channel: string): number {
+    const backlog = this.backlog(sink, channel)
+    if (!this.#keepsOverflow(sink)) return Math.min(1, backlog / channelMax)
+    const limitBytes = this.#ports.limitBytes()
+    const ofBudget = backlog > channelMax ? this.#overflowBytes / limitBytes : 0
+    return Math.min(1, Math.max(ofBudget, backlog / (channelMax + limitBytes / derivedBytesMin)))
   }
 
   find(id: string): Derived | undefined {
@@ -103,11 +143,13 @@ export class Outbox {
 
   /** Makes these events, oldest first, the whole backlog of a sink. It goes on with what its channel gets from now on. */
   replaceBacklog(sink: string, events: readonly Derived[]): void {
-    for (const derived of events.slice(0, -channelMax)) {
+    const older = events.slice(0, -channelMax)
+    const fitting = this.#keepsOverflow(sink) ? countFitting(older, this.#ports.limitBytes()) : 0
+    for (const derived of older.slice(0, older.length - fitting)) {
       this.dropped++
       this.ledger.note({ sink, state: 'dropped', reason: channelFull, derived })
     }
-    this.carry(sink, events.slice(-channelMax))
+    this.carry(sink, events.slice(older.length - fitting))
     this.deliveredUpTo(sink, this.#sequence)
   }
 
@@ -193,24 +235,84 @@ export class Outbox {
     this.dropped = dropped
     this.#cursors = new Map(cursors)
     this.#channels = new Map(channels.map(([name, events]) => [name, [...events]]))
+    this.#overflows.clear()
+    this.#overflowBytes = 0
+    for (const [name, events] of channels) {
+      for (const derived of events.slice(0, -channelMax)) this.#charge(name, derivedBytes(derived))
+    }
   }
 
   #lastSequenceOf(sink: string): number {
     return this.ledger.draining.get(sink)?.lastSequence ?? Infinity
   }
 
-  #dropOldest(channel: Derived[], sinks: readonly string[]): void {
-    const derived = channel.shift()
-    if (derived === undefined) return
-    const { sequence } = derived
-    const waiting = sinks.filter(
+  /** The sinks among these that have yet to get an event of their channel. */
+  #waitingFor({ sequence }: Derived, sinks: readonly string[]): string[] {
+    return sinks.filter(
       (sink) => this.cursor(sink) < sequence && sequence <= this.#lastSequenceOf(sink),
     )
-    if (waiting.length > 0) this.dropped++
-    for (const sink of waiting) {
-      this.ledger.note({ sink, state: 'dropped', reason: channelFull, derived })
-      this.endIfDrained(sink)
+  }
+
+  #keepsOverflow(sink: string): boolean {
+    return this.ledger.records.get(sink)?.keepsOverflow === true
+  }
+
+  /** Removes the overflow of a channel up to the first event that must be kept for a sink. */
+  #release(name: string, events: readonly Derived[]): void {
+    const sinks = this.#ports.sinksOf(name)
+    const keeping = sinks.filter((sink) => this.#keepsOverflow(sink))
+    const isKept = (at: number): boolean =>
+      keeping.length > 0 && this.#waitingFor(events[at] as Derived, keeping).length > 0
+    let count = 0
+    while (count < events.length - channelMax && !isKept(count)) count++
+    if (count > 0) this.#removeOldest(name, count, { sinks, reason: channelFull })
+  }
+
+  /** Drops overflow until it fits into its budget. A channel that only failing sinks hold back goes first, and then the largest. */
+  #enforceBudget(): void {
+    const limitBytes = this.#ports.limitBytes()
+    while (this.#overflowBytes > limitBytes) {
+      const candidates = [...this.#overflows].map(([name, bytes]) => {
+        const events = this.#channels.get(name) ?? []
+        const sinks = this.#ports.sinksOf(name)
+        const isStuck = this.#waitingFor(events[0] as Derived, sinks).every(
+          (sink) => this.ledger.records.get(sink)?.isBlocked === true,
+        )
+        return { name, bytes, events, sinks, rank: Number(isStuck) }
+      })
+      const { name, events, sinks } = candidates.reduce((a, b) =>
+        (b.rank - a.rank || b.bytes - a.bytes || (b.name < a.name ? 1 : -1)) > 0 ? b : a,
+      )
+      const count = Math.min(droppedAtOnce, events.length - channelMax)
+      const reason = `the undelivered events of its partition exceeded state_bytes_max (${limitBytes})`
+      this.#removeOldest(name, count, { sinks, reason })
+      this.#release(name, events)
     }
+  }
+
+  /** Removes events of a channel's overflow. One that a sink still waits for counts as dropped. */
+  #removeOldest(
+    name: string,
+    count: number,
+    { sinks, reason }: { sinks: readonly string[]; reason: string },
+  ): void {
+    const events = this.#channels.get(name) ?? []
+    // `splice` would copy the list even for one event.
+    const removed = count === 1 ? [events.shift() as Derived] : events.splice(0, count)
+    for (const derived of removed) {
+      if (this.#overflows.has(name)) this.#charge(name, -derivedBytes(derived))
+      const waiting = this.#waitingFor(derived, sinks)
+      if (waiting.length > 0) this.dropped++
+      for (const sink of waiting) this.ledger.note({ sink, state: 'dropped', reason, derived })
+    }
+    for (const sink of sinks) this.endIfDrained(sink)
+  }
+
+  #charge(channel: string, bytes: number): void {
+    const total = (this.#overflows.get(channel) ?? 0) + bytes
+    if (total === 0) this.#overflows.delete(channel)
+    else this.#overflows.set(channel, total)
+    this.#overflowBytes += bytes
   }
 }
 

@@ -61,7 +61,11 @@ const allowanceMsMin = 30_000
 export class Partition {
   readonly name: string
   readonly intake = new Intake()
-  readonly outbox = new Outbox()
+  readonly outbox: Outbox = new Outbox({
+    sinksOf: (channel) =>
+      this.sinks.filter(({ sink }) => sink.channel === channel).map(({ key }) => key),
+    limitBytes: () => this.settings.current.values.state_bytes_max,
+  })
   readonly omissions = new Omissions()
   readonly settings = new SettingsHistory()
   readonly active = new Map<string, Installed>()
@@ -135,7 +139,9 @@ export class Partition {
     if (entry.kind === 'events') return this.#events(entry, index)
     this.#shadow(entry, index)
     for (const installed of this.active.values()) installed.apply(entry, [], leaderMs)
-    return this.#dispatch({ ...entry, kind: entry.kind, leaderMs }, index)
+    const answer = this.#dispatch({ ...entry, kind: entry.kind, leaderMs }, index)
+    this.outbox.trim()
+    return answer
   }
 
   /** Lets a staged version read an entry that was applied before.
@@ -411,9 +417,7 @@ export class Partition {
   }
 
   #emit(bundle: Bundle, firing: Firing): void {
-    const sinks = (): string[] =>
-      this.sinks.filter(({ sink }) => sink.channel === firing.rule.channel).map(({ key }) => key)
-    const derived = this.outbox.add(describe(this.name, bundle, firing), sinks)
+    const derived = this.outbox.add(describe(this.name, bundle, firing))
     if (firing.status === 'firing') this.#fired++
     if (this.#derived.length < answeredMax) this.#derived.push(derived.event)
   }

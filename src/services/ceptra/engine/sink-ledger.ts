@@ -11,6 +11,8 @@ export interface SinkRecord {
   problem: string | null
   /** Whether that request is being retried, so that events wait behind it. */
   isBlocked: boolean
+  /** Its channel keeps events for it beyond `channelMax`. Since format 11, for the sinks of `scaled` versions. */
+  readonly keepsOverflow?: true
 }
 
 /** A derived event that a sink will not get. */

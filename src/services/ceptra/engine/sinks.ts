@@ -63,7 +63,8 @@ export function startSinks(
     outbox.deliveredUpTo(key, sequence)
     if (!isGated) continue
     const record = records.get(key) ?? { startSequence: sequence, refused: 0, dropped: 0 }
-    records.set(key, { ...record, problem: null, isBlocked: false })
+    const scaled = bundle.dialect.scaled === true && { keepsOverflow: true as const }
+    records.set(key, { ...record, problem: null, isBlocked: false, ...scaled })
   }
 }
 

@@ -1,5 +1,4 @@
 import { feedNames } from '../cluster/feed-schemas.js'
-import { channelMax } from '../engine/outbox.js'
 import { readinessOf, readyRatio } from '../node/readiness.js'
 import type { Services } from '../node/services.js'
 import type { PartitionService } from '../partition/partition-service.js'
@@ -99,7 +98,7 @@ function addEngine({ name: partition, view, rate, applyMs }: PartitionService, a
   if (view.horizon !== null) add('ceptra_finalized_horizon_ms', view.horizon, labels)
   add('ceptra_finalized_horizon_stall', Number(view.stall !== null), labels)
   add('queue_depth', view.backlog, { ...labels, type: 'emission' })
-  add('ap_emit_queue_utilization', view.backlogLongest / channelMax, labels)
+  add('ap_emit_queue_utilization', view.backlogUtilization, labels)
   add('ceptra_apply_dedup_divergent_total', view.divergent, labels)
   add('ceptra_applied_events_total', view.taken, labels)
   add('ceptra_apply_dedup_skipped_total', view.repeated, labels)

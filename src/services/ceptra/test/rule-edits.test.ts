@@ -286,7 +286,11 @@ test("a definition warns of another bundle's alerts, unless that bundle has the 
 })
 
 test('the backlog of a moved sink outlasts a renaming, a removal and a snapshot', (t) => {
-  const site = new Site(lasting, onTickets)
+  const site = new Site(lasting, onTickets, {
+    ...currentFlags,
+    overlaps: undefined,
+    scaled: undefined,
+  })
   const { partition } = site.engine
   site.report(9, 40)
   site.edit(toPager, { sinks: onPager })

@@ -58,7 +58,7 @@ test('a state beyond the longest string is saved and restored', (t) => {
   const { outbox } = engine.partition
   const labels = { user: 'x'.repeat(constants.MAX_STRING_LENGTH / 1_000) }
   for (const derived of outbox.latest(1))
-    while (outbox.sequence <= 1_001) outbox.add({ ...derived, labels }, () => [])
+    while (outbox.sequence <= 1_001) outbox.add({ ...derived, labels })
 
   decodeState(copy, encodeState(engine.partition))
 

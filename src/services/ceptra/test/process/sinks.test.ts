@@ -229,3 +229,21 @@ test('CloudEvents are read in every mode, and undecodable data is refused', asyn
     /^0 .*invalid JSON.*\n2 .*invalid Base64.*\n3 .*both data and data_base64$/,
   )
 })
+
+test('a receiver gets every alert of 25,000 hosts that fall silent together, while another is down', async (t) => {
+  const node = await LocalNode.start(t)
+  const [live, dead] = [await Webhook.start(t), await Webhook.start(t)]
+  dead.reply = () => null
+  const rule = { by: ['user'], absent: '2s' }
+  await node.client.define(noteBundle([{ url: live.url }, { url: dead.url }], { rule }))
+  const hosts = numbered(25_000)
+
+  await node.client.append(hosts.flatMap((user) => notes(['up'], { user })))
+
+  await eventually(() => new Set(live.accepted.map(({ id }) => id)).size === hosts.length)
+  t.like(
+    (await node.client.state()).partitions.map(({ dropped }) => dropped),
+    [0],
+  )
+  t.regex(await ceptra(node, 'status'), /out1: 25000 waiting/)
+})
