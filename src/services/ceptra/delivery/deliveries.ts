@@ -26,6 +26,7 @@ export function startDeliveries(ports: DeliveryPorts, background: Background): v
       nodeUrl,
       partition: partitions.names.length > 1 ? name : null,
       secrets,
+      unrecorded: new Map(),
       signal: background.signal,
       log: (message) => systemLog.tell('delivery', message, { partition: name }),
     })

@@ -8,9 +8,18 @@ import { post } from './post.js'
 import type { SinkWork } from './queries.js'
 import type { SecretFiles } from './secret-files.js'
 
+/** A receiver's answer that the log does not have yet. */
+export interface UnrecordedAnswer {
+  /** Those of the events in the request. */
+  readonly sequences: readonly number[]
+  readonly receipt: Receipt
+}
+
 /** What a sender needs of its node. */
 export interface SenderPorts extends Pick<MessageContext, 'nodeUrl' | 'partition'> {
   readonly secrets: SecretFiles
+  /** By the key of the sink. They outlast a sender, because a full disk may also end the node's leadership. */
+  readonly unrecorded: Map<string, UnrecordedAnswer>
   readonly signal: AbortSignal
   readonly log: (message: string) => void
 }
@@ -55,15 +64,19 @@ export class Sender {
     await partition.catchUp()
     while (isWanted()) {
       if (this.#isRepeatDue && !(await this.#repeat(partition))) return
+      await this.#recordAgain(partition)
       const limit = this.#context.sink.mode === 'structured' ? 1 : this.#countMax
       const events = await partition.ask('pending', { key, channel, limit })
       if (events.length === 0) return
       const { outcome, count } = await this.#attempt(events)
-      const { sequence = 0 } = events[count - 1] ?? {}
-      if (outcome.kind === 'accepted') await this.#record(partition, [key, sequence])
+      const sequences = events.slice(0, count).map(({ sequence }) => sequence)
+      const last = sequences.at(-1) ?? 0
+      if (outcome.kind === 'accepted')
+        await this.#recordAnswer(partition, { sequences, receipt: [key, last] })
       else if (outcome.kind === 'refused' && count > 1) continue
       else if (outcome.kind === 'refused' && this.#context.isGated) {
-        await this.#record(partition, [key, sequence, { problem: outcome.reason, isRefusal: true }])
+        const receipt = [key, last, { problem: outcome.reason, isRefusal: true }] as const
+        await this.#recordAnswer(partition, { sequences, receipt })
         this.#log(`the sink ${key} refused an alert, which is set aside: ${outcome.reason}`)
       } else return this.#backOff(partition, outcome)
     }
@@ -123,6 +136,26 @@ export class Sender {
 
   #problemIn({ view }: PartitionService): string | null {
     return view.sinks.find(({ key }) => key === this.#key)?.problem ?? null
+  }
+
+  /** Keeps an answer until the log has it, so that a log which takes no entries does not cause the request to be repeated. */
+  async #recordAnswer(partition: PartitionService, answer: UnrecordedAnswer): Promise<void> {
+    const { unrecorded } = this.#ports
+    unrecorded.set(this.#key, answer)
+    await this.#record(partition, answer.receipt)
+    unrecorded.delete(this.#key)
+  }
+
+  /** Records a kept answer, unless another leader or another version has changed the start of the sink's backlog. */
+  async #recordAgain(partition: PartitionService): Promise<void> {
+    const key = this.#key
+    const answer = this.#ports.unrecorded.get(key)
+    if (answer === undefined) return
+    const { channel } = this.#context.sink
+    const events = await partition.ask('pending', { key, channel, limit: answer.sequences.length })
+    const isCurrent = answer.sequences.every((sequence, at) => events[at]?.sequence === sequence)
+    if (isCurrent) await this.#recordAnswer(partition, answer)
+    else this.#ports.unrecorded.delete(key)
   }
 
   async #record(partition: PartitionService, receipt: Receipt): Promise<void> {
