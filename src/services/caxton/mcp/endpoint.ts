@@ -2,7 +2,7 @@ import { createMcpHandler, isInitializeRequest } from '@modelcontextprotocol/ser
 import type { McpHttpHandler } from '@modelcontextprotocol/server'
 import type { Host } from '../host/host.js'
 import type { AppliedEvent } from '../state/events.js'
-import { isTemplate, offeredResources, rootOf } from './offers.js'
+import { isTemplate, offeredResources, rootOf, spellingsOf } from './offers.js'
 import { createServer } from './server.js'
 import { Sessions } from './sessions.js'
 
@@ -71,7 +71,7 @@ export class Endpoint {
     const agent = this.#host.machine.residents.get(name)?.agent
     const resources = offeredResources(agent === undefined ? [] : [agent])
     if (resources.length > 0) this.#sessions.resourcesChanged(rootOf(name))
-    for (const resource of resources)
-      if (!isTemplate(resource)) this.#stateless.notify.resourceUpdated(resource.id)
+    for (const resource of resources.filter((each) => !isTemplate(each)))
+      for (const uri of spellingsOf(resource)) this.#stateless.notify.resourceUpdated(uri)
   }
 }

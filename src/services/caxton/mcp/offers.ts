@@ -86,7 +86,7 @@ export async function complete(
   const isPrompt = ref.type === 'ref/prompt'
   const { agent, offer } = isPrompt
     ? find(offeredPrompts(agents), ref.name)
-    : find(offeredResources(agents), ref.uri)
+    : findResource(offeredResources(agents), ref.uri)
   const content = {
     mcp: 'complete',
     list: isPrompt ? 'prompts' : 'resources',
@@ -111,6 +111,20 @@ function find<Offer>(offered: readonly Offered<Offer>[], wanted: string): Offere
   const found = offered.find(({ id }) => id === wanted)
   if (found === undefined) throw new ProtocolError(INVALID_PARAMS, `no agent offers ${wanted}`)
   return found
+}
+
+/** A client may send the URI or template of a resource as it is listed, or percent-encoded. */
+function findResource(offered: readonly Offered<Resource>[], uri: string): Offered<Resource> {
+  const isListed = offered.some(({ id }) => id === uri)
+  return find(offered, isListed || !isDecodable(uri) ? uri : decodeURIComponent(uri))
+}
+
+/** The URI of a resource as it is listed, and as a client that percent-encodes it subscribes to it. */
+export function spellingsOf({ id }: Offered<Resource>): Set<string> {
+  const encoded = id.replace(/[^!-~]+/g, (text) =>
+    Buffer.from(text).toString('hex').toUpperCase().replace(/../g, '%$&'),
+  )
+  return new Set([id, encoded])
 }
 
 /** A client's mistake must not count as a crash of the agent. */

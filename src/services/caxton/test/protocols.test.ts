@@ -51,6 +51,34 @@ test.serial(
   },
 )
 
+test.serial('an MCP resource is found under its percent-encoded URI', async (t) => {
+  const source = `export default () => null
+    export const resources = {
+      'café/{title}': { read: ({ title }) => title, complete: { title: () => ['thé'] } },
+      'a%20b/100%': { read: () => 'literal' },
+    }`
+  const code = Buffer.from(source).toString('base64')
+  await node.http('/v1/agents', { agents: [{ name: 'menu', code }] })
+  const client = new Client({ name: 'test', version: '1' })
+  await client.connect(
+    new StreamableHTTPClientTransport(new URL(`http://${node.host.listening}/mcp`)),
+  )
+  t.teardown(() => client.close())
+
+  for (const [uri, text] of [
+    ['menu://café/thé', 'thé'],
+    ['menu://caf%C3%A9/th%C3%A9', 'thé'],
+    ['menu://caf%c3%a9/a%2Fb', 'a/b'],
+    ['menu://a%20b/100%25', 'literal'],
+  ] as const) {
+    t.like(await client.readResource({ uri }), { contents: [{ uri, text }] })
+  }
+  const ref = { type: 'ref/resource', uri: 'menu://caf%C3%A9/{title}' } as const
+  t.like(await client.complete({ ref, argument: { name: 'title', value: '' } }), {
+    completion: { values: ['thé'] },
+  })
+})
+
 test.serial(
   'each key of an MCP proxy keeps one session, and renews one that the server has forgotten',
   async (t) => {

@@ -61,8 +61,9 @@ function variablesOf(template: string, path: string): Record<string, string> | n
   const [wanted, given] = [template.split('/'), path.split('/')]
   const variables: Record<string, string> = {}
   const fits = (part: string, position: number): boolean => {
-    if (!part.startsWith('{')) return part === given[position]
-    variables[part.slice(1, -1)] = decodeURIComponent(given[position] ?? '')
+    const segment = given[position] ?? ''
+    if (!part.startsWith('{')) return part === segment || part === decodeURIComponent(segment)
+    variables[part.slice(1, -1)] = decodeURIComponent(segment)
     return true
   }
   return wanted.length === given.length && wanted.every(fits) ? variables : null
