@@ -18,7 +18,7 @@ export async function openHost(
     'metrics.listen': anyPort,
     'coordination.cluster.bind_addr': anyPort,
   })
-  const life = { standBy: () => undefined, rebuild: () => undefined }
+  const life = { standBy: () => undefined, rebuild: () => undefined, watch: () => undefined }
   const host = new Host(config, { founders: {}, hasGrown: false, options: {} }, life)
   // A new cluster of one cannot have missed an emergency stop.
   host.emergencyCheck = 'current'

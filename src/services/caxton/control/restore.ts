@@ -57,7 +57,10 @@ export const awaitsRestore = (host: Host): boolean =>
  *  @returns whether there was one. */
 export async function applyRestore(host: Host): Promise<boolean> {
   const folder = path.join(host.directory, folderName)
-  const state = await readFile(path.join(folder, 'state.bin')).catch(() => null)
+  const state = await readFile(path.join(folder, 'state.bin')).catch((error: unknown) => {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null
+    throw error
+  })
   if (state === null) return false
   await assertWhole(state, folder)
   const id = sha256(state)

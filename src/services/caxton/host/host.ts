@@ -6,7 +6,7 @@ import type { ClustorError, Partition } from 'clustor'
 import type { AdminRoutes } from 'clustor/admin'
 import type { Credentials } from 'clustor/security'
 import { SharedPort } from 'clustor/service'
-import type { LegacyAccess } from 'clustor/service'
+import type { DiskRecovery, LegacyAccess } from 'clustor/service'
 import type { Registry } from 'prom-client'
 import { RecentResponses } from '../control/canary.js'
 import { Emergency } from '../control/emergency.js'
@@ -64,6 +64,8 @@ export interface Life {
   readonly standBy: () => void
   /** Puts the log aside and opens again, empty. */
   readonly rebuild: () => void
+  /** Opens everything again when a disk error stops this replica. */
+  readonly watch: DiskRecovery['watch']
 }
 
 /** One node of a cluster: its part of the replicated state, and the agents that were placed here. The routes of its API are made
@@ -129,8 +131,17 @@ export class Host {
     this.#ended = new EndedNodes((name) => this.addressOf(name))
   }
 
-  /** Opens the node's part of the cluster, and its listeners with these routes. */
+  /** Opens the node's part of the cluster, and its listeners with these routes. A failure releases what was opened. */
   async open(routes: readonly AdminRoutes[], registry: Registry): Promise<void> {
+    try {
+      await this.#openParts(routes, registry)
+    } catch (error) {
+      await this.close().catch(() => undefined)
+      throw error
+    }
+  }
+
+  async #openParts(routes: readonly AdminRoutes[], registry: Registry): Promise<void> {
     const { values } = this.config
     await mkdir(this.directory, { recursive: true })
     this.credentials = await openCredentials(values)
@@ -140,6 +151,7 @@ export class Host {
     this.outbox = await Outbox.open(path.join(this.directory, 'outbox'), {
       deliver: (messages) => this.delivery.replay(messages),
       tell: (text) => this.events.tell('info', text),
+      onFailure: (error) => this.partition.fail(error),
     })
     this.node = await Node.open({
       cluster: values['coordination.cluster.name'],
@@ -193,6 +205,7 @@ export class Host {
     if (search !== null && this.node.status().replica === 0) console.log(search)
     await this.node.ready()
     this.partition = await this.node.whenOpen<AgentMachine>(partitionName)
+    this.life.watch(this.node, this.partition)
     if (Object.keys(this.discovery.founders).length === 0)
       await waitForFounders(this.partition, this.config.values, this.#closed.signal)
     this.#closed.signal.throwIfAborted()
@@ -266,6 +279,7 @@ export class Host {
     return known ?? (founder === undefined ? null : `${scheme}://${founder}`)
   }
 
+  /** Closes every part that is open, even if one of them fails. */
   async close(): Promise<void> {
     this.#closed.abort()
     if (this.isOpen) {
@@ -278,10 +292,13 @@ export class Host {
     this.peers.close()
     this.measures.close()
     await this.pool.close()
-    await this.node.close()
-    this.credentials?.close()
-    await this.outbox.close()
-    await this.trace.close()
+    const { node, outbox, trace } = this as Partial<Host>
+    try {
+      await node?.close()
+    } finally {
+      this.credentials?.close()
+      await Promise.all([outbox?.close(), trace?.close()])
+    }
   }
 
   async #openDoors(): Promise<void> {

@@ -17,6 +17,8 @@ interface OutboxPorts {
   /** Brings messages to the majority. @returns how many became dead letters. */
   readonly deliver: (messages: readonly Message[]) => Promise<number>
   readonly tell: (text: string) => void
+  /** A write or a sync has failed, and the outbox takes no more messages until it is opened again. */
+  readonly onFailure: (error: Error) => void
 }
 
 const waitingMax = 100_000
@@ -49,7 +51,10 @@ export class Outbox {
       directory,
       payloadBytesMax: contentBytesMax + batchBytes,
     })
-    return Outbox.over(log, ports)
+    return Outbox.over(log, ports).catch(async (error: unknown) => {
+      await log.close()
+      throw error
+    })
   }
 
   static async over(log: DurableLog, ports: OutboxPorts): Promise<Outbox> {
@@ -84,7 +89,7 @@ export class Outbox {
 
   /** Resolves when the messages are on this node's disk. @returns the id under which they wait. */
   async add(messages: readonly Message[]): Promise<number> {
-    const appended = this.#log.append(write({ messages }))
+    const appended = this.#reporting(this.#log.append(write({ messages })))
     this.#count(messages, 1)
     this.#appending = appended.catch(() => this.#count(messages, -1))
     return (await appended).index
@@ -114,8 +119,8 @@ export class Outbox {
       this.#count(messages, -1)
       this.#next = next
     }
-    await this.#log.append(write({ done: true, next: this.#next }))
-    await this.#log.truncatePrefix({ before: this.#next })
+    await this.#reporting(this.#log.append(write({ done: true, next: this.#next })))
+    await this.#reporting(this.#log.truncatePrefix({ before: this.#next }))
     this.#ports.tell('Cluster synchronized')
     return { replayed: replayed - refused, refused }
   }
@@ -132,6 +137,15 @@ export class Outbox {
       if (bytes >= batchBytes) break
     }
     return { messages: payloads.flat(), next }
+  }
+
+  /** Reports a failure that has stopped the log. A full disk fails only the one write. */
+  #reporting<Result>(writing: Promise<Result>): Promise<Result> {
+    return writing.catch((error: unknown) => {
+      const { poisoned } = this.#log.stats()
+      if (poisoned !== null) this.#ports.onFailure(poisoned)
+      throw error
+    })
   }
 
   #count(messages: readonly Message[], step: 1 | -1): void {

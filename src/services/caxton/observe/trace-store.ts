@@ -28,6 +28,8 @@ export class TraceStore {
   /** Named after the moment at which it was begun. */
   #file = ''
   #fileBytes = 0
+  /** Whether a failed write may have left half a line, which must not swallow the next one. */
+  #isTorn = false
 
   private constructor(directory: string, lastIndex: number) {
     this.#directory = directory
@@ -89,10 +91,17 @@ export class TraceStore {
     this.#fileBytes = (isNew ? 0 : this.#fileBytes) + bytes.length
     const file = path.join(this.#directory, this.#file)
     this.#writing = this.#writing
-      .then(() => appendFile(file, bytes))
+      .then(() => this.#append(file, bytes))
       .then(() => (isNew ? this.#prune() : undefined))
       // A full disk costs the trace, not the work.
       .catch(() => undefined)
+  }
+
+  async #append(file: string, bytes: Buffer): Promise<void> {
+    const whole = this.#isTorn ? Buffer.concat([Buffer.from('\n'), bytes]) : bytes
+    this.#isTorn = true
+    await appendFile(file, whole)
+    this.#isTorn = false
   }
 
   async #prune(): Promise<void> {

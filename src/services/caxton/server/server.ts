@@ -1,6 +1,7 @@
 import { rename } from 'node:fs/promises'
 import path from 'node:path'
 import { runNode } from 'clustor'
+import { DiskRecovery } from 'clustor/service'
 import { apiRoutes } from '../api/routes.js'
 import type { Config } from '../config/config.js'
 import { readDiscovery } from '../config/discovery.js'
@@ -10,7 +11,7 @@ import { createMetrics } from '../observe/metrics.js'
 import { beginDuties } from './duties.js'
 import { standbyOf } from './standby.js'
 
-/** Runs a node until `stopped`. It opens again after a standby, a rebuild, or a forced recovery of the others. */
+/** Runs a node until `stopped`. It opens again after a standby, a rebuild, a disk error, or a forced recovery of the others. */
 export async function runServer(
   config: Config,
   { bootstrap, stopped }: { readonly bootstrap: boolean; readonly stopped: Promise<'drain'> },
@@ -20,7 +21,12 @@ export async function runServer(
   const directory = path.resolve(values['node.data_dir'])
   const dataDir = path.join(directory, 'raft')
   let isFirst = true
-  await runNode({
+  const recovery = new DiskRecovery({
+    onRestart: ({ code, message }, delayMs) => {
+      console.error(`${code}: ${message}; the node opens again in ${Math.round(delayMs)} ms`)
+    },
+  })
+  const options = recovery.supervise({
     dataDir,
     stopped,
     onRejoin: ({ code, message }, aside) => {
@@ -34,6 +40,7 @@ export async function runServer(
         standBy: () => run.restart(standbyOf(host)),
         rebuild: () =>
           run.restart(() => rename(dataDir, path.join(directory, `damaged-${Date.now()}`))),
+        watch: (node, partition) => recovery.watch(node, partition),
       })
       await host.open([apiRoutes(host)], createMetrics(host))
       let endDuties: (() => void) | undefined
@@ -51,4 +58,5 @@ export async function runServer(
       }
     },
   })
+  await runNode(options)
 }

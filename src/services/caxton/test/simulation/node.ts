@@ -47,6 +47,7 @@ export class SimulatedNode {
     this.outbox = await Outbox.over(this.#log() as never, {
       deliver: (messages) => this.delivery.replay(messages),
       tell: ignore,
+      onFailure: ignore,
     })
     this.delivery = new Delivery({
       settings,
