@@ -278,7 +278,8 @@ StatusOr<ScrubStep> Log::Impl::Scrub(ScrubCursor* cursor, uint64_t bytes_max) {
                               committer_->catalog(),
                               committer_->keys(),
                               stats.tail_segment,
-                              stats.tail_offset};
+                              stats.tail_offset,
+                              stats.durable_checksum};
   StatusOr<ScrubStep> step = ScrubNext(target, bytes_max, cursor);
   if (step.ok()) committer_->CountScrubbed(step->bytes);
   if (step.status().code() == StatusCode::kLogCorrupt) Quarantine(step.status());

@@ -24,6 +24,7 @@ class Scrubber {
   Status ReadHeader(File* file, SegmentHeader* header);
   Status CheckHeader(const SegmentHeader& header);
   Status ScrubBlocks(File* file, const SegmentHeader& header);
+  Status EndPass();
   Status CheckTrailer(File* file, const SegmentHeader& header);
   void EnterSegment(uint64_t segment_seq);
   Status Damage(uint64_t segment_seq, uint64_t offset, const std::string& why);
@@ -101,7 +102,7 @@ Status Scrubber::ReadHeader(File* file, SegmentHeader* header) {
   if (!got.ok()) return got.status();
   StatusOr<SegmentHeader> decoded = DecodeSegmentHeader(bytes);
   if (!decoded.ok()) return Damage(cursor_->segment_seq, 0, decoded.status().message());
-  if (decoded->segment_seq != cursor_->segment_seq) {
+  if (decoded->segment_seq != cursor_->segment_seq || !target_.catalog->HasSegment(*decoded)) {
     return Damage(cursor_->segment_seq, 0, "the file holds another segment");
   }
   *header = std::move(*decoded);
@@ -128,11 +129,7 @@ Status Scrubber::ScrubBlocks(File* file, const SegmentHeader& header) {
   BlockReader reader(file, header, std::move(*cipher));
   reader.Seek(cursor_->offset);
   while (step_.bytes < bytes_max_) {
-    if (is_tail && reader.offset() >= target_.tail_offset) {
-      *cursor_ = ScrubCursor();
-      step_.pass_done = true;
-      return Status::Ok();
-    }
+    if (is_tail && reader.offset() >= target_.tail_offset) return EndPass();
     const uint64_t offset = reader.offset();
     BlockView block;
     std::string why;
@@ -162,6 +159,17 @@ Status Scrubber::ScrubBlocks(File* file, const SegmentHeader& header) {
     cursor_->offset = reader.offset();
     step_.bytes += block.bytes;
   }
+  return Status::Ok();
+}
+
+// Each block names the checksum of the one before it, so the last checksum vouches for all.
+Status Scrubber::EndPass() {
+  if (cursor_->chain->checksum != target_.tail_checksum) {
+    return Damage(cursor_->segment_seq, kSegmentHeaderBytes,
+                  "its blocks are valid, but do not end with the one that the log wrote last");
+  }
+  *cursor_ = ScrubCursor();
+  step_.pass_done = true;
   return Status::Ok();
 }
 

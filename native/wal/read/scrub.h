@@ -43,6 +43,7 @@ struct ScrubTarget {
   // The durable end of the log: nothing at or behind it is looked at.
   uint64_t tail_segment = 0;
   uint64_t tail_offset = 0;
+  uint32_t tail_checksum = 0;  // Of the last block before that end.
 };
 
 // Verifies about bytes_max bytes from the cursor on, at least one block, and moves the cursor; ends

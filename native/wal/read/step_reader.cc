@@ -17,6 +17,9 @@ Status StepReader::Read(const ReadStep& step, BlockView* block) {
   if (block->header.segment_seq != step.segment_seq) {
     return Corrupt(step, "the block belongs to another segment");
   }
+  if (block->checksum != step.checksum) {
+    return Corrupt(step, "the block is valid, but not the one that the log wrote there");
+  }
   const StatusOr<const char*> content = opener_->OpenInto(block, bytes->subspan(kBlockHeaderBytes));
   if (!content.ok()) return content.status();
   return *content == nullptr ? Status::Ok() : Corrupt(step, *content);
@@ -127,7 +130,7 @@ Status StepReader::MakeOpener(const ReadStep& step) {
     if (!got.ok()) return got.status();
     StatusOr<SegmentHeader> decoded = DecodeSegmentHeader(bytes);
     if (!decoded.ok() || decoded->dek_epoch != step.dek_epoch ||
-        decoded->segment_seq != step.segment_seq) {
+        decoded->segment_seq != step.segment_seq || decoded->salt != step.salt) {
       return Corrupt(step, "the header of the segment is not the one it was opened with");
     }
     header = std::move(*decoded);

@@ -29,9 +29,10 @@ class StepReader {
   StepReader(Env* env, const LogPaths& paths, const KeyHolder* keys)
       : env_(env), paths_(paths), keys_(keys) {}
 
-  // Reads and verifies the block of a step. What block->frames and the like point to is valid until
-  // the next call. Errors: kLogCorrupt with place and indexes; failed reads, kIo with ENOENT when
-  // the segment is gone; kKeyUnknownEpoch, kKeyWrong, kCryptoUnavailable, kOutOfMemory.
+  // Reads the block of a step, and verifies it against the catalog's checksum. What block->frames
+  // and the like point to is valid until the next call. Errors: kLogCorrupt with place and indexes;
+  // failed reads, kIo with ENOENT when the segment is gone; kKeyUnknownEpoch, kKeyWrong,
+  // kCryptoUnavailable, kOutOfMemory.
   Status Read(const ReadStep& step, BlockView* block);
   // As Read, for the frames of one chunk of the block, or of all of it if chunk is null.
   StatusOr<std::span<const std::byte>> ReadFrames(const ReadStep& step, const BlockChunk* chunk);

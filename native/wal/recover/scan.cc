@@ -267,8 +267,8 @@ void Scanner::Replay(SegmentScan* segment) {
   DropSpans(segment->log.first_index);
   scan_.segments.push_back({segment->segment_seq, segment->header->segment_bytes,
                             segment->header->form(), segment->header->dek_epoch,
-                            segment->header->mac_epoch, std::move(segment->spans),
-                            std::move(segment->chunks)});
+                            segment->header->mac_epoch, segment->header->salt,
+                            std::move(segment->spans), std::move(segment->chunks)});
   if (segment->blocks > 0) {
     scan_.before_end_proof = segment->blocks > 1 ? before_end_proof : scan_.end_proof;
     scan_.end_proof = end_proof;

@@ -174,7 +174,7 @@ const char* SegmentScanner::ApplyBlock(const BlockView& block) {
   if ((header.flags & kBlockFlagTruncate) != 0) DropSpans(header);
   if (header.entry_count > 0) {
     scan_.spans.push_back({header.first_index, static_cast<uint32_t>(block.offset / 512),
-                           static_cast<uint32_t>(block.stored.size())});
+                           static_cast<uint32_t>(block.stored.size()), block.checksum});
     AppendChunks(block.chunks, block.offset, &scan_.chunks);
   }
   if (scan_.mac != nullptr) {

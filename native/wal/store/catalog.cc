@@ -27,8 +27,18 @@ std::vector<BlockSpan>::const_iterator SpanOf(const std::vector<BlockSpan>& bloc
 }
 
 SegmentSpans EmptySpansOf(const SegmentHeader& header) {
-  return {header.segment_seq, header.segment_bytes, header.form(),
-          header.dek_epoch,   header.mac_epoch,     {}};
+  return {header.segment_seq,
+          header.segment_bytes,
+          header.form(),
+          header.dek_epoch,
+          header.mac_epoch,
+          header.salt,
+          {}};
+}
+
+ReadStep StepOf(const SegmentSpans& segment, const BlockSpan& span, IndexRange entries) {
+  return {segment.segment_seq, segment.form,  segment.dek_epoch, segment.salt, span.offset(),
+          span.bytes,          span.checksum, entries.first,     entries.last};
 }
 
 }  // namespace
@@ -60,6 +70,13 @@ Status Catalog::CheckRetained(uint64_t segment_seq) const {
   if (SegmentFrom(segment_seq) == segment_seq) return Status::Ok();
   return Status(StatusCode::kIndexCompacted,
                 "segment " + std::to_string(segment_seq) + " was removed while it was being read");
+}
+
+bool Catalog::HasSegment(const SegmentHeader& header) const {
+  const MutexLock lock(&mutex_);
+  return std::any_of(segments_.begin(), segments_.end(), [&](const SegmentSpans& segment) {
+    return segment.segment_seq == header.segment_seq && segment.salt == header.salt;
+  });
 }
 
 void Catalog::AddBlock(const BlockSpan& block, uint64_t last_index,
@@ -145,9 +162,9 @@ StatusOr<std::vector<ReadStep>> Catalog::Plan(uint64_t first_index, uint64_t las
     for (; span != blocks.end(); ++span) {
       if (span->first_index > last_index || (!steps.empty() && bytes >= bytes_max)) return steps;
       const uint64_t next = span + 1 == blocks.end() ? end : (span + 1)->first_index;
-      steps.push_back({segments_[i].segment_seq, segments_[i].form, segments_[i].dek_epoch,
-                       span->offset(), span->bytes, std::max(first_index, span->first_index),
-                       std::min(last_index, next - 1)});
+      steps.push_back(
+          StepOf(segments_[i], *span,
+                 {std::max(first_index, span->first_index), std::min(last_index, next - 1)}));
       bytes += span->bytes;
     }
   }
@@ -175,8 +192,7 @@ SegmentPlan Catalog::PlanWhole(size_t segment) const {
   for (size_t i = 0; i < spans.blocks.size(); ++i) {
     const BlockSpan& span = spans.blocks[i];
     const uint64_t next = i + 1 == spans.blocks.size() ? end : spans.blocks[i + 1].first_index;
-    plan.steps.push_back({spans.segment_seq, spans.form, spans.dek_epoch, span.offset(), span.bytes,
-                          span.first_index, next - 1});
+    plan.steps.push_back(StepOf(spans, span, {span.first_index, next - 1}));
   }
   return plan;
 }

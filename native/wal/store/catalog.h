@@ -22,6 +22,8 @@ struct BlockSpan {
   uint64_t first_index = 0;
   uint32_t offset_sectors = 0;  // Offset in the segment / 512.
   uint32_t bytes = 0;           // Without padding.
+  // Tells the block from any other valid one that comes to lie in its place.
+  uint32_t checksum = 0;
 
   uint64_t offset() const { return uint64_t{offset_sectors} * 512; }
 };
@@ -32,6 +34,7 @@ struct SegmentSpans {
   StoredForm form;
   uint32_t dek_epoch = 0;
   uint32_t mac_epoch = 0;
+  KeySalt salt{};  // Tells the header from that of any other segment with this number.
   std::vector<BlockSpan> blocks;
   std::vector<BlockChunk> chunks = {};  // Of its large blocks, live or not, in their order.
 };
@@ -52,8 +55,10 @@ struct ReadStep {
   uint64_t segment_seq = 0;
   StoredForm form;
   uint32_t dek_epoch = 0;  // 0: not encrypted.
+  KeySalt salt{};          // As in SegmentSpans.
   uint64_t offset = 0;
   uint32_t bytes = 0;
+  uint32_t checksum = 0;  // As in BlockSpan.
   uint64_t first_index = 0;
   uint64_t last_index = 0;
 };
@@ -76,6 +81,8 @@ class Catalog {
   // Fails with kIndexCompacted if the segment was removed. Its file may then be gone or reused, so
   // a failed read of it is no sign of damage.
   Status CheckRetained(uint64_t segment_seq) const EXCLUDES(mutex_);
+  // Whether the log has a segment with the number and the salt of this header.
+  bool HasSegment(const SegmentHeader& header) const EXCLUDES(mutex_);
 
   void AddSegment(const SegmentHeader& header) EXCLUDES(mutex_);
   // Publishes entries of the tail segment. REQUIRES: first_index is last_index() + 1 or below (a

@@ -293,7 +293,7 @@ void Committer::Publish(const GroupPlan& plan, const BuiltBlock& block) {
   if (plan.entry_count > 0) {
     shortage_ = Status::Ok();
     catalog_.AddBlock({plan.first_index, static_cast<uint32_t>(tail_.offset() / 512),
-                       static_cast<uint32_t>(block.unpadded_bytes)},
+                       static_cast<uint32_t>(block.unpadded_bytes), block.checksum},
                       plan.last_index, block.checksummer.chunks());
   }
   if (plan.metadata) {
