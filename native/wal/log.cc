@@ -119,6 +119,7 @@ Status Log::Impl::Open() {
   const StatusOr<LogIdentity> identity =
       ClaimIdentity(env_, paths_, options_.identity, &report_.created);
   if (!identity.ok()) return identity.status();
+  guard_.WatchIdentity(*identity);
   report_.incarnation = identity->incarnation;
   RETURN_IF_ERROR(FinishRewrite(env_, paths_));
   const uint64_t start_ns = env_->MonotonicNs();

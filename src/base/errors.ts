@@ -65,7 +65,10 @@ export const errorCodes = {
   // Log and disk
   ERR_CODEC_MISMATCH: row('refused', "the ledger's codec differs from the configured one"),
   ERR_CRYPTO_UNAVAILABLE: row('refused', 'this runtime lacks AES-256-GCM or HMAC-SHA256'),
-  ERR_DIRECTORY_LOST: row('fault', "an open log's directory was removed, moved or replaced"),
+  ERR_DIRECTORY_LOST: row(
+    'fault',
+    "an open log's directory, or a file in it, was removed, moved or replaced",
+  ),
   ERR_DISK_FULL: row('later', 'no space left; nothing was appended and the log stays readable'),
   ERR_FORMAT_NEWER: row('fault', 'the files were written by a newer version'),
   ERR_FRAME_CORRUPT: row('refused', 'a frame failed verification'),

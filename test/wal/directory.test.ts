@@ -3,8 +3,10 @@ import {
   existsSync,
   mkdirSync,
   readdirSync,
+  readFileSync,
   renameSync,
   rmSync,
+  statSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
@@ -66,7 +68,23 @@ posixTest('a path with .. after a symbolic link names what the system takes it f
   t.deepEqual(readdirSync(temporary).sort(), ['current', 'releases'])
 })
 
+const ledgerOf = (directory: string): string => join(directory, 'wal', 'durability.log')
+const identityOf = (directory: string): string => join(directory, 'identity.json')
+
+/** Puts another file in the place of one, as an editor or rsync does. */
+function replace(file: string, content: string | Buffer = readFileSync(file)): void {
+  writeFileSync(`${file}.new`, content)
+  renameSync(`${file}.new`, file)
+}
+
 const losses: Record<string, (directory: string) => void> = {
+  'its ledger is removed': (directory) => rmSync(ledgerOf(directory)),
+  'a copy takes the place of its ledger': (directory) => replace(ledgerOf(directory)),
+  'its identity.json is removed': (directory) => rmSync(identityOf(directory)),
+  "another log's identity.json takes the place of its own": (directory) => {
+    const text = readFileSync(identityOf(directory), 'utf8')
+    replace(identityOf(directory), text.replace(/"incarnation": "\d+"/, '"incarnation": "1"'))
+  },
   'its directory is removed': (directory) => rmSync(directory, { recursive: true }),
   'its newest segment is removed': (directory) =>
     rmSync(join(directory, 'wal', 'segment-0000000001.log')),
@@ -90,6 +108,44 @@ for (const [name, lose] of Object.entries(losses)) {
     t.like(log.stats().poisoned, lost)
   })
 }
+
+const otherWrites: Record<string, (log: DurableLog) => Promise<unknown>> = {
+  'a reset': (log) => log.reset({ startIndex: 9 }),
+  'its first value': (log) => log.write({ values: { a: Buffer.from('a') } }),
+  'a prefix truncation': (log) => log.truncatePrefix({ before: 3 }),
+}
+
+for (const [name, write] of Object.entries(otherWrites)) {
+  posixTest(`a log without identity.json does not acknowledge ${name}`, async (t) => {
+    const directory = temporaryDirectory(t)
+    const { log } = await DurableLog.open({ directory, ...sizes })
+    t.teardown(() => log.close())
+    for (let count = 0; count < 3; count++) await log.append(Buffer.alloc(40_000))
+
+    rmSync(identityOf(directory))
+
+    await t.throwsAsync(write(log), { ...lost, message: /identity\.json was removed/ })
+  })
+}
+
+posixTest(
+  'a log goes on after it has replaced its own files, and guards the new ones',
+  async (t) => {
+    const directory = temporaryDirectory(t)
+    const { log } = await DurableLog.open({ directory, ...sizes })
+    t.teardown(() => log.close())
+
+    const { ino } = statSync(ledgerOf(directory))
+    while (statSync(ledgerOf(directory)).ino === ino) await log.append(Buffer.from('entry'))
+    await log.write({ values: { a: Buffer.from('a') } })
+    await log.reset({ startIndex: 10_000 })
+    replace(identityOf(directory))
+    t.deepEqual(await log.append(Buffer.from('kept')), { index: 10_000 })
+
+    rmSync(ledgerOf(directory))
+    await t.throwsAsync(log.append(Buffer.from('refused')), { ...lost, message: /durability\.log/ })
+  },
+)
 
 posixTest(
   'a log whose segments are on another volume notices the loss of its own directory',

@@ -2,6 +2,8 @@
 
 #include <cerrno>
 
+#include "wal/store/identity.h"
+
 namespace clustor {
 
 void DirectoryGuard::Arm() {
@@ -9,12 +11,25 @@ void DirectoryGuard::Arm() {
   const StatusOr<FileId> wal_id = base()->IdentifyFile(paths_.wal);
   if (lock_id.ok()) lock_id_ = *lock_id;
   if (wal_id.ok()) wal_id_ = *wal_id;
+  WatchLedger();
 }
 
-// Runs at every commit, so it usually makes one system call: while the path names the same segment,
-// the directories above it are there too.
-Status DirectoryGuard::CheckSegment(uint64_t segment_seq) {
+void DirectoryGuard::WatchIdentity(LogIdentity identity) {
+  identity_ = std::move(identity);
+  const StatusOr<FileId> id = Identify(identity_path_);
+  if (id.ok()) identity_id_ = *id;
+}
+
+// Runs at every commit, so it usually makes one system call for each file: while a path names the
+// same file, the directories above it are there too.
+Status DirectoryGuard::CheckFiles(uint64_t segment_seq) {
   if (!wal_id_) return Status::Ok();
+  RETURN_IF_ERROR(CheckSegment(segment_seq));
+  RETURN_IF_ERROR(CheckSame(ledger_path_, ledger_id_));
+  return CheckIdentityFile();
+}
+
+Status DirectoryGuard::CheckSegment(uint64_t segment_seq) {
   if (segment_seq != segment_seq_) return WatchSegment(segment_seq);
   if (!is_wal_inside_) RETURN_IF_ERROR(CheckLock());
   return CheckSame(segment_path_, segment_id_);
@@ -23,12 +38,33 @@ Status DirectoryGuard::CheckSegment(uint64_t segment_seq) {
 Status DirectoryGuard::WatchSegment(uint64_t segment_seq) {
   const std::string path = paths_.Segment(segment_seq);
   RETURN_IF_ERROR(CheckDirectories());
-  const StatusOr<FileId> id = base()->IdentifyFile(Current(path));
+  const StatusOr<FileId> id = Identify(path);
   RETURN_IF_ERROR(CheckDirectories());
   if (!id.ok()) return LostIfMissing(path, id.status());
   segment_seq_ = segment_seq;
   segment_path_ = path;
   segment_id_ = *id;
+  return Status::Ok();
+}
+
+void DirectoryGuard::WatchLedger() {
+  const StatusOr<FileId> id = Identify(ledger_path_);
+  ledger_id_ = id.ok() ? std::optional(*id) : std::nullopt;
+}
+
+// The log does not write through a descriptor of identity.json, so any file with the same owner
+// will do. The log itself replaces the file before it stores its first metadata.
+Status DirectoryGuard::CheckIdentityFile() {
+  StatusOr<FileId> id = Identify(identity_path_);
+  if (id.ok() && *id == identity_id_) return Status::Ok();
+  if (FindDirectories()) id = Identify(identity_path_);
+  if (!id.ok()) return LostIfMissing(identity_path_, id.status());
+  const StatusOr<LogIdentity> found = ReadIdentity(this, paths_);
+  if (found.status().details().os_errno != 0) return LostIfMissing(identity_path_, found.status());
+  if (!found.ok() || !CheckIdentity(*found, identity_, identity_path_).ok()) {
+    return Lost(identity_path_);
+  }
+  identity_id_ = *id;
   return Status::Ok();
 }
 
@@ -50,7 +86,9 @@ Status DirectoryGuard::RemoveFile(const std::string& path) {
 
 Status DirectoryGuard::RenameFile(const std::string& from, const std::string& to) {
   RETURN_IF_ERROR(CheckDirectories());
-  return base()->RenameFile(Current(from), Current(to));
+  RETURN_IF_ERROR(base()->RenameFile(Current(from), Current(to)));
+  if (to == ledger_path_) WatchLedger();
+  return Status::Ok();
 }
 
 Status DirectoryGuard::SyncDirectory(const std::string& path) {
@@ -87,6 +125,13 @@ std::string DirectoryGuard::Translate(const std::string& path, const DirectoryAl
   return alias->directory + path.substr(paths_.directory.size());
 }
 
+// Copies the path only if an alias is in use.
+StatusOr<FileId> DirectoryGuard::Identify(const std::string& path) {
+  const DirectoryAlias* const alias = alias_.load();
+  if (alias == nullptr) return base()->IdentifyFile(path);
+  return base()->IdentifyFile(Translate(path, alias));
+}
+
 bool DirectoryGuard::FindDirectories() {
   const DirectoryAlias* found = nullptr;
   for (size_t at = 0; !NamesLockedFiles(found); ++at) {
@@ -114,7 +159,7 @@ Status DirectoryGuard::CheckLock() {
   Status status = CheckSame(lock_path_, lock_id_);
   if (status.ok()) return status;
   const StatusOr<bool> has_lock = base()->FileExists(Current(lock_path_));
-  const StatusOr<bool> has_identity = base()->FileExists(Current(paths_.Identity()));
+  const StatusOr<bool> has_identity = base()->FileExists(Current(identity_path_));
   const bool is_only_lock_gone = has_lock.ok() && !*has_lock && has_identity.ok() && *has_identity;
   return is_only_lock_gone ? Status::Ok() : status;
 }
@@ -127,7 +172,7 @@ Status DirectoryGuard::CheckSame(const std::string& path, const std::optional<Fi
 }
 
 Status DirectoryGuard::Compare(const std::string& path, const FileId& expected) {
-  const StatusOr<FileId> found = base()->IdentifyFile(Current(path));
+  const StatusOr<FileId> found = Identify(path);
   if (found.ok()) return *found == expected ? Status::Ok() : Lost(path);
   return LostIfMissing(path, found.status());
 }

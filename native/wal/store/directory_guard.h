@@ -1,8 +1,8 @@
 // DirectoryGuard: the Env of an open log. It keeps the log out of directories that it has not
 // locked. A path can come to name another directory while the log runs, and files that were removed
 // still take writes and syncs. So the guard remembers which files the lock, the directory of the
-// segments and the newest segment are. It compares the first two before each change by name, and
-// the segment before each acknowledgement.
+// segments, the newest segment, the ledger and identity.json are. It compares the first two before
+// each change by name, and the others before each acknowledgement.
 //
 // It holds no descriptors of the directories: a node may have thousands of logs. Instead, when its
 // paths stop naming the locked files, it continues under an alias that still does. So a log
@@ -31,15 +31,19 @@ class DirectoryGuard final : public EnvWrapper {
         paths_(std::move(paths)),
         aliases_(std::move(aliases)),
         lock_path_(paths_.Lock()),
+        ledger_path_(paths_.Ledger()),
+        identity_path_(paths_.Identity()),
         is_wal_inside_(paths_.wal.starts_with(paths_.directory) &&
                        paths_.wal.find_first_of("/\\", paths_.directory.size()) ==
                            paths_.directory.size()) {}
 
   // Starts guarding. REQUIRES: the lock is held, and no other thread uses this object yet.
   void Arm();
-  // Whether the next open would find what was written to this segment. Errors: kDirectoryLost.
-  // One thread at a time.
-  Status CheckSegment(uint64_t segment_seq);
+  // Starts guarding identity.json, which names this owner. REQUIRES: as Arm.
+  void WatchIdentity(LogIdentity identity);
+  // Whether the next open would find what was written to this segment and to the ledger. Errors:
+  // kDirectoryLost. One thread at a time, and not while another renames the ledger.
+  Status CheckFiles(uint64_t segment_seq);
 
   // These also fail with kDirectoryLost.
   StatusOr<std::unique_ptr<File>> OpenFile(const std::string& path, OpenMode mode) override;
@@ -57,7 +61,11 @@ class DirectoryGuard final : public EnvWrapper {
   // Continues under the first paths that name the locked files. Returns whether there are any.
   bool FindDirectories();
   bool NamesLockedFiles(const DirectoryAlias* alias);
+  StatusOr<FileId> Identify(const std::string& path);
+  Status CheckSegment(uint64_t segment_seq);
   Status WatchSegment(uint64_t segment_seq);
+  void WatchLedger();
+  Status CheckIdentityFile();
   Status CheckDirectories();
   Status CheckLock();
   Status CheckSame(const std::string& path, const std::optional<FileId>& expected);
@@ -68,6 +76,8 @@ class DirectoryGuard final : public EnvWrapper {
   const LogPaths paths_;
   const std::vector<DirectoryAlias> aliases_;
   const std::string lock_path_;
+  const std::string ledger_path_;
+  const std::string identity_path_;
   const bool is_wal_inside_;
   // Constant after Arm. Empty before, and where the Env cannot identify files.
   std::optional<FileId> lock_id_;
@@ -76,10 +86,13 @@ class DirectoryGuard final : public EnvWrapper {
   // The alias in use, or null. Any thread may change it.
   std::atomic<const DirectoryAlias*> alias_ = nullptr;
 
-  // Of CheckSegment: the segment that was written last.
+  // What CheckFiles expects. The segment is the one that was written last.
   uint64_t segment_seq_ = 0;
   std::string segment_path_;
   FileId segment_id_;
+  std::optional<FileId> ledger_id_;
+  LogIdentity identity_;
+  std::optional<FileId> identity_id_;  // The last file that was seen to hold identity_.
 };
 
 }  // namespace clustor

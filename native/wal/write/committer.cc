@@ -147,7 +147,7 @@ Status Committer::Execute(Group* group, GroupPlan* plan, StageTimes* times) {
   RETURN_IF_ERROR(room);
   RETURN_IF_ERROR(BuildBlock(*plan, times));
   RETURN_IF_ERROR(writer_.Write(&built_, ProofOf(*plan), times));
-  RETURN_IF_ERROR(env_->CheckSegment(tail_.segment_seq()));
+  RETURN_IF_ERROR(env_->CheckFiles(tail_.segment_seq()));
   Publish(*plan, built_);
   return Status::Ok();
 }
@@ -199,6 +199,8 @@ Status Committer::EnsureRoom(GroupPlan* plan) {
 // A version that does not know metadata records must refuse the log before it holds one.
 Status Committer::EnsureFormat(const GroupPlan& plan) {
   if (!plan.metadata || allows_metadata_) return Status::Ok();
+  // A missing identity.json is a lost file, not a failed read.
+  RETURN_IF_ERROR(env_->CheckFiles(tail_.segment_seq()));
   Status allowed = AllowMetadata(env_, paths_);
   allows_metadata_ = allowed.ok();
   if (allowed.code() == StatusCode::kDiskFull) {

@@ -105,7 +105,9 @@ Status Committer::RecordPrefix(const LogPrefix& prefix) {
   // The segments that go are followed by one whose end is proven.
   RETURN_IF_ERROR(Confirm());
   const WatchedSync watched(env_, &sync_watch_);
-  return PoisonUnlessShortage(ledger_.RecordPrefix(prefix));
+  RETURN_IF_ERROR(PoisonUnlessShortage(ledger_.RecordPrefix(prefix)));
+  // If the ledger was replaced, the next open would miss the record and expect the segments.
+  return PoisonUnlessShortage(env_->CheckFiles(tail_.segment_seq()));
 }
 
 Status Committer::PoisonUnlessShortage(Status status) {

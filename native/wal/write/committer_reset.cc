@@ -50,7 +50,8 @@ Status Committer::CommitReset(const GroupPlan& plan, StageTimes* times) {
   RETURN_IF_ERROR(ledger_.Restart({segment_seq, *plan.reset_to}, ProofOf(plan)));
   times->proven = env_->MonotonicNs();
   RETURN_IF_ERROR(env_->RenameFile(paths_.Rewrite(segment_seq), paths_.Segment(segment_seq)));
-  return env_->SyncDirectory(paths_.wal);
+  RETURN_IF_ERROR(env_->SyncDirectory(paths_.wal));
+  return env_->CheckFiles(segment_seq);
 }
 
 }  // namespace clustor
