@@ -18,6 +18,7 @@ export { KeyRing, type KeyRingOptions } from './wal/key-ring.js'
 export type { KeyRingKeys } from './wal/keys.js'
 export type {
   AppendOptions,
+  GivenValues,
   ProofOptions,
   ReadOptions,
   ResetOptions,
@@ -25,7 +26,7 @@ export type {
   ValueChanges,
 } from './wal/log-arguments.js'
 export type { LogHardState } from './wal/log-state.js'
-export type { LogEntry } from './wal/log-reader.js'
+export type { LogBytes, LogEntry } from './wal/log-reader.js'
 export type {
   LogStatus,
   RecoveryReport,

@@ -7,7 +7,15 @@ import { indexMismatch, termDecrease, type AppendOptions } from './log-arguments
 import { checkChange, submitChange } from './log-change.js'
 import { closedError, type LogDriver, type PendingWrite } from './log-driver.js'
 import type { LogSettings } from './log-settings.js'
-import type { LogChange, LogHardState, LogMetadata, LogState, WriteChange } from './log-state.js'
+import type {
+  ChangeEffect,
+  LogChange,
+  LogHardState,
+  LogMetadata,
+  LogState,
+  WriteChange,
+} from './log-state.js'
+import { MergedWrite } from './merged-write.js'
 import { QueuedEntries, type QueuedWrite } from './queued-entries.js'
 import { StagedWrite, type Appended, type AppendedRange } from './staged-write.js'
 import { safeFrameBytes } from './storable-payload.js'
@@ -21,6 +29,8 @@ type NativeAppends = Pick<NativeLog, 'append' | 'appendPayloads'>
 const directBytesMin = 64 * 1024
 /** And that of a batch when its payloads have this size on the average: each costs the native call some time. */
 const directPayloadBytesMin = 8 * 1024
+/** Further writes are merged while the submitted ones hold more than this in values, or more than appendQueueBytesMax. */
+const queuedValueBytesMax = 1024 * 1024
 
 /** Payloads of callers, collected for one turn of the event loop and submitted in one native call; large ones in a call of
  *  their own, at once.
@@ -48,6 +58,10 @@ export class AppendQueue {
   #failure: ClustorError | null = null
   /** Frame bytes of appends that are not settled. */
   #queuedBytes = 0
+  /** The size of the values in the submitted writes. They never cause ERR_BUSY. */
+  #queuedValueBytes = 0
+  /** Comes after the submitted writes and before the staged ones. `#expected` includes it. */
+  #merged: MergedWrite | null = null
 
   constructor(driver: LogDriver, settings: LogSettings, recovered: LogState) {
     this.queued = new QueuedEntries(driver)
@@ -90,6 +104,11 @@ export class AppendQueue {
 
   get queuedBytes(): number {
     return this.#queuedBytes
+  }
+
+  /** Whether `change` merges writes. `add` and `addBatch` would end the merged write. */
+  get isMerging(): boolean {
+    return this.#merged !== null && this.#driver.ready
   }
 
   /** The term of a stored or queued entry. */
@@ -153,7 +172,7 @@ export class AppendQueue {
     return write.lastEntry()
   }
 
-  /** Submits a write of its own behind everything that is queued.
+  /** Queues a change behind everything else. It is a write of its own, unless too many values wait for the disk.
    *  @param prepare makes the change for the log after the earlier writes.
    *  @returns the indexes of its entries.
    *  @throws if it is refused at once; `settle` is not called then. */
@@ -163,32 +182,85 @@ export class AppendQueue {
     if (driver.shortage !== null) throw driver.shortage
     // Staged appends wait until a failure is settled, and the change must not overtake them.
     if (!driver.ready) driver.commitAll()
-    this.flush()
+    if (this.#staged.length > 0) this.flush()
     const change = prepare(this.#expected)
     checkChange(change, this.#expected)
     const { truncateFrom, entries = [] }: Omit<WriteChange, 'kind'> = change
     const firstIndex = truncateFrom ?? this.#expected.nextIndex
     const bytes = this.#admittedBytes(entries, firstIndex, change.metadata)
-    const { sequence, effect } = submitChange(driver.native, change, firstIndex)
-    if (sequence === 0) throw closedError()
+    const effect =
+      this.#merge(change, bytes, settle) ??
+      this.#submitChange(change, { firstIndex, bytes, settle })
     this.#expected.apply(effect)
     this.#term = this.#expected.lastTerm
     this.#queuedBytes += bytes
+    return { firstIndex, lastIndex: firstIndex + entries.length - 1 }
+  }
+
+  /** @returns null if the change must be submitted by itself; everything before it has been then.
+   *  @throws if the merged write before it cannot be submitted. */
+  #merge(change: LogChange, bytes: number, settle: PendingWrite['settle']): ChangeEffect | null {
+    if (change.kind === 'reset' || this.#merged?.hasRoomFor(change, bytes) === false) {
+      const failure = this.#submitMerged()
+      if (failure !== null) throw failure
+    }
+    if (change.kind === 'reset') return null
+    if (this.#merged === null) {
+      if (change.metadata === undefined || !this.#hasTooManyValues()) return null
+      this.#merged = new MergedWrite(this.#settings, this.#expected.copy())
+    }
+    this.#merged.add(change, bytes, settle)
+    const { entries = [], ...parts } = change
+    return { ...parts, runs: entries.map(({ term }) => ({ term, count: 1 })) }
+  }
+
+  #hasTooManyValues(): boolean {
+    return (
+      this.#queuedValueBytes > Math.min(queuedValueBytesMax, this.#settings.appendQueueBytesMax)
+    )
+  }
+
+  /** @returns why it could not be submitted; its callers and the staged ones have been rejected then. */
+  #submitMerged(): ClustorError | null {
+    const merged = this.#merged
+    if (merged === null) return null
+    try {
+      this.#submitChange(merged.change, merged)
+      this.#merged = null
+      return null
+    } catch (thrown) {
+      const error = toClustorError(thrown)
+      this.#expected = merged.before
+      this.rejectStaged(error)
+      return error
+    }
+  }
+
+  #submitChange(
+    change: LogChange,
+    { firstIndex, bytes, settle }: Pick<MergedWrite, 'firstIndex' | 'bytes' | 'settle'>,
+  ): ChangeEffect {
+    const { sequence, effect } = submitChange(this.#driver.native, change, firstIndex)
+    if (sequence === 0) throw closedError()
+    const valueBytes = change.metadata?.values.length ?? 0
+    this.#queuedValueBytes += valueBytes
     const write: PendingWrite & QueuedWrite = {
       sequence,
       firstIndex,
-      entries: entries.length,
+      entries: change.kind === 'reset' ? 0 : (change.entries?.length ?? 0),
       bytes,
       settle: (error) => {
         this.#queuedBytes -= bytes
+        this.#queuedValueBytes -= valueBytes
         this.queued.remove(write)
         if (error === null) this.#durable.apply(effect)
         settle(error)
+        if (this.#driver.ready && !this.#hasTooManyValues()) this.#submitMerged()
       },
     }
-    driver.submitted(write, sequence)
+    this.#driver.submitted(write, sequence)
     if (write.entries > 0) this.queued.add(write)
-    return { firstIndex, lastIndex: firstIndex + write.entries - 1 }
+    return effect
   }
 
   /** @returns the frame bytes of a change's entries.
@@ -213,8 +285,10 @@ export class AppendQueue {
   }
 
   #submit(appends: NativeAppends): void {
+    if (!this.#driver.ready) return
+    this.#submitMerged()
     const staged = this.#staged
-    if (staged.length === 0 || !this.#driver.ready) return
+    if (staged.length === 0) return
     const last = this.#handOver(appends)
     if (last === null) return
     this.#staged = []
@@ -270,6 +344,7 @@ export class AppendQueue {
     const failure = this.#failure
     this.#failure = null
     this.#rollBack()
+    if (failure !== null) this.#rejectMerged(failure)
     if (failure !== null && this.#staged.some((write) => write.isConditional)) {
       this.rejectStaged(failure)
     }
@@ -278,12 +353,21 @@ export class AppendQueue {
 
   /** Rejects what was not submitted. */
   rejectStaged(error: ClustorError): void {
+    this.#rejectMerged(error)
     const staged = this.#staged
     this.#staged = []
     this.#buffer.clear()
     this.#term = this.#expected.lastTerm
     for (const write of staged) write.settle(error)
     this.#driver.wakeWaiters()
+  }
+
+  #rejectMerged(error: ClustorError): void {
+    const merged = this.#merged
+    if (merged === null) return
+    this.#merged = null
+    this.#queuedBytes -= merged.bytes
+    merged.settle(error)
   }
 
   readonly #release = (write: StagedWrite, error: ClustorError | null): void => {

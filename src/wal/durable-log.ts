@@ -6,11 +6,11 @@ import { frameOverheadBytes } from './frames.js'
 import { HistoryReader, type ReaderPorts, type TermEntry } from './history-reader.js'
 import { KeyRing } from './key-ring.js'
 import {
-  checkBoolean,
   checkedAppendOptions,
   checkedLeafCount,
   checkedPayload,
-  checkedPositive,
+  checkedPrefixOptions,
+  checkedResetOptions,
   checkIndex,
   checkReadOptions,
   checkSignal,
@@ -18,16 +18,15 @@ import {
   invalid,
   mergedHardState,
   outOfRange,
-  resetKeys,
-  truncatePrefixKeys,
   type AppendOptions,
+  type GivenValues,
   type ProofOptions,
   type ReadOptions,
   type ResetOptions,
   type TruncatePrefixOptions,
 } from './log-arguments.js'
 import { closedError, LogDriver, type PendingWrite } from './log-driver.js'
-import type { LogEntry } from './log-reader.js'
+import type { LogBytes, LogEntry } from './log-reader.js'
 import type { LogStatus, RecoveryReport } from './log-report.js'
 import { readLogSettings, type LogSettings, type OpenLogOptions } from './log-settings.js'
 import { LogState, type LogChange, type LogHardState } from './log-state.js'
@@ -44,7 +43,7 @@ import {
   changeOf,
   checkRequest,
   resetOf,
-  typedRequest,
+  appendRequest,
   type WriteRequest,
 } from './write-request.js'
 
@@ -64,6 +63,10 @@ export class DurableLog {
   /** The start indexes of the resets that are queued. */
   readonly #pendingStarts: number[] = []
   #closing: Promise<void> | null = null
+
+  static {
+    allowOwnProperties(this.prototype, ['previousTerm', 'values'])
+  }
 
   private constructor(driver: LogDriver, settings: LogSettings, recovered: LogState) {
     this.#driver = driver
@@ -110,7 +113,7 @@ export class DurableLog {
   }
 
   /** Copies of the values that `write` and `reset` have stored, by name. It includes the effect of queued writes. */
-  get values(): ReadonlyMap<string, Uint8Array> {
+  get values(): ReadonlyMap<string, LogBytes> {
     return decodeValues(this.#appends.metadata?.values ?? new Uint8Array())
   }
 
@@ -144,8 +147,8 @@ export class DurableLog {
     try {
       checkedPayload(payload)
       const checked = checkedAppendOptions('append', options)
-      if (!hasType(checked)) return this.#appends.add(payload, checked)
-      return this.write(typedRequest([payload], checked)).then(toAppended)
+      if (!hasType(checked) && !this.#appends.isMerging) return this.#appends.add(payload, checked)
+      return this.#write(appendRequest([payload], checked)).then(toAppended)
     } catch (error) {
       return rejected(error)
     }
@@ -160,7 +163,11 @@ export class DurableLog {
     const checked = checkedAppendOptions('appendSync', options)
     if (!hasType(checked)) return this.#appends.addNow(payload, checked)
     const outcome: { error: Error | null } = { error: closedError() }
-    const range = this.#submit(typedRequest([payload], checked), (error) => (outcome.error = error))
+    const range = this.#submit(
+      appendRequest([payload], checked),
+      (error) => (outcome.error = error),
+    )
+    this.#appends.flush()
     this.#driver.commitAll()
     if (outcome.error !== null) throw outcome.error
     return toAppended(range)
@@ -173,8 +180,10 @@ export class DurableLog {
       if (payloads.length === 0) throw invalid('a batch needs at least one payload')
       const list = payloads.map(checkedPayload)
       const checked = checkedAppendOptions('appendBatch', options)
-      if (hasType(checked)) return this.write(typedRequest(list, checked))
-      return this.#appends.addBatch(list, checked)
+      if (!hasType(checked) && !this.#appends.isMerging)
+        return this.#appends.addBatch(list, checked)
+      // Like every append, it resolves one microtask after its write, so that appends resolve in order.
+      return this.#write(appendRequest(list, checked)).then((range) => range)
     } catch (error) {
       return rejected(error)
     }
@@ -184,14 +193,8 @@ export class DurableLog {
    *  sync. Resolves when they are durable.
    *  @returns the indexes of the entries; without any, `lastIndex` is `firstIndex - 1`.
    *  @throws (rejects) as `append`, `truncateSuffix` and `saveHardState`; ERR_INVALID_ARGUMENT for an unknown field. */
-  write(request: WriteRequest): Promise<AppendedRange> {
-    return new Promise((resolve, reject) => {
-      checkRequest(request)
-      const range = this.#submit(request, (error) => {
-        if (error === null) resolve(range)
-        else reject(error)
-      })
-    })
+  write(request: WriteRequest<GivenValues>): Promise<AppendedRange> {
+    return this.#write(request)
   }
 
   /** Resolves when the queue has room for a payload or a batch; callers take turns. Append it before awaiting anything else.
@@ -230,24 +233,19 @@ export class DurableLog {
    *  (a `from` above it yields nothing); ERR_LOG_CORRUPT; ERR_ABORTED;
    *  ERR_CLOSED when the log is closed meanwhile; with `follow`, ERR_LOG_POISONED or ERR_LOG_QUARANTINED after the last entry. */
   read(options: ReadOptions = {}): AsyncGenerator<LogEntry, void, undefined> {
-    checkReadOptions('read', options)
-    return this.#reader(options).entries()
+    return this.#reader('read', options).entries()
   }
 
   /** As `read`, but yields non-empty batches of entries with their terms, such as a leader sends to a follower. */
   readBatches(options: ReadOptions = {}): AsyncGenerator<TermEntry[], void, undefined> {
-    checkReadOptions('readBatches', options)
-    return this.#reader(options).batches()
+    return this.#reader('readBatches', options).batches()
   }
 
   /** Lets go of entries below `before`. Whole segments are removed, so without `exact` some of them may stay readable.
    *  @throws (rejects) ERR_INVALID_ARGUMENT; ERR_INDEX_OUT_OF_RANGE beyond the durable entries, or if it is exact beyond the queued
    *  ones; ERR_CLOSED; ERR_IO; if it is exact, as `append`. After ERR_DISK_FULL, whole segments below `before` may be gone. */
   async truncatePrefix(options: TruncatePrefixOptions): Promise<void> {
-    warnUnknown('truncatePrefix', options, truncatePrefixKeys)
-    const { before, exact = false } = options
-    checkIndex('before', before)
-    checkBoolean('exact', exact)
+    const { before, exact = false } = checkedPrefixOptions(options)
     if (this.#driver.closed) throw closedError()
     if (exact || this.#appends.metadata !== null) {
       const log = {
@@ -269,25 +267,23 @@ export class DurableLog {
    *  @throws (rejects) ERR_INDEX_COMPACTED; ERR_INDEX_OUT_OF_RANGE; ERR_INVALID_ARGUMENT for committed entries; ERR_CLOSED; and as `append`. */
   async truncateSuffix({ from }: { readonly from: number }): Promise<void> {
     checkIndex('from', from)
-    await this.write({ truncateFrom: from })
+    await this.#write({ truncateFrom: from })
   }
 
   /** Drops all entries and continues at `startIndex`, as after installing a snapshot; resolves when that is durable. The hard state, the
    *  values and the keys stay. A crash leaves either the whole old log or the new one.
    *  @throws (rejects) ERR_INVALID_ARGUMENT unless `startIndex` is above the commit index; and as `append`. */
-  reset(options: ResetOptions): Promise<void> {
+  reset(options: ResetOptions<GivenValues>): Promise<void> {
     return new Promise((resolve, reject) => {
-      warnUnknown('reset', options, resetKeys)
-      const { startIndex, ...rest } = { ...options }
-      checkedPositive('startIndex', startIndex)
-      const prepare = (state: LogState): LogChange => resetOf({ startIndex, ...rest }, state)
+      const checked = checkedResetOptions(options)
+      const prepare = (state: LogState): LogChange => resetOf(checked, state)
       this.#appends.change(prepare, (error) => {
         this.#pendingStarts.shift()
         tellReaders(error)
         if (error === null) resolve()
         else reject(error)
       })
-      this.#pendingStarts.push(startIndex)
+      this.#pendingStarts.push(checked.startIndex)
       const tellReaders = this.#readers.truncations.begin(0)
     })
   }
@@ -304,7 +300,7 @@ export class DurableLog {
   /** The root of a segment's Merkle tree, 32 bytes; `prove` names the segment of an entry. That of a segment that is not
    *  the last one, or of a given `count`, changes only when a truncation reaches into it.
    *  @throws (rejects) ERR_INDEX_OUT_OF_RANGE when there is no such segment, or it has fewer than `count` entries; as `read`. */
-  async merkleRoot(segment: number, options?: ProofOptions): Promise<Uint8Array> {
+  async merkleRoot(segment: number, options?: ProofOptions): Promise<LogBytes> {
     checkIndex('segment', segment)
     const count = checkedLeafCount('merkleRoot', options)
     return await this.#driver.ask((native) => native.merkleRoot(segment, count))
@@ -368,18 +364,33 @@ export class DurableLog {
     if (index < firstIndex) throw compacted(index, firstIndex)
   }
 
-  #reader(options: ReadOptions): Pick<HistoryReader, 'entries' | 'batches'> {
+  #reader(call: string, options: ReadOptions): Pick<HistoryReader, 'entries' | 'batches'> {
+    checkReadOptions(call, options)
     return options.queued === true
       ? new QueuedReader(this.#readers, this.#appends, options)
       : new HistoryReader(this.#readers, options)
   }
 
+  /** Other methods must not call `write`: a program that is older than it may have given its log a property of that name. */
+  #write(request: WriteRequest<GivenValues>): Promise<AppendedRange> {
+    try {
+      checkRequest(request)
+      const { promise, resolve, reject } = deferred<AppendedRange>()
+      const range = this.#submit(request, (error) => {
+        if (error === null) resolve(range)
+        else reject(error)
+      })
+      return promise
+    } catch (error) {
+      return rejected(error)
+    }
+  }
+
   /** @throws if the write is refused at once; `settle` is not called then. */
-  #submit(request: WriteRequest, settle: PendingWrite['settle']): AppendedRange {
+  #submit(request: WriteRequest<GivenValues>, settle: PendingWrite['settle']): AppendedRange {
     const { truncateFrom } = request
     if (truncateFrom !== undefined) this.#checkRetained(truncateFrom)
-    const prepare = (state: LogState): LogChange => changeOf(request, state, () => this.firstIndex)
-    const range = this.#appends.change(prepare, (error) => {
+    const range = this.#appends.change(this.#preparing(request), (error) => {
       tellReaders?.(error)
       settle(error)
     })
@@ -387,6 +398,35 @@ export class DurableLog {
     const tellReaders = truncateFrom === undefined ? null : truncations.begin(truncateFrom)
     return range
   }
+
+  /** Closures of one function share their variables. If `#submit` made this one, every queued write would keep its request alive. */
+  #preparing(request: WriteRequest<GivenValues>): (state: LogState) => LogChange {
+    return (state) => changeOf(request, state, () => this.firstIndex)
+  }
+}
+
+/** Programs that are older than these getters may assign to their names, which would throw without a setter. */
+function allowOwnProperties(prototype: DurableLog, getters: readonly (keyof DurableLog)[]): void {
+  for (const name of getters) {
+    Object.defineProperty(prototype, name, {
+      set(this: DurableLog, value: unknown) {
+        const own = { value, writable: true, enumerable: true, configurable: true }
+        Object.defineProperty(this, name, own)
+      },
+    })
+  }
+}
+
+/** Node.js 20 lacks `Promise.withResolvers`. */
+function deferred<Value>(): {
+  readonly promise: Promise<Value>
+  readonly resolve: (value: Value) => void
+  readonly reject: (error: Error) => void
+} {
+  let resolve!: (value: Value) => void
+  let reject!: (error: Error) => void
+  const promise = new Promise<Value>((...settlers) => ([resolve, reject] = settlers))
+  return { promise, resolve, reject }
 }
 
 const hasType = (options?: AppendOptions): options is AppendOptions & { readonly type: number } =>

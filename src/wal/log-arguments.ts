@@ -1,7 +1,8 @@
 /** The options of the methods of `DurableLog`, and the checks of their arguments. */
+import { types } from 'node:util'
 import { ClustorError } from '../base/errors.js'
 import { checkedPosition, invalidArgument, isPosition } from '../base/values.js'
-import { keysOf, warnUnknown } from '../options/check.js'
+import { keysOf, warnOnce, warnUnknown } from '../options/check.js'
 import type { LogHardState } from './log-state.js'
 
 /** Where an append belongs. */
@@ -35,14 +36,17 @@ export interface ReadOptions {
  *  together take at most 16 KiB, counting 3 more bytes for each. */
 export type ValueChanges = Readonly<Record<string, Uint8Array | null>>
 
+/** `ValueChanges`, or the same as a Map, such as the `values` of another log. */
+export type GivenValues = ValueChanges | ReadonlyMap<string, Uint8Array | null>
+
 /** How to restart a log. */
-export interface ResetOptions {
+export interface ResetOptions<Values extends GivenValues = ValueChanges> {
   /** The index of the next entry. */
   readonly startIndex: number
   /** The term of the entry before it, which is the snapshot's last. Versions without `previousTerm` then refuse the log. */
   readonly previousTerm?: number | undefined
   /** Changes `log.values` atomically with the reset, as `write` does. */
-  readonly values?: ValueChanges | undefined
+  readonly values?: Values | undefined
 }
 
 /** Which entries to let go. */
@@ -69,8 +73,8 @@ const readKeys = keysOf<ReadOptions>({
   batchBytesMax: 0,
   signal: 0,
 })
-export const resetKeys = keysOf<ResetOptions>({ startIndex: 0, previousTerm: 0, values: 0 })
-export const truncatePrefixKeys = keysOf<TruncatePrefixOptions>({ before: 0, exact: 0 })
+const resetKeys = keysOf<ResetOptions>({ startIndex: 0, previousTerm: 0, values: 0 })
+const truncatePrefixKeys = keysOf<TruncatePrefixOptions>({ before: 0, exact: 0 })
 const proofKeys = keysOf<ProofOptions>({ count: 0 })
 const hardStateKeys = keysOf<LogHardState>({ term: 0, vote: 0, commitIndex: 0 })
 /** Cached, because looking up `Uint8Array` is as slow as copying a small payload. */
@@ -103,7 +107,8 @@ export function checkedAppendOptions(
 ): AppendOptions | undefined {
   if (options === undefined || options === null) return undefined
   warnUnknown(call, options, appendKeys)
-  const { expectedIndex, term, type = 0 } = options
+  const { expectedIndex, term } = options
+  const type = unlessForeign(call, 'type', options.type, aNumber) ?? 0
   if (expectedIndex === undefined && term === undefined && type === 0) return undefined
   checkType(type)
   if (expectedIndex !== undefined) checkIndex('expectedIndex', expectedIndex)
@@ -111,21 +116,64 @@ export function checkedAppendOptions(
   return { expectedIndex, term, type }
 }
 
+export function checkedResetOptions(options: ResetOptions<GivenValues>): ResetOptions<GivenValues> {
+  warnUnknown('reset', options, resetKeys)
+  const { startIndex, previousTerm, values } = { ...options }
+  return {
+    startIndex: checkedPositive('startIndex', startIndex),
+    previousTerm: unlessForeign('reset', 'previousTerm', previousTerm, aNumber),
+    values: unlessForeign('reset', 'values', values, namedValues),
+  }
+}
+
+export function checkedPrefixOptions(options: TruncatePrefixOptions): TruncatePrefixOptions {
+  warnUnknown('truncatePrefix', options, truncatePrefixKeys)
+  const { before, exact } = options
+  checkIndex('before', before)
+  return { before, exact: unlessForeign('truncatePrefix', 'exact', exact, aBoolean) }
+}
+
+interface OptionType {
+  readonly name: string
+  readonly includes: (value: unknown) => boolean
+}
+
+const aNumber: OptionType = { name: 'a number', includes: (value) => typeof value === 'number' }
+const aBoolean: OptionType = { name: 'a boolean', includes: (value) => typeof value === 'boolean' }
+export const namedValues: OptionType = {
+  name: 'a plain object or a Map',
+  includes: (value) =>
+    types.isMap(value) || Object.prototype.toString.call(value) === '[object Object]',
+}
+
+/** For an option that is newer than its call. Older programs may pass a field of their own with that name, which was ignored.
+ *  @returns undefined, after a warning, if the value does not have the option's type. */
+function unlessForeign<Value>(
+  call: string,
+  key: string,
+  value: Value | undefined,
+  type: OptionType,
+): Value | undefined {
+  if (value === undefined || type.includes(value)) return value
+  warnOnce(`${call} takes ${type.name} as its option ${key}; any other value is ignored`)
+  return undefined
+}
+
 export function checkType(type: number): void {
   if (Number.isInteger(type) && type >= 0 && type <= 255) return
   throw invalidArgument('type', type, 'an integer from 0 to 255')
 }
 
-export function checkBoolean(name: string, value: unknown): void {
+function checkBoolean(name: string, value: unknown): void {
   if (typeof value !== 'boolean') throw invalidArgument(name, value, 'true or false')
 }
 
 export function checkReadOptions(call: string, options: ReadOptions): void {
   warnUnknown(call, options, readKeys)
-  const { from = 0, to = 0, queued = false, follow = false, batchBytesMax = 1, signal } = options
+  const { from = 0, to = 0, queued, follow = false, batchBytesMax = 1, signal } = options
   checkIndex('from', from)
   checkIndex('to', to)
-  checkBoolean('queued', queued)
+  unlessForeign(call, 'queued', queued, aBoolean)
   checkBoolean('follow', follow)
   checkedPositive('batchBytesMax', batchBytesMax)
   checkSignal(signal)

@@ -6,12 +6,18 @@ import type { FrameBatch } from './replica-log.js'
 /** The default size of a batch; a single larger entry still fits. */
 export const readChunkBytes = 1024 * 1024
 
+/** Bytes that were read from a log. They are a `Buffer`; the type is wider, so that a program may assign any Uint8Array to it. */
+export interface LogBytes extends Uint8Array {
+  /** Decodes the bytes, as a `Buffer` does. Default: UTF-8. */
+  toString(encoding?: BufferEncoding, start?: number, end?: number): string
+}
+
 /** One entry of the log. */
 export interface LogEntry {
   /** The entry's position in the log, as `append` returned it. */
   readonly index: number
   /** A view into the batch that was read, whose memory the log does not reuse; keeping it keeps the batch. */
-  readonly payload: Uint8Array
+  readonly payload: LogBytes
   /** The `type` of its append; absent if that was 0. */
   readonly type?: number
 }

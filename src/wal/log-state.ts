@@ -1,5 +1,4 @@
 import type { NativeMetadata, NativeRecovery } from '../native/addon.js'
-import type { EntryRun } from '../raft/entry-range.js'
 import { toEntryRange } from './recovered.js'
 import type { UnframedEntry } from './write-size.js'
 
@@ -37,7 +36,9 @@ export type LogChange = WriteChange | ResetChange
 /** What a change does to the state: it needs no payloads, which are the caller's again. */
 export type ChangeEffect =
   | ResetChange
-  | (Omit<WriteChange, 'entries'> & { readonly runs: readonly Pick<EntryRun, 'term' | 'count'>[] })
+  | (Omit<WriteChange, 'entries'> & {
+      readonly runs: readonly { readonly term: number; readonly count: number }[]
+    })
 
 interface TermRun {
   readonly firstIndex: number

@@ -1,7 +1,8 @@
 /** The named values of a log, as its metadata record stores them (docs/reference/wal-format.md, "Metadata"). */
+import { types } from 'node:util'
 import { ClustorError } from '../base/errors.js'
 import { invalidArgument } from '../base/values.js'
-import { checkedPayload, type ValueChanges } from './log-arguments.js'
+import { checkedPayload, namedValues, type GivenValues } from './log-arguments.js'
 
 /** Must equal kMetadataValuesBytesMax of native/wal/format/metadata.h. */
 const valuesBytesMax = 16 * 1024
@@ -23,19 +24,19 @@ export function decodeValues(encoded: Uint8Array): Map<string, Uint8Array> {
 }
 
 /** An empty change counts as none, so that it adds no metadata to a log. An invalid one is left for `changedValues` to refuse. */
-export function changesValues(changes: ValueChanges | undefined): boolean {
+export function changesValues(changes: GivenValues | undefined): boolean {
   if (changes === undefined) return false
-  return !isPlainObject(changes) || Object.keys(changes).length > 0
+  return !namedValues.includes(changes) || entriesOf(changes).length > 0
 }
 
 /** @returns the encoded values after the changes.
  *  @throws ERR_INVALID_ARGUMENT; ERR_TOO_LARGE. */
-export function changedValues(encoded: Uint8Array, changes: ValueChanges): Uint8Array {
-  if (!isPlainObject(changes)) {
-    throw invalidArgument('values', changes, 'a plain object of Uint8Array or null, by name')
+export function changedValues(encoded: Uint8Array, changes: GivenValues): Uint8Array {
+  if (!namedValues.includes(changes)) {
+    throw invalidArgument('values', changes, `${namedValues.name} of Uint8Array or null, by name`)
   }
   const values = decodeValues(encoded)
-  for (const [name, value] of Object.entries(changes)) {
+  for (const [name, value] of entriesOf(changes)) {
     checkName(name)
     if (value === null) values.delete(name)
     else values.set(name, checkedValue(name, value))
@@ -65,12 +66,11 @@ function encodeValues(values: ReadonlyMap<string, Uint8Array>): Uint8Array {
   return encoded
 }
 
-/** The entries of a Map, for example, would be ignored silently. */
-const isPlainObject = (value: unknown): boolean =>
-  Object.prototype.toString.call(value) === '[object Object]'
+const entriesOf = (changes: GivenValues): (readonly [unknown, unknown])[] =>
+  types.isMap(changes) ? [...changes] : Object.entries(changes)
 
-function checkName(name: string): void {
-  const bytes = Buffer.from(name)
+function checkName(name: unknown): asserts name is string {
+  const bytes = Buffer.from(typeof name === 'string' ? name : '')
   // A lone surrogate would come back as another character.
   if (bytes.length > 0 && bytes.length <= nameBytesMax && bytes.toString() === name) return
   throw invalidArgument('the name of a value', name, `1 to ${nameBytesMax} bytes of UTF-8`)

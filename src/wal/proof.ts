@@ -1,6 +1,7 @@
 import { createHash, timingSafeEqual } from 'node:crypto'
 import type { NativeProof } from '../native/addon.js'
 import { framePrefixBytes, frameTrailerBytes } from './frames.js'
+import type { LogBytes } from './log-reader.js'
 
 const proofFormat = 1
 const hashBytes = 32
@@ -37,7 +38,7 @@ export interface ProvenEntry {
   /** 0 for entries of callers; others belong to a replica. */
   readonly kind: number
   /** The entry's bytes, without the frame around them. */
-  readonly payload: Uint8Array
+  readonly payload: LogBytes
 }
 
 /** Whether the entry of a proof is part of the segment with that root. Needs neither the log nor its keys, reads nothing,

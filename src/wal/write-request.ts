@@ -12,6 +12,7 @@ import {
   outOfRange,
   termDecrease,
   type AppendOptions,
+  type GivenValues,
   type ResetOptions,
   type ValueChanges,
 } from './log-arguments.js'
@@ -32,7 +33,7 @@ export interface NewEntry {
 }
 
 /** Changes that become durable together or not at all. */
-export interface WriteRequest {
+export interface WriteRequest<Values extends GivenValues = ValueChanges> {
   /** First drops the entries from this index on, as `truncateSuffix`. */
   readonly truncateFrom?: number | undefined
   /** Entries to append; they must fit into one segment. */
@@ -40,7 +41,7 @@ export interface WriteRequest {
   /** As `saveHardState`. Its commit index may be that of one of `entries`. */
   readonly hardState?: Partial<LogHardState> | undefined
   /** Changes `log.values`. Versions without values then refuse the log. */
-  readonly values?: ValueChanges | undefined
+  readonly values?: Values | undefined
 }
 
 const requestKeys = keysOf<WriteRequest>({ truncateFrom: 0, entries: 0, hardState: 0, values: 0 })
@@ -50,7 +51,7 @@ const entryKeys = keysOf<NewEntry>({ payload: 0, index: 0, term: 0, type: 0 })
  *  @param firstIndex returns where that log begins.
  *  @throws ERR_INVALID_ARGUMENT; ERR_INDEX_MISMATCH; ERR_TOO_LARGE for values. */
 export function changeOf(
-  request: WriteRequest,
+  request: WriteRequest<GivenValues>,
   state: LogState,
   firstIndex: () => number,
 ): WriteChange {
@@ -74,10 +75,10 @@ export function changeOf(
   }
 }
 
-/** An append with a type, as a write. */
-export function typedRequest(
+/** An append, as a write. */
+export function appendRequest(
   payloads: readonly Uint8Array[],
-  { expectedIndex, term, type }: AppendOptions,
+  { expectedIndex, term, type }: AppendOptions = {},
 ): WriteRequest {
   const entries = payloads.map((payload, position) => {
     return { payload, term, type, index: position === 0 ? expectedIndex : undefined }
@@ -85,7 +86,7 @@ export function typedRequest(
   return { entries }
 }
 
-export function resetOf(options: ResetOptions, state: LogState): LogChange {
+export function resetOf(options: ResetOptions<GivenValues>, state: LogState): LogChange {
   const { startIndex: nextIndex, previousTerm, values } = options
   if (state.metadata === null && previousTerm === undefined && !changesValues(values)) {
     return { kind: 'reset', nextIndex, metadata: undefined }
@@ -108,7 +109,7 @@ export function prefixTruncationOf(before: number, state: LogState, firstIndex: 
 }
 
 /** Checks what does not depend on the log. An unknown field is an error, because it would not be stored. */
-export function checkRequest(request: WriteRequest): void {
+export function checkRequest(request: WriteRequest<GivenValues>): void {
   checkFields('a write', request, requestKeys)
   const { truncateFrom = 0, entries = [] } = request
   checkIndex('truncateFrom', truncateFrom)

@@ -284,3 +284,33 @@ mountingTest('the first value needs a free block, and its error says what works'
   await log.truncatePrefix({ before: 6, exact: true })
   t.is(log.previousTerm, 5)
 })
+
+mountingTest(
+  'merged writes on a full disk store what they acknowledge, and nothing else',
+  async (t) => {
+    const disk = smallDisk(t)
+    const directory = join(disk, 'log')
+    writeFileSync(join(disk, 'filler'), Buffer.alloc(1024 * 1024))
+    const { log } = await DurableLog.open({ directory, ...options })
+    t.teardown(() => log.close())
+    const write = (text: string): Promise<unknown> =>
+      log.write({
+        entries: [{ payload: Buffer.from(text.padEnd(2000)) }],
+        values: { last: Buffer.from(text.padEnd(12_000)) },
+      })
+
+    const outcomes = await Promise.allSettled(
+      Array.from({ length: 1000 }, (_, at) => write(`${at}`)),
+    )
+
+    const stored = outcomes.flatMap(({ status }, at) => (status === 'fulfilled' ? `${at}` : []))
+    const codes = outcomes.flatMap((each) =>
+      each.status === 'rejected' ? (each.reason as ClustorError).code : [],
+    )
+    t.deepEqual([...new Set(codes)], ['ERR_DISK_FULL'])
+    t.is(log.values.get('last')?.toString().trim(), `${stored.length - 1}`)
+    rmSync(join(disk, 'filler'))
+    await write('after')
+    t.deepEqual(await texts(log), [...stored, 'after'])
+  },
+)

@@ -6,10 +6,12 @@ import {
   createKeyFile,
   dumpDirectory,
   DurableLog,
+  entryOfProof,
   KeyRing,
   rewriteDirectory,
   salvageDirectory,
   verifyDirectory,
+  type LogEntry,
   type OpenLogOptions,
   type WriteRequest,
 } from '../../src/log.js'
@@ -77,7 +79,8 @@ test('a write with one bad part stores none, and later writes succeed', async (t
     ['ERR_INVALID_ARGUMENT', { values: { a: 'text' } }],
     ['ERR_INVALID_ARGUMENT', { values: { '': payload } }],
     ['ERR_INVALID_ARGUMENT', { values: { '\ud800': payload } }],
-    ['ERR_INVALID_ARGUMENT', { values: new Map([['a', payload]]) }],
+    ['ERR_INVALID_ARGUMENT', { values: new Map([[1, payload]]) }],
+    ['ERR_INVALID_ARGUMENT', { values: new Set(['a']) }],
     ['ERR_INVALID_ARGUMENT', { hardstate: { term: 9 } }],
   ]
 
@@ -88,6 +91,36 @@ test('a write with one bad part stores none, and later writes succeed', async (t
 
   t.is(log.values.size, 0)
   t.deepEqual(await log.append(payload), { index: 2 })
+})
+
+test('write and reset take the values of another log, and any other Map', async (t) => {
+  const [source, log] = [await open(t), await open(t)]
+  await source.write({ values: { a: payload, b: payload } })
+
+  await log.reset({ startIndex: 5, values: source.values })
+  await log.write({
+    values: new Map([
+      ['a', null],
+      ['c', payload],
+    ]),
+  })
+
+  t.deepEqual([...log.values.keys()], ['b', 'c'])
+})
+
+test('payloads and values have the toString of a Buffer, and their type takes any Uint8Array', async (t) => {
+  const log = await open(t)
+  const request: WriteRequest = { entries: [{ payload }], values: { a: payload } }
+  await log.write(request)
+  const own: LogEntry = { index: 1, payload: new Uint8Array(request.values?.['a'] ?? []) }
+
+  const [entry] = await collect(log.read())
+
+  t.is(entry?.payload.toString('base64'), 'ZW50cnk=')
+  t.is(log.values.get('a')?.toString('base64'), 'ZW50cnk=')
+  t.is(entryOfProof(await log.prove(1))?.payload.toString('base64'), 'ZW50cnk=')
+  t.regex((await log.merkleRoot(1)).toString('hex'), /^[0-9a-f]{64}$/)
+  t.true(payload.equals(own.payload))
 })
 
 test('a value is copied when it is stored and when it is read', async (t) => {
