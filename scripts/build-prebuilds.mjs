@@ -21,7 +21,7 @@ import {
 import { createRequire } from 'node:module'
 import os from 'node:os'
 import path from 'node:path'
-import { prebuildOf } from './prebuilds.mjs'
+import { prebuildOf, prebuildsOf } from './prebuilds.mjs'
 import { packageRoot } from './steps.mjs'
 import { run, stop } from './toolchain.mjs'
 
@@ -41,10 +41,20 @@ const inputs = ['native', 'binding.gyp', 'package.json', 'scripts/build-native.c
 
 if (process.argv.includes('--release') || process.argv.includes('--target')) await buildTargets()
 else for (const arch of wantedArches()) buildIfStale(arch)
+removeStaleBinaries()
+
+/** `npm pack` includes every binary in prebuilds/, so none may be older than the sources. */
+function removeStaleBinaries() {
+  for (const { file } of prebuildsOf()) {
+    if (isUpToDate(file)) continue
+    rmSync(path.join(packageRoot, file))
+    console.error(`clustor: removed ${file}, which was older than the sources`)
+  }
+}
 
 /** @param {string} arch */
 function buildIfStale(arch) {
-  if (!process.argv.includes('--force') && isUpToDate(arch)) return
+  if (!process.argv.includes('--force') && isUpToDate(binaryOf(arch))) return
   if (arch === process.arch) stripAddon()
   else build(arch)
 }
@@ -116,8 +126,9 @@ function binaryOf(arch) {
   return prebuildOf({ platform: process.platform, arch, abi: isMusl ? 'musl' : null })
 }
 
-function isUpToDate(arch) {
-  const built = statSync(path.join(packageRoot, binaryOf(arch)), { throwIfNoEntry: false })
+/** @param {string} binary relative to the package's folder */
+function isUpToDate(binary) {
+  const built = statSync(path.join(packageRoot, binary), { throwIfNoEntry: false })
   const builtAtMs = built?.mtimeMs ?? 0
   return inputs
     .filter((input) => input !== 'package.json')

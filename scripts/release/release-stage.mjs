@@ -128,7 +128,7 @@ function stageEngine() {
   for (const name of new Set([...included, 'README.md', 'LICENSE'].map(withoutPattern))) {
     const root = name === 'prebuilds' ? from : packageRoot
     const filter = (/** @type {string} */ file) =>
-      !excluded.includes(`!${path.relative(root, file)}`)
+      !excluded.includes(`!${path.relative(root, file)}`) && !isOnlyOfPlatformPackage(file)
     cpSync(path.join(root, name), path.join(folder, name), { recursive: true, filter })
   }
   const platformPackages = present.map(({ platformArchABI }) => [
@@ -146,6 +146,11 @@ function stageEngine() {
   }
   writeFileSync(path.join(folder, 'package.json'), `${JSON.stringify(published, null, 2)}\n`)
   return folder
+}
+
+/** The published engine carries only the glibc binaries. @param {string} file */
+function isOnlyOfPlatformPackage(file) {
+  return file.endsWith('.node') && !file.endsWith('.glibc.node')
 }
 
 /** The directory above the first wildcard of a path, or the whole path. @param {string} entry */

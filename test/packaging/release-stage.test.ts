@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { copyFileSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { packageRoot } from '../house/project.js'
@@ -49,6 +49,14 @@ interface Staged {
   readonly out: string
 }
 
+function writeBinaries(folder: string, binaries: Readonly<Record<string, Buffer>>): void {
+  for (const [name, bytes] of Object.entries(binaries)) {
+    const file = path.join(folder, 'prebuilds', name)
+    mkdirSync(path.dirname(file), { recursive: true })
+    writeFileSync(file, bytes)
+  }
+}
+
 /** Stages what stands in a folder of binaries. */
 function stage(
   t: ExecutionContext,
@@ -57,11 +65,7 @@ function stage(
 ): Staged {
   const from = temporaryDirectory(t)
   const out = path.join(from, 'staged')
-  for (const [name, bytes] of Object.entries(binaries)) {
-    const file = path.join(from, 'prebuilds', name)
-    mkdirSync(path.dirname(file), { recursive: true })
-    writeFileSync(file, bytes)
-  }
+  writeBinaries(from, binaries)
   const script = path.join(packageRoot, 'scripts/release/release-stage.mjs')
   const run = spawnSync(process.execPath, [script, '--from', from, '--out', out, ...flags], {
     encoding: 'utf8',
@@ -107,6 +111,35 @@ test('a release stages a package for every platform, each with its own binary, a
     'clustor-linux-x64-gnu 0.8.0 linux x64 glibc linux-x64/clustor.glibc.node',
     'clustor-linux-x64-musl 0.8.0 linux x64 musl linux-x64/clustor.musl.node',
     'clustor-win32-x64-msvc 0.8.0 win32 x64 win32-x64/clustor.node',
+  ])
+})
+
+const binariesIn = (files: readonly string[]): string[] =>
+  files.flatMap((file) => /prebuilds\/(.*\.node)$/.exec(file)?.[1] ?? []).sort()
+
+test('npm pack includes the binary of any platform', (t) => {
+  const folder = temporaryDirectory(t)
+  copyFileSync(path.join(packageRoot, 'package.json'), path.join(folder, 'package.json'))
+  writeBinaries(folder, everyBinary)
+
+  const { stdout } = spawnSync('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'], {
+    cwd: folder,
+    encoding: 'utf8',
+  })
+
+  const [{ files }] = JSON.parse(stdout) as [{ files: { path: string }[] }]
+  t.deepEqual(binariesIn(files.map((file) => file.path)), Object.keys(everyBinary).sort())
+})
+
+test('the engine of a release has only the glibc binaries', (t) => {
+  const { out } = stage(t, everyBinary)
+
+  const tarball = readdirSync(out).find((name) => name.endsWith('.tgz')) ?? ''
+  const { stdout } = spawnSync('tar', ['-tzf', path.join(out, tarball)], { encoding: 'utf8' })
+
+  t.deepEqual(binariesIn(stdout.split('\n')), [
+    'linux-arm64/clustor.glibc.node',
+    'linux-x64/clustor.glibc.node',
   ])
 })
 

@@ -20,11 +20,12 @@ function runNode(script: string, ...scriptArguments: string[]): SpawnSyncReturns
   })
 }
 
-/** The processors that an installed package has a binary for. */
+/** The processors that an installed package has a glibc binary for. */
 function packedArches(consumer: Consumer): string[] {
-  return readdirSync(path.join(consumer.directory, 'node_modules/clustor/prebuilds')).map((name) =>
-    name.replace('linux-', ''),
-  )
+  const prebuilds = path.join(consumer.directory, 'node_modules/clustor/prebuilds')
+  return readdirSync(prebuilds)
+    .filter((name) => existsSync(path.join(prebuilds, name, 'clustor.glibc.node')))
+    .map((name) => name.replace('linux-', ''))
 }
 
 /** A program of a user: opens a log, appends, reads back. */
@@ -76,7 +77,10 @@ test('installing compiles nothing: the prebuilt binary serves', (t) => {
   const installed = path.join(t.context.consumer.directory, 'node_modules/clustor')
 
   t.false(existsSync(path.join(installed, 'build')))
-  t.deepEqual(readdirSync(path.join(installed, prebuildFolder)), ['clustor.glibc.node'])
+  t.deepEqual(
+    readdirSync(path.join(installed, prebuildFolder)).filter((name) => !name.includes('.musl.')),
+    ['clustor.glibc.node'],
+  )
 })
 
 test('all three entry points load without a compiler in reach', (t) => {
