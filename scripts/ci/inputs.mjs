@@ -6,6 +6,7 @@
 //
 // The test code of a job is the files that it starts, and all that they import or name in turn, apart from the engine's source. The
 // engine reads no page and no product. If a job's test code is unknown, or lists the project's files, nothing is excluded.
+// A job that only compiles may name its inputs instead.
 
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
@@ -51,6 +52,8 @@ export class JobInputs {
    */
   filterFor(job) {
     if (job.packsCheckout === true) return () => true
+    const { onlyInputs } = job
+    if (onlyInputs !== undefined) return (file) => onlyInputs.test(file)
     const code = new Set(this.entriesOf(job))
     for (const file of code) for (const next of this.#referencesOf(file).code) code.add(next)
     const found = [...code].map((file) => this.#referencesOf(file))

@@ -9,6 +9,7 @@ import { reportSkip, runCommand, runPool, runStep } from '../steps.mjs'
  * @property {boolean} [ifTimeAllows] the job is skipped once the run is short of time
  * @property {boolean} [isNeverReused] the job runs even if it has passed with the same inputs
  * @property {boolean} [packsCheckout] every file is one of its inputs
+ * @property {RegExp} [onlyInputs] matches the path of every file that can change its result
  * @property {string[]} [testCode] how the paths of its test code begin, if its command names no file of a `test` folder
  * @typedef {import('../steps.mjs').Step & JobParts} Job
  */

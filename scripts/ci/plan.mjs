@@ -4,6 +4,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
 import { packageRoot } from '../steps.mjs'
+import { hasZig } from '../release/zig.mjs'
 import { filesOf, processStep } from '../suite/files.mjs'
 import { lastRelease } from './changed-files.mjs'
 import { lateOptimizer } from './late-optimizer.mjs'
@@ -56,6 +57,10 @@ const extendedProcessFiles =
 
 /** A change to the engine can break any product. */
 const engine = [/^src\/(?!services\/)/, /^native\/(?!test\/|fuzz\/)/, /^package(-lock)?\.json$/]
+
+/** What the binaries that zig builds are made from. */
+const crossBuildInputs =
+  /^native\/(?!test\/|fuzz\/|simulation\/)|^scripts\/(build-prebuilds|prebuilds|release\/(zig|mach-o))\.mjs$/
 
 /** One failover under load runs all the same. safety-lifecycle upgrades, kills and recovers each product. */
 const productFailoverTest = 'src/services/craton/test/process/cluster.test.ts'
@@ -140,6 +145,7 @@ function tests(scope) {
       needs: ['native'],
       testCode: nativeTests,
     },
+    macosBuild(scope),
     // Its scripts are outside the checkout, and it takes only seconds.
     {
       ...nodeJob('conformance', 'dist/test/conformance/main.js', '--mode', 'exact'),
@@ -150,6 +156,20 @@ function tests(scope) {
       environment: lateOptimizer,
     },
   ]
+}
+
+/**
+ * @param {Scope} scope
+ * @returns {Job} compiles and links the addon for macOS, whose code no other job compiles
+ */
+function macosBuild(scope) {
+  const job = {
+    ...nodeJob('build:macos', 'scripts/build-prebuilds.mjs', '--target', 'aarch64-apple-darwin'),
+    onlyInputs: crossBuildInputs,
+  }
+  const ifPossible = hasZig() ? job : { ...job, skip: 'needs zig on the PATH' }
+  if (scope.changedFiles?.some((file) => crossBuildInputs.test(file)) ?? true) return ifPossible
+  return optional(scope, `native/ has not changed since ${lastRelease()}`, ifPossible)
 }
 
 /**

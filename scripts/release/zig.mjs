@@ -45,9 +45,14 @@ export const zigTargets = {
 /** What the build takes from native/clustor.gypi. */
 export const gypSettings = { flags: gypList('cflags'), fastSources: gypList('fast_list') }
 
+/** @returns {boolean} whether zig is on the PATH */
+export function hasZig() {
+  return spawnSync('zig', ['version']).status === 0
+}
+
 /** Ends the process with a remedy unless zig is on the PATH. */
 export function requireZig() {
-  if (spawnSync('zig', ['version']).status === 0) return
+  if (hasZig()) return
   stop(
     'zig cannot be run; install zig 0.15 and put it on the PATH, for example with `micromamba create -p DIR -c conda-forge zig=0.15.2`',
   )

@@ -111,6 +111,20 @@ test("a product's process tests run if it or the engine has changed, or if nobod
   t.deepEqual(run(null), all)
 })
 
+test('the addon is compiled for macOS if its sources have changed, or if nobody can tell', (t) => {
+  const isDue = (changed: string[] | null): boolean => {
+    const job = jobsOf({ ...usual, changedFiles: changed }).find(
+      ({ name }) => name === 'build:macos',
+    )
+    return job !== undefined && !job.skip?.includes('has not changed')
+  }
+
+  t.true(isDue(['native/os/posix_env.cc']))
+  t.true(isDue(['scripts/release/zig.mjs']))
+  t.true(isDue(null))
+  t.false(isDue(['src/raft/core.ts', 'native/test/append_test.cc']))
+})
+
 test('jobs that need spare time come last, the products take turns, and --all has none', (t) => {
   const scope = { ...usual, changedFiles: ['src/toolkit/index.ts'] }
   const jobs = jobsOf(scope).filter(({ skip }) => skip === undefined)

@@ -59,6 +59,10 @@ test('other tests, products and pages are no inputs, even if the engine or a com
   t.deepEqual(excludedFor(t, own), Object.keys(others).slice(1))
 })
 
+test('a job that names its inputs has no others', (t) => {
+  t.deepEqual(excludedFor(t, {}, { onlyInputs: /^src\/raft\// }), Object.keys(others).slice(1))
+})
+
 test('what a helper or a child program names is an input', (t) => {
   const own = {
     'test/own.test.ts': "import './support/helper.js'",
