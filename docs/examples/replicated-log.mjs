@@ -27,7 +27,7 @@ import { createKeyFile, DurableLog, KeyRing } from 'clustor/log'
  */
 
 const [role, directory, port, primaryTerm] = process.argv.slice(2)
-if (!(role === 'primary' && primaryTerm > 0) && !(role === 'follower' && port)) {
+if (!(role === 'primary' && Number(primaryTerm) > 0) && !(role === 'follower' && port)) {
   console.error('usage: primary DIRECTORY PORT TERM | follower DIRECTORY PORT')
   process.exit(2)
 }
@@ -153,7 +153,7 @@ async function followPrimary(socket) {
  */
 function termAt(index) {
   if (index < log.firstIndex - 1 || index >= log.nextIndex) return null
-  return index < log.firstIndex ? log.previousTerm : log.termAt(index)
+  return index < log.firstIndex ? (log.previousTerm ?? null) : log.termAt(index)
 }
 
 /**
@@ -167,12 +167,13 @@ function storedSnapshot() {
 
 /** Covers only replicated entries, because a failover may drop the others. */
 async function takeSnapshot() {
-  let { index, digest } = storedSnapshot()
+  let { index, term, digest } = storedSnapshot()
   for await (const entry of log.read({ from: index + 1, to: progress.replicated })) {
     index = entry.index
+    term = log.termAt(index)
     digest = createHash('sha256').update(digest).update(entry.payload).digest('hex')
   }
-  await log.write({ values: toValues({ index, term: termAt(index), digest }) })
+  await log.write({ values: toValues({ index, term, digest }) })
   await log.truncatePrefix({ before: index + 1, exact: true })
   console.log(`took snapshot ${index}`)
 }
