@@ -28,7 +28,8 @@ const musl = {
 }
 const macos = {
   systems: ['posix', 'darwin'],
-  linkFlags: ['-Wl,-dead_strip', '-Wl,-undefined,dynamic_lookup'],
+  // zig's Mach-O linker keeps the local symbols in spite of -s, and they would be a third of the binary.
+  linkFlags: ['-Wl,-dead_strip', '-Wl,-x', '-Wl,-undefined,dynamic_lookup'],
 }
 const windows = { systems: ['windows'], linkFlags: ['-Wl,--gc-sections', 'node-api.c'] }
 
