@@ -18,7 +18,13 @@ import { Tenants } from './events/tenants.js'
 import type { Tracer } from './telemetry/tracer.js'
 import { Writer } from './events/writer.js'
 import { RateLimit } from './api/rate-limit.js'
-import { observe, observeBackups, observeDamage, observeIndex } from './telemetry/observe.js'
+import {
+  observe,
+  observeBackups,
+  observeDamage,
+  observeDisk,
+  observeIndex,
+} from './telemetry/observe.js'
 import { reportOutsideServices } from './telemetry/outside-services.js'
 import { Dispatcher } from './events/dispatcher.js'
 import { EventIndex } from './events/event-index.js'
@@ -90,10 +96,18 @@ export async function createServices(parts: ServiceParts, replica: Replica): Pro
       metrics.rateLimited.inc()
     }),
   }
+  addReports(services)
+  return services
+}
+
+/** Adds the metrics, health checks, reasons and the console's page. */
+function addReports(services: Services): void {
+  const { config, databases, metrics, replica } = services
   observe(services)
   observeBackups(services)
   observeIndex(services)
   observeDamage(services)
+  observeDisk(services)
   reportOutsideServices(services)
   addConsolePage(replica.pages, services)
   const connections = async (): Promise<number> =>
@@ -101,7 +115,6 @@ export async function createServices(parts: ServiceParts, replica: Replica): Pro
   for (const [name, check] of Object.entries(healthChecks(config, connections, databases))) {
     replica.health.add(name, check)
   }
-  return services
 }
 
 /** A node that serves writes the file again, so a damaged one must not keep it from starting. */

@@ -1,6 +1,7 @@
 import type { Server, Socket } from 'node:net'
 import type { Node, NodeProgram, NodeRun } from 'clustor'
 import { HttpDrain } from 'clustor/service'
+import type { DiskRecovery } from 'clustor/service'
 import { listenOnSocket } from './api/admin-socket.js'
 import { checkAccess } from './api/api-keys.js'
 import { createApi } from './api/http.js'
@@ -29,6 +30,7 @@ export interface ProgramOptions {
   readonly logger: Logger
   readonly probes: ProbePorts
   readonly run: NodeRun
+  readonly recovery: DiskRecovery
   /** Sets the files of the closed node aside, so that it joins its cluster anew. */
   readonly rejoin: () => Promise<void>
   readonly onServing: (services: Services, apiAddress: string) => void
@@ -59,11 +61,6 @@ export class ServerProgram implements NodeProgram {
       peers: new Peers(config),
       tracer: await Tracer.open(config, logger),
     }
-    for (const member of parts.members.others) {
-      awaitPeer(member, logger).catch((error: unknown) => {
-        logger.error({ peer: member.id }, String(error))
-      })
-    }
     let program: ServerProgram | null = null
     const node = await openEngine(parts, {
       onOpened: () => {
@@ -73,7 +70,16 @@ export class ServerProgram implements NodeProgram {
       onOrphaned: () => {
         if (parts.members.others.length > 0) run.restart(options.rejoin)
       },
+    }).catch(async (error: unknown) => {
+      parts.peers.close()
+      await parts.tracer.close()
+      throw error
     })
+    for (const member of parts.members.others) {
+      awaitPeer(member, logger).catch((error: unknown) => {
+        logger.error({ peer: member.id }, String(error))
+      })
+    }
     // Unlike the engine's command, `--force-recover` refuses while a majority answers.
     node.why.setCommands({
       start: 'craton-server --config FILE',
@@ -101,11 +107,21 @@ export class ServerProgram implements NodeProgram {
 
   async close(): Promise<void> {
     this.#isClosing = true
+    // Every step runs, since the next run needs the same ports and files.
+    const errors: unknown[] = []
+    const attempt = async (step: () => unknown): Promise<void> => {
+      try {
+        await step()
+      } catch (error) {
+        errors.push(error)
+      }
+    }
     // A start that still waits for the cluster ends when the engine closes.
-    if (!this.#isServing) await this.#closeEngine()
+    if (!this.#isServing) await attempt(() => this.#closeEngine())
     await this.#starting.catch(() => undefined)
     await this.#drain.drain()
-    for (const cleanup of this.#cleanups.toReversed()) await cleanup()
+    for (const cleanup of this.#cleanups.toReversed()) await attempt(cleanup)
+    if (errors.length > 0) throw errors[0]
   }
 
   #closeEngine(): Promise<void> {
@@ -113,8 +129,8 @@ export class ServerProgram implements NodeProgram {
   }
 
   async #start(): Promise<void> {
-    const { config, probes, metrics, onServing } = this.#parts
-    this.#replica = await Replica.of(this.node, metrics)
+    const { config, probes, metrics, recovery, onServing } = this.#parts
+    this.#replica = await Replica.of(this.node, metrics, recovery)
     await this.#replica.awaitOwnElection()
     const services = await createServices(this.#parts, this.#replica)
     let identity: IdentityKeeper | null = null

@@ -1,5 +1,6 @@
 import { runNode } from 'clustor'
 import type { StopMode } from 'clustor'
+import { DiskRecovery } from 'clustor/service'
 import { putAside } from '../store/aside.js'
 import { carryOwnRemovals } from '../store/carried-removals.js'
 import { ProbePorts } from './api/probe-ports.js'
@@ -38,7 +39,12 @@ export async function runServer(config: Config, options: RunOptions): Promise<vo
       'Appends are answered before the disk has them: a power failure may lose the last ones'
     logger.warn({ sync_mode }, message)
   }
-  const probes = new ProbePorts(config)
+  const recovery = new DiskRecovery({
+    onRestart: ({ code, message: problem }, delayMs) => {
+      logger.error({ code, problem, delay_ms: delayMs }, 'The disk has failed; the node restarts')
+    },
+  })
+  const probes = new ProbePorts(config, recovery)
   try {
     const probeAddresses = await probes.listen()
     await recoverIfForced(config, logger, options)
@@ -58,14 +64,16 @@ export async function runServer(config: Config, options: RunOptions): Promise<vo
     const rejoin = async (): Promise<void> => {
       onRejoin({ message: 'its Raft log was lost' }, await setAside())
     }
-    const common = { config, logger, probes, rejoin, onServing, onFault: options.onFault }
-    await runNode({
-      dataDir: engineDirectory(config),
-      stopped: options.stopped,
-      open: (run) => ServerProgram.open({ ...common, run }),
-      setAside,
-      onRejoin,
-    })
+    const common = { config, logger, probes, recovery, rejoin, onServing, onFault: options.onFault }
+    await runNode(
+      recovery.supervise({
+        dataDir: engineDirectory(config),
+        stopped: options.stopped,
+        open: (run) => ServerProgram.open({ ...common, run }),
+        setAside,
+        onRejoin,
+      }),
+    )
   } finally {
     await probes.close()
   }

@@ -29,6 +29,9 @@ export class AppendFile {
   #gatheredBytes = 0
   /** The window of the last call of `readEntries`. */
   #lastStart = -1
+  /** Linux reports a failed sync once, and to only one of the calls that overlap. The pages that it has dropped stay lost. */
+  #syncError: Error | null = null
+  #isClosed = false
 
   /** Opens a file that holds `bytes` bytes that count; what a crash left behind them is cut off. One without any is made anew by `write`, so that
    *  a full disk does not matter before.
@@ -61,7 +64,11 @@ export class AppendFile {
     const fd = (this.#fd ??= openSync(this.path, 'w+'))
     if (this.#gatheredBytes === 0) return
     const data = this.#gathered.subarray(0, this.#gatheredBytes)
-    writeAt(fd, data, this.#bytes)
+    try {
+      writeAt(fd, data, this.#bytes)
+    } catch (error) {
+      throw this.#named(error)
+    }
     this.#bytes += data.length
     if (this.#gathered.length > keptBytesMax) this.#gathered = Buffer.alloc(0)
     this.#gatheredBytes = 0
@@ -98,15 +105,33 @@ export class AppendFile {
     if (this.#fd === null || offset >= this.#bytes) return
     this.#window.clear()
     writeAt(this.#fd, data.subarray(0, this.#bytes - offset), offset)
-    fdatasyncSync(this.#fd)
+    try {
+      fdatasyncSync(this.#fd)
+    } catch (error) {
+      throw this.#noteSyncError(error)
+    }
   }
 
+  /** @throws also if any earlier sync of this file has failed. */
   async sync(): Promise<void> {
-    if (this.#fd !== null) await syncData(this.#fd)
+    if (this.#fd !== null)
+      await syncData(this.#fd).catch((error: unknown) => this.#noteSyncError(error))
+    if (this.#syncError !== null) throw this.#syncError
   }
 
   close(): void {
-    if (this.#fd !== null) closeSync(this.#fd)
+    if (this.#fd !== null && !this.#isClosed) closeSync(this.#fd)
+    this.#isClosed = true
+  }
+
+  #noteSyncError(error: unknown): Error {
+    return (this.#syncError ??= this.#named(error))
+  }
+
+  /** The errors of calls with a descriptor do not name their file. */
+  #named(error: unknown): Error {
+    const { message } = error as Error
+    return Object.assign(error as Error, { message: `${message} '${this.path}'`, path: this.path })
   }
 
   #reserve(bytes: number): void {
@@ -125,14 +150,16 @@ export function writeAt(fd: number, data: Buffer, offset: number): void {
 
 function openWhole(path: string, bytes: number): number {
   const fd = openSync(path, 'r+')
-  const { size } = fstatSync(fd)
-  if (size < bytes) {
+  try {
+    const { size } = fstatSync(fd)
+    if (size < bytes) {
+      const message = `${path} has ${size} bytes, but ${bytes} were written and synced`
+      throw new CratonError('log_damaged', message)
+    }
+    if (size > bytes) ftruncateSync(fd, bytes)
+    return fd
+  } catch (error) {
     closeSync(fd)
-    throw new CratonError(
-      'log_damaged',
-      `${path} has ${size} bytes, but ${bytes} were written and synced`,
-    )
+    throw error
   }
-  if (size > bytes) ftruncateSync(fd, bytes)
-  return fd
 }

@@ -1,4 +1,3 @@
-import { statfsSync } from 'node:fs'
 import path from 'node:path'
 import type { CommittedBatch, LogIndex, SnapshotMoment, StateMachine } from 'clustor'
 import { applyCommand, joinParts } from '../core/apply.js'
@@ -15,6 +14,7 @@ import type { FetchSegment, SnapshotHead } from './snapshot.js'
 import { installFiles, readSnapshot, writeSnapshot } from './snapshot.js'
 import { StateStore } from './state-store.js'
 import { Damage, isDamage } from './damage.js'
+import { LogDisk } from './log-disk.js'
 import { LogFiles } from './log-files.js'
 import { hasRecords } from './scan.js'
 import type { RecordLabel } from '../core/record.js'
@@ -51,8 +51,6 @@ const nothing: Synced = { index: 0, lastTime: '', size: 0, segment: 0, segmentBy
 const flushMs = 1000
 /** Free space is looked at before every sync, and so often between them. */
 const spaceCheckMs = 50
-/** Room for what the state's database does by itself. */
-const freeBytesMin = 16 * 1024 * 1024
 
 /** The replicated state machine: records in segments, their tree, and the state beside them. What a crash took from its files
  *  is applied again from the engine's log. */
@@ -64,6 +62,7 @@ export class EventLog implements StateMachine, Log {
   /** Notified when more is durable here. */
   readonly synced = new Signal()
   readonly damage = new Damage()
+  readonly disk: LogDisk
   readonly labels: Labels = new Labels(this)
   readonly #options: EventLogOptions
   readonly #ownPayloads = new WeakSet<Uint8Array>()
@@ -76,11 +75,8 @@ export class EventLog implements StateMachine, Log {
   #isClosed = false
   #isInstalling = false
   #appliedFromMs = 0
-  #spaceSeenMs = -Infinity
   #bytesAppended = 0
   #checkpoints = 0
-  /** Why the files of the log take nothing. */
-  #fault: Error | null = null
 
   static async open(options: EventLogOptions): Promise<EventLog> {
     const state = await openState(options)
@@ -100,6 +96,7 @@ export class EventLog implements StateMachine, Log {
   private constructor(options: EventLogOptions, state: StateStore) {
     this.#options = options
     this.state = state
+    this.disk = new LogDisk(this.#directory, options.freeBytesMin)
     this.#synced = (read(state, syncedKey) as Synced | null) ?? nothing
     this.#appliedIndex = this.#synced.index
     this.#lastTime = this.#synced.lastTime
@@ -122,16 +119,6 @@ export class EventLog implements StateMachine, Log {
   /** What is durable here: so many records, up to this entry of the replicated log. */
   get durable(): { readonly size: number; readonly index: number } {
     return this.#synced
-  }
-
-  /** Why the disk takes nothing at the moment; null when it does. */
-  get fault(): Error | null {
-    return this.#fault ?? this.state.fault
-  }
-
-  /** @throws disk_full when the disk takes nothing. */
-  requireSpace(): void {
-    if (this.fault !== null) throw diskFull(this.fault)
   }
 
   /** @throws unavailable while a snapshot replaces the records and the state, and after `close`; log_damaged if the state is. */
@@ -186,18 +173,25 @@ export class EventLog implements StateMachine, Log {
   #apply(batch: CommittedBatch): Applied {
     if (!this.#files.segments.hasBegun) this.#begin(batch)
     this.#appliedFromMs = performance.now()
-    const outcomes = batch.map(({ index, payload }) => {
-      if (index <= this.#appliedIndex) return undefined
-      this.#appliedIndex = index
-      const received = decodeCommand(payload)
-      const command =
-        'part' in received ? joinParts(received, this.state, this.#lastTime) : received
-      return command === null ? undefined : applyCommand(command, this.state, this)
-    })
-    this.#write(spaceCheckMs)
-    this.changed.notify()
-    this.#scheduleFlush()
-    return outcomes
+    try {
+      const outcomes = batch.map((entry) => this.#applyEntry(entry))
+      this.#write(spaceCheckMs)
+      this.changed.notify()
+      this.#scheduleFlush()
+      return outcomes
+    } catch (error) {
+      // Half of an entry must not become durable.
+      this.disk.fail(error as Error)
+      throw error
+    }
+  }
+
+  #applyEntry({ index, payload }: CommittedBatch[number]): Outcome | undefined {
+    if (index <= this.#appliedIndex) return undefined
+    this.#appliedIndex = index
+    const received = decodeCommand(payload)
+    const command = 'part' in received ? joinParts(received, this.state, this.#lastTime) : received
+    return command === null ? undefined : applyCommand(command, this.state, this)
   }
 
   /** Records without a state may be discarded only for a replay that begins with the founding. */
@@ -284,6 +278,8 @@ export class EventLog implements StateMachine, Log {
     }
     this.#isInstalling = true
     await this.#flushing?.catch(() => undefined)
+    // The installation keeps the records that the files have, so those must be durable.
+    await this.#files.sync()
     this.#synced = nothing
     await this.state.clear()
     this.#closeFiles()
@@ -302,7 +298,7 @@ export class EventLog implements StateMachine, Log {
     await this.#resume(synced)
   }
 
-  /** Makes everything durable that was applied before the call. @throws disk_full. */
+  /** Makes everything durable that was applied before the call. @throws as `LogDisk.sync`. */
   async flush(): Promise<void> {
     while (this.#flushing !== null) await this.#flushing
     if (this.#isInstalling || this.#synced.index === this.#appliedIndex) return
@@ -310,6 +306,11 @@ export class EventLog implements StateMachine, Log {
       this.#flushing = null
     })
     await this.#flushing
+  }
+
+  /** See `StateStore.compact`. @throws as `LogDisk.sync`. */
+  compactState(from: string, to: string): Promise<void> {
+    return this.disk.sync(() => this.state.compact(from, to))
   }
 
   /** When the newest batch was committed, and began to be applied. */
@@ -327,9 +328,10 @@ export class EventLog implements StateMachine, Log {
     try {
       await this.flush()
     } catch (error) {
-      // What a full disk or a damaged state did not take is applied again from the replicated log.
-      if (this.fault === null && this.state.damage === null) throw error
+      // What the disk or a damaged state did not take is applied again from the replicated log.
+      if (this.disk.isWritable && this.state.damage === null) throw error
     } finally {
+      this.disk.close()
       this.synced.notify()
       this.changed.notify()
       this.#closeFiles()
@@ -364,12 +366,13 @@ export class EventLog implements StateMachine, Log {
 
   async #flush(): Promise<void> {
     this.#write()
-    if (this.#fault !== null) throw diskFull(this.#fault)
     const index = this.#appliedIndex
     const synced: Synced = { index, lastTime: this.#lastTime, ...this.#files.segments.end }
-    this.state.put(syncedKey, JSON.stringify(synced))
-    await this.state.flush(() => this.#files.sync())
-    await this.#forgetIds(this.#synced.lastTime, synced.lastTime)
+    await this.disk.sync(async () => {
+      this.state.put(syncedKey, JSON.stringify(synced))
+      await this.state.flush(() => this.#files.sync())
+      await this.#forgetIds(this.#synced.lastTime, synced.lastTime)
+    })
     this.#synced = synced
     this.#checkpoints += 1
     this.synced.notify()
@@ -389,33 +392,23 @@ export class EventLog implements StateMachine, Log {
 
   /** A full disk stops nothing here: what is applied stays in memory, and is written when there is space. */
   #write(spaceAgeMsMax = 0): void {
-    try {
-      if (this.#fault !== null || performance.now() - this.#spaceSeenMs >= spaceAgeMsMax) {
-        requireFree(this.#directory, this.#options.freeBytesMin ?? freeBytesMin)
-        this.#spaceSeenMs = performance.now()
-      }
-      this.#files.write()
-      const wasFull = this.#fault !== null
-      this.#fault = null
-      if (wasFull) this.changed.notify()
-    } catch (error) {
-      const fault = error as NodeJS.ErrnoException
-      if (fault.code !== 'ENOSPC' && fault.code !== 'EDQUOT') throw error
-      this.#fault = fault
-    }
+    const wasWritable = this.disk.isWritable
+    this.disk.write(() => this.#files.write(), spaceAgeMsMax)
+    if (this.disk.isWritable && !wasWritable) this.changed.notify()
   }
 
   #scheduleFlush(): void {
     const { checkpointInterval } = this.#options
     const isDue =
-      this.fault === null && this.#appliedIndex - this.#synced.index >= checkpointInterval
+      this.disk.isWritable && this.#appliedIndex - this.#synced.index >= checkpointInterval
     if (this.#timer !== null && !isDue) return
     if (this.#timer !== null) clearTimeout(this.#timer)
     this.#timer = setTimeout(
       () => {
         this.#timer = null
         this.flush().catch(() => {
-          this.#scheduleFlush()
+          // A full disk may get space. `disk` and `state` report all other errors.
+          if (!this.disk.hasFailed && !this.#isClosed) this.#scheduleFlush()
         })
       },
       isDue ? 0 : (this.#options.checkpointMs ?? flushMs),
@@ -428,22 +421,6 @@ const orphaned = (directory: string): CratonError =>
     'log_damaged',
     `${directory} holds events, but their Raft log in ${path.join(directory, 'wal')} is missing. Nothing was changed: put that folder back, or restore a backup`,
   )
-
-const diskFull = ({ message }: Error): CratonError =>
-  new CratonError(
-    'disk_full',
-    `the disk of this node takes no more events: ${message}; free some space`,
-    { outcome: 'not-applied' },
-  )
-
-/** @throws ENOSPC */
-function requireFree(directory: string, bytes: number): void {
-  const { blocks, bavail, bsize } = statfsSync(directory)
-  // Some file systems do not tell their size.
-  if (blocks === 0 || bavail * bsize >= bytes) return
-  const message = `less than ${bytes} bytes are free in ${directory}`
-  throw Object.assign(new Error(message), { code: 'ENOSPC' })
-}
 
 async function openState({ directory, discardState }: EventLogOptions): Promise<StateStore> {
   const folder = path.join(directory, 'meta', 'state')

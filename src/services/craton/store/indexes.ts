@@ -3,6 +3,7 @@ import path from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { leafHash } from '../core/tree.js'
 import { AppendFile } from './append-file.js'
+import { allSyncs } from './disk-errors.js'
 import { scanSegment, segmentNames } from './scan.js'
 import type { LogEnd } from './segments.js'
 import { placeOf, positionsName, positionsBytes } from './segments.js'
@@ -33,7 +34,7 @@ export async function rebuildIndexes(directory: string, { size }: LogEnd): Promi
     places.write()
     tree.write()
   }
-  try {
+  const fill = async (): Promise<void> => {
     for (const [segment, name] of segmentNames(directory).entries()) {
       for (const { head, offset } of scanSegment(directory, name)) {
         if (tree.size === size) return
@@ -44,8 +45,16 @@ export async function rebuildIndexes(directory: string, { size }: LogEnd): Promi
         await setImmediate()
       }
     }
-  } finally {
+  }
+  try {
+    await fill()
     write()
+    await allSyncs([places.sync(), tree.sync()])
+  } catch (error) {
+    // After a failed sync the files have their full size, and the next start would trust them.
+    rmSync(places.path, { force: true })
+    throw error
+  } finally {
     places.close()
     tree.close()
   }

@@ -3,6 +3,7 @@ import { storedHashOf, textHash } from '../core/record.js'
 import type { State } from '../core/state.js'
 import { leafHashText } from '../core/tree.js'
 import type { Damage } from './damage.js'
+import { allSyncs } from './disk-errors.js'
 import { recoverLeaf } from './recover-leaf.js'
 import type { LogEnd, RawRecord } from './segments.js'
 import { Segments } from './segments.js'
@@ -27,9 +28,14 @@ export class LogFiles {
   constructor(directory: string, end: LogEnd, state: State, damage: Damage) {
     this.#damage = damage
     const segments = (this.segments = new Segments(directory, end))
-    this.tree = new TreeFiles(path.join(directory, treeDirectory), end.size, (position, leaf) =>
-      recoverLeaf({ segments, state }, position, leaf),
-    )
+    try {
+      this.tree = new TreeFiles(path.join(directory, treeDirectory), end.size, (position, leaf) =>
+        recoverLeaf({ segments, state }, position, leaf),
+      )
+    } catch (error) {
+      segments.close()
+      throw error
+    }
   }
 
   /** Records from a position on: at most `count`, and at least one if the log has one. They end before a damaged one.
@@ -98,7 +104,7 @@ export class LogFiles {
   }
 
   async sync(): Promise<void> {
-    await Promise.all([this.segments.sync(), this.tree.sync()])
+    await allSyncs([this.segments.sync(), this.tree.sync()])
   }
 
   close(): void {

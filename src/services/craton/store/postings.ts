@@ -3,6 +3,7 @@
 import { rm } from 'node:fs/promises'
 import type { RecordLabel } from '../core/record.js'
 import { keysBelow, read } from '../core/state.js'
+import { isOutOfSpace } from './disk-errors.js'
 import type { Pace } from './leveldb/database.js'
 import { StateStore } from './state-store.js'
 
@@ -48,7 +49,7 @@ export class Postings {
       if (coverage.size === 0 || rootAt(coverage.size) === coverage.root)
         return new Postings(store, coverage)
     } catch (error) {
-      if (/No space left|quota/.test(String((error as Error).cause))) throw error
+      if (isOutOfSpace(error)) throw error
     }
     await store?.close()
     await rm(directory, { recursive: true, force: true })
@@ -66,6 +67,11 @@ export class Postings {
 
   get isDamaged(): boolean {
     return this.#store.damage !== null
+  }
+
+  /** Whether it must be opened again before it takes changes. */
+  get hasFailed(): boolean {
+    return this.#store.hasFailed
   }
 
   /** @throws log_damaged. */

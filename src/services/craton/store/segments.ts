@@ -15,6 +15,7 @@ import {
 import { open } from 'node:fs/promises'
 import path from 'node:path'
 import { AppendFile, writeAt } from './append-file.js'
+import { allSyncs } from './disk-errors.js'
 import { syncPath } from './durable.js'
 import { ForOneTurn } from './for-one-turn.js'
 
@@ -75,7 +76,7 @@ export class Segments {
   /** Sealed, the oldest first, but not on the disk yet: it may be full. */
   readonly #full: AppendFile[] = []
   /** Sealed since the last sync. */
-  #sealed: AppendFile[] = []
+  readonly #sealed: AppendFile[] = []
   #hasBegun = false
   /** The sealed segment that was read last. */
   readonly #opened = new ForOneTurn<{ readonly segment: number; readonly descriptor: number }>(
@@ -92,7 +93,12 @@ export class Segments {
     this.#current = new AppendFile(path.join(directory, currentName), end.segmentBytes)
     this.#places = new AppendFile(path.join(directory, positionsName), positionsBytes(end.size))
     this.#hasBegun = end.size > 0
-    this.write()
+    try {
+      this.write()
+    } catch (error) {
+      this.close()
+      throw error
+    }
   }
 
   get hasBegun(): boolean {
@@ -170,16 +176,10 @@ export class Segments {
 
   /** Makes everything durable that was written before the call. */
   async sync(): Promise<void> {
-    const sealed = this.#sealed
-    this.#sealed = []
-    try {
-      await Promise.all([this.#current, this.#places, ...sealed].map((file) => file.sync()))
-    } catch (error) {
-      this.#sealed = [...sealed, ...this.#sealed]
-      throw error
-    }
+    const sealed = [...this.#sealed]
+    await allSyncs([this.#current, this.#places, ...sealed].map((file) => file.sync()))
     if (sealed.length === 0) return
-    for (const file of sealed) file.close()
+    for (const file of this.#sealed.splice(0, sealed.length)) file.close()
     const directory = await open(this.#directory)
     await directory.sync().finally(() => directory.close())
   }

@@ -1,9 +1,11 @@
 import { createWriteStream, existsSync, mkdirSync, renameSync, statSync } from 'node:fs'
+import { truncate, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { CratonError } from '../core/errors.js'
 import type { Entry } from '../core/state.js'
 import { rootHash } from '../core/tree.js'
+import { syncPaths } from './durable.js'
 import { areIndexesWhole, rebuildIndexes } from './indexes.js'
 import type { LogFiles } from './log-files.js'
 import type { LogEnd } from './segments.js'
@@ -96,14 +98,29 @@ async function completeSegments(
     const isOpen = !existsSync(file) && existsSync(current)
     if (isOpen && segment < end.segment) renameSync(current, file)
     const have = isTrusted && existsSync(file) ? Math.min(statSync(file).size, bytes) : 0
-    if (have < bytes) {
-      await pipeline(
-        fetch(segment, have, bytes),
-        createWriteStream(file, { flags: existsSync(file) ? 'r+' : 'w', start: have }),
-      )
-    }
+    if (have < bytes) await fetchInto(file, have, fetch(segment, have, bytes))
+    else if (bytes > 0) await syncPaths([file])
     if ((statSync(file, { throwIfNoEntry: false })?.size ?? 0) >= bytes) continue
     throw new CratonError('unavailable', `segment ${segment} of the log is not whole yet`)
+  }
+  await syncPaths([directory])
+}
+
+/** Writes chunks from an offset on, and syncs those that have arrived. */
+async function fetchInto(
+  file: string,
+  start: number,
+  chunks: AsyncIterable<Uint8Array>,
+): Promise<void> {
+  await writeFile(file, '', { flag: 'a' })
+  try {
+    await pipeline(chunks, createWriteStream(file, { flags: 'r+', start }))
+  } finally {
+    await syncPaths([file]).catch(async (error: unknown) => {
+      // The next attempt goes by the size of the file, and must not keep pages that the failed sync has dropped.
+      await truncate(file, start)
+      throw error
+    })
   }
 }
 

@@ -53,9 +53,9 @@ export class StateStore implements State {
     return this.#changed.size
   }
 
-  /** Why the last change of the database failed; null when it did not. */
-  get fault(): Error | null {
-    return this.#database.fault
+  /** See `Database.hasFailed`. */
+  get hasFailed(): boolean {
+    return this.#database.hasFailed
   }
 
   /** Set once a file is known to be damaged. */
@@ -127,7 +127,7 @@ export class StateStore implements State {
   }
 
   /** Writes and syncs all changes made before the call, at once or not at all, after `first` has ended well. One call at a
-   *  time. After a failure everything is as if it had not been called. */
+   *  time. After a failure the changes can still be read. */
   async flush(first?: () => Promise<unknown>): Promise<void> {
     this.#writing = this.#changed
     this.#changed = new Map()

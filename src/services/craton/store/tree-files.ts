@@ -6,6 +6,7 @@ import { GrowingTree } from '../core/growing-tree.js'
 import { nodeHash, nodeHashText } from '../core/tree.js'
 import { AppendFile } from './append-file.js'
 import { unlessDamaged } from './damage.js'
+import { allSyncs } from './disk-errors.js'
 import { Recent } from '../core/recent.js'
 
 /** Every eighth level of the tree is a file of hashes: a tile of C2SP tlog-tiles is a piece of one. */
@@ -117,7 +118,7 @@ export class TreeFiles {
   }
 
   async sync(): Promise<void> {
-    await Promise.all(this.#files.map((file) => file.sync()))
+    await allSyncs(this.#files.map((file) => file.sync()))
   }
 
   close(): void {

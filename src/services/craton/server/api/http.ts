@@ -175,11 +175,15 @@ const nameOf = ({ method, routeOptions }: FastifyRequest): object => ({
 })
 
 /** The HTTP of the ports that everybody may reach: health and metrics. */
-export function createProbes(current: () => Services | null, drain: HttpDrain): FastifyInstance {
+export function createProbes(
+  current: () => Services | null,
+  diskError: () => Error | null,
+  drain: HttpDrain,
+): FastifyInstance {
   const app = fastify()
   admitThrough(drain, app)
   app.setErrorHandler(answerError)
-  addProbeRoutes(app, current)
+  addProbeRoutes(app, current, diskError)
   return app
 }
 

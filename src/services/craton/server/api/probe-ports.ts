@@ -1,5 +1,6 @@
 import type { Server, Socket } from 'node:net'
 import { HttpDrain, SharedPort } from 'clustor/service'
+import type { DiskRecovery } from 'clustor/service'
 import type { FastifyInstance } from 'fastify'
 import type { Config } from '../config/config.js'
 import { credentialsOf, listenerTls } from '../config/credentials.js'
@@ -20,10 +21,10 @@ export class ProbePorts {
   readonly #drain = new HttpDrain()
   #services: Services | null = null
 
-  constructor(config: Config) {
+  constructor(config: Config, recovery: Pick<DiskRecovery, 'error'>) {
     const services = (): Services | null => this.#services
     this.#config = config
-    this.#http = createProbes(services, this.#drain)
+    this.#http = createProbes(services, () => recovery.error, this.#drain)
     const postgres = new PostgresClients(services)
     const port = {
       credentials: credentialsOf(config),

@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto'
 import { setTimeout } from 'node:timers/promises'
 import type { Node, Partition, PartitionStatus, ProposeResult, SnapshotStatus } from 'clustor'
 import type { HealthChecks, ConsolePages, Explanations } from 'clustor/admin'
+import type { DiskRecovery } from 'clustor/service'
 import { ClustorError } from 'clustor'
 import type { Command, Outcome } from '../../core/command.js'
 import { encodeCommand } from '../../core/command.js'
@@ -38,14 +39,17 @@ export class Replica {
   #leadership: Pick<PartitionStatus, 'role' | 'leader'> = { role: 'follower', leader: null }
   #leadershipMs = -Infinity
 
-  /** Resolves when the node has found its cluster and opened the log. @throws why the log cannot be opened. */
-  static async of(node: Node, metrics: Metrics): Promise<Replica> {
+  /** Resolves when the node has found its cluster and opened the log. @param recovery restarts the node after a disk error.
+   *  @throws why the log cannot be opened. */
+  static async of(node: Node, metrics: Metrics, recovery: DiskRecovery): Promise<Replica> {
     await node.ready().catch((error: unknown) => {
       // The engine wraps what `EventLog.open` throws, and the exit code depends on that.
       const { cause } = error as Error
       throw cause instanceof CratonError ? cause : error
     })
-    return new Replica(node, await node.whenOpen<EventLog>(partitionName), metrics)
+    const partition = await node.whenOpen<EventLog>(partitionName)
+    recovery.watch(node, partition)
+    return new Replica(node, partition, metrics)
   }
 
   private constructor(node: Node, partition: Partition<EventLog>, metrics: Metrics) {
@@ -53,6 +57,8 @@ export class Replica {
     this.node = node
     this.#partition = partition
     this.log = partition.readLocal((machine) => machine).value
+    const stop = (error: unknown): void => partition.fail(error)
+    this.log.disk.failed.then(stop, stop)
   }
 
   /** Where the console answers, `host:port`. */
@@ -196,8 +202,7 @@ export class Replica {
 
   async close(): Promise<void> {
     this.#isClosed = true
-    await this.node.close()
-    await this.log.close()
+    await this.node.close().finally(() => this.log.close())
   }
 }
 

@@ -1,6 +1,8 @@
 import { setTimeout } from 'node:timers/promises'
+import { ClustorError } from 'clustor'
 import { CratonError } from '../../core/errors.js'
 import { isDamage } from '../../store/damage.js'
+import { isDiskError } from '../../store/disk-errors.js'
 import type { EventLog } from '../../store/event-log.js'
 import { keys, lastErasureKey } from '../../core/state.js'
 import type { Databases } from '../tables/databases.js'
@@ -56,10 +58,13 @@ export class Eraser {
         this.#done = last
         this.#problem = null
       } catch (error) {
-        // A full disk gets space, and a PostgreSQL server comes back.
-        const isPassing = error instanceof CratonError && error.code === 'unavailable'
+        // A disk gets space or works again, and a PostgreSQL server comes back.
+        const isPassing =
+          error instanceof CratonError
+            ? error.code === 'unavailable' || error.code === 'disk_full'
+            : isDiskError(error) || error instanceof ClustorError
         const awaitsRepair = isDamage(error) || this.#log.state.damage !== null
-        if (this.#log.fault === null && !isPassing && !awaitsRepair) throw error
+        if (!isPassing && !awaitsRepair) throw error
         this.#problem = (error as Error).message
         await setTimeout(retryMs, undefined, { ref: false })
         continue
@@ -79,7 +84,7 @@ export class Eraser {
       await this.#log.flush()
       tenants.forgetErased()
       for (const { from, to } of [keys.allStreamKeys, keys.allTenants])
-        await this.#log.state.compact(from, to)
+        await this.#log.compactState(from, to)
       await forgetEntries()
       this.#keysDone = last
     }

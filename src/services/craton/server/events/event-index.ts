@@ -123,11 +123,13 @@ export class EventIndex {
     return this.#changes.take(async () => {
       if (this.#isClosed) throw new CratonError('unavailable', 'this node is stopping')
       this.#log.requireReadable()
-      const damaged = this.#postings?.isDamaged === true ? this.#postings : null
-      if (damaged !== null) {
+      const old = this.#postings
+      if (old !== null && (old.isDamaged || old.hasFailed)) {
+        // On a full disk the old files still answer, and new ones could not be opened.
+        if (!old.isDamaged) this.#log.disk.requireWritable()
         this.#postings = null
-        await damaged.close()
-        await rm(this.#directory, { recursive: true, force: true })
+        await old.close()
+        if (old.isDamaged) await rm(this.#directory, { recursive: true, force: true })
       }
       this.#postings ??= await Postings.open(this.#directory, (size) =>
         size > this.#log.size ? null : this.#rootAt(size),
@@ -144,7 +146,7 @@ export class EventIndex {
   async #extend(postings: Postings): Promise<void> {
     const count = Math.min(this.#missingBlocks, blocksAtOnce) * blockRecords
     if (count <= 0) return
-    this.#log.requireSpace()
+    this.#log.disk.requireWritable()
     const labels = await this.#readLabels(this.size, count)
     await this.#addTypes(labels)
     await postings.add(labels, this.#rootAt(this.size + count))

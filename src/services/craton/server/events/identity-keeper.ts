@@ -58,7 +58,7 @@ export class IdentityKeeper {
   async stop(): Promise<void> {
     const { log } = this.#services.replica
     await log.flush().catch((error: unknown) => {
-      if (log.fault === null) throw error
+      if (log.disk.isWritable) throw error
     })
     this.#isStopped = true
     await this.#refresh()

@@ -85,7 +85,7 @@ export class Writer {
     request: AppendRequest,
     span: OpenSpan | null,
   ): Promise<AppendAnswer> {
-    this.#replica.log.requireSpace()
+    this.#replica.log.disk.requireWritable()
     refuseUnknownFields(request)
     const time = new Date().toISOString()
     const given = readEvents(request.events)

@@ -1,6 +1,7 @@
 import { existsSync, mkdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
+import { isDiskError } from '../../store/disk-errors.js'
 import { writeDurably } from '../../store/durable.js'
 import type { Database } from './database.js'
 
@@ -43,8 +44,8 @@ export class FailedMigrationsFile {
       mkdirSync(path.dirname(this.#file), { recursive: true })
       writeDurably(this.#file, JSON.stringify(this.all))
     } catch (error) {
-      // Queries go on with a full disk, and the tables tell the same again after a restart.
-      if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error
+      // Queries go on with a full or failing disk, and the tables tell the same again after a restart.
+      if (!isDiskError(error)) throw error
     }
   }
 }

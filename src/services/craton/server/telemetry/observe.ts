@@ -100,6 +100,22 @@ export function observeDamage({ members, replica }: Services): void {
   })
 }
 
+/** Reports a disk that takes no events. Reads go on, so the node stays ready unless its replica has stopped. */
+export function observeDisk({ members, replica }: Services): void {
+  const { disk } = replica.log
+  replica.health.add('appends', () => {
+    const { refusal } = disk
+    return refusal === null ? { status: 'ok' } : { status: 'degraded', message: refusal.message }
+  })
+  replica.why.add('craton-disk', () => {
+    const { refusal } = disk
+    if (refusal?.code !== 'disk_full') return []
+    const sentence = `Appends on ${members.self.name} fail: ${refusal.message}.`
+    const help = 'The node resumes by itself once there is space. Acknowledged events are safe.'
+    return [{ code: 'event-disk-full', subject: members.self.name, sentence, help, rank: 'fault' }]
+  })
+}
+
 /** Reports the age of the last backup, and one that has stopped. */
 export function observeBackups({ backups, metrics, replica }: Services): void {
   const age = new Gauge({

@@ -10,6 +10,7 @@ import { ClassicLevel } from 'classic-level'
 import { CratonError } from '../../core/errors.js'
 import type { Entry } from '../../core/state.js'
 import { isDamage } from '../damage.js'
+import { diskError } from '../disk-errors.js'
 import { Signal } from '../signal.js'
 import { Turns } from '../turns.js'
 import { decodeKey, encodeKey } from './block.js'
@@ -60,7 +61,8 @@ export class Database {
   /** Tables are listed between writes, so that none has a write that `#recent` has yet to get. */
   readonly #turns = new Turns()
   #tables = new TableSet()
-  #fault: Error | null = null
+  /** After a failed write or sync, LevelDB's log may have a gap, behind which it would lose later writes. */
+  #writeError: Error | null = null
   #damage: CratonError | null = null
   #isClosed = false
 
@@ -77,7 +79,7 @@ export class Database {
       return database
     } catch (error) {
       await level.close()
-      throw isCorruption(error) ? damagedFile(directory) : error
+      throw isCorruption(error) ? damagedFile(directory) : asDiskError(error)
     }
   }
 
@@ -89,9 +91,9 @@ export class Database {
     return this.#level.location
   }
 
-  /** Why the last write failed; null when it did not. */
-  get fault(): Error | null {
-    return this.#fault
+  /** Whether a write has failed. All later ones fail too, until the database is opened again. */
+  get hasFailed(): boolean {
+    return this.#writeError !== null
   }
 
   /** Set once a file is known to be damaged. Writes fail from then on. */
@@ -133,18 +135,14 @@ export class Database {
   write(changes: ReadonlyMap<string, string | null>): Promise<void> {
     return this.#turns.take(async () => {
       await this.#refresh()
+      if (this.#writeError !== null) throw this.#writeError
       try {
-        // At a start LevelDB reads its log up to the first record that a full disk cut short, and forgets what it took after that. A
-        // compaction begins another log.
-        if (this.#fault !== null) await this.#level.compactRange('', '')
         await this.#writeBatch(changes)
-        this.#fault = null
       } catch (error) {
         // A compaction has met a block that it cannot decode, and LevelDB refuses all writes from then on.
         if (isCorruption(error)) throw this.#note(damagedFile(this.directory))
-        const { cause } = error as Error
-        this.#fault = cause instanceof Error ? cause : (error as Error)
-        throw error
+        this.#writeError = asDiskError(error)
+        throw this.#writeError
       }
       this.#recent.add(Array.from(changes, ([key, value]) => [encodeKey(key), value]))
     })
@@ -277,6 +275,15 @@ export async function requireUnlocked(directory: string): Promise<void> {
 }
 
 const isCorruption = (error: unknown): boolean => codesOf(error).includes('LEVEL_CORRUPTION')
+
+/** LevelDB gives only the text of a system error. */
+function asDiskError(thrown: unknown): Error {
+  const error = thrown as Error
+  if (!codesOf(error).includes('LEVEL_IO_ERROR')) return error
+  const { message } = error.cause instanceof Error ? error.cause : error
+  const code = /No space left|quota exceeded/i.test(message) ? 'ENOSPC' : 'EIO'
+  return diskError(code, 'write', message, { cause: error })
+}
 
 function codesOf(error: unknown): unknown[] {
   const { code, cause } = error as { code?: string; cause?: { code?: string } }

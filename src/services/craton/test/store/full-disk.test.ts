@@ -62,15 +62,23 @@ async function openCopy(t: ExecutionContext, directory: string): Promise<EventLo
   return open(copy)
 }
 
+/** What a node does once a log that has failed has space again. */
+async function reopen(failed: EventLog, directory: string): Promise<EventLog> {
+  await failed.close()
+  const log = await open(directory)
+  await log.apply(entries(commands))
+  return log
+}
+
 testAsRoot(
-  'a disk that is full at any moment of sealing a segment stops nothing, and loses nothing',
+  'a disk that is full at any moment of sealing a segment stops no read, and loses nothing',
   async (t) => {
     const disk = mountDisk(t)
     const faults = new Set<string>()
     for (let pages = 0; pages < 24; pages += 2) {
       const directory = path.join(disk, String(pages))
       mkdirSync(directory)
-      const log = await open(directory)
+      let log = await open(directory)
       await log.apply(entries(commands.slice(0, early)))
       await log.flush()
 
@@ -78,17 +86,20 @@ testAsRoot(
       writeFileSync(filler, Buffer.alloc((statfsSync(disk).bavail - pages) * pageBytes))
       await log.apply(entries(commands.slice(early), early + 1))
       t.is(log.read(119, 1)[0]?.position, 119)
-      await log.flush().catch(() => {
-        faults.add(log.fault?.message.replace(/.*: /, '') ?? '')
+      await log.flush().catch((error: unknown) => {
+        t.like(error, { code: 'disk_full' })
+        faults.add(log.disk.hasFailed ? 'the state' : 'the records')
       })
+      t.is(log.read(119, 1)[0]?.position, 119)
       const killed = await openCopy(t, directory)
       await killed.apply(entries(commands))
       t.deepEqual(killed.root(), log.root())
       await killed.close()
 
       truncateSync(filler)
+      if (log.disk.hasFailed) log = await reopen(log, directory)
       await log.flush()
-      t.is(log.fault, null)
+      t.is(log.disk.refusal, null)
       await log.apply(entries([append(['later'])], commands.length + 1))
       await log.flush()
       const again = await openCopy(t, directory)
@@ -100,9 +111,6 @@ testAsRoot(
       await log.close()
       t.like(verifyLog(directory), { ok: true, positions: 121 })
     }
-    t.deepEqual([...faults].toSorted(), [
-      'No space left on device',
-      'no space left on device, write',
-    ])
+    t.deepEqual([...faults].toSorted(), ['the records', 'the state'])
   },
 )

@@ -253,7 +253,7 @@ test('damage that stops a compaction is not taken for a full disk', async (t) =>
   await startCompaction(database)
   await until(() => database.write(small).then(Boolean, Boolean))
 
-  t.deepEqual([database.damage?.code, database.fault], ['log_damaged', null])
+  t.deepEqual([database.damage?.code, database.hasFailed], ['log_damaged', false])
 })
 
 for (const ending of ['a write', 'a stop'] as const) {
