@@ -18,10 +18,11 @@ export class ProgramCluster extends ProcessCluster {
   readonly #program: Program
   #acknowledged = 0
 
-  static async create(t: ExecutionContext, program: Program): Promise<ProgramCluster> {
+  /** @param size fewer nodes than four are all founders. */
+  static async create(t: ExecutionContext, program: Program, size = 4): Promise<ProgramCluster> {
     const prepared = await ProgramCluster.prepare({
       owner: t,
-      names: ['n1', 'n2', 'n3', 'n4'],
+      names: ['n1', 'n2', 'n3', 'n4'].slice(0, size),
       engineDirectory: program.engineDirectory,
     })
     const cluster = new ProgramCluster(prepared, program)
@@ -34,13 +35,17 @@ export class ProgramCluster extends ProcessCluster {
     this.#program = program
   }
 
+  get acknowledged(): number {
+    return this.#acknowledged
+  }
+
   start(
     name: string,
     build = currentBuild,
     words: readonly string[] = [],
     more: Environment = {},
   ): void {
-    const node = this.#place(name)
+    const node = this.place(name)
     const members = this.#places.slice(0, Math.max(3, node.number))
     const { line, env = {} } = this.#program.launch(node, members, this.directory)
     this.adopt(
@@ -56,7 +61,7 @@ export class ProgramCluster extends ProcessCluster {
 
   force(name: string): Promise<void> {
     return this.#program.force({
-      ...this.#place(name),
+      ...this.place(name),
       start: (...words) => this.start(name, currentBuild, words),
       run: (line) => currentBuild.run(line, { cwd: this.directory }),
     })
@@ -78,13 +83,18 @@ export class ProgramCluster extends ProcessCluster {
     return until(prints, { what: `clustor ${words} to print ${String(pattern)}` })
   }
 
-  /** Writes one key, through the running nodes in turn until one acknowledges it. */
-  async write(): Promise<void> {
+  /** Writes one key, through the running nodes in turn until one acknowledges it.
+   *  @param through the only node to ask. The write fails if its process ends. */
+  async write(through?: string): Promise<void> {
     let turn = this.#acknowledged
-    await until(async () => {
-      const name = this.running[turn++ % this.running.length] ?? ''
-      await this.#program.write(this.#place(name), `key-${this.#acknowledged}`)
+    const writeOnce = async (): Promise<true> => {
+      const name = through ?? this.running[turn++ % this.running.length] ?? ''
+      await this.#program.write(this.place(name), `key-${this.#acknowledged}`)
       return true
+    }
+    await until(writeOnce, {
+      what: 'a write to be acknowledged',
+      retryIf: () => through === undefined || this.isRunning(through),
     })
     this.#acknowledged += 1
   }
@@ -105,7 +115,7 @@ export class ProgramCluster extends ProcessCluster {
     await this.settled()
     for (const name of names) {
       const servesAll = async (): Promise<boolean> =>
-        (await this.#program.count(this.#place(name))) >= acknowledged
+        (await this.#program.count(this.place(name))) >= acknowledged
       await until(servesAll, { what: `${name} to serve ${acknowledged} keys` })
     }
   }
@@ -119,16 +129,16 @@ export class ProgramCluster extends ProcessCluster {
   surplus(): Promise<number[]> {
     const counts = this.running.map(
       async (name) =>
-        (await until(() => this.#program.count(this.#place(name)))) - this.#acknowledged,
+        (await until(() => this.#program.count(this.place(name)))) - this.#acknowledged,
     )
     return Promise.all(counts)
   }
 
   get #places(): NodePlace[] {
-    return this.names.map((name) => this.#place(name))
+    return this.names.map((name) => this.place(name))
   }
 
-  #place(name: string): NodePlace {
+  place(name: string): NodePlace {
     return { name, number: this.names.indexOf(name) + 1, port: this.port(name) }
   }
 

@@ -60,7 +60,7 @@ export const craton: Program = {
     await call(node, '/v1/tenants/1/events', { events: [{ subject: 'a', type: 'Added', id }] })
   },
   async count(node) {
-    const route = '/v1/tenants/1/events?limit=10000'
+    const route = '/v1/tenants/1/events?stream=a&limit=10000'
     const { events } = await call<{ events: { type: string }[] }>(node, route)
     return events.filter(({ type }) => type === 'Added').length
   },

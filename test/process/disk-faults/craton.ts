@@ -1,0 +1,79 @@
+import { randomUUID } from 'node:crypto'
+
+import { until } from '../../../src/testing.js'
+import { addressOf, call } from '../lifecycle/program.js'
+import type { NodePlace } from '../lifecycle/program.js'
+import { craton } from '../lifecycle/programs.js'
+import type { DiskScenario } from './matrix.js'
+
+/** `log/index` is written in blocks of so many events. */
+const blockEvents = 1024
+/** So many events fill a segment. */
+const segmentEvents = 200
+/** The files that an erasure writes, apart from tables. */
+const erasedFiles = /^(wal|meta\/state|log\/index)(\/|$)/
+/** Only the first tenant has tables, which take seconds to open or to rebuild. */
+const [withTables, withoutTables] = [1, 2]
+const rebuiltTables = 'projections/tenant_*.rebuilding'
+
+const concerns = (file: string | null, folder: string): boolean => file?.startsWith(folder) ?? true
+
+export async function countWithSql(node: NodePlace): Promise<number> {
+  const sql = "SELECT count(*)::int FROM events WHERE type = 'Added'"
+  const { rows } = await call<{ rows: [[number]] }>(node, `/v1/tenants/${withTables}/sql`, { sql })
+  return rows[0][0]
+}
+
+async function append(node: NodePlace, tenant: number, subject: string, count = 1): Promise<void> {
+  const events = Array.from({ length: count }, () => ({ subject, type: 'Filler' }))
+  await call(node, `/v1/tenants/${tenant}/events`, { events })
+}
+
+/** An erasure rewrites the state, the index and the tables, takes a snapshot, and releases the Raft log. */
+async function erase(node: NodePlace, tenant: number): Promise<void> {
+  const stream = randomUUID()
+  await append(node, tenant, stream)
+  const route = `http://${addressOf(node)}/v1/tenants/${tenant}/streams/${stream}`
+  const response = await fetch(route, { method: 'DELETE' })
+  if (!response.ok) throw new Error(await response.text())
+  const { job } = (await response.json()) as { job: string }
+  await until(async () => (await call<{ state: string }>(node, `/v1/jobs/${job}`)).state === 'done')
+}
+
+export const cratonScenario: DiskScenario = {
+  program: craton,
+  variables: { CRATON_STORAGE_SEGMENT_SIZE: '64KB', CRATON_PROJECTIONS_CHECKPOINT_INTERVAL: '1' },
+  groups: [
+    `${rebuiltTables}/*`,
+    'projections/tenant_*/data*',
+    // The engine's own tests go through these one by one.
+    'wal*/.write_probe',
+    'wal/_control*',
+    'wal/craton/snapshots*',
+    'wal/*.next',
+  ],
+  sampleSize: 3,
+  async exercise(node, file) {
+    const { tenants } = await call<{ tenants: unknown[] }>(node, '/v1/tenants')
+    if (tenants.length === 1) await call(node, '/v1/tenants', { id: withoutTables, name: 'other' })
+    await append(
+      node,
+      withoutTables,
+      'filler',
+      concerns(file, 'log/index') ? blockEvents : segmentEvents,
+    )
+    if (concerns(file, 'projections')) {
+      await countWithSql(node)
+      await erase(node, withTables)
+    } else if (file !== null && erasedFiles.test(file)) await erase(node, withoutTables)
+  },
+  async findProblem(node, file, acknowledged) {
+    const { repaired, damaged } = await call<Record<string, unknown[]>>(node, '/v1/log/repair', {})
+    if (repaired?.length !== 0 || damaged?.length !== 0)
+      return `records were lost: ${JSON.stringify({ repaired, damaged })}`
+    const count = concerns(file, 'projections') ? await countWithSql(node) : acknowledged
+    return count === acknowledged ? null : `SQL counts ${count} of ${acknowledged} events`
+  },
+  // The engine stops a replica whose own log has failed to sync.
+  readsWhileFull: ({ file, call }) => !(file.startsWith('wal/') && call === 'sync'),
+}
