@@ -9,6 +9,7 @@ import type { Entry, Log } from '../core/state.js'
 import { dayOf, keys, read, restoredKey } from '../core/state.js'
 import { areIndexesWhole, rebuildIndexes } from './indexes.js'
 import type { LogEnd, RawRecord } from './segments.js'
+import { currentName, refillCurrent, remainingBytes } from './segments.js'
 import { Signal } from './signal.js'
 import type { FetchSegment, SnapshotHead } from './snapshot.js'
 import { installFiles, readSnapshot, writeSnapshot } from './snapshot.js'
@@ -33,6 +34,8 @@ export interface EventLogOptions {
   readonly onOrphaned?: () => void
   /** Moves a damaged state away, so that the engine builds it again. Without this, such a log does not open. */
   readonly discardState?: ((damage: CratonError) => void) | undefined
+  /** Whether other nodes have the records, so that lost ones can be repaired. */
+  readonly hasPeers?: boolean
   /** The data directory: `log/` and `meta/` are in it. */
   readonly directory: string
   /** Entries after which files and state are synced, when that is before a second has gone. */
@@ -79,14 +82,29 @@ export class EventLog implements StateMachine, Log {
   #checkpoints = 0
 
   static async open(options: EventLogOptions): Promise<EventLog> {
+    const { discardState, hasPeers = false } = options
     const state = await openState(options)
     try {
+      return await EventLog.#openWith(options, state)
+    } catch (error) {
+      // Records are lost together with their leaves. Without a state, the engine installs its snapshot, which fetches them.
+      if (!isDamage(error) || !hasPeers || discardState === undefined) throw error
+      discardState(error)
+      return EventLog.#openWith(options, await openState(options))
+    }
+  }
+
+  /** Closes the state if it fails. */
+  static async #openWith(options: EventLogOptions, state: StateStore): Promise<EventLog> {
+    try {
       const synced = read(state, syncedKey) as Synced | null
-      const directory = path.join(options.directory, 'log')
       // A crash can leave a part of a snapshot, which the engine installs again.
       if (synced === null) await state.clear()
-      else if (!areIndexesWhole(directory, synced)) await rebuildIndexes(directory, synced)
-      return new EventLog(options, state)
+      const lostFrom = synced === null ? null : await completeFiles(options, synced)
+      const log = new EventLog(options, state)
+      const { files, end } = log
+      if (lostFrom !== null) files.damaged(files.segments.positionAt(end.segment, lostFrom))
+      return log
     } catch (error) {
       await state.close()
       throw error
@@ -420,6 +438,29 @@ const orphaned = (directory: string): CratonError =>
   new CratonError(
     'log_damaged',
     `${directory} holds events, but their Raft log in ${path.join(directory, 'wal')} is missing. Nothing was changed: put that folder back, or restore a backup`,
+  )
+
+/** Gives the files the sizes that were synced. @returns the offset from which the current segment must be repaired; null if it is whole.
+ *  @throws log_damaged if it cannot be. */
+async function completeFiles(options: EventLogOptions, synced: Synced): Promise<number | null> {
+  const directory = path.join(options.directory, 'log')
+  const bytes = remainingBytes(directory, synced)
+  const hasIndexes = areIndexesWhole(directory, synced)
+  if (bytes === synced.segmentBytes) {
+    if (!hasIndexes) await rebuildIndexes(directory, synced)
+    return null
+  }
+  if (options.hasPeers !== true || !hasIndexes)
+    throw segmentCut(path.join(directory, currentName), bytes, synced.segmentBytes)
+  refillCurrent(directory, synced)
+  return bytes
+}
+
+const segmentCut = (file: string, bytes: number, syncedBytes: number): CratonError =>
+  new CratonError(
+    'log_damaged',
+    `${file} has ${bytes} bytes, but ${syncedBytes} were written and synced. On a single node, restore a backup, ` +
+      `or keep the other events with \`truncate -s ${syncedBytes}\` on that file; the node then reports the lost ones as damaged`,
   )
 
 async function openState({ directory, discardState }: EventLogOptions): Promise<StateStore> {

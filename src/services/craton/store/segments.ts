@@ -252,6 +252,21 @@ export class Segments {
   }
 }
 
+/** How many of the synced bytes the current segment still has. @param end what was synced. */
+export function remainingBytes(directory: string, end: LogEnd): number {
+  mkdirSync(directory, { recursive: true })
+  if (end.size > 0) takeBack(directory, end.segment)
+  const found = statSync(path.join(directory, currentName), { throwIfNoEntry: false })
+  return Math.min(found?.size ?? 0, end.segmentBytes)
+}
+
+/** Fills the current segment with zeros up to its synced size, so that its lost records count as damaged ones. */
+export function refillCurrent(directory: string, end: LogEnd): void {
+  const file = path.join(directory, currentName)
+  closeSync(openSync(file, 'a'))
+  truncateSync(file, end.segmentBytes)
+}
+
 /** A segment that was sealed after the state was last synced is the current one again: replay seals it anew. */
 export function takeBack(directory: string, segment: number): void {
   const sealed = path.join(directory, segmentName(segment))

@@ -48,6 +48,7 @@ export function openEngine(parts: EngineParts, { onOpened, onOrphaned }: LogEven
       directory: storage.data_dir,
       checkpointInterval: projections.checkpoint_interval,
       fetchSegment: segmentFetcher(members, peers),
+      hasPeers: members.others.length > 0,
       onOrphaned,
       discardState: hasRaftLog ? (damage) => discardState(parts, damage) : undefined,
     })
