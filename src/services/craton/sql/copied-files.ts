@@ -11,6 +11,8 @@ const chunkBytes = 1024 * 1024
 export function adoptCopy(directory: string, tenantKey: Buffer, key: Buffer): void {
   const copied = path.join(directory, copiedName)
   if (!existsSync(copied)) return
+  // The original has no `state` if it was damaged, or could not be synced.
+  if (!existsSync(path.join(copied, 'state'))) throw new Error('the copied tables are damaged')
   const oldKey = decrypt(tenantKey, readFileSync(path.join(copied, 'key')))
   const source = EncryptedFiles.at(path.join(copied, 'data'), oldKey)
   copyFolder(source, EncryptedFiles.at(path.join(directory, 'data'), key), '/')

@@ -63,11 +63,18 @@ export async function selectValue<Value>(runner: Runner, selection: string): Pro
 }
 
 /** An error that PostgreSQL reported, as both PGlite and `pg` throw it. */
-export const isSqlError = (error: unknown): error is Error & { code: string; hint?: string } =>
+export const isSqlError = (
+  error: unknown,
+): error is Error & { code: string; hint?: string; routine?: string } =>
   error instanceof Error && 'severity' in error && 'code' in error
 
 /** SQLSTATEs that depend on the machine or on other sessions, not on the statement. */
 const localFault = /^(08|40|53|55P03|57|58|XX)/
+
+/** Whether PostgreSQL has met a damaged page or index. @param routine the function of its source that reports the error. */
+export const isCorruption = (sqlstate: string | undefined, routine: string | undefined): boolean =>
+  // A statement can raise any SQLSTATE.
+  (sqlstate === 'XX001' || sqlstate === 'XX002') && routine !== 'exec_stmt_raise'
 
 /** Why statements were refused; null when they were not.
  *  @throws what is the fault of this machine, since other nodes would come to another result. */

@@ -9,6 +9,7 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs'
+import type { Stats } from 'node:fs'
 import path from 'node:path'
 import { PGlite } from '@electric-sql/pglite'
 import { unpackTar } from 'modern-tar'
@@ -17,6 +18,7 @@ import { adoptCopy } from './copied-files.js'
 import type { Engine, Rows } from './database.js'
 import { setupHash } from './embedded-setup.js'
 import { EncryptedFiles } from './encrypted-files.js'
+import { FileSizes, findCutFile, sizesName } from './file-sizes.js'
 import type { Installation } from './installation.js'
 import { startPGlite } from './installation.js'
 import { MovingDirectory } from './moving-directory.js'
@@ -59,6 +61,8 @@ interface SharedParts {
   readonly installation: Installation
   /** Returns the files of an empty database, as a tar archive. */
   readonly readTemplate: () => Promise<Uint8Array>
+  /** Ends the thread of a database that is damaged. Its next start makes it again. */
+  readonly onDamage: (problem: string) => never
 }
 
 export interface Embedded {
@@ -66,6 +70,9 @@ export interface Embedded {
   readonly files: EncryptedFiles
   /** Its files are as the last `close` left them. */
   readonly wasClosed: boolean
+  readonly sizes: FileSizes
+  /** Gives the files up, and calls `onDamage`. */
+  readonly discard: (problem: string) => never
   /** Ends the database so that the next start trusts its files. */
   readonly close: () => Promise<void>
 }
@@ -75,19 +82,32 @@ export interface Embedded {
 export async function openDatabase(
   { directory, liveDirectory, name, bufferBytes }: Place,
   tenantKey: Buffer,
-  { installation, readTemplate }: SharedParts,
+  { installation, readTemplate, onDamage }: SharedParts,
 ): Promise<Embedded> {
   const data = path.join(directory, 'data')
   const state = enter(directory)
-  if (state === 'lost') rmSync(data, { recursive: true, force: true })
+  if (state === 'lost') {
+    for (const name of [sizesName, 'data'])
+      rmSync(path.join(directory, name), { recursive: true, force: true })
+  }
   const key = openKey(path.join(directory, 'key'), tenantKey)
   adoptCopy(directory, tenantKey, key)
   const isNew = !existsSync(data)
   const wasClosed = state === 'closed' && !isNew
   if (isNew) await copyTemplate(await readTemplate(), data, key)
   const home = new MovingDirectory(directory, liveDirectory)
-  const synced = wasClosed ? changeTimes(directory) : new Map<string, number>()
-  const files = new EncryptedFiles(home, 'data', key)
+  const distrust = (): void =>
+    home.use((present) => rmSync(path.join(present, 'state'), { force: true }))
+  const discard = (problem: string): never => {
+    distrust()
+    return onDamage(problem)
+  }
+  const found = statAll(directory)
+  const cut = findCutFile(directory, dataSizes(found))
+  if (cut !== null) discard(cut)
+  const sizes = new FileSizes(home, dataSizes(found), discard)
+  if (!wasClosed || !found.has(sizesName)) sizes.saveAll()
+  const files = new EncryptedFiles(home, 'data', key, sizes)
   const database = await startPGlite(installation, {
     fs: files,
     database: isNew ? 'postgres' : name,
@@ -100,18 +120,43 @@ export async function openDatabase(
     )
   const close = async (): Promise<void> => {
     await database.close()
-    await home.use(async (present) => {
-      const changed = [...changeTimes(present)].filter(([file, ms]) => synced.get(file) !== ms)
-      await syncPaths(changed.map(([file]) => path.join(present, file)))
-      writeFileSync(path.join(present, 'state'), `${setupHash} closed`)
-    })
+    sizes.close()
+    await home
+      .use((present) => syncAndMarkClosed(present, wasClosed ? found : new Map()))
+      .catch((error: unknown) => {
+        // The next sync would succeed without the pages that this one has dropped.
+        distrust()
+        throw error
+      })
   }
-  return { pglite: database, files, wasClosed, close }
+  return { pglite: database, files, wasClosed, sizes, discard, close }
 }
 
-function changeTimes(directory: string): Map<string, number> {
+/** @param synced the files as they were at the last sync. */
+async function syncAndMarkClosed(
+  directory: string,
+  synced: ReadonlyMap<string, Stats>,
+): Promise<void> {
+  const changed = [...statAll(directory)].filter(
+    ([file, { ctimeMs }]) => synced.get(file)?.ctimeMs !== ctimeMs,
+  )
+  await syncPaths(changed.map(([file]) => path.join(directory, file)))
+  writeFileSync(path.join(directory, 'state'), `${setupHash} closed`)
+}
+
+function statAll(directory: string): Map<string, Stats> {
   const names = ['.', ...readdirSync(directory, { recursive: true, encoding: 'utf8' })]
-  return new Map(names.map((file) => [file, statSync(path.join(directory, file)).ctimeMs]))
+  return new Map(names.map((file) => [file, statSync(path.join(directory, file))]))
+}
+
+/** The sizes of the files below `data`, by the names that PostgreSQL has for them. */
+function dataSizes(all: ReadonlyMap<string, Stats>): Map<string, number> {
+  const sizes = new Map<string, number>()
+  for (const [file, { size }] of all) {
+    const [folder, ...rest] = file.split(path.sep)
+    if (folder === 'data') sizes.set(rest.join('/'), size)
+  }
+  return sizes
 }
 
 /** PGlite has no checkpointer, so without this its WAL grows until the database is closed. */

@@ -13,12 +13,13 @@ import {
   rmdirSync,
   unlinkSync,
   utimesSync,
-  writeSync,
 } from 'node:fs'
 import type { Stats } from 'node:fs'
 import path from 'node:path'
 import type { FsStats } from '@electric-sql/pglite/basefs'
 import { BaseFilesystem, ERRNO_CODES } from '@electric-sql/pglite/basefs'
+import { writeAt } from '../store/append-file.js'
+import type { FileSizes } from './file-sizes.js'
 import type { MovingDirectory } from './moving-directory.js'
 
 /** A file begins with its own random id, so that equal blocks of two files look different. */
@@ -31,12 +32,15 @@ const xtsBytesMin = 16
 interface OpenFile {
   readonly descriptor: number
   readonly id: Buffer
+  /** As `FileSizes` has it. */
+  readonly name: string
 }
 
 /** The files of a database, encrypted block by block as disks are (AES-256-XTS). PostgreSQL sees plain ones. */
 export class EncryptedFiles extends BaseFilesystem {
   readonly #parent: Pick<MovingDirectory, 'use'>
   readonly #folder: string
+  readonly #sizes: FileSizes | undefined
   readonly #blockKey: Buffer
   readonly #tailKey: Buffer
   readonly #open = new Map<number, OpenFile>()
@@ -47,8 +51,14 @@ export class EncryptedFiles extends BaseFilesystem {
   }
 
   /** @param key 32 random bytes. */
-  constructor(parent: Pick<MovingDirectory, 'use'>, folder: string, key: Buffer) {
+  constructor(
+    parent: Pick<MovingDirectory, 'use'>,
+    folder: string,
+    key: Buffer,
+    sizes?: FileSizes,
+  ) {
     super(folder)
+    this.#sizes = sizes
     this.#parent = parent
     this.#folder = folder
     this.#blockKey = Buffer.from(hkdfSync('sha256', key, '', 'blocks', 64))
@@ -67,11 +77,19 @@ export class EncryptedFiles extends BaseFilesystem {
   }
 
   fstat(descriptor: number): FsStats {
-    return toStats(fstatSync(descriptor))
+    const stats = fstatSync(descriptor)
+    this.#sizes?.check(this.#fileOf(descriptor).name, stats.size)
+    return toStats(stats)
   }
 
   lstat(file: string): FsStats {
-    return this.#run((pathOf) => toStats(lstatSync(pathOf(file))))
+    try {
+      return this.#run((pathOf) => toStats(lstatSync(pathOf(file))))
+    } catch (error) {
+      // PostgreSQL takes a missing segment for the end of its table.
+      if ((error as FileError).code === ERRNO_CODES.ENOENT) this.#sizes?.check(nameOf(file), 0)
+      throw error
+    }
   }
 
   mkdir(file: string, options?: { recursive?: boolean; mode?: number }): void {
@@ -83,7 +101,7 @@ export class EncryptedFiles extends BaseFilesystem {
       const descriptor = openSync(pathOf(file), 'r+')
       const id = Buffer.alloc(idBytes)
       readSync(descriptor, id, 0, idBytes, 0)
-      this.#open.set(descriptor, { descriptor, id })
+      this.#open.set(descriptor, { descriptor, id, name: nameOf(file) })
       return descriptor
     })
   }
@@ -134,6 +152,7 @@ export class EncryptedFiles extends BaseFilesystem {
 
   unlink(file: string): void {
     this.#run((pathOf) => {
+      this.#sizes?.shrink(nameOf(file), 0)
       unlinkSync(pathOf(file))
     })
   }
@@ -146,9 +165,13 @@ export class EncryptedFiles extends BaseFilesystem {
 
   writeFile(file: string, data: string | Uint8Array, options?: { mode?: number }): void {
     this.#run((pathOf) => {
+      this.#sizes?.shrink(nameOf(file), 0)
       const created = openSync(pathOf(file), 'w', options?.mode)
-      writeSync(created, randomBytes(idBytes))
-      closeSync(created)
+      try {
+        writeAt(created, randomBytes(idBytes), 0)
+      } finally {
+        closeSync(created)
+      }
     })
     const descriptor = this.open(file)
     const bytes = Buffer.from(data)
@@ -169,7 +192,10 @@ export class EncryptedFiles extends BaseFilesystem {
       (buffer instanceof Uint8Array ? buffer.byteOffset : 0) + offset,
       length,
     )
-    if (position > sizeOf(descriptor)) this.#resize(file, position)
+    const bytes = sizeOf(descriptor)
+    // A write behind a lost end would fill the gap with zeros, which are valid, empty pages.
+    this.#sizes?.check(file.name, idBytes + bytes)
+    if (position > bytes) this.#resize(file, position)
     for (let done = 0; done < length;) {
       const block = Math.floor((position + done) / blockBytes)
       const start = position + done - block * blockBytes
@@ -196,6 +222,7 @@ export class EncryptedFiles extends BaseFilesystem {
     if (bytes < before) {
       const block = Math.floor(bytes / blockBytes)
       const tail = this.#readBlock(file, block).subarray(0, bytes - block * blockBytes)
+      this.#sizes?.shrink(file.name, idBytes + bytes)
       ftruncateSync(file.descriptor, idBytes + bytes)
       if (tail.length > 0) this.#writeBlock(file, block, tail)
       return
@@ -214,10 +241,12 @@ export class EncryptedFiles extends BaseFilesystem {
     return createDecipheriv(name, key, tweak(id, block)).update(sealed.subarray(0, bytes))
   }
 
-  #writeBlock({ descriptor, id }: OpenFile, block: number, plain: Buffer): void {
+  #writeBlock({ descriptor, id, name: file }: OpenFile, block: number, plain: Buffer): void {
     const [name, key] = this.#cipherFor(plain.length)
     const sealed = createCipheriv(name, key, tweak(id, block)).update(plain)
-    writeSync(descriptor, sealed, 0, sealed.length, idBytes + block * blockBytes)
+    const offset = idBytes + block * blockBytes
+    writeAt(descriptor, sealed, offset)
+    this.#sizes?.grow(file, offset + sealed.length)
   }
 
   #cipherFor(bytes: number): readonly [string, Buffer] {
@@ -250,6 +279,8 @@ class FileError extends Error {
     this.code = code
   }
 }
+
+const nameOf = (file: string): string => (file.startsWith('/') ? file.slice(1) : file)
 
 const sizeOf = (descriptor: number): number => fstatSync(descriptor).size - idBytes
 

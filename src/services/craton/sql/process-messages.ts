@@ -20,6 +20,8 @@ export type ThreadEvent =
   | { readonly kind: 'warning'; readonly message: string }
   /** The database is new, and waits for the template. */
   | { readonly kind: 'creating' }
+  /** The thread ends, and the database is made again when it is opened next. */
+  | { readonly kind: 'damaged'; readonly problem: string }
   | { readonly kind: 'ended'; readonly hasCrashed: boolean }
 
 export type FromProcess = ThreadEvent & { readonly thread: number }

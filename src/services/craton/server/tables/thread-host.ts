@@ -101,8 +101,15 @@ export class ThreadHost implements Host {
       case 'creating':
         this.#isBeingCreated = true
         return
+      case 'damaged':
+        this.#state = 'ending'
+        this.#parts.logger.warn(
+          { tenant: this.#location.tenant, problem: event.problem },
+          'Tables are damaged, and are made again from the log',
+        )
+        return
       case 'ended':
-        this.#state = event.hasCrashed ? 'crashed' : 'ended'
+        this.#state = event.hasCrashed && this.#state !== 'ending' ? 'crashed' : 'ended'
         this.#onReply(null)
         this.#onEnd()
     }
