@@ -10,6 +10,8 @@ import type { EventLog } from '../../store/event-log.js'
 import type { PositionRange, Term } from '../../store/postings.js'
 import { blockRecords, Postings } from '../../store/postings.js'
 import { Turns } from '../../store/turns.js'
+import type { Category, CategorySources } from './categories.js'
+import { inCategory } from './categories.js'
 import { erasedRecords, openRecord, readRecords } from './records.js'
 import { StreamNames } from './stream-names.js'
 import type { Tenants } from './tenants.js'
@@ -70,14 +72,9 @@ export class EventIndex {
   }
 
   /** Leaves out the positions of streams that are known to have another prefix. */
-  async *inCategory(groups: AsyncIterable<number[]>, prefix: string): AsyncGenerator<number[]> {
-    for await (const positions of groups) {
-      const labels = await this.#labelsAt(positions)
-      yield positions.filter((_, order) => {
-        const label = labels[order]
-        return label === undefined || this.names.mayMatch(label, prefix)
-      })
-    }
+  inCategory(groups: AsyncIterable<number[]>, category: Category): AsyncGenerator<number[]> {
+    const labelsAt: CategorySources['labelsAt'] = (positions) => this.#labelsAt(positions)
+    return inCategory({ log: this.#log, names: this.names, labelsAt }, category, groups)
   }
 
   /** Verifies the files, and begins again if they are damaged. */

@@ -125,7 +125,8 @@ export class Reader {
     const lists = typeTags.map((typeTag) => this.#index.find({ tenant, typeTag }, range))
     const [first] = lists
     const found = first !== undefined && lists.length === 1 ? first : mergePositions(lists, range)
-    return streamPrefix === '' ? found : this.#index.inCategory(found, streamPrefix)
+    if (streamPrefix === '') return found
+    return this.#index.inCategory(found, { tenant, tenantKeys, prefix: streamPrefix })
   }
 }
 

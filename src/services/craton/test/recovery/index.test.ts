@@ -99,6 +99,33 @@ test('a category is read without the records of other streams, once their names 
   t.deepEqual(await positionsOf(node.client, { streamPrefix: '$erased/' }, 'forward'), [1102])
 })
 
+test('a rare category is found without reading the first lines of all other records', async (t) => {
+  const node = await LocalNode.start(t)
+  const expected: number[] = []
+  for (let round = 0; round < 3; round += 1) {
+    expected.push(await node.append(`invoice-${round % 2}`))
+    await fill(node.client, 4000, 'Common')
+  }
+  await indexed(node)
+  await node.stop()
+  await node.start()
+  await indexed(node)
+  expected.push(await node.append('invoice-new'))
+  const { labels } = node.services.replica.log
+  const read = labels.read.bind(labels)
+  let count = 0
+  labels.read = (...range) => {
+    const found = read(...range)
+    count += found.length
+    return found
+  }
+
+  const category = { streamPrefix: 'invoice-' }
+  t.deepEqual(await positionsOf(node.client, category, 'forward'), expected)
+  t.deepEqual(await positionsOf(node.client, category, 'backward'), expected.toReversed())
+  t.true(count < 6000, `${count} of 12,000 labels were read`)
+})
+
 test('the index of another history is built again', async (t) => {
   const node = await LocalNode.start(t)
   const [folder, copy] = [path.join(node.directory, 'log/index'), path.join(node.folder, 'index')]
