@@ -259,7 +259,16 @@ function processes(scope) {
       ),
     ),
   ]
-  return jobs.map(withProcessSettings)
+  return jobs.map((job) => withProcessSettings(withTimeForAll(scope, job)))
+}
+
+/**
+ * @param {Scope} scope
+ * @param {Job} job
+ * @returns {Job} with `--all`, a matrix of disk faults has hundreds of cases instead of a sample
+ */
+function withTimeForAll({ runsAll }, job) {
+  return runsAll && job.name.includes('/disk-faults-') ? { ...job, secondsMax: 90 * 60 } : job
 }
 
 /**

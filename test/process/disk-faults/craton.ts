@@ -1,9 +1,12 @@
 import { randomUUID } from 'node:crypto'
+import { readdirSync, rmSync } from 'node:fs'
+import path from 'node:path'
 
 import { until } from '../../../src/testing.js'
 import { addressOf, call } from '../lifecycle/program.js'
 import type { NodePlace } from '../lifecycle/program.js'
 import { craton } from '../lifecycle/programs.js'
+import type { Victim } from './faulty-cluster.js'
 import type { DiskScenario } from './matrix.js'
 
 /** `log/index` is written in blocks of so many events. */
@@ -18,7 +21,7 @@ const rebuiltTables = 'projections/tenant_*.rebuilding'
 
 const concerns = (file: string | null, folder: string): boolean => file?.startsWith(folder) ?? true
 
-export async function countWithSql(node: NodePlace): Promise<number> {
+async function countWithSql(node: NodePlace): Promise<number> {
   const sql = "SELECT count(*)::int FROM events WHERE type = 'Added'"
   const { rows } = await call<{ rows: [[number]] }>(node, `/v1/tenants/${withTables}/sql`, { sql })
   return rows[0][0]
@@ -30,14 +33,19 @@ async function append(node: NodePlace, tenant: number, subject: string, count = 
 }
 
 /** An erasure rewrites the state, the index and the tables, takes a snapshot, and releases the Raft log. */
-async function erase(node: NodePlace, tenant: number): Promise<void> {
+async function erase(node: Victim, tenant: number): Promise<void> {
   const stream = randomUUID()
   await append(node, tenant, stream)
   const route = `http://${addressOf(node)}/v1/tenants/${tenant}/streams/${stream}`
   const response = await fetch(route, { method: 'DELETE' })
   if (!response.ok) throw new Error(await response.text())
   const { job } = (await response.json()) as { job: string }
-  await until(async () => (await call<{ state: string }>(node, `/v1/jobs/${job}`)).state === 'done')
+  await until(async () => {
+    // A damaged state that was put aside holds keys, so the job waits until an operator deletes it.
+    for (const name of readdirSync(node.dataDirectory).filter((it) => it.startsWith('damaged-')))
+      rmSync(path.join(node.dataDirectory, name), { recursive: true })
+    return (await call<{ state: string }>(node, `/v1/jobs/${job}`)).state === 'done'
+  })
 }
 
 export const cratonScenario: DiskScenario = {

@@ -8,12 +8,16 @@ import { FaultyDisk } from './faulty-disk.js'
 
 const victim = 'n1'
 
+/** The node on the faulty disk. */
+export interface Victim extends NodePlace {
+  readonly dataDirectory: string
+}
+
 /** A cluster of one program, whose first node is on a faulty disk. */
 export class FaultyCluster {
   readonly cluster: ProgramCluster
   readonly disk: FaultyDisk
-  /** The node on the faulty disk. */
-  readonly victim: NodePlace
+  readonly victim: Victim
   readonly #program: Program
   readonly #variables: Environment
 
@@ -35,7 +39,7 @@ export class FaultyCluster {
   private constructor(cluster: ProgramCluster, program: Program, variables: Environment) {
     this.cluster = cluster
     this.disk = new FaultyDisk(cluster.directory, victim)
-    this.victim = cluster.place(victim)
+    this.victim = { ...cluster.place(victim), dataDirectory: cluster.dataDir(victim) }
     this.#program = program
     this.#variables = variables
   }

@@ -9,8 +9,9 @@ import { SeededRandom } from '../../../src/base/random.js'
 import { until } from '../../../src/testing.js'
 import type { Environment } from '../../releases/build.js'
 import { optionalInCi, testNeeding } from '../../support/needs.js'
-import type { NodePlace, Program } from '../lifecycle/program.js'
+import type { Program } from '../lifecycle/program.js'
 import { FaultyCluster } from './faulty-cluster.js'
+import type { Victim } from './faulty-cluster.js'
 import { hasFaultyDisk, needsOfFaultyDisk } from './faulty-disk.js'
 import type { Fault, FileCall } from './faulty-disk.js'
 
@@ -25,10 +26,10 @@ export interface DiskScenario {
   readonly sampleSize: number
   /** Makes a node write the files that plain writes do not. It is repeated if it fails.
    *  @param file the only file that matters now; null for all. */
-  exercise?(node: NodePlace, file: string | null): Promise<void>
+  exercise?(node: Victim, file: string | null): Promise<void>
   /** Checks what `program.count` does not show, such as tables. It is repeated if it fails, but its first answer counts.
    *  @returns what is wrong; null if nothing is. */
-  findProblem?(node: NodePlace, file: string, acknowledged: number): Promise<string | null>
+  findProblem?(node: Victim, file: string, acknowledged: number): Promise<string | null>
   /** Whether `program.count` must be answered while the disk is full, from this call on. */
   readsWhileFull?(call: FileCall): boolean
 }
@@ -42,7 +43,7 @@ const seed = Number(process.env['CLUSTOR_SEED'] ?? 1)
 const chosen = new RegExp(process.env['DISK_FAULTS'] ?? '')
 /** Some calls depend on timing, such as those of a compaction. A case that is not hit in so many rounds is left out. */
 const roundsMax = 3
-const matrixMs = 120 * 60_000
+const matrixMs = 90 * 60_000
 
 const nameOf = ({ file, call, error }: Fault): string => `${file} ${call} ${error}`
 
