@@ -38,6 +38,8 @@ const crossTools = {
 }
 const isCopied = (file) => !/[\\/]native[\\/]test([\\/]|$)/.test(file)
 const inputs = ['native', 'binding.gyp', 'package.json', 'scripts/build-native.cjs']
+/** The binaries of this run. They are current even if a source has a time in the future. @type {Set<string>} */
+const installed = new Set()
 
 if (process.argv.includes('--release') || process.argv.includes('--target')) await buildTargets()
 else for (const arch of wantedArches()) buildIfStale(arch)
@@ -46,7 +48,7 @@ removeStaleBinaries()
 /** `npm pack` includes every binary in prebuilds/, so none may be older than the sources. */
 function removeStaleBinaries() {
   for (const { file } of prebuildsOf()) {
-    if (isUpToDate(file)) continue
+    if (installed.has(file) || isUpToDate(file)) continue
     rmSync(path.join(packageRoot, file))
     console.error(`clustor: removed ${file}, which was older than the sources`)
   }
@@ -204,5 +206,6 @@ function install(built, file) {
   mkdirSync(path.dirname(file), { recursive: true })
   copyFileSync(built, temporary)
   renameSync(temporary, file)
+  installed.add(path.relative(packageRoot, file))
   console.log(path.relative(packageRoot, file))
 }
