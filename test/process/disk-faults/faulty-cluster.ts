@@ -68,6 +68,12 @@ export class FaultyCluster {
     return this.cluster.write(victim)
   }
 
+  async takeSnapshot(): Promise<void> {
+    const words = `snapshot create --partition ${this.#program.partition}`
+    const { code, stderr } = await this.cluster.clustor(victim, words)
+    if (code !== 0) throw new Error(stderr)
+  }
+
   async letVictimLead(): Promise<void> {
     const words = `transfer ${victim} --partition ${this.#program.partition}`
     await until(async () => {

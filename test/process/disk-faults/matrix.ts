@@ -27,6 +27,8 @@ export interface DiskScenario {
   /** Makes a node write the files that plain writes do not. It is repeated if it fails.
    *  @param file the only file that matters now; null for all. */
   exercise?(node: Victim, file: string | null): Promise<void>
+  /** The folder of its snapshots, if it takes one only after much work. The matrix then asks for one. */
+  readonly snapshots?: string
   /** Checks what `program.count` does not show, such as tables. It is repeated if it fails, but its first answer counts.
    *  @returns what is wrong; null if nothing is. */
   findProblem?(node: Victim, file: string, acknowledged: number): Promise<string | null>
@@ -143,6 +145,9 @@ async function work(
 ): Promise<void> {
   const exercise = async (): Promise<true> => {
     await scenario.exercise?.(faulty.victim, file)
+    const { snapshots } = scenario
+    if (snapshots !== undefined && (file ?? snapshots).startsWith(snapshots))
+      await faulty.takeSnapshot()
     return true
   }
   await until(exercise, { what: 'the exercise to succeed', retryIf: () => faulty.isVictimRunning })

@@ -103,6 +103,7 @@ export const ceptra: Program = {
   },
   async count(node) {
     const { partitions } = await call<{ partitions: { taken: number }[] }>(node, '/v1/state')
+    if (partitions.length === 0) throw new Error(`${node.name} has not opened its partitions`)
     return partitions.reduce((sum, { taken }) => sum + taken, 0)
   },
   async force(survivor) {
