@@ -30,7 +30,7 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: The rule {{ $labels.rule }} of {{ $labels.bundle }} cannot be evaluated, so its alerts are missing. `ceptra status` gives the cause.
+          summary: The rule {{ $labels.rule }} of {{ $labels.bundle }} cannot be evaluated or has dropped a match, so alerts are missing. `ceptra status` gives the cause.
       - alert: CeptraSenderBehind
         expr: ceptra_sender_lag_ms > 120000
         for: 5m

@@ -65,7 +65,7 @@ export const reasonTable = {
   },
   rule_failing: {
     blocks: false,
-    help: 'a rule cannot be evaluated, so its alerts are missing; `ceptra status` names it and the cause',
+    help: 'a rule cannot be evaluated or has dropped a match, so alerts are missing; `ceptra status` names it and the cause',
   },
   sender_behind: {
     blocks: false,
