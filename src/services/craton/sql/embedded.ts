@@ -103,9 +103,10 @@ export async function openDatabase(
     return onDamage(problem)
   }
   const found = statAll(directory)
-  const cut = findCutFile(directory, dataSizes(found))
+  const foundSizes = dataSizes(found)
+  const cut = findCutFile(directory, foundSizes)
   if (cut !== null) discard(cut)
-  const sizes = new FileSizes(home, dataSizes(found), discard)
+  const sizes = new FileSizes(home, foundSizes, discard)
   if (!wasClosed || !found.has(sizesName)) sizes.saveAll()
   const files = new EncryptedFiles(home, 'data', key, sizes)
   const database = await startPGlite(installation, {

@@ -75,6 +75,8 @@ async function open(request: Extract<ThreadRequest, { kind: 'open' }>): Promise<
 
 /** Discards the database instead of answering with an error that says it is damaged. */
 function unlessCorrupt(frames: Buffer): Buffer {
+  // Searching a large result is much cheaper than splitting it.
+  if (!frames.includes('CXX00')) return frames
   for (const error of only('E', splitFrames(frames))) {
     if (isCorruption(fieldOf(error, 'C'), fieldOf(error, 'R')))
       opened?.discard(fieldOf(error, 'M') ?? '')
