@@ -1,3 +1,6 @@
+import { readFileSync } from 'node:fs'
+import path from 'node:path'
+
 import { until } from '../../src/testing.js'
 import { testNeeding } from '../support/needs.js'
 import { FaultyCluster } from './disk-faults/faulty-cluster.js'
@@ -10,8 +13,20 @@ const events = '/v1/tenants/1/events'
 /** More than a page, so that later appends do not write all dropped bytes again. */
 const large = { subject: 'large', type: 'Filler', data: 'x'.repeat(20_000) }
 
+/** Whether the node has synced all its events: `meta/state.json` has the checkpoint of those that it has. */
+async function isSynced({ victim }: FaultyCluster): Promise<boolean> {
+  const newest = await (await fetch(`http://${addressOf(victim)}/v1/log/checkpoint`)).text()
+  const text = readFileSync(path.join(victim.dataDirectory, 'meta/state.json'), 'utf8')
+  const { checkpoint } = JSON.parse(text) as { checkpoint: string }
+  const sizeOf = (note: string): string | undefined => note.split('\n')[1]
+  return sizeOf(checkpoint) === sizeOf(newest)
+}
+
 /** Appends a large event, and waits until a call fails. */
-async function appendInto({ disk, victim }: FaultyCluster, fault: Fault): Promise<void> {
+async function appendInto(faulty: FaultyCluster, fault: Fault): Promise<void> {
+  const { disk, victim } = faulty
+  // The sync of an earlier event would meet the fault before this append is acknowledged.
+  await until(() => isSynced(faulty))
   disk.arm(fault)
   await call(victim, events, { events: [large] })
   await until(() => disk.isHit)

@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto'
 import { readdirSync, rmSync } from 'node:fs'
 import path from 'node:path'
 
+import type { Health } from '../../../src/admin.js'
 import { until } from '../../../src/testing.js'
 import { addressOf, call } from '../lifecycle/program.js'
 import type { NodePlace } from '../lifecycle/program.js'
@@ -21,6 +22,13 @@ const rebuiltTables = 'projections/tenant_*.rebuilding'
 
 const concerns = (file: string | null, folder: string): boolean => file?.startsWith(folder) ?? true
 
+/** A request without a body. Unlike `call` it has no deadline, since its work grows with the log. */
+async function send<Answer>(node: NodePlace, method: string, route: string): Promise<Answer> {
+  const response = await fetch(`http://${addressOf(node)}${route}`, { method })
+  if (!response.ok) throw new Error(`${route}: HTTP ${response.status}: ${await response.text()}`)
+  return (await response.json()) as Answer
+}
+
 async function countWithSql(node: NodePlace): Promise<number> {
   const sql = "SELECT count(*)::int FROM events WHERE type = 'Added'"
   const { rows } = await call<{ rows: [[number]] }>(node, `/v1/tenants/${withTables}/sql`, { sql })
@@ -36,10 +44,11 @@ async function append(node: NodePlace, tenant: number, subject: string, count = 
 async function erase(node: Victim, tenant: number): Promise<void> {
   const stream = randomUUID()
   await append(node, tenant, stream)
-  const route = `http://${addressOf(node)}/v1/tenants/${tenant}/streams/${stream}`
-  const response = await fetch(route, { method: 'DELETE' })
-  if (!response.ok) throw new Error(await response.text())
-  const { job } = (await response.json()) as { job: string }
+  const { job } = await send<{ job: string }>(
+    node,
+    'DELETE',
+    `/v1/tenants/${tenant}/streams/${stream}`,
+  )
   await until(async () => {
     // A damaged state that was put aside holds keys, so the job waits until an operator deletes it.
     for (const name of readdirSync(node.dataDirectory).filter((it) => it.startsWith('damaged-')))
@@ -76,7 +85,14 @@ export const cratonScenario: DiskScenario = {
     } else if (file !== null && erasedFiles.test(file)) await erase(node, withoutTables)
   },
   async findProblem(node, file, acknowledged) {
-    const { repaired, damaged } = await call<Record<string, unknown[]>>(node, '/v1/log/repair', {})
+    // A follower forwards writes before it has opened its log again, and may lack the dropped pages until then.
+    const { checks } = await call<{ checks: { appends: Health } }>(node, '/ready')
+    if (checks.appends.status !== 'ok') throw new Error(checks.appends.message)
+    const { repaired, damaged } = await send<Record<string, unknown[]>>(
+      node,
+      'POST',
+      '/v1/log/repair',
+    )
     if (repaired?.length !== 0 || damaged?.length !== 0)
       return `records were lost: ${JSON.stringify({ repaired, damaged })}`
     const count = concerns(file, 'projections') ? await countWithSql(node) : acknowledged
