@@ -2,8 +2,8 @@
 import { ClustorError } from '../base/errors.js'
 import type { ControlChange } from './control-command.js'
 
-/** Every gate, with what is behind it. A change of bytes on disk or wire, or of what `_control` makes of a command, gets one, and the old way stays
- *  beside it for as long as a version without the gate may be upgraded from. */
+/** Every gate, with what is behind it. A release has one gate for all its changes of bytes on disk or wire, and of what `_control`
+ *  makes of a command. A released gate stays and gains no meaning, and the old way stays beside it. */
 export const gateTable = {
   'session-owners': 'Sessions belong to the name that opened them, in the log and in snapshots.',
   'ended-revocations': '`_control` forgets a revoked certificate once it has expired.',
@@ -69,6 +69,7 @@ export const gateTable = {
     'With the option `sleepAfterMs`, nodes agree to close idle partitions, and leave them closed when they start.',
   'incremental-metadata':
     'A node with many partitions writes the changed rows of `node.json` and `anchors.json` apart from the others. A starting node fetches only the anchors that differ from its own.',
+  'release-0-8': 'A backup records the steps of the clock by which it dates its entries.',
   // Gates open in alphabetical order, and this one must open before `data-origins`.
   'compatibility-marks':
     '`_control` records which partitions come straight from 0.4.0 or earlier, for the option `sqlCompatibility`.',

@@ -357,6 +357,8 @@ export interface PartitionFacts {
   readonly backupError: string | null
   /** Since when another copy of the cluster has written to the partition's backup. */
   readonly backupSharedUntilMs?: number | undefined
+  /** How far the times in the partition's backup are ahead of the node's clock. */
+  readonly backupAheadMs?: number | undefined
 }
 
 /** What a replica lacks. */

@@ -275,6 +275,17 @@ export const reasonTable = {
       `The backup of ${partition} has had two writers since ${value}: another copy of this cluster backs up to the same place`,
     help: 'Stop the other copy, or remove its `backupTo`. Then give this cluster a new `backupTo`, and run `clustor backup create --partition PARTITION`. Restore the old backup only with `--at` and that time.',
   }),
+  'backup-ahead': row({
+    rank: 'note',
+    meaning:
+      "The times in a partition's backup are ahead of its leader's clock, because [a clock has stepped](backups.md#clock-steps) or is wrong.",
+    check: null,
+    errors: [],
+    find: inPartitions(({ backupAheadMs: ms }) => (ms === undefined ? null : formatSpan(ms))),
+    sentence: ({ partition, value }, node) =>
+      `The times in the backup of ${partition} are ${value} ahead of the clock of ${node}`,
+    help: 'Check the clocks of all nodes. Nothing is lost, but a restore with `--at` may leave out earlier writes, and then names the `--index` that includes them. If the difference is long, give the cluster a new `backupTo`.',
+  }),
   'backup-failed': row({
     meaning:
       'The last backup upload of a partition failed, or the leader is repairing a gap in the backup.',

@@ -2,7 +2,8 @@ import test from 'ava'
 
 import { planRestore } from '../../src/snapshot/backup/catalogue.js'
 import type { Catalogue } from '../../src/snapshot/backup/catalogue.js'
-import { UploadClock, withSafeTimes } from '../../src/snapshot/backup/upload-times.js'
+import { UploadClock } from '../../src/snapshot/backup/upload-clock.js'
+import { withSafeTimes } from '../../src/snapshot/backup/upload-times.js'
 
 const hourMs = 3_600_000
 const startMs = 1_000 * hourMs
@@ -81,7 +82,7 @@ test('a step back counts as a correction after a day, without a time decreasing'
 test('a leader whose clock is behind the backup repeats its last time', (t) => {
   const { clock } = clocks()
 
-  clock.noteStored(lineOf([startMs + hourMs]).pieces)
+  clock.noteStored({ ...lineOf([startMs + hourMs]), clockSteps: [] })
 
   t.is(clock.next(), startMs + hourMs)
 })

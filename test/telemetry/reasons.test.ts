@@ -309,6 +309,10 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
     orders({ backupSharedUntilMs: 0 }),
     'The backup of orders has had two writers since 1970-01-01T00:00:00.000Z: another copy of this cluster backs up to the same place.',
   ],
+  'backup-ahead': [
+    orders({ backupAheadMs: 3_600_000 }),
+    'The times in the backup of orders are 60 min ahead of the clock of n1.',
+  ],
   'backup-failed': [orders({ backupError: 'no bucket' }), 'n1 cannot back up orders: no bucket.'],
   'task-failing': [
     { failingTasks: [{ task: 'empty the trash', count: 4, error: 'EACCES' }] },

@@ -92,6 +92,7 @@ function partitionFacts(
     snapshotsPaused: snapshots?.pausedFor ?? null,
     backupError: snapshots?.backup?.lastError ?? null,
     backupSharedUntilMs: snapshots?.backup?.sharedUntilMs,
+    backupAheadMs: snapshots?.backup?.aheadMs,
     snapshotError: snapshots?.lastError ?? null,
     transferError: snapshots?.incoming?.isDiskError === true ? snapshots.incoming.lastError : null,
   }

@@ -155,6 +155,7 @@ function backupOf(
     recordsEntryTimes: () => mayUse('exact-recovery'),
     recordsOrigins: () => mayUse('data-origins'),
     usesExactBackups: () => mayUse('exact-backups'),
+    recordsClockSteps: () => mayUse('release-0-8'),
     machine: () =>
       members.belonging?.partitions.find(
         (each) => each.name === partition && each.created === created,

@@ -6,6 +6,7 @@ import { entryKinds } from '../../raft/entry-range.js'
 import { asClustorError } from '../../replica/stop-errors.js'
 import { lastIndexOf } from '../../snapshot/backup/catalogue.js'
 import type { LogPiece } from '../../snapshot/backup/catalogue.js'
+import { withEarliestTimes } from '../../snapshot/backup/clock-steps.js'
 import type { IndexRange } from '../../snapshot/backup/gaps.js'
 import { readHistories } from '../../snapshot/backup/histories.js'
 import type { History } from '../../snapshot/backup/histories.js'
@@ -15,6 +16,8 @@ import { PayloadCursor } from '../../wal/frames.js'
 export interface DatedHistory extends History {
   /** Writes that follow the last entry of that time, and may be earlier too. */
   readonly undated: IndexRange | null
+  /** The last entry of that time by the earliest setting of a clock that has stepped; 0 if its times are not in doubt. */
+  readonly possibleIndex: number
 }
 
 interface DatedEntry {
@@ -44,7 +47,9 @@ export async function readHistoriesAt(
     // An epoch is the time at which it began, and its first upload comes later.
     const hadBegun =
       atMs !== undefined && wholeMs !== null && Math.min(wholeMs, backup.line.epoch) <= atMs
-    dated.push(hadBegun ? await splitAt(history, wholeMs, atMs) : { ...history, undated: null })
+    const split = hadBegun ? await splitAt(history, wholeMs, atMs) : { ...history, undated: null }
+    const possibleIndex = atMs === undefined ? 0 : await possibleIndexAt(history, atMs)
+    dated.push({ ...split, possibleIndex })
     place.signal?.throwIfAborted()
   }
   return dated
@@ -60,7 +65,15 @@ export function ownTimeOf(entry: Uint8Array, { fromMs, untilMs }: Period): numbe
   return payload.length > headerBytes && isPlausible ? timeMs : null
 }
 
-async function splitAt(history: History, wholeMs: number, atMs: number): Promise<DatedHistory> {
+async function possibleIndexAt(history: History, atMs: number): Promise<number> {
+  const earliest = withEarliestTimes(history.asStored, { atMs, nowMs: Date.now() })
+  if (earliest === null || earliest.wholeMs === null || earliest.wholeMs > atMs) return 0
+  const { last, undated } = await scan({ ...history, ...earliest }, earliest.wholeMs, atMs)
+  const uploaded = earliest.pieces.filter(({ storedMs }) => storedMs <= atMs)
+  return Math.max(lastIndexOf(uploaded), last?.lastIndex ?? 0, undated?.lastIndex ?? 0)
+}
+
+async function splitAt(history: History, wholeMs: number, atMs: number): Promise<Omit<DatedHistory, 'possibleIndex'>> {
   const { last, undated } = await scan(history, wholeMs, atMs)
   // A new history begins with the entries of the old one.
   const isInherited = wholeMs > atMs && (last?.storedMs ?? 0) < history.backup.line.epoch
@@ -116,11 +129,16 @@ async function readIfDated(
   { asStored, backup }: History,
   piece: LogPiece,
 ): Promise<LogObject | null> {
-  if (!asStored.pieces.includes(piece)) return null
-  return backup.logObject(piece).catch((error: unknown) => {
+  const { shiftMs } = piece
+  if (shiftMs === undefined && !asStored.pieces.includes(piece)) return null
+  try {
+    const { frames, times } = await backup.logObject(piece)
+    const marks = times.marks.map((mark) => ({ ...mark, timeMs: mark.timeMs - (shiftMs ?? 0) }))
+    return { frames, times: { ...times, marks } }
+  } catch (error) {
     if (asClustorError(error).retryable) throw error
     return null
-  })
+  }
 }
 
 function* entriesOf(

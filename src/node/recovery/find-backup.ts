@@ -23,6 +23,7 @@ import { replayControl } from './control-backup.js'
 import { readHistoriesAt } from './dated-histories.js'
 import type { DatedHistory } from './dated-histories.js'
 import type { BaseChoices } from './intact-base.js'
+import { timeWarnings } from './time-warnings.js'
 
 interface BackupQuery extends RestoreTarget {
   readonly from: string
@@ -246,7 +247,7 @@ async function forkWarning(
 
 function warningsOf(
   history: DatedHistory,
-  siblings: readonly History[],
+  siblings: readonly DatedHistory[],
   { index }: RestorePlan,
   { partition, atMs, index: wanted }: BackupQuery,
 ): readonly string[] {
@@ -266,20 +267,7 @@ function warningsOf(
     }
     return warnings
   }
-  const doubtful = history.asStored.pieces.findLast(
-    ({ storedMs, lastIndex }) => storedMs <= atMs && lastIndex > index,
-  )
-  if (doubtful !== undefined) {
-    warnings.push(
-      `${partition}: entries ${index + 1} to ${doubtful.lastIndex} were left out, because a clock stepped back and their upload time is unknown; to include them, use --partition and --index`,
-    )
-  } else if (history.undated !== null) {
-    const { firstIndex, lastIndex } = history.undated
-    warnings.push(
-      `${partition}: entries ${firstIndex} to ${lastIndex} were left out, because they were uploaded after the chosen time and the backup does not say when they were written; to include some, use --partition and --index`,
-    )
-  }
-  return warnings
+  return timeWarnings(history, siblings, { partition, index, atMs })
 }
 
 function doubtOf(

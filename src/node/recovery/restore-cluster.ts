@@ -15,6 +15,8 @@ import { planCluster } from './cluster-plan.js'
 import type { ClusterBackup, ClusterPlan, ClusterTarget } from './cluster-plan.js'
 import { replayControl } from './control-backup.js'
 import { readHistoriesAt } from './dated-histories.js'
+import type { DatedHistory } from './dated-histories.js'
+import { controlTimeWarnings } from './time-warnings.js'
 import { withDirectoryOwner } from './directory-owner.js'
 import { assertMissing, restoreBackup } from './restore-backup.js'
 import type { RestoredPartition, RestoreOptions } from './restore-backup.js'
@@ -120,7 +122,7 @@ const holdsNode = (dataDir: string): boolean => existsSync(path.join(dataDir, 'n
 async function readClusterBackup(options: RestoreClusterOptions): Promise<ClusterBackup> {
   const { from, cluster, keys, signal, atMs } = options
   const archive = await openArchive(from)
-  const read = (partition: string): Promise<readonly History[]> =>
+  const read = (partition: string): Promise<readonly DatedHistory[]> =>
     readHistoriesAt({ archive, owner: { cluster, partition }, keys: () => keys, signal }, atMs)
   const names =
     options.partition === undefined
@@ -136,6 +138,7 @@ async function readClusterBackup(options: RestoreClusterOptions): Promise<Cluste
   try {
     const state = await replayControl(control, atMs, warnings)
     const laterState = state === null ? await replayControl(control, Infinity, warnings) : null
+    if (options.partition === undefined) warnings.push(...controlTimeWarnings(control, atMs))
     return { histories, state, laterState, warnings }
   } catch (cause) {
     if (!isBackupDamage(cause)) throw cause

@@ -15,7 +15,8 @@ import { describeGap, isBridged, unrecordedGaps } from '../../snapshot/backup/ga
 import type { IndexRange } from '../../snapshot/backup/gaps.js'
 import { foreignBackup } from '../../snapshot/backup/partition-backup.js'
 import type { Fork, LineListing } from '../../snapshot/backup/partition-backup.js'
-import { refillTime, UploadClock } from '../../snapshot/backup/upload-times.js'
+import { UploadClock } from '../../snapshot/backup/upload-clock.js'
+import { refillTime } from '../../snapshot/backup/upload-times.js'
 import { countProgress } from '../../snapshot/progress.js'
 import type { Progress } from '../../snapshot/progress.js'
 import type { FrameBatch } from '../../wal/replica-log.js'
@@ -54,6 +55,8 @@ export interface BackupStatus {
   readonly lastError: string | null
   /** Present if another copy of the cluster backs up to the same place: a restore to this time has none of its entries. */
   readonly sharedUntilMs?: number
+  /** Present if the times in the backup are a second or more ahead of this node's clock: by how much. */
+  readonly aheadMs?: number
 }
 
 type Upload = 'log' | 'base'
@@ -62,6 +65,8 @@ type Upload = 'log' | 'base'
 const pieceBytesMax = 8 * 1024 * 1024
 /** The listing is checked every few rounds, and less often the more objects it has. */
 const audit = { roundsMin: 3, objectsPerRound: 500 }
+/** Clocks that are synchronized differ by less. */
+const reportedAheadMsMin = 1_000
 /** How long a requested backup waits for the entries in the leader's log to be applied. */
 const applyWait = { pauseMs: 10, pausesMax: 500 }
 /** The same for a copy of the state. */
@@ -124,16 +129,19 @@ export class BackupShipper {
 
   status(): BackupStatus {
     const lastError = this.#lastError?.message ?? null
+    const aheadMs = this.#isActive ? this.#clock.leadMs : 0
     return {
       index: this.#shippedIndex,
       progress: this.#base.progress ?? this.#progress,
       lastError,
       ...(this.#fork && { sharedUntilMs: this.#fork.sharedMs }),
+      ...(aheadMs >= reportedAheadMsMin && { aheadMs }),
     }
   }
 
   tick(nowMs: number): void {
     this.#applied.observe(this.#parts, performance.now())
+    this.#clock.read()
     this.#base.tick()
     if (this.#shipping !== null) return
     if (!this.#parts.isLeader()) {
@@ -304,7 +312,7 @@ export class BackupShipper {
     await this.#checkForks(listing)
     if (listing.machine === null) await this.#parts.backup.recordMachine()
     this.#wholeAt = wholeMs === null ? (this.#wholeAt ?? this.#parts.lastIndex()) : null
-    this.#clock.noteStored(pieces)
+    this.#clock.noteStored(listing)
     const gaps = unrecordedGaps(listing).filter((gap) => this.#needsRepair(gap, listing))
     const lost = { firstIndex: last + 1, lastIndex: this.#shippedIndex ?? 0 }
     const isCut = lost.lastIndex > Math.max(last, this.#base.index)
@@ -384,18 +392,27 @@ export class BackupShipper {
     this.#shippedIndex = asIndex(next - 1)
     const count = this.#count('shipping the log', 'entries', last - next + 1)
     await this.#markLate(next)
+    // A step also changes what the times of earlier objects mean, so an idle partition records it too.
+    if (next > last) await this.#recordSteps(next, 0)
     while (next <= last) {
       const overdue = this.#applied.overdue(next, performance.now())
       const end = asIndex(Math.min(last, overdue?.index ?? last))
       const { range, bytes } = await this.#parts.read(next, end, pieceBytesMax)
-      const ageMs = overdue === null ? 0 : performance.now() - overdue.atMs
+      const ageMs = (): number => (overdue === null ? 0 : performance.now() - overdue.atMs)
+      await this.#recordSteps(next, ageMs())
       const dated = { ...range, firstIndex: Math.max(next, this.#applied.undatedIndex + 1) }
       const times = this.#parts.writeTimes?.take(dated, this.#clock.aheadMs())
-      await backup.putLog(range, bytes, this.#clock.next(ageMs), times)
+      await backup.putLog(range, bytes, this.#clock.next(ageMs()), times)
       this.#shippedIndex = range.lastIndex
       count(range.lastIndex - next + 1)
       next = asIndex(range.lastIndex + 1)
     }
+  }
+
+  async #recordSteps(firstIndex: LogIndex, ageMs: number): Promise<void> {
+    const { backup } = this.#parts
+    if (!backup.recordsClockSteps) return
+    await this.#clock.recordSteps({ firstIndex, ageMs }, (step) => backup.recordClockStep(step))
   }
 
   /** Marks the entries from an index on whose time this replica does not know, if a write is among them. */

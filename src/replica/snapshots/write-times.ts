@@ -1,4 +1,5 @@
 import type { Ready, Role } from '../../raft/ready.js'
+import { stepMsMin } from '../../snapshot/backup/clock-steps.js'
 import type { EntryTimes } from '../../snapshot/backup/entry-times.js'
 import type { IndexRange } from '../../snapshot/backup/gaps.js'
 
@@ -6,8 +7,6 @@ import type { IndexRange } from '../../snapshot/backup/gaps.js'
 const marksMax = 65_536
 /** A follower keeps those of its last three upload intervals, and at least this many. */
 const marksMin = 512
-/** The wall clock has stepped if it has moved this far against the monotonic one. */
-const stepMs = 500
 
 /** When each entry was written, to the millisecond, so that a restore to a time can stop within a log object.
  *
@@ -59,11 +58,18 @@ export class WriteTimes {
     return this.#indexes.at(-1) ?? this.#forgottenIndex
   }
 
-  /** Times from before a step of the clock cannot be compared with later ones. */
+  /** Moves the marks with a step of the clock, so that they can be compared with later ones. */
   #readClock(): number {
-    const nowMs = Date.now()
-    const offsetMs = nowMs - performance.now()
-    if (Math.abs(offsetMs - this.#clockOffsetMs) > stepMs) this.#forget(this.#indexes.length)
+    let nowMs = Date.now()
+    let offsetMs = nowMs - performance.now()
+    if (Math.abs(offsetMs - this.#clockOffsetMs) >= stepMsMin) {
+      // A pause between the two readings would look like a step.
+      nowMs = Date.now()
+      offsetMs = nowMs - performance.now()
+    }
+    const stepMs = Math.round(offsetMs - this.#clockOffsetMs)
+    if (Math.abs(stepMs) >= stepMsMin)
+      for (const [at, timeMs] of this.#timesMs.entries()) this.#timesMs[at] = timeMs + stepMs
     this.#clockOffsetMs = offsetMs
     return nowMs
   }

@@ -8,6 +8,8 @@ export interface LogPiece {
   readonly lastIndex: number
   /** When it was stored or was due to be, milliseconds since 1970: its entries are older. */
   readonly storedMs: number
+  /** What a recorded clock step has taken off `storedMs`, and must be taken off the times inside the object. */
+  readonly shiftMs?: number
 }
 
 /** A snapshot in the archive. */

@@ -1,11 +1,12 @@
 /** Reads which partitions a backup holds, and the histories of each. */
 import type { Archive } from './archive.js'
+import { withCorrectedTimes } from './clock-steps.js'
 import { backupLines } from './partition-backup.js'
 import type { BackupPlace, LineListing, PartitionBackup } from './partition-backup.js'
 import { withSafeTimes } from './upload-times.js'
 import type { SnapshotOwner } from '../stored-snapshot.js'
 
-/** One line of a partition. Its times are those of `withSafeTimes`. */
+/** One line of a partition. Its times are those of `withCorrectedTimes` and then `withSafeTimes`. */
 export interface History extends LineListing {
   readonly backup: PartitionBackup
   /** The line with the times that its objects are named with. */
@@ -19,7 +20,7 @@ export async function readHistories(place: BackupPlace): Promise<readonly Histor
   for (const backup of await backupLines(place)) {
     const listing = await backup.catalogue()
     const { created } = backup.line
-    const history = { ...listing, backup, asStored: listing }
+    const history = { ...withCorrectedTimes(listing), backup, asStored: listing }
     creations.set(created, [...(creations.get(created) ?? []), history])
   }
   // An undeleted partition goes on after a later one of its name, so only the lines of one creation are ordered in time.

@@ -6,6 +6,7 @@
  *  <cluster>/<partition>/gaps/<first>-<last>        entries that the leader could not upload; a snapshot covers them
  *  <cluster>/<partition>/late/<first>-<last>-<backupLagMs>   entries that may be much older than their objects
  *  <cluster>/<partition>/forks/<first>-<milliseconds since 1970>   from where two copies of the cluster have different entries
+ *  <cluster>/<partition>/clock/<number>-<first>-<wall>-<ahead>-<offset>   a step of the uploader's clock
  *  <cluster>/<partition>/machine/<name>             the partition's state machine
  *  <cluster>/<partition>/lines/<created>-<epoch>/   the same of another line, and whole-<milliseconds since 1970>
  *  <cluster>/<partition>/writers                    who belonged to the cluster when it last wrote here
@@ -22,7 +23,8 @@ import { decodeFrames } from '../../wal/native-replica-log.js'
 import type { FrameBatch } from '../../wal/replica-log.js'
 import type { KeyRing } from '../../wal/key-ring.js'
 import type { Archive } from './archive.js'
-import type { ArchivedSnapshot, Catalogue, LogPiece } from './catalogue.js'
+import type { ArchivedSnapshot, LogPiece } from './catalogue.js'
+import type { ClockStep, SteppedCatalogue } from './clock-steps.js'
 import { noTimes, readEntryTimes, withEntryTimes } from './entry-times.js'
 import type { EntryTimes } from './entry-times.js'
 import type { IndexRange } from './gaps.js'
@@ -42,7 +44,7 @@ export interface BackupLine {
 }
 
 /** The catalogue of a line, and what else its listing shows. */
-export interface LineListing extends Catalogue {
+export interface LineListing extends SteppedCatalogue {
   readonly keys: readonly string[]
   /** Snapshots that have a manifest but lack a chunk. They are not among `snapshots`. */
   readonly brokenSnapshots: readonly BrokenSnapshot[]
@@ -120,6 +122,8 @@ interface BackupOptions extends BackupPlace {
   readonly recordsOrigins?: () => boolean
   /** Whether the gate `exact-backups` is open. */
   readonly usesExactBackups?: () => boolean
+  /** Whether the gate `release-0-8` is open. */
+  readonly recordsClockSteps?: () => boolean
   /** The name of the state machine; undefined for a partition that `_control` does not describe. */
   readonly machine?: () => string | undefined
   /** Rejects unless a majority confirms that the uploader leads. */
@@ -216,6 +220,7 @@ export class PartitionBackup {
       recordedGaps: keys.flatMap(asGap),
       lateRanges: keys.flatMap(asLateRange),
       forks: keys.flatMap(asFork),
+      clockSteps: keys.flatMap(asClockStep).sort((a, b) => a.number - b.number),
       machine: keys.flatMap((key) => asMachine(key.slice(prefix.length)))[0] ?? null,
       pieces: keys.flatMap(asPiece),
       wholeMs: isFirst ? 0 : marks.length === 0 ? null : Math.min(...marks),
@@ -305,6 +310,17 @@ export class PartitionBackup {
     if (this.#options.marksLateUploads?.() !== true) return
     const name = `${padded(firstIndex)}-${padded(lastIndex)}-${lagMs}`
     await this.#put(`${this.#prefix}late/${name}`, Buffer.from(`${name}\n`))
+  }
+
+  get recordsClockSteps(): boolean {
+    return this.#options.recordsClockSteps?.() === true
+  }
+
+  /** To be called before the entries that follow the step are uploaded. */
+  async recordClockStep(step: ClockStep): Promise<void> {
+    const { number, firstIndex, wallMs, aheadMs, offsetMs } = step
+    const name = `${padded(number)}-${padded(firstIndex)}-${wallMs}-${aheadMs}-${offsetMs}`
+    await this.#put(`${this.#prefix}clock/${name}`, Buffer.from(`${name}\n`))
   }
 
   /** Lets a restore warn of entries that may be another cluster's. @throws ERR_NOT_LEADER, ERR_TIMEOUT */
@@ -515,6 +531,13 @@ function asLateRange(key: string): LateRange[] {
 function asFork(key: string): Fork[] {
   const [, first, ms] = /\/forks\/(\d+)-(\d+)$/.exec(key) ?? []
   return first === undefined ? [] : [{ firstIndex: Number(first), sharedMs: Number(ms) }]
+}
+
+function asClockStep(key: string): ClockStep[] {
+  const match = /\/clock\/(\d+)-(\d+)-(-?\d+)-(\d+)-(-?\d+)$/.exec(key)
+  if (match === null) return []
+  const [, number = 0, firstIndex = 0, wallMs = 0, aheadMs = 0, offsetMs = 0] = match.map(Number)
+  return [{ number, firstIndex, wallMs, aheadMs, offsetMs }]
 }
 
 /** @param key without the prefix of its line. */

@@ -94,6 +94,13 @@ export const nodeBugs: readonly NodeBug[] = [
     replacement: 'notedMs',
   },
   {
+    name: 'a backup does not record the steps of its clock',
+    step: 'uploads',
+    file: 'replica/snapshots/backup-shipper.js',
+    text: 'if (!backup.recordsClockSteps)',
+    replacement: 'if (true)',
+  },
+  {
     name: 'a frozen partition takes writes',
     step: 'freeze',
     file: 'apply/fence.js',

@@ -1,7 +1,8 @@
-/** The times and entries to which a backup must be restorable, with what was acknowledged by then. It needs correct clocks, and no rollback. */
+/** The times and entries to which a backup must be restorable, with what was acknowledged by then. It needs no rollback. */
 import { integerBetween } from '../../../src/base/random.js'
 import type { Random } from '../../../src/base/random.js'
 import { openArchive } from '../../../src/snapshot/backup/archive.js'
+import { stepMsMin } from '../../../src/snapshot/backup/clock-steps.js'
 import { numberIn, succeed } from '../../campaign/operations/commands.js'
 import { eventually } from '../../campaign/violation.js'
 import type { WorldOperator } from './operator.js'
@@ -16,6 +17,8 @@ interface Moment {
   readonly version: number
   /** Of the typed partition, as far as its clients have seen. */
   readonly rowCount: number
+  /** The last entry that any node has of the key-value partition. */
+  readonly lastIndex: number
 }
 
 interface Restored {
@@ -46,9 +49,11 @@ export class RestorePoints {
   }
 
   now(): Moment {
-    const { live, typed } = this.#operator
+    const { live, typed, program, nodes } = this.#operator
     const version = live.get('default')!.workload.lastVersion
-    return { atMs: Date.now() + 1, version, rowCount: typed.seenCount }
+    const replicas = program.statusesOn(nodes.names).filter((each) => each.partition === 'default')
+    const lastIndex = Math.max(0, ...replicas.map((each) => each.lastIndex))
+    return { atMs: Date.now() + 1, version, rowCount: typed.seenCount, lastIndex }
   }
 
   noteTime(): void {
@@ -68,7 +73,7 @@ export class RestorePoints {
     check(length >= rowCount, `the backup has ${length} of ${rowCount} acknowledged rows`)
   }
 
-  /** Restores every requested backup, every snapshot and the noted times. @throws Violation */
+  /** Restores every requested backup, every snapshot and the noted times, at which the clocks were right. @throws Violation */
   async checkAll(): Promise<void> {
     const { nodes } = this.#operator
     await succeed(nodes, 'backup', 'verify', nodes.backupDir)
@@ -85,6 +90,29 @@ export class RestorePoints {
       const [moment] = left.splice(integerBetween(this.#random, 0, left.length - 1), 1)
       await this.#checkRows(moment!, rows)
     }
+  }
+
+  /** Restores the noted times, around which a clock has stepped. Each has the acknowledged writes, or names the index that has them.
+   *  @param options `isExact`: one leader has seen the step and its undoing, so that nothing is missing, and no later write is included.
+   *  @throws Violation */
+  async checkSteppedTimes({ isExact }: { readonly isExact: boolean }): Promise<void> {
+    for (const { atMs, version } of this.#moments) {
+      const { index, warnings } = await this.#restore('default', atFlag(atMs))
+      const cause = isExact ? excuses.default.source : '.'
+      const omission = new RegExp(`to (\\d+) were left out[^;]*(?:${cause})`).exec(warnings)
+      check(
+        Math.max(index, Number(omission?.[1] ?? 0)) >= version,
+        `${atFlag(atMs)} ends at entry ${index}, before the acknowledged ${version}: ${warnings}`,
+      )
+      const later = this.#moments.find((each) => each.atMs > atMs + stepMsMin)
+      if (isExact && later !== undefined)
+        check(index <= later.lastIndex, `${atFlag(atMs)} has the later entry ${index}`)
+    }
+  }
+
+  /** Later checks concern only the times that are noted from now on. */
+  forgetTimes(): void {
+    this.#moments.length = 0
   }
 
   async #snapshots(): Promise<{ partition: string; index: number }[]> {

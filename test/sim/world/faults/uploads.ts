@@ -1,4 +1,4 @@
-/** Leaders change while their uploads are delayed. Whatever the backup holds afterwards must be restorable. */
+/** Leaders change while their uploads are delayed, and their clocks step. Whatever the backup holds afterwards must be restorable. */
 import { setTimeout as sleep } from 'node:timers/promises'
 
 import { integerBetween } from '../../../../src/base/random.js'
@@ -113,30 +113,71 @@ export const uploadFaults = {
 
 type UploadFault = keyof typeof uploadFaults
 
-/** Injects each fault once, in a random order. */
+/** Injects each fault once, in a random order, and then steps a clock in both directions. */
 export async function disturbUploads(step: FaultContext): Promise<void> {
-  const { operator, nodes, random } = step
+  const { operator, random } = step
   const points = new RestorePoints(operator, random)
   await backUpCluster(operator)
   const kinds = Object.keys(uploadFaults) as UploadFault[]
   while (kinds.length > 0) {
     const [kind] = kinds.splice(integerBetween(random, 0, kinds.length - 1), 1) as [UploadFault]
     const partition = kind === 'other format' ? typedPartition : anyOf(random, partitions)
-    const leader = await eventually(`${partition} has a leader`, () => {
-      const name = operator.program.leaderOf(partition)
-      expect(name !== undefined, 'it has none')
-      return name
-    })
-    const others = nodes.names.filter((name) => name !== leader)
-    const successor = nodes.machine(others.length === 0 ? leader : anyOf(random, others))
-    step.note(`${kind}: ${leader}, ${partition}`)
-    await uploadFaults[kind]({ step, points, partition, leader: nodes.machine(leader), successor })
+    const scene = await sceneOf(step, points, partition)
+    step.note(`${kind}: ${scene.leader.name}, ${partition}`)
+    await uploadFaults[kind](scene)
     await operator.convergeUnaided()
   }
+  await whenUploaded(step, () => points.checkAll())
+  const sign = anyOf(random, [-1, 1])
+  await stepClock(step, points, sign, null)
+  await stepClock(step, points, -sign, anyOf(random, ['hand-over', 'kill'] as const))
+}
+
+/** The leader's clock is wrong for a while. The times before, during and after that are then restored. */
+async function stepClock(
+  step: FaultContext,
+  points: RestorePoints,
+  sign: number,
+  interruption: 'hand-over' | 'kill' | null,
+): Promise<void> {
+  const { operator, random } = step
+  points.forgetTimes()
+  const scene = await sceneOf(step, points, 'default')
+  const offsetMs = sign * anyOf(random, [500, 3_000, 60_000, 3_600_000])
+  step.note(`clock step: ${scene.leader.name}, ${offsetMs} ms, ${interruption ?? 'same leader'}`)
+  await writeForAWhile(scene)
+  scene.leader.clockOffsetMs = offsetMs
+  await writeForAWhile(scene)
+  await sleep(lateMs)
+  await writeForAWhile(scene)
+  if (interruption === 'hand-over') await handOver(scene)
+  if (interruption === 'kill') kill(scene.leader)
+  await operator.convergeUnaided()
+  await writeForAWhile(scene)
+  scene.leader.clockOffsetMs = 0
+  await writeForAWhile(scene)
+  await writeForAWhile(scene)
+  const isExact = interruption === null && operator.program.leaderOf('default') === scene.leader.name
+  await whenUploaded(step, () => points.checkSteppedTimes({ isExact }))
+}
+
+async function sceneOf(step: FaultContext, points: RestorePoints, partition: string): Promise<Scene> {
+  const { operator, nodes, random } = step
+  const leader = await eventually(`${partition} has a leader`, () => {
+    const name = operator.program.leaderOf(partition)
+    expect(name !== undefined, 'it has none')
+    return name
+  })
+  const others = nodes.names.filter((name) => name !== leader)
+  const successor = nodes.machine(others.length === 0 ? leader : anyOf(random, others))
+  return { step, points, partition, leader: nodes.machine(leader), successor }
+}
+
+async function whenUploaded({ operator }: FaultContext, check: () => Promise<void>): Promise<void> {
   await operator.stopClients()
   await sleep(lateMs)
   await backUpCluster(operator)
-  await points.checkAll()
+  await check()
   await operator.startClients()
 }
 
