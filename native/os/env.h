@@ -109,7 +109,9 @@ class Env {
   virtual StatusOr<std::unique_ptr<FileLock>> LockFile(const std::string& path) = 0;
   // Whether somebody holds the lock; changes nothing. A missing file is not locked.
   virtual StatusOr<bool> IsLocked(const std::string& path) = 0;
-  // Bytes that this process can still use in the file system of the path.
+  // Bytes that this process can still use in the file system of the path; kUnlimitedFreeBytes if
+  // that reports no size, as ramfs does.
+  static constexpr uint64_t kUnlimitedFreeBytes = uint64_t{1} << 52;
   virtual StatusOr<uint64_t> FreeBytes(const std::string& path) = 0;
   // Writes back the file system of the directory. btrfs counts recent writes and removals in its
   // free bytes only after that. Does nothing on systems without btrfs.

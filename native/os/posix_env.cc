@@ -404,6 +404,7 @@ class PosixEnvImpl final : public Env {
   StatusOr<uint64_t> FreeBytes(const std::string& path) override {
     struct statvfs info;
     if (statvfs(path.c_str(), &info) != 0) return Status::FromErrno(errno, "statvfs", path);
+    if (info.f_blocks == 0) return kUnlimitedFreeBytes;
     uint64_t block_count = info.f_bavail;
     // Root may use the reserved blocks of ext4, except those that the file system keeps for itself.
     const uint64_t kept_count = std::min<uint64_t>(info.f_blocks / 40, 4096);

@@ -1,4 +1,5 @@
-import { existsSync, readdirSync } from 'node:fs'
+import { execFileSync } from 'node:child_process'
+import { existsSync, mkdirSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import type { ExecutionContext } from 'ava'
 
@@ -85,3 +86,21 @@ mountingTest(
     t.is(salvaged.code, 0, salvaged.stderr)
   },
 )
+
+mountingTest('a volume that reports no size takes writes', async (t) => {
+  const nodes = await StartedNodes.create(t, ['--unsafe-file-system=true', '--start-small=true'])
+  const directory = nodes.dataDir('n1')
+  mkdirSync(directory, { recursive: true })
+  execFileSync('mount', ['-t', 'ramfs', 'ramfs', directory])
+  t.teardown(() => void execFileSync('umount', ['--lazy', directory]))
+  await nodes.start('n1', ['n1'])
+
+  const value = Buffer.alloc(128 * 1024, 1)
+  const stored = await nodes.ask(['n1'], async (client) => {
+    const store = client.keyValue('default')
+    for (let count = 0; count < 40; count++) await store.put(`k${count}`, value)
+    return store.get('k39')
+  })
+
+  t.is(stored?.value.length, value.length)
+})

@@ -1,10 +1,11 @@
 /** SQLite goes on reading a file that was deleted or moved. These functions make such a reader fail with SQLITE_NOTADB, instead of
  *  returning old rows for ever. They never fail for a reason of their own: the replica matters more than its readers. */
 import { constants, statSync } from 'node:fs'
-import { copyFile, open, rename, rm, statfs } from 'node:fs/promises'
+import { copyFile, open, rename, rm } from 'node:fs/promises'
 import type { FileHandle } from 'node:fs/promises'
 import { dirname } from 'node:path'
 
+import { freeBytesAt } from '../../os/free-space.js'
 import { syncDirectory } from '../../os/replace-file.js'
 
 /** Covers the header of a database with its change counter, and that of the index of a write-ahead log. */
@@ -34,8 +35,7 @@ export async function keepWithoutReaders(path: string): Promise<void> {
   if (!isSole(path)) return
   try {
     const { size } = statSync(path)
-    const { bavail, bsize } = await statfs(path)
-    if (bavail * bsize < 2 * size) return
+    if ((await freeBytesAt(path)) < 2 * size) return
     await cuttingOffReaders(path, async () => {
       for (const file of [`${path}-wal`, path]) {
         if (statSync(file, { throwIfNoEntry: false }) === undefined) continue

@@ -1,7 +1,8 @@
-import { readdir, rm, stat, statfs, truncate, writeFile } from 'node:fs/promises'
+import { readdir, rm, stat, truncate, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 
 import { ClustorError } from '../../base/errors.js'
+import { freeBytesAt } from '../../os/free-space.js'
 import { makingRoom } from '../../snapshot/disk-error.js'
 import { makeDirectories } from '../../os/replace-file.js'
 
@@ -39,8 +40,11 @@ export async function prepareDataDirectory(directory: string): Promise<void> {
 async function makeRoomToStart(directory: string): Promise<void> {
   const file = reserveFileIn(directory)
   if ((await stat(file).catch(() => null)) === null) return
-  const { bavail, bsize } = await statfs(directory)
-  for (let freeBytes = bavail * bsize; freeBytes < startBytes; freeBytes += reserveStepBytes)
+  for (
+    let freeBytes = await freeBytesAt(directory);
+    freeBytes < startBytes;
+    freeBytes += reserveStepBytes
+  )
     await shrinkReserve(file)
 }
 

@@ -1,8 +1,9 @@
 /** The last resort of a node that starts on a full disk without a reserve. */
 import { randomBytes } from 'node:crypto'
-import { appendFile, readdir, rm, statfs } from 'node:fs/promises'
+import { appendFile, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 
+import { freeBytesAt } from '../../os/free-space.js'
 import { reserveFileIn, startBytes } from './data-directory.js'
 
 /** A log makes its headroom again only if all of it fits. So after this much has gone into the reserve, most of one stays free. */
@@ -12,13 +13,12 @@ const withheldBytes = 16 * 1024
  *  before a log is opened. It ignores errors, because the start then reports what it lacks. */
 export async function giveUpHeadroom(dataDir: string): Promise<void> {
   try {
-    const { bavail, bsize } = await statfs(dataDir)
-    if (bavail * bsize >= startBytes / 2) return
+    const freeBytes = await freeBytesAt(dataDir)
+    if (freeBytes >= startBytes / 2) return
     for (const partition of await directoriesIn(dataDir, /^[^.]/)) {
       for (const log of await directoriesIn(partition, /^wal(-\d+)?$/)) await removeSpares(log)
     }
-    const { bavail: freed } = await statfs(dataDir)
-    if (freed > bavail)
+    if ((await freeBytesAt(dataDir)) > freeBytes)
       await appendFile(reserveFileIn(dataDir), randomBytes(withheldBytes), { mode: 0o600 })
   } catch {
     // The logs are on another volume, or the directory has a fault of its own.

@@ -1,9 +1,9 @@
 /** A sole voter has no peer to copy a damaged state from, but its own snapshots and log may still hold every write. */
-import { statfs } from 'node:fs/promises'
 import path from 'node:path'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
 import type { LogIndex } from '../../base/ids.js'
+import { freeBytesAt } from '../../os/free-space.js'
 import { decodeReplicaState } from '../../replica/snapshots/replica-state.js'
 import type { StoredSnapshot } from '../../snapshot/stored-snapshot.js'
 import { directoryBytes } from '../common/directory-bytes.js'
@@ -95,8 +95,7 @@ export class StateRebuild {
     if (newest === null ? hasPeers() : !(await hasOneVoter(newest))) return false
     if ((await findReplayStart(storage)) === null) return false
     const directory = path.join(dataDir, partition, 'machine')
-    const { bavail, bsize } = await statfs(directory)
-    return bavail * bsize >= roomFactor * (await directoryBytes(directory))
+    return (await freeBytesAt(directory)) >= roomFactor * (await directoryBytes(directory))
   }
 
   /** Sets the files of the closed machine aside, and puts them back if `replay` cannot make new ones up to the given entry. */

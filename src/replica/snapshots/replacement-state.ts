@@ -1,9 +1,9 @@
 /** Fetches another replica's state to take the place of this one's. The log stays, so the replica keeps storing and voting. */
-import { statfs } from 'node:fs/promises'
 import { setTimeout as pause } from 'node:timers/promises'
 
 import { ClustorError } from '../../base/errors.js'
 import type { LogIndex, ReplicaId } from '../../base/ids.js'
+import { freeBytesAt } from '../../os/free-space.js'
 import type { SnapshotStore } from '../../snapshot/snapshot-store.js'
 import type { StoredSnapshot } from '../../snapshot/stored-snapshot.js'
 import { fetchMissing } from './installation.js'
@@ -62,9 +62,9 @@ async function receive(ports: ReplacementPorts, from: ReplicaId): Promise<Stored
       throw postponed("the leader's copy is too old")
     assertUndisturbed(ports)
     const incoming = await store.receive(manifest)
-    const { bavail, bsize } = await statfs(incoming.snapshot.directory)
+    const freeBytes = await freeBytesAt(incoming.snapshot.directory)
     const neededBytes = Math.ceil(roomFactor * incoming.progress.totalBytes)
-    if (bavail * bsize < neededBytes) {
+    if (freeBytes < neededBytes) {
       throw new ClustorError(
         'ERR_DISK_FULL',
         `a new copy needs ${neededBytes} bytes of free disk space`,

@@ -1,9 +1,8 @@
-import { statfs } from 'node:fs/promises'
-
 import { durableIndexOf } from '../../apply/machine-output.js'
 import { pinState } from '../../apply/pinned-state.js'
 import { syncState } from '../../apply/state-machine.js'
 import type { StateMachine } from '../../apply/state-machine.js'
+import { freeBytesAt } from '../../os/free-space.js'
 import type { SnapshotStore } from '../../snapshot/snapshot-store.js'
 import type { StoredSnapshot } from '../../snapshot/stored-snapshot.js'
 import { restoreMachine } from '../replica-start.js'
@@ -24,8 +23,7 @@ export async function restoreReceived(
   if (!(pinState in machine) || machine.durableIndex === undefined)
     return restoreMachine(machine, snapshot)
   const { index, directory, bytes } = snapshot
-  const { bavail, bsize } = await statfs(directory)
-  const hasRoom = bavail * bsize >= headroom * bytes
+  const hasRoom = (await freeBytesAt(directory)) >= headroom * bytes
   const chunks = hasRoom ? snapshot.machineState() : snapshot.consumeMachineState()
   const restored = await restoreMachine(machine, snapshot, chunks)
   if (!hasRoom) store.noteDamage(snapshot)

@@ -1,6 +1,5 @@
 /** Decides when the changed pages of a page store move into its file, and paces that work. native/pages/checkpoint.h has the order of
  *  writes and syncs. Commits never wait for a checkpoint. */
-import { statfsSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 
@@ -10,6 +9,7 @@ import { toClustorError } from '../../native/native-error.js'
 import { checkpointProgress } from '../../native/pages.js'
 import type { NativePageStore } from '../../native/pages.js'
 import type { FileHost } from '../../machine/storage/file-host.js'
+import { freeBytesAtSync } from '../../os/free-space.js'
 
 export interface CheckpointPorts {
   readonly store: NativePageStore
@@ -179,8 +179,7 @@ export class Checkpoints {
 
 export function freeBytesBeside(path: string): number {
   try {
-    const { bavail, bsize } = statfsSync(dirname(path))
-    return bavail * bsize
+    return freeBytesAtSync(dirname(path))
   } catch {
     // The store's inspection finds a deleted directory.
     return 0
