@@ -13,6 +13,7 @@ import type {
   PartitionRow,
   RebalanceReport,
 } from '../../control-plane/administration.js'
+import type { ControlChange } from '../../control-plane/control-command.js'
 import type { ControlPartition } from '../../control-plane/control-state.js'
 import { membersOf } from '../../control-plane/wanted-members.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
@@ -32,6 +33,7 @@ import type { NodeOverrides } from './node-overrides.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
 import { withSilentNodes } from './placement-views.js'
 import { noControl } from './no-control.js'
+import { registerWithOwnDirectory } from './own-directory.js'
 import type { PlacementViews } from './placement-views.js'
 import { RebalanceRun } from './rebalance-run.js'
 import type { RebalancePorts } from './rebalance-run.js'
@@ -41,6 +43,7 @@ import type { Upgrades } from './upgrades.js'
 
 /** What the operations need from their node. */
 export interface ClusterOperationsPorts extends Pick<RebalancePorts, 'survey' | 'logger'> {
+  readonly dataDir: string
   readonly members: ClusterMembers
   /** Null while the cluster has no `_control`. */
   readonly control: () => ControlPlane | null
@@ -64,6 +67,7 @@ export interface ClusterOperationsPorts extends Pick<RebalancePorts, 'survey' | 
   readonly signal: AbortSignal
 }
 
+type Registration = Extract<ControlChange, { kind: 'create-partition' | 'undelete-partition' }>
 type Named = { readonly partition: string } & AdministrationOptions
 type Request<Call extends keyof ClusterAdministration> = Parameters<ClusterAdministration[Call]>[0]
 
@@ -123,7 +127,7 @@ export class PartitionOperations {
       atLeast: replicas ?? 1,
       views: replicas === undefined ? withSilentNodes(views, replicasDefault) : views,
     }
-    await control.decide({ kind: 'create-partition', name, machine, ...wanted }, options)
+    await this.#register({ kind: 'create-partition', name, machine, ...wanted }, options)
     await this.#untilLed(name, options)
     // `_control` takes the creation of an existing partition for a repetition.
     const found = this.#ports.authority.partition(name)?.replicas
@@ -220,7 +224,7 @@ export class PartitionOperations {
     }
     const deleted = control.state.deleted.findLast((each) => each.name === name)
     if (deleted !== undefined) await this.#assertRecoverable(deleted)
-    await control.decide({ kind: 'undelete-partition', name }, options)
+    await this.#register({ kind: 'undelete-partition', name }, options)
     await this.#untilLed(name, options)
   }
 
@@ -320,6 +324,13 @@ export class PartitionOperations {
     const first = (await notes.keep('epoch', wanted).catch(unlessControlUnavailable)) ?? wanted
     // With the epoch 0, a thaw before the first freeze would end any later one.
     return { epoch: first, isOver: first < wanted || first === 0 }
+  }
+
+  #register(change: Registration, options: AdministrationOptions): Promise<void> {
+    const { members, dataDir, authority } = this.#ports
+    const control = this.control()
+    const registrar = { node: members.own.node, dataDir, authority, control }
+    return registerWithOwnDirectory(change.name, registrar, () => control.decide(change, options))
   }
 
   /** Resolves when a majority follows a leader, and the partition is open here if it is to be. */

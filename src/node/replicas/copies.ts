@@ -10,6 +10,7 @@ import type { ControlPartition } from '../../control-plane/control-state.js'
 import { keepWithoutReaders } from '../../machine/storage/outside-readers.js'
 import { diskFiles } from '../../snapshot/files.js'
 import type { Files } from '../../snapshot/files.js'
+import { otherOwnerOf } from '../common/letter-case.js'
 import { withVolumes } from '../common/volumes.js'
 import { nodeFileNames } from '../members/node-file.js'
 import type { UnusedCopy } from './copy-origin.js'
@@ -145,7 +146,7 @@ export class Trash {
 
   async put({ name, created }: Creation): Promise<void> {
     const place = path.join(this.#dataDir, name)
-    if (!existsSync(place)) return
+    if (!existsSync(place) || otherOwnerOf(this.#dataDir, name) !== null) return
     await diskFiles.makeDirectory(this.#directory)
     await diskFiles.move(place, this.#pathOf(`${Date.now()}-${created}-${name}`))
   }
