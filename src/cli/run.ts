@@ -6,6 +6,7 @@ import type { ExitCode } from './exit-codes.js'
 import { exitCodeOf, exitCodes } from './exit-codes.js'
 import { createProgram } from './program.js'
 import type { Plugin } from './program.js'
+import { withSqlRun } from './sql/default-command.js'
 
 /** Runs one command line.
  *  @param words the command line without interpreter and script.
@@ -17,7 +18,7 @@ export async function run(
 ): Promise<number> {
   try {
     const program = createProgram(context, (line, inner) => run(line, inner, plugins), plugins)
-    await program.parseAsync(commandFirst(words), { from: 'user' })
+    await program.parseAsync(withSqlRun(program, commandFirst(words)), { from: 'user' })
     return context.exitCode
   } catch (error) {
     if (error instanceof CommanderError) return commanderExit(error)
