@@ -81,6 +81,10 @@ Napi::Value PathOfConnection(Call info) {
   return path ? Napi::String::New(info.Env(), *path) : info.Env().Null();
 }
 
+Napi::Value HasQuotedText(Call info) {
+  return Napi::Boolean::New(info.Env(), StatementLog::Instance().has_quoted_text());
+}
+
 Napi::Value RefusePath(Call info) {
   if (!info[0].IsString() || !info[1].IsString()) {
     return ThrowUsage(info, "refusePath takes a path and a message");
@@ -108,6 +112,7 @@ Napi::Object DriverFunctions(Napi::Env env) {
       {"nameStatement", NameStatement}, {"addFailedCall", AddFailedCall},
       {"takeSums", TakeSums},           {"holderStatements", GetHolderStatements},
       {"pathOf", PathOfConnection},     {"refusePath", RefusePath},
+      {"hasQuotedText", HasQuotedText},
   };
   const Napi::Object object = Napi::Object::New(env);
   for (const auto& [name, call] : functions) object.Set(name, Napi::Function::New(env, call, name));

@@ -12,19 +12,42 @@ const listPattern =
   /\b(?:VALUES|IN) ?\((?:"[^"]*"|(?!\b(?:SELECT|RETURNING|ON|AND|OR|ORDER|GROUP|FROM)\b)[^;])*/gi
 const quotedPattern = /(?:"[^"]*(?:"|$))+/g
 const wordPattern = /[\w$\u0080-\uffff]+/g
-/** SQLite looks up the names of these statements when it compiles them, and both drivers refuse text in double quotes. */
+/** SQLite looks up the names of these statements when it compiles them. */
 const resolvedPattern = /^(?:SELECT|INSERT|REPLACE|UPDATE|DELETE|WITH)\b/i
 /** The head and the body of a statement that compiles whatever its body has in double quotes. */
 const unresolvedPattern =
   /^(CREATE (?:TEMP\w* )?(?:VIEW|TRIGGER|VIRTUAL)\b.*?\b(?:AS|WHEN|BEGIN|USING)\b)(.*)/i
 
+/** What precedes the name of a table or an index, and never a value. */
+const tableKeywordPattern =
+  /(?:\.|\b(?:(?<!DISTINCT )FROM|JOIN|(?<!^VACUUM (?:\S+ )?)INTO|UPDATE|TABLE|INDEX) )$/i
+
+/** Whether a connection of this thread takes a word in double quotes for a string if no column has that name. */
+let isQuotedTextAccepted = false
+
+/** From now on, `withoutValues` keeps a word in double quotes only where it cannot be a string. */
+export function noteQuotedText(): void {
+  isQuotedTextAccepted = true
+}
+
+/** For SQL whose connection may accept strings in double quotes: replaces each of them that could be one by `?`. */
+export const withoutQuotedText = (sql: string): string => hideQuotedText(withoutLiterals(sql))
+
+/** The part of a text that one call of `prepare` compiles, or of a trigger its beginning. SQLite does not check the rest. */
+export function firstStatementOf(sql: string): string {
+  const [text = ''] = sql.split('\0', 1)
+  const masked = text.replace(tokenPattern, (token) =>
+    (/^(--|\/\*)/.test(token) ? ' ' : '_').repeat(token.length),
+  )
+  const [first = ''] = /^[\s;]*[^;]*/.exec(masked) ?? []
+  return text.slice(0, first.length)
+}
+
 /** The statement on one line, without its comments, and with `?` for each literal and each text in double quotes that may be one. */
 export function withoutValues(sql: string, { hasCompiled = false } = {}): string {
-  const replace = (token: string): string => {
-    if (/^(--|\/\*)/.test(token)) return ' '
-    return /^([xX]?'|\.?\d)/.test(token) ? '?' : token
-  }
-  const line = sql.replace(tokenPattern, replace).replace(/\s+/g, ' ').trim()
+  const bare = withoutLiterals(sql)
+  // A pragma takes any quoted word for a text, such as a key.
+  const line = isQuotedTextAccepted || /^PRAGMA\b/i.test(bare) ? hideQuotedText(bare) : bare
   const isResolved = hasCompiled && resolvedPattern.test(line)
   const hide = (quoted: string): string => (isResolved && /^"\w+"$/.test(quoted) ? quoted : '?')
   const hideAll = (text: string): string => text.replace(quotedPattern, hide)
@@ -36,6 +59,26 @@ export function withoutValues(sql: string, { hasCompiled = false } = {}): string
     .replace(unresolvedPattern, (_, head: string, body: string) => head + hideAll(body))
     .replace(listPattern, hideAll)
     .replace(quotedPattern, hideOperand)
+}
+
+/** A name may hold control characters, which must not reach a terminal or a label. */
+function withoutLiterals(sql: string): string {
+  const replace = (token: string): string => {
+    if (/^(--|\/\*)/.test(token)) return ' '
+    return /^([xX]?'|\.?\d)/.test(token) ? '?' : token
+  }
+  return sql
+    .replace(tokenPattern, replace)
+    .replace(/[\s\p{Cc}]+/gu, ' ')
+    .trim()
+}
+
+function hideQuotedText(line: string): string {
+  // A quote inside a name in other quotes must not pair with a later one.
+  return line.replace(/`[^`]*`|\[[^\]]*\]|(?:"[^"]*(?:"|$))+/g, (quoted: string, at: number) => {
+    if (!quoted.startsWith('"') || line[at + quoted.length] === '.') return quoted
+    return tableKeywordPattern.test(line.slice(Math.max(0, at - 100), at)) ? quoted : '?'
+  })
 }
 
 /** SQLite's messages end with a name, such as that of a missing column. It may be a parameter, or a value that lacks its quotes. So it

@@ -35,6 +35,8 @@ export interface NativeMountDrivers {
   holderStatements(path: string): Readonly<Record<'statement' | 'lastWrite', string | null>>
   /** @param connection from `leaveCall`. @returns null unless it is mounted and open. */
   pathOf(connection: number): string | null
+  /** Whether any mounted connection that has compiled SQL accepts strings in double quotes. */
+  hasQuotedText(): boolean
   /** See native/sqlite/mount/foreign_mount.h. @param path as SQLite resolves it. */
   refusePath(path: string, message: string): void
 }

@@ -1,7 +1,12 @@
 import test from 'ava'
 
 import { CallTable } from '../../src/apply/call-table.js'
-import { withoutQuoted, withoutValues } from '../../src/base/sql-values.js'
+import {
+  firstStatementOf,
+  withoutQuoted,
+  withoutQuotedText,
+  withoutValues,
+} from '../../src/base/sql-values.js'
 
 test('a table has a bounded number of names, and loses no call', (t) => {
   const table = new CallTable()
@@ -37,6 +42,8 @@ for (const [sql, expected] of [
   ],
   ['UPDATE t SET "a" = "text" WHERE "b" = "t"."c"', 'UPDATE t SET "a" = ? WHERE "b" = "t"."c"'],
   ["SELECT 'unclosed secret", 'SELECT ?'],
+  ['PRAGMA key("secret")', 'PRAGMA key(?)'],
+  ['SELECT [a\u001b\u0007b]', 'SELECT [a b]'],
 ] as const) {
   test(`SQL loses its values: ${expected}`, (t) => {
     t.is(withoutValues(sql), expected)
@@ -45,4 +52,19 @@ for (const [sql, expected] of [
 
 test('a message loses what it quotes', (t) => {
   t.is(withoutQuoted("bad JSON path: 'it's secret'"), 'bad JSON path: ?')
+})
+
+test('a word in double quotes stays only where it cannot be a string', (t) => {
+  const texts = {
+    'SELECT "x", "t"."c" FROM "t" JOIN "u"': 'SELECT ?, "t"."c" FROM "t" JOIN "u"',
+    'SELECT a IS DISTINCT FROM "x"': 'SELECT a IS DISTINCT FROM ?',
+    'SELECT [a"], "x""y"': 'SELECT [a"], ?',
+    'VACUUM main INTO "x"': 'VACUUM main INTO ?',
+  }
+  for (const [sql, shown] of Object.entries(texts)) t.is(withoutQuotedText(sql), shown)
+})
+
+test('the first statement ends at a semicolon outside quotes and comments, or at a null character', (t) => {
+  t.is(firstStatementOf("/* ; */ ; SELECT ';' -- ;\n; rest"), "/* ; */ ; SELECT ';' -- ;\n")
+  t.is(firstStatementOf('SELECT a\0rest'), 'SELECT a')
 })

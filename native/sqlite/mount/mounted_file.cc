@@ -29,6 +29,7 @@ struct MountedFile {
   MountedPages pages;
   // Null if the file is attached to another database.
   sqlite3* database = nullptr;
+  bool has_compiled = false;
   // Present from the first read of encrypted pages. The connection keeps their rows even while the
   // node has no file open.
   std::optional<TemporaryFileEncryption> encryption = std::nullopt;
@@ -87,9 +88,21 @@ int LockMounted(sqlite3_file* handle, int level) {
 }
 
 // SQLite calls this whenever it compiles, which tells the running call its connection.
+// A SQLite that cannot tell is older than that setting, and accepts them.
+bool AcceptsQuotedText(const MountedFile& file) {
+  int is_accepted = 1;
+  file.api->db_config(file.database, SQLITE_DBCONFIG_DQS_DML, -1, &is_accepted);
+  return is_accepted != 0;
+}
+
 int AuthorizeMounted(void* file, int action, const char* first, const char* second,
                      const char* schema, const char* trigger) {
-  DriverCall::Current().timer().NoteConnection(static_cast<MountedFile*>(file)->connection);
+  MountedFile& mounted = *static_cast<MountedFile*>(file);
+  DriverCall::Current().timer().NoteConnection(mounted.connection);
+  // A driver configures its connection after the open, and before the first statement.
+  if (!std::exchange(mounted.has_compiled, true) && AcceptsQuotedText(mounted)) {
+    StatementLog::Instance().NoteQuotedText();
+  }
   return ProtectEngineTables(nullptr, action, first, second, schema, trigger);
 }
 

@@ -6,6 +6,7 @@
 // Any thread may call any method.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -78,6 +79,10 @@ class StatementLog {
   void Close(uint32_t connection) EXCLUDES(mutex_);
   std::optional<std::string> PathOf(uint32_t connection) EXCLUDES(mutex_);
 
+  // Whether any mounted connection has accepted strings in double quotes, which look like names.
+  bool has_quoted_text() const { return has_quoted_text_; }
+  void NoteQuotedText() { has_quoted_text_ = true; }
+
   // `thread` is any address that belongs to the calling thread. `error` is null after a success.
   void Add(const TimedCall& call, const void* thread, const StatementError* error) EXCLUDES(mutex_);
   // The call's connection has got the cluster's write lock.
@@ -100,6 +105,7 @@ class StatementLog {
 
   PathRecord* Find(uint32_t connection) REQUIRES(mutex_);
 
+  std::atomic<bool> has_quoted_text_ = false;
   Mutex mutex_;
   // Its entries are never removed.
   Paths paths_ GUARDED_BY(mutex_);

@@ -156,7 +156,7 @@ export class DriverGuard {
   #run(method: Method, self: object, values: unknown[], source: Source | undefined): unknown {
     const wasInTransaction = source?.connection.transactions.admit(source.sql)
     if (source !== undefined && source.connection.number !== 0)
-      source.name ??= this.#recorder.nameOf(source.sql)
+      source.name ??= this.#recorder.nameOf(source)
     return this.#call(method, self, values, source, wasInTransaction)
   }
 
@@ -180,7 +180,7 @@ export class DriverGuard {
       const outcome = this.#native.leaveFailedCall()
       if (typeof outcome !== 'number') throw this.#fail(outcome, source, wasInTransaction)
       if (outcome !== 0 && source !== undefined && source.sql !== '')
-        this.#recorder.addFailed(source.sql, source.hasCompiled, shownErrorOf(error, source.sql))
+        this.#recorder.addFailed(source, shownErrorOf(error, source.sql))
       throw error
     }
     const outcome = this.#native.leaveCall()
@@ -194,8 +194,8 @@ export class DriverGuard {
     const error = this.#errorOf(failure)
     this.#knex.noteFailure(error)
     if (source === undefined) return error
-    const { connection, sql, hasCompiled } = source
-    if (sql !== '') this.#recorder.addFailed(sql, hasCompiled, noShownError)
+    const { connection, sql } = source
+    if (sql !== '') this.#recorder.addFailed(source, noShownError)
     connection.transactions.note(error, { sql, wasInTransaction })
     return error
   }

@@ -14,7 +14,7 @@ export interface ShownError {
 }
 
 /** Names depend on no more of a text. */
-const namedLengthMax = 10_000
+export const namedLengthMax = 10_000
 const scriptStatementsMax = 3
 /** Libraries number their savepoints. */
 const namesSavepoint = /^(SAVEPOINT|RELEASE|ROLLBACK( TRANSACTION)? TO)\b/i

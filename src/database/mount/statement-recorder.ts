@@ -1,9 +1,19 @@
 /** The application's side of native/sqlite/mount/statement_log.h. The addon times and counts each call under a name from here. */
+import { firstStatementOf, noteQuotedText, withoutQuotedText } from '../../base/sql-values.js'
 import { loadAddon } from '../../native/addon.js'
 import type { NativeStatementName } from '../../native/mount-drivers.js'
 import type { HolderStatements } from '../statements/writer-watch.js'
-import { nameOfFailed, nameOfScript } from './statement-names.js'
+import { namedLengthMax, nameOfFailed, nameOfScript } from './statement-names.js'
 import type { ShownError } from './statement-names.js'
+
+/** The SQL of a call, and what is known about it. */
+export interface RecordedSql {
+  readonly sql: string
+  /** Whether `prepare` has accepted it. Otherwise it is a script. */
+  readonly hasCompiled: boolean
+  /** `number` is null until the connection has compiled SQL, which shows whether it accepts strings in double quotes. */
+  readonly connection: { readonly number: number | null }
+}
 
 const cachedCountMax = 1_000
 const cachedLengthMax = 4_096
@@ -15,8 +25,10 @@ const namesWrite = /(^|[;)] )(INSERT|REPLACE|UPDATE|DELETE|CREATE|ALTER|DROP|VAC
 export class StatementRecorder {
   readonly #native = loadAddon().mountDrivers
   readonly #cache = new Map<string, NativeStatementName>()
+  #hasQuotedText = false
 
-  nameOf(sql: string): NativeStatementName {
+  nameOf(recorded: RecordedSql): NativeStatementName {
+    const sql = this.#checkedPartOf(recorded)
     if (sql.length > cachedLengthMax) return this.#intern(nameOfScript(sql))
     return this.#cache.get(sql) ?? this.#nameWithLiterals(sql)
   }
@@ -31,10 +43,27 @@ export class StatementRecorder {
     return name
   }
 
-  /** Call it right after a call has failed. @param hasCompiled whether an earlier call has compiled the SQL. */
-  addFailed(sql: string, hasCompiled: boolean, error: ShownError): void {
-    const name = hasCompiled ? this.nameOf(sql) : this.#intern(nameOfFailed(sql, error))
+  /** Call it right after a call has failed. */
+  addFailed(recorded: RecordedSql, error: ShownError): void {
+    const name = recorded.hasCompiled
+      ? this.nameOf(recorded)
+      : this.#intern(nameOfFailed(this.#checkedPartOf(recorded), error))
     this.#native.addFailedCall(name, error.fault, error.violation)
+  }
+
+  /** Leaves out what SQLite has not compiled, or may have taken for a string. */
+  #checkedPartOf({ sql, hasCompiled, connection }: RecordedSql): string {
+    const hasTail = hasCompiled && /[;\0]/.test(sql)
+    const compiled = hasTail ? firstStatementOf(sql.slice(0, namedLengthMax)) : sql
+    if (!compiled.includes('"')) return compiled
+    if (!this.#hasQuotedText && this.#native.hasQuotedText()) {
+      this.#hasQuotedText = true
+      noteQuotedText()
+      this.#cache.clear()
+    }
+    return connection.number === null
+      ? withoutQuotedText(compiled.slice(0, namedLengthMax))
+      : compiled
   }
 
   #intern(name: string): NativeStatementName {
