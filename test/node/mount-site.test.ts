@@ -1,4 +1,4 @@
-import { existsSync, statSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, renameSync, statSync } from 'node:fs'
 import path from 'node:path'
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
@@ -35,6 +35,20 @@ test('the record follows a moved directory and a restore, but not another cluste
   t.regex((await open({}, 'renamed')).notes('n1')[0]!.help!, /name the mount shop again/)
   t.deepEqual(codesOf(await open({ clusterId: 'c', isRestored: true })), [])
   t.deepEqual(codesOf(await open({ clusterId: 'c' })), [])
+})
+
+test('a new record has no extension, and one of 0.7.0 keeps its name', async (t) => {
+  const { directory, open } = place(t)
+  const earlier = path.join(directory, 'app.db-clustor.json')
+
+  await open()
+  t.deepEqual(readdirSync(directory).sort(), ['app.db', 'app.db-clustor'])
+
+  renameSync(path.join(directory, 'app.db-clustor'), earlier)
+  await open({ dataDir: '/moved' })
+  t.deepEqual(readdirSync(directory).sort(), ['app.db', 'app.db-clustor.json'])
+  t.regex(readFileSync(earlier, 'utf8'), /\/moved/)
+  t.true((await open({ clusterId: 'b' })).notes('n1')[0]!.help!.includes(earlier))
 })
 
 testNeeding(

@@ -75,7 +75,7 @@ test('only databases that are written, and neither mounted, temporary nor declar
   const { cluster, start } = await prepare(t)
   cluster.configure('n1', { mount: { localDatabases: ['cache.db', 'users'] } })
   // The record cannot be written, which stops nothing.
-  for (const name of ['users', 'app.db-clustor.json']) mkdirSync(cluster.homeOf('n1', name))
+  for (const name of ['users', 'app.db-clustor']) mkdirSync(cluster.homeOf('n1', name))
   const script = `
     const table = 'CREATE TABLE a (v); INSERT INTO a VALUES (1)'
     for (const name of [':memory:', '', 'cache.db', 'users/1.db', 'users.db']) connect(name).exec(table)

@@ -6,7 +6,7 @@ import type { ExecutionContext } from 'ava'
 import { until } from '../../src/testing.js'
 import { clustor, untilOutput } from '../cluster/command.js'
 import { testNeeding } from '../support/needs.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
+import { hasBuiltInDriver, hasDriver, neededDriver } from './fixtures/driver.js'
 import type { App } from './fixtures/mounted-app.js'
 import { MountedCluster } from './fixtures/mounted-cluster.js'
 
@@ -181,3 +181,54 @@ test('a child process is told why it cannot open the mount, also from another di
   t.regex(here, message)
   t.regex(elsewhere, message)
 })
+
+test('a child process opens its own file with the name of the mount', async (t) => {
+  const printed = await inApp(async ({ db }, url) => {
+    const { spawnSync } = await import('node:child_process')
+    const { resolve } = await import('node:path')
+    const { mkdirSync } = await import('node:fs')
+    for (const directory of ['copied', 'empty']) mkdirSync(directory)
+    db.exec("VACUUM INTO 'copied/app.db'")
+    const program = `const { connect } = await import('${url}')
+      connect('app.db').exec('CREATE TABLE own (v)')
+      console.log('opened')`
+    const words = [...process.execArgv, '--input-type=module', '-e', program]
+    const env = { ...process.env, CLUSTOR_CONFIG: resolve('clustor.toml') }
+    return ['copied', 'empty'].map(
+      (cwd) => spawnSync(process.execPath, words, { cwd, env, encoding: 'utf8' }).stdout,
+    )
+  }, driver)
+
+  t.deepEqual(printed, ['opened\n', 'opened\n'])
+})
+
+// This is the last test, because the application's statements lose their quoted names from here on.
+testNeeding(
+  'node:sqlite',
+  hasBuiltInDriver,
+  'no string in double quotes, and no text that was not compiled, is shown',
+  async (t) => {
+    await inApp(({ db }) => {
+      db.prepare('SELECT "v" AS named FROM "a"; secret1 secret2').all()
+      const { DatabaseSync } = process.getBuiltinModule('node:sqlite') as {
+        DatabaseSync: new (path: string, options: object) => typeof db
+      }
+      const lax = new DatabaseSync('app.db', { enableDoubleQuotedStringLiterals: true })
+      lax.exec('SELECT "secret3"')
+      lax.exec('CREATE TABLE b AS SELECT "secret4"; SELECT "secret5;secret6"')
+      lax.prepare('SELECT coalesce(v, "secret7") AS last FROM "a" WHERE "secret8" = "a".v').all()
+    })
+
+    const file = cluster.path('quoted.json')
+    const text = await until(async () => {
+      await command('diagnostics', 'export', '--out', file)
+      const found = readFileSync(file, 'utf8').replaceAll('\\', '')
+      return found.includes('AS last') && found
+    })
+
+    t.notRegex(text, /secret/)
+    t.true(text.includes('SELECT "v" AS named FROM "a"'))
+    t.true(text.includes('SELECT coalesce(v, ?) AS last FROM "a" WHERE ? = "a".v'))
+  },
+  ava.serial,
+)

@@ -1,8 +1,9 @@
 /** A process that has loaded `clustor/register`, and does not run the node. If it opens a mounted path, its error says why. */
-import { realpathSync } from 'node:fs'
+import { existsSync, realpathSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
 
 import { attachDrivers } from '../../database/mount/drivers.js'
+import { isUnused } from '../../database/mount/placeholder.js'
 import { loadAddon } from '../../native/addon.js'
 
 /** The paths that a process mounts, as JSON, for its child processes. They may have another working directory. */
@@ -19,6 +20,23 @@ export function inheritedPaths(environment: NodeJS.ProcessEnv): string[] {
     // Somebody else has set the variable.
     return []
   }
+}
+
+/** A configured path may be relative to another working directory than this one, and so name a file of this process's own. */
+export function mountedPaths(
+  configured: readonly string[],
+  environment: NodeJS.ProcessEnv,
+): string[] {
+  const inherited = inheritedPaths(environment)
+  const mayBeMount = (path: string): boolean => {
+    try {
+      return existsSync(path) ? isUnused(path) : inherited.length === 0
+    } catch {
+      // SQLite cannot read it either.
+      return false
+    }
+  }
+  return [...configured.filter(mayBeMount), ...inherited]
 }
 
 /** @param cause see ProcessRole. */

@@ -1,5 +1,5 @@
 /** The file beside a placeholder that says where the mount's data is, so that a start without that data does not pass for a first one. */
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 
 import { ClustorError } from '../../base/errors.js'
 import { shellWord } from '../../base/shell-word.js'
@@ -15,7 +15,11 @@ export interface MountRecord {
 
 const fields = ['cluster', 'clusterId', 'partition', 'node', 'dataDir'] as const
 
-export const recordFileOf = (path: string): string => `${path}-clustor.json`
+/** The name has no extension, because programs load the `*.json` files of their folders. A record of 0.7.0 has one, and keeps it. */
+export function recordFileOf(path: string): string {
+  const earlier = `${path}-clustor.json`
+  return existsSync(earlier) ? earlier : `${path}-clustor`
+}
 
 /** Null if it is missing or invalid. @param path of the placeholder. */
 export function readMountRecord(path: string): MountRecord | null {

@@ -90,7 +90,8 @@ function assertNoData(path: string, partition: string): void {
 
 const isPlaceholder = (text: string): boolean => text.replaceAll(placeholder, '') === ''
 
-const isUnused = (path: string): boolean =>
+/** Whether a path is missing, empty or a placeholder. */
+export const isUnused = (path: string): boolean =>
   bytesOf(path) === 0 ||
   (bytesOf(path) <= placeholderBytesMax && isPlaceholder(readFileSync(path, 'utf8')))
 
