@@ -197,7 +197,8 @@ export interface Stamping {
 export interface MachineContext {
   /** The name of its partition. */
   readonly partition: string
-  /** A directory of this machine alone, for a machine that keeps files. It is there, and survives restarts. */
+  /** A directory of this machine alone, for a machine that keeps files. It is there, and survives restarts.
+   *  It is relative if `dataDir` is. A program that calls `process.chdir` must then read it from the context again. */
   readonly directory: string
 }
 

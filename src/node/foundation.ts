@@ -5,7 +5,8 @@ import path from 'node:path'
 import type { ClustorError } from '../base/errors.js'
 import type { NodeConfig } from '../config/node-config.js'
 import { adoptionGate, ownGates } from '../control-plane/gates.js'
-import { absolutePlace } from '../os/absolute-paths.js'
+import { absolutePlace, lastingPath } from '../os/absolute-paths.js'
+import type { PathPins } from '../os/pinned-paths.js'
 import { Credentials } from '../security/credentials.js'
 import { openArchive } from '../snapshot/backup/archive.js'
 import type { Archive } from '../snapshot/backup/archive.js'
@@ -59,6 +60,7 @@ export interface Foundation {
 /** @throws as Node.open. */
 export async function openFoundation(
   options: Omit<NodeOptions, 'admin' | 'registry'>,
+  pins: PathPins,
 ): Promise<Foundation> {
   const {
     logger: ownLogger,
@@ -77,7 +79,8 @@ export async function openFoundation(
     report(error)
   }
   const { backupTo: givenBackupTo, ...settings } = readConfig(rest)
-  const config = { ...settings, backupTo: absolutePlace(givenBackupTo) }
+  const backupTo = absolutePlace(givenBackupTo, (place) => lastingPath(place, pins))
+  const config = { ...settings, backupTo }
   const keys = new NodeKeys({ config, given })
   assertControlOptions(options, config)
   assertProtected(config)

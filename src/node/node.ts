@@ -9,7 +9,8 @@ import { checkClusterRequest } from '../client/cluster-requests.js'
 import { administrationCalls } from '../control-plane/administration.js'
 import type { AdministrationCall, ClusterAdministration } from '../control-plane/administration.js'
 import { warnUnknown } from '../options/check.js'
-import { withAbsolutePaths } from '../os/absolute-paths.js'
+import { withLastingPaths } from '../os/absolute-paths.js'
+import { PathPins } from '../os/pinned-paths.js'
 import { explainPlugAndPlay } from '../os/yarn.js'
 import type { MountOptions } from '../config/mounts.js'
 import { readName, readPartitionName } from '../config/settings.js'
@@ -45,6 +46,7 @@ import type { NodeParts } from './open.js'
 /** A process of the cluster: it listens for its peers and for clients, and holds partitions. */
 export class Node {
   readonly #parts: NodeParts
+  readonly #pins: PathPins
   readonly #cluster: ClusterAdministration
   #closing: Promise<void> | null = null
 
@@ -54,22 +56,26 @@ export class Node {
   static open(options: ThreadNodeOptions): Promise<ThreadNode>
   static open(options: NodeOptions): Promise<Node>
   static open(given: NodeOptions | ThreadNodeOptions): Promise<Node | ThreadNode> {
-    const options = withAbsolutePaths(given)
+    const pins = new PathPins()
+    const options = withLastingPaths(given, pins)
     const opening: Promise<Node | ThreadNode> =
-      'thread' in options ? ThreadNode.open(options) : Node.#open(options)
+      'thread' in options ? ThreadNode.open(options, pins) : Node.#open(options, pins)
     return opening.catch(async (error: unknown) => {
       await recordFailedOpen(options.dataDir, error)
-      throw explainPlugAndPlay(error)
+      const explained = explainPlugAndPlay(error)
+      pins.release()
+      throw explained
     })
   }
 
-  static async #open(options: NodeOptions): Promise<Node> {
-    const parts = await openParts(options)
+  static async #open(options: NodeOptions, pins: PathPins): Promise<Node> {
+    const parts = await openParts(options, pins)
     await clearLastError(parts.base.config.dataDir)
-    return new Node(parts)
+    return new Node(parts, pins)
   }
 
-  private constructor(parts: NodeParts) {
+  private constructor(parts: NodeParts, pins: PathPins) {
+    this.#pins = pins
     this.#parts = parts
     this.#cluster = checkingRequests(parts.cluster.operations)
     attachApplications(this, parts.typed.applications)
@@ -287,7 +293,10 @@ export class Node {
    *  process alive afterwards. Calling it again waits for the same end. */
   close(): Promise<void> {
     // Mounts end last, so that their connections wait instead of failing in a process that is about to end.
-    this.#closing ??= this.#parts.close().finally(() => this.#parts.typed.mounts.close())
+    this.#closing ??= this.#parts
+      .close()
+      .finally(() => this.#parts.typed.mounts.close())
+      .finally(() => this.#pins.release())
     return this.#closing
   }
 

@@ -16,6 +16,7 @@ import { Membership } from './control/membership.js'
 import { AnchorExchange } from './members/anchor-exchange.js'
 import { WriteTelemetry } from './observe/write-telemetry.js'
 import { Forwarder } from './serve/forwarder.js'
+import type { PathPins } from '../os/pinned-paths.js'
 import { openFoundation } from './foundation.js'
 import type { Foundation } from './foundation.js'
 import { sqlServicesOf } from './databases/sql-services.js'
@@ -57,9 +58,12 @@ const adminKeys = keysOf<AdminOptions>({
 const auditRetryMs = 5_000
 
 /** Opens a node's parts and its listeners. @throws as Node.open. */
-export async function openParts({ admin, registry, ...options }: NodeOptions): Promise<NodeParts> {
+export async function openParts(
+  { admin, registry, ...options }: NodeOptions,
+  pins: PathPins,
+): Promise<NodeParts> {
   warnUnknown('admin in Node.open', admin, adminKeys)
-  const base = await openFoundation(options)
+  const base = await openFoundation(options, pins)
   try {
     return await openOn(base, { admin, registry })
   } catch (error) {

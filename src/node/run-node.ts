@@ -1,8 +1,8 @@
 /** The lifetime of a node in a server process (docs/guide/production.md). */
 import { ClustorError } from '../base/errors.js'
-import { withAbsolutePaths } from '../os/absolute-paths.js'
+import { withLastingPaths } from '../os/absolute-paths.js'
 import { keysOf, warnUnknown } from '../options/check.js'
-import { readablePaths } from '../os/pinned-paths.js'
+import { PathPins, readablePaths } from '../os/pinned-paths.js'
 import { clearLastError, writeLastError } from './last-error.js'
 import { Node } from './node.js'
 import { setAside } from './replicas/copies.js'
@@ -63,7 +63,8 @@ const runKeys = keysOf<RunNodeOptions>({
  *  @throws what `open`, `start` or a task throws, and the error given to `fail`. */
 export async function runNode(given: RunNodeOptions): Promise<void> {
   warnUnknown('runNode', given, runKeys)
-  const options = withAbsolutePaths(given)
+  const pins = new PathPins()
+  const options = withLastingPaths(given, pins)
   const open: RunNodeOptions['open'] = async (run) => {
     const program = await given.open(run)
     await clearLastError(options.dataDir)
@@ -74,6 +75,8 @@ export async function runNode(given: RunNodeOptions): Promise<void> {
   } catch (error) {
     await writeLastError(options.dataDir, error)
     throw error
+  } finally {
+    pins.release()
   }
 }
 

@@ -2,7 +2,8 @@
 import { realpathSync, statSync } from 'node:fs'
 import { isAbsolute, resolve } from 'node:path'
 
-import { pinnedPath } from './pinned-paths.js'
+import { ordinaryPath } from './pinned-paths.js'
+import type { PathPins } from './pinned-paths.js'
 
 /** The settings of a node that name a file or a directory, and those of its `tls` table. `backupTo` is resolved apart from them,
  *  because nodes compare it as it was given. */
@@ -33,30 +34,41 @@ export function absolutePath(path: string): string {
 /** The same, also after the working directory was renamed. Show it with `readablePaths`.
  *  A relative path that cannot be pinned stays relative: a caller can avoid `process.chdir` or pass an absolute path, but has no other
  *  way to follow a rename. Windows does not allow such a rename. */
-function lastingPath(path: string): string {
+export function lastingPath(path: string, pins: PathPins): string {
   const staysRelative = !isAbsolute(path) && process.platform !== 'win32'
-  return pinnedPath(path) ?? (staysRelative ? path : absolutePath(path))
+  return pins.pin(path) ?? (staysRelative ? path : absolutePath(path))
 }
 
 /** The same for the place of a backup, which may be the URL of a bucket. */
 export function absolutePlace(
   place: string | null,
-  makeAbsolute: (path: string) => string = lastingPath,
+  makeAbsolute: (path: string) => string,
 ): string | null {
   return place === null || place.includes('://') ? place : makeAbsolute(place)
 }
 
-/** A copy of a node's settings, or of a `tls` table, with absolute paths. A value that is no path stays as it is, so that its
- *  check can name it. */
-export function withAbsolutePaths<Settings extends object>(
+/** A copy of a node's settings, or of a `tls` table, whose paths last until the pins are released. */
+export const withLastingPaths = <Settings extends object>(
   settings: Settings,
-  makeAbsolute?: (path: string) => string,
+  pins: PathPins,
+): Settings =>
+  withPaths(settings, (path, name) =>
+    volumeNames.includes(name) ? absolutePath(path) : lastingPath(path, pins),
+  )
+
+/** The same settings as a program gets them. */
+export const withOrdinaryPaths = <Settings extends object>(settings: Settings): Settings =>
+  withPaths(settings, ordinaryPath)
+
+/** A copy of such settings with each path replaced. A value that is no path stays as it is, so that its check can name it. */
+export function withPaths<Settings extends object>(
+  settings: Settings,
+  replace: (path: string, name: string) => string,
 ): Settings {
   const entries = Object.entries(settings).map(([name, value]: [string, unknown]) => {
-    if (name === 'tls' && isTable(value)) return [name, withAbsolutePaths(value, makeAbsolute)]
-    if (!isPath(value)) return [name, value]
-    if (volumeNames.includes(name)) return [name, (makeAbsolute ?? absolutePath)(value)]
-    return [name, pathNames.includes(name) ? (makeAbsolute ?? lastingPath)(value) : value]
+    if (name === 'tls' && isTable(value)) return [name, withPaths(value, replace)]
+    const isReplaced = isPath(value) && (pathNames.includes(name) || volumeNames.includes(name))
+    return [name, isReplaced ? replace(value, name) : value]
   })
   return { ...settings, ...(Object.fromEntries(entries) as Settings) }
 }

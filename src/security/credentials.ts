@@ -3,7 +3,8 @@ import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import tls from 'node:tls'
 import { ClustorError, messageOf } from '../base/errors.js'
-import { withAbsolutePaths } from '../os/absolute-paths.js'
+import { withLastingPaths, withOrdinaryPaths } from '../os/absolute-paths.js'
+import { PathPins } from '../os/pinned-paths.js'
 import type { TlsSettings } from '../config/tls-settings.js'
 import type { Admitted, AdmissionRules, LegacyRules } from './admission.js'
 import { admitSocket } from './admission.js'
@@ -56,8 +57,8 @@ export class Credentials {
   static readonly #open = new Set<Credentials>()
   /** The name of the cluster whose certificates are accepted. */
   readonly cluster: string
-  /** The paths from which the certificate, key and CAs are read and reloaded. */
-  readonly files: CredentialFiles
+  #files: CredentialFiles
+  readonly #pins: PathPins
   readonly #onProblem: (error: ClustorError) => void
   readonly #renewed = new Set<() => void>()
   readonly #watched = new Set<WatchedConnection>()
@@ -77,7 +78,7 @@ export class Credentials {
     cluster: string,
     onProblem: (error: ClustorError) => void = () => undefined,
   ): Promise<Credentials> {
-    return Credentials.openSync(await Promise.resolve(withAbsolutePaths(files)), cluster, onProblem)
+    return await Promise.resolve(Credentials.openSync(files, cluster, onProblem))
   }
 
   /** @throws as `open` */
@@ -86,9 +87,15 @@ export class Credentials {
     cluster: string,
     onProblem: (error: ClustorError) => void,
   ): Credentials {
-    const files = withAbsolutePaths(given)
-    completeRenewal(files)
-    return new Credentials(files, cluster, onProblem, readMaterial(files))
+    const pins = new PathPins()
+    try {
+      const files = withLastingPaths(given, pins)
+      completeRenewal(files)
+      return new Credentials({ files, pins }, cluster, onProblem, readMaterial(files))
+    } catch (error) {
+      pins.release()
+      throw error
+    }
   }
 
   /** Reads the files of all open credentials of this process again. @returns whether any changed. */
@@ -97,12 +104,13 @@ export class Credentials {
   }
 
   private constructor(
-    files: CredentialFiles,
+    { files, pins }: { readonly files: CredentialFiles; readonly pins: PathPins },
     cluster: string,
     onProblem: (error: ClustorError) => void,
     material: Material,
   ) {
-    this.files = files
+    this.#files = files
+    this.#pins = pins
     this.#nodes = nodeNames(files)
     this.cluster = cluster
     this.#onProblem = onProblem
@@ -112,6 +120,11 @@ export class Credentials {
     }, lookMs)
     this.#timer.unref()
     Credentials.#open.add(this)
+  }
+
+  /** The paths from which the certificate, key and CAs are read and reloaded. */
+  get files(): CredentialFiles {
+    return withOrdinaryPaths(this.#files)
   }
 
   /** The certificate currently in use; it changes when a renewed one is loaded. */
@@ -274,11 +287,13 @@ export class Credentials {
     clearInterval(this.#timer)
     this.#renewed.clear()
     Credentials.#open.delete(this)
+    this.#files = this.files
+    this.#pins.release()
   }
 
   #read(): Material {
     try {
-      return readMaterial(this.files)
+      return readMaterial(this.#files)
     } catch (error) {
       if (!(error instanceof ClustorError)) throw error
       this.#onProblem(error)

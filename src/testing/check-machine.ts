@@ -27,7 +27,7 @@ import { decodeReply, encodeResult } from '../machine/codec/replies.js'
 import { packTokens } from '../machine/codec/tokens.js'
 import { stepsOf } from '../database/migrations/plan.js'
 import { TypedMachine } from '../machine/runtime/typed-machine.js'
-import { fileHosts } from '../machine/storage/file-host.js'
+import { machineContext } from '../machine/storage/file-host.js'
 import type { FileHost } from '../machine/storage/file-host.js'
 import { loneHost } from '../machine/storage/lone-host.js'
 import { writeValue } from '../machine/codec/value-writer.js'
@@ -250,11 +250,9 @@ class Replicas {
     this.#directory ??= mkdtempSync(path.join(tmpdir(), 'clustor-check-'))
     const directory = path.join(this.#directory, String(this.#machineCount++))
     mkdirSync(directory)
-    const context = { partition: 'checked', directory }
     // As on a node, the log of a database carries pages.
     this.#host ??= loneHost((_current, kind) => (kind === 'database' ? 'checksummed' : 'wal'))
-    fileHosts.set(context, this.#host)
-    return new TypedMachine(code, context)
+    return new TypedMachine(code, machineContext('checked', { directory, host: this.#host }))
   }
 
   /** One at a time, in call order. After a failure the replicas are of no use. */

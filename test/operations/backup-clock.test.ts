@@ -24,7 +24,9 @@ async function startNode(t: ExecutionContext, { offsetMs = 0 } = {}) {
   setClock(offsetMs)
   await nodes.start('n1', ['n1'])
   const write = async (): Promise<Moment> => {
-    const { version } = await nodes.ask(['n1'], (client) => client.keyValue('default').put('k', 'v'))
+    const { version } = await nodes.ask(['n1'], (client) =>
+      client.keyValue('default').put('k', 'v'),
+    )
     await sleep(150)
     const at = new Date().toISOString()
     await sleep(1_000)

@@ -49,10 +49,25 @@ linuxTest('a node follows a renamed ancestor, also after the program has left it
 })
 
 linuxTest('a mount of a node in a thread goes on in a renamed working directory', async (t) => {
-  const { result } = await run(t, 'mount')
+  const { parent, result } = await run(t, 'mount')
 
-  t.like(result, { counts: [10], app: [], problems: [] })
+  const recorded = `${parent}/site/app/data`
+  t.like(result, { counts: [10], app: [], problems: [], recorded, heldCount: 0 })
 })
+
+linuxTest(
+  'a program gets the paths that it has configured, for as long as they hold',
+  async (t) => {
+    const { parent, result } = await run(t, 'paths')
+
+    t.like(result, {
+      directory: 'data/own/machine',
+      afterLeaving: `${parent}/site/app/data/own/machine`,
+      heldCount: 0,
+    })
+    t.deepEqual((result as { files?: unknown }).files, ['data/default/machine/state.db'])
+  },
+)
 
 linuxTest(
   'a node whose directory is removed says so, and leaves its successor alone',

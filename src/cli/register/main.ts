@@ -4,14 +4,14 @@ import { resolve } from 'node:path'
 import { isMainThread } from 'node:worker_threads'
 
 import { ClustorError } from '../../base/errors.js'
-import { absolutePlace, withAbsolutePaths } from '../../os/absolute-paths.js'
+import { absolutePlace, withPaths } from '../../os/absolute-paths.js'
 import { attachDrivers } from '../../database/mount/drivers.js'
 import { claimMountPath } from '../../database/mount/placeholder.js'
 import { writeLastErrorSync } from '../../node/last-error.js'
 import { readApplicationFile } from '../config-file.js'
 import type { ApplicationConfig } from '../config-file.js'
 import { assertNoNewCluster } from '../new-cluster.js'
-import { announcePaths, inheritedPaths, refusePaths } from './bystander.js'
+import { announcePaths, inheritedPaths, mountedPaths, refusePaths } from './bystander.js'
 import { childRole, isTool, roleOf, scriptOf, takenVariable } from './process-role.js'
 import type { NodeRole } from './process-role.js'
 import { noteError } from './shared.js'
@@ -33,10 +33,8 @@ function register(script: string | null): void {
   const dataDir = resolve(file.dataDir)
   const role = roleOf({ script, environment, main: file.main, dataDir })
   if (role.kind === 'bystander') {
-    refusePaths(
-      [...file.mounts.map(({ path }) => path), ...inheritedPaths(environment)],
-      role.cause,
-    )
+    const configured = file.mounts.map(({ path }) => path)
+    refusePaths(mountedPaths(configured, environment), role.cause)
     return
   }
   environment[takenVariable] = dataDir
@@ -62,7 +60,7 @@ function startNode(config: ApplicationConfig, role: NodeRole): void {
     process.env,
   )
   const backupTo = absolutePlace(config.node.backupTo, resolve)
-  const node = { ...withAbsolutePaths(config.node, resolve), backupTo }
+  const node = { ...withPaths(config.node, (path) => resolve(path)), backupTo }
   startNodeThread({ ...config, node, mounts, role })
 }
 

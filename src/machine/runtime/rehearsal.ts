@@ -12,7 +12,7 @@ import { withNewestRules } from '../metadata/machine-code.js'
 import type { Activation } from '../metadata/machine-code.js'
 import { rulesOf } from '../storage/rules.js'
 import { StorageFault } from '../storage/storage.js'
-import { fileHosts } from '../storage/file-host.js'
+import { machineContext, placeOf } from '../storage/file-host.js'
 import { TypedMachine } from './typed-machine.js'
 
 /** Tries a migration without keeping it: on disk in a transaction that is rolled back, otherwise on a copy of the state.
@@ -41,17 +41,16 @@ async function migrateCopy(
   chunks: Uint8Array[],
   to: Activation,
 ): Promise<void> {
-  const parent = code.newest.openDisk === null ? undefined : context?.directory
-  const directory = parent === undefined ? undefined : path.join(parent, `rehearsal-${++serial}`)
+  const parent = code.newest.openDisk === null ? undefined : context && placeOf(context)
+  const directory = parent && path.join(parent.directory, `rehearsal-${++serial}`)
   const remove = async (): Promise<void> => {
     if (directory !== undefined) await rm(directory, { recursive: true, force: true })
   }
   await remove()
   if (directory !== undefined) await mkdir(directory)
-  const place = directory === undefined ? undefined : { partition: '', directory }
-  const host = context && fileHosts.get(context)
   // The copy is encrypted if the file would be. It needs no last checkpoint.
-  if (place !== undefined && host !== undefined) fileHosts.set(place, { ...host, closeMs: 0 })
+  const host = parent?.host && { ...parent.host, closeMs: 0 }
+  const place = directory === undefined ? undefined : machineContext('', { directory, host })
   let copy: TypedMachine | undefined
   try {
     copy = new TypedMachine(code, place)

@@ -14,7 +14,7 @@ import { isDatabase } from '../metadata/machine-code.js'
 import type { MachineCode } from '../metadata/machine-code.js'
 import { emptyMetadata, MachineMetadata } from '../metadata/machine-metadata.js'
 import type { MetadataContents, MetadataHeader } from '../metadata/machine-metadata.js'
-import { fileHosts } from '../storage/file-host.js'
+import { placeOf } from '../storage/file-host.js'
 import type { FileCare } from '../storage/file-host.js'
 import { tableNames } from '../storage/records.js'
 import type { RecordChange } from '../storage/records.js'
@@ -57,8 +57,7 @@ export class MachineState {
       throw new ClustorError('ERR_INVALID_ARGUMENT', message)
     }
     const place = {
-      directory: context?.directory ?? '',
-      host: context && fileHosts.get(context),
+      ...(context === undefined ? { directory: '' } : placeOf(context)),
       kind: isDatabase(newest) ? 'database' : 'machine',
     } as const
     this.#disk = newest.openDisk?.(place) ?? null

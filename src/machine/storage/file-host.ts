@@ -1,5 +1,6 @@
 /** What a node provides for the database files of its machines: docs/reference/database-files.md. */
 import type { MachineContext } from '../../apply/state-machine.js'
+import { ordinaryPath } from '../../os/pinned-paths.js'
 import type { ClustorError } from '../../base/errors.js'
 import type { NativePageHost, SealedFormat } from '../../native/pages.js'
 
@@ -29,7 +30,23 @@ export interface FilePlace {
 }
 
 /** By the context that a node passes to a machine's factory. Programs see only the context's own fields. */
-export const fileHosts = new WeakMap<MachineContext, FileHost>()
+const places = new WeakMap<MachineContext, FilePlace>()
+
+/** The context of a machine. Its `directory` is the one that a program may store; the engine's files use the given path. */
+export function machineContext(partition: string, place: FilePlace): MachineContext {
+  const context = {
+    partition,
+    get directory(): string {
+      return ordinaryPath(place.directory)
+    },
+  }
+  places.set(context, place)
+  return context
+}
+
+/** A program may have made the context itself. */
+export const placeOf = (context: MachineContext): FilePlace =>
+  places.get(context) ?? { directory: context.directory }
 
 /** The file of a store, as its node looks after it. */
 export interface FileCare {

@@ -1,5 +1,5 @@
 /** Finds the surprises of a node's mounts: data that is elsewhere, local or unused. Each is logged once, and is a note of `clustor why`. */
-import { basename } from 'node:path'
+import { basename, resolve } from 'node:path'
 
 import { shellWord } from '../../base/shell-word.js'
 import type { NodeConfig } from '../../config/node-config.js'
@@ -12,6 +12,7 @@ import { directoriesOf } from '../common/volumes.js'
 import type { Authority } from '../control/authority.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
 import { LocalDatabases } from './local-databases.js'
+import { readablePaths } from '../../os/pinned-paths.js'
 import type { MountNote, MountOwner, MountSite } from './mount-site.js'
 
 export interface MountWatchPorts extends Pick<SettingPorts, 'channel'> {
@@ -87,9 +88,15 @@ export class MountWatch {
     ]
   }
 
+  /** As the record stores it and a person types it. */
+  get #dataDir(): string {
+    return readablePaths(resolve(this.#ports.config.dataDir))
+  }
+
   get #owner(): MountOwner {
     const { config, members } = this.#ports
-    const { cluster, nodeId: node, dataDir } = config
+    const { cluster, nodeId: node } = config
+    const dataDir = this.#dataDir
     const isRestored = members.start === 'restored'
     return { cluster, clusterId: members.clusterId, node, dataDir, isRestored }
   }
@@ -134,17 +141,17 @@ export class MountWatch {
     const others = (config.join ?? []).filter((address) => address !== members.own.listen)
     const isAlone = members.isFounder && members.peers.length === 0
     if (!isAlone || others.length === 0) return []
-    const sentence = `${config.nodeId} ignores join = ${others.join(', ')}, because ${config.dataDir} holds a cluster of its own`
+    const sentence = `${config.nodeId} ignores join = ${others.join(', ')}, because ${this.#dataDir} holds a cluster of its own`
     const subject = [...this.#sites][0]?.partition ?? config.nodeId
     return [{ code: 'join-ignored', subject, sentence }]
   }
 
   #logNew(): void {
-    const { logger, config } = this.#ports
+    const { logger } = this.#ports
     for (const { code, subject, sentence, help } of this.#lastingNotes()) {
       if (this.#logged.has(sentence)) continue
       this.#logged.add(sentence)
-      const remedy = mountReasons[code].help.replace('DATA_DIR', () => shellWord(config.dataDir))
+      const remedy = mountReasons[code].help.replace('DATA_DIR', () => shellWord(this.#dataDir))
       const message = `${sentence}. ${help ?? remedy}`
       if (logger === undefined) process.emitWarning(message, { code: 'CLUSTOR_MOUNT' })
       else logger.warn({ reason: code, subject }, message)

@@ -6,7 +6,7 @@ import type { MachineFactory, StateMachine } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
 import type { LogIndex } from '../../base/ids.js'
 import { TypedMachine } from '../../machine/runtime/typed-machine.js'
-import { fileHosts } from '../../machine/storage/file-host.js'
+import { machineContext } from '../../machine/storage/file-host.js'
 import type { RestoredSnapshot } from '../../replica/replica-start.js'
 import { machineDirectory } from '../common/data-directory.js'
 import { wrongMachine } from '../members/restored-cluster.js'
@@ -78,9 +78,8 @@ async function openAsItIs(
 ): Promise<OpenMachine> {
   const { ports } = host
   const directory = await machineDirectory(path.join(ports.config.dataDir, name))
-  const context = { partition: name, directory }
   await host.databases.prepare(host.keys())
-  fileHosts.set(context, host.databases.hostFor(name))
+  const context = machineContext(name, { directory, host: host.databases.hostFor(name) })
   const machine = await stateMachine(context)
   try {
     assertNotRetired(machine, name)

@@ -73,7 +73,11 @@ async function possibleIndexAt(history: History, atMs: number): Promise<number> 
   return Math.max(lastIndexOf(uploaded), last?.lastIndex ?? 0, undated?.lastIndex ?? 0)
 }
 
-async function splitAt(history: History, wholeMs: number, atMs: number): Promise<Omit<DatedHistory, 'possibleIndex'>> {
+async function splitAt(
+  history: History,
+  wholeMs: number,
+  atMs: number,
+): Promise<Omit<DatedHistory, 'possibleIndex'>> {
   const { last, undated } = await scan(history, wholeMs, atMs)
   // A new history begins with the entries of the old one.
   const isInherited = wholeMs > atMs && (last?.storedMs ?? 0) < history.backup.line.epoch

@@ -6,7 +6,7 @@ import { asIndex } from '../../base/ids.js'
 import type { MachineCode } from '../../machine/metadata/machine-code.js'
 import { describeDispute } from '../../machine/metadata/dispute-status.js'
 import { TypedMachine } from '../../machine/runtime/typed-machine.js'
-import { fileHosts } from '../../machine/storage/file-host.js'
+import { machineContext } from '../../machine/storage/file-host.js'
 import type { FileHost } from '../../machine/storage/file-host.js'
 import { loneHost } from '../../machine/storage/lone-host.js'
 import { loadAddon } from '../../native/addon.js'
@@ -36,8 +36,8 @@ export async function assertRunnable(
 ): Promise<void> {
   const { partition } = staged
   const scratch = path.join(staged.directory, 'trial')
-  const context = { partition, directory: await machineDirectory(scratch) }
-  fileHosts.set(context, await trialHost(options.keys))
+  const directory = await machineDirectory(scratch)
+  const context = machineContext(partition, { directory, host: await trialHost(options.keys) })
   const machine = new TypedMachine(code, context)
   try {
     await replay(staged, machine, options)

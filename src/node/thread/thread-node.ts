@@ -17,6 +17,7 @@ import type { Logger } from '../../telemetry/logger.js'
 import type { Mount } from '../databases/mounts.js'
 import type { ReplicateOptions } from '../machines/typed-partitions.js'
 import type { NodeStatus } from '../../replica/status/node-status.js'
+import type { PathPins } from '../../os/pinned-paths.js'
 import { keysOf, warnUnknown } from '../../options/check.js'
 import { ThreadCalls } from './thread-calls.js'
 import { acquireInThread } from './thread-locks.js'
@@ -47,11 +48,15 @@ export class ThreadNode {
   /** Nodes, members, leaderships and partitions of the cluster. */
   readonly cluster: ClusterAdministration
   readonly #calls: ThreadCalls
+  readonly #pins: PathPins | undefined
   readonly #ending = new AbortController()
   #closing: Promise<void> | null = null
 
   /** @throws as Node.open; ERR_INVALID_ARGUMENT for options that hold functions, which cannot cross. */
-  static async open({ thread, onProblem, logger, ...options }: ThreadOptions): Promise<ThreadNode> {
+  static async open(
+    { thread, onProblem, logger, ...options }: ThreadOptions,
+    pins?: PathPins,
+  ): Promise<ThreadNode> {
     const module = thread instanceof URL || isUrl(thread) ? String(thread) : pathToFileURL(thread)
     const calls = new ThreadCalls(
       { module: String(module), options },
@@ -59,14 +64,15 @@ export class ThreadNode {
     )
     try {
       await calls.call('node', 'open', [])
-      return new ThreadNode(options.nodeId, calls)
+      return new ThreadNode(options.nodeId, calls, pins)
     } catch (error) {
       await calls.terminate()
       throw error
     }
   }
 
-  private constructor(nodeId: string, calls: ThreadCalls) {
+  private constructor(nodeId: string, calls: ThreadCalls, pins: PathPins | undefined) {
+    this.#pins = pins
     this.nodeId = nodeId
     this.#calls = calls
     setMaxListeners(0, this.#ending.signal)
@@ -178,6 +184,7 @@ export class ThreadNode {
       await this.#calls.call('node', 'close', [])
     } finally {
       await this.#calls.terminate()
+      this.#pins?.release()
     }
   }
 }

@@ -1,8 +1,10 @@
 /** Loads the addon into a driver's SQLite, and finds the native handles of that driver's connections. */
 import { messageOf } from '../../base/errors.js'
+import { noteQuotedText } from '../../base/sql-values.js'
 import { loadAddon } from '../../native/addon.js'
 import type { NativePageStore } from '../../native/pages.js'
 import type { NativeConnection, NativeLibrary } from '../../native/sqlite.js'
+import { ordinaryPath } from '../../os/pinned-paths.js'
 import type { SqliteConnection } from './connection.js'
 import { prepareOwn } from './own-statement.js'
 
@@ -41,9 +43,10 @@ export class Driver {
 
   /** @throws what `connect` throws. */
   constructor(connect: Connect) {
-    this.#connect = connect
+    this.#connect = (path) => connect(ordinaryPath(path))
     const sample = connect(':memory:')
     try {
+      if (acceptsQuotedText(sample)) noteQuotedText()
       this.library = loadInto(sample)
     } catch (error) {
       this.problem = `its SQLite driver cannot load extensions (${messageOf(error)})`
@@ -78,6 +81,15 @@ export class Driver {
     const [connection] = opened as [SqliteConnection]
     if (handle !== null) handles.set(connection, handle)
     return connection
+  }
+}
+
+function acceptsQuotedText(connection: SqliteConnection): boolean {
+  try {
+    connection.prepare('SELECT "no such column"')
+    return true
+  } catch {
+    return false
   }
 }
 

@@ -157,11 +157,16 @@ async function stepClock(
   scene.leader.clockOffsetMs = 0
   await writeForAWhile(scene)
   await writeForAWhile(scene)
-  const isExact = interruption === null && operator.program.leaderOf('default') === scene.leader.name
+  const isExact =
+    interruption === null && operator.program.leaderOf('default') === scene.leader.name
   await whenUploaded(step, () => points.checkSteppedTimes({ isExact }))
 }
 
-async function sceneOf(step: FaultContext, points: RestorePoints, partition: string): Promise<Scene> {
+async function sceneOf(
+  step: FaultContext,
+  points: RestorePoints,
+  partition: string,
+): Promise<Scene> {
   const { operator, nodes, random } = step
   const leader = await eventually(`${partition} has a leader`, () => {
     const name = operator.program.leaderOf(partition)
