@@ -185,7 +185,6 @@ test('a child process is told why it cannot open the mount, also from another di
 test('a child process opens its own file with the name of the mount', async (t) => {
   const printed = await inApp(async ({ db }, url) => {
     const { spawnSync } = await import('node:child_process')
-    const { resolve } = await import('node:path')
     const { mkdirSync } = await import('node:fs')
     for (const directory of ['copied', 'empty']) mkdirSync(directory)
     db.exec("VACUUM INTO 'copied/app.db'")
@@ -193,7 +192,7 @@ test('a child process opens its own file with the name of the mount', async (t) 
       connect('app.db').exec('CREATE TABLE own (v)')
       console.log('opened')`
     const words = [...process.execArgv, '--input-type=module', '-e', program]
-    const env = { ...process.env, CLUSTOR_CONFIG: resolve('clustor.toml') }
+    const env = { ...process.env, CLUSTOR_CONFIG: `${process.cwd()}/clustor.toml` }
     return ['copied', 'empty'].map(
       (cwd) => spawnSync(process.execPath, words, { cwd, env, encoding: 'utf8' }).stdout,
     )
