@@ -212,6 +212,10 @@ export const errorCodes = {
 /** A stable error code; messages may change, codes do not. */
 export type ErrorCode = keyof typeof errorCodes
 
+/** A used-up quota counts as a full disk. */
+export const isNoSpaceCode = (code: string | null | undefined): boolean =>
+  code === 'ERR_DISK_FULL' || code === 'ERR_QUOTA_EXCEEDED'
+
 /** What an error carries besides its code and message. */
 export interface ErrorDetails {
   /** Whether the operation may still take effect. Default: `not-applied`. */

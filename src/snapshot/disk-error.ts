@@ -1,11 +1,12 @@
 import { ClustorError, isError } from '../base/errors.js'
+import { isNoSpaceError } from '../os/no-space.js'
 import type { Files } from './files.js'
 
 /** Gives the failure of a system call its code, ERR_DISK_FULL or ERR_IO; anything else stays as it is. */
 export function withDiskCode(error: unknown): unknown {
   if (!isError(error) || !('syscall' in error)) return error
   const { code: errno, syscall, path, message } = error as NodeJS.ErrnoException
-  const code = isFull(error) ? 'ERR_DISK_FULL' : 'ERR_IO'
+  const code = isNoSpaceError(error) ? 'ERR_DISK_FULL' : 'ERR_IO'
   return new ClustorError(code, message, { cause: error, fields: { errno, syscall, path } })
 }
 
@@ -20,7 +21,7 @@ export async function makingRoom(call: () => Promise<void>, freeSome: FreeSome):
       await call()
       return
     } catch (error) {
-      if (!isFull(error) || !(await freeSome())) throw error
+      if (!isNoSpaceError(error) || !(await freeSome())) throw error
     }
   }
 }
@@ -37,6 +38,3 @@ export const filesMakingRoom = (files: Files, freeSome: FreeSome): Files => ({
   write: (path, bytes) => makingRoom(() => files.write(path, bytes), freeSome),
   replace: (path, text) => makingRoom(() => files.replace(path, text), freeSome),
 })
-
-const isFull = (error: unknown): boolean =>
-  ['ENOSPC', 'EDQUOT'].includes((error as NodeJS.ErrnoException).code ?? '')

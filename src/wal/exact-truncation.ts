@@ -1,4 +1,5 @@
 /** Removes a prefix up to an exact index (docs/reference/wal-segments.md, "Removing a prefix"). */
+import { isNoSpaceCode } from '../base/errors.js'
 import { toClustorError } from '../native/native-error.js'
 import type { AppendQueue } from './append-queue.js'
 import type { LogDriver } from './log-driver.js'
@@ -21,7 +22,7 @@ export async function truncateExactly(log: TruncatedLog, before: number): Promis
   try {
     await recordFirstIndex(log, before)
   } catch (error) {
-    if (toClustorError(error).code !== 'ERR_DISK_FULL' || appends.metadata === null) throw error
+    if (!isNoSpaceCode(toClustorError(error).code) || appends.metadata === null) throw error
     // The queued writes have failed too, and the caller may have meant their entries.
     const isDurable = before <= driver.stats().durableIndex + 1
     if (!isDurable || appends.termAt(before - 1) !== previousTerm) throw error

@@ -1,3 +1,4 @@
+import { constants } from 'node:os'
 import test from 'ava'
 
 import { ClustorError } from '../../src/base/errors.js'
@@ -15,11 +16,17 @@ test('a machine that a file has failed is reopened, whoever reports the error', 
     engine: new ClustorError('ERR_TOO_MANY_FILES', 'failed'),
     addon: errorWith({ code: 'ERR_IO' }),
     system: errorWith({ code: 'EIO' }),
+    quota: errorWith({ code: 'Unknown system error', errno: -constants.errno.EDQUOT }),
     'better-sqlite3': errorWith({ code: 'SQLITE_IOERR_WRITE' }),
     'node:sqlite': errorWith({ code: 'ERR_SQLITE_ERROR', errcode: 778 }),
   }
 
   for (const [source, cause] of Object.entries(causes)) t.is(recoveryAfter(cause), 'reopen', source)
+})
+
+test('a replica returns after a read-only file system, and after a used-up quota as after a full disk', (t) => {
+  t.is(recoveryOf(new ClustorError('ERR_READ_ONLY_FILESYSTEM', 'failed')), 'reopen')
+  t.is(recoveryOf(new ClustorError('ERR_QUOTA_EXCEEDED', 'failed')), 'wait-for-space')
 })
 
 test('a failed system call beside the log is an I/O error, even on a full disk', (t) => {

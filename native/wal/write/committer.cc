@@ -203,7 +203,7 @@ Status Committer::EnsureFormat(const GroupPlan& plan) {
   RETURN_IF_ERROR(env_->CheckFiles(tail_.segment_seq()));
   Status allowed = AllowMetadata(env_, paths_);
   allows_metadata_ = allowed.ok();
-  if (allowed.code() == StatusCode::kDiskFull) {
+  if (allowed.IsOutOfSpace()) {
     allowed.mutable_details().message =
         "the first use of values, an entry type, previousTerm or an exact truncation replaces " +
         paths_.Identity() +

@@ -1,4 +1,4 @@
-import { ClustorError, messageOf } from '../../base/errors.js'
+import { ClustorError, isNoSpaceCode, messageOf } from '../../base/errors.js'
 import { StorageFault } from '../../machine/storage/storage.js'
 import { loadAddon } from '../../native/addon.js'
 import { mountReplyFlags, mountResultCodes, mountSteps } from '../../native/mounts.js'
@@ -199,7 +199,7 @@ function failureOf(error: unknown, step: Request['step']): MountFailure {
       'SQLITE_IOERR_FSYNC',
       `${cause}; the next successful read shows whether it was stored`,
     )
-  if (code === 'ERR_DISK_FULL' || (error instanceof StorageFault && error.kind === 'full'))
+  if (isNoSpaceCode(code) || (error instanceof StorageFault && error.kind === 'full'))
     return failure('SQLITE_FULL', `database or disk is full: ${cause}`)
   if (code === 'ERR_FORBIDDEN')
     return failure('SQLITE_AUTH', `not authorized: ${cause}; nothing was stored`)

@@ -3,6 +3,7 @@ import path from 'node:path'
 
 import { ClustorError } from '../../base/errors.js'
 import { freeBytesAt } from '../../os/free-space.js'
+import { isNoSpaceError } from '../../os/no-space.js'
 import { makingRoom } from '../../snapshot/disk-error.js'
 import { makeDirectories } from '../../os/replace-file.js'
 
@@ -18,7 +19,7 @@ export async function prepareDataDirectory(directory: string): Promise<void> {
       () => writeFile(probe, 'clustor\n'),
       () => shrinkReserve(reserveFileIn(directory)),
     ).catch(async (error: unknown) => {
-      if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error
+      if (!isNoSpaceError(error)) throw error
       // The logs of a node that has run before have space to give up, once it has claimed them.
       if ((await readdir(directory)).every((name) => name === path.basename(probe))) throw error
     })

@@ -3,7 +3,7 @@ import { constants, existsSync } from 'node:fs'
 import { copyFile, open } from 'node:fs/promises'
 import path from 'node:path'
 
-import { ClustorError, messageOf } from '../../base/errors.js'
+import { ClustorError, isNoSpaceCode, messageOf } from '../../base/errors.js'
 import { loneHost } from '../../machine/storage/lone-host.js'
 import { loadAddon } from '../../native/addon.js'
 import { toClustorError } from '../../native/native-error.js'
@@ -107,8 +107,7 @@ async function salvageStore(
   await applyLoggedPages(store, directory, options).catch((error: unknown) => {
     options.signal.throwIfAborted()
     const { code } = toClustorError(error)
-    if (code === 'ERR_LOCKED' || code === 'ERR_DISK_FULL' || code.startsWith('ERR_KEY_'))
-      throw error
+    if (code === 'ERR_LOCKED' || isNoSpaceCode(code) || code.startsWith('ERR_KEY_')) throw error
     problems.push(`The latest writes may be missing: ${messageOf(error)}`)
   })
   const file = path.join(options.scratch, 'pages')

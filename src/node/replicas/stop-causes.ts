@@ -1,5 +1,6 @@
 /** What a node does about a replica that has stopped or cannot be opened, as one table (docs/explanation/liveness.md). */
 import type { ClustorError, ErrorCode } from '../../base/errors.js'
+import { isNoSpaceError } from '../../os/no-space.js'
 
 export type Recovery =
   /** Open it again with a growing delay, if its machine is `reopenable`. */
@@ -11,15 +12,16 @@ export type Recovery =
   /** Going on could lose data, or would fail again until somebody acts. */
   | 'stay'
 
-/** A code that is not listed means `stay`. */
-const recoveries: Readonly<Partial<Record<ErrorCode, Recovery | 'by-cause'>>> = {
+const recoveries: Readonly<Record<ErrorCode, Recovery | 'by-cause'>> = {
   ERR_IO: 'reopen',
   ERR_LOG_POISONED: 'reopen',
   ERR_NOT_WRITABLE: 'reopen',
   ERR_TOO_MANY_FILES: 'reopen',
   ERR_OUT_OF_MEMORY: 'reopen',
   ERR_LOCKED: 'reopen',
+  ERR_READ_ONLY_FILESYSTEM: 'reopen',
   ERR_DISK_FULL: 'wait-for-space',
+  ERR_QUOTA_EXCEEDED: 'wait-for-space',
   ERR_DIRECTORY_LOST: 'examine',
   ERR_LOG_CORRUPT: 'examine',
   ERR_LOG_QUARANTINED: 'examine',
@@ -31,13 +33,102 @@ const recoveries: Readonly<Partial<Record<ErrorCode, Recovery | 'by-cause'>>> = 
   // These wrap whatever was thrown: the program's own error, or that of a file.
   ERR_APPLY_FAULT: 'by-cause',
   ERR_INTERNAL: 'by-cause',
+  // Somebody must change the program, its configuration, its keys or its files.
+  ERR_INVALID_ARGUMENT: 'stay',
+  ERR_INVARIANT: 'stay',
+  ERR_CODEC_MISMATCH: 'stay',
+  ERR_CRYPTO_UNAVAILABLE: 'stay',
+  ERR_FORMAT_NEWER: 'stay',
+  ERR_FRAME_CORRUPT: 'stay',
+  ERR_IDENTITY_MISMATCH: 'stay',
+  ERR_KEY_UNKNOWN_EPOCH: 'stay',
+  ERR_KEY_WRONG: 'stay',
+  ERR_LOG_UNPROTECTED: 'stay',
+  ERR_NATIVE_UNAVAILABLE: 'stay',
+  ERR_UNSAFE_FILE_SYSTEM: 'stay',
+  ERR_KEY_FILE_EXPOSED: 'stay',
+  ERR_KEY_FILE_INVALID: 'stay',
+  ERR_KEY_PROVIDER_FAILED: 'stay',
+  ERR_REPLICAS_DIFFER: 'stay',
+  ERR_INVALID_RETURN_VALUE: 'stay',
+  ERR_MACHINE_MISMATCH: 'stay',
+  ERR_SNAPSHOT_REFUSED: 'stay',
+  ERR_SNAPSHOT_UNSUPPORTED: 'stay',
+  ERR_PACKAGE_MISSING: 'stay',
+  // These end a call and not a replica. A machine's factory can still throw them.
+  ERR_CLOSED: 'stay',
+  ERR_ABORTED: 'stay',
+  ERR_TIMEOUT: 'stay',
+  ERR_MALFORMED_LINE: 'stay',
+  ERR_NOT_CONFIRMED: 'stay',
+  ERR_INDEX_MISMATCH: 'stay',
+  ERR_INDEX_OUT_OF_RANGE: 'stay',
+  ERR_LOG_TRUNCATED: 'stay',
+  ERR_TOO_LARGE: 'stay',
+  ERR_KEY_FILE_EXISTS: 'stay',
+  ERR_BUSY: 'stay',
+  ERR_CONTROL_UNAVAILABLE: 'stay',
+  ERR_GATE_CLOSED: 'stay',
+  ERR_IDEMPOTENCY_KEY_REUSED: 'stay',
+  ERR_MEMBERSHIP_BUSY: 'stay',
+  ERR_MEMBERSHIP_REFUSED: 'stay',
+  ERR_NODE_UNKNOWN: 'stay',
+  ERR_BARRIER: 'stay',
+  ERR_FENCE_EPOCH: 'stay',
+  ERR_FROZEN: 'stay',
+  ERR_ROUTING_EPOCH: 'stay',
+  ERR_PLACEMENT_REFUSED: 'stay',
+  ERR_HISTORY_CHANGED: 'stay',
+  ERR_NO_LEADER: 'stay',
+  ERR_NOT_LEADER: 'stay',
+  ERR_PROPOSAL_LOST: 'stay',
+  ERR_RESULT_GONE: 'stay',
+  ERR_COMMAND_INVALID: 'stay',
+  ERR_STATE_FULL: 'stay',
+  ERR_SESSION_EXPIRED: 'stay',
+  ERR_SESSION_GAP: 'stay',
+  ERR_TRANSFER_FAILED: 'stay',
+  ERR_TRANSFER_REFUSED: 'stay',
+  ERR_TRANSFER_TOO_SOON: 'stay',
+  ERR_LEASE_EXPIRED: 'stay',
+  ERR_LOCK_LOST: 'stay',
+  ERR_SCAN_INTERRUPTED: 'stay',
+  ERR_COMMAND_UNKNOWN: 'stay',
+  ERR_FENCED: 'stay',
+  ERR_JOB_FAILED: 'stay',
+  ERR_MACHINE_CHECK: 'stay',
+  ERR_MIGRATION_FAILED: 'stay',
+  ERR_MOUNT_CALL_FAILED: 'stay',
+  ERR_DEPOSED: 'stay',
+  ERR_NOT_DEPLOYED: 'stay',
+  ERR_REJECTED: 'stay',
+  ERR_TIMER_FAILED: 'stay',
+  ERR_BACKUP_FOREIGN: 'stay',
+  ERR_BACKUP_UNAVAILABLE: 'stay',
+  ERR_BACKUP_INCOMPLETE: 'stay',
+  ERR_SNAPSHOT_UNAVAILABLE: 'stay',
+  ERR_CERTIFICATE: 'stay',
+  ERR_CERTIFICATE_FILES: 'stay',
+  ERR_FILE_EXISTS: 'stay',
+  ERR_TLS_REQUIRED: 'stay',
+  ERR_CLUSTER_MISMATCH: 'stay',
+  ERR_CONNECTION_LOST: 'stay',
+  ERR_FRAME_TOO_LARGE: 'stay',
+  ERR_PARTITION_UNKNOWN: 'stay',
+  ERR_PROTOCOL: 'stay',
+  ERR_REPLICA_MISMATCH: 'stay',
+  ERR_UNAVAILABLE: 'stay',
+  ERR_VERSION_MISMATCH: 'stay',
+  ERR_FORBIDDEN: 'stay',
+  ERR_NOT_FOUND: 'stay',
 }
 
 /** A chain of causes may be a cycle. */
 const causesMax = 8
 
 export function recoveryOf(error: ClustorError): Recovery {
-  const recovery = recoveries[error.code] ?? 'stay'
+  // A product's errors have codes of their own.
+  const recovery = Object.hasOwn(recoveries, error.code) ? recoveries[error.code] : 'stay'
   if (recovery !== 'by-cause') return recovery
   let { cause } = error
   for (let depth = 0; depth < causesMax && cause instanceof Error; depth++) {
@@ -56,12 +147,14 @@ const isTemporary = (recovery: unknown): boolean =>
 /** SQLITE_NOMEM, SQLITE_IOERR, SQLITE_FULL and SQLITE_CANTOPEN, as the two drivers give them. */
 const sqliteNumbers = [7, 10, 13, 14]
 const sqliteNames = /^SQLITE_(NOMEM|IOERR|FULL|CANTOPEN)/
-const systemCodes = ['EIO', 'ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE', 'ENOMEM', 'EROFS']
+const systemCodes = ['EIO', 'EMFILE', 'ENFILE', 'ENOMEM', 'EROFS']
 
 function isFileFailure(error: Error): boolean {
   const { code, errcode } = error as { code?: unknown; errcode?: unknown }
   // The addon's errors have these codes too, but are no ClustorErrors.
   if (isTemporary(recoveries[code as ErrorCode])) return true
   if (typeof errcode === 'number') return sqliteNumbers.includes(errcode & 0xff)
-  return sqliteNames.test(String(code)) || systemCodes.includes(String(code))
+  return (
+    isNoSpaceError(error) || sqliteNames.test(String(code)) || systemCodes.includes(String(code))
+  )
 }

@@ -1,4 +1,4 @@
-import { ClustorError, errorCodes } from '../../base/errors.js'
+import { ClustorError, errorCodes, isNoSpaceCode } from '../../base/errors.js'
 import type { LogIndex, ReplicaId } from '../../base/ids.js'
 import { memberIds } from '../../raft/membership.js'
 import type { InstallSnapshot } from '../../raft/messages.js'
@@ -76,7 +76,7 @@ export class Installation {
 
   /** Whether the last attempt found the disk full. */
   get lacksSpace(): boolean {
-    return this.#offer !== null && this.#lastError?.code === 'ERR_DISK_FULL'
+    return this.#offer !== null && isNoSpaceCode(this.#lastError?.code)
   }
 
   /** Null while none is under way. */
@@ -122,7 +122,7 @@ export class Installation {
       this.#lastError = asClustorError(coded)
       const { code } = this.#lastError
       // The files of the transfer may be gone, so the next attempt looks at the disk again.
-      if (this.#isDiskError && code !== 'ERR_DISK_FULL') this.#incoming = null
+      if (this.#isDiskError && !isNoSpaceCode(code)) this.#incoming = null
       // Nobody has the rest: the leader's newest one is asked for, also after a restart.
       if (code === 'ERR_SNAPSHOT_UNAVAILABLE') {
         this.#incoming = null

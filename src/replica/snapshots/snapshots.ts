@@ -2,7 +2,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 
 import type { Applier } from '../../apply/applier.js'
 import type { StateMachine } from '../../apply/state-machine.js'
-import { ClustorError } from '../../base/errors.js'
+import { ClustorError, isNoSpaceCode } from '../../base/errors.js'
 import { asIndex } from '../../base/ids.js'
 import { invariant } from '../../base/invariant.js'
 import { withDiskCode } from '../../snapshot/disk-error.js'
@@ -417,7 +417,7 @@ export class Snapshots {
   }
 
   get #diskState(): DiskState {
-    const wasRefused = this.#lastError?.code === 'ERR_DISK_FULL' || this.transfers.lacksSpace
+    const wasRefused = isNoSpaceCode(this.#lastError?.code) || this.transfers.lacksSpace
     if (wasRefused || this.shortage !== null || this.#ports.isLogFull()) return 'full'
     return this.#exceedsEconomy || this.#ports.disk?.isShort === true ? 'short' : 'ample'
   }

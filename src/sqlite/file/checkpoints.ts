@@ -3,7 +3,7 @@
 import { dirname } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 
-import { ClustorError } from '../../base/errors.js'
+import { ClustorError, isNoSpaceCode } from '../../base/errors.js'
 import { loadAddon } from '../../native/addon.js'
 import { toClustorError } from '../../native/native-error.js'
 import { checkpointProgress } from '../../native/pages.js'
@@ -128,7 +128,7 @@ export class Checkpoints {
       .catch((thrown: unknown) => {
         const error = toClustorError(thrown)
         this.#retryAtMs = performance.now() + retryMs
-        this.lacksSpace = error.code === 'ERR_DISK_FULL'
+        this.lacksSpace = isNoSpaceCode(error.code)
         if (this.lacksSpace) this.#ports.onFullDisk()
         if (error.code === 'ERR_IO') this.failure ??= error
         this.#lookLater()
