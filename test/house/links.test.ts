@@ -16,19 +16,26 @@ interface Link {
   readonly target: string
 }
 
+const proseOf = (page: string): string => readProjectFile(page).replace(/```[\s\S]*?```/g, '')
+
 function linksOf(page: string): Link[] {
-  const prose = readProjectFile(page).replace(/```[\s\S]*?```/g, '')
-  return [...prose.matchAll(/\]\(([^)\s]+)\)/g)].map(([, target = '']) => ({ page, target }))
+  return [...proseOf(page).matchAll(/\]\(([^)\s]+)\)/g)].map(([, target = '']) => ({
+    page,
+    target,
+  }))
 }
 
 /** Heading anchors as the usual renderers make them. */
+const anchorOf = (heading: string): string =>
+  heading
+    .toLowerCase()
+    .replace(/[^\p{L}\p{N}\s_-]/gu, '')
+    .trim()
+    .replace(/\s/g, '-')
+
 function anchorsOf(page: string): string[] {
   return [...readProjectFile(page).matchAll(/^#+ (.+)$/gm)].map(([, heading = '']) =>
-    heading
-      .toLowerCase()
-      .replace(/[^\p{L}\p{N}\s_-]/gu, '')
-      .trim()
-      .replace(/\s/g, '-'),
+    anchorOf(heading),
   )
 }
 
@@ -52,15 +59,27 @@ test('every relative link of a page leads to a file and a heading', (t) => {
   )
 })
 
-/** Such a page remains only for the links of earlier releases. */
-const hasMoved = (page: string): boolean => /^This page has moved to /m.test(readProjectFile(page))
+test('no link leads to the section that contains it', (t) => {
+  const pages = [...topLevel, ...projectFiles(['docs', 'src/services', 'examples'], ['.md'])]
+
+  const circular = pages.flatMap((page) =>
+    proseOf(page)
+      .split(/^(?=#+ )/m)
+      .flatMap((section) => {
+        const [heading = ''] = /^#+ (.+)/.exec(section)?.slice(1) ?? []
+        return section.includes(`](#${anchorOf(heading)})`) ? `${page}: ${heading}` : []
+      }),
+  )
+
+  t.deepEqual(circular, [])
+})
 
 test('the two indexes lead to every page', (t) => {
   const indexes = ['docs/README.md', 'docs/internals.md']
   const listed = indexes.flatMap(linksOf).map(({ target }) => path.join('docs', target))
 
   t.deepEqual(
-    projectFiles(['docs'], ['.md']).filter((page) => !listed.includes(page) && !hasMoved(page)),
+    projectFiles(['docs'], ['.md']).filter((page) => !listed.includes(page)),
     [],
   )
 })
