@@ -87,6 +87,27 @@ test('a restore names the writes that it may lack after a clock that began ahead
   }
 })
 
+test('a restore names the writes of a run whose clock was ahead from its start to its end', async (t) => {
+  const { nodes, setClock, write, restore } = await startNode(t)
+  const restartWith = async (offsetMs: number): Promise<void> => {
+    await nodes.kill('n1')
+    await sleep(10_000)
+    setClock(offsetMs)
+    await nodes.start('n1', ['n1'])
+  }
+  await write()
+
+  await restartWith(hourMs)
+  const moments = [await write(), await write()]
+  await restartWith(0)
+  await write()
+
+  for (const moment of moments) {
+    const [, named] = /--index (\d+)/.exec((await restore(moment)).warnings) ?? []
+    t.true(Number(named) >= moment.index)
+  }
+})
+
 test('a restore warns while the clock is still ahead, and why reports it once it is corrected', async (t) => {
   const { nodes, setClock, write, restore } = await startNode(t)
   await write()

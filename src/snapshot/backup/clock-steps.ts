@@ -1,8 +1,8 @@
 /** What the recorded steps of the uploaders' clocks say about the times of a backup (docs/reference/backups.md, "Clock steps"). Pure.
  *
  *  The steps divide a history into periods, each with one setting of the clock. A node cannot tell a correction from a mistake, so
- *  any of those settings may be the right one. A backup stores the latest of the times that they give, and a restore to a time
- *  therefore includes no later write. This file derives two more readings: the corrected one, where a step was undone, and the
+ *  any of those settings may be the right one. A backup stores the latest time that its uploader's settings so far give.
+ *  This file derives two more readings: the corrected one, where a step was undone, and the
  *  earliest one, which tells what a restore may lack. */
 import type { Catalogue, LogPiece } from './catalogue.js'
 
@@ -18,6 +18,8 @@ export interface ClockStep {
   readonly aheadMs: number
   /** The sum of the history's steps so far; forward is positive. */
   readonly offsetMs: number
+  /** No process has seen the step: the clock was found behind the last upload. So the step is larger by the time since that upload. */
+  readonly isInferred?: boolean
 }
 
 export interface SteppedCatalogue extends Catalogue {
@@ -66,9 +68,11 @@ export function withEarliestTimes<Line extends SteppedCatalogue>(
     offsets.push(aheadMs + offsetMs - (newest.storedMs - nowMs))
   } else if (line.clockSteps.length === 0) return null
   const lowestMs = offsets.reduce((lowest, each) => Math.min(lowest, each), Infinity)
-  return shifted(line, periods, ({ aheadMs, offsetMs, correctionMs }) => {
+  const inferred = periods.findLast((period, at) => hasUnknownSize(period, periods[at - 1]))
+  return shifted(line, periods, ({ number, aheadMs, offsetMs, correctionMs }) => {
     const knownMs = Math.max(correctionMs, 0)
-    const possibleMs = aheadMs + offsetMs - lowestMs
+    const downtimeMs = number < (inferred?.number ?? 0) ? distrustMs : 0
+    const possibleMs = aheadMs + offsetMs - lowestMs + downtimeMs
     return possibleMs < knownMs + stepMsMin ? knownMs : possibleMs
   })
 }
@@ -123,6 +127,10 @@ function findUndoing(
 
 /** The time of a step on a clock that has never stepped. */
 const steadyMs = ({ wallMs, offsetMs }: ClockStep): number => wallMs - offsetMs
+
+/** A step that undoes another has the size of that one, and a small one is the usual difference between two nodes. */
+const hasUnknownSize = ({ isInferred, kind, offsetMs }: Period, previous?: Period): boolean =>
+  isInferred === true && kind !== 'restored' && (previous?.offsetMs ?? 0) - offsetMs >= skewMsMax
 
 /** A later setting may be a correction however late it came, unless it was undone. An earlier one is credible for a day. */
 function mayBeRight(period: Period, next: Period | undefined, atMs: number): boolean {

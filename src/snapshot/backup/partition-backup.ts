@@ -6,7 +6,7 @@
  *  <cluster>/<partition>/gaps/<first>-<last>        entries that the leader could not upload; a snapshot covers them
  *  <cluster>/<partition>/late/<first>-<last>-<backupLagMs>   entries that may be much older than their objects
  *  <cluster>/<partition>/forks/<first>-<milliseconds since 1970>   from where two copies of the cluster have different entries
- *  <cluster>/<partition>/clock/<number>-<first>-<wall>-<ahead>-<offset>   a step of the uploader's clock
+ *  <cluster>/<partition>/clock/<number>-<first>-<wall>-<ahead>-<offset>[-inferred]   a step of the uploader's clock
  *  <cluster>/<partition>/machine/<name>             the partition's state machine
  *  <cluster>/<partition>/lines/<created>-<epoch>/   the same of another line, and whole-<milliseconds since 1970>
  *  <cluster>/<partition>/writers                    who belonged to the cluster when it last wrote here
@@ -319,7 +319,8 @@ export class PartitionBackup {
   /** To be called before the entries that follow the step are uploaded. */
   async recordClockStep(step: ClockStep): Promise<void> {
     const { number, firstIndex, wallMs, aheadMs, offsetMs } = step
-    const name = `${padded(number)}-${padded(firstIndex)}-${wallMs}-${aheadMs}-${offsetMs}`
+    const suffix = step.isInferred === true ? '-inferred' : ''
+    const name = `${padded(number)}-${padded(firstIndex)}-${wallMs}-${aheadMs}-${offsetMs}${suffix}`
     await this.#put(`${this.#prefix}clock/${name}`, Buffer.from(`${name}\n`))
   }
 
@@ -534,10 +535,10 @@ function asFork(key: string): Fork[] {
 }
 
 function asClockStep(key: string): ClockStep[] {
-  const match = /\/clock\/(\d+)-(\d+)-(-?\d+)-(\d+)-(-?\d+)$/.exec(key)
+  const match = /\/clock\/(\d+)-(\d+)-(-?\d+)-(\d+)-(-?\d+)(-inferred)?$/.exec(key)
   if (match === null) return []
   const [, number = 0, firstIndex = 0, wallMs = 0, aheadMs = 0, offsetMs = 0] = match.map(Number)
-  return [{ number, firstIndex, wallMs, aheadMs, offsetMs }]
+  return [{ number, firstIndex, wallMs, aheadMs, offsetMs, isInferred: match[6] !== undefined }]
 }
 
 /** @param key without the prefix of its line. */

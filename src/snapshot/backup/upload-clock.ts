@@ -81,6 +81,7 @@ export class UploadClock {
       wallMs: Math.floor(wallMs - ageMs),
       aheadMs: this.#aheadMs,
       offsetMs: this.#recorded.offsetMs + stepMs,
+      isInferred: sumMs - stepMs >= stepMsMin,
     }
     await store(step)
     this.#recorded = step
