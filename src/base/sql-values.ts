@@ -18,6 +18,11 @@ const resolvedPattern = /^(?:SELECT|INSERT|REPLACE|UPDATE|DELETE|WITH)\b/i
 const unresolvedPattern =
   /^(CREATE (?:TEMP\w* )?(?:VIEW|TRIGGER|VIRTUAL)\b.*?\b(?:AS|WHEN|BEGIN|USING)\b)(.*)/i
 
+/** A pragma takes any quoted word for a text, such as a key. SQLite never looks into an unused common table expression. */
+const uncheckedPattern = /^(?:PRAGMA|EXPLAIN)\b|\bWITH\b/i
+/** A column's default and a key may be a word without quotes, or with those of a name. */
+const bareValuePattern =
+  /(\bDEFAULT |^PRAGMA (?:\w+\.)?\w*key ?[=(] ?)(?!(?:NULL|TRUE|FALSE|VALUES|CURRENT_\w+)\b)(?:`[^`]*`|\[[^\]]*\]|[\w$\u0080-\uffff]+)/gi
 /** What precedes the name of a table or an index, and never a value. */
 const tableKeywordPattern =
   /(?:\.|\b(?:(?<!DISTINCT )FROM|JOIN|(?<!^VACUUM (?:\S+ )?)INTO|UPDATE|TABLE|INDEX) )$/i
@@ -46,8 +51,7 @@ export function firstStatementOf(sql: string): string {
 /** The statement on one line, without its comments, and with `?` for each literal and each text in double quotes that may be one. */
 export function withoutValues(sql: string, { hasCompiled = false } = {}): string {
   const bare = withoutLiterals(sql)
-  // A pragma takes any quoted word for a text, such as a key.
-  const line = isQuotedTextAccepted || /^PRAGMA\b/i.test(bare) ? hideQuotedText(bare) : bare
+  const line = isQuotedTextAccepted || uncheckedPattern.test(bare) ? hideQuotedText(bare) : bare
   const isResolved = hasCompiled && resolvedPattern.test(line)
   const hide = (quoted: string): string => (isResolved && /^"\w+"$/.test(quoted) ? quoted : '?')
   const hideAll = (text: string): string => text.replace(quotedPattern, hide)
@@ -56,6 +60,7 @@ export function withoutValues(sql: string, { hasCompiled = false } = {}): string
     return isOperand && text[at + quoted.length] !== '.' ? hide(quoted) : quoted
   }
   return line
+    .replace(bareValuePattern, '$1?')
     .replace(unresolvedPattern, (_, head: string, body: string) => head + hideAll(body))
     .replace(listPattern, hideAll)
     .replace(quotedPattern, hideOperand)
@@ -94,7 +99,8 @@ export function withoutEchoes(message: string, sql: string): string {
 }
 
 /** SQLite does not escape what it quotes, so everything between the first and the last quote goes. */
-export const withoutQuoted = (message: string): string => message.replace(/['"][^]*['"]/, '?')
+export const withoutQuoted = (message: string): string =>
+  message.replace(/['"][^]*['"]/, '?').replace(/\p{Cc}+/gu, ' ')
 
 const nameLengthMax = 200
 

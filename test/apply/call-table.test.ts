@@ -43,6 +43,10 @@ for (const [sql, expected] of [
   ['UPDATE t SET "a" = "text" WHERE "b" = "t"."c"', 'UPDATE t SET "a" = ? WHERE "b" = "t"."c"'],
   ["SELECT 'unclosed secret", 'SELECT ?'],
   ['PRAGMA key("secret")', 'PRAGMA key(?)'],
+  ['PRAGMA key = secret', 'PRAGMA key = ?'],
+  ['WITH unused AS (SELECT "secret") SELECT a', 'WITH unused AS (SELECT ?) SELECT a'],
+  ['ALTER TABLE t ADD a DEFAULT secret', 'ALTER TABLE t ADD a DEFAULT ?'],
+  ['INSERT INTO t DEFAULT VALUES', 'INSERT INTO t DEFAULT VALUES'],
   ['SELECT [a\u001b\u0007b]', 'SELECT [a b]'],
 ] as const) {
   test(`SQL loses its values: ${expected}`, (t) => {
@@ -52,6 +56,7 @@ for (const [sql, expected] of [
 
 test('a message loses what it quotes', (t) => {
   t.is(withoutQuoted("bad JSON path: 'it's secret'"), 'bad JSON path: ?')
+  t.is(withoutQuoted('no such table: a\u001bb'), 'no such table: a b')
 })
 
 test('a word in double quotes stays only where it cannot be a string', (t) => {
