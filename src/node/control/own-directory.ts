@@ -3,18 +3,21 @@ import { readPartitionName } from '../../config/settings.js'
 import { differsInCase, ignoresCase, otherOwnerOf, sharedDirectory } from '../common/letter-case.js'
 import type { Authority } from './authority.js'
 import type { ControlPlane } from './control-plane.js'
+import { until } from './until.js'
 
 interface Registrar {
   readonly node: string
   readonly dataDir: string
   readonly authority: Authority
   readonly control: ControlPlane
+  /** For the wait after the registration. */
+  readonly limit: { readonly timeoutMs: number; readonly signal: AbortSignal }
 }
 
 /** Runs `register`, unless the partition's directory would be that of another spelling. @throws ERR_INVALID_ARGUMENT */
 export async function registerWithOwnDirectory(
   name: string,
-  { node, dataDir, authority, control }: Registrar,
+  { node, dataDir, authority, control, limit }: Registrar,
   register: () => Promise<unknown>,
 ): Promise<void> {
   const isNew = authority.partition(name) === undefined
@@ -30,18 +33,23 @@ export async function registerWithOwnDirectory(
     return
   }
   readPartitionName(name.toLowerCase(), 'createPartition')
-  const earlierSpelling = async (): Promise<string | undefined> => {
-    await control.hearsAll()
+  const earlierSpelling = (): string | undefined => {
     const created = authority.partition(name)?.created ?? Infinity
     return authority.state.partitions.find(
       (each) => each.created < created && differsInCase(each.name, name),
     )?.name
   }
-  const existing = await earlierSpelling()
+  await control.hearsAll()
+  const existing = earlierSpelling()
   if (existing !== undefined) throw sharedDirectory(name, existing, node)
   await register()
   // Two callers may have registered two spellings at the same time.
-  const winner = await earlierSpelling()
+  await until(
+    () => control.hearsAll(),
+    limit,
+    () => `partition ${name} exists, but _control has no leader`,
+  )
+  const winner = earlierSpelling()
   if (winner === undefined) return
   await control.decide({ kind: 'delete-partition', name })
   throw sharedDirectory(name, winner, node)

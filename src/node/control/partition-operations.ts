@@ -327,9 +327,10 @@ export class PartitionOperations {
   }
 
   #register(change: Registration, options: AdministrationOptions): Promise<void> {
-    const { members, dataDir, authority } = this.#ports
+    const { members, dataDir, authority, signal } = this.#ports
+    const limit = { timeoutMs: options.timeoutMs ?? ledTimeoutMs, signal }
     const control = this.control()
-    const registrar = { node: members.own.node, dataDir, authority, control }
+    const registrar = { node: members.own.node, dataDir, authority, control, limit }
     return registerWithOwnDirectory(change.name, registrar, () => control.decide(change, options))
   }
 
