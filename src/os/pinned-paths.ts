@@ -6,7 +6,7 @@ import { isAbsolute, join } from 'node:path'
 import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads'
 
 import { rewriteErrorTexts } from '../base/errors.js'
-import { identityOf, isSameFile } from './same-file.js'
+import { hasIdentity, identityOf, isSameFile } from './same-file.js'
 
 /** O_PATH, which needs no permission to read the directory. Node.js has no constant for it. */
 const pathOnly = 0o10000000
@@ -24,9 +24,22 @@ interface Pin {
 /** The pins that this thread has opened, by their directory's identity and its name as given. */
 const pins = new Map<string, Pin>()
 
-/** The relative name under which each directory was pinned. A thread inherits those of its parent. */
-const givenNamesKey = 'clustor pinned directories'
-const givenNames = new Map(getEnvironmentData(givenNamesKey) as Map<string, string> | undefined)
+/** A pinned directory, as a program knows it. */
+interface PinnedDirectory {
+  /** The relative name under which it was pinned. */
+  readonly given: string
+  readonly identity: string
+  /** Its absolute name when the pin was released; null before that. */
+  lastName: string | null
+}
+
+/** By their pinned paths. A thread inherits those of its parent. */
+const directoriesKey = 'clustor pinned directories'
+const directories = new Map(
+  getEnvironmentData(directoriesKey) as Map<string, PinnedDirectory> | undefined,
+)
+const watched = new WeakSet<PinnedDirectory>()
+const watchEveryMs = 1_000
 
 /** The directories that one owner, such as a node, holds open. */
 export class PathPins {
@@ -48,7 +61,9 @@ export class PathPins {
     for (const [key, { descriptor, path, holders }] of pins) {
       if (!holders.delete(this) || holders.size > 0) continue
       pins.delete(key)
-      givenNames.delete(path)
+      const directory = directories.get(path)
+      if (directory !== undefined) directory.lastName = nameOf(path)
+      directories.delete(path)
       closeSync(descriptor)
     }
   }
@@ -68,16 +83,45 @@ export class PathPins {
   }
 }
 
-/** The path for a program: the relative one that it has configured, while that names the same directory, and otherwise the pinned one. */
-export function ordinaryPath(path: string): string {
-  for (const [pinned, given] of givenNames) {
-    if (!`${path}/`.startsWith(`${pinned}/`)) continue
-    // `join` would remove `link/..` as text, so the name is checked as the program gets it.
-    const base = join(given)
-    return isSameFile(base, pinned) ? join(base, path.slice(pinned.length)) : path
+/** A pinned path as a program gets it. This object outlasts the pin. */
+export class ProgramPath {
+  readonly #pinned: string
+  readonly #rest: string
+  /** Undefined if the path is not pinned. */
+  readonly #directory: PinnedDirectory | undefined
+
+  constructor(path: string) {
+    this.#pinned = [...directories.keys()].find((each) => `${path}/`.startsWith(`${each}/`)) ?? ''
+    this.#rest = path.slice(this.#pinned.length)
+    this.#directory = directories.get(this.#pinned)
   }
-  return path
+
+  /** The relative path that the program has configured, while that names the same directory. Otherwise it is the pinned one, or an
+   *  absolute one once the pin is released. */
+  get current(): string {
+    const directory = this.#directory
+    if (directory === undefined) return this.#rest
+    const base = isInPlace(directory) ? directory.given : (directory.lastName ?? this.#pinned)
+    return join(base, this.#rest)
+  }
+
+  /** Warns once if the working directory changes while the program may be keeping the relative path. */
+  warnAfterChdir(): void {
+    const directory = this.#directory
+    if (directory === undefined || watched.has(directory) || !isInPlace(directory)) return
+    watched.add(directory)
+    const message = `the working directory has changed, so ${this.current} no longer names the directory of a state machine. A machine that has kept that path must read it from its context again, or needs an absolute dataDir`
+    const timer = setInterval(() => {
+      if (directory.lastName === null && isInPlace(directory)) return
+      clearInterval(timer)
+      if (directory.lastName === null) process.emitWarning(message, { code: 'CLUSTOR_CHDIR' })
+    }, watchEveryMs).unref()
+  }
 }
+
+export const ordinaryPath = (path: string): string => new ProgramPath(path).current
+
+const isInPlace = ({ given, identity }: PinnedDirectory): boolean => hasIdentity(given, identity)
 
 /** Replaces each pinned directory in a text or a path by the absolute path that it has now. */
 export function readablePaths(text: string): string {
@@ -86,7 +130,8 @@ export function readablePaths(text: string): string {
 }
 
 function pinOf(directory: string): Pin {
-  const key = `${identityOf(directory)} ${directory}`
+  const identity = identityOf(directory)
+  const key = `${identity} ${directory}`
   const known = pins.get(key)
   if (known !== undefined) return known
   const descriptor = openSync(directory, pathOnly | constants.O_DIRECTORY)
@@ -98,7 +143,9 @@ function pinOf(directory: string): Pin {
   }
   const pin = { descriptor, path, holders: new Set<PathPins>() }
   pins.set(key, pin)
-  setEnvironmentData(givenNamesKey, givenNames.set(path, directory))
+  // `join` removes `link/..` as text, so the name is later checked as the program gets it.
+  directories.set(path, { given: join(directory), identity, lastName: null })
+  setEnvironmentData(directoriesKey, directories)
   return pin
 }
 

@@ -14,3 +14,12 @@ export function isSameFile(one: string, other: string): boolean {
     return false
   }
 }
+
+/** @param identity from `identityOf`. */
+export function hasIdentity(path: string, identity: string): boolean {
+  try {
+    return identityOf(path) === identity
+  } catch {
+    return false
+  }
+}

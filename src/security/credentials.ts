@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import tls from 'node:tls'
 import { ClustorError, messageOf } from '../base/errors.js'
-import { withLastingPaths, withOrdinaryPaths } from '../os/absolute-paths.js'
-import { PathPins } from '../os/pinned-paths.js'
+import { withLastingPaths, withOrdinaryPaths, withPaths } from '../os/absolute-paths.js'
+import { PathPins, readablePaths } from '../os/pinned-paths.js'
 import type { TlsSettings } from '../config/tls-settings.js'
 import type { Admitted, AdmissionRules, LegacyRules } from './admission.js'
 import { admitSocket } from './admission.js'
@@ -287,7 +287,7 @@ export class Credentials {
     clearInterval(this.#timer)
     this.#renewed.clear()
     Credentials.#open.delete(this)
-    this.#files = this.files
+    this.#files = withPaths(this.files, readablePaths)
     this.#pins.release()
   }
 

@@ -63,6 +63,8 @@ linuxTest(
     t.like(result, {
       directory: 'data/own/machine',
       afterLeaving: `${parent}/site/app/data/own/machine`,
+      warning: 'CLUSTOR_CHDIR',
+      afterClosing: `${parent}/site/app/data/own/machine`,
       heldCount: 0,
     })
     t.deepEqual((result as { files?: unknown }).files, ['data/default/machine/state.db'])

@@ -17,8 +17,8 @@ const fields = ['cluster', 'clusterId', 'partition', 'node', 'dataDir'] as const
 
 /** The name has no extension, because programs load the `*.json` files of their folders. A record of 0.7.0 has one, and keeps it. */
 export function recordFileOf(path: string): string {
-  const earlier = `${path}-clustor.json`
-  return existsSync(earlier) ? earlier : `${path}-clustor`
+  const [file, earlier] = [`${path}-clustor`, `${path}-clustor.json`]
+  return existsSync(earlier) && !existsSync(file) ? earlier : file
 }
 
 /** Null if it is missing or invalid. @param path of the placeholder. */

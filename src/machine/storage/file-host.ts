@@ -1,6 +1,6 @@
 /** What a node provides for the database files of its machines: docs/reference/database-files.md. */
 import type { MachineContext } from '../../apply/state-machine.js'
-import { ordinaryPath } from '../../os/pinned-paths.js'
+import { ProgramPath } from '../../os/pinned-paths.js'
 import type { ClustorError } from '../../base/errors.js'
 import type { NativePageHost, SealedFormat } from '../../native/pages.js'
 
@@ -34,10 +34,17 @@ const places = new WeakMap<MachineContext, FilePlace>()
 
 /** The context of a machine. Its `directory` is the one that a program may store; the engine's files use the given path. */
 export function machineContext(partition: string, place: FilePlace): MachineContext {
+  let path = new ProgramPath(place.directory)
   const context = {
     partition,
     get directory(): string {
-      return ordinaryPath(place.directory)
+      path.warnAfterChdir()
+      return path.current
+    },
+    // A factory may pass the context on with another directory.
+    set directory(directory: string) {
+      path = new ProgramPath(directory)
+      places.set(context, { ...place, directory })
     },
   }
   places.set(context, place)

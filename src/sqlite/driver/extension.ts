@@ -1,10 +1,13 @@
 /** Loads the addon into a driver's SQLite, and finds the native handles of that driver's connections. */
+import { dirname, resolve } from 'node:path'
+
 import { messageOf } from '../../base/errors.js'
 import { noteQuotedText } from '../../base/sql-values.js'
 import { loadAddon } from '../../native/addon.js'
 import type { NativePageStore } from '../../native/pages.js'
 import type { NativeConnection, NativeLibrary } from '../../native/sqlite.js'
 import { ordinaryPath } from '../../os/pinned-paths.js'
+import { isSameFile } from '../../os/same-file.js'
 import type { SqliteConnection } from './connection.js'
 import { prepareOwn } from './own-statement.js'
 
@@ -43,7 +46,7 @@ export class Driver {
 
   /** @throws what `connect` throws. */
   constructor(connect: Connect) {
-    this.#connect = (path) => connect(ordinaryPath(path))
+    this.#connect = (path) => connect(pathToOpen(path))
     const sample = connect(':memory:')
     try {
       if (acceptsQuotedText(sample)) noteQuotedText()
@@ -82,6 +85,14 @@ export class Driver {
     if (handle !== null) handles.set(connection, handle)
     return connection
   }
+}
+
+/** `connect` may resolve its path, and `process.cwd()` keeps the old name of a directory that was renamed. */
+function pathToOpen(path: string): string {
+  const ordinary = ordinaryPath(path)
+  return ordinary === path || isSameFile(dirname(resolve(ordinary)), dirname(path))
+    ? ordinary
+    : path
 }
 
 function acceptsQuotedText(connection: SqliteConnection): boolean {
