@@ -2,7 +2,7 @@ import type { LogIndex, ReplicaId, Term } from '../base/ids.js'
 import { invariant } from '../base/invariant.js'
 import { assertChangesApplied, assertValid } from './assertions.js'
 import { configure } from './configure.js'
-import { campaign, pollVoters } from './election.js'
+import { campaign, isOnlyVoter, pollVoters } from './election.js'
 import type { EntryKind, EntryRange } from './entry-range.js'
 import { expireLease, hasLease } from './lease.js'
 import { maybeLeaveJoint, proposeMembership, takeAppliedChange } from './membership-proposal.js'
@@ -318,6 +318,11 @@ export class Core {
     const ready = takeReady(this.#state)
     this.#assertValid()
     return ready
+  }
+
+  /** Whether no other replica votes, also once the whole log is applied. */
+  get isOnlyVoter(): boolean {
+    return isOnlyVoter(this.#state)
   }
 
   /** Whether no timer runs because nothing happens. */

@@ -1,4 +1,5 @@
 import { noReplica, type ReplicaId, type Term } from '../base/ids.js'
+import { entryKinds } from './entry-range.js'
 import { promisesLease } from './lease.js'
 import { heldBackForLongestLog } from './longest-log.js'
 import { hasUnappliedChange } from './membership-proposal.js'
@@ -15,6 +16,15 @@ export function campaign(state: CoreState): void {
   if (!mayCampaign(state) || promisesLease(state)) return
   if (state.limits.preVote) startPreVote(state)
   else startElection(state)
+}
+
+/** Whether this replica is the only voter, and stays so to the end of its log. A replica that has just started knows the voters only
+ *  as far as it has replayed, and its commit index may be stale. */
+export function isOnlyVoter({ id, tracker, log, applying, membershipIndex }: CoreState): boolean {
+  const { incoming, outgoing } = tracker.configuration
+  if (incoming.length !== 1 || incoming[0] !== id || outgoing.length > 0) return false
+  const firstIndex = Math.max(applying.appliedIndex, membershipIndex) + 1
+  return !log.hasKind(entryKinds.membership, firstIndex, log.lastIndex)
 }
 
 /** Starts an election in the name of the leader, which hands its leadership over (dissertation §3.10). */

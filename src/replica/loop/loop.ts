@@ -83,6 +83,7 @@ export class ReplicaLoop {
   #role: Role = 'follower'
   #leader: ReplicaId = noReplica
   readonly #failovers = new FailoverDetector()
+  readonly #recoveredTerm: Term
   #term: Term
   #stopError: ClustorError | null = null
 
@@ -91,7 +92,7 @@ export class ReplicaLoop {
     const ports = this.#ports()
     this.#parts = parts
     this.#core = createCore(parts)
-    this.#term = log.recovered.hardState.term
+    this.#term = this.#recoveredTerm = log.recovered.hardState.term
     this.#stage = new FrameStage(log)
     this.#executor = new ReadyExecutor(parts.id, log, ports)
     this.source = new FrameSource(log, this.#executor)
@@ -441,6 +442,7 @@ export class ReplicaLoop {
     this.#core.skipTicks(skippedCount)
     this.#heartbeatPause.tick(nowMs)
     this.#tickCore(tick)
+    this.#campaignIfAlone()
     this.#sender.sendDeferred()
     this.source.release(this.#core)
     this.#fullDisk.tick()
@@ -466,6 +468,12 @@ export class ReplicaLoop {
     if (stalledMs > 0) this.#core.expireLease()
     if (mustStay && nowMs < this.#staysUntilMs) this.#core.rearmElectionTimer()
     if (count > 0) this.#core.tick(count - 1)
+  }
+
+  /** A sole voter that has just started has no leader to wait for. Every tick asks, since its replay may yet show that it is alone. */
+  #campaignIfAlone(): void {
+    const hasJustStarted = this.#role === 'follower' && this.#term === this.#recoveredTerm
+    if (hasJustStarted && !this.hasLeader && this.#core.isOnlyVoter) this.#core.campaign()
   }
 
   #requestTransfer(request: TransferRequest): void {
