@@ -1,9 +1,11 @@
+import { isNoSpaceError } from 'clustor/service'
+
 /** Whether a system call has failed. LevelDB's errors count once `Database` has translated them. */
 export const isDiskError = (error: unknown): error is NodeJS.ErrnoException =>
   error instanceof Error && 'syscall' in error
 
 export const isOutOfSpace = (error: unknown): error is NodeJS.ErrnoException =>
-  isDiskError(error) && (error.code === 'ENOSPC' || error.code === 'EDQUOT')
+  isDiskError(error) && isNoSpaceError(error)
 
 /** An error like those of `node:fs`, by which the engine decides whether a replica may return. */
 export const diskError = (
