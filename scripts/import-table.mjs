@@ -76,6 +76,7 @@ export const rooms = {
     pure: false,
     imports: ['base', 'options', 'config', 'raft', 'flow', 'wal', 'snapshot', 'transport', 'apply'],
     importsTypes: ['native'],
+    importsFiles: ['src/os/free-space.ts'],
   },
   'key-value': {
     pure: false,

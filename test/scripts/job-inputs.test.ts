@@ -97,10 +97,14 @@ const inputs = new JobInputs(
 const stages = stagesOf({ seed: 1, runsAll: false, changedFiles: null })
 const jobs = stages.flatMap((stage) => stage.jobs).filter(({ skip }) => skip === undefined)
 
-test('a change to the engine is an input of every job, and a guide of only a few', (t) => {
+test('a change to the engine is an input of every job that runs it, and a guide of only a few', (t) => {
   const filters = jobs.map((job) => inputs.filterFor(job))
 
-  t.true(filters.every((isInput) => isInput('src/raft/election.ts')))
+  const unaffected = jobs.filter((_, at) => !filters[at]!('src/raft/election.ts'))
+  t.deepEqual(
+    unaffected.map(nameOf).filter((name) => name !== 'build:macos'),
+    [],
+  )
   for (const guide of projectFiles(['docs/guide'], ['.md']))
     t.true(filters.filter((isInput) => isInput(guide)).length <= 6, guide)
 })
