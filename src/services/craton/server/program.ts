@@ -75,11 +75,6 @@ export class ServerProgram implements NodeProgram {
       await parts.tracer.close()
       throw error
     })
-    for (const member of parts.members.others) {
-      awaitPeer(member, logger).catch((error: unknown) => {
-        logger.error({ peer: member.id }, String(error))
-      })
-    }
     // Unlike the engine's command, `--force-recover` refuses while a majority answers.
     node.why.setCommands({
       start: 'craton-server --config FILE',
@@ -99,6 +94,13 @@ export class ServerProgram implements NodeProgram {
       () => this.#closeEngine(),
       announceApi(node, parts.members),
     )
+    const closed = new AbortController()
+    this.#cleanups.push(() => closed.abort())
+    for (const member of parts.members.others) {
+      awaitPeer(member, parts.logger, closed.signal).catch((error: unknown) => {
+        parts.logger.error({ peer: member.id }, String(error))
+      })
+    }
   }
 
   start(): Promise<void> {

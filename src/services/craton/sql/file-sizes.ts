@@ -2,7 +2,8 @@
  *  that has lost its end for a smaller one.
  *
  *  The file `sizes` has a line `BYTES NAME` for each, where a later line replaces an earlier one. A line is added after a file has
- *  grown, and before it shrinks, so the list also holds for a database that was killed. */
+ *  grown, and before it shrinks, so the list also holds for a database that was killed. The first line counts the lines that were written
+ *  with it, so that a list which was cut itself does not pass for a short one. */
 import { appendFileSync, existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import type { MovingDirectory } from './moving-directory.js'
@@ -20,7 +21,9 @@ export function findCutFile(
   present: ReadonlyMap<string, number>,
 ): string | null {
   const file = path.join(directory, sizesName)
-  const lines = existsSync(file) ? readFileSync(file, 'utf8').split('\n').slice(0, -1) : []
+  if (!existsSync(file)) return null
+  const [count, ...lines] = readFileSync(file, 'utf8').split('\n').slice(0, -1)
+  if (!(Number(count) <= lines.length)) return `${sizesName} has lost its end`
   const listed = new Map(lines.map((line) => line.split(' ').reverse() as [string, string]))
   for (const [name, bytes] of listed) {
     const problem = describeCut(name, present.get(name) ?? 0, Number(bytes))
@@ -88,7 +91,8 @@ export class FileSizes {
   saveAll(): void {
     this.#home.use((directory) => {
       const file = path.join(directory, sizesName)
-      writeFileSync(`${file}.part`, this.#linesOf([...this.#bytes.keys()]))
+      const names = [...this.#bytes.keys()]
+      writeFileSync(`${file}.part`, `${names.length}\n${this.#linesOf(names)}`)
       renameSync(`${file}.part`, file)
     })
     this.#addedLines = 0

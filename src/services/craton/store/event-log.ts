@@ -459,8 +459,9 @@ async function completeFiles(options: EventLogOptions, synced: Synced): Promise<
 const segmentCut = (file: string, bytes: number, syncedBytes: number): CratonError =>
   new CratonError(
     'log_damaged',
-    `${file} has ${bytes} bytes, but ${syncedBytes} were written and synced. On a single node, restore a backup, ` +
-      `or keep the other events with \`truncate -s ${syncedBytes}\` on that file; the node then reports the lost ones as damaged`,
+    `${file} has ${bytes} bytes, but ${syncedBytes} were written and synced. On a single node, copy the data directory, ` +
+      'and move meta/state out of it: the next start then takes the events that wal still has. If some are missing, restore a backup, ' +
+      `or go back to the copy and keep the other events with \`truncate -s ${syncedBytes}\` on that file; the node then reports the lost ones as damaged`,
   )
 
 async function openState({ directory, discardState }: EventLogOptions): Promise<StateStore> {

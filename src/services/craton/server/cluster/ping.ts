@@ -45,10 +45,14 @@ export function reach(peer: string): Promise<Ping> {
 }
 
 /** Logs why a peer that has not been heard since the start cannot be reached, once for each reason. Of connections that end later, the engine tells. */
-export async function awaitPeer(member: Member, logger: Logger): Promise<void> {
+export async function awaitPeer(
+  member: Member,
+  logger: Logger,
+  signal?: AbortSignal,
+): Promise<void> {
   for (let logged = ''; ;) {
     await setTimeout(pingMs, undefined, { ref: false })
-    if (member.seenMs !== null) return
+    if (member.seenMs !== null || signal?.aborted === true) return
     const { peer: address, result } = await reach(member.clusterAddress)
     if (result === 'ok') return
     if (result !== logged)

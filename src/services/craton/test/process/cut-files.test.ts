@@ -30,6 +30,14 @@ test('a query is true after the file of its table was damaged, since the tables 
     { name: 'cut after a stop', signal: 'SIGTERM', harm: cutToTwoPages },
     { name: 'cut after a kill', signal: 'SIGKILL', harm: cutToTwoPages },
     { name: 'cut while it runs', signal: null, harm: cutToTwoPages },
+    {
+      name: 'cut together with the list of sizes',
+      signal: 'SIGTERM',
+      harm: (file: string) => {
+        cutToTwoPages(file)
+        truncateSync(path.join(directory, 'projections/tenant_001/sizes'), 0)
+      },
+    },
     { name: 'a bad page', signal: 'SIGTERM', harm: (file: string) => flipBit(file, 20_000) },
   ] as const
 
