@@ -19,6 +19,9 @@ type Fields = Readonly<Record<string, unknown>>
 
 const readPayload: Quick = (scope) => (scope as Fields)['payload'] ?? unsure
 
+/** `steps` is not among the variables, because a rule without named steps may use it as an alias. */
+const readSteps: Quick = (scope) => (scope as Fields)['steps'] ?? unsure
+
 /** Each has a function of its own, so that V8 sees one name at each place. */
 const variables = new Map<string, Quick>([
   ['payload', readPayload],
@@ -37,7 +40,7 @@ function compile({ op, args }: ASTNode): Part | null {
     case 'value':
       return constant(args)
     case 'id': {
-      const read = variables.get(args)
+      const read = args === 'steps' ? readSteps : variables.get(args)
       return read === undefined ? null : varying(read)
     }
     case '.':

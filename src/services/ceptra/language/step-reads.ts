@@ -31,3 +31,18 @@ export function equalitiesOf({ op, args }: ASTNode): Equality[] {
   const ofSteps = paths.find((path) => path?.[0] === 'steps')
   return ofEvent && ofSteps ? [{ ofEvent, ofSteps }] : []
 }
+
+/** A comparison of a field of the event with a string, such as `payload.kind == "paid"`. */
+export interface Guard {
+  readonly path: Path
+  readonly text: string
+}
+
+/** The guards without which a condition cannot be true. */
+export function guardsOf({ op, args }: ASTNode): Guard[] {
+  if (op === '&&') return args.flatMap(guardsOf)
+  if (op !== '==') return []
+  const path = args.map(variablePathOf).find((each) => eventVariables.includes(each?.[0]))
+  const text: unknown = args.find((each) => each.op === 'value')?.args
+  return path && typeof text === 'string' ? [{ path, text }] : []
+}

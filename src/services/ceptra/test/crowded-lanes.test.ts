@@ -1,7 +1,7 @@
 import test from 'ava'
 import { decodeState, digestOf, encodeState } from '../engine/codec.js'
 import { currentFlags } from '../engine/installed.js'
-import { scanCountMax } from '../engine/rules/patterns/graph-rule.js'
+import { reserveMax, testsMax, testsMin } from '../engine/rules/patterns/test-allowance.js'
 import { Backtest } from '../explain/backtest.js'
 import { compileBundle } from '../language/bundle.js'
 import { Fleet, range } from './support/fleet.js'
@@ -198,15 +198,56 @@ test('a lane that outgrows its share makes its rule fail, and leaves room for ot
 })
 
 test('a backtest says why a lane without an index dropped a match', (t) => {
-  const steps = `{name: a, when: "true"}, 'payload.v < steps.a.payload.v'`
+  const steps = `{name: a, when: 'payload.kind == "a"'}, 'payload.kind == "b" && payload.v < steps.a.payload.v'`
   const run = new Backtest(
     compileBundle(bundleOf([`name: r, by: [host], sequence: {within: 1d, steps: [${steps}]}`])),
   )
 
-  for (const v of range(0, scanCountMax + 1)) run.take(JSON.stringify(at(v, { host: 'h', v })))
+  for (const v of range(0, testsMax + 2))
+    run.take(JSON.stringify(at(v, { host: 'h', kind: v > testsMax ? 'b' : 'a', v })))
   run.finish()
 
   t.like(run.health, [{ isFailing: true, failed: 1 }])
   t.like(run.uncounted, [{ reason: 'no_room', count: 1 }])
   t.regex(run.uncounted[0]?.first ?? '', /rule r: .* every event is tested against/)
+})
+
+const larger = 'payload.card == steps.a.payload.card && payload.v > 100.0 * steps.a.payload.v'
+const sequenceOf = (steps: string): string =>
+  bundleOf([`name: r, by: [host], sequence: {within: 1h, steps: [${steps}]}`])
+
+for (const [name, step] of Object.entries({ step: `'${larger}'`, not: `{not: '${larger}'}` })) {
+  test(`matches that share a key of the index cost a bounded number of tests: ${name}`, (t) => {
+    const count = 4_000
+    const run = ({ restores }: { restores: boolean }): Fleet => {
+      const fleet = new Fleet(sequenceOf(`{name: a, when: "true"}, ${step}`))
+      for (const from of range(0, count, 1_000)) {
+        const amounts = range(from, from + 1_000)
+        fleet.send(
+          amounts.map((n) => at(fleet.now, { id: `e${n}`, host: 'h', card: 'c', v: 1e4 + n })),
+        )
+        fleet.run(3)
+        if (restores) decodeState(fleet.partition, encodeState(fleet.partition))
+      }
+      return fleet
+    }
+
+    const fleet = run({ restores: true })
+
+    const [health] = fleet.view.bundles[0]?.health ?? []
+    t.true((health?.evaluated ?? Infinity) < reserveMax + 2 * testsMin * count)
+    t.like(health, { isFailing: true })
+    t.regex(health?.lastError ?? '', /every event is tested against/)
+    t.is(digestOf(fleet.partition), digestOf(run({ restores: false }).partition))
+  })
+}
+
+test('1,000 open sequences that no index tells apart all match', (t) => {
+  const sequence = { withinSeconds: 5_000, steps: [{ kind: 'a' }, { ...same('b'), above: 0 }] }
+  const events = range(0, 2_000).map((n) => ({ n, kind: n < 1_000 ? 'a' : 'b', key: 0, v: n }))
+
+  const { alerts, failed } = runLive(sequence, events, { restores: true })
+
+  t.is(alerts.length, 1_000)
+  t.deepEqual([alerts, failed], [alertsOf(sequence, events), 0])
 })

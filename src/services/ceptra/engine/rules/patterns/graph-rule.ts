@@ -2,19 +2,21 @@ import type { Pattern, Sequence, Step } from '../../../language/sequence.js'
 import type { Arrival } from '../../arrivals.js'
 import type { Match } from '../../pipeline.js'
 import { firstWhere } from '../../search.js'
+import type { Position } from '../../uncounted.js'
 import type { Evaluator, RuleRunner } from '../evaluator.js'
 import { HeldAlerts } from '../held-alerts.js'
 import type { Slot } from '../lane-table.js'
 import { LaneTable, slotBytes } from '../lane-table.js'
 import { bestRunOf } from './best-run.js'
-import type { Group, RunEvent } from './links.js'
+import type { Group, Link, RunEvent } from './links.js'
 import type { Plan, StagePlan } from './plan.js'
 import { planOf } from './plan.js'
 import type { SavedGraph } from './run-graph.js'
 import { RunGraph } from './run-graph.js'
 import type { StepValues } from './step-values.js'
 import { readValues, stepOf, writeValues } from './step-values.js'
-import type { SavedMatch } from './waiting-matches.js'
+import { TestAllowance } from './test-allowance.js'
+import type { SavedMatch, WaitingMatch } from './waiting-matches.js'
 import { WaitingMatches } from './waiting-matches.js'
 
 interface Lane {
@@ -33,12 +35,15 @@ interface SavedLane {
 
 type Cut = 'event' | 'pane'
 
-/** A condition without an index is tested once for each group of a lane, so a busy lane could stall the partition. */
-export const scanCountMax = 5_000
 /** The charge for a lane without runs. */
 const laneBytes = 128
 /** The usual charge for the first run of a lane. */
 const firstRunBytes = 768
+
+const tooLarge =
+  'a lane has used up its share of the memory budget, so an unfinished match was dropped; raise state_bytes_max, shorten within, or narrow the first step'
+const tooMany =
+  'a lane has too many unfinished matches that every event is tested against, so some were dropped; compare a field that tells them apart with that of an earlier step by ==, add a label to by, or shorten within'
 
 /** A rule with a `sequence` whose steps have names, `next` or `not`, in a version with the flag `scaled`. */
 export class GraphRule implements RuleRunner {
@@ -52,6 +57,7 @@ export class GraphRule implements RuleRunner {
   readonly #hasNames: boolean
   readonly #lanes: LaneTable<Lane>
   readonly #alerts: HeldAlerts
+  readonly #allowance = new TestAllowance()
 
   constructor(evaluator: Evaluator, { withinMs }: Sequence, pattern: Pattern) {
     this.evaluator = evaluator
@@ -69,7 +75,7 @@ export class GraphRule implements RuleRunner {
       load: (saved) => this.#load(saved as SavedLane),
     })
     this.#alerts = new HeldAlerts(evaluator)
-    this.tables = [this.#lanes, this.#alerts.table]
+    this.tables = [this.#lanes, this.#alerts.table, this.#allowance]
   }
 
   get pendingCount(): number {
@@ -129,6 +135,7 @@ export class GraphRule implements RuleRunner {
     let slot = this.#lanes.get(key)
     if (arrival.time < (slot?.state.lastAt ?? -Infinity)) return false
     evaluator.health.expireDrop(arrival.leaderMs)
+    this.#allowance.advance(arrival.leaderMs)
     // The rule's health must not see the steps of another lane, which a replica that starts from a snapshot does not have.
     if (this.#hasNames) evaluator.bindSteps({})
     if (slot !== undefined) this.#continueRuns(slot.state, arrival, cut)
@@ -146,11 +153,12 @@ export class GraphRule implements RuleRunner {
   #continueRuns(lane: Lane, arrival: Arrival, cut: Cut): void {
     const { runs } = lane
     lane.lastAt = arrival.time
-    lane.waiting?.cancel(this.evaluator)
+    lane.waiting?.cancel(this.evaluator, (matches) => this.#limitWaiting(lane, matches, arrival))
     this.#expireRuns(lane, (end) => end < arrival.time)
     let match: readonly RunEvent[] | null = null
+    const effects = runs.test(this.evaluator, (groups) => this.#limitRuns(lane, groups, arrival))
     // Longer runs come first, so a run that this event has just extended is not ended by it.
-    for (const { step, extended, ended } of runs.test(this.evaluator)) {
+    for (const { step, extended, ended } of effects) {
       if (extended.length > 0 && match === null) {
         if (step + 2 === this.#plan.stages.length) match = bestRunOf(extended)
         else this.#extend(lane, arrival, step + 1, extended)
@@ -197,27 +205,53 @@ export class GraphRule implements RuleRunner {
     lane.waiting.add(match)
   }
 
-  /** Drops matches until the lane is within its limits. Of the complete ones it keeps those that fire first. */
+  /** Keeps the groups that the event may be tested against: those with the latest events. */
+  #limitRuns({ runs }: Lane, groups: readonly Group[], arrival: Arrival): readonly Group[] {
+    const count = this.#allowance.take(groups.length)
+    if (count === groups.length) return groups
+    const kept = groups.toSorted((a, b) => lastEventOf(a).order - lastEventOf(b).order)
+    for (const group of kept.splice(0, kept.length - count)) {
+      this.#noteDrop(lastEventOf(group), arrival, tooMany)
+      runs.close(group)
+    }
+    return kept
+  }
+
+  /** Keeps the complete matches that the event may be tested against: those that fire first. */
+  #limitWaiting(
+    { waiting }: Lane,
+    matches: readonly WaitingMatch[],
+    arrival: Arrival,
+  ): readonly WaitingMatch[] {
+    const count = this.#allowance.take(matches.length)
+    if (count === matches.length) return matches
+    const kept = matches.toSorted((a, b) => a.start - b.start)
+    for (const match of kept.splice(count)) {
+      this.#noteDrop(match.draft, arrival, tooMany)
+      waiting?.delete(match)
+    }
+    return kept
+  }
+
+  /** Drops matches until the lane is within its share of the memory. Of the complete ones it keeps those that fire first. */
   #dropExcess(slot: Slot<Lane>, arrival: Arrival): void {
     const { runs, waiting } = slot.state
-    const { context, rule, health } = this.evaluator
-    const bytesMax = context.memory.laneBytesMax(slot.bytes)
-    for (;;) {
-      const isTooLarge = runs.bytes + (waiting?.bytes ?? 0) > bytesMax
-      if (!isTooLarge && runs.scanCount + (waiting?.scanCount ?? 0) <= scanCountMax) return
-      const measure = isTooLarge ? 'bytes' : 'scanCount'
+    const bytesMax = this.evaluator.context.memory.laneBytesMax(slot.bytes)
+    while (runs.bytes + (waiting?.bytes ?? 0) > bytesMax) {
       const [oldest, last] = [runs.oldest, waiting?.all.at(-1)]
-      const dropped = runs[measure] >= (waiting?.[measure] ?? 0) ? oldest : last?.draft
+      const dropped = runs.bytes >= (waiting?.bytes ?? 0) ? oldest : last?.draft
       if (dropped === undefined) return
       if (dropped === oldest) runs.remove(oldest)
       else if (last !== undefined) waiting?.delete(last)
-      const message = isTooLarge
-        ? 'a lane has used up its share of the memory budget, so an unfinished match was dropped; raise state_bytes_max, shorten within, or narrow the first step'
-        : `a lane has more than ${scanCountMax} unfinished matches that every event is tested against, so one was dropped; compare a field with that of an earlier step by ==, add a label to by, or shorten within`
-      health.noteDrop(message, arrival.leaderMs)
-      context.uncounted.note(arrival, 'no_room', `rule ${rule.name}: ${message}`)
-      context.uncounted.remember(dropped, { subject: `rule ${rule.name}`, cause: 'budget' })
+      this.#noteDrop(dropped, arrival, tooLarge)
     }
+  }
+
+  #noteDrop(dropped: Position, arrival: Arrival, message: string): void {
+    const { context, rule, health } = this.evaluator
+    health.noteDrop(message, arrival.leaderMs)
+    context.uncounted.note(arrival, 'no_room', `rule ${rule.name}: ${message}`)
+    context.uncounted.remember(dropped, { subject: `rule ${rule.name}`, cause: 'budget' })
   }
 
   #store(slot: Slot<Lane>): void {
@@ -271,3 +305,5 @@ export class GraphRule implements RuleRunner {
     return lane
   }
 }
+
+const lastEventOf = ({ links }: Group): RunEvent => (links.at(-1) as Link).event

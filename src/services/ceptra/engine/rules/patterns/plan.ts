@@ -23,8 +23,6 @@ export interface StagePlan {
   readonly forbidden: readonly Condition[]
   /** Whether only the very next event can match the next step. */
   readonly isNext: boolean
-  /** Whether a condition reads earlier steps without an equality, so that each event is tested against all that waits here. */
-  readonly isScanned: boolean
   /** The parts of `steps` that the conditions of this stage and of later ones read. */
   readonly selection: Selection
 }
@@ -43,7 +41,6 @@ export function planOf(rule: Rule, { steps, forbiddenAfter }: Pattern): Plan {
       ...own,
       name: steps[position]?.name ?? null,
       isNext: steps[position + 1]?.isNext === true,
-      isScanned: [...own.advancing, ...own.forbidden].some(needsScan),
       selection: selectionOf(
         all.flatMap(({ paths }) => paths),
         1,
@@ -58,6 +55,3 @@ export function planOf(rule: Rule, { steps, forbiddenAfter }: Pattern): Plan {
   ]
   return { stages, kept: selectionOf(readAtMatch.flatMap(stepPathsOf), 2) }
 }
-
-const needsScan = ({ paths, equalities }: Condition): boolean =>
-  paths.length > 0 && equalities.length === 0

@@ -10,6 +10,7 @@ import { bestRunOf } from './best-run.js'
 import type { Group, Link, Place, RunEvent } from './links.js'
 import { addTo, appended, removeFrom } from './lists.js'
 import type { Plan, StagePlan } from './plan.js'
+import type { Limit } from './stage.js'
 import { Stage } from './stage.js'
 import type { StepValues } from './step-values.js'
 import { readValues, stepOf, writeValues } from './step-values.js'
@@ -56,24 +57,15 @@ export class RunGraph {
     return this.#events[0]
   }
 
-  /** How many groups every event is tested against. */
-  get scanCount(): number {
-    return this.#stages.reduce(
-      (total, stage, step) =>
-        total + (this.#planOf(step).isScanned ? (stage?.items.length ?? 0) : 0),
-      0,
-    )
-  }
-
   /** What the evaluator's current event does to the runs, from the last step down. */
-  test(evaluator: Evaluator): Effect[] {
+  test(evaluator: Evaluator, limit: Limit<Group>): Effect[] {
     const effects: Effect[] = []
     for (let step = this.#stages.length - 1; step >= 0; step--) {
       const stage = this.#stages[step]
       if (!stage) continue
       const { advancing, forbidden, isNext } = this.#planOf(step)
-      const ended = isNext ? [...stage.items] : stage.matching(forbidden, evaluator)
-      const extended = stage.matching(advancing, evaluator)
+      const ended = isNext ? [...stage.items] : stage.ended(forbidden, evaluator, limit)
+      const extended = advancing[0] ? stage.extended(advancing[0], evaluator, limit) : []
       if (extended.length + ended.length > 0) effects.push({ step, extended, ended })
     }
     return effects

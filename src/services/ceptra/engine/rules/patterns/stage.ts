@@ -1,6 +1,6 @@
 import type { Expression } from '../../../language/cel.js'
-import type { Equality, Path } from '../../../language/step-reads.js'
-import { equalitiesOf, stepPathsOf } from '../../../language/step-reads.js'
+import type { Equality, Guard, Path } from '../../../language/step-reads.js'
+import { equalitiesOf, guardsOf, stepPathsOf } from '../../../language/step-reads.js'
 import { valueAt } from '../../health.js'
 import type { Evaluator } from '../evaluator.js'
 import { addTo, appended, removeFrom } from './lists.js'
@@ -11,12 +11,14 @@ export interface Condition {
   readonly expression: Expression
   readonly paths: readonly Path[]
   readonly equalities: readonly Equality[]
+  readonly guards: readonly Guard[]
 }
 
 export const conditionOf = (expression: Expression): Condition => ({
   expression,
   paths: stepPathsOf(expression),
   equalities: equalitiesOf(expression.ast),
+  guards: guardsOf(expression.ast),
 })
 
 /** Something that waits for an event, with the values that its conditions read. */
@@ -25,6 +27,9 @@ interface Waiter {
   /** `steps` as JSON. */
   readonly text: string
 }
+
+/** Drops the candidates that an event cannot be tested against. @returns the others. */
+export type Limit<Item> = (candidates: readonly Item[]) => readonly Item[]
 
 /** What items are looked up by: their text, or the values that a condition compares. */
 type Lookup = Condition | 'text'
@@ -60,33 +65,43 @@ export class Stage<Item extends Waiter> {
     return this.#find('text', text)[0]
   }
 
-  /** The items for which the evaluator's current event meets one of the conditions. */
-  matching(conditions: readonly Condition[], evaluator: Evaluator): Item[] {
+  /** The items for which the evaluator's current event meets one of the conditions that end them. */
+  ended(conditions: readonly Condition[], evaluator: Evaluator, limit: Limit<Item>): Item[] {
     let found: Item[] = []
     for (const condition of conditions) {
-      const items = this.#meeting(condition, evaluator)
+      const items = this.#meeting(condition, evaluator, limit)
       found = found.length === 0 ? items : [...new Set([...found, ...items])]
     }
     return found
   }
 
-  #meeting(condition: Condition, evaluator: Evaluator): Item[] {
-    const { expression, paths, equalities } = condition
+  /** The items that the evaluator's current event extends. They stay for the next event, so they count toward the limit even if
+   *  one test finds them all. */
+  extended(condition: Condition, evaluator: Evaluator, limit: Limit<Item>): readonly Item[] {
+    const items = this.#meeting(condition, evaluator, limit)
+    return condition.paths.length === 0 ? limit(items) : items
+  }
+
+  #meeting(condition: Condition, evaluator: Evaluator, limit: Limit<Item>): Item[] {
+    const { expression, paths } = condition
     const first = this.items[0]
     if (first === undefined) return []
     if (paths.length === 0) return evaluator.test(expression) === true ? [...this.items] : []
-    const candidates =
-      equalities.length === 0 || this.items.length === 1
-        ? this.items
-        : this.#find(
-            condition,
-            keyOfValues(equalities.map(({ ofEvent }) => evaluator.valueAt(ofEvent))),
-          )
+    const candidates = limit(this.#candidates(condition, evaluator))
     // Without a candidate one item is still tested, so that the rule's health shows a missing field.
     return (candidates.length === 0 ? [first] : candidates).filter(({ steps }) => {
       evaluator.bindSteps(steps)
       return evaluator.test(expression) === true
     })
+  }
+
+  #candidates(condition: Condition, evaluator: Evaluator): readonly Item[] {
+    const { equalities, guards } = condition
+    if (this.items.length === 1) return this.items
+    if (guards.some(({ path, text }) => evaluator.valueAt(path) !== text)) return []
+    if (equalities.length === 0) return this.items
+    const values = equalities.map(({ ofEvent }) => evaluator.valueAt(ofEvent))
+    return this.#find(condition, keyOfValues(values))
   }
 
   #find(lookup: Lookup, key: string): readonly Item[] {

@@ -3,6 +3,7 @@ import type { Draft, Evaluator } from '../evaluator.js'
 import { matchBytes } from '../evaluator.js'
 import { removeFrom } from './lists.js'
 import type { StagePlan } from './plan.js'
+import type { Limit } from './stage.js'
 import { Stage } from './stage.js'
 import type { StepValues } from './step-values.js'
 import { readValues } from './step-values.js'
@@ -16,7 +17,7 @@ export interface SavedMatch {
   readonly draft: Draft
 }
 
-interface WaitingMatch extends SavedMatch {
+export interface WaitingMatch extends SavedMatch {
   readonly steps: StepValues
   readonly bytes: number
 }
@@ -32,11 +33,6 @@ export class WaitingMatches {
 
   constructor(plan: StagePlan) {
     this.#plan = plan
-  }
-
-  /** How many matches every event is tested against. */
-  get scanCount(): number {
-    return this.#plan.isScanned ? this.all.length : 0
   }
 
   add({ start, text, draft }: SavedMatch): void {
@@ -58,8 +54,10 @@ export class WaitingMatches {
   }
 
   /** Deletes the matches that the evaluator's current event forbids. */
-  cancel(evaluator: Evaluator): void {
-    for (const match of this.#stage.matching(this.#plan.forbidden, evaluator)) this.delete(match)
+  cancel(evaluator: Evaluator, limit: Limit<WaitingMatch>): void {
+    const ended = this.#stage.ended(this.#plan.forbidden, evaluator, limit)
+    // The limit of a later condition may have dropped a match that an earlier one has found.
+    for (const match of ended) if (this.all.includes(match)) this.delete(match)
   }
 
   /** In the order in which they were added. */
