@@ -251,3 +251,41 @@ test('1,000 open sequences that no index tells apart all match', (t) => {
   t.is(alerts.length, 1_000)
   t.deepEqual([alerts, failed], [alertsOf(sequence, events), 0])
 })
+
+const put = `{name: a, when: 'payload.kind == "put"'}`
+const changed = (step: string): string =>
+  `'payload.kind == "get" && payload.n == steps.${step}.payload.n && payload.doc != steps.${step}.payload.doc'`
+const documents = (kind: string, count: number, length: number): object[] =>
+  range(0, count).map((n) => ({ kind, n, doc: 'x'.repeat(length) }))
+const large: Record<string, [steps: string, events: object[], alertCount: number]> = {
+  'open matches': [
+    `${put}, ${changed('a')}`,
+    [...documents('put', 100, 6_000), ...documents('get', 100, 1)],
+    100,
+  ],
+  'matches that wait': [`${put}, {not: ${changed('a')}}`, documents('put', 100, 6_000), 100],
+  'matches with one first event': [
+    `${put}, {name: b, when: 'payload.kind == "edit"'}, ${changed('b')}`,
+    [...documents('put', 1, 1), ...documents('edit', 130, 6_000), ...documents('get', 1, 1)],
+    1,
+  ],
+}
+
+for (const [name, [steps, events, alertCount]] of Object.entries(large)) {
+  test(`a lane keeps 100 large matches wherever a version from before ceptra-0-8 does: ${name}`, (t) => {
+    const alertCountWith = (flags: object): number => {
+      const rule = `name: r, by: [host], sequence: {within: 200s, steps: [${steps}]}, emit: {payload: {size: size(steps.a.payload.doc)}}`
+      const fleet = new Fleet(bundleOf([rule]), flags)
+      fleet.apply('settings', JSON.stringify({ patch: { state_bytes_max: 2 * 1024 ** 2 } }))
+      for (const event of events) {
+        fleet.send([at(fleet.now, { host: 'h', ...event })])
+        fleet.run(1)
+      }
+      fleet.run(220)
+      return fleet.pages.length
+    }
+
+    t.is(alertCountWith({ ...currentFlags, scaled: undefined }), alertCount)
+    t.is(alertCountWith(currentFlags), alertCount)
+  })
+}

@@ -233,17 +233,23 @@ export class GraphRule implements RuleRunner {
     return kept
   }
 
-  /** Drops matches until the lane is within its share of the memory. Of the complete ones it keeps those that fire first. */
+  /** Drops matches until the lane is within its share of the memory, or has few left. Of the complete ones it keeps those that
+   *  fire first. */
   #dropExcess(slot: Slot<Lane>, arrival: Arrival): void {
     const { runs, waiting } = slot.state
     const bytesMax = this.evaluator.context.memory.laneBytesMax(slot.bytes)
+    let noted: RunEvent | undefined
     while (runs.bytes + (waiting?.bytes ?? 0) > bytesMax) {
-      const [oldest, last] = [runs.oldest, waiting?.all.at(-1)]
-      const dropped = runs.bytes >= (waiting?.bytes ?? 0) ? oldest : last?.draft
-      if (dropped === undefined) return
-      if (dropped === oldest) runs.remove(oldest)
-      else if (last !== undefined) waiting?.delete(last)
-      this.#noteDrop(dropped, arrival, tooLarge)
+      const oldest = runs.isSmall ? undefined : runs.oldest
+      const last = waiting?.isSmall === false ? waiting.all.at(-1) : undefined
+      if (oldest !== undefined && (last === undefined || runs.bytes >= (waiting?.bytes ?? 0))) {
+        if (oldest !== noted) this.#noteDrop(oldest, arrival, tooLarge)
+        noted = oldest
+        runs.trim()
+      } else if (last !== undefined) {
+        this.#noteDrop(last.draft, arrival, tooLarge)
+        waiting?.delete(last)
+      } else return
     }
   }
 

@@ -5,8 +5,10 @@
 // run that a parent group had before that event. No run is lost, so a match can use up events and leave the other runs intact.
 // Every link is the end of at least one run: a link without an earlier link in any parent is removed at once.
 import type { LazyEvent } from '../../arrivals.js'
+import { firstWhere } from '../../search.js'
 import type { Evaluator } from '../evaluator.js'
 import { bestRunOf } from './best-run.js'
+import { headOf, keptCountMin, tailOf } from './charges.js'
 import type { Group, Link, Place, RunEvent } from './links.js'
 import { addTo, appended, removeFrom } from './lists.js'
 import type { Plan, StagePlan } from './plan.js'
@@ -32,15 +34,19 @@ export interface SavedGraph {
   ])[]
 }
 
-const eventBytes = ({ text }: RunEvent): number => 160 + 2 * text.length
-const groupBytes = ({ text }: Group): number => 288 + 6 * text.length
 const linkBytes = 96
 const parentBytes = 24
 
 /** The unfinished matches of one lane. */
 export class RunGraph {
-  /** Its charge to the budget. */
-  bytes = 0
+  /** Its charge without the tails of long texts. */
+  #bytes = 0
+  /** The total length of those tails, in events and in groups. */
+  #eventTails = 0
+  #groupTails = 0
+  #linkCount = 0
+  /** The links of open groups. Each is the end of at least one run that can still grow. */
+  #openLinkCount = 0
   readonly #plan: Plan
   /** Oldest first. The oldest one begins a run, because nothing precedes it. */
   #events: RunEvent[] = []
@@ -50,6 +56,17 @@ export class RunGraph {
   constructor(plan: Plan) {
     this.#plan = plan
     this.#stages = plan.stages.map(() => null)
+  }
+
+  /** Its charge to the budget. A long value that both an event and a group hold is charged once. */
+  get bytes(): number {
+    return this.#bytes + 2 * Math.max(this.#eventTails, this.#groupTails)
+  }
+
+  /** Whether it may have too few runs to lose one for its size. */
+  get isSmall(): boolean {
+    const linksMax = keptCountMin * (this.#stages.length - 1)
+    return this.#openLinkCount <= keptCountMin && this.#linkCount <= linksMax
   }
 
   /** The first event of the run that began first. */
@@ -103,6 +120,7 @@ export class RunGraph {
   close(group: Group): void {
     if (group.isOpen) {
       group.isOpen = false
+      this.#openLinkCount -= group.links.length
       this.#stages[group.step]?.delete(group)
     }
     this.#releaseIfUnused(group)
@@ -111,6 +129,20 @@ export class RunGraph {
   /** Ends every run that has this event. */
   remove(event: RunEvent): void {
     for (const link of [...event.links]) this.#removeLink(link)
+  }
+
+  /** Ends as few runs as it can, of those that began first. Removing their first event could end all runs of the lane. */
+  trim(): void {
+    let link = this.oldest?.links[0]
+    if (link === undefined) return
+    for (let child = lastDependentOf(link); child !== undefined; child = lastDependentOf(link)) {
+      if (child.parents.length > 1) {
+        this.#detach(child, link.group)
+        return
+      }
+      link = child
+    }
+    this.#removeLink(link)
   }
 
   save(): SavedGraph {
@@ -146,21 +178,36 @@ export class RunGraph {
     return this.#plan.stages[step] as StagePlan
   }
 
+  #chargeEvent({ text }: RunEvent, sign: 1 | -1): void {
+    this.#bytes += sign * (160 + 2 * headOf(text))
+    this.#eventTails += sign * tailOf(text)
+  }
+
+  #chargeGroup({ text }: Group, sign: 1 | -1): void {
+    this.#bytes += sign * (288 + 6 * headOf(text))
+    this.#groupTails += sign * tailOf(text)
+  }
+
+  #countLink({ isOpen }: Group, sign: 1 | -1): void {
+    this.#linkCount += sign
+    if (isOpen) this.#openLinkCount += sign
+  }
+
   /** The newest event, which may have matched another step already. */
   #keep({ time, index, offset }: Place, text: string): RunEvent {
     let event = this.#events.at(-1)
     if (event?.index !== index || event.offset !== offset) {
       event = { time, index, offset, text, order: (event?.order ?? 0) + 1, links: [] }
       this.#events = appended(this.#events, event)
-    } else this.bytes -= eventBytes(event)
+    } else this.#chargeEvent(event, -1)
     event.text ||= text
-    this.bytes += eventBytes(event)
+    this.#chargeEvent(event, 1)
     return event
   }
 
   #addGroup(step: number, text: string, isOpen: boolean): Group {
     const group = { step, text, steps: readValues(text), links: [], children: [], isOpen }
-    this.bytes += groupBytes(group)
+    this.#chargeGroup(group, 1)
     if (isOpen) (this.#stages[step] ??= new Stage()).add(group)
     return group
   }
@@ -170,7 +217,8 @@ export class RunGraph {
     event.links = appended(event.links, link)
     group.links = appended(group.links, link)
     for (const parent of parents) parent.children = appended(parent.children, link)
-    this.bytes += linkBytes + parentBytes * parents.length
+    this.#countLink(group, 1)
+    this.#bytes += linkBytes + parentBytes * parents.length
   }
 
   #removeLink(link: Link): void {
@@ -179,13 +227,14 @@ export class RunGraph {
     if (!event.links.includes(link)) return
     removeFrom(event.links, link)
     removeFrom(group.links, link)
-    this.bytes -= linkBytes
+    this.#countLink(group, -1)
+    this.#bytes -= linkBytes
     if (event.links.length === 0) {
       removeFrom(this.#events, event)
-      this.bytes -= eventBytes(event)
+      this.#chargeEvent(event, -1)
     }
     if (group.links.length === 0) {
-      this.bytes -= groupBytes(group)
+      this.#chargeGroup(group, -1)
       this.close(group)
     }
     for (const parent of [...link.parents]) this.#detach(link, parent)
@@ -205,7 +254,7 @@ export class RunGraph {
     if (!child.parents.includes(parent)) return
     removeFrom(child.parents, parent)
     removeFrom(parent.children, child)
-    this.bytes -= parentBytes
+    this.#bytes -= parentBytes
     this.#releaseIfUnused(parent)
   }
 
@@ -217,4 +266,12 @@ export class RunGraph {
       this.#removeLink(link)
     }
   }
+}
+
+/** The newest child of a group that only this link of the group precedes. */
+function lastDependentOf(link: Link): Link | undefined {
+  const { links, children } = link.group
+  if (links[0] !== link) return undefined
+  const until = links[1]?.event.order ?? Infinity
+  return children[firstWhere(children, ({ event }) => event.order > until) - 1]
 }

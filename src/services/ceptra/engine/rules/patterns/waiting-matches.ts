@@ -1,6 +1,7 @@
 import { firstWhere } from '../../search.js'
 import type { Draft, Evaluator } from '../evaluator.js'
 import { matchBytes } from '../evaluator.js'
+import { headOf, keptCountMin, tailOf } from './charges.js'
 import { removeFrom } from './lists.js'
 import type { StagePlan } from './plan.js'
 import type { Limit } from './stage.js'
@@ -35,8 +36,13 @@ export class WaitingMatches {
     this.#plan = plan
   }
 
+  /** Whether it has too few matches to lose one for its size. */
+  get isSmall(): boolean {
+    return this.all.length <= keptCountMin
+  }
+
   add({ start, text, draft }: SavedMatch): void {
-    const bytes = 256 + 4 * text.length + matchBytes(draft)
+    const bytes = 256 + 4 * headOf(text) + 2 * tailOf(text) + matchBytes(draft)
     const match = { start, text, draft, steps: readValues(text), bytes }
     this.all.splice(
       firstWhere(this.all, (each) => each.start > start),
