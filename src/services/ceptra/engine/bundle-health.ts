@@ -66,6 +66,15 @@ export class BundleHealth {
     this.fields = new FieldTypes(readers, judgement)
   }
 
+  /** Whether a rule fails for a dropped match, which only time can end. */
+  get hasDrops(): boolean {
+    return this.rules.some(({ state }) => state.droppedAtMs !== undefined)
+  }
+
+  expireDrops(leaderMs: number): void {
+    for (const health of this.rules) health.expireDrop(leaderMs)
+  }
+
   ofSource(expression: Expression): Health | undefined {
     return this.#sources.get(expression)
   }

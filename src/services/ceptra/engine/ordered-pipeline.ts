@@ -135,7 +135,9 @@ export class OrderedPipeline implements Pipeline {
 
   get waiting(): boolean {
     return (
-      (this.#buffer.first ?? this.#timers.first) !== undefined || this.#fleet?.needsTicks === true
+      (this.#buffer.first ?? this.#timers.first) !== undefined ||
+      this.#fleet?.needsTicks === true ||
+      this.health.hasDrops
     )
   }
 
@@ -162,6 +164,7 @@ export class OrderedPipeline implements Pipeline {
   applyAll(events: readonly Event[], time: EntryTime, before?: (event: Event) => void): void {
     this.memory.refresh()
     this.#progress.leaderMs = time.stampMs
+    this.health.expireDrops(time.stampMs)
     this.#outages.resume(time.stampMs, this.clock.present)
     this.#applyEach(events, time, before)
     this.#endArrivals()
@@ -175,6 +178,7 @@ export class OrderedPipeline implements Pipeline {
   tick({ stampMs }: EntryTime, tick: Tick): void {
     this.memory.refresh()
     this.#progress.leaderMs = stampMs
+    this.health.expireDrops(stampMs)
     this.#outages.tick(stampMs, tick, this.clock.present)
     this.clock.tick(tick.elapsedMs, { hasTimers: this.#timers.first !== undefined })
     this.#settle(this.clock.watermark)

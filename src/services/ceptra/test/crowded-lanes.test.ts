@@ -289,3 +289,20 @@ for (const [name, [steps, events, alertCount]] of Object.entries(large)) {
     t.is(alertCountWith(currentFlags), alertCount)
   })
 }
+
+test('an idle rule stops failing 15 minutes after it has dropped a match', (t) => {
+  const rule = `name: r, by: [host], sequence: {within: 10s, steps: [${put}, ${changed('a')}]}`
+  const fleet = new Fleet(bundleOf([rule]))
+  fleet.apply('settings', JSON.stringify({ patch: { state_bytes_max: 2 * 1024 ** 2 } }))
+  fleet.send(documents('put', 150, 1_000).map((event) => at(fleet.now, { host: 'h', ...event })))
+
+  fleet.run(14 * 60)
+
+  t.like(fleet.view.bundles[0]?.health, [{ isFailing: true }])
+  t.true(fleet.partition.waiting)
+
+  fleet.run(2 * 60)
+
+  t.like(fleet.view.bundles[0]?.health, [{ isFailing: false }])
+  t.false(fleet.partition.waiting)
+})

@@ -134,7 +134,6 @@ export class GraphRule implements RuleRunner {
     const key = evaluator.laneOf(arrival.values)
     let slot = this.#lanes.get(key)
     if (arrival.time < (slot?.state.lastAt ?? -Infinity)) return false
-    evaluator.health.expireDrop(arrival.leaderMs)
     this.#allowance.advance(arrival.leaderMs)
     // The rule's health must not see the steps of another lane, which a replica that starts from a snapshot does not have.
     if (this.#hasNames) evaluator.bindSteps({})
