@@ -55,6 +55,8 @@ test.serial('an MCP resource is found under its percent-encoded URI', async (t) 
   const source = `export default () => null
     export const resources = {
       'café/{title}': { read: ({ title }) => title, complete: { title: () => ['thé'] } },
+      'a b': { read: () => 'space' },
+      'a%20b': { read: () => 'exact' },
       'a%20b/100%': { read: () => 'literal' },
     }`
   const code = Buffer.from(source).toString('base64')
@@ -70,6 +72,8 @@ test.serial('an MCP resource is found under its percent-encoded URI', async (t) 
     ['menu://caf%C3%A9/th%C3%A9', 'thé'],
     ['menu://caf%c3%a9/a%2Fb', 'a/b'],
     ['menu://a%20b/100%25', 'literal'],
+    ['menu://a%20b', 'exact'],
+    ['menu://%61%20b', 'space'],
   ] as const) {
     t.like(await client.readResource({ uri }), { contents: [{ uri, text }] })
   }

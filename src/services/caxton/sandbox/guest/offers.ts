@@ -43,11 +43,14 @@ const mcp = {
     return typeof made === 'string' ? said(made) : made
   },
   async read(agent: AgentModule, { path }: Request, ctx: object): Promise<unknown> {
-    for (const [template, offer] of Object.entries(agent.resources ?? {})) {
-      const resource = offer as { mimeType?: string; read: Handler }
-      const variables = variablesOf(template, path)
-      if (variables !== null)
-        return { mimeType: resource.mimeType, value: await resource.read(variables, ctx) }
+    // Both `a b` and `a%20b` fit the path `a%20b`, so the spelling of the client is tried first.
+    for (const spell of [String, decodeURIComponent]) {
+      for (const [template, offer] of Object.entries(agent.resources ?? {})) {
+        const resource = offer as { mimeType?: string; read: Handler }
+        const variables = variablesOf(template, path, spell)
+        if (variables !== null)
+          return { mimeType: resource.mimeType, value: await resource.read(variables, ctx) }
+      }
     }
     return {}
   },
@@ -57,12 +60,17 @@ const mcp = {
   },
 }
 
-function variablesOf(template: string, path: string): Record<string, string> | null {
+/** @param spell gives another spelling of a segment, which a fixed part of the template may have. */
+function variablesOf(
+  template: string,
+  path: string,
+  spell: (segment: string) => string,
+): Record<string, string> | null {
   const [wanted, given] = [template.split('/'), path.split('/')]
   const variables: Record<string, string> = {}
   const fits = (part: string, position: number): boolean => {
     const segment = given[position] ?? ''
-    if (!part.startsWith('{')) return part === segment || part === decodeURIComponent(segment)
+    if (!part.startsWith('{')) return part === segment || part === spell(segment)
     variables[part.slice(1, -1)] = decodeURIComponent(segment)
     return true
   }
