@@ -1,6 +1,8 @@
 import test from 'ava'
 import { decodeState, digestOf, encodeState } from '../engine/codec.js'
 import { currentFlags } from '../engine/installed.js'
+import { bestRunOf } from '../engine/rules/patterns/best-run.js'
+import type { Group, Link } from '../engine/rules/patterns/links.js'
 import { reserveMax, testsMax, testsMin } from '../engine/rules/patterns/test-allowance.js'
 import { Backtest } from '../explain/backtest.js'
 import { compileBundle } from '../language/bundle.js'
@@ -305,4 +307,35 @@ test('an idle rule stops failing 15 minutes after it has dropped a match', (t) =
 
   t.like(fleet.view.bundles[0]?.health, [{ isFailing: false }])
   t.false(fleet.partition.waiting)
+})
+
+test('the search for a match does not visit the older events of its lane', (t) => {
+  const groupOf = (step: number): Group => ({
+    step,
+    text: '',
+    steps: {},
+    links: [],
+    children: [],
+    isOpen: true,
+  })
+  const [first, second] = [groupOf(0), groupOf(1)]
+  let visitCount = 0
+  for (const order of range(0, 10_000)) {
+    const event = { order, time: order, index: order, offset: 0, text: '', links: [] }
+    const link: Link = {
+      group: order % 2 === 0 ? first : second,
+      parents: order % 2 === 0 ? [] : [first],
+      get event() {
+        visitCount++
+        return event
+      },
+    }
+    link.group.links.push(link)
+    link.parents[0]?.children.push(link)
+  }
+
+  const orders = bestRunOf([second]).map(({ order }) => order)
+
+  t.deepEqual(orders, [9_998, 9_999])
+  t.true(visitCount < 100)
 })

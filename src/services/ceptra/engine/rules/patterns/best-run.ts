@@ -3,34 +3,52 @@ import type { Group, Link, RunEvent } from './links.js'
 
 type Run = readonly RunEvent[]
 
-/** Of the runs in some groups, the one that began last. Among those, it has the earliest second step, and so on. */
+/** Of the runs in some groups of one step, the one that began last. Among those, it has the earliest second step, and so on.
+ *  It visits no link that is older than that run, and each of the others at most twice. */
 export function bestRunOf(groups: readonly Group[]): Run {
-  /** For each link of a group, the best run that ends at or before it. */
-  const known = new Map<Group, Run[]>()
-  const runsOf = (group: Group): Run[] => {
-    let runs = known.get(group)
-    if (runs !== undefined) return runs
-    runs = []
-    for (const { event, parents } of group.links) {
-      runs.push(better(runs.at(-1) ?? [], [...bestBefore(parents, event.order), event]))
-    }
-    known.set(group, runs)
-    return runs
-  }
-  const bestBefore = (among: readonly Group[], order: number): Run =>
-    among
-      .map((group) => runsOf(group)[countBefore(group.links, order) - 1] ?? [])
-      .reduce(better, [])
-  return bestBefore(groups, Infinity)
+  const start = lastStartOf(groups)
+  return (start && earliestRunOf(start, groups)) ?? []
 }
 
-function better(a: Run, b: Run): Run {
-  const step = b.findIndex((event, position) => event !== a[position])
-  const [ofA, ofB] = [a[step], b[step]]
-  if (ofB === undefined) return a
-  if (ofA === undefined) return b
-  const isLater = ofB.order > ofA.order
-  return isLater === (step === 0) ? b : a
+/** The latest link of a first step from which a run leads to one of the groups. */
+function lastStartOf(groups: readonly Group[]): Link | undefined {
+  let start: Link | undefined
+  /** The links of a group before this order have been searched. */
+  const searched = new Map<Group, number>()
+  const search = (group: Group, before: number): void => {
+    const from = searched.get(group) ?? -Infinity
+    if (before <= from) return
+    searched.set(group, before)
+    for (let position = countBefore(group.links, before) - 1; position >= 0; position--) {
+      const link = group.links[position] as Link
+      const { order } = link.event
+      if (order < from || order <= (start?.event.order ?? -Infinity)) return
+      if (group.step === 0) start = link
+      for (const parent of link.parents) search(parent, order)
+    }
+  }
+  for (const group of groups) search(group, Infinity)
+  return start
+}
+
+/** The run from a link to one of the groups that takes each step as early as it can. */
+function earliestRunOf(start: Link, groups: readonly Group[]): Run | undefined {
+  const targets = new Set(groups)
+  /** No child of a group after this order leads to a target. */
+  const searched = new Map<Group, number>()
+  const search = ({ event, group }: Link): Run | undefined => {
+    if (group.step === groups[0]?.step) return targets.has(group) ? [event] : undefined
+    const until = searched.get(group) ?? Infinity
+    if (event.order >= until) return undefined
+    searched.set(group, event.order)
+    for (let position = countBefore(group.children, event.order + 1); ; position++) {
+      const child = group.children[position]
+      if (child === undefined || child.event.order > until) return undefined
+      const rest = search(child)
+      if (rest !== undefined) return [event, ...rest]
+    }
+  }
+  return search(start)
 }
 
 const countBefore = (links: readonly Link[], order: number): number =>
