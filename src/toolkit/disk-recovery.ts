@@ -52,6 +52,12 @@ export class DiskRecovery {
     return this.#error
   }
 
+  /** Whether a watched replica that has stopped with this error restarts the program. A background task may get the error from the
+   *  replica before `error` is set, and must not end the process for it. */
+  restartsFor(error: unknown): boolean {
+    return mayPass(asStopError(error))
+  }
+
   /** Wraps the options of `runNode`. While the program recovers, a disk error in its `open` or `start` leads to another attempt, and
    *  one in its `close` is ignored. A failed `open` or `close` must therefore release everything. The first start fails as usual. */
   supervise(options: RunNodeOptions): RunNodeOptions {

@@ -162,19 +162,22 @@ export class ServerProgram implements NodeProgram {
       watchConsensus(services),
       releaseEntries(services.replica, services.logger),
     ]
-    for (const task of tasks) {
-      task.catch((error: unknown) => {
-        // Any lookup may meet a damaged state, for which the scrubber restarts the program.
-        if (!this.#isClosing && services.replica.log.state.damage === null)
-          this.#parts.onFault(error)
-      })
-    }
+    for (const task of tasks) task.catch((error: unknown) => this.#onTaskFailed(services, error))
     if (!this.node.hasControl) {
       const message = 'Once every node is upgraded, run craton-admin cluster finalize'
       services.logger.warn({ cluster: config.server.cluster_name }, message)
     }
     this.#isServing = true
     onServing(services, address)
+  }
+
+  /** Ends the process, unless the program restarts for the same cause. */
+  #onTaskFailed({ replica }: Services, error: unknown): void {
+    const { recovery, onFault } = this.#parts
+    // Any lookup may meet a damaged state, for which the scrubber restarts the program.
+    if (this.#isClosing || replica.log.state.damage !== null) return
+    if (replica.status().role === 'stopped' && recovery.restartsFor(error)) return
+    onFault(error)
   }
 
   /** @returns the address of the API. */

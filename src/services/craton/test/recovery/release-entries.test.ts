@@ -1,5 +1,6 @@
 import test from 'ava'
 import { until } from 'clustor/testing'
+import { diskError } from '../../store/disk-errors.js'
 import { LocalNode } from './local-node.js'
 
 test('the Raft log lets go of the events of a sealed segment', async (t) => {
@@ -13,4 +14,21 @@ test('the Raft log lets go of the events of a sealed segment', async (t) => {
   await node.stop()
   await node.start()
   t.is((await node.subjects()).length, replica.log.size)
+})
+
+test('a release that meets a replica stopped by a disk error does not end the process', async (t) => {
+  const node = await LocalNode.start(t)
+  const { replica } = node.services
+  await node.append('before')
+
+  replica.log.disk.fail(diskError('EIO', 'rename', 'the disk has failed'))
+  await replica.log.disk.failed
+  // The log looks idle, so a release is due before the node restarts.
+  Object.defineProperty(replica.log, 'appliedFromMs', { value: -Infinity })
+  replica.log.synced.notify()
+
+  await until(() => node.services.replica !== replica)
+  await node.append('after')
+  t.deepEqual(await node.subjects(), ['before', 'after'])
+  await t.notThrowsAsync(node.stop())
 })
