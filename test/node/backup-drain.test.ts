@@ -116,12 +116,15 @@ test('a new leader uploads at once', async (t) => {
 test('a new leader whose clock is slightly behind the last upload does not upload without a time', async (t) => {
   const { cluster, node, write } = await withWrite(t, ['n1', 'n2', 'n3'])
   const { machine } = currentWorld()!.main
+  // All nodes share the machine, and n2 must not see its clock step.
+  await cluster.stop('n2')
   machine.clockOffsetMs = 3_000
   await node.partition(partition)!.snapshots.backUp()
   machine.clockOffsetMs = 0
+  await cluster.run('n2')
   const before = await lastIndex()
   await write()
-  await node.cluster.transferLeadership({ partition, to: 'n2' })
+  await untilAccepted(() => node.cluster.transferLeadership({ partition, to: 'n2' }))
   await pause(4_000)
   t.is(await lastIndex(), before)
 

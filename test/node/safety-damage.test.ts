@@ -140,9 +140,13 @@ for (const [damageName, damage] of Object.entries(damages)) {
     const directory = cluster.dataDir('n1')
     await advance(cluster)
     const earlier = filesIn(directory)
-    // Otherwise node.json does not change.
-    if (damageName === 'an earlier version')
-      await cluster.node('n1').cluster.createPartition({ partition: 'later', machine: 'key-value' })
+    // Otherwise node.json and incidents.json do not change.
+    if (damageName === 'an earlier version') {
+      const { cluster: operations } = cluster.node('n1')
+      await operations.createPartition({ partition: 'later', machine: 'key-value' })
+      await operations.freezePartition({ partition: 'later' })
+      await sleep(11_000)
+    }
     await advance(cluster)
     let count = keyCount
     const damaged: string[] = []
