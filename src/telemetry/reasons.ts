@@ -284,7 +284,7 @@ export const reasonTable = {
     find: inPartitions(({ backupAheadMs: ms }) => (ms === undefined ? null : formatSpan(ms))),
     sentence: ({ partition, value }, node) =>
       `The times in the backup of ${partition} are ${value} ahead of the clock of ${node}`,
-    help: 'Check the clocks of all nodes. Nothing is lost, but `clustor backup restore` with `--at` may leave out earlier writes, and then names the `--index` that includes them. If the difference is long, give the cluster a new `backupTo`.',
+    help: 'Check the clocks of all nodes. Nothing is lost, but a restore to a time may leave out earlier writes, and then names them. If the difference is long, give the cluster a new `backupTo`, and run `clustor backup create`.',
   }),
   'backup-failed': row({
     meaning:
