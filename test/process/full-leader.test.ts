@@ -25,10 +25,10 @@ mountingTest('a  leader whose disk is full hands over, and writes go on', async 
   const full = await cluster.leader()
 
   disks.get(full)?.fill()
-  // More than the segments that the leader still has.
-  for (let at = 0; at < 12; at++) await state.put(`big${at}`, Buffer.alloc(500_000, at))
+  // More than all files of the leader, which gives up its preallocated space for further segments.
+  for (let at = 0; at < 30; at++) await state.put(`big${at}`, Buffer.alloc(500_000, at))
 
   await until(async () => (await cluster.leader()) !== full)
   t.is((await state.get('before'))?.value.toString(), 'x')
-  t.is((await state.get('big11'))?.value.length, 500_000)
+  t.is((await state.get('big29'))?.value.length, 500_000)
 })
