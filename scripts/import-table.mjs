@@ -156,7 +156,6 @@ export const rooms = {
       'src/node/replicas/reopening.ts',
       'src/node/replicas/stop-causes.ts',
       'src/replica/stop-errors.ts',
-      'src/transport/backoff.ts',
       'src/transport/plain-connections.ts',
     ],
     packages: ['commander', 'csv-parse', 'iconv-lite', 'string-width'],

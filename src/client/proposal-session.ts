@@ -1,7 +1,7 @@
+import { Backoff } from '../base/backoff.js'
 import { ClustorError, effects } from '../base/errors.js'
 import { asIndex } from '../base/ids.js'
 import type { LogIndex } from '../base/ids.js'
-import { Backoff } from '../transport/backoff.js'
 import type { CallOptions } from '../transport/wire/call-options.js'
 import {
   decodeHistory,

@@ -1,5 +1,5 @@
+import { Backoff } from '../base/backoff.js'
 import type { ClustorError } from '../base/errors.js'
-import { Backoff } from '../transport/backoff.js'
 import { isAddress } from '../transport/sockets.js'
 import type { Timer } from '../base/timers.js'
 import type { ClientContext } from './context.js'

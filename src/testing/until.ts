@@ -1,5 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises'
 
+import { Backoff } from '../base/backoff.js'
 import { ClustorError } from '../base/errors.js'
 import { keysOf, warnUnknown } from '../options/check.js'
 
@@ -26,7 +27,8 @@ export async function until<Value>(
   const { what = String(look), timeoutMs = 90_000, retryIf = () => true } = options
   const endMs = performance.now() + timeoutMs
   let cause: unknown
-  for (let pauseMs = 5; ; pauseMs = Math.min(2 * pauseMs, 100)) {
+  const backoff = new Backoff({ msMin: 5, msMax: 100 })
+  for (;;) {
     try {
       const seen: unknown = await look()
       if ((seen ?? false) !== false) return seen as Exclude<Value, false | null | undefined>
@@ -39,6 +41,6 @@ export async function until<Value>(
       const last = cause instanceof Error ? `; its last error: ${cause.message}` : ''
       throw new ClustorError('ERR_TIMEOUT', `waited ${timeoutMs} ms for ${what}${last}`, { cause })
     }
-    await pause(pauseMs)
+    await pause(backoff.next())
   }
 }

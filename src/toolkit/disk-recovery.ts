@@ -3,6 +3,7 @@
 import { randomInt } from 'node:crypto'
 import { setTimeout as pause } from 'node:timers/promises'
 
+import { Backoff } from '../base/backoff.js'
 import type { ClustorError } from '../base/errors.js'
 import type { Node } from '../node/node.js'
 import { probationMs } from '../node/replicas/reopening.js'
@@ -12,7 +13,6 @@ import { keysOf, warnUnknown } from '../options/check.js'
 import type { Partition } from '../replica/replica.js'
 import { asStopError } from '../replica/stop-errors.js'
 import type { Reason } from '../telemetry/explanations.js'
-import { Backoff } from '../transport/backoff.js'
 
 export interface DiskRecoveryOptions {
   /** Hears each disk error, and the delay until the next attempt to open the program. */

@@ -1,6 +1,7 @@
 /** Runs the background work of a node, and remembers what keeps failing. */
 import { setMaxListeners } from 'node:events'
 
+import { backoffMs } from '../../base/backoff.js'
 import { ClustorError, messageOf } from '../../base/errors.js'
 import type { FailingTaskFacts } from '../../telemetry/facts.js'
 
@@ -69,7 +70,9 @@ export class TaskGroup {
     }
     const nowMs = performance.now()
     const { sinceMs = nowMs, count = 0 } = this.#failures.get(name) ?? {}
-    const retryAtMs = nowMs + Math.min(intervalMs * (2 ** count - 1), backoffMsMax)
+    // The timer itself waits for one interval of the delay.
+    const delays = { msMin: intervalMs, msMax: intervalMs + backoffMsMax }
+    const retryAtMs = nowMs + (backoffMs(delays, count) - intervalMs)
     this.#failures.set(name, { sinceMs, count: count + 1, error: messageOf(error), retryAtMs })
   }
 }

@@ -1,3 +1,4 @@
+import { backoffMs } from '../../base/backoff.js'
 import { databaseOf } from '../../database/runtime/database.js'
 import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
@@ -51,6 +52,7 @@ const listMs = 2_000
 const callTimeoutMs = 1_000
 const replacementTimeoutMs = 10 * 60_000
 const pauseMsMax = 30_000
+const replacementPauses = { msMin: checkMs, msMax: pauseMsMax }
 /** A replica takes so many copies in a row from a leader with another SQLite version, and then none for so long. */
 const mixedCopiesMax = 3
 const mixedPauseMs = 60 * 60_000
@@ -232,7 +234,7 @@ export class Disputes {
     const { partition, leader } = replica.status()
     const { count = 0, lastMs = -Infinity } = this.#replacements.get(partition) ?? {}
     // A command that is not deterministic would otherwise have the state copied without a pause.
-    const isDue = performance.now() >= lastMs + Math.min(pauseMsMax, checkMs * 2 ** count)
+    const isDue = performance.now() >= lastMs + backoffMs(replacementPauses, count)
     const peer = members.peers.find(({ node }) => node === leader)
     if (!machine.checks.isOutvoted || !isDue || peer === undefined) return
     // A copy from another SQLite version may soon differ again, so after a few this replica waits for a leader with its own.

@@ -1,5 +1,6 @@
 /** Finds members and addresses without `_control`, whose leader a node may be unable to reach until it knows them
  *  (docs/reference/peer-protocol.md, "Finding peers"). Being a peer gives no vote: only a partition's configuration does. */
+import { Backoff } from '../../base/backoff.js'
 import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import type { NodeConfig } from '../../config/node-config.js'
@@ -31,7 +32,7 @@ export interface PeerDiscoveryPorts {
 
 const lookMs = 250
 /** A node that stays away is asked after less and less often. */
-const pauseMsMax = 4_000
+const pauses = { msMin: 2 * lookMs, msMax: 4_000 }
 const strangersMax = 16
 
 /** Exchanges member lists and addresses with the nodes that answer, while a member is unreachable or an unknown one dials. */
@@ -84,14 +85,16 @@ export class PeerDiscovery {
   /** Looks for missing members from now on, less often the longer they stay away. */
   start(): void {
     const { members, isConnected, tasks } = this.#ports
-    let [pauseMs, dueMs] = [lookMs, 0]
+    const backoff = new Backoff(pauses)
+    let dueMs = 0
     tasks.every('find the other members', lookMs, async () => {
       const isComplete = members.peers.every(({ replica }) => isConnected(replica))
-      if (isComplete && this.#strangers.size === 0) [pauseMs, dueMs] = [lookMs, 0]
-      else if (performance.now() >= dueMs) {
+      if (isComplete && this.#strangers.size === 0) {
+        backoff.reset()
+        dueMs = 0
+      } else if (performance.now() >= dueMs) {
         await this.#round()
-        pauseMs = Math.min(pauseMsMax, pauseMs * 2)
-        dueMs = performance.now() + pauseMs
+        dueMs = performance.now() + backoff.next()
       }
     })
   }

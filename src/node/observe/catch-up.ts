@@ -1,6 +1,7 @@
 /** Whether the replicas with which a node has started have caught up, so that the next node may be stopped (docs/management.md, "Readiness"). */
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises'
 
+import { Backoff } from '../../base/backoff.js'
 import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import type { Partition } from '../../replica/replica.js'
 import type { CatchUpFacts } from '../../telemetry/facts.js'
@@ -27,8 +28,7 @@ interface Progress {
 
 const retryMs = 100
 const settleMs = 250
-const firstTimeoutMs = 10_000
-const timeoutMsMax = 3_600_000
+const readTimeouts = { msMin: 10_000, msMax: 3_600_000 }
 
 /** A partition counts until it has caught up once. Those that are placed on the node later do not count. */
 export class CatchUp {
@@ -96,16 +96,15 @@ export class CatchUp {
   }
 
   async #follow(replica: Partition, progress: Progress): Promise<void> {
-    let timeoutMs = firstTimeoutMs
+    // Each attempt aims at a newer index, which a replica far behind a busy leader needs longer to reach.
+    const timeouts = new Backoff(readTimeouts)
     while (this.#waiting.get(replica.name) === progress) {
       const status = replica.status()
       if (status.role === 'stopped') return
       if (status.leader !== null && !progress.hasEntries) {
-        progress.read = reachesLeader(replica, timeoutMs)
+        progress.read = reachesLeader(replica, timeouts.next())
         progress.hasEntries = await progress.read
         progress.read = undefined
-        // Each attempt aims at a newer index, which a replica far behind a busy leader needs longer to reach.
-        timeoutMs = Math.min(2 * timeoutMs, timeoutMsMax)
       } else if (this.#lagOf(status, progress) === null) this.#waiting.delete(replica.name)
       else await replica.nextChange()
     }

@@ -1,12 +1,13 @@
+import { Backoff } from '../../base/backoff.js'
 import type { StandbyPorts } from './ports.js'
 
-const delayMs = { first: 1_000, max: 60_000 }
+const delays = { msMin: 1_000, msMax: 60_000 }
 
 /** Brings the leadership of one database to the node of its application. That node may keep losing it, so the requests get rarer. */
 export class LeadershipRequests {
   readonly #partition: string
   readonly #ports: StandbyPorts
-  #delayMs = delayMs.first
+  readonly #backoff = new Backoff(delays)
   #nextMs = 0
   #lastFollowedMs = performance.now()
 
@@ -19,15 +20,14 @@ export class LeadershipRequests {
   look(): void {
     const nowMs = performance.now()
     if (this.#ports.replica(this.#partition)?.activity.leads === true) {
-      if (nowMs - this.#lastFollowedMs > delayMs.max) this.#delayMs = delayMs.first
+      if (nowMs - this.#lastFollowedMs > delays.msMax) this.#backoff.reset()
       return
     }
     this.#lastFollowedMs = nowMs
     if (nowMs < this.#nextMs) return
     this.#nextMs = Infinity
     const schedule = (): void => {
-      this.#nextMs = performance.now() + this.#delayMs
-      this.#delayMs = Math.min(2 * this.#delayMs, delayMs.max)
+      this.#nextMs = performance.now() + this.#backoff.next()
     }
     // The application works on a follower too.
     this.#ports.requestLeadership(this.#partition).then(schedule, schedule)

@@ -1,4 +1,5 @@
 /** Decides when a standby may take over one database. Only liveness depends on this; the fence keeps a wrong decision safe. */
+import { backoffMs } from '../../base/backoff.js'
 import { Deadline } from '../../database/mount/deadline.js'
 import type { MountedDatabase } from '../../database/mount/mounted-database.js'
 import { fenceOf } from '../../database/standby/fence.js'
@@ -8,7 +9,7 @@ import { settledMs } from './succession.js'
 
 /** The leader goes first: it is current, and needs no transfer of leadership. */
 const followerDelayMs = 150
-const crashDelayMs = { first: 2_000, max: 16_000 }
+const crashDelays = { msMin: 2_000, msMax: 16_000 }
 
 export class Vacancy {
   readonly partition: string
@@ -84,8 +85,8 @@ export class Vacancy {
 
   #delayAfterEnd(): number {
     const { crashCount = 0 } = this.fence ?? {}
-    const afterCrashesMs = crashCount < 2 ? 0 : crashDelayMs.first * 2 ** (crashCount - 2)
-    return Math.min(afterCrashesMs, crashDelayMs.max) + this.#rankDelayMs()
+    const afterCrashesMs = crashCount < 2 ? 0 : backoffMs(crashDelays, crashCount - 2)
+    return afterCrashesMs + this.#rankDelayMs()
   }
 
   #rankDelayMs(): number {

@@ -1,4 +1,5 @@
 import { ApplyDeferred } from '../../apply/packed-methods.js'
+import { backoffMs } from '../../base/backoff.js'
 import type { ClustorError } from '../../base/errors.js'
 
 const pauseMsMin = 10
@@ -32,7 +33,7 @@ export class ApplyRetry {
         this.#error = error
       }
       pauseMs = Math.max(
-        Math.min(2 * pauseMs, pauseMsMax),
+        backoffMs({ msMin: pauseMs, msMax: pauseMsMax }, 1),
         restFactor * (performance.now() - startMs),
       )
     }

@@ -1,3 +1,4 @@
+import { backoffMs } from '../../base/backoff.js'
 import type { ReplicaId, Term } from '../../base/ids.js'
 import type { Core } from '../../raft/core.js'
 import { jointVoteResult } from '../../raft/quorum.js'
@@ -80,9 +81,9 @@ export class HeartbeatPause {
   /** Each further pause doubles, because the followers may be slow. */
   #pause(): void {
     const { settings } = this.#parts
-    const firstMs = silenceMs(settings)
-    const longestMs = Math.max(firstMs, settings.syncStallMs)
-    this.#dueMs = this.#nowMs + Math.min(firstMs * 2 ** this.#pauseCount, longestMs)
+    const msMin = silenceMs(settings)
+    const msMax = Math.max(msMin, settings.syncStallMs)
+    this.#dueMs = this.#nowMs + backoffMs({ msMin, msMax }, this.#pauseCount)
     this.#pauseCount += 1
     this.#isPausing = true
   }

@@ -1,3 +1,4 @@
+import { Backoff } from '../../base/backoff.js'
 import type { TickDriver } from '../ticks.js'
 
 /** The longest wait. */
@@ -17,8 +18,7 @@ const confidenceMax = 8
 const confidenceChanges = { closedLoop: 1, openLoop: -2, waitedTooLong: -2, waitedInVain: -4 }
 const trialConfidence = 4
 /** Between two trials; it doubles with each that fails. */
-const pauseMsMin = 100
-const pauseMsMax = 6_400
+const trialPauses = { msMin: 100, msMax: 6_400 }
 
 /** A batch that started when nothing else was under way. */
 interface Probe {
@@ -40,7 +40,7 @@ export class BatchLinger {
   readonly #ticks: Pick<TickDriver, 'nowMs' | 'after'>
   readonly #wake: () => void
   #confidence = 0
-  #pauseMs = pauseMsMin
+  readonly #trialBackoff = new Backoff(trialPauses)
   #trialMs = 0
   /** The most proposals that were waiting or under way at a recent commit. */
   #expectedCount = 0
@@ -140,10 +140,9 @@ export class BatchLinger {
   #rate(batch: keyof typeof confidenceChanges, nowMs: number): void {
     const confidence = this.#confidence + confidenceChanges[batch]
     this.#confidence = Math.max(0, Math.min(confidenceMax, confidence))
-    if (this.#confidence === confidenceMax) this.#pauseMs = pauseMsMin
+    if (this.#confidence === confidenceMax) this.#trialBackoff.reset()
     if (this.#confidence > 0) return
-    this.#trialMs = nowMs + this.#pauseMs
-    this.#pauseMs = Math.min(pauseMsMax, 2 * this.#pauseMs)
+    this.#trialMs = nowMs + this.#trialBackoff.next()
   }
 
   readonly #runOut = (): void => {

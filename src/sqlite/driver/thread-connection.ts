@@ -1,6 +1,7 @@
 /** A connection whose statements run on a thread of the addon, and behave like those of a driver's connection, or fail. */
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises'
 
+import { backoffMs } from '../../base/backoff.js'
 import { ClustorError } from '../../base/errors.js'
 import { loadAddon } from '../../native/addon.js'
 import type { NativeSqlOutcome, NativeSqlThread } from '../../native/sql.js'
@@ -41,7 +42,7 @@ const replacedIcuFunctionSql = `
   WHERE name IN ('like', 'lower', 'regexp', 'upper') AND NOT builtin AND narg >= 0 AND NOT flags & 2097152
     AND sqlite_compileoption_used('ENABLE_ICU')`
 const temporaryObjectSql = "SELECT 1 FROM temp.sqlite_schema WHERE name NOT GLOB '_clustor*'"
-const pollMsMax = 20
+const pollPauses = { msMin: 1, msMax: 20 }
 
 export class ThreadConnection implements BackgroundConnection {
   onClose: () => void = () => undefined
@@ -74,11 +75,11 @@ export class ThreadConnection implements BackgroundConnection {
     this.#assertUsable()
     if (!native.start(this.#thread, sql, resultBytesMax)) throw new Error('there is no thread')
     await nextTurn()
-    for (let pauseMs = 1; ; pauseMs = Math.min(2 * pauseMs, pollMsMax)) {
+    for (let count = 0; ; count++) {
       const outcome = native.poll(this.#thread)
       if (outcome !== null) return rowsOf(checked(outcome))
       this.#assertUsable()
-      await pause(pauseMs)
+      await pause(backoffMs(pollPauses, count))
     }
   }
 
