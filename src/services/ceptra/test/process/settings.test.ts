@@ -36,9 +36,9 @@ test('a busy partition takes a checkpoint that a kill leaves whole, and a damage
   const cluster = await Cluster.create(t, { count: 1 })
   const client = cluster.client()
   const env = { CEPTRA_BACKUP_TO: `${cluster.directory}/backup` }
-  const shipped = async (kind: RegExp) =>
+  const shippedManifest = async () =>
     (await readdir(env.CEPTRA_BACKUP_TO, { recursive: true }).catch(() => [])).find((name) =>
-      kind.test(name),
+      /p0\/.*snapshots.*manifest.json$/.test(name),
     )
   await cluster.startNodes(['n1'], { env })
   await client.define(watchBundle())
@@ -46,19 +46,22 @@ test('a busy partition takes a checkpoint that a kill leaves whole, and a damage
 
   for (let round = 0; round < 5; round++) await client.append(failures(1_000))
   await eventually(async () => ((await client.state()).partitions[0]?.eventsPerSecond ?? 0) > 0)
-  await eventually(async () => (await shipped(/p0\/.*snapshots.*manifest.json$/)) !== undefined)
+  await eventually(async () => (await shippedManifest()) !== undefined)
   await client.append(failures(1))
   await cluster.kill('n1')
   await cluster.startNodes(['n1'], { env })
   t.is(await cluster.taken(), 20_004)
 
-  const file = `${env.CEPTRA_BACKUP_TO}/${(await shipped(/p0\/.*snapshots.*chunk/)) ?? ''}`
+  // The kill may have interrupted the upload of another snapshot, which has chunks but no manifest.
+  const chunk = (await shippedManifest())?.replace('manifest.json', 'chunk-000000') ?? ''
+  const file = `${env.CEPTRA_BACKUP_TO}/${chunk}`
   const intact = await readFile(file)
-  // The leader would repair a shorter file by itself.
-  await writeFile(file, Buffer.alloc(intact.length, 'rot'))
+  // The leader lists the backup just after its start, and replaces a file that is short at that moment. So this never truncates.
+  const overwrite = (bytes: Buffer) => writeFile(file, bytes, { flag: 'r+' })
+  await overwrite(Buffer.alloc(intact.length, 'rot'))
   await client.post('/v1/settings', { backup_check_interval_ms: 1_000 })
   await eventually(async () => (await client.state()).reasons.includes('backup_damaged'))
-  await writeFile(file, intact)
+  await overwrite(intact)
   await eventually(async () => !(await client.state()).reasons.includes('backup_damaged'))
   t.regex(cluster.stderrOf('n1'), /the backup cannot be restored: p0/)
 })
