@@ -92,8 +92,65 @@ test('random sequences give the alerts of a search through all events, also afte
 })
 
 const same = (kind: string) => ({ kind, sameKeyAs: 0 })
+
+/** A sequence of three to five steps. Most middle steps read no other step, and no condition reads those. */
+function randomSharingSequence(random: () => number): ModelSequence {
+  const pick = <Item>(...items: Item[]): Item => items[Math.floor(random() * items.length)] as Item
+  const any = () => ({ kind: pick('a', 'b', 'c') })
+  const condition = () => pick(any(), any(), same(any().kind))
+  const forbidding = <Step>(step: Step) => pick(step, step, { ...step, notBefore: condition() })
+  const middle = range(0, pick(1, 2, 3)).map(() => forbidding(condition()))
+  return {
+    withinSeconds: pick(8, 15, 30),
+    steps: [any(), ...middle, forbidding(same(any().kind))],
+  }
+}
+
+test('random sequences with middle steps that read no other give the alerts of a search, also after a snapshot', (t) => {
+  let alertCount = 0
+  for (let seed = 1; seed <= 120; seed++) {
+    const random = randomNumbers(seed)
+    const sequence = randomSharingSequence(random)
+    const events = randomEvents(random, 80, 4)
+    const expected = alertsOf(sequence, events)
+
+    const restored = runLive(sequence, events, { restores: true })
+
+    t.deepEqual(restored.alerts, expected, `seed ${seed}`)
+    t.deepEqual(restored, runLive(sequence, events, { restores: false }), `seed ${seed}`)
+    alertCount += expected.length
+  }
+  t.true(alertCount > 300)
+})
+
+test('1,000 open sequences all match through 1,000 events of a middle step that reads no other', (t) => {
+  const sequence = { withinSeconds: 5_000, steps: [{ kind: 'a' }, { kind: 'b' }, same('c')] }
+  const events = range(0, 3_000).map((n) => ({
+    n,
+    kind: 'abc'.charAt(Math.floor(n / 1_000)),
+    key: n % 1_000,
+    v: 0,
+  }))
+
+  const { alerts, failed } = runLive(sequence, events, { restores: true })
+
+  t.is(alerts.length, 1_000)
+  t.deepEqual([alerts, failed], [alertsOf(sequence, events), 0])
+})
+
 const crowded: Record<string, Omit<ModelSequence, 'withinSeconds'>> = {
   'four steps': { steps: [{ kind: 'a' }, same('b'), same('b'), same('c')] },
+  'a middle step that reads no other': { steps: [{ kind: 'a' }, { kind: 'b' }, same('c')] },
+  'two middle steps that read no other': {
+    steps: [{ kind: 'a' }, { kind: 'b' }, { kind: 'b' }, same('c')],
+  },
+  'steps that must not intervene, around one that reads no other': {
+    steps: [
+      { kind: 'a' },
+      { kind: 'b', notBefore: same('a') },
+      { ...same('c'), above: 0, notBefore: same('b') },
+    ],
+  },
   'a step that must not follow': { steps: [{ kind: 'a' }], notAfter: same('c') },
   'a step that must not intervene': {
     steps: [{ kind: 'a' }, same('b'), { ...same('a'), above: 1, notBefore: same('c') }],
@@ -199,6 +256,26 @@ test('a lane that outgrows its share makes its rule fail, and leaves room for ot
   t.true(fleet.view.memory.usedBytes < 100_000)
 })
 
+test('a flood of a middle step that reads no other stays within the share, and leaves the open match', (t) => {
+  const steps = `{name: first, when: 'payload.kind == "failed"'}, 'payload.kind == "probe"', ${fromSameAddress('ok')}`
+  const fleet = new Fleet(sequenceOf(steps))
+  fleet.apply('settings', JSON.stringify({ patch: { state_bytes_max: 2 * 1024 ** 2 } }))
+  const send = (kind: string, count: number): void => {
+    fleet.send(logins(kind, 'A', count).map((event) => at(fleet.now, event)))
+    fleet.run(5)
+  }
+
+  send('failed', 1)
+  for (let round = 0; round < 10; round++) send('probe', 500)
+
+  t.true(fleet.view.memory.usedBytes < 512 * 1024)
+  t.regex(fleet.view.bundles[0]?.health[0]?.lastError ?? '', /share of the memory budget/)
+
+  send('ok', 1)
+
+  t.is(fleet.pages.length, 1)
+})
+
 test('a backtest says why a lane without an index dropped a match', (t) => {
   const steps = `{name: a, when: 'payload.kind == "a"'}, 'payload.kind == "b" && payload.v < steps.a.payload.v'`
   const run = new Backtest(
@@ -266,6 +343,11 @@ const large: Record<string, [steps: string, events: object[], alertCount: number
     100,
   ],
   'matches that wait': [`${put}, {not: ${changed('a')}}`, documents('put', 100, 6_000), 100],
+  'matches with a middle step that reads no other': [
+    `${put}, {name: b, when: 'payload.kind == "edit"'}, ${changed('a')}`,
+    [...documents('put', 50, 6_000), ...documents('edit', 1, 1), ...documents('get', 1, 1)],
+    1,
+  ],
   'matches with one first event': [
     `${put}, {name: b, when: 'payload.kind == "edit"'}, ${changed('b')}`,
     [...documents('put', 1, 1), ...documents('edit', 130, 6_000), ...documents('get', 1, 1)],
@@ -316,6 +398,8 @@ test('the search for a match does not visit the older events of its lane', (t) =
     steps: {},
     links: [],
     children: [],
+    span: null,
+    heirs: [],
     isOpen: true,
   })
   const [first, second] = [groupOf(0), groupOf(1)]

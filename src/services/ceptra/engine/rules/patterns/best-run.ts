@@ -1,5 +1,6 @@
 import { firstWhere } from '../../search.js'
-import type { Group, Link, RunEvent } from './links.js'
+import type { Group, Link, RunEvent, Span } from './links.js'
+import { eventAfter, eventBefore } from './shared-step.js'
 
 type Run = readonly RunEvent[]
 
@@ -19,6 +20,10 @@ function lastStartOf(groups: readonly Group[]): Link | undefined {
     const from = searched.get(group) ?? -Infinity
     if (before <= from) return
     searched.set(group, before)
+    if (group.span !== null) {
+      const event = eventBefore(group.span, before)
+      if (event !== undefined) search(group.span.parent, event.order)
+    }
     for (let position = countBefore(group.links, before) - 1; position >= 0; position--) {
       const link = group.links[position] as Link
       const { order } = link.event
@@ -36,11 +41,16 @@ function earliestRunOf(start: Link, groups: readonly Group[]): Run | undefined {
   const targets = new Set(groups)
   /** No child of a group after this order leads to a target. */
   const searched = new Map<Group, number>()
-  const search = ({ event, group }: Link): Run | undefined => {
+  const search = ({ event, group }: Pick<Link, 'event' | 'group'>): Run | undefined => {
     if (group.step === groups[0]?.step) return targets.has(group) ? [event] : undefined
     const until = searched.get(group) ?? Infinity
     if (event.order >= until) return undefined
     searched.set(group, event.order)
+    for (const heir of group.heirs) {
+      const next = eventAfter(heir.span as Span, event.order)
+      const rest = next && search({ event: next, group: heir })
+      if (rest !== undefined) return [event, ...rest]
+    }
     for (let position = countBefore(group.children, event.order + 1); ; position++) {
       const child = group.children[position]
       if (child === undefined || child.event.order > until) return undefined

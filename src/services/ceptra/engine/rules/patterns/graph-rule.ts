@@ -8,11 +8,12 @@ import { HeldAlerts } from '../held-alerts.js'
 import type { Slot } from '../lane-table.js'
 import { LaneTable, slotBytes } from '../lane-table.js'
 import { bestRunOf } from './best-run.js'
-import type { Group, Link, RunEvent } from './links.js'
+import type { Group, RunEvent } from './links.js'
 import type { Plan, StagePlan } from './plan.js'
 import { planOf } from './plan.js'
-import type { SavedGraph } from './run-graph.js'
 import { RunGraph } from './run-graph.js'
+import type { SavedGraph } from './saved-graph.js'
+import { lastEventOf } from './shared-step.js'
 import type { StepValues } from './step-values.js'
 import { readValues, stepOf, writeValues } from './step-values.js'
 import { TestAllowance } from './test-allowance.js'
@@ -158,7 +159,7 @@ export class GraphRule implements RuleRunner {
     const effects = runs.test(this.evaluator, (groups) => this.#limitRuns(lane, groups, arrival))
     // Longer runs come first, so a run that this event has just extended is not ended by it.
     for (const { step, extended, ended } of effects) {
-      if (extended.length > 0 && match === null) {
+      if (extended !== null && match === null) {
         if (step + 2 === this.#plan.stages.length) match = bestRunOf(extended)
         else this.#extend(lane, arrival, step + 1, extended)
       }
@@ -310,5 +311,3 @@ export class GraphRule implements RuleRunner {
     return lane
   }
 }
-
-const lastEventOf = ({ links }: Group): RunEvent => (links.at(-1) as Link).event

@@ -21,6 +21,16 @@ export interface Link {
   readonly parents: Group[]
 }
 
+/** The events of a shared step that came while a parent group was open. See shared-step.ts. */
+export interface Span {
+  readonly parent: Group
+  /** All events of the step. */
+  readonly events: readonly RunEvent[]
+  /** The least and the greatest order. `until` is infinite while the parent is open. */
+  readonly from: number
+  until: number
+}
+
 /** Runs that have matched the steps up to `step`, with the same values for later conditions. */
 export interface Group {
   readonly step: number
@@ -31,6 +41,10 @@ export interface Group {
   links: Link[]
   /** The links that have this group as a parent. */
   children: Link[]
-  /** Whether events can still extend its runs. A closed group stays as long as it has children. */
+  /** What a group of a shared step has in place of links; null for other steps. */
+  span: Span | null
+  /** The groups whose span has this group as its parent, oldest first. */
+  heirs: Group[]
+  /** Whether events can still extend its runs. A closed group stays as long as it has children or heirs. */
   isOpen: boolean
 }

@@ -25,9 +25,11 @@ export interface StagePlan {
   readonly isNext: boolean
   /** The parts of `steps` that the conditions of this stage and of later ones read. */
   readonly selection: Selection
+  /** Whether all runs share the events of the step that was matched. See shared-step.ts. */
+  readonly isShared: boolean
 }
 
-export function planOf(rule: Rule, { steps, forbiddenAfter }: Pattern): Plan {
+export function planOf(rule: Rule, { steps, forbiddenAfter, keepsOverlaps }: Pattern): Plan {
   const conditions = steps.map((_, position) => {
     const next = steps[position + 1]
     return {
@@ -37,15 +39,17 @@ export function planOf(rule: Rule, { steps, forbiddenAfter }: Pattern): Plan {
   })
   const stages = conditions.map((own, position): StagePlan => {
     const all = conditions.slice(position).flatMap((each) => Object.values(each).flat())
-    return {
-      ...own,
-      name: steps[position]?.name ?? null,
-      isNext: steps[position + 1]?.isNext === true,
-      selection: selectionOf(
-        all.flatMap(({ paths }) => paths),
-        1,
-      ),
-    }
+    const paths = all.flatMap((condition) => condition.paths)
+    const name = steps[position]?.name ?? null
+    const isNext = steps[position + 1]?.isNext === true
+    const isMiddle = position > 0 && position < steps.length - 1
+    const isIndependent =
+      conditions[position - 1]?.advancing[0]?.paths.length === 0 &&
+      !paths.some(([, step]) => name !== null && (step ?? name) === name)
+    // Beside `next`, every event closes the groups, so they never have many events.
+    const isAdjacent = isNext || steps[position]?.isNext === true
+    const isShared = keepsOverlaps && isMiddle && isIndependent && !isAdjacent
+    return { ...own, name, isNext, selection: selectionOf(paths, 1), isShared }
   })
   const templates = [...rule.labels, ...rule.annotations].flatMap(({ parts }) => parts)
   const readAtMatch = [

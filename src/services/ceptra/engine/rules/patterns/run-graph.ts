@@ -4,14 +4,19 @@
 // A group holds the runs of one length that no later condition can tell apart. A link of a group says that its event extends every
 // run that a parent group had before that event. No run is lost, so a match can use up events and leave the other runs intact.
 // Every link is the end of at least one run: a link without an earlier link in any parent is removed at once.
+// The groups of a shared step have spans in place of links; see shared-step.ts.
 import type { LazyEvent } from '../../arrivals.js'
 import { firstWhere } from '../../search.js'
 import type { Evaluator } from '../evaluator.js'
 import { bestRunOf } from './best-run.js'
 import { headOf, keptCountMin, tailOf } from './charges.js'
-import type { Group, Link, Place, RunEvent } from './links.js'
+import type { Group, Link, Place, RunEvent, Span } from './links.js'
 import { addTo, appended, removeFrom } from './lists.js'
 import type { Plan, StagePlan } from './plan.js'
+import type { SavedGraph } from './saved-graph.js'
+import { saveGraph } from './saved-graph.js'
+import type { SharedStep } from './shared-step.js'
+import { countBefore, firstEventOf, hasRun, openHeirOf } from './shared-step.js'
 import type { Limit } from './stage.js'
 import { Stage } from './stage.js'
 import type { StepValues } from './step-values.js'
@@ -20,22 +25,18 @@ import { readValues, stepOf, writeValues } from './step-values.js'
 /** What an event does to the runs that have matched a step. */
 interface Effect {
   readonly step: number
-  readonly extended: readonly Group[]
+  /** Null if the event does not match the next step. For a shared step, only the groups that need a new heir. */
+  readonly extended: readonly Group[] | null
   readonly ended: readonly Group[]
-}
-
-/** A graph as plain data. A link is the position of its group, followed by those of its parents. */
-export interface SavedGraph {
-  readonly groups: readonly (readonly [step: number, text: string, isOpen: boolean])[]
-  readonly events: readonly (readonly [
-    Place,
-    text: string,
-    links: readonly (readonly number[])[],
-  ])[]
 }
 
 const linkBytes = 96
 const parentBytes = 24
+const spanBytes = 160
+const sharedEventBytes = 16
+
+/** Never changed: `appended` replaces an empty list. */
+const noHeirs: Group[] = []
 
 /** The unfinished matches of one lane. */
 export class RunGraph {
@@ -50,8 +51,11 @@ export class RunGraph {
   readonly #plan: Plan
   /** Oldest first. The oldest one begins a run, because nothing precedes it. */
   #events: RunEvent[] = []
+  #lastOrder = 0
   /** The open groups, by step. */
   readonly #stages: (Stage<Group> | null)[]
+  /** By step; null until a shared step has matched. */
+  #shared: Map<number, SharedStep> | null = null
 
   constructor(plan: Plan) {
     this.#plan = plan
@@ -66,7 +70,11 @@ export class RunGraph {
   /** Whether it may have too few runs to lose one for its size. */
   get isSmall(): boolean {
     const linksMax = keptCountMin * (this.#stages.length - 1)
-    return this.#openLinkCount <= keptCountMin && this.#linkCount <= linksMax
+    let sharedCount = 0
+    for (const { events } of this.#shared?.values() ?? []) sharedCount += events.length
+    return (
+      this.#openLinkCount + sharedCount <= keptCountMin && this.#linkCount + sharedCount <= linksMax
+    )
   }
 
   /** The first event of the run that began first. */
@@ -80,10 +88,24 @@ export class RunGraph {
     for (let step = this.#stages.length - 1; step >= 0; step--) {
       const stage = this.#stages[step]
       if (!stage) continue
-      const { advancing, forbidden, isNext } = this.#planOf(step)
-      const ended = isNext ? [...stage.items] : stage.ended(forbidden, evaluator, limit)
-      const extended = advancing[0] ? stage.extended(advancing[0], evaluator, limit) : []
-      if (extended.length + ended.length > 0) effects.push({ step, extended, ended })
+      const { advancing, forbidden, isNext, isShared } = this.#planOf(step)
+      const [condition] = advancing
+      const ownLimit: Limit<Group> = isShared ? (groups) => limit(groups.filter(hasRun)) : limit
+      const ended = isNext ? [...stage.items] : stage.ended(forbidden, evaluator, ownLimit)
+      let extended: readonly Group[] | null = null
+      if (condition !== undefined && !this.#planOf(step + 1).isShared) {
+        const found = stage.extended(condition, evaluator, ownLimit)
+        const parents = isShared ? found.filter(hasRun) : found
+        if (parents.length > 0) extended = parents
+      } else if (condition !== undefined && stage.isMetByAll(condition, evaluator)) {
+        const ending = new Set(effects.at(-1)?.ended)
+        const needsHeir = (group: Group): boolean => {
+          const heir = openHeirOf(group)
+          return heir === undefined || ending.has(heir)
+        }
+        extended = ownLimit(stage.items.filter(needsHeir))
+      }
+      if (extended !== null || ended.length > 0) effects.push({ step, extended, ended })
     }
     return effects
   }
@@ -91,11 +113,20 @@ export class RunGraph {
   /** Adds the newest event of the lane as a step.
    *  @param parents the groups whose runs it extends; none for the first step. */
   extend(arrival: LazyEvent, step: number, parents: readonly Group[]): void {
-    const { name, selection } = this.#planOf(step)
+    const { name, selection, isShared } = this.#planOf(step)
     const own = name === null ? null : stepOf(arrival)
     const textAfter = (earlier: StepValues): string =>
       writeValues(name === null ? earlier : { ...earlier, [name]: own }, selection)
     const event = this.#keep(arrival, own === null ? '' : writeValues(own, this.#plan.kept))
+    if (isShared) {
+      this.#addSharedEvent(step, event)
+      for (const parent of parents) {
+        const heir = this.#addGroup(step, writeValues(parent.steps, selection), true)
+        this.#addSpan(heir, { parent, from: event.order, until: Infinity })
+      }
+      this.#releaseSharedEvents()
+      return
+    }
     const link = (text: string, extended: Group[]): void => {
       const group = this.#stages[step]?.withText(text) ?? this.#addGroup(step, text, true)
       this.#addLink(event, group, extended)
@@ -118,48 +149,31 @@ export class RunGraph {
 
   /** Ends the runs of a group. Longer runs that were made from them go on. */
   close(group: Group): void {
-    if (group.isOpen) {
-      group.isOpen = false
-      this.#openLinkCount -= group.links.length
-      this.#stages[group.step]?.delete(group)
-    }
-    this.#releaseIfUnused(group)
+    this.#close(group)
+    this.#releaseSharedEvents()
   }
 
   /** Ends every run that has this event. */
   remove(event: RunEvent): void {
     for (const link of [...event.links]) this.#removeLink(link)
+    for (const shared of this.#shared?.values() ?? []) this.#removeSharedRuns(shared, event)
+    this.#releaseSharedEvents()
   }
 
   /** Ends as few runs as it can, of those that began first. Removing their first event could end all runs of the lane. */
   trim(): void {
-    let link = this.oldest?.links[0]
-    if (link === undefined) return
-    for (let child = lastDependentOf(link); child !== undefined; child = lastDependentOf(link)) {
-      if (child.parents.length > 1) {
-        this.#detach(child, link.group)
-        return
-      }
-      link = child
-    }
-    this.#removeLink(link)
+    const crowded = [...(this.#shared?.values() ?? [])].find(
+      ({ events }) => events.length > this.#linkCount,
+    )
+    if (crowded !== undefined) this.#removeSharedRuns(crowded, crowded.events[0] as RunEvent)
+    else this.#trimLinks()
+    this.#releaseSharedEvents()
   }
 
   save(): SavedGraph {
     const open = this.#stages.flatMap((stage) => stage?.items ?? [])
-    const linked = this.#events.flatMap(({ links }) => links.map(({ group }) => group))
-    const groups = [...new Set([...open, ...linked])]
-    const positions = new Map(groups.map((group, position) => [group, position]))
-    const savedLink = ({ group, parents }: Link): number[] =>
-      [group, ...parents].map((each) => positions.get(each) ?? -1)
-    return {
-      groups: groups.map(({ step, text, isOpen }) => [step, text, isOpen]),
-      events: this.#events.map(({ time, index, offset, text, links }) => [
-        { time, index, offset },
-        text,
-        links.map(savedLink),
-      ]),
-    }
+    const shared = this.#stages.flatMap((_, step) => this.#shared?.get(step) ?? [])
+    return saveGraph(open, this.#events, shared)
   }
 
   /** Fills an empty graph. */
@@ -172,6 +186,27 @@ export class RunGraph {
         this.#addLink(event, group as Group, parents)
       }
     }
+    for (const { events, spans } of saved.shared ?? []) {
+      for (const [heir, parent, from, until] of spans) {
+        const span = { parent: groups[parent] as Group, from, until: until ?? Infinity }
+        this.#addSpan(groups[heir] as Group, span)
+      }
+      const { step } = groups[spans[0]?.[0] ?? 0] as Group
+      for (const order of events) this.#addSharedEvent(step, this.#events[order - 1] as RunEvent)
+    }
+  }
+
+  #trimLinks(): void {
+    let link = this.oldest?.links[0]
+    if (link === undefined) return
+    for (let child = lastDependentOf(link); child !== undefined; child = lastDependentOf(link)) {
+      if (child.parents.length > 1) {
+        this.#detach(child, link.group)
+        return
+      }
+      link = child
+    }
+    this.#removeLink(link)
   }
 
   #planOf(step: number): StagePlan {
@@ -197,7 +232,7 @@ export class RunGraph {
   #keep({ time, index, offset }: Place, text: string): RunEvent {
     let event = this.#events.at(-1)
     if (event?.index !== index || event.offset !== offset) {
-      event = { time, index, offset, text, order: (event?.order ?? 0) + 1, links: [] }
+      event = { time, index, offset, text, order: ++this.#lastOrder, links: [] }
       this.#events = appended(this.#events, event)
     } else this.#chargeEvent(event, -1)
     event.text ||= text
@@ -206,7 +241,16 @@ export class RunGraph {
   }
 
   #addGroup(step: number, text: string, isOpen: boolean): Group {
-    const group = { step, text, steps: readValues(text), links: [], children: [], isOpen }
+    const group: Group = {
+      step,
+      text,
+      steps: readValues(text),
+      links: [],
+      children: [],
+      span: null,
+      heirs: noHeirs,
+      isOpen,
+    }
     this.#chargeGroup(group, 1)
     if (isOpen) (this.#stages[step] ??= new Stage()).add(group)
     return group
@@ -221,6 +265,75 @@ export class RunGraph {
     this.#bytes += linkBytes + parentBytes * parents.length
   }
 
+  #sharedStep(step: number): SharedStep {
+    this.#shared ??= new Map()
+    const shared = this.#shared.get(step) ?? { events: [], groups: new Set() }
+    this.#shared.set(step, shared)
+    return shared
+  }
+
+  #addSharedEvent(step: number, event: RunEvent): void {
+    this.#sharedStep(step).events.push(event)
+    this.#bytes += sharedEventBytes
+  }
+
+  #addSpan(heir: Group, { parent, from, until }: Omit<Span, 'events'>): void {
+    const { events, groups } = this.#sharedStep(heir.step)
+    heir.span = { parent, events, from, until }
+    parent.heirs = appended(parent.heirs, heir)
+    groups.add(heir)
+    this.#bytes += spanBytes
+  }
+
+  #close(group: Group): void {
+    if (group.isOpen) {
+      group.isOpen = false
+      this.#openLinkCount -= group.links.length
+      this.#stages[group.step]?.delete(group)
+      for (const { span } of group.heirs) (span as Span).until = this.#lastOrder
+      for (const heir of [...group.heirs]) this.#detachOrphans(heir)
+    }
+    this.#releaseIfUnused(group)
+  }
+
+  /** Ends the runs that have an event as a shared step. */
+  #removeSharedRuns(shared: SharedStep, event: RunEvent): void {
+    if (!this.#removeSharedEvent(shared, event)) return
+    for (const group of shared.groups) this.#detachOrphans(group)
+  }
+
+  /** @returns false if the step does not have the event. */
+  #removeSharedEvent({ events }: SharedStep, event: RunEvent): boolean {
+    const position = countBefore(events, event.order)
+    if (events[position] !== event) return false
+    events.splice(position, 1)
+    this.#bytes -= sharedEventBytes
+    this.#releaseEventIfUnused(event)
+    return true
+  }
+
+  /** Removes the events of shared steps that have no group, and those that nothing precedes. */
+  #releaseSharedEvents(): void {
+    if (this.#shared === null) return
+    for (const [step, shared] of this.#shared) {
+      if (shared.groups.size > 0) continue
+      for (const event of shared.events.toReversed()) this.#removeSharedEvent(shared, event)
+      this.#shared.delete(step)
+    }
+    for (let event = this.oldest; event?.links.length === 0; event = this.oldest) {
+      for (const shared of this.#shared.values()) this.#removeSharedEvent(shared, event)
+    }
+  }
+
+  #releaseEventIfUnused(event: RunEvent): void {
+    if (event.links.length > 0) return
+    for (const { events } of this.#shared?.values() ?? []) {
+      if (events[countBefore(events, event.order)] === event) return
+    }
+    removeFrom(this.#events, event)
+    this.#chargeEvent(event, -1)
+  }
+
   #removeLink(link: Link): void {
     const { event, group } = link
     // The removal of another link may have removed this one.
@@ -229,25 +342,24 @@ export class RunGraph {
     removeFrom(group.links, link)
     this.#countLink(group, -1)
     this.#bytes -= linkBytes
-    if (event.links.length === 0) {
-      removeFrom(this.#events, event)
-      this.#chargeEvent(event, -1)
-    }
+    this.#releaseEventIfUnused(event)
     if (group.links.length === 0) {
       this.#chargeGroup(group, -1)
-      this.close(group)
+      this.#close(group)
     }
     for (const parent of [...link.parents]) this.#detach(link, parent)
     this.#detachOrphans(group)
   }
 
-  /** Detaches the children that no link of a group precedes any more. */
+  /** Detaches the children that no run of a group precedes any more, and closes a span that can get no run. */
   #detachOrphans(group: Group): void {
-    for (let [child] = group.children; child !== undefined; [child] = group.children) {
-      if ((group.links[0]?.event.order ?? Infinity) < child.event.order) return
+    for (let child = group.children[0]; child !== undefined; child = group.children[0]) {
+      if ((firstEventOf(group)?.order ?? Infinity) < child.event.order) break
       this.#detach(child, group)
       if (child.parents.length === 0) this.#removeLink(child)
     }
+    if (group.heirs.length > 0) for (const heir of [...group.heirs]) this.#detachOrphans(heir)
+    if (group.span?.parent.isOpen === false && !hasRun(group)) this.#close(group)
   }
 
   #detach(child: Link, parent: Group): void {
@@ -258,13 +370,22 @@ export class RunGraph {
     this.#releaseIfUnused(parent)
   }
 
-  /** Removes the links of a closed group that precede none of its children. */
+  /** Removes the links of a closed group that precede none of its children, or its span if it has no children. */
   #releaseIfUnused(group: Group): void {
-    if (group.isOpen) return
+    if (group.isOpen || group.heirs.length > 0) return
+    if (group.span !== null && group.children.length === 0) this.#removeSpan(group, group.span)
     for (let link = group.links.at(-1); link !== undefined; link = group.links.at(-1)) {
       if (link.event.order < (group.children.at(-1)?.event.order ?? -Infinity)) return
       this.#removeLink(link)
     }
+  }
+
+  #removeSpan(heir: Group, { parent }: Span): void {
+    if (this.#shared?.get(heir.step)?.groups.delete(heir) !== true) return
+    removeFrom(parent.heirs, heir)
+    this.#chargeGroup(heir, -1)
+    this.#bytes -= spanBytes
+    this.#releaseIfUnused(parent)
   }
 }
 

@@ -82,11 +82,16 @@ export class Stage<Item extends Waiter> {
     return condition.paths.length === 0 ? limit(items) : items
   }
 
+  /** Whether there are items, and the evaluator's current event meets a condition that reads none of their steps. */
+  isMetByAll({ expression }: Condition, evaluator: Evaluator): boolean {
+    return this.items.length > 0 && evaluator.test(expression) === true
+  }
+
   #meeting(condition: Condition, evaluator: Evaluator, limit: Limit<Item>): Item[] {
     const { expression, paths } = condition
+    if (paths.length === 0) return this.isMetByAll(condition, evaluator) ? [...this.items] : []
     const first = this.items[0]
     if (first === undefined) return []
-    if (paths.length === 0) return evaluator.test(expression) === true ? [...this.items] : []
     const candidates = limit(this.#candidates(condition, evaluator))
     // Without a candidate one item is still tested, so that the rule's health shows a missing field.
     return (candidates.length === 0 ? [first] : candidates).filter(({ steps }) => {
