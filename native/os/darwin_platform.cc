@@ -82,4 +82,8 @@ StatusOr<FileSystem> StatFileSystem(const std::string& path) {
   return there;
 }
 
+std::unique_ptr<DirectoryWatch> NewDirectoryWatch(const std::string&, DirectoryWatch::Follows) {
+  return nullptr;
+}
+
 }  // namespace clustor

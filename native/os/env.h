@@ -12,6 +12,7 @@
 
 #include "base/pieces.h"
 #include "base/status.h"
+#include "os/directory_watch.h"
 #include "os/file_system.h"
 
 namespace clustor {
@@ -97,6 +98,11 @@ class Env {
   // whose files nobody else can replace.
   virtual StatusOr<FileId> IdentifyFile(const std::string& path) {
     return Status::FromErrno(ENOSYS, "stat", path);
+  }
+  // Null where the system or the file system of the path gives no such evidence.
+  virtual std::unique_ptr<DirectoryWatch> WatchDirectory(const std::string&,
+                                                         DirectoryWatch::Follows) {
+    return nullptr;
   }
   // Makes the directory and missing parents.
   virtual Status CreateDirectories(const std::string& path) = 0;

@@ -27,6 +27,10 @@ class EnvWrapper : public Env {
   StatusOr<FileId> IdentifyFile(const std::string& path) override {
     return base_->IdentifyFile(path);
   }
+  std::unique_ptr<DirectoryWatch> WatchDirectory(const std::string& path,
+                                                 DirectoryWatch::Follows follows) override {
+    return base_->WatchDirectory(path, follows);
+  }
   Status CreateDirectories(const std::string& path) override {
     return base_->CreateDirectories(path);
   }

@@ -19,6 +19,7 @@
 #include <utility>
 
 #include "os/env.h"
+#include "os/posix_descriptor.h"
 #include "os/posix_platform.h"
 
 // macOS has had it since 10.13, and declares it since 14.
@@ -34,40 +35,12 @@ namespace {
 constexpr mode_t kFileMode = 0600;
 constexpr mode_t kDirectoryMode = 0700;
 
-// A file descriptor that closes itself.
-class Descriptor {
- public:
-  explicit Descriptor(int fd) : fd_(fd) {}
-  ~Descriptor() {
-    if (fd_ >= 0) close(fd_);
-  }
-  Descriptor(Descriptor&& other) noexcept : fd_(std::exchange(other.fd_, -1)) {}
-  Descriptor(const Descriptor&) = delete;
-  Descriptor& operator=(const Descriptor&) = delete;
-
-  int get() const { return fd_; }
-  bool valid() const { return fd_ >= 0; }
-
- private:
-  int fd_;
-};
-
 Descriptor OpenRetrying(const std::string& path, int flags) {
   int fd;
   do {
     fd = open(path.c_str(), flags | O_CLOEXEC, kFileMode);
   } while (fd < 0 && errno == EINTR);
   return Descriptor(fd);
-}
-
-// The symbol `stat` of glibc dates from 2.33, and the addon must load on 2.28. On these processors
-// the C library's structure is the kernel's.
-int StatPath(const std::string& path, struct stat* info) {
-#if defined(__linux__) && (defined(__x86_64__) || defined(__aarch64__))
-  return static_cast<int>(syscall(SYS_newfstatat, AT_FDCWD, path.c_str(), info, 0));
-#else
-  return stat(path.c_str(), info);
-#endif
 }
 
 // Asks for no times. Once those of a file were read, Linux 6.13 and later give its next write an
@@ -339,6 +312,11 @@ class PosixEnvImpl final : public Env {
     struct stat info;
     if (StatPath(path, &info) != 0) return Status::FromErrno(errno, "stat", path);
     return FileId{static_cast<uint64_t>(info.st_dev), static_cast<uint64_t>(info.st_ino)};
+  }
+
+  std::unique_ptr<DirectoryWatch> WatchDirectory(const std::string& path,
+                                                 DirectoryWatch::Follows follows) override {
+    return NewDirectoryWatch(path, follows);
   }
 
   Status CreateDirectories(const std::string& path) override {

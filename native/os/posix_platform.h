@@ -1,11 +1,13 @@
-// What POSIX leaves to each system. posix_env.cc holds everything else; linux_platform.cc or
-// darwin_platform.cc is compiled in beside it.
+// What POSIX leaves to each system. posix_env.cc holds everything else; linux_*.cc or darwin_*.cc
+// are compiled in beside it.
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <string>
 
 #include "base/status.h"
+#include "os/directory_watch.h"
 #include "os/file_system.h"
 
 namespace clustor {
@@ -26,5 +28,8 @@ Status SyncFileSystemOf(const std::string& directory);
 Status BypassPageCache(int fd, const std::string& path);
 // Of a path that exists.
 StatusOr<FileSystem> StatFileSystem(const std::string& path);
+// Env::WatchDirectory.
+std::unique_ptr<DirectoryWatch> NewDirectoryWatch(const std::string& path,
+                                                  DirectoryWatch::Follows follows);
 
 }  // namespace clustor

@@ -324,6 +324,7 @@ Status Log::Impl::Close() {
     open_.store(false, std::memory_order_release);
     reader_->Close();
     committer_->ForgetKeys();
+    guard_.EndWatches();
     lock_.reset();
   }
   return committer_->Stats().poison;

@@ -6,6 +6,13 @@
 
 namespace clustor {
 
+namespace {
+
+// Starting the watches takes a dozen system calls, which a log with few commits would not regain.
+constexpr uint64_t kChecksBeforeWatching = 256;
+
+}  // namespace
+
 void DirectoryGuard::Arm() {
   const StatusOr<FileId> lock_id = base()->IdentifyFile(lock_path_);
   const StatusOr<FileId> wal_id = base()->IdentifyFile(paths_.wal);
@@ -20,13 +27,50 @@ void DirectoryGuard::WatchIdentity(LogIdentity identity) {
   if (id.ok()) identity_id_ = *id;
 }
 
-// Runs at every commit, so it usually makes one system call for each file: while a path names the
-// same file, the directories above it are there too.
+// Runs at every commit. While a path names the same file, the directories above it are there too.
 Status DirectoryGuard::CheckFiles(uint64_t segment_seq) {
   if (!wal_id_) return Status::Ok();
+  if (++check_count_ == kChecksBeforeWatching) BeginWatches();
+  if (wal_watch_ != nullptr) {
+    if (MayHaveChanged(wal_watch_.get(), paths_.wal)) is_verified_ = false;
+    if (MayHaveChanged(directory_watch_.get(), paths_.directory)) is_verified_ = false;
+    is_verified_ = segment_seq == segment_seq_ && (is_verified_ || NamesExpectedFiles());
+    if (is_verified_) return Status::Ok();
+  }
   RETURN_IF_ERROR(CheckSegment(segment_seq));
   RETURN_IF_ERROR(CheckSame(ledger_path_, ledger_id_));
   return CheckIdentityFile();
+}
+
+void DirectoryGuard::BeginWatches() {
+  using Follows = DirectoryWatch::Follows;
+  wal_watch_ = base()->WatchDirectory(Current(paths_.wal), Follows::kPath);
+  // The path of an inner directory of segments leads through the log's own.
+  const Follows follows = is_wal_inside_ ? Follows::kDirectory : Follows::kPath;
+  directory_watch_ = base()->WatchDirectory(Current(paths_.directory), follows);
+  if (wal_watch_ == nullptr || directory_watch_ == nullptr) EndWatches();
+}
+
+void DirectoryGuard::EndWatches() {
+  wal_watch_.reset();
+  directory_watch_.reset();
+}
+
+// Copies the path only if an alias is in use.
+bool DirectoryGuard::MayHaveChanged(DirectoryWatch* watch, const std::string& path) {
+  const DirectoryAlias* const alias = alias_.load();
+  if (alias == nullptr) return watch->MayHaveChanged(path);
+  return watch->MayHaveChanged(Translate(path, alias));
+}
+
+// Stricter than the other checks, which pass if a file cannot be examined or has another path.
+bool DirectoryGuard::NamesExpectedFiles() {
+  const auto names = [this](const std::string& path, const std::optional<FileId>& expected) {
+    const StatusOr<FileId> found = Identify(path);
+    return found.ok() && *found == expected;
+  };
+  return names(segment_path_, segment_id_) && names(ledger_path_, ledger_id_) &&
+         names(identity_path_, identity_id_) && (is_wal_inside_ || names(lock_path_, lock_id_));
 }
 
 Status DirectoryGuard::CheckSegment(uint64_t segment_seq) {

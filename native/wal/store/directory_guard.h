@@ -2,11 +2,12 @@
 // locked. A path can come to name another directory while the log runs, and files that were removed
 // still take writes and syncs. So the guard remembers which files the lock, the directory of the
 // segments, the newest segment, the ledger and identity.json are. It compares the first two before
-// each change by name, and the others before each acknowledgement.
+// each change by name, and the others before each acknowledgement. A busy log skips that while
+// a DirectoryWatch of each of its two directories proves that nothing in them has changed.
 //
-// It holds no descriptors of the directories: a node may have thousands of logs. Instead, when its
-// paths stop naming the locked files, it continues under an alias that still does. So a log
-// survives the change of a symbolic link, and with a relative path a renamed working directory.
+// It opens no file through a directory's descriptor: a node may have thousands of logs. Instead,
+// when its paths stop naming the locked files, it continues under an alias that still does. So a
+// log survives the change of a symbolic link, and with a relative path a renamed working directory.
 #pragma once
 
 #include <atomic>
@@ -44,6 +45,8 @@ class DirectoryGuard final : public EnvWrapper {
   // Whether the next open would find what was written to this segment and to the ledger. Errors:
   // kDirectoryLost. One thread at a time, and not while another renames the ledger.
   Status CheckFiles(uint64_t segment_seq);
+  // Closes what the watches hold. REQUIRES: no call of CheckFiles is running.
+  void EndWatches();
 
   // These also fail with kDirectoryLost.
   StatusOr<std::unique_ptr<File>> OpenFile(const std::string& path, OpenMode mode) override;
@@ -62,6 +65,9 @@ class DirectoryGuard final : public EnvWrapper {
   bool FindDirectories();
   bool NamesLockedFiles(const DirectoryAlias* alias);
   StatusOr<FileId> Identify(const std::string& path);
+  void BeginWatches();
+  bool MayHaveChanged(DirectoryWatch* watch, const std::string& path);
+  bool NamesExpectedFiles();
   Status CheckSegment(uint64_t segment_seq);
   Status WatchSegment(uint64_t segment_seq);
   void WatchLedger();
@@ -93,6 +99,13 @@ class DirectoryGuard final : public EnvWrapper {
   std::optional<FileId> ledger_id_;
   LogIdentity identity_;
   std::optional<FileId> identity_id_;  // The last file that was seen to hold identity_.
+
+  uint64_t check_count_ = 0;
+  // Both or neither.
+  std::unique_ptr<DirectoryWatch> wal_watch_;
+  std::unique_ptr<DirectoryWatch> directory_watch_;
+  // Whether the expected files were all seen since a watch last reported a change.
+  bool is_verified_ = false;
 };
 
 }  // namespace clustor
