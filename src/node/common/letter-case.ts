@@ -1,10 +1,11 @@
 /** A partition's name is that of its directory. Where the file system ignores letter case, as by default on macOS and Windows,
  *  `Acme` and `acme` would share one. */
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync } from 'node:fs'
 import path from 'node:path'
 
 import { ClustorError } from '../../base/errors.js'
 import { isSameFile } from '../../os/same-file.js'
+import { recordedOwnerOf } from './recorded-owner.js'
 
 export const differsInCase = (one: string, other: string): boolean =>
   one !== other && one.toLowerCase() === other.toLowerCase()
@@ -13,7 +14,7 @@ export const differsInCase = (one: string, other: string): boolean =>
 export function otherOwnerOf(dataDir: string, name: string): string | null {
   const directory = path.join(dataDir, name)
   if (!existsSync(directory)) return null
-  const recorded = recordedPartitionIn(directory)
+  const recorded = recordedOwnerOf(directory).partition
   if (recorded === name) return null
   // Without a log, only the spelling that the directory was created with tells.
   const entries = readdirSync(dataDir)
@@ -30,14 +31,4 @@ export const ignoresCase = (dataDir: string): boolean =>
 export function sharedDirectory(name: string, other: string, node: string): ClustorError {
   const message = `partition ${name} would share its directory with ${other}, because the file system of ${node} ignores letter case; nothing was stored, so choose another name`
   return new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { partition: name, other } })
-}
-
-function recordedPartitionIn(directory: string): string | null {
-  try {
-    const text = readFileSync(path.join(directory, 'identity.json'), 'utf8')
-    const { partition } = JSON.parse(text) as { partition?: unknown }
-    return typeof partition === 'string' ? partition : null
-  } catch {
-    return null
-  }
 }

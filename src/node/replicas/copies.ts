@@ -11,6 +11,7 @@ import { keepWithoutReaders } from '../../machine/storage/outside-readers.js'
 import { diskFiles } from '../../snapshot/files.js'
 import type { Files } from '../../snapshot/files.js'
 import { otherOwnerOf } from '../common/letter-case.js'
+import { recordedOwnerOf } from '../common/recorded-owner.js'
 import { withVolumes } from '../common/volumes.js'
 import { nodeFileNames } from '../members/node-file.js'
 import type { UnusedCopy } from './copy-origin.js'
@@ -165,7 +166,7 @@ export class Trash {
       (each) => each.partition === name && each.created === created,
     )
     const newest = copies.at(-1)?.directory
-    const replica = newest === undefined ? null : await replicaOf(newest)
+    const replica = newest === undefined ? null : recordedOwnerOf(newest).replica
     const isOfEarlierId = replica !== null && replica !== (this.#replica?.() ?? replica)
     return isOfEarlierId ? undefined : newest
   }
@@ -207,16 +208,6 @@ export class Trash {
 
   #pathOf(name: string): string {
     return path.join(this.#directory, name)
-  }
-}
-
-/** Null if the log does not say: opening it finds out what is wrong. */
-async function replicaOf(directory: string): Promise<number | null> {
-  try {
-    const bytes = await diskFiles.read(path.join(directory, 'identity.json'))
-    return Number((JSON.parse(String(bytes)) as { replica: string }).replica)
-  } catch {
-    return null
   }
 }
 
