@@ -17,12 +17,12 @@ import type { Machines } from './control/keeper.js'
 import { TaskGroup } from './common/task-group.js'
 import { prepareDataDirectory } from './common/data-directory.js'
 import { giveUpHeadroom } from './common/log-headroom.js'
+import { NodeVolumes } from './common/node-volumes.js'
 import { NodeKeys } from './keys/node-keys.js'
 import { AnchorTable } from './members/anchors.js'
 import { ClusterMembers } from './members/cluster-members.js'
 import { nodeFileNames, repairNodeFile } from './members/node-file.js'
 import type { NodeOptions } from './node-options.js'
-import { directoriesOf } from './common/volumes.js'
 import { assertControlOptions, readConfig } from './read-config.js'
 import { claimDirectory } from './serve/directory-claim.js'
 import type { DirectoryClaim } from './serve/directory-claim.js'
@@ -31,6 +31,7 @@ import { RecentEvents } from '../telemetry/recent-events.js'
 
 export interface Foundation {
   readonly config: NodeConfig
+  readonly volumes: NodeVolumes
   readonly claim: DirectoryClaim
   readonly keys: NodeKeys
   readonly members: ClusterMembers
@@ -84,11 +85,12 @@ export async function openFoundation(
   const keys = new NodeKeys({ config, given })
   assertControlOptions(options, config)
   assertProtected(config)
-  for (const directory of directoriesOf(config)) await prepareDataDirectory(directory)
+  const volumes = new NodeVolumes(config)
+  for (const volume of volumes.all) await prepareDataDirectory(volume.directory, volume)
   const claim = await claimDirectory(config.dataDir)
   let credentials: Credentials | undefined
   try {
-    if (claim.listener !== null) await giveUpHeadroom(config.dataDir)
+    if (claim.listener !== null) await giveUpHeadroom(volumes.data)
     await assertNewNodeCanListen(config)
     const archive = config.backupTo === null ? null : await openArchive(config.backupTo)
     const knownGates =
@@ -99,7 +101,7 @@ export async function openFoundation(
       rest.credentials?.retain() ??
       (tls ? await Credentials.open(tls, cluster, onProblem) : undefined)
     await repairNodeFile(config.dataDir, onProblem)
-    const members = await ClusterMembers.open(config, knownGates)
+    const members = await ClusterMembers.open(config, volumes.data, knownGates)
     const anchorTable = new AnchorTable(config.dataDir, onProblem)
     credentials?.obey(members.rules)
     const tasks = new TaskGroup()
@@ -108,6 +110,7 @@ export async function openFoundation(
     return {
       ...{ config, claim, keys, members, anchorTable, credentials, archive, machines, votersMax },
       ...{ logger, onProblem, leftBehind, leaveCluster, tasks, signal: tasks.signal },
+      volumes,
       recentEvents,
       givenBackupTo,
       staleScope: () => (members.hasControl && !rejoinWhenStale ? 'replica' : 'node'),

@@ -309,6 +309,7 @@ export class NodeParts {
       dataDir: config.dataDir,
       keysFile: config.keysFile,
       directories: directoriesOf(config),
+      disk: this.base.volumes.space,
       members,
       writes,
       recentEvents: this.base.recentEvents,

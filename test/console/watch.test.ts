@@ -1,3 +1,4 @@
+import { Volume } from '../../src/node/common/volume.js'
 import { test } from '../sim/world/virtual-test.js'
 import type { NodeFacts } from '../../src/console/facts.js'
 import { DiskSpace } from '../../src/node/common/disk-space.js'
@@ -22,7 +23,7 @@ function watchOf(first: Changes, second: Changes = {}): ClusterWatch {
       detailsOf: () => ({}),
       cluster: 'harbor',
       node,
-      disk: new DiskSpace('.'),
+      disk: new DiskSpace(new Volume('.')),
       knownGates: [],
       partitions: () => [],
       recentOf: () => undefined,

@@ -10,6 +10,7 @@ import { firstPartition } from '../../src/control-plane/apply-partition.js'
 import { emptyControlState } from '../../src/control-plane/control-state.js'
 import type { ControlPartition } from '../../src/control-plane/control-state.js'
 import { loadsOf, moveIndex, partitionIn } from '../../src/control-plane/partition-index.js'
+import { Volume } from '../../src/node/common/volume.js'
 import { AnchorTable } from '../../src/node/members/anchors.js'
 import { newRecord, readAnyNodeFile, repairNodeFile } from '../../src/node/members/node-file.js'
 import { NodeFileWriter } from '../../src/node/members/node-file-writer.js'
@@ -24,7 +25,7 @@ const rowOf = (name: string, created: number): ControlPartition =>
 /** A directory whose node has 100 partitions. */
 async function start(t: ExecutionContext, gates = ['incremental-metadata']) {
   const directory = temporaryDirectory(t)
-  const [writer, identity] = [new NodeFileWriter(directory), newRecord('test', 'n1')]
+  const [writer, identity] = [new NodeFileWriter(new Volume(directory)), newRecord('test', 'n1')]
   const rows = new Map<string, ControlPartition>()
   const set = (name: string, created: number | null): void => {
     if (created === null) rows.delete(name)

@@ -1,6 +1,7 @@
 import { rm } from 'node:fs/promises'
 import path from 'node:path'
 
+import { Volume } from '../../src/node/common/volume.js'
 import { test } from '../sim/world/virtual-test.js'
 import { asReplica } from '../../src/base/ids.js'
 import { ClustorError } from '../../src/base/errors.js'
@@ -24,7 +25,7 @@ const change = (kind: ReplicaChange['kind'], id: number): MembershipChange => ({
 async function wipe(cluster: LoopbackCluster, name: string): Promise<void> {
   await cluster.stop(name)
   await rm(path.join(cluster.options(name).dataDir, partitionName), { recursive: true })
-  await new NodeFileWriter(cluster.dataDir(name)).write({
+  await new NodeFileWriter(new Volume(cluster.dataDir(name))).write({
     ...readAnyNodeFile(cluster.dataDir(name))!,
     logs: {},
   })

@@ -1,6 +1,7 @@
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 
+import { Volume } from '../../src/node/common/volume.js'
 import { test } from '../sim/world/virtual-test.js'
 import { readAnyNodeFile } from '../../src/node/members/node-file.js'
 import { NodeFileWriter } from '../../src/node/members/node-file-writer.js'
@@ -134,7 +135,7 @@ test('an upgraded cluster goes on when a node that was removed before it had an 
     const { belonging, ...record } = readAnyNodeFile(cluster.dataDir(name))!
     const { clusterId: _, ...rest } = belonging!
     const directory = name === 'n1' ? 'from-an-earlier-release' : record.directory
-    await new NodeFileWriter(cluster.dataDir(name)).write({
+    await new NodeFileWriter(new Volume(cluster.dataDir(name))).write({
       ...record,
       directory,
       belonging: name === 'n1' ? belonging : rest,

@@ -1,5 +1,6 @@
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { Volume } from '../../src/node/common/volume.js'
 import { test } from '../sim/world/virtual-test.js'
 import type { ExecutionContext } from 'ava'
 import { asIndex } from '../../src/base/ids.js'
@@ -80,7 +81,7 @@ test('a survivor that is forced in the middle of its repair leads', async (t) =>
   for (const name of cluster.names) await cluster.stop(name)
   await replaceLog(cluster.dataDir('n1'), partitionName, asIndex(1_000))
   const logs = { [partitionName]: { created: 0, isReleased: true } } as const
-  await new NodeFileWriter(cluster.dataDir('n1')).write({
+  await new NodeFileWriter(new Volume(cluster.dataDir('n1'))).write({
     ...readAnyNodeFile(cluster.dataDir('n1'))!,
     logs,
   })

@@ -7,6 +7,7 @@ import { callTableOf } from '../../src/apply/call-table.js'
 import { Output } from '../../src/cli/output.js'
 import { defineMachine, memory } from '../../src/index.js'
 import { DiskSpace } from '../../src/node/common/disk-space.js'
+import { Volume } from '../../src/node/common/volume.js'
 import { droppedLines } from '../../src/telemetry/dropped-lines.js'
 import { LagClock } from '../../src/telemetry/lag-clock.js'
 import { uncleanExit } from '../../src/telemetry/last-state.js'
@@ -67,7 +68,7 @@ test('a node that was killed for its memory says so, although its heap was small
 })
 
 test('inodes are measured, and their lack is the cause of a full disk', async (t) => {
-  const disk = new DiskSpace('.')
+  const disk = new DiskSpace(new Volume('.'))
   const resources = [{ resource: 'inodes', used: 500, limit: 500 }]
 
   await disk.look()

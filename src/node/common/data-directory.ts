@@ -1,23 +1,27 @@
-import { readdir, rm, stat, truncate, writeFile } from 'node:fs/promises'
+import { readdir, rm, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 
 import { ClustorError } from '../../base/errors.js'
-import { freeBytesAt } from '../../os/free-space.js'
 import { isNoSpaceError } from '../../os/no-space.js'
 import { makingRoom } from '../../snapshot/disk-error.js'
 import { makeDirectories } from '../../os/replace-file.js'
+import { Volume } from './volume.js'
 
 /** Makes a node's directory if it is missing, for its owner alone, and proves that it can be written, before anything depends on it.
+ *  @param volume of that directory, if a node is going to use it.
  *  @throws ERR_NOT_WRITABLE with path, errno and syscall. */
-export async function prepareDataDirectory(directory: string): Promise<void> {
+export async function prepareDataDirectory(
+  directory: string,
+  volume = new Volume(directory),
+): Promise<void> {
   const probe = path.join(directory, '.write_probe')
   try {
     await makeDirectories(path.resolve(directory))
     // Only a node that runs can cut its logs.
-    await makeRoomToStart(directory)
+    await volume.releaseForStart()
     await makingRoom(
       () => writeFile(probe, 'clustor\n'),
-      () => shrinkReserve(reserveFileIn(directory)),
+      () => volume.shrink(),
     ).catch(async (error: unknown) => {
       if (!isNoSpaceError(error)) throw error
       // The logs of a node that has run before have space to give up, once it has claimed them.
@@ -36,32 +40,6 @@ export async function prepareDataDirectory(directory: string): Promise<void> {
       },
     )
   }
-}
-
-async function makeRoomToStart(directory: string): Promise<void> {
-  const file = reserveFileIn(directory)
-  if ((await stat(file).catch(() => null)) === null) return
-  for (
-    let freeBytes = await freeBytesAt(directory);
-    freeBytes < startBytes;
-    freeBytes += reserveStepBytes
-  )
-    await shrinkReserve(file)
-}
-
-/** What a start needs: for the node's small files, for recovery, and for the entry of a new term. */
-export const startBytes = 512 * 1024
-
-/** Space that is given up when the disk is full. */
-export const reserveFileIn = (directory: string): string => path.join(directory, '.reserve')
-
-export const reserveStepBytes = 256 * 1024
-
-/** Gives up a piece of it. @returns false when no more than `keptBytes` is left. */
-export async function shrinkReserve(file: string, keptBytes = 0): Promise<boolean> {
-  const bytes = (await stat(file).catch(() => null))?.size ?? 0
-  if (bytes > keptBytes) await truncate(file, Math.max(keptBytes, bytes - reserveStepBytes))
-  return bytes > keptBytes
 }
 
 /** Makes the directory that belongs to a partition's state machine.

@@ -1,7 +1,7 @@
-import { statfs } from 'node:fs/promises'
 import { setTimeout as pause } from 'node:timers/promises'
 
 import { singleFlight } from '../../base/single-flight.js'
+import type { Volume } from './volume.js'
 
 interface Space {
   readonly freeBytes: number
@@ -21,12 +21,12 @@ const waitMsMax = 250
 export class DiskSpace {
   /** Of the volume that has the smallest share left; null if none has a fixed number. */
   inodes: Inodes | null = null
-  readonly #directories: readonly string[]
+  readonly #volumes: readonly Volume[]
   #space: Space | null = null
   #lookedMs = -Infinity
 
-  constructor(...directories: readonly string[]) {
-    this.#directories = directories
+  constructor(...volumes: readonly Volume[]) {
+    this.#volumes = volumes
   }
 
   /** What the last look found; null before the first one. It begins another one when that is old. */
@@ -50,10 +50,9 @@ export class DiskSpace {
     return this.#space
   }
 
-  /** One at a time, since each look at a disk that hangs blocks a thread of the pool. */
   readonly look = singleFlight(async (): Promise<Space> => {
     this.#lookedMs = performance.now()
-    const volumes = await Promise.all(this.#directories.map((directory) => statfs(directory)))
+    const volumes = await Promise.all(this.#volumes.map((volume) => volume.measure()))
     const spaces = volumes.map(({ bavail, blocks, bsize }) => ({
       freeBytes: bavail * bsize,
       totalBytes: blocks * bsize,

@@ -15,10 +15,9 @@ import { codeOf } from '../../machine/definition.js'
 import type { Replica } from '../../replica/replica.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import { directoryBytes } from '../common/directory-bytes.js'
-import { DiskSpace } from '../common/disk-space.js'
+import type { NodeVolumes } from '../common/node-volumes.js'
 import { isInternal } from '../common/partition-settings.js'
 import type { PeerHandlers } from '../common/peer-calls.js'
-import { directoriesOf } from '../common/volumes.js'
 import type { PeerNetwork } from '../members/peer-network.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
 import { typedMachineOf } from '../partitions/typed-replica.js'
@@ -27,6 +26,7 @@ import type { Machines } from './keeper.js'
 
 export interface BalanceSurveyPorts {
   readonly config: NodeConfig
+  readonly volumes: NodeVolumes
   readonly host: Pick<PartitionHost, 'all' | 'sleepers'>
   readonly machines: Machines | undefined
   /** The databases that this node mounts. */
@@ -59,11 +59,9 @@ const callTimeoutMs = 5_000
 
 export class BalanceSurvey {
   readonly #ports: BalanceSurveyPorts
-  readonly #disk: DiskSpace
 
   constructor(ports: BalanceSurveyPorts) {
     this.#ports = ports
-    this.#disk = new DiskSpace(...directoriesOf(ports.config))
   }
 
   peerHandlers(): PeerHandlers {
@@ -121,7 +119,7 @@ export class BalanceSurvey {
 
   async #ownCapacity(): Promise<ControlMap> {
     const { machines = {}, mounted } = this.#ports
-    const space = await this.#disk.recent()
+    const space = await this.#ports.volumes.space.recent()
     const runnable = Object.entries(machines).flatMap(([kind, factory]) => [
       kind,
       ...(codeOf(factory)?.versions ?? []).map(({ version }) => needsOf(kind, version)),

@@ -3,6 +3,7 @@ import { readList, readRecord, readWord, readCount } from '../../control-plane/k
 import { levelSizes } from '../../control-plane/placement.js'
 import type { NodeView } from '../../control-plane/placement.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
+import type { NodeVolumes } from '../common/node-volumes.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
 import { DiskSpace } from '../common/disk-space.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
@@ -22,6 +23,7 @@ export interface LedPartition {
 export interface PlacementViewPorts {
   readonly dataDir: string
   readonly members: ClusterMembers
+  readonly volumes: NodeVolumes
   readonly host: PartitionHost
   readonly whyNotSettled: (partition: string) => string | null
   readonly call: (address: string, request: ControlMap) => Promise<ControlMap>
@@ -48,7 +50,7 @@ export class PlacementViews {
 
   constructor(ports: PlacementViewPorts) {
     this.#ports = ports
-    this.#disk = new DiskSpace(ports.dataDir)
+    this.#disk = new DiskSpace(ports.volumes.data)
   }
 
   peerHandlers(): PeerHandlers {

@@ -14,19 +14,21 @@ import { partBytesMax } from '../../replica/proposals/executed-entries.js'
 import type { Replica } from '../../replica/replica.js'
 import type { MachineProblemFacts } from '../../telemetry/facts.js'
 import { readInteger, readText } from '../../transport/wire/control-codec.js'
-import { reserveStepBytes, startBytes } from '../common/data-directory.js'
+import type { NodeVolumes } from '../common/node-volumes.js'
 import { isInternal } from '../common/partition-settings.js'
 import type { PeerHandlers } from '../common/peer-calls.js'
 import type { TaskGroup } from '../common/task-group.js'
+import { reserveBytesMin, reserveStepBytes, startBytes } from '../common/volume.js'
+import type { Volume } from '../common/volume.js'
 import { WatchedReplicas } from '../common/watched-replicas.js'
 import { MemoryAccount } from './memory-account.js'
 import { UnusedLogs } from './unused-logs.js'
-import { reserveBytesMin, Volume } from './volume.js'
 import { checkedBytes, creditShare, describeBytes, needOf } from './write-need.js'
 import type { ClaimResult, ClaimSize, Need } from './write-need.js'
 
 export interface BudgetPorts {
   readonly config: NodeConfig
+  readonly volumes: NodeVolumes
   readonly tasks: TaskGroup
   /** Returns all running replicas of the node. */
   readonly replicas: () => readonly Replica[]
@@ -87,15 +89,12 @@ export class DiskBudget {
   #refreshedAt = -1
   #waitedAt = -1
 
-  constructor({ config, tasks, replicas }: BudgetPorts) {
+  constructor({ config, volumes, tasks, replicas }: BudgetPorts) {
     this.#config = config
     this.#replicas = replicas
-    this.#dataVolume = new Volume(config.dataDir)
-    const logVolume = config.walDir === null ? this.#dataVolume : new Volume(config.walDir)
-    this.#logVolume = logVolume.isSameAs(this.#dataVolume) ? this.#dataVolume : logVolume
-    this.#logsShareWithSnapshots = logVolume.isSameAs(
-      new Volume(config.snapshotDir ?? config.dataDir),
-    )
+    this.#dataVolume = volumes.data
+    this.#logVolume = volumes.logs
+    this.#logsShareWithSnapshots = volumes.logs.isSameAs(volumes.snapshots)
     let isPolling = false
     const poll = (): void => {
       if (!isPolling) tasks.every('account for its disk space', lookMs, () => this.#look())
@@ -426,6 +425,8 @@ export class DiskBudget {
     this.#small = { bytes: 0, uncheckedBytes: 0 }
     // A start on a volume without logs can draw on nothing but the reserve.
     if (!this.#sharesVolume) await this.#dataVolume.refill(() => keptFreeBytes)
+    for (const volume of this.#volumes)
+      await volume.refillForSnapshot(() => this.#wantedBytes(volume))
   }
 
   async #lookAtFiles(accounts: readonly Account[]): Promise<void> {

@@ -5,10 +5,9 @@
 import { ClustorError } from '../../base/errors.js'
 import type { Options } from '../../config/options.js'
 import type { Replica } from '../../replica/replica.js'
-import { reserveStepBytes, startBytes } from '../common/data-directory.js'
+import { reserveBytesMin, reserveStepBytes, startBytes } from '../common/volume.js'
+import type { Volume } from '../common/volume.js'
 import type { UnusedLogs } from './unused-logs.js'
-import { reserveBytesMin } from './volume.js'
-import type { Volume } from './volume.js'
 import { describeBytes, newSegmentBytes } from './write-need.js'
 import type { ClaimResult, ClaimSize } from './write-need.js'
 

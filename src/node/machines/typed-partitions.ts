@@ -1,6 +1,7 @@
 import { setMaxListeners } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
 
+import type { NodeVolumes } from '../common/node-volumes.js'
 import { localAccess } from '../databases/local-access.js'
 import { migrationsOfCode } from '../../database/runtime/database.js'
 import { ClustorError } from '../../base/errors.js'
@@ -53,6 +54,7 @@ export interface ReplicateOptions extends CallOptions {
 /** What typed partitions need from their node. */
 export interface TypedPartitionPorts {
   readonly config: NodeConfig
+  readonly volumes: NodeVolumes
   readonly tasks: TaskGroup
   readonly machines: Machines | undefined
   readonly host: PartitionHost

@@ -9,6 +9,7 @@ import type { NodeConfig } from '../../config/node-config.js'
 import type { NodeAddress } from '../../replica/replica-options.js'
 import type { PeerConfig } from '../../transport/wire/handshake.js'
 import type { KnownMember } from '../../control-plane/known-member.js'
+import type { Volume } from '../common/volume.js'
 import type { Belonging, HeldPartitions, NodeRecord } from './node-file.js'
 import { holdsPartitions, lacksControl, newRecord, readNodeFile } from './node-file.js'
 import { NodeFileWriter } from './node-file-writer.js'
@@ -60,13 +61,14 @@ export class ClusterMembers {
    *  @throws as readNodeFile, assertOwnLogs, NodeFileWriter.write and assertGatesKnown. */
   static async open(
     config: NodeConfig,
+    volume: Volume,
     knownGates: readonly string[] = [],
   ): Promise<ClusterMembers> {
     const { cluster, nodeId: node, dataDir } = config
     const found = readNodeFile(dataDir, { cluster, node })
     const record = found ?? newRecord(cluster, node)
     assertGatesKnown(record.belonging?.gates ?? [], knownGates)
-    const members = new ClusterMembers(config, record, knownGates)
+    const members = new ClusterMembers(config, volume, record, knownGates)
     if (members.version === 0) members.#restored = readRestoredCluster(dataDir)
     if (found === null && members.#restored !== null) assertOwnLogs(dataDir, cluster)
     members.#withoutMachine = (members.#restored?.partitions ?? []).flatMap(({ name, machine }) =>
@@ -81,10 +83,15 @@ export class ClusterMembers {
     return members
   }
 
-  private constructor(config: NodeConfig, record: NodeRecord, knownGates: readonly string[]) {
+  private constructor(
+    config: NodeConfig,
+    volume: Volume,
+    record: NodeRecord,
+    knownGates: readonly string[],
+  ) {
     this.knownGates = knownGates
     this.#config = config
-    this.#file = new NodeFileWriter(config.dataDir)
+    this.#file = new NodeFileWriter(volume)
     this.#record = { ...record, held: Object.assign(this.#held, record.held) }
     this.#own = new OwnAddresses(config, record.addresses?.at(-1))
   }

@@ -10,7 +10,7 @@ import { differenceOf } from '../../control-plane/partition-index.js'
 import { toCheckedJson } from '../../os/checked-json.js'
 import { makingRoom } from '../../snapshot/disk-error.js'
 import { diskFiles } from '../../snapshot/files.js'
-import { reserveFileIn, shrinkReserve } from '../common/data-directory.js'
+import type { Volume } from '../common/volume.js'
 import { baseFilesIn, nodeFileFormats, nodeFileNames, nodeFilesIn } from './node-file.js'
 import type { Belonging, NodeRecord } from './node-file.js'
 import { writeTwins } from './twin-files.js'
@@ -26,14 +26,17 @@ const partitionsPerMs = 20
 const pauseMsMax = 40
 
 export class NodeFileWriter {
+  readonly #volume: Volume
   readonly #dataDir: string
   /** Null until this process has written one. */
   #base: Base | null = null
   /** The partitions whose rows in `held` or `logs` may differ from the base. */
   readonly #changed = new Set<string>()
 
-  constructor(dataDir: string) {
-    this.#dataDir = dataDir
+  /** @param volume of the data directory. */
+  constructor(volume: Volume) {
+    this.#volume = volume
+    this.#dataDir = volume.directory
   }
 
   /** To be called whenever a row of `held` or `logs` changes. */
@@ -54,7 +57,7 @@ export class NodeFileWriter {
       belonging !== null && needsBase(belonging)
         ? (this.#differenceText(record, belonging) ?? (await this.#rebase(record, belonging)))
         : this.#wholeText(record)
-    await writeTwins(this.#dataDir, nodeFilesIn(this.#dataDir), text)
+    await writeTwins(this.#volume, nodeFilesIn(this.#dataDir), text)
     const kept = this.#base?.id
     if (kept !== before?.id) await this.#removeBases((id) => id !== kept)
   }
@@ -91,9 +94,9 @@ export class NodeFileWriter {
     try {
       await makingRoom(
         () => diskFiles.makeDirectory(path.join(dataDir, nodeFileNames.bases)),
-        () => shrinkReserve(reserveFileIn(dataDir)),
+        () => this.#volume.shrink(),
       )
-      await writeTwins(dataDir, baseFilesIn(dataDir, id), baseText)
+      await writeTwins(this.#volume, baseFilesIn(dataDir, id), baseText)
     } catch (error) {
       await this.#removeBases((other) => other === id)
       throw error

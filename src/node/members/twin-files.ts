@@ -6,7 +6,7 @@ import { ClustorError } from '../../base/errors.js'
 import { parseCheckedJson } from '../../os/checked-json.js'
 import { replaceFile } from '../../os/replace-file.js'
 import { makingRoom } from '../../snapshot/disk-error.js'
-import { reserveFileIn, shrinkReserve } from '../common/data-directory.js'
+import type { Volume } from '../common/volume.js'
 
 export interface TwinFiles {
   readonly file: string
@@ -15,14 +15,14 @@ export interface TwinFiles {
 
 /** Replaces both, durably. @throws what the file system says. */
 export async function writeTwins(
-  dataDir: string,
+  volume: Volume,
   { file, copy }: TwinFiles,
   text: string,
 ): Promise<void> {
   const copied = writeCopy(copy, text)
   await makingRoom(
     () => replaceFile(file, text),
-    () => shrinkReserve(reserveFileIn(dataDir)),
+    () => volume.shrink(),
   ).finally(() => copied)
 }
 

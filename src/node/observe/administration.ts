@@ -35,7 +35,7 @@ import { certificateFactsOf } from './certificate-facts.js'
 import { ClusterWatch } from './cluster-watch.js'
 import type { ClusterWatchPorts } from './cluster-watch.js'
 import { diagnose } from './diagnostics.js'
-import { DiskSpace } from '../common/disk-space.js'
+import type { DiskSpace } from '../common/disk-space.js'
 import { EventLoopLag } from './event-loop-lag.js'
 import { factsOf } from './facts.js'
 import type { Finding } from '../replicas/findings.js'
@@ -68,6 +68,7 @@ export interface NodeView
   readonly keysFile: string | null
   /** The data directory, and those on other volumes. */
   readonly directories: readonly string[]
+  readonly disk: DiskSpace
   readonly members: Pick<ClusterMembers, 'peers' | 'knownGates' | 'addressOf'>
   /** Whether it listens beyond this machine without certificates. */
   readonly isInsecure: boolean
@@ -139,7 +140,7 @@ export class Administration {
     const { node, options } = view
     const nameOf = (replica: ReplicaId): string | null =>
       view.members.addressOf(replica)?.node ?? null
-    this.#disk = new DiskSpace(...view.directories)
+    this.#disk = view.disk
     this.#unsafeMounts = findUnsafeMounts(view.directories)
     this.#busiest = new BusiestPartitions(options.metricsPartitionsMax)
     this.#self = this.#openSelfWatch()

@@ -9,6 +9,7 @@ import type { Partition, Replica } from '../../replica/replica.js'
 import type { Archive } from '../../snapshot/backup/archive.js'
 import type { PeerTransport } from '../../transport/peer/transport.js'
 import type { KeyRing } from '../../wal/key-ring.js'
+import type { NodeVolumes } from '../common/node-volumes.js'
 import type { TaskGroup } from '../common/task-group.js'
 import type { LifecyclePorts } from '../replicas/lifecycle.js'
 import type { RecentEvents } from '../../telemetry/recent-events.js'
@@ -31,6 +32,7 @@ export interface PartitionHostPorts extends Omit<
   LifecyclePorts,
   'logs' | 'disk' | 'keys' | 'onOldDirectory' | 'countFailure'
 > {
+  readonly volumes: NodeVolumes
   readonly recentEvents: RecentEvents
   readonly events: PartitionEvents
   readonly tasks: TaskGroup

@@ -71,7 +71,7 @@ export class PartitionHost {
     this.#ports = ports
     this.#keys = ports.keys
     this.logs = new KnownLogs(members)
-    const [disk, keys] = [new PartitionDisk(config), (): KeyRing | undefined => this.#keys]
+    const [disk, keys] = [new PartitionDisk(ports.volumes), (): KeyRing | undefined => this.#keys]
     this.sleepers = new Sleepers({
       ...ports,
       keys,

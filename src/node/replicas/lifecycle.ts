@@ -124,6 +124,7 @@ export class ReplicaLifecycle<
     this.#runner = runner
     this.rebuild = new StateRebuild({
       dataDir: ports.config.dataDir,
+      volume: ports.disk.volumes.data,
       partition: spec.name,
       hasPeers: () => ports.members.peers.length > 0,
       onProblem: ports.onProblem,

@@ -1,18 +1,21 @@
 /** A sole voter has no peer to copy a damaged state from, but its own snapshots and log may still hold every write. */
+import { existsSync } from 'node:fs'
 import path from 'node:path'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
 import type { LogIndex } from '../../base/ids.js'
-import { freeBytesAt } from '../../os/free-space.js'
 import { decodeReplicaState } from '../../replica/snapshots/replica-state.js'
 import type { StoredSnapshot } from '../../snapshot/stored-snapshot.js'
 import { directoryBytes } from '../common/directory-bytes.js'
+import type { Volume } from '../common/volume.js'
 import { moveStateAside, putStateBack } from './copies.js'
 import type { PartitionStorage } from './partition-storage.js'
 import { mayPass } from './stop-causes.js'
 
 export interface RebuildPorts {
   readonly dataDir: string
+  /** Of `dataDir`. */
+  readonly volume: Volume
   readonly partition: string
   readonly hasPeers: () => boolean
   readonly onProblem: (error: ClustorError) => void
@@ -89,13 +92,14 @@ export class StateRebuild {
   }
 
   async #check(storage: PartitionStorage): Promise<boolean> {
-    const { dataDir, partition, hasPeers } = this.#ports
+    const { dataDir, volume, partition, hasPeers } = this.#ports
     const { newest } = storage.snapshots
     if (performance.now() - this.#lastMs < intervalMs) return false
     if (newest === null ? hasPeers() : !(await hasOneVoter(newest))) return false
     if ((await findReplayStart(storage)) === null) return false
     const directory = path.join(dataDir, partition, 'machine')
-    return (await freeBytesAt(directory)) >= roomFactor * (await directoryBytes(directory))
+    if (!existsSync(directory)) return false
+    return (await volume.measureFreeBytes()) >= roomFactor * (await directoryBytes(directory))
   }
 
   /** Sets the files of the closed machine aside, and puts them back if `replay` cannot make new ones up to the given entry. */
