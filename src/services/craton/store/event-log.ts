@@ -265,7 +265,8 @@ export class EventLog implements StateMachine, Log {
     return segment < this.end.segment ? this.#files.segments.sealedBytes(segment) : 0
   }
 
-  async *snapshot({ index }: Pick<SnapshotMoment, 'index'>): AsyncGenerator<Uint8Array> {
+  async *snapshot(at: Partial<SnapshotMoment> & { index: LogIndex }): AsyncGenerator<Uint8Array> {
+    const { index, signal } = at
     // The entries up to there that are not this machine's own change nothing.
     this.#appliedIndex = index
     await this.flush()
@@ -275,7 +276,7 @@ export class EventLog implements StateMachine, Log {
       segments: Array.from({ length: this.end.segment }, (_, segment) => this.sealedBytes(segment)),
       root: this.root().toString('base64'),
     }
-    yield* writeSnapshot(head, this.state.batches())
+    yield* writeSnapshot(head, this.state.batchesUntil(signal))
   }
 
   /** Nodes compare the roots of their records in `cluster status` instead, which needs no pass over the state. */

@@ -167,23 +167,36 @@ export class StateStore implements State {
 
   /** One pass over some ranges, by default over everything. It shows what the last `flush` had written when the first batch was
    *  asked for, whatever is written later. @throws log_damaged. */
-  async *batches(...ranges: readonly KeyRange[]): AsyncGenerator<Entry[]> {
+  batches(...ranges: readonly KeyRange[]): AsyncGenerator<Entry[]> {
+    return this.batchesUntil(undefined, ranges)
+  }
+
+  /** Like `batches`, for a reader that may stop without ending the iteration. The signal then ends the pass, which an erasure
+   *  would otherwise wait for. */
+  async *batchesUntil(
+    signal: AbortSignal | undefined,
+    ranges: readonly KeyRange[] = [],
+  ): AsyncGenerator<Entry[]> {
+    signal?.throwIfAborted()
     const scan = this.#database.scan(ranges)
     const pass = {
       readMs: performance.now(),
       close: (): void => {
         if (!this.#passes.delete(pass)) return
+        signal?.removeEventListener('abort', pass.close)
         scan.close()
         this.#passEnded.notify()
       },
     }
     this.#passes.add(pass)
+    signal?.addEventListener('abort', pass.close)
     try {
       for (const { entries, isLast } of inBatches(scan.entries)) {
         pass.readMs = performance.now()
         if (entries.length > 0) yield entries
         if (isLast) return
         await setImmediate()
+        signal?.throwIfAborted()
         if (!this.#passes.has(pass))
           throw new CratonError('unavailable', 'an erasure or a stop has ended a read of the state')
       }

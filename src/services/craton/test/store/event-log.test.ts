@@ -95,6 +95,21 @@ test('a snapshot makes the same log elsewhere, and fetches only what is missing 
   await Promise.all([source.close(), target.close()])
 })
 
+test('a snapshot that the engine abandons ends its read of the state, so an erasure does not wait for it', async (t) => {
+  const log = await open(await directoryOf(t))
+  t.teardown(() => log.close())
+  for (let number = 0; number < 25_000; number++) log.state.put(`key/${number}`, '')
+  await log.apply(entries(commands))
+  const abandoned = new AbortController()
+  const snapshot = log.snapshot({ index: commands.length as LogIndex, signal: abandoned.signal })
+  await snapshot.next()
+
+  abandoned.abort(new Error('abandoned'))
+
+  await log.compactState('key/', 'key0')
+  await t.throwsAsync(snapshot.next(), { message: 'abandoned' })
+})
+
 test('places and tree are made again when they are lost; lost records are refused', async (t) => {
   const directory = await directoryOf(t)
   const log = await open(directory)
