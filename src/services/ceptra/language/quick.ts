@@ -1,5 +1,7 @@
 import type { ASTNode } from '@marcbachmann/cel-js'
 import { Metric } from './metric.js'
+import type { QuickFunction } from './quick-functions.js'
+import { asWhole, quickFunctions, quickMethods } from './quick-functions.js'
 
 /** Computes an expression without the evaluator of CEL: most conditions compare fields and queries with constants, and are asked for
  *  every event. What is out of the ordinary for an event, such as a text where a number is compared, is left to the
@@ -9,9 +11,11 @@ export type Quick = (scope: object) => unknown
 
 export const unsure = Symbol('ask the evaluator')
 
-/** A constant, or what an event decides. Constants are numbers here where CEL has whole ones. */
+/** A constant, or what an event decides. */
 interface Part {
   readonly constant: boolean
+  /** Whether it is an `int` in CEL. It is a number here. */
+  readonly isWhole: boolean
   readonly read: Quick
 }
 
@@ -32,7 +36,7 @@ const variables = new Map<string, Quick>([
 /** @returns null for an expression that has more in it. */
 export function compileQuick(node: ASTNode): Quick | null {
   const part = compile(node)
-  return part === null || part.constant ? null : part.read
+  return part === null || part.constant || part.isWhole ? null : part.read
 }
 
 function compile({ op, args }: ASTNode): Part | null {
@@ -46,6 +50,10 @@ function compile({ op, args }: ASTNode): Part | null {
     case '.':
     case '[]':
       return field(args)
+    case 'call':
+      return call(quickFunctions.get(args[0]), args[1])
+    case 'rcall':
+      return call(quickMethods.get(args[0]), [args[1], ...args[2]])
     case '!_':
       return negation(args)
     case '&&':
@@ -56,13 +64,16 @@ function compile({ op, args }: ASTNode): Part | null {
   }
 }
 
-const varying = (read: Quick): Part => ({ constant: false, read })
+const varying = (read: Quick, isWhole = false): Part => ({ constant: false, isWhole, read })
+
+/** Stands for a part that only the evaluator can compute. */
+const opaque = varying(() => unsure)
 
 function constant(given: unknown): Part | null {
   const value =
     typeof given === 'bigint' && Number.isSafeInteger(Number(given)) ? Number(given) : given
   const isKnown = ['number', 'string', 'boolean'].includes(typeof value)
-  return isKnown ? { constant: true, read: () => value } : null
+  return isKnown ? { constant: true, isWhole: typeof given === 'bigint', read: () => value } : null
 }
 
 function field([target, given]: [ASTNode, ASTNode | string]): Part | null {
@@ -101,6 +112,21 @@ function metric([alias, query]: readonly [ASTNode, ASTNode]): Part | null {
   })
 }
 
+function call(called: QuickFunction | undefined, nodes: readonly ASTNode[]): Part | null {
+  const reads = nodes.flatMap((node) => compile(node)?.read ?? [])
+  if (called?.arity !== nodes.length || reads.length < nodes.length) return null
+  const [first, second, third] = reads as [Quick, Quick?, Quick?]
+  const { compute, isWhole } = called
+  return varying((scope) => {
+    const a = first(scope)
+    const b = second === undefined ? 0 : second(scope)
+    const c = third === undefined ? 0 : third(scope)
+    if (a === unsure || b === unsure || c === unsure) return unsure
+    if (a === undefined || b === undefined || c === undefined) return undefined
+    return compute(a, b, c) ?? unsure
+  }, isWhole)
+}
+
 function negation(node: ASTNode): Part | null {
   const part = compile(node)
   if (part === null || part.constant) return null
@@ -113,8 +139,8 @@ function negation(node: ASTNode): Part | null {
 /** `&&` and `||`: one side can decide although the other has no value.
  *  @param isAnd what the deciding value is the opposite of. */
 function join([first, second]: [ASTNode, ASTNode], isAnd: boolean): Part | null {
-  const [left, right] = [compile(first), compile(second)]
-  if (left === null || right === null) return null
+  const [left, right] = [compile(first), compile(second) ?? opaque]
+  if (left === null) return null
   return varying((scope) => {
     const one = left.read(scope)
     if (one === !isAnd) return !isAnd
@@ -128,6 +154,7 @@ function join([first, second]: [ASTNode, ASTNode], isAnd: boolean): Part | null 
 
 const operators = ['==', '!=', '<', '<=', '>', '>=', '+', '-', '*', '/'] as const
 type Operator = (typeof operators)[number]
+const arithmetic: readonly Operator[] = ['+', '-', '*', '/']
 
 const isOperator = (op: string): op is Operator => operators.includes(op as Operator)
 
@@ -161,6 +188,8 @@ function operation(operator: Operator, nodes: [ASTNode, ASTNode]): Part | null {
   const [left, right] = [compile(nodes[0]), compile(nodes[1])]
   // Whole constants have an arithmetic of their own.
   if (left === null || right === null || (left.constant && right.constant)) return null
+  if (left.isWhole && right.isWhole && arithmetic.includes(operator))
+    return wholeArithmetic(operator, left, right)
   // Most comparisons have a constant on the right, which needs no call.
   const fixed = right.constant ? right.read({}) : null
   const isEquality = operator === '==' || operator === '!='
@@ -176,4 +205,16 @@ function operation(operator: Operator, nodes: [ASTNode, ASTNode]): Part | null {
         : typeof a === 'boolean' && typeof b === 'boolean'
     return isEquality && isAlike ? (a === b) === (operator === '==') : unsure
   })
+}
+
+/** A division of whole numbers rounds, and is left to the evaluator. */
+function wholeArithmetic(operator: Operator, left: Part, right: Part): Part | null {
+  if (operator === '/') return null
+  return varying((scope) => {
+    const a = left.read(scope)
+    const b = right.read(scope)
+    if (typeof a === 'number' && typeof b === 'number')
+      return asWhole(compute(operator, a, b) as number) ?? unsure
+    return a === unsure || b === unsure ? unsure : undefined
+  }, true)
 }

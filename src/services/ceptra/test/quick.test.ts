@@ -38,14 +38,33 @@ const leaves = [
 ]
 const operators = ['==', '!=', '<', '<=', '>', '>=', '+', '-', '*', '/', '&&', '||', '&&', '||']
 
+/** Each `_` is an argument. Only the evaluator computes the last two. */
+const calls = [
+  'double(_)',
+  'int(_)',
+  'size(_)',
+  '(_).size()',
+  'min(_, _)',
+  'max(_, _)',
+  'clamp(_, _, _)',
+  'safe_div(_, _, _)',
+  '(_).startsWith(_)',
+  '(_).endsWith(_)',
+  '(_).contains(_)',
+  'bool(_)',
+  'coalesce(_, _)',
+]
+
 function makeExpression(depth: number): string {
   if (depth === 0 || random() < 0.2) return pick(leaves)
+  if (random() < 0.3) return pick(calls).replaceAll(/\b_\b/g, () => makeExpression(depth - 1))
   if (random() < 0.15) return `!(${makeExpression(depth - 1)})`
   return `(${makeExpression(depth - 1)}) ${pick(operators)} (${makeExpression(depth - 1)})`
 }
 
 function makeScope(): object {
-  const value = (): unknown => pick([0, 5, -3, 2.5, 1e300, 'pay', '', true, false, null, [1], {}])
+  const value = (): unknown =>
+    pick([0, -0.5, 5, -3, 2.5, 2 ** 52, 1e300, 'pay', '', '7', '😀', true, false, null, [1], {}])
   const payload: Record<string, unknown> = { deep: { number: value() }, nothing: null, list: [1] }
   for (const name of ['number', 'text', 'flag']) if (random() < 0.9) payload[name] = value()
   const readings = { labels: {}, read: (position: number) => (position === 0 ? 5 : undefined) }
@@ -60,7 +79,7 @@ function makeScope(): object {
 test('the quick way says what the evaluator of CEL says, or leaves it to it', (t) => {
   const environment = library.clone().registerVariable('w', 'map<string, Metric>')
   let decided = 0
-  for (let round = 0; round < 20_000; round++) {
+  for (let round = 0; round < 40_000; round++) {
     const source = makeExpression(3)
     let parsed
     try {
@@ -85,4 +104,19 @@ test('the quick way says what the evaluator of CEL says, or leaves it to it', (t
     if (!Object.is(value, expected)) t.true(Object.is(value, expected), about)
   }
   t.true(decided > 1000, `${decided} expressions were decided`)
+})
+
+test('a range condition with function calls needs no evaluator', (t) => {
+  const environment = library.clone().registerVariable('steps', 'map<string, dyn>')
+  const scope = { payload: { kind: 'paid', v: 250.5 }, steps: { a: { payload: { v: 2 } } } }
+  const conditions = [
+    'double(payload.v) > 100.0 * double(steps.a.payload.v)',
+    'int(payload.v) > int(steps.a.payload.v) * 100',
+    'payload.kind.startsWith("pa") && payload.v > max(steps.a.payload.v, size(payload.kind))',
+    'payload.v > steps.a.payload.v || payload.kind.matches("^p")',
+  ]
+
+  const values = conditions.map((source) => compileQuick(environment.parse(source).ast)?.(scope))
+
+  t.deepEqual(values, [true, true, true, true])
 })
