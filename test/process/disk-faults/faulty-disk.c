@@ -62,12 +62,23 @@ __attribute__((constructor)) static void Attach(void) {
 static int StateNow(void) { return control == NULL ? kHealthy : __atomic_load_n(&control->state, __ATOMIC_SEQ_CST); }
 static int IsFull(void) { return StateNow() == kHit && control->error == kFull; }
 
+// A replica that installs a snapshot moves its log from the directory `wal` to `wal-INDEX`. Both get the first name, so that a fault
+// still finds its file.
+static const char *WithoutLogIndex(char *name) {
+  char *directory = strstr(name, "/wal-");
+  if (directory == NULL) return name;
+  char *dash = directory + strlen("/wal");
+  const char *rest = dash + 1 + strspn(dash + 1, "0123456789");
+  if (*rest == '/' || *rest == 0) memmove(dash, rest, strlen(rest) + 1);
+  return name;
+}
+
 // A path relative to the root, which is "." itself; NULL outside of it.
-static const char *Relative(const char *absolute) {
+static const char *Relative(char *absolute) {
   const size_t length = strlen(root);
   if (strncmp(absolute, root, length) != 0) return NULL;
   if (absolute[length] == 0) return ".";
-  return absolute[length] == '/' ? absolute + length + 1 : NULL;
+  return absolute[length] == '/' ? WithoutLogIndex(absolute + length) + 1 : NULL;
 }
 
 static const char *NameOfDescriptor(int fd, char *buffer) {
