@@ -21,11 +21,12 @@ async function start(nodeId) {
     members,
     durability: 'group',
   })
-  const partition = await node.openPartition('default', {
-    stateMachine: () => new KeyValueMachine(),
-  })
-  return { node, partition }
+  await node.openPartition('default', { stateMachine: () => new KeyValueMachine() })
+  return node
 }
+
+/** A `Partition` belongs to one replica, which a disk error can replace. So ask the node each time. */
+const statusOf = (node) => node.partition('default').status()
 
 // A new cluster begins when all its members have answered each other.
 const names = Object.keys(members)
@@ -39,22 +40,20 @@ const client = await Client.connect({
 const keyValue = client.keyValue('default')
 await keyValue.put('greeting', Buffer.from('hello'))
 
-const { leader, term } = [...cluster.values()]
-  .map(({ partition }) => partition.status())
-  .find(({ role }) => role === 'leader')
+const { leader, term } = [...cluster.values()].map(statusOf).find(({ role }) => role === 'leader')
 console.log(`${leader} leads term ${term}`)
 
 // The leader goes; two of three still make a quorum, and the client follows the next one.
-await cluster.get(leader).node.close()
+await cluster.get(leader).close()
 cluster.delete(leader)
 await keyValue.put('greeting', Buffer.from('still here'))
 const row = await keyValue.get('greeting')
 console.log(`greeting: ${Buffer.from(row.value)}`)
 
-for (const { partition } of cluster.values()) {
-  const { replica, role, why } = partition.status()
+for (const node of cluster.values()) {
+  const { replica, role, why } = statusOf(node)
   console.log(`replica ${replica}: ${role}`, ...why)
 }
 
 await client.close()
-for (const { node } of cluster.values()) await node.close()
+for (const node of cluster.values()) await node.close()

@@ -98,7 +98,7 @@ interface PartitionAccess {
 }
 
 /** What a node gives to the client that forwards its own requests. */
-interface NodeClientParts extends Pick<ClientContext, 'cluster' | 'secure'> {
+interface NodeClientParts extends Pick<ClientContext, 'cluster' | 'secure' | 'onStoreCall'> {
   readonly endpoints: () => readonly string[]
   readonly options: ClientContext['options'] & Pick<ClientContext, 'connectTimeoutMs'>
 }
@@ -321,9 +321,13 @@ export class Client {
    *  partition runs another machine. They are in order among themselves, not with `propose`. */
   keyValue(partition: string): KeyValueClient {
     const target = machineTarget(partition, 'key-value')
+    const onCall = (): void => this.#context.onStoreCall?.(partition)
     return new KeyValueClient({
-      ...this.#proposing(target),
-      query: (request, options) => this.#query(target, request, options, builtInQuery),
+      ...this.#proposing(target, onCall),
+      query: (request, options) => {
+        onCall()
+        return this.#query(target, request, options, builtInQuery)
+      },
       poll: (request, options) => this.#query(target, request, options, builtInPoll),
       history: (options) => this.history(partition, options),
     })
@@ -371,13 +375,21 @@ export class Client {
   }
 
   /** The ways in which the calls of one kind of machine propose. They throw as `#propose`. */
-  #proposing(target: string): Pick<PartitionCalls, 'propose'> & Decoding<ProposalOptions> {
+  #proposing(
+    target: string,
+    onCall?: () => void,
+  ): Pick<PartitionCalls, 'propose'> & Decoding<ProposalOptions> {
     return {
-      propose: (payload, options) => this.#propose(target, payload, options),
-      [proposeDecoding]: (payload, options, decode) =>
-        (options.exactlyOnce ?? true)
+      propose: (payload, options) => {
+        onCall?.()
+        return this.#propose(target, payload, options)
+      },
+      [proposeDecoding]: (payload, options, decode) => {
+        onCall?.()
+        return (options.exactlyOnce ?? true)
           ? this.#accessFor(target, options).session.propose(payload, options, decode)
-          : decodeLater(this.#propose(target, payload, options), decode),
+          : decodeLater(this.#propose(target, payload, options), decode)
+      },
     }
   }
 

@@ -17,6 +17,8 @@ export interface ClientContext {
   readonly secure: (() => tls.ConnectionOptions) | undefined
   readonly timers: Timers
   readonly random: Random
+  /** Tells a node that its program uses `keyValue`. */
+  readonly onStoreCall?: (partition: string) => void
 }
 
 /** The client was closed before the answer came. */

@@ -137,7 +137,8 @@ export class Node {
   ): Promise<Partition<Machine>> {
     readPartitionName(name, 'openPartition')
     warnUnknown('openPartition', options, ['stateMachine', 'retain'])
-    return this.#parts.opener.open(name, options)
+    // Only the program knows its machine's own type.
+    return (await this.#parts.opener.open(name, options)) as Partition<Machine>
   }
 
   /** Creates a partition that runs a definition of `defineMachine`, or opens it. Resolves when it accepts commands. Every node may
@@ -168,13 +169,14 @@ export class Node {
   /** Closes a partition: what waits fails with ERR_CLOSED, its files stay, and it can be opened again. Nothing happens when it is
    *  not open. */
   closePartition(name: string): Promise<void> {
-    return this.#parts.opener.close(name)
+    return this.#parts.host.close(name)
   }
 
   /** Resolves when a partition is open here: one that `_control` wants is opened by itself, and one that sleeps is woken.
    *  @throws ERR_CLOSED when the node closes. */
-  whenOpen<Machine extends StateMachine>(name: string): Promise<Partition<Machine>> {
-    return this.#parts.host.whenOpen(name)
+  async whenOpen<Machine extends StateMachine>(name: string): Promise<Partition<Machine>> {
+    const { host } = this.#parts
+    return host.handles.fetch(await host.whenOpen(name)) as Partition<Machine>
   }
 
   /** Resolves with the reason when the node must join its cluster again: close it, put its data aside (`setAside`), and open it again.
@@ -264,7 +266,10 @@ export class Node {
 
   /** An open partition, or undefined, as for one that sleeps. */
   partition(name: string): Partition | undefined {
-    return this.#parts.partition(name)
+    const { host } = this.#parts
+    const replica = host.get(name)
+    host.handles.forget(name)
+    return replica === undefined ? this.#parts.partition(name) : host.handles.fetch(replica)
   }
 
   /** Reports this node's addresses, peers and partitions, without contacting other nodes. */

@@ -142,7 +142,7 @@ function openCopies(
       confirming.run(() => leaderCalls.run(partition, { call: 'confirm' }, confirmTimeoutMs)),
     keys: () => host.keys,
   })
-  const isRepairing = (name: string): boolean => host.pendingRepair(name) !== undefined
+  const isRepairing = (name: string): boolean => host.supervisor.pendingRepair(name) !== undefined
   const findAsleep = host.sleepers.isEnabled ? () => sleeping.findClosed() : null
   return new UnusedCopies({ dataDir: config.dataDir, guard, isRepairing, findAsleep })
 }

@@ -7,7 +7,7 @@ import type { ReplicaId } from '../base/ids.js'
 import { comparedSettings } from '../config/compared.js'
 import type { ClusterFacts } from '../console/facts.js'
 import { votersMax as defaultVotersMax } from '../control-plane/wanted-members.js'
-import type { Partition, Replica } from '../replica/replica.js'
+import type { Partition } from '../replica/replica.js'
 import { CallGuard } from '../security/call-guard.js'
 import type { TcpPeerTransport } from '../transport/peer/peer-transport.js'
 import { Authority } from './control/authority.js'
@@ -28,6 +28,7 @@ import type { PeerNetwork } from './members/peer-network.js'
 import { assertServes, isPartOfLeaving } from './members/phase.js'
 import type { NodeOptions } from './node-options.js'
 import type { NodeStatus } from '../replica/status/node-status.js'
+import type { PartitionStatus } from '../replica/status/partition-status.js'
 import { Administration } from './observe/administration.js'
 import { CatchUp } from './observe/catch-up.js'
 import { standingOf } from './observe/standing.js'
@@ -39,10 +40,12 @@ import { PartitionHost } from './partitions/partition-host.js'
 import { PartitionOpener } from './partitions/partition-opener.js'
 import { directoriesOf } from './common/volumes.js'
 import { nodeClosed } from './common/node-closed.js'
+import { isInternal } from './common/partition-settings.js'
 import { PeerCalls } from './common/peer-calls.js'
 import { ClientListeners } from './serve/client-listeners.js'
 import { listenForPeers } from './serve/listen-for-peers.js'
 import { nodeService } from './serve/node-service.js'
+import type { IdlePartitions } from './sleep/idle-partitions.js'
 import { openSleep } from './sleep/open-sleep.js'
 import type { NodeRepairs } from './replicas/repairs.js'
 import type { AdminOptions } from '../admin/listener.js'
@@ -117,6 +120,7 @@ export class NodeParts {
   readonly opener: PartitionOpener
   readonly administration: Administration
   readonly #anchors: AnchorExchange
+  readonly #sleep: IdlePartitions | null
   /** Ends later than the tasks: a halted node still asks its peers for `clustor why`, and a closing one sends its anchors. */
   readonly #peerCalls = new AbortController()
   #clients: ClientListeners | null = null
@@ -144,10 +148,11 @@ export class NodeParts {
     const forwarder = (this.forwarder = new Forwarder({
       ...base,
       ownAddress: () => this.#clientAddress,
+      onStoreCall: (name) => this.host.handles.forget(name),
     }))
     const nameOf = (replica: ReplicaId): string | null => members.addressOf(replica)?.node ?? null
     const writes = new WriteTelemetry({
-      holdersOf: (name) => (this.host.get(name) as Replica | undefined)?.queueWaits?.shares(),
+      holdersOf: (name) => this.host.get(name)?.queueWaits?.shares(),
       node: config.nodeId,
       slowMs: config.options.slowMs,
       logger,
@@ -163,6 +168,7 @@ export class NodeParts {
       voterCountOf: (name) => this.cluster.reconciler.voterCountOf(name),
       observerOf: (name) => writes.observerOf(name),
       sqlServicesOf,
+      statusOf: (replica) => this.#withSleep(replica.status()),
       // A proven read waits for `_control`, which is itself a partition of this host.
       readGateOf: (name) => this.cluster.reconciler.control?.proofs.gateOf(name),
     }))
@@ -174,7 +180,7 @@ export class NodeParts {
     const mounted = (): ReadonlySet<string> => this.typed.mounts.partitions
     const cluster = (this.cluster = openCluster({ ...ports, membership, host, facts, mounted }))
     this.typed = new TypedPartitions({ ...ports, ...cluster, host, forwarder })
-    openSleep({
+    this.#sleep = openSleep({
       ...ports,
       ...cluster,
       host,
@@ -183,7 +189,15 @@ export class NodeParts {
     const catchUp = new CatchUp({ host, members, events, reconciler: cluster.reconciler })
     this.administration = this.#openAdministration(network, catchUp, writes)
 
-    for (const part of [membership.contact, anchors, this.typed]) calls.add(part.peerHandlers())
+    this.#connect(calls, events, writes)
+  }
+
+  /** Gives the parts their peers' calls and their node's events. */
+  #connect(calls: PeerCalls, events: PartitionEvents, writes: WriteTelemetry): void {
+    const { membership, host, cluster } = this
+    const { tasks, onProblem } = this.base
+    for (const part of [membership.contact, this.#anchors, this.typed])
+      calls.add(part.peerHandlers())
     calls.add({ facts: (request) => this.administration.watch.answer(request) })
     tasks.every('write its audit log', auditRetryMs, () => this.guard.recordLoss())
     events.on('opened', ({ name }) => this.typed.opened(name))
@@ -217,7 +231,7 @@ export class NodeParts {
   get repairs(): NodeRepairs {
     const { host, cluster } = this
     return {
-      list: () => host.repairs(),
+      list: () => host.supervisor.repairs(),
       damagedFiles: () => cluster.copies.damagedFiles(),
       forget: () => cluster.copies.forget(),
       replace: (name) => host.replace(name),
@@ -235,13 +249,18 @@ export class NodeParts {
   }
 
   partition(name: string): Partition | undefined {
-    return this.host.get(name) ?? this.opener.pending().find((each) => each.name === name)
+    return (
+      this.host.get(name) ??
+      this.host.supervisor.pendingHandles().find((each) => each.name === name)
+    )
   }
 
   status(): NodeStatus {
     const { config, members } = this.base
-    const { sleepers } = this.host
-    const awake = this.host.ofUser().filter(({ name }) => !sleepers.hides(name))
+    const { sleepers, supervisor } = this.host
+    const awake = this.host.ofUser().filter(({ name }) => !sleepers.seemsAsleep(name))
+    const statuses = [...awake, ...supervisor.pendingHandles()].map((each) => each.status())
+    const stopped = supervisor.lastStatuses().filter(({ partition }) => !isInternal(partition))
     return {
       cluster: config.cluster,
       node: config.nodeId,
@@ -250,10 +269,10 @@ export class NodeParts {
       clientListen: this.#clientAddress,
       adminListen: this.administration.listener?.addresses ?? [],
       peers: this.transport.status(),
-      partitions: [...awake, ...this.opener.pending()].map((each) =>
-        this.typed.applications.completeStatus(each.status()),
+      partitions: [...statuses, ...stopped].map((status) =>
+        this.typed.applications.completeStatus(this.#withSleep(status)),
       ),
-      ...(sleepers.isEnabled && { sleepingCount: sleepers.count }),
+      ...(sleepers.isEnabled && { sleepingCount: supervisor.sleepingCount }),
     }
   }
 
@@ -279,6 +298,11 @@ export class NodeParts {
     await members.idle()
   }
 
+  #withSleep(status: PartitionStatus): PartitionStatus {
+    const keptAwakeBy = this.#sleep?.keptAwakeBy(status) ?? null
+    return keptAwakeBy === null ? status : { ...status, keptAwakeBy }
+  }
+
   get #clientAddress(): string {
     return this.#clients?.address ?? this.base.config.clientListen
   }
@@ -302,6 +326,7 @@ export class NodeParts {
   ): Administration {
     const { config, members, keys, tasks, logger } = this.base
     const { reconciler, operations, overrides, comparisons, copies } = this.cluster
+    const { supervisor } = this.host
     const underuse = new UnderuseWatch(config.nodeId, this.authority, this.typed.mounts.partitions)
     return new Administration({
       cluster: config.cluster,
@@ -330,10 +355,7 @@ export class NodeParts {
       standing: () => ({
         ...standingOf(this.membership, this.authority, reconciler, members),
         keptCopies: tasks.signal.aborted ? [] : copies.kept(),
-        failedReplicas: this.host.failures(),
-        reopenings: this.host.reopenings(),
-        replicaFailureCounts: Object.fromEntries(this.host.failureCounts),
-        rollbacks: this.host.rollbacks(),
+        ...this.host.facts(),
         failingTasks: tasks.failing(),
         catchingUp: catchUp.facts(),
         machineProblems: this.typed.problems(),
@@ -352,16 +374,16 @@ export class NodeParts {
       options: config.options,
       status: () => this.status(),
       partition: (name) => this.partition(name),
-      replica: (name) => this.host.get(name) as Replica | undefined,
+      replica: (name) => this.host.get(name),
       wake: (name) => this.host.sleepers.reveal(name),
-      leaderlessMs: (name) => this.host.lifecycleOf(name)?.leaderlessMs ?? 0,
+      leaderlessMs: (name) => supervisor.leaderlessMs(name),
       administration: () => operations,
       feeds: this.feeds,
       overrides,
       guard: this.guard,
-      opening: () => this.opener.opening(),
+      opening: () => supervisor.opening(),
       repairs: () => this.repairs,
-      findingOf: (name) => this.host.pendingRepair(name)?.finding,
+      findingOf: (name) => supervisor.pendingRepair(name)?.finding,
       syncTimes: () => this.host.syncTimes(),
     })
   }

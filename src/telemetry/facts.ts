@@ -197,6 +197,7 @@ export interface CopyFacts {
   /** The error that has stopped this node's replica of `_control`. */
   readonly controlError?: string | null
   readonly failedReplicas?: readonly FailedReplicaFacts[]
+  readonly deadHandles?: readonly DeadHandleFacts[]
   readonly reopenings?: readonly ReopeningFacts[]
   /** How often replicas have stopped or could not be opened, by error code. */
   readonly replicaFailureCounts?: Readonly<Record<string, number>>
@@ -255,7 +256,7 @@ export interface UnderuseFacts {
   readonly count: number
 }
 
-/** A replica that could not be opened again, or that has stopped because its partition has lost entries. */
+/** A replica that could not be opened, or that has stopped because its partition has lost entries. */
 export interface FailedReplicaFacts {
   readonly partition: string
   readonly error: string
@@ -271,6 +272,13 @@ export interface ReopeningFacts {
   /** Whether it waits for the next attempt. */
   readonly isScheduled: boolean
   readonly isRunning: boolean
+}
+
+/** The program has called a `Partition` whose replica has ended, and has not fetched the new one since. */
+export interface DeadHandleFacts {
+  readonly partition: string
+  /** What has ended the replica. */
+  readonly cause: string
 }
 
 export interface RollbackFacts {

@@ -194,7 +194,9 @@ const explains: Readonly<Partial<Record<string, Rule>>> = {
   'apply-failed': (cause, other) =>
     other.subject === cause.subject &&
     isOneOf(other, cause.code, leaderless, lagging, outcomes, 'state-machine-behind'),
-  'partition-stopped': (cause, other) => other.subject === cause.subject && slowsDown(cause, other),
+  'partition-stopped': (cause, other) =>
+    (onSameNode(cause, other) && other.code === 'starting') ||
+    (other.subject === cause.subject && slowsDown(cause, other)),
   'control-replica-stopped': (cause, other) =>
     // The node does not open the partitions that are placed on it later.
     (other.code === 'replica-behind' && slowsDown(cause, other)) ||

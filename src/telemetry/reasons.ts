@@ -35,6 +35,15 @@ const keepLog =
 
 const foreignFileHelp = `Stop the node, move that file away, put the replica's own file back if you have it, and start the node. Without its file, the replica is rebuilt from the other replicas or from its log; if \`clustor why\` then reports that neither is possible, restore a backup. To serve the rows of the foreign file, run \`clustor sql import NEW_PARTITION FILE\`.`
 
+function stoppedHelp(partition: string, error: string, facts: Facts): string {
+  if (error.includes(foreignFile)) return foreignFileHelp
+  const verify = logCommand('verify', facts.site, partition)
+  return (
+    reopeningHelp(facts, partition) ??
+    `Fix the cause, check the log on ${facts.node} with \`${verify}\`, ${keepLog}`
+  )
+}
+
 /** Every reason of the engine: its condition, its text and its remedy. Status, readiness, `clustor why`, the help of
  *  refusals and docs/reference/reasons.md all read this table. */
 export const reasonTable = {
@@ -52,8 +61,10 @@ export const reasonTable = {
       when(startWaitsFor !== null && opening.length === 0, node, { startWaitsFor }),
     sentence: ({ startWaitsFor }, node) => `${node} has not started: ${startWaitsFor}`,
     help: 'A new cluster needs all its founders running at once; check with `clustor status`. A node that waits for an invitation needs `clustor nodes add` with its peer address.',
-    helpOf: ({ startWaitsFor }) =>
-      startWaitsFor?.includes(foreignFile) === true ? foreignFileHelp : null,
+    helpOf: (_, facts) => {
+      const [failed] = facts.failedReplicas ?? []
+      return failed === undefined ? null : stoppedHelp(failed.partition, failed.error, facts)
+    },
   }),
   stopping: row({
     rank: 'outage',
@@ -132,9 +143,19 @@ export const reasonTable = {
     ],
     sentence: ({ partition, value }, node) => `${partition} stopped on ${node}: ${value}`,
     help: `After a disk error, the node reopens the replica by itself. Otherwise fix the cause, check the log with \`clustor log verify DATA_DIR/PARTITION\`, ${keepLog}`,
-    helpOf: ({ partition }, facts) =>
-      reopeningHelp(facts, partition) ??
-      `Fix the cause, check the log on ${facts.node} with \`${logCommand('verify', facts.site, partition)}\`, ${keepLog}`,
+    helpOf: ({ partition, value }, facts) => stoppedHelp(partition, String(value), facts),
+  }),
+  'handle-ended': row({
+    rank: 'fault',
+    meaning:
+      'The program keeps calling a `Partition` whose replica has ended, although the node has a new one.',
+    check: 'partitions',
+    errors: [],
+    find: ({ deadHandles = [] }) =>
+      deadHandles.map((evidence) => ({ subject: evidence.partition, evidence })),
+    sentence: ({ partition, cause }, node) =>
+      `The program on ${node} calls a handle of ${partition} whose replica has ended: ${cause}`,
+    help: 'Restart the program; no acknowledged write was lost. To go on without a restart, a program gets the new handle from `node.whenOpen` when a call fails, or uses `node.keyValue` or `node.replicate`, whose handles follow their replica. `clustor status` shows the new replica.',
   }),
   'replica-reopened': row({
     rank: 'note',

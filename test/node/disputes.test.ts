@@ -7,7 +7,7 @@ import { Client } from '../../src/client.js'
 import { defineMachine, memory } from '../../src/index.js'
 import { encodeEngineEntry } from '../../src/machine/entries/entries.js'
 import { TypedMachine } from '../../src/machine/runtime/typed-machine.js'
-import type { Replica } from '../../src/replica/replica.js'
+import { Replica } from '../../src/replica/replica.js'
 import { TestCluster, until } from '../../src/testing.js'
 import { over, told } from '../support/told.js'
 import { untilAccepted } from '../support/until-accepted.js'
@@ -277,10 +277,14 @@ test('an operator can keep an outvoted state when the winner is lost', async (t)
 test('replicate waits for a replica that is replaced during the call', async (t) => {
   await using lab = await start(random)
   const node = lab.cluster.node('n2')
-  const replica = node.partition(partition)!
-  const read = replica.read.bind(replica)
-  replica.read = (...given) =>
-    until(() => node.partition(partition) !== replica).then(() => read(...given))
+  const first = node.partition(partition) as Replica
+  const { read } = Object.getOwnPropertyDescriptors(Replica.prototype)
+  t.teardown(() => Object.defineProperty(Replica.prototype, 'read', read))
+  // The node's own reads of that replica wait until it is replaced.
+  Replica.prototype.read = async function (this: Replica, ...given: Parameters<Replica['read']>) {
+    if (this.digests === first.digests) await until(() => node.partition(partition) !== first)
+    return read.value!.apply(this, given)
+  } as Replica['read']
 
   const [{ queries }, item] = await Promise.all([
     node.replicate(partition, random),

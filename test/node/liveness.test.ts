@@ -4,11 +4,11 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 import { Registry } from 'prom-client'
 
-import type { ClustorError } from '../../src/index.js'
-import { defineMachine, KeyValueMachine, memory, Node, reopenable } from '../../src/index.js'
-import type { NodeOptions, StateMachine } from '../../src/index.js'
+import { defineMachine, KeyValueMachine, memory, reopenable } from '../../src/index.js'
+import type { StateMachine } from '../../src/index.js'
 import { until } from '../../src/testing.js'
 import { clustor } from '../cluster/command.js'
+import { openLone } from '../cluster/lone-node.js'
 import { countRows, writeRows } from '../cluster/started-nodes.js'
 import { VirtualNodes } from '../cluster/virtual-nodes.js'
 import { currentWorld } from '../sim/world/runtime/world.js'
@@ -97,31 +97,6 @@ const counter = defineMachine({
   initial: () => ({ count: 0 }),
   commands: { add: (state) => ++state.count },
 })
-
-async function openLone(t: ExecutionContext, options: Partial<NodeOptions> = {}) {
-  const { disk } = machineOf('lone')
-  const problems: ClustorError[] = []
-  const node = await Node.open({
-    cluster: 'test',
-    nodeId: 'n1',
-    dataDir: '/machines/lone/data',
-    listen: '127.0.0.1:0',
-    clientListen: 'none',
-    startSmall: true,
-    onProblem: (error) => problems.push(error),
-    ...options,
-  })
-  t.teardown(() => node.close())
-  /** Fails the syncs of one write, whose outcome is then unknown. */
-  const failOnce = async (write: () => Promise<unknown>): Promise<void> => {
-    disk.failing = 'syncs'
-    const written = Promise.allSettled([write()])
-    await pause(50)
-    disk.failing = 'nothing'
-    await written
-  }
-  return { node, disk, problems, failOnce }
-}
 
 test('the handles of a lone node work again after a failed sync, which is reported', async (t) => {
   const registry = new Registry()

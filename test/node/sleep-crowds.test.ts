@@ -3,10 +3,10 @@ import { test } from '../sim/world/virtual-test.js'
 import { setTimeout as pause } from 'node:timers/promises'
 
 import { KeyValueMachine } from '../../src/index.js'
-import { Sleepers } from '../../src/node/partitions/sleepers.js'
-import type { SleepNote } from '../../src/node/replicas/sleep-note.js'
+import type { ClustorError } from '../../src/index.js'
 import { until } from '../../src/testing.js'
 import { Crowd, quickSleep } from '../cluster/crowd.js'
+import { openLone } from '../cluster/lone-node.js'
 
 const machines = { store: () => new KeyValueMachine() }
 const patiently = { timeoutMs: 60_000 }
@@ -42,18 +42,20 @@ test('five nodes wake a partition from any node, move it, and serve it with a mi
 })
 
 test('a node that is waking 256 partitions refuses a call to another, until they are open', async (t) => {
-  const ports = { config: { dataDir: '/none' }, members: { held: {} }, running: () => undefined }
-  const sleepers = new Sleepers(ports as unknown as ConstructorParameters<typeof Sleepers>[0])
-  sleepers.reopen = () => pause(100)
-  for (let number = 0; number <= 256; number++)
-    sleepers.add(`p${number}`, {} as SleepNote, Promise.resolve({ logKeys: {}, stateKeys: {} }))
-  const call = (name: string) => () => sleepers.serviceOf(name)?.status()
+  let mayOpen = Promise.resolve()
+  const store = () => mayOpen.then(machines.store)
+  const { node } = await openLone(t, { machines: { store }, ...quickSleep })
+  await node.ready()
+  const names = Array.from({ length: 257 }, (_, number) => `p${number}`)
+  for (const partition of names) await node.cluster.createPartition({ partition, machine: 'store' })
+  await until(() => node.status().partitions.length === 1, patiently)
+  const put = (timeoutMs: number) => node.keyValue('p256').put('key', 'value', { timeoutMs })
 
-  for (let number = 0; number < 256; number++) sleepers.rouse(`p${number}`, 'use')
+  mayOpen = pause(1_000)
+  const opened = Promise.all(names.slice(0, 256).map((name) => node.whenOpen(name)))
+  const refusal = await t.throwsAsync<ClustorError>(put(500))
+  await opened
 
-  t.like(t.throws(call('p256')), { code: 'ERR_BUSY', outcome: 'not-applied', retryable: true })
-  t.throws(call('p0'), { code: 'ERR_UNAVAILABLE' })
-  await until(() => sleepers.count === 1)
-  t.throws(call('p256'), { code: 'ERR_UNAVAILABLE' })
-  await until(() => sleepers.count === 0)
+  t.regex(refusal.message, /already waking 256 others/)
+  await t.notThrowsAsync(put(10_000))
 })

@@ -179,6 +179,10 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
     orders({ role: 'stopped', stopped: 'the disk failed' }),
     'orders stopped on n1: the disk failed.',
   ],
+  'handle-ended': [
+    { deadHandles: [{ partition: 'orders', cause: 'a sync failed' }] },
+    'The program on n1 calls a handle of orders whose replica has ended: a sync failed.',
+  ],
   'replica-reopened': [
     {
       reopenings: [

@@ -100,6 +100,7 @@ function show(nodes: readonly NodeView[], flags: StatusFlags, output: Output): v
     )
   }
   for (const line of [...databaseLines(nodes), ...temporaryFileLines(nodes)]) output.line(line)
+  for (const line of awakeLines(nodes)) output.line(line)
   for (const line of snapshotRemarks(nodes)) output.line(line)
   for (const line of nodes.flatMap(remarksOf)) output.line(output.red(line))
   if (leader === null) output.line(output.red(`no node leads partition ${flags.partition}`))
@@ -107,21 +108,29 @@ function show(nodes: readonly NodeView[], flags: StatusFlags, output: Output): v
 
 /** One line for each format that a replica's SQLite file has. */
 function databaseLines(nodes: readonly NodeView[]): string[] {
-  const nodesByFormat = new Map<string, string[]>()
-  for (const node of nodes) {
-    if (!node.reachable) continue
-    const { databaseFile, databaseLog } = node.details as Pick<
-      PartitionStatus,
-      'databaseFile' | 'databaseLog'
-    >
-    if (databaseFile === undefined) continue
+  return linesByText('database file', nodes, ({ databaseFile, databaseLog }) => {
+    if (databaseFile === undefined) return undefined
     const { format, keyEpoch } = databaseFile
     const file = keyEpoch > 0 ? `${format}, key epoch ${keyEpoch}` : format
-    const text =
-      databaseLog?.carries === 'statements' ? `${file}; its log carries statements` : file
-    nodesByFormat.set(text, [...(nodesByFormat.get(text) ?? []), node.nodeId])
+    return databaseLog?.carries === 'statements' ? `${file}; its log carries statements` : file
+  })
+}
+
+const awakeLines = (nodes: readonly NodeView[]): string[] =>
+  linesByText('kept awake by', nodes, ({ keptAwakeBy }) => keptAwakeBy)
+
+/** One line for each different text, with the nodes that have it. */
+function linesByText(
+  label: string,
+  nodes: readonly NodeView[],
+  textOf: (details: Partial<PartitionStatus>) => string | undefined,
+): string[] {
+  const nodesByText = new Map<string, string[]>()
+  for (const node of nodes.filter((each) => each.reachable)) {
+    const text = textOf(node.details as Partial<PartitionStatus>)
+    if (text !== undefined) nodesByText.set(text, [...(nodesByText.get(text) ?? []), node.nodeId])
   }
-  return [...nodesByFormat].map(([text, names]) => `database file: ${text} (${names.join(', ')})`)
+  return [...nodesByText].map(([text, names]) => `${label}: ${text} (${names.join(', ')})`)
 }
 
 /** `du` does not show the temporary files of a database. */

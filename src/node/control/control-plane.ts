@@ -126,18 +126,16 @@ export class ControlPlane {
       held: () => members.held,
       hold: (name, created) =>
         Promise.all([host.logs.save(), members.hold(name, created)]).then(() => undefined),
-      isOpen: (name) => host.looksAfter(name),
+      isOpen: (name) => host.supervisor.isHandled(name),
+      openSlots: host.supervisor.openSlots,
       open: async ({ name, created, founders, holders }, stateMachine) => {
-        if (await host.sleepers.resume(name, created)) return
-        const origin = { created, founders, hasChanged: holders.index > 0 }
-        return unlessRepairing((repairing) =>
-          host.open(name, { ...origin, stateMachine, repairing }),
-        )
+        const origin = { name, created, founders, hasChanged: holders.index > 0 }
+        const partition = await host.want({ ...origin, stateMachine, requester: 'cluster' })
+        await Promise.allSettled([partition.settled()])
       },
       close: (name) => host.close(name),
       onProblem,
     })
-    host.sleepers.reopen = (name) => this.#keeper.reopen(name)
   }
 
   /** See Authority.state. */
@@ -153,9 +151,8 @@ export class ControlPlane {
     this.#firstOpened = this.#keeper.settled().catch(() => undefined)
     const stateMachine = (): ControlMachine => authority.newMachine(() => this.#follow())
     const founders = members.belonging?.adoption?.voters
-    await unlessRepairing((repairing) =>
-      host.open(controlPartition, { stateMachine, repairing, ...(founders && { founders }) }),
-    )
+    const origin = { name: controlPartition, created: 0, founders }
+    await (await host.want({ ...origin, stateMachine, requester: 'node' })).settled()
     tasks.every('report the holders of partitions', tendMs, () => this.placement.tellHolders())
     tasks.every('update the control plane', tendMs, () => this.#tend())
     tasks.every('write node.json', writeAgainMs, () => this.#followAgain())
@@ -174,6 +171,7 @@ export class ControlPlane {
       await pause(readyLookMs, undefined, { signal })
     if (partition === undefined || !this.#keeper.wants(partition)) await this.#following
     await this.#keeper.settled(partition)
+    await this.#ports.host.supervisor.settled(partition)
   }
 
   async close(): Promise<void> {
@@ -387,14 +385,6 @@ export class ControlPlane {
     return partitions.filter((each) => isHeldBy(each, self) || isAhead(each))
   }
 }
-
-/** Waits until a partition is open, or it turns out that its log has to come from the others first: then nobody waits for it. */
-const unlessRepairing = (open: (repairing: () => void) => Promise<unknown>): Promise<void> =>
-  new Promise((resolve, reject) => {
-    open(resolve).then(() => {
-      resolve()
-    }, reject)
-  })
 
 async function proposeDecision(
   partition: Partition,

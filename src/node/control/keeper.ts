@@ -4,7 +4,7 @@ import { lockMachine } from '../../client/cluster-lock.js'
 import type { ControlPartition } from '../../control-plane/control-state.js'
 import { differenceOf } from '../../control-plane/partition-index.js'
 import { KeyValueMachine } from '../../key-value/machine.js'
-import { Semaphore } from '../../os/semaphore.js'
+import type { Semaphore } from '../../os/semaphore.js'
 import type { HeldPartitions } from '../members/node-file.js'
 import type { Creation, Trash } from '../replicas/copies.js'
 import { Reopening } from '../replicas/reopening.js'
@@ -21,23 +21,25 @@ export interface KeeperPorts {
   readonly held: () => HeldPartitions
   /** Null forgets the directory. */
   readonly hold: (name: string, created: number | null) => Promise<void>
+  /** Whether the supervisor needs no request for the partition: it is open or asleep, or a timer will open it. */
   readonly isOpen: (name: string) => boolean
+  /** Limits the partitions that are opened at the same time. */
+  readonly openSlots: Semaphore
+  /** Hands a partition to the supervisor, and resolves after its first attempt. The supervisor reports a failure, and retries. */
   readonly open: (partition: ControlPartition, machine: MachineFactory) => Promise<unknown>
   readonly close: (name: string) => Promise<void>
   readonly onProblem: (error: ClustorError) => void
 }
 
+/** Of a step on the directory. */
 interface Failure {
   readonly error: ClustorError
   readonly reopening: Reopening
 }
 
-/** Partitions that are opened at the same time: each waits for the disk most of the time. */
-const openingMax = 16
-
 const builtInMachines: Machines = { [lockMachine]: () => new KeyValueMachine() }
 
-/** Opens and closes the partitions of a node as its copy of `_control` wants it.
+/** Creates and removes the directories of a node's partitions as its copy of `_control` wants it, and asks for their opening.
  *
  *  A directory is noted before it appears and forgotten after it is gone. So whenever the process dies, the next one knows which
  *  creation each directory belongs to, and never gives the files of a deleted partition to a new one of its name. */
@@ -49,9 +51,6 @@ export class Keeper {
   /** Of each partition that is being opened or closed. None waits for another. */
   readonly #work = new Map<string, Promise<void>>()
   readonly #failures = new Map<string, Failure>()
-  /** Their directories are noted already, so they need not wait for a write that is under way. */
-  readonly #woken = new Set<string>()
-  readonly #opening = new Semaphore(openingMax)
   #isClosed = false
 
   constructor(ports: KeeperPorts) {
@@ -71,27 +70,14 @@ export class Keeper {
       this.#begin(name)
   }
 
-  /** Opens a partition whose sleep has ended. Resolves after the first attempt; a failure is reported, and retried as any other. */
-  async reopen(name: string): Promise<void> {
-    await this.#work.get(name)
-    this.#woken.add(name)
-    this.#begin(name)
-    await this.#work.get(name)
-    this.#woken.delete(name)
-  }
-
   wants(name: string): boolean {
     return this.#wanted.has(name)
   }
 
-  /** Resolves when one partition is as wanted, or else all are. @throws why one could not be opened. */
+  /** Resolves when one partition is as wanted, or else all are. @throws why a directory is not. */
   async settled(partition?: string): Promise<void> {
     await (partition === undefined ? Promise.all(this.#work.values()) : this.#work.get(partition))
-    for (const [name, { error }] of this.#failures) {
-      // A rollback may have opened the partition since.
-      const isOver = error.code === 'ERR_APPLY_FAULT' && this.#ports.isOpen(name)
-      if (!isOver && name === (partition ?? name)) throw error
-    }
+    for (const [name, { error }] of this.#failures) if (name === (partition ?? name)) throw error
   }
 
   /** Resolves when nothing is being opened or closed any more. */
@@ -141,12 +127,11 @@ export class Keeper {
   }
 
   async #open(partition: ControlPartition): Promise<void> {
-    const { machines, trash, isOpen, open } = this.#ports
+    const { machines, trash, isOpen, openSlots, open } = this.#ports
     const machine = machines[partition.machine] ?? builtInMachines[partition.machine]
     if (machine === undefined) throw unknownMachine(partition, machines)
-    if (!this.#woken.has(partition.name) || !this.#isHeld(partition))
-      await this.#ports.hold(partition.name, partition.created)
-    await this.#opening.run(async () => {
+    await this.#ports.hold(partition.name, partition.created)
+    await openSlots.run(async () => {
       if (this.#isClosed) return
       await trash.restore(partition)
       if (!isOpen(partition.name)) await open(partition, machine)

@@ -69,14 +69,15 @@ export class LeaderCalls {
 
   async #runOnce(name: string, request: ControlMap, timeoutMs: number): Promise<ControlMap> {
     const { members, host, calls } = this.#ports
-    host.sleepers.rouse(name, 'work')
+    host.sleepers.beginWake(name, 'work')
     const status = host.get(name)?.status()
     const wanted = { ...request, partition: name }
     if (status?.role === 'leader') return calls.answer(wanted)
     const leader = members.peers.find(({ node }) => node === status?.leader)
     if (leader !== undefined) return this.#callLeader(leader, wanted, timeoutMs)
     // A call might reach a peer before it has heard of the wake, and make it campaign too.
-    if (host.sleepers.hides(name)) throw new ClustorError('ERR_NOT_LEADER', `${name} is waking`)
+    if (host.sleepers.seemsAsleep(name))
+      throw new ClustorError('ERR_NOT_LEADER', `${name} is waking`)
     return this.#askHolders(name, wanted, timeoutMs)
   }
 

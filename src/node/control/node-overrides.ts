@@ -153,7 +153,7 @@ export class NodeOverrides {
   refresh(): void {
     const { config, host, logger } = this.#ports
     const leader = this.#controlStatus()?.leader ?? null
-    const leaderlessMs = host.lifecycleOf(controlPartition)?.leaderlessMs ?? 0
+    const leaderlessMs = host.supervisor.leaderlessMs(controlPartition)
     this.#hasHeardLeader ||= leader !== null
     const isInFallback = controlState(leaderlessMs).state === 'Expired'
     const mayRelax = (each: Override): boolean =>

@@ -249,7 +249,7 @@ export class PartitionOperations {
     const { host } = this.#ports
     const control = this.#ports.control()
     const isKnown = (): boolean =>
-      host.has(name) || this.#ports.authority.partition(name) !== undefined
+      host.supervisor.has(name) || this.#ports.authority.partition(name) !== undefined
     // It may have been created through another node a moment ago.
     if (!isKnown() && (await control?.hearsAll()) === false && !isKnown()) throw notCaughtUp(name)
     // Before the cluster is founded, a partition that the program has opened has no replica yet.
@@ -346,7 +346,7 @@ export class PartitionOperations {
       await until(
         // One that was deleted a moment ago may still be open under the name.
         () => {
-          host.sleepers.rouse(name, 'work')
+          host.sleepers.beginWake(name, 'work')
           return (
             members.held[name] === this.#ports.authority.partition(name)?.created &&
             (host.get(name)?.status().leader ?? null) !== null

@@ -134,7 +134,7 @@ export class Reconciler {
       },
       (error: unknown) => {
         this.#startWaitsFor = asClustorError(error).message
-        // The keeper tries again what it could not open.
+        // What could not be opened is tried again.
         if (!signal.aborted) setTimeout(() => this.#followStart(), retryMs).unref()
       },
     )

@@ -17,7 +17,7 @@ import type { Authority } from './authority.js'
 export interface SleepingPorts extends Pick<PeerNetwork, 'callReplica'> {
   readonly members: ClusterMembers
   readonly authority: Pick<Authority, 'gates'>
-  readonly host: Pick<PartitionHost, 'sleepers' | 'lifecycleOf'>
+  readonly host: Pick<PartitionHost, 'sleepers' | 'supervisor'>
 }
 
 /** What one node says of a replica that sleeps there. */
@@ -70,7 +70,8 @@ export class SleepingPartitions {
     const { members, host } = this.#ports
     const found = await this.all()
     return (name) =>
-      found.has(name) || (Object.hasOwn(members.held, name) && host.lifecycleOf(name) === undefined)
+      found.has(name) ||
+      (Object.hasOwn(members.held, name) && host.supervisor.getAwake(name) === undefined)
   }
 
   async #rowsOf(replica: ReplicaId): Promise<readonly SleepingRow[]> {

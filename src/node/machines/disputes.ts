@@ -133,7 +133,7 @@ export class Disputes {
 
   #find(request: ControlMap): Pick<Watched, 'replica' | 'machine'> {
     const partition = readText(request, 'partition')
-    const replica = this.#ports.host.get(partition) as Replica | undefined
+    const replica = this.#ports.host.get(partition)
     const machine = typedMachineOf(replica)
     if (replica?.isStopped === false && machine !== undefined) return { replica, machine }
     throw new ClustorError('ERR_UNAVAILABLE', `this node does not run ${partition} at present`)
@@ -304,13 +304,15 @@ export class Disputes {
     snapshot: string | undefined,
   ): void {
     const { config, host } = this.#ports
-    const lifecycle = host.lifecycleOf(replica.name)
+    const supervised = host.supervisor.get(replica.name)
     const cause = describeDispute(machine.metadata.dispute)
     const error = new ClustorError('ERR_REPLICAS_DIFFER', cause)
     // An operator may have chosen this state meanwhile.
-    if (!machine.checks.isOutvoted || lifecycle?.running?.replica !== replica) return
-    if (lifecycle.report({ log: 'intact', state: 'outvoted', error }) !== 'replace-state') return
-    lifecycle.restart(() => setStateAside(config.dataDir, replica.name, { cause, snapshot, adopt }))
+    if (!machine.checks.isOutvoted || supervised?.running?.replica !== replica) return
+    if (supervised.report({ log: 'intact', state: 'outvoted', error }) !== 'replace-state') return
+    supervised.restart(() =>
+      setStateAside(config.dataDir, replica.name, { cause, snapshot, adopt }),
+    )
   }
 }
 

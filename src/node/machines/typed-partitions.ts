@@ -127,15 +127,15 @@ export class TypedPartitions {
       transactions: this.transactions,
       closing: this.#closing.signal,
       replica: (name) => this.#replica(name),
-      outage: (name) => ports.host.lifecycleOf(name)?.outage ?? null,
-      keepAwake: (name) => ports.host.sleepers.pin(name),
+      outage: (name) => ports.host.supervisor.outage(name),
+      keepAwake: (name) => ports.host.sleepers.pin(name, 'a mount'),
       openDatabase: (name, timeoutMs) => this.#openToMount(name, timeoutMs),
     })
     this.#states = new StateWatch({
       tasks: ports.tasks,
       members: ports.members,
       callReplica: ports.callReplica,
-      report: (partition, finding) => ports.host.lifecycleOf(partition)?.report(finding),
+      report: (partition, finding) => ports.host.supervisor.get(partition)?.report(finding),
       compare,
     })
   }
@@ -305,11 +305,11 @@ export class TypedPartitions {
         const ended = (): boolean => signal.aborted || this.#closing.signal.aborted
         // A job needs a leader, also while this node is not it. The wait may outlast the job.
         const { sleepers } = this.#ports.host
-        using pin = sleepers.pin(partition)
+        using pin = sleepers.pin(partition, 'a whileLeader job')
         const listening = new AbortController()
         using _listener = { [Symbol.dispose]: () => listening.abort() }
         signal.addEventListener('abort', () => pin[Symbol.dispose](), listening)
-        if (!ended()) sleepers.rouse(partition, 'use')
+        if (!ended()) sleepers.beginWake(partition, 'use')
         while (termNow() === known && !ended()) {
           const replica = this.#replica(partition)
           const isRunning = replica !== undefined && !replica.isStopped
@@ -329,12 +329,11 @@ export class TypedPartitions {
     const { host } = this.#ports
     host.noteUse(name)
     // Until its leader is known, it may not have replayed its log. The node's service holds the call meanwhile.
-    return host.sleepers.hides(name) ? undefined : this.#replica(name)
+    return host.sleepers.seemsAsleep(name) ? undefined : this.#replica(name)
   }
 
   #replica(name: string): Replica | undefined {
-    // The host holds replicas; programs see part of them.
-    return this.#ports.host.get(name) as Replica | undefined
+    return this.#ports.host.get(name)
   }
 }
 

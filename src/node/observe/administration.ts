@@ -85,7 +85,7 @@ export interface NodeView
   partition(name: string): Partition | undefined
   /** The running replica of a partition. */
   replica(name: string): Replica | undefined
-  /** See ReplicaLifecycle.leaderlessMs. */
+  /** See Supervisor.leaderlessMs. */
   leaderlessMs(name: string): number
   /** Why the members of a partition that this node leads are not as wanted yet; null when they are. */
   whyNotSettled(partition: string): string | null
@@ -316,6 +316,8 @@ export class Administration {
       .filter(({ state }) => state !== 'done')
     this.#lags.note(status.partitions, performance.now())
     const standing = this.#view.standing()
+    // A replica that could not be reopened has a newer error than its last status.
+    const partitions = status.partitions.filter(({ partition }) => this.#view.partition(partition))
     // The others refuse a node that has left, and nothing is wrong with them.
     const peers = status.peers.filter(
       ({ lastError }) => standing.state !== 'leaving' || lastError?.code !== 'ERR_REPLICA_MISMATCH',
@@ -334,7 +336,7 @@ export class Administration {
         .filter((name) => !repairing.some((each) => each.partition === name)),
       repairing,
       ...factsOf(
-        { ...status, peers },
+        { ...status, peers, partitions },
         (name) => this.#view.whyNotSettled(name),
         control,
         this.#lags,

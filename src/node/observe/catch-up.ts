@@ -11,7 +11,7 @@ import type { PartitionEvents } from '../partitions/host-ports.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
 
 export interface CatchUpPorts {
-  readonly host: Pick<PartitionHost, 'get' | 'opening' | 'repairs' | 'sleepers'>
+  readonly host: Pick<PartitionHost, 'get' | 'supervisor' | 'sleepers'>
   readonly members: Pick<ClusterMembers, 'hasControl'>
   readonly events: PartitionEvents
   readonly reconciler: Pick<Reconciler, 'expected'>
@@ -47,7 +47,7 @@ export class CatchUp {
   /** A sleeper counts only if it is found to need a new copy before the node has caught up. */
   #asleep(name: string): void {
     const isAtStart = this.#isStarting || this.#waiting.size > 0
-    if (isAtStart && this.#ports.host.sleepers.isDistrusted(name))
+    if (isAtStart && this.#ports.host.supervisor.get(name)?.distrust)
       this.#waiting.set(name, { isEmptied: true, hasEntries: false })
   }
 
@@ -63,7 +63,7 @@ export class CatchUp {
   }
 
   #started(): void {
-    for (const name of this.#ports.host.opening()) {
+    for (const name of this.#ports.host.supervisor.opening()) {
       this.#waiting.set(name, { isEmptied: true, hasEntries: false })
     }
     this.#isStarting = false
@@ -81,7 +81,7 @@ export class CatchUp {
   facts(): CatchUpFacts[] {
     const { host } = this.#ports
     if (this.#waiting.size === 0) return []
-    const repaired = new Set(host.repairs().map(({ partition }) => partition))
+    const repaired = new Set(host.supervisor.repairs().map(({ partition }) => partition))
     return [...this.#waiting].flatMap(([partition, progress]) => {
       const status = host.get(partition)?.status()
       if (status === undefined) {

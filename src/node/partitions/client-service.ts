@@ -6,6 +6,7 @@ import type { LogIndex } from '../../base/ids.js'
 import { databaseOf } from '../../database/runtime/database.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import type { Replica } from '../../replica/replica.js'
+import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import type {
   Consistency,
   Operation,
@@ -43,13 +44,19 @@ export class ReplicaService implements PartitionService {
   readonly #cursors: CursorCheck
   readonly #typed: TypedMachine | undefined
   readonly #sqlServicesOf: (replica: Replica) => SqlServices
+  readonly #statusOf: (replica: Replica) => PartitionStatus
   #knownSqlServices: SqlServices | undefined
   #isUsed = false
   #operationCount = 0
   #operatedMs = -Infinity
 
   /** @param sqlServicesOf is called for the first request that needs them. */
-  constructor(replica: Replica, sqlServicesOf: (replica: Replica) => SqlServices) {
+  constructor(
+    replica: Replica,
+    sqlServicesOf: (replica: Replica) => SqlServices,
+    statusOf: (replica: Replica) => PartitionStatus,
+  ) {
+    this.#statusOf = statusOf
     this.#sqlServicesOf = sqlServicesOf
     this.#replica = replica
     this.#sessions = new SessionGate(replica)
@@ -171,7 +178,7 @@ export class ReplicaService implements PartitionService {
   }
 
   status(replica: 'any' | 'leader' = 'any'): unknown {
-    const status = this.#replica.status()
+    const status = this.#statusOf(this.#replica)
     if (replica === 'leader' && status.role !== 'leader') throw this.#replica.notLeader()
     return plainStatus(status)
   }

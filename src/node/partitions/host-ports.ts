@@ -1,17 +1,19 @@
 import type { EventEmitter } from 'node:events'
 
+import type { ClustorError } from '../../base/errors.js'
 import type { Client } from '../../client/client.js'
 import type { Gate } from '../../control-plane/gates.js'
 import type { MembershipChange, MembershipConfiguration } from '../../raft/membership.js'
 import type { ReplicaObserver } from '../../replica/proposals/proposal-times.js'
 import type { ReadGate } from '../../replica/reads/read-gate.js'
 import type { Partition, Replica } from '../../replica/replica.js'
+import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import type { Archive } from '../../snapshot/backup/archive.js'
 import type { PeerTransport } from '../../transport/peer/transport.js'
 import type { KeyRing } from '../../wal/key-ring.js'
 import type { NodeVolumes } from '../common/node-volumes.js'
 import type { TaskGroup } from '../common/task-group.js'
-import type { LifecyclePorts } from '../replicas/lifecycle.js'
+import type { OpenerPorts } from '../replicas/replica-opener.js'
 import type { RecentEvents } from '../../telemetry/recent-events.js'
 import type { SqlServices } from './client-service.js'
 
@@ -29,10 +31,13 @@ export type PartitionEvents = EventEmitter<{
 
 /** What a host needs from its node. */
 export interface PartitionHostPorts extends Omit<
-  LifecyclePorts,
-  'logs' | 'disk' | 'keys' | 'onOldDirectory' | 'countFailure'
+  OpenerPorts,
+  'logs' | 'disk' | 'keys' | 'onOldDirectory'
 > {
   readonly volumes: NodeVolumes
+  /** Resolves when the node has founded or joined its cluster. */
+  readonly found: Promise<void>
+  readonly halt: (reason: ClustorError) => void
   readonly recentEvents: RecentEvents
   readonly events: PartitionEvents
   readonly tasks: TaskGroup
@@ -48,5 +53,7 @@ export interface PartitionHostPorts extends Omit<
   readonly forwarder: { readonly client: Client }
   readonly readGateOf: (partition: string) => ReadGate | undefined
   readonly observerOf: (partition: string) => ReplicaObserver
+  /** The replica's status, with what only the node knows. */
+  readonly statusOf: (replica: Replica) => PartitionStatus
   readonly sqlServicesOf: (replica: Replica) => SqlServices
 }

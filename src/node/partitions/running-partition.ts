@@ -23,14 +23,10 @@ import { attachKeyValue } from './key-value-host.js'
 import { openMachine } from './open-machine.js'
 
 /** How to open a partition. */
-export interface OpenPartitionOptions<Machine extends StateMachine> extends Partial<
-  Omit<ReplicaSpec, 'name'>
-> {
-  readonly stateMachine: MachineFactory<Machine>
+export interface OpenPartitionOptions {
+  readonly stateMachine: MachineFactory
   /** What stays of its log although snapshots cover it; by default what the options retainLogMs and retainLogBytes say. */
   readonly retain?: Retain
-  /** Called when its log is damaged: it is open once the other nodes have given back what is lost. */
-  readonly repairing?: () => void
 }
 
 export interface RunningPartition {
@@ -47,8 +43,7 @@ export interface RunningPartition {
 }
 
 interface Start {
-  readonly spec: ReplicaSpec
-  readonly options: OpenPartitionOptions<StateMachine>
+  readonly request: ReplicaSpec & OpenPartitionOptions
   readonly log: OpenLog
   readonly votesFrom: LogIndex | undefined
   readonly rebuild: StateRebuild
@@ -59,13 +54,13 @@ interface Start {
 /** Closes the log if it fails. */
 export async function startPartition(
   host: ReplicaHost,
-  { spec, options, log: { register, ...storage }, votesFrom, rebuild, signal, onStopped }: Start,
+  { request, log: { register, ...storage }, votesFrom, rebuild, signal, onStopped }: Start,
 ): Promise<RunningPartition> {
   const { ports, stateBudget } = host
-  const [{ name, created }, { log }] = [spec, storage]
+  const [{ name, created }, { log }] = [request, storage]
   let machine: StateMachine | undefined
   try {
-    const { stateMachine } = options
+    const { stateMachine, retain } = request
     const opened = await openMachine(host, { name, stateMachine, storage, rebuild, signal })
     machine = opened.machine
     const barrier = await WriteBarrier.open(path.join(ports.config.dataDir, name), () =>
@@ -81,14 +76,14 @@ export async function startPartition(
       restored: opened.restored,
       abstainBefore: votesFrom,
     }
-    const identity = { name, created, founders: foundersOf(ports.members, spec) }
-    const parts = { stored, register, machine, barrier, retain: options.retain, onStopped }
+    const identity = { name, created, founders: foundersOf(ports.members, request) }
+    const parts = { stored, register, machine, barrier, retain, onStopped }
     stateBudget.add(machine)
     const replica = createReplica(identity, parts, host)
     attachKeyValue(machine, replica, ports, host)
     if (votesFrom !== undefined) register.noteRepair(() => !replica.status().abstains)
     const [service, proof] = [
-      new ReplicaService(replica, ports.sqlServicesOf),
+      new ReplicaService(replica, ports.sqlServicesOf, ports.statusOf),
       new PartitionProof(replica, created, register),
     ]
     const { snapshots } = storage

@@ -10,15 +10,16 @@ import { readInteger, readText } from '../../transport/wire/control-codec.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import { inspectReplicaLog } from '../../wal/inspect.js'
 import type { PeerHandlers } from '../common/peer-calls.js'
-import type { HostedReplica, PartitionHost } from '../partitions/partition-host.js'
-import { findingOf } from '../replicas/findings.js'
+import type { PartitionHost } from '../partitions/partition-host.js'
+import type { SupervisedPartition } from '../partitions/supervised-partition.js'
 import { hasRollbackFile, readHistoryEnds } from '../replicas/rollback-file.js'
 import type { HistoryEnd } from '../replicas/rollback-file.js'
+import { findingOf } from '../replicas/stop-causes.js'
 import { inspectSurvivor } from '../replicas/survivor.js'
 
 interface Question {
   readonly host: PartitionHost
-  readonly replica: HostedReplica
+  readonly replica: SupervisedPartition
   readonly directory: string
   readonly newEpoch: number
   readonly abandons: readonly HistoryEnd[]
@@ -28,11 +29,8 @@ export function offlineRollbackHandlers(host: PartitionHost, dataDir: string): P
   const answerWith =
     (find: (question: Question) => Promise<boolean>) => async (request: ControlMap) => {
       const partition = readText(request, 'partition')
-      const replica = host.lifecycleOf(partition)
-      if (
-        replica?.spec.created !== readInteger(request, 'created') ||
-        replica.state.kind === 'closing'
-      ) {
+      const replica = host.supervisor.getAwake(partition)
+      if (replica?.spec.created !== readInteger(request, 'created')) {
         throw new ClustorError('ERR_UNAVAILABLE', `${partition} is not open on this node`)
       }
       const directory = path.join(dataDir, partition)

@@ -86,7 +86,7 @@ export class Comparisons {
    *  @param chosen see Poll. @throws ERR_GATE_CLOSED; as `propose`. */
   async compare(partition: string, chosen?: string): Promise<SettledComparison> {
     while (this.#running.has(partition)) await this.#running.get(partition)
-    const checks = typedMachineOf(this.#ports.host.get(partition) as Replica | undefined)?.checks
+    const checks = typedMachineOf(this.#ports.host.get(partition))?.checks
     const done = this.#compare(partition, chosen).finally(() => {
       this.#running.delete(partition)
       if (checks !== undefined) checks.isAwaitingVerdict = false
@@ -221,7 +221,7 @@ export class Comparisons {
 
   #replica(partition: string): Replica {
     const found = this.#ports.host.get(partition)
-    if (found !== undefined) return found as Replica
+    if (found !== undefined) return found
     const message = `${this.#ports.config.nodeId} does not run ${partition} at present`
     throw new ClustorError('ERR_UNAVAILABLE', message, { fields: { partition } })
   }

@@ -130,7 +130,7 @@ function differingFrom({ replicas }: Comparison, source: string): string[] {
 /** What a node does for a rebuild. */
 export function rebuildHandlers(host: PartitionHost, signal: AbortSignal): PeerHandlers {
   const replicaOf = (request: ControlMap): Promise<Replica> =>
-    host.whenOpen(readText(request, 'partition')) as Promise<Replica>
+    host.whenOpen(readText(request, 'partition'))
   return {
     'offer-snapshot': async (request) => {
       const replica = await replicaOf(request)
@@ -144,7 +144,7 @@ export function rebuildHandlers(host: PartitionHost, signal: AbortSignal): PeerH
       await replica.snapshot().catch(unlessUnsupported)
       const wasVoter = isVoter(replica)
       host.replace(replica.name)
-      const isDone = (): boolean => host.lifecycleOf(replica.name)?.repair?.row.state === 'done'
+      const isDone = (): boolean => host.supervisor.get(replica.name)?.repair?.row.state === 'done'
       while (!isDone()) await pause(lookMs, undefined, { signal })
       // It is filled as a learner, and promoted afterwards, unless a spare node has taken its vote.
       const endMs = performance.now() + promotionMsMax

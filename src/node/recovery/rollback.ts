@@ -21,7 +21,8 @@ import type { RequestNotes } from '../common/request-notes.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
 import { firstEpoch } from '../members/log-epoch.js'
 import type { PeerNetwork } from '../members/peer-network.js'
-import type { HostedReplica, PartitionHost } from '../partitions/partition-host.js'
+import type { PartitionHost } from '../partitions/partition-host.js'
+import type { SupervisedPartition } from '../partitions/supervised-partition.js'
 import type { Creation } from '../replicas/copies.js'
 import { inspectSurvivor } from '../replicas/survivor.js'
 import { offlineRollbackHandlers } from './accept-rollback.js'
@@ -101,7 +102,7 @@ export class Rollbacks {
   }
 
   peerHandlers(): PeerHandlers {
-    const replicaOf = (request: ControlMap): HostedReplica =>
+    const replicaOf = (request: ControlMap): SupervisedPartition =>
       this.#replica({
         name: readText(request, 'partition'),
         created: readInteger(request, 'created'),
@@ -239,7 +240,7 @@ export class Rollbacks {
   }
 
   /** On the leader, uploads the log and finds the last entry of a time. @returns null elsewhere, or if that fails. */
-  async #cutAt({ spec, running }: HostedReplica, atMs: number): Promise<LeaderCut | null> {
+  async #cutAt({ spec, running }: SupervisedPartition, atMs: number): Promise<LeaderCut | null> {
     if (running === undefined) return null
     const { replica } = running
     const electionEndsMs = performance.now() + electionMs
@@ -355,7 +356,7 @@ export class Rollbacks {
   }
 
   /** Promises never to run in that epoch again. A replica does so only once, so of two rollbacks at most one gets a majority. */
-  async #leave(replica: HostedReplica, epoch: number): Promise<Position> {
+  async #leave(replica: SupervisedPartition, epoch: number): Promise<Position> {
     const { host, config } = this.#ports
     const [{ name, created }, position] = [replica.spec, this.#positionOf(replica)]
     if (position.epoch > epoch) throw overtaken(name)
@@ -373,7 +374,7 @@ export class Rollbacks {
     return { ...position, lastIndex: end?.lastIndex ?? 0 }
   }
 
-  #positionOf({ spec: { name, created }, running }: HostedReplica): Position {
+  #positionOf({ spec: { name, created }, running }: SupervisedPartition): Position {
     const { epoch = firstEpoch, epochMin = 0 } = this.#ports.host.logs.get(name, created) ?? {}
     const status = running?.replica.status()
     const isCurrent = status?.abstains === false && status.lastIndex > 0
@@ -389,15 +390,14 @@ export class Rollbacks {
   async #whileOpening(name: string): Promise<void> {
     const { host, signal } = this.#ports
     const endMs = performance.now() + openingMs
-    const isOpening = (): boolean => host.lifecycleOf(name)?.state.kind === 'opening'
+    const isOpening = (): boolean => host.supervisor.getAwake(name)?.state.kind === 'opening'
     while (isOpening() && !signal.aborted && performance.now() < endMs) await pause(lookMs)
   }
 
   /** One that is being opened does not know its epoch yet. */
-  #replica({ name, created }: Creation): HostedReplica {
-    const replica = this.#ports.host.lifecycleOf(name)
-    const isSettled = replica?.state.kind !== 'opening' && replica?.state.kind !== 'closing'
-    if (replica?.spec.created === created && isSettled) return replica
+  #replica({ name, created }: Creation): SupervisedPartition {
+    const replica = this.#ports.host.supervisor.getAwake(name)
+    if (replica?.spec.created === created && replica.state.kind !== 'opening') return replica
     const message = `${this.#ports.config.nodeId} has not opened ${name} yet`
     throw new ClustorError('ERR_UNAVAILABLE', message, { fields: { partition: name } })
   }

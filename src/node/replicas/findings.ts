@@ -1,10 +1,7 @@
-/** Turns the errors of a log, a replica or its peers into findings that `decide` takes. */
+/** What `decide` takes: what the errors of a log, a replica or its peers say about its data. */
 import { ClustorError } from '../../base/errors.js'
-import type { ErrorCode } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
-import { InvariantError } from '../../base/invariant.js'
 import type { LogCondition } from './decide.js'
-import { MissingLogError } from './partition-storage.js'
 
 /** Where a readable log ends. */
 export interface LogEnd {
@@ -30,31 +27,12 @@ export interface Finding {
   readonly end?: LogEnd
 }
 
-const corruptions: readonly ErrorCode[] = [
-  'ERR_LOG_CORRUPT',
-  'ERR_LOG_QUARANTINED',
-  'ERR_SNAPSHOT_CORRUPT',
-  'ERR_INDEX_COMPACTED',
-]
-
-/** @param error of opening a replica, of a replica that has stopped, or a peer's refusal of it.
- *  @returns null if it says nothing about the data, as a full disk does. */
-export function findingOf(error: unknown): Finding | null {
-  if (error instanceof MissingLogError) return { log: 'absent', error }
-  if (!(error instanceof ClustorError)) return null
-  const { code, fields, cause } = error
-  if (corruptions.includes(code)) return { log: 'corrupt', error }
-  if (code === 'ERR_EPOCH_MISMATCH')
-    return { log: 'abandoned', error, epochMin: Number(fields['epochNow'] ?? 0) }
-  if (code === 'ERR_REPLICA_REPLACED') {
-    const known = Number(fields['known'])
-    return Number(fields['incarnation']) > known
-      ? { log: 'recreated', error }
-      : { log: 'predated', error, incarnationMin: known + 1 }
+/** Opening failed because of `mustExist`. */
+export class MissingLogError extends ClustorError {
+  constructor(path: string) {
+    const message = `the log that this node had in ${path} is missing, and with it the replica's votes and entries`
+    super('ERR_REPLICA_REPLACED', message, { fields: { path, isMissing: true } })
   }
-  if (!(cause instanceof InvariantError)) return null
-  if (cause.invariant === 'R5') return { log: 'rolled-back', error }
-  return cause.invariant === 'R6' ? { log: 'contradicted', error } : null
 }
 
 export const abandoned = (partition: string, epochNow: number): Finding => ({

@@ -19,6 +19,7 @@ import type { ReplicaLog } from '../../wal/replica-log.js'
 import { groupOptions } from '../common/option-groups.js'
 import { placeOnVolumes } from '../common/volumes.js'
 import type { Volumes } from '../common/volumes.js'
+import { MissingLogError } from './findings.js'
 
 /** What a partition has on disk: its log, open, and its snapshots. */
 export interface PartitionStorage {
@@ -166,12 +167,4 @@ async function assertLogThere(snapshots: SnapshotStore, { hasLog }: StorageHost)
   if (name === undefined) return
   const message = `${logDirectory} is missing, and with it the log after the snapshot of entry ${snapshotIndexOf(name)}`
   throw new ClustorError('ERR_LOG_CORRUPT', message, { fields: { path: logDirectory } })
-}
-
-/** Opening failed because of `mustExist`. */
-export class MissingLogError extends ClustorError {
-  constructor(path: string) {
-    const message = `the log that this node had in ${path} is missing, and with it the replica's votes and entries`
-    super('ERR_REPLICA_REPLACED', message, { fields: { path, isMissing: true } })
-  }
 }

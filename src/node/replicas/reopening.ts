@@ -1,8 +1,8 @@
 /** Paces the attempts to open one replica again, and remembers its failures. */
+import { backoffMs } from '../../base/backoff.js'
 import type { ClustorError } from '../../base/errors.js'
 
-const delayMsMin = 100
-const delayMsMax = 5_000
+const delays = { msMin: 100, msMax: 5_000 }
 /** The delay while somebody waits for the next attempt. */
 const hastenedDelayMs = 250
 /** A replica that has not failed for this long starts over with the shortest delay, and campaigns like any other. */
@@ -28,10 +28,6 @@ export class Reopening {
     return isRecent ? { error: last.error, count: this.#count } : null
   }
 
-  get isScheduled(): boolean {
-    return this.#next !== null
-  }
-
   /** When the last attempt that has failed began. */
   get failedAttemptMs(): number {
     return this.#failedAttemptMs
@@ -42,7 +38,7 @@ export class Reopening {
     this.#last = { error, atMs: performance.now() }
     this.#count = earlierCount + 1
     this.#failedAttemptMs = this.#attemptMs
-    this.#runAt(this.#last.atMs + Math.min(delayMsMin * 2 ** earlierCount, delayMsMax), reopen)
+    this.#runAt(this.#last.atMs + backoffMs(delays, earlierCount), reopen)
   }
 
   hasten(): void {

@@ -1,6 +1,10 @@
 /** What a node does about a replica that has stopped or cannot be opened, as one table (docs/explanation/liveness.md). */
-import type { ClustorError, ErrorCode } from '../../base/errors.js'
+import { ClustorError } from '../../base/errors.js'
+import type { ErrorCode } from '../../base/errors.js'
+import { InvariantError } from '../../base/invariant.js'
 import { isNoSpaceError } from '../../os/no-space.js'
+import { MissingLogError } from './findings.js'
+import type { Finding } from './findings.js'
 
 export type Recovery =
   /** Open it again with a growing delay, if its machine is `reopenable`. */
@@ -12,7 +16,34 @@ export type Recovery =
   /** Going on could lose data, or would fail again until somebody acts. */
   | 'stay'
 
-const recoveries: Readonly<Record<ErrorCode, Recovery | 'by-cause'>> = {
+/** A row of this kind means `examine`. It returns null where only a look at the files can tell what is wrong. */
+type Examination = (error: ClustorError) => Finding | null
+
+const corrupt: Examination = (error) => ({ log: 'corrupt', error })
+
+const abandoned: Examination = (error) => ({
+  log: 'abandoned',
+  error,
+  epochMin: Number(error.fields['epochNow'] ?? 0),
+})
+
+const replaced: Examination = (error) => {
+  const known = Number(error.fields['known'])
+  return Number(error.fields['incarnation']) > known
+    ? { log: 'recreated', error }
+    : { log: 'predated', error, incarnationMin: known + 1 }
+}
+
+const rolledBack: Examination = (error) => {
+  const { cause } = error
+  if (!(cause instanceof InvariantError)) return null
+  if (cause.invariant === 'R5') return { log: 'rolled-back', error }
+  return cause.invariant === 'R6' ? { log: 'contradicted', error } : null
+}
+
+const recoveries: Readonly<
+  Record<ErrorCode, Exclude<Recovery, 'examine'> | Examination | 'by-cause'>
+> = {
   ERR_IO: 'reopen',
   ERR_LOG_POISONED: 'reopen',
   ERR_NOT_WRITABLE: 'reopen',
@@ -22,14 +53,14 @@ const recoveries: Readonly<Record<ErrorCode, Recovery | 'by-cause'>> = {
   ERR_READ_ONLY_FILESYSTEM: 'reopen',
   ERR_DISK_FULL: 'wait-for-space',
   ERR_QUOTA_EXCEEDED: 'wait-for-space',
-  ERR_DIRECTORY_LOST: 'examine',
-  ERR_LOG_CORRUPT: 'examine',
-  ERR_LOG_QUARANTINED: 'examine',
-  ERR_LOG_ROLLED_BACK: 'examine',
-  ERR_SNAPSHOT_CORRUPT: 'examine',
-  ERR_INDEX_COMPACTED: 'examine',
-  ERR_EPOCH_MISMATCH: 'examine',
-  ERR_REPLICA_REPLACED: 'examine',
+  ERR_DIRECTORY_LOST: () => null,
+  ERR_LOG_CORRUPT: corrupt,
+  ERR_LOG_QUARANTINED: corrupt,
+  ERR_LOG_ROLLED_BACK: rolledBack,
+  ERR_SNAPSHOT_CORRUPT: corrupt,
+  ERR_INDEX_COMPACTED: corrupt,
+  ERR_EPOCH_MISMATCH: abandoned,
+  ERR_REPLICA_REPLACED: replaced,
   // These wrap whatever was thrown: the program's own error, or that of a file.
   ERR_APPLY_FAULT: 'by-cause',
   ERR_INTERNAL: 'by-cause',
@@ -126,9 +157,22 @@ const recoveries: Readonly<Record<ErrorCode, Recovery | 'by-cause'>> = {
 /** A chain of causes may be a cycle. */
 const causesMax = 8
 
+/** A product's errors have codes of their own. */
+const rowOf = ({ code }: ClustorError): (typeof recoveries)[ErrorCode] =>
+  Object.hasOwn(recoveries, code) ? recoveries[code] : 'stay'
+
+/** @param error of opening a replica, of a replica that has stopped, or a peer's refusal of it.
+ *  @returns null if it says nothing about the data, as a full disk does. */
+export function findingOf(error: unknown): Finding | null {
+  if (error instanceof MissingLogError) return { log: 'absent', error }
+  if (!(error instanceof ClustorError)) return null
+  const row = rowOf(error)
+  return typeof row === 'function' ? row(error) : null
+}
+
 export function recoveryOf(error: ClustorError): Recovery {
-  // A product's errors have codes of their own.
-  const recovery = Object.hasOwn(recoveries, error.code) ? recoveries[error.code] : 'stay'
+  const recovery = rowOf(error)
+  if (typeof recovery === 'function') return 'examine'
   if (recovery !== 'by-cause') return recovery
   let { cause } = error
   for (let depth = 0; depth < causesMax && cause instanceof Error; depth++) {
@@ -141,7 +185,7 @@ export function recoveryOf(error: ClustorError): Recovery {
 /** Whether the cause may pass without anybody touching the replica. */
 export const mayPass = (error: ClustorError): boolean => isTemporary(recoveryOf(error))
 
-const isTemporary = (recovery: unknown): boolean =>
+export const isTemporary = (recovery: unknown): boolean =>
   recovery === 'reopen' || recovery === 'wait-for-space'
 
 /** SQLITE_NOMEM, SQLITE_IOERR, SQLITE_FULL and SQLITE_CANTOPEN, as the two drivers give them. */

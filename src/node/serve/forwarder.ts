@@ -17,6 +17,8 @@ export interface ForwarderPorts {
   readonly credentials: Credentials | undefined
   /** Where this node listens for clients. */
   readonly ownAddress: () => string
+  /** See ClientContext. */
+  readonly onStoreCall: (partition: string) => void
 }
 
 /** Carries a node's own requests to the leader of a partition, wherever that is. It speaks the client protocol with the node's
@@ -38,6 +40,7 @@ export class Forwarder {
       endpoints: () => this.#endpoints(),
       cluster: config.cluster,
       options: config.options,
+      onStoreCall: this.#ports.onStoreCall,
       secure: credentials && (() => credentials.dialOptions()),
     })
     return this.#client

@@ -5,21 +5,17 @@ import { memberIds } from '../../raft/membership.js'
 import type { Replica } from '../../replica/replica.js'
 import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import type { TaskGroup } from '../common/task-group.js'
-import type { Reconciler } from '../control/reconciler.js'
-import type { PartitionHost } from '../partitions/partition-host.js'
 import type { RunningPartition } from '../partitions/running-partition.js'
 import { typedMachineOf } from '../partitions/typed-replica.js'
-import type { Comparisons } from '../recovery/comparisons.js'
 import type { CircumstancePorts, Circumstances } from './circumstances.js'
+import { canSleep, obstacleOf } from './obstacles.js'
+import type { ObstaclePorts } from './obstacles.js'
 import { SleepChannel } from './sleep-messages.js'
 import type { Position, SleepChannelPorts, SleepMessage } from './sleep-messages.js'
-import { canSleep, staysOpen } from './stays-open.js'
 
-export interface IdlePorts extends CircumstancePorts, SleepChannelPorts {
-  readonly host: PartitionHost
+export interface IdlePorts
+  extends Omit<CircumstancePorts, 'host'>, SleepChannelPorts, ObstaclePorts {
   readonly tasks: TaskGroup
-  readonly reconciler: Pick<Reconciler, 'expected' | 'control'>
-  readonly comparisons: Pick<Comparisons, 'compare' | 'hasDivergence'>
   readonly isConnected: (replica: ReplicaId) => boolean
 }
 
@@ -39,6 +35,14 @@ interface Idleness {
   /** The question that the leader has asked last, and who has not agreed yet. */
   poll: { readonly position: Position; readonly missing: Set<ReplicaId> } | null
   nextCallMs: number
+}
+
+/** Work that only an open partition can do. */
+interface ClosingStep {
+  /** Completes "kept awake by …". */
+  readonly phrase: string
+  readonly isDue: boolean
+  readonly run: () => Promise<unknown>
 }
 
 const lookMs = 250
@@ -81,6 +85,29 @@ export class IdlePartitions {
 
   start(): void {
     this.#ports.tasks.every('put idle partitions to sleep', lookMs, () => this.#look())
+  }
+
+  /** What keeps this node's replica awake, as a phrase. Null if nothing does, or only the other replicas can tell. */
+  keptAwakeBy(status: PartitionStatus): string | null {
+    const { host, authority, config, members } = this.#ports
+    const running = host.supervisor.get(status.partition)?.running
+    if (running === undefined) return null
+    if (!canSleep(running)) return 'its kind: only databases and stores that were added later sleep'
+    if (!authority.mayUse('sleeping-partitions')) return 'an upgrade that is not finalized'
+    const idleness = this.#idlenessOf(running.replica)
+    const obstacle = this.#obstacleOf(running, status)
+    if (obstacle !== null) return obstacle
+    if (config.options.leaseMs > 0) return 'the option leaseMs'
+    if (config.options.quiesceCreatedMs === 0) return 'a quiesceCreatedMs of 0'
+    if (!this.#isUnused(idleness, performance.now())) return 'a call within sleepAfterMs'
+    if (status.leader === null) return 'the lack of a leader'
+    const [step] = this.#stepsLeft(running, idleness, status).filter(({ isDue }) => isDue)
+    if (step !== undefined) return step.phrase
+    if (status.role !== 'leader') return null
+    const nameOf = (id: ReplicaId): string => members.addressOf(id)?.node ?? `replica ${id}`
+    const missing = [...(idleness.poll?.missing ?? this.#absentMembers(status))].map(nameOf)
+    if (missing.length > 0) return `${missing.join(', ')}, which has not agreed`
+    return running.replica.activity.rests ? null : 'messages between its replicas'
   }
 
   #look(): void {
@@ -134,7 +161,7 @@ export class IdlePartitions {
   }
 
   #attempt(running: RunningPartition, idleness: Idleness, nowMs: number): void {
-    const { members, isConnected, config } = this.#ports
+    const { members, isConnected } = this.#ports
     const { replica } = running
     const pauseMs = Math.min(attemptMsMin * 2 ** idleness.attemptCount++, attemptMsMax)
     idleness.nextAttemptMs = nowMs + pauseMs
@@ -144,14 +171,22 @@ export class IdlePartitions {
     idleness.circumstances = this.#circumstances.of(replica.name)
     const status = replica.status()
     if (idleness.circumstances !== before || !this.#isReady(running, idleness, status)) return
-    const others = memberIds(status.configuration).filter((id) => id !== members.self)
-    const reached = others.filter(isConnected)
-    // Only anchors would tell a returning member what it has missed, and this option has none.
-    if (config.options.answerBeforeSync && reached.length < others.length) return
+    if (this.#absentMembers(status).length > 0) return
+    const reached = memberIds(status.configuration).filter(
+      (id) => id !== members.self && isConnected(id),
+    )
     const position = positionOf(running, status)
     idleness.poll = { position, missing: new Set(reached) }
     this.#channel.send(reached, { kind: 'ask', partition: replica.name, ...position })
     this.#conclude(running, idleness)
+  }
+
+  /** The members that are down, and must be waited for. Only anchors would tell a returning member what it has missed, and with
+   *  `answerBeforeSync` there are none. */
+  #absentMembers({ configuration }: PartitionStatus): ReplicaId[] {
+    const { members, isConnected, config } = this.#ports
+    if (!config.options.answerBeforeSync) return []
+    return memberIds(configuration).filter((id) => id !== members.self && !isConnected(id))
   }
 
   #conclude(running: RunningPartition, idleness: Idleness): void {
@@ -169,10 +204,10 @@ export class IdlePartitions {
     const { host } = this.#ports
     const { partition } = message
     if (message.kind === 'wake') {
-      host.sleepers.rouse(partition, 'peer')
+      host.sleepers.beginWake(partition, 'peer')
       return
     }
-    const running = host.lifecycleOf(partition)?.running
+    const running = host.supervisor.getAwake(partition)?.running
     if (running === undefined || running.replica.isStopped || !canSleep(running)) return
     if (message.kind === 'agree') {
       const idleness = this.#idlenessOf(running.replica)
@@ -199,31 +234,16 @@ export class IdlePartitions {
 
   /** Begins what is left to do, if nothing else is in the way. */
   #isReady(running: RunningPartition, idleness: Idleness, status: PartitionStatus): boolean {
-    const { host, config, authority, comparisons } = this.#ports
-    const { partition: name, role } = status
-    const horizonMs = Date.now() + Math.max(config.options.sleepAfterMs, sleepMsMin)
-    if (idleness.isPreparing || !host.maySleep(name) || this.#circumstances.of(name) === null)
-      return false
-    if (authority.partition(name)?.created !== running.created) return false
-    if (staysOpen(running, status, { keyEpoch: host.databaseKeyEpoch, horizonMs })) return false
-    if (role === 'leader' && !this.#hasWantedMembers(status)) return false
-    if (comparisons.hasDivergence(running.replica)) return false
+    if (idleness.isPreparing || this.#obstacleOf(running, status) !== null) return false
     const steps = this.#stepsLeft(running, idleness, status)
-    if (steps.length > 0) this.#prepare(steps, idleness)
-    return steps.length === 0
+    const isDue = steps.some((step) => step.isDue)
+    if (isDue) this.#prepare(steps, idleness)
+    return !isDue
   }
 
-  #hasWantedMembers(status: PartitionStatus): boolean {
-    const { reconciler, authority } = this.#ports
-    const { partition, configuration } = status
-    const wanted = reconciler.expected(status)
-    const isPlaced = authority.partition(partition)?.replicas !== null
-    return (
-      wanted !== null &&
-      isSameSet(wanted.voters, configuration.incoming) &&
-      isSameSet(wanted.learners, configuration.learners) &&
-      (!isPlaced || authority.isSettled(partition))
-    )
+  #obstacleOf(running: RunningPartition, status: PartitionStatus): string | null {
+    const horizonMs = Date.now() + Math.max(this.#ports.config.options.sleepAfterMs, sleepMsMin)
+    return obstacleOf({ ...running, status, horizonMs }, this.#ports)
   }
 
   /** The periodic tasks would do these too, but only if the partition stayed open until their turn. */
@@ -231,34 +251,47 @@ export class IdlePartitions {
     { replica, proof }: RunningPartition,
     idleness: Idleness,
     status: PartitionStatus,
-  ): (() => Promise<unknown>)[] {
+  ): ClosingStep[] {
     const { config, comparisons, reconciler } = this.#ports
     const { logBytes = 0, pausedFor = null } = status.snapshots ?? {}
     const isLong = logBytes > replayedBytesMax && pausedFor === null
-    const snapshot = isLong ? [() => replica.snapshot()] : []
-    if (status.role !== 'leader') return snapshot
-    const check = async (): Promise<void> => {
-      if (config.options.compareIntervalMs > 0) await comparisons.compare(replica.name)
-      idleness.checkedMs = Date.now()
+    const snapshot = {
+      phrase: 'a snapshot that is due',
+      isDue: true,
+      run: () => replica.snapshot(),
+    }
+    const snapshots = isLong ? [snapshot] : []
+    if (status.role !== 'leader') return snapshots
+    const comparison: ClosingStep = {
+      phrase: 'a comparison of its replicas',
+      isDue: Date.now() >= idleness.checkedMs + config.options.scrubPassMs,
+      run: async () => {
+        if (config.options.compareIntervalMs > 0) await comparisons.compare(replica.name)
+        idleness.checkedMs = Date.now()
+      },
     }
     const proofs = reconciler.control?.proofs
-    const isChecked = Date.now() < idleness.checkedMs + config.options.scrubPassMs
-    const closing = [
-      () => (replica.snapshots.isBackedUp ? Promise.resolve() : replica.snapshots.backUp()),
-      () => proofs?.proveNow(proof) ?? Promise.resolve(),
-    ]
-    const isComplete = replica.snapshots.isBackedUp && proofs?.isOwed(proof) !== true
-    if (isChecked && !isLong && isComplete) return []
-    return [...(isChecked ? [] : [check]), ...snapshot, ...closing]
+    // These two also run when they are not due yet, because the steps before them can make them so.
+    const upload: ClosingStep = {
+      phrase: 'entries that are not in the backup',
+      isDue: !replica.snapshots.isBackedUp,
+      run: () => (replica.snapshots.isBackedUp ? Promise.resolve() : replica.snapshots.backUp()),
+    }
+    const proving: ClosingStep = {
+      phrase: 'a durability proof that is not stored yet',
+      isDue: proofs?.isOwed(proof) === true,
+      run: () => proofs?.proveNow(proof) ?? Promise.resolve(),
+    }
+    return [...(comparison.isDue ? [comparison] : []), ...snapshots, upload, proving]
   }
 
-  #prepare(steps: readonly (() => Promise<unknown>)[], idleness: Idleness): void {
+  #prepare(steps: readonly ClosingStep[], idleness: Idleness): void {
     if (this.#preparingCount >= preparingMax) {
       idleness.attemptCount = 0
       return
     }
     const run = async (): Promise<void> => {
-      for (const step of steps) await step()
+      for (const step of steps) await step.run()
     }
     const end = (): void => {
       this.#preparingCount -= 1
@@ -276,7 +309,7 @@ export class IdlePartitions {
     const { anchor, configuration, fence, log: files, snapshots } = replica.status()
     const typed = typedMachineOf(replica)
     const dueMs = typed?.timers.nextDueMs ?? Infinity
-    this.#ports.host.sleep(running, {
+    this.#ports.host.sleepers.putToSleep(replica.name, {
       created,
       anchor: { incarnation: log.recovered.incarnation, epoch: register.epoch, ...anchor },
       members: memberIds(configuration),
@@ -301,6 +334,3 @@ const positionOf = ({ created }: RunningPartition, status: PartitionStatus): Pos
 
 const isSamePosition = (a: Position, b: Position): boolean =>
   a.created === b.created && a.term === b.term && a.index === b.index
-
-const isSameSet = (a: readonly ReplicaId[], b: readonly ReplicaId[]): boolean =>
-  a.length === b.length && a.every((id) => b.includes(id))

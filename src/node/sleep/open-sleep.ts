@@ -20,9 +20,9 @@ const passiveCalls: readonly unknown[] = ['machine-offer', 'end-override'] satis
 const controlLookMs = 1_000
 
 /** Starts what the option `sleepAfterMs` needs. Without it, a node has no further task and answers nothing about sleep. */
-export function openSleep(ports: SleepPorts): void {
+export function openSleep(ports: SleepPorts): IdlePartitions | null {
   const { sleepers } = ports.host
-  if (!sleepers.isEnabled || ports.machines === undefined) return
+  if (!sleepers.isEnabled || ports.machines === undefined) return null
   ports.calls.surround(async (request, answer): Promise<ControlMap> => {
     const { call, partition } = request
     if (typeof partition !== 'string' || passiveCalls.includes(call)) return answer()
@@ -31,12 +31,14 @@ export function openSleep(ports: SleepPorts): void {
     return await answer()
   })
   const circumstances = new Circumstances(ports)
-  new IdlePartitions(ports, circumstances).start()
+  const idle = new IdlePartitions(ports, circumstances)
+  idle.start()
   const patrol = new Patrol({ ...ports, sleepers }, circumstances)
   patrol.start()
   ports.tasks.every('take snapshots of _control', controlLookMs, () => snapshotControl(ports))
   const { archive } = ports
   if (archive !== null) new BackupAudit({ ...ports, archive }, patrol).start()
+  return idle
 }
 
 /** A start opens no sleeper, so replaying their creations would be much of its work. */

@@ -87,7 +87,7 @@ export class Patrol {
       this.#waiting.delete(name)
       if (sleepers.noteOf(name) === undefined) continue
       this.#visits.set(name, nowMs + visitMsMax)
-      sleepers.rouse(name, 'work')
+      sleepers.beginWake(name, 'work')
     }
   }
 
@@ -96,7 +96,7 @@ export class Patrol {
     for (const [name, atMs] of this.#alarms) {
       if (wallMs < atMs) continue
       this.#alarms.delete(name)
-      this.#ports.sleepers.rouse(name, 'work')
+      this.#ports.sleepers.beginWake(name, 'work')
     }
   }
 

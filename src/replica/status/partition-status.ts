@@ -126,6 +126,8 @@ export interface PartitionStatus {
   readonly why: readonly string[]
   /** Those of them that need an operator: it stopped, its disk is full or does not answer. */
   readonly troubles: readonly string[]
+  /** With `sleepAfterMs`, in `Node.status`: the first thing that keeps this replica from falling asleep, such as `a subscription`. */
+  readonly keptAwakeBy?: string
 }
 
 /** What a status is made of. */

@@ -22,8 +22,8 @@ export const livenessBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a partition that cannot be opened fails the others',
-    file: 'node/control/keeper.js',
-    text: 'name === (partition ?? name)',
+    file: 'node/partitions/supervisor.js',
+    text: 'spec.name === (name ?? spec.name)',
     replacement: 'true',
   },
   {

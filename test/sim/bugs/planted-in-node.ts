@@ -44,7 +44,11 @@ export const nodeBugs: readonly NodeBug[] = [
     replacement: 'true',
     // A leader's heartbeat would show the old copy too.
     also: [
-      { file: 'node/replicas/findings.js', text: "cause.invariant === 'R5'", replacement: 'false' },
+      {
+        file: 'node/replicas/stop-causes.js',
+        text: "cause.invariant === 'R5'",
+        replacement: 'false',
+      },
     ],
   },
   {
