@@ -94,12 +94,13 @@ export class IdlePartitions {
     if (running === undefined) return null
     if (!canSleep(running)) return 'its kind: only databases and stores that were added later sleep'
     if (!authority.mayUse('sleeping-partitions')) return 'an upgrade that is not finalized'
-    const idleness = this.#idlenessOf(running.replica)
+    const idleness = this.#idleness.get(running.replica)
     const obstacle = this.#obstacleOf(running, status)
     if (obstacle !== null) return obstacle
     if (config.options.leaseMs > 0) return 'the option leaseMs'
     if (config.options.quiesceCreatedMs === 0) return 'a quiesceCreatedMs of 0'
-    if (!this.#isUnused(idleness, performance.now())) return 'a call within sleepAfterMs'
+    if (!idleness || !this.#isUnused(idleness, performance.now()))
+      return 'a call within sleepAfterMs'
     if (status.leader === null) return 'the lack of a leader'
     const [step] = this.#stepsLeft(running, idleness, status).filter(({ isDue }) => isDue)
     if (step !== undefined) return step.phrase
