@@ -8,7 +8,7 @@ import type { TaskGroup } from '../common/task-group.js'
 import type { RunningPartition } from '../partitions/running-partition.js'
 import { typedMachineOf } from '../partitions/typed-replica.js'
 import type { CircumstancePorts, Circumstances } from './circumstances.js'
-import { canSleep, obstacleOf } from './obstacles.js'
+import { canSleep, obstacleInFiles, obstacleOf } from './obstacles.js'
 import type { ObstaclePorts } from './obstacles.js'
 import { SleepChannel } from './sleep-messages.js'
 import type { Position, SleepChannelPorts, SleepMessage } from './sleep-messages.js'
@@ -32,6 +32,8 @@ interface Idleness {
   nextAttemptMs: number
   attemptCount: number
   isPreparing: boolean
+  /** What the last attempt has found. */
+  obstacleInFiles: string | null
   /** The question that the leader has asked last, and who has not agreed yet. */
   poll: { readonly position: Position; readonly missing: Set<ReplicaId> } | null
   nextCallMs: number
@@ -101,6 +103,7 @@ export class IdlePartitions {
     if (config.options.quiesceCreatedMs === 0) return 'a quiesceCreatedMs of 0'
     if (!idleness || !this.#isUnused(idleness, performance.now()))
       return 'a call within sleepAfterMs'
+    if (idleness.obstacleInFiles !== null) return idleness.obstacleInFiles
     if (status.leader === null) return 'the lack of a leader'
     const [step] = this.#stepsLeft(running, idleness, status).filter(({ isDue }) => isDue)
     if (step !== undefined) return step.phrase
@@ -143,7 +146,7 @@ export class IdlePartitions {
     const nowMs = performance.now()
     const idleness = this.#idleness.get(replica) ?? {
       ...{ usedMs: nowMs, ownWorkUntilMs: 0, checkedMs: 0, isPreparing: false, poll: null },
-      ...{ nextAttemptMs: 0, attemptCount: 0, nextCallMs: nowMs + callMs },
+      ...{ nextAttemptMs: 0, attemptCount: 0, nextCallMs: nowMs + callMs, obstacleInFiles: null },
       circumstances: this.#circumstances.of(replica.name),
     }
     this.#idleness.set(replica, idleness)
@@ -236,6 +239,8 @@ export class IdlePartitions {
   /** Begins what is left to do, if nothing else is in the way. */
   #isReady(running: RunningPartition, idleness: Idleness, status: PartitionStatus): boolean {
     if (idleness.isPreparing || this.#obstacleOf(running, status) !== null) return false
+    idleness.obstacleInFiles = obstacleInFiles(running, status)
+    if (idleness.obstacleInFiles !== null) return false
     const steps = this.#stepsLeft(running, idleness, status)
     const isDue = steps.some((step) => step.isDue)
     if (isDue) this.#prepare(steps, idleness)

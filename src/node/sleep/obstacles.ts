@@ -49,10 +49,6 @@ const ofReplica: readonly Obstacle<Subject>[] = [
   ],
   ['replicas that differ', ({ replica }, { comparisons }) => comparisons.hasDivergence(replica)],
   ['a rollback', ({ barrier, replica }) => (barrier?.check(replica) ?? null) !== null],
-  [
-    'more than 128 MiB of log and state',
-    ({ status, machine }) => status.log.diskBytes + stateBytesOf(machine) > bytesMax,
-  ],
   ['a subscription', ({ replica }) => replica.subscriptions.openCount > 0],
   ['a key rotation', (_, { host }) => host.isRotatingKeys],
   [
@@ -75,10 +71,7 @@ const ofStore: readonly Obstacle<KeyValueMachine>[] = [
 
 const ofDatabase: readonly Obstacle<Subject & { readonly machine: TypedMachine }>[] = [
   ['a dispute', ({ machine: { checks } }) => checks.isDisputed || checks.hasOpenDispute],
-  [
-    'a missing or damaged file',
-    ({ machine: { state } }) => !state.file || state.inspect() !== null,
-  ],
+  ['a database file that is not open', ({ machine }) => machine.state.file === null],
   ['a live query or a feed', ({ machine }) => machine.readerCount > 0],
   ['a timer', ({ machine, horizonMs }) => machine.timers.nextDueMs < horizonMs],
   [
@@ -116,7 +109,7 @@ const ofMoment: readonly Obstacle<Subject>[] = [
   ],
 ]
 
-/** The first obstacle of a replica for which `canSleep` holds; null if it has none. */
+/** The first obstacle of a replica for which `canSleep` holds; null if it has none. It reads no file, because each status asks. */
 export function obstacleOf(subject: Subject, ports: ObstaclePorts): string | null {
   const first = <Of>(obstacles: readonly Obstacle<Of>[], of: Of): string | undefined =>
     obstacles.find(([, holds]) => holds(of, ports))?.[0]
@@ -130,6 +123,18 @@ export function obstacleOf(subject: Subject, ports: ObstaclePorts): string | nul
     first(ofMoment, subject) ??
     null
   )
+}
+
+/** The obstacles that only a look at its files shows. @throws what the file system or SQLite says. */
+export function obstacleInFiles(
+  { machine }: RunningPartition,
+  status: PartitionStatus,
+): string | null {
+  if (status.log.diskBytes + stateBytesOf(machine) > bytesMax)
+    return 'more than 128 MiB of log and state'
+  return machine instanceof TypedMachine && machine.state.inspect() !== null
+    ? 'a damaged file'
+    : null
 }
 
 function hasWantedMembers(status: PartitionStatus, ports: ObstaclePorts): boolean {
