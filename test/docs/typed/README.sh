@@ -8,17 +8,20 @@ npm() {
 # Node.js 20 has no driver of its own.
 node -e "require('node:sqlite')" 2>/dev/null || install_sqlite
 
-type_until 'sql create'
+type_until 'bench fsync'
 retry grep -q Ctrl-C "$said"
 started=$said
 
-grep -qF "$(grep -o 'sql shop "CREATE.*' "${blocks[0]}")" "$started"
-prints tea type_next
-
 # A few writes show that the command works.
-type_until 'bench fsync'
 sed -i 's/$/ --operations 5 --rounds 1/' "${blocks[0]}"
 prints Verdict type_next
+
+grep -qF "$(grep -o 'sql shop "CREATE.*' "${blocks[0]}")" "$started"
+prints leader type_next
+leader=$(awk '/ leader / && $1 ~ /^n[0-9]$/ { print $1 }' ~/printed)
+kill_leader=$(grep "kill -9 .* # $leader$" "$started")
+eval "$kill_leader"
+prints tea type_next
 
 # The application has a folder of its own, and a node beside those of `npm start`.
 type_toml() (
@@ -36,11 +39,3 @@ JS
   [[ -d clustor-data/shop ]]
 )
 type_next
-
-prints leader clustor status --partition shop
-leader=$(awk '/ leader / { print $1 }' ~/printed)
-kill_leader=$(grep "kill -9 .* # $leader$" "$started")
-eval "$kill_leader"
-prints hello type_next
-grep -q tea ~/printed
-grep -q cake ~/printed
