@@ -1,7 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 
 import { test } from '../sim/world/virtual-test.js'
+import { defineMachine, memory } from '../../src/index.js'
 import type { Replica } from '../../src/replica/replica.js'
+import { Crowd } from '../cluster/crowd.js'
 import { LoopbackCluster, putCommand, untilChange } from '../cluster/loopback-cluster.js'
 import { OperatedCluster } from '../cluster/operated-cluster.js'
 
@@ -17,6 +19,35 @@ test('an idle leader hands over when it is drained, although no log is longer th
   await cluster.node('n1').drain()
 
   t.is(first.status().role, 'follower')
+})
+
+test('a program that drains first and closes its server later is unready early, and fails no call', async (t) => {
+  const counter = defineMachine({
+    storage: memory(),
+    initial: () => ({ count: 0 }),
+    commands: { add: (state) => ++state.count },
+  })
+  const crowd = await Crowd.start(t, { machines: { counter }, drainDelayMs: 2_000 })
+  const { commands } = await crowd.on('n1', (node) => node.replicate('counter', counter))
+  await crowd.lead('counter', 'n1')
+
+  const seen = await crowd.on('n1', async (node) => {
+    let isDrained = false
+    const drained = node.drain().then(() => (isDrained = true))
+    await sleep(100)
+    const { status } = await node.health.report()
+    const counts = []
+    for (let late = 0; late < 3; late += Number(isDrained)) {
+      counts.push(await commands.add())
+      await sleep(50)
+    }
+    await drained
+    return { status, counts, role: node.partition('counter')?.status().role }
+  })
+
+  t.like(seen, { status: 'unhealthy', role: 'follower' })
+  t.true(seen.counts.length > 20)
+  t.true(seen.counts.every((count, at) => count === at + 1))
 })
 
 test('drainNode resolves only when the node leads nothing', async (t) => {
