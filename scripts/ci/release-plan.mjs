@@ -46,10 +46,11 @@ export const releaseParts = {
   },
   world: {
     subject:
-      'every crash point of the world simulator, 1,000 new seeds, and 300 of its liveness phase',
+      'every crash point of the world simulator, 1,000 new seeds of which 400 are of the swarm, and 300 of its liveness phase',
     jobs: [
       ['--crash-points'],
-      ['--seeds', '1000', '--first-seed', String(randomInt(1, 1e8))],
+      ['--seeds', '600', '--first-seed', String(randomInt(1, 1e8))],
+      ['--swarm', '--seeds', '400', '--first-seed', String(randomInt(1, 1e8))],
       ['--liveness', '--seeds', '300', '--first-seed', String(randomInt(1, 1e8))],
     ].map((flags) => ({
       name: `sim:world ${flags.join(' ')}`,

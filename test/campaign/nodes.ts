@@ -224,6 +224,10 @@ export class Nodes {
     await Promise.all([...this.#processes.values()].map(kill))
   }
 
+  protected directoryFlags(name: string): string[] {
+    return [`--data-dir=${this.dataDir(name)}`, `--backup-to=${this.backupDir}`]
+  }
+
   #endpointsOf(names: readonly string[]): string[] {
     return names.map((name) => this.settings(name).clientListen)
   }
@@ -235,8 +239,7 @@ export class Nodes {
       ...this.#discoveryFlags(name),
       ...(zone === '' ? [] : [`--zone=${zone}`]),
       `--cluster=${this.cluster}`,
-      `--data-dir=${this.dataDir(name)}`,
-      `--backup-to=${this.backupDir}`,
+      ...this.directoryFlags(name),
     ]
   }
 

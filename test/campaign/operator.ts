@@ -30,6 +30,8 @@ export class Operator {
   /** Partitions of other state machines, which have their own clients. */
   readonly otherPartitions = new Map<string, Replicas>()
   drained: string | null = null
+  /** Whether the cluster moves partitions without being asked. */
+  rebalancesItself = false
   readonly #seed: number
   readonly #clients: Client[] = []
   #placements = new Map<string, Placement>()

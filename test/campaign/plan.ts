@@ -32,14 +32,19 @@ export interface Plan {
   readonly steps: readonly Step[]
 }
 
-/** Steps come in runs of two or more on the same node and partition. */
-export function drawPlan(seed: number, stepCount: number): Plan {
+/** Steps come in runs of two or more on the same node and partition.
+ *  @param kinds the operations to draw from. One of them must be possible in any state. */
+export function drawPlan(
+  seed: number,
+  stepCount: number,
+  kinds: readonly StepKind[] = stepKinds,
+): Plan {
   const random = new SeededRandom(seed)
   const founding = anyOf(random, ['table', 'join'] as const)
   const nodeCount = integerBetween(random, 3, 4)
   const shape = initialShape(nodeCount)
   const steps: Step[] = []
-  while (steps.length < stepCount) steps.push(...drawRun(random, shape))
+  while (steps.length < stepCount) steps.push(...drawRun(random, shape, kinds))
   return { seed, founding, nodeCount, steps: steps.slice(0, stepCount) }
 }
 
@@ -56,10 +61,12 @@ export function describeStep({
   return `${text}, during a ${disturbance.kind} of the ${disturbance.victim} node for ${disturbance.durationMs} ms`
 }
 
-function drawRun(random: Random, shape: Shape): Step[] {
+function drawRun(random: Random, shape: Shape, kinds: readonly StepKind[]): Step[] {
   const candidates = [...shape.partitions.keys()]
   const possible = (partition: string, among: readonly StepKind[]): StepKind[] =>
-    among.filter((kind) => stepRules[kind].isPossible?.(shape, partition) ?? true)
+    among.filter(
+      (kind) => kinds.includes(kind) && (stepRules[kind].isPossible?.(shape, partition) ?? true),
+    )
   const anywhere = candidates.flatMap((partition) => possible(partition, stepKinds))
   // Drawing the kind first keeps operations with narrow preconditions as frequent as the others.
   const weighted = (each: StepKind) => Array<StepKind>(stepRules[each].weight ?? 1).fill(each)

@@ -28,6 +28,7 @@ export class Workload {
   readonly #recorders: Recorder[] = []
   /** When each abandoned history ended. */
   readonly #historyEndsNs: number[] = []
+  #clients: readonly Client[] = []
   #stores: readonly KeyValueClient[] = []
   #stopping = new AbortController()
   #running: Promise<unknown> = Promise.resolve()
@@ -52,6 +53,7 @@ export class Workload {
     this.#stopping = new AbortController()
     const { signal } = this.#stopping
     const note = (text: string): void => this.#journal.write(this.#partition, text)
+    this.#clients = clients
     this.#stores = clients.map((client) => client.keyValue(this.#partition))
     this.#running = Promise.all([
       this.#subscriber.run(clients[0]!, this.#partition, { signal, note }),
@@ -63,6 +65,11 @@ export class Workload {
   async stop(): Promise<void> {
     this.#stopping.abort()
     await this.#running
+  }
+
+  /** Undoes a `stop` that has left the clients open. It does nothing while the workload runs. */
+  resume(): void {
+    if (this.#stopping.signal.aborted) this.start(this.#clients)
   }
 
   /** Gives up the writes after an index, as `WriteLedger.abandon`. Call it while no node serves

@@ -81,7 +81,7 @@ export async function force(step: StepContext): Promise<void> {
 async function forcePartitions({ operator, nodes, node }: StepContext): Promise<string[]> {
   const withoutCopy: string[] = []
   await succeed(nodes, 'recover', 'force', nodes.dataDir(node), '--yes')
-  for (const [partition, { workload }] of operator.live) {
+  for (const partition of [...operator.live.keys(), ...operator.otherPartitions.keys()]) {
     const { holders, appliedIndex } = operator.placement(partition)
     const [survivor, ...more] = holders.filter((name) => nodes.names.includes(name))
     if (survivor === undefined) withoutCopy.push(partition)
@@ -91,7 +91,7 @@ async function forcePartitions({ operator, nodes, node }: StepContext): Promise<
       const directory = path.join(nodes.dataDir(survivor), partition)
       await succeed(nodes, 'recover', 'force', directory, '--yes')
     }
-    workload.abandon(appliedIndex, 'uncertain')
+    operator.live.get(partition)?.workload.abandon(appliedIndex, 'uncertain')
   }
   return withoutCopy
 }

@@ -43,6 +43,7 @@ export async function move(step: StepContext): Promise<void> {
   await operator.resumeDrained()
   await step.disturbed(() => operator.move(partition, from, to))
   await operator.converge()
+  if (operator.rebalancesItself) return
   if (step.holders.includes(from) || !step.holders.includes(to)) {
     throw new Violation(`${partition} is on ${step.holders.join()} after a move ${from} to ${to}`)
   }

@@ -37,7 +37,7 @@ const replicas =
   ]
 
 const world =
-  ({ step, isRepeated = false, needsDatabase = false }: NodeBug): Simulator =>
+  (bug: NodeBug): Simulator =>
   (firstSeed, seedCount) => [
     'test/sim/world/main.js',
     '--first-seed',
@@ -45,14 +45,18 @@ const world =
     '--seeds',
     seedCount,
     '--first',
-    // A recorded seed must not depend on whether a driver is installed.
-    ...(needsDatabase
-      ? [step === 'storm' ? '--database-storms' : `--${step}`]
-      : [
-          ...(step === 'uploads' ? ['--backups'] : [isRepeated ? '--repeat' : '--step', step]),
-          '--no-sqlite',
-        ]),
+    ...selectionOf(bug),
   ]
+
+function selectionOf({ step, settings, isRepeated, needsDatabase }: NodeBug): string[] {
+  const withStep =
+    step === undefined ? [] : [`--${isRepeated === true ? 'repeat' : 'step'}=${step}`]
+  if (settings !== undefined)
+    return ['--swarm', ...withStep, ...settings.map((name) => `--setting=${name}`)]
+  if (needsDatabase === true) return [step === 'storm' ? '--database-storms' : `--${step}`]
+  // A recorded seed must not depend on whether a driver is installed.
+  return [...(step === 'uploads' ? ['--backups'] : withStep), '--no-sqlite']
+}
 
 const build = fileURLToPath(new URL('../../../', import.meta.url))
 const seedsFile = path.join(build, '../test/sim/bugs/seeds.json')
@@ -84,7 +88,7 @@ try {
 function isFound(bug: PlantedBug | LogBug | NodeBug): boolean {
   // For bugs that are not in the log a model of it does, and does it faster.
   const disk = 'logBug' in bug ? 'real' : 'memory'
-  const simulator = 'step' in bug ? world(bug) : replicas('--disk', disk)
+  const simulator = 'step' in bug || 'settings' in bug ? world(bug) : replicas('--disk', disk)
   const finding =
     'logBug' in bug
       ? search(bug.name, build, replicas('--disk', disk, '--log-bug', bug.logBug))

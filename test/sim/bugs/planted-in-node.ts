@@ -1,4 +1,6 @@
 import type { WorldStep } from '../world/plan.js'
+import type { Setting } from '../world/settings.js'
+import { crossingBugs } from './planted-across-features.js'
 import { livenessBugs } from './planted-against-liveness.js'
 import { databaseBugs } from './planted-in-database.js'
 import { standbyBugs } from './planted-in-standby.js'
@@ -7,7 +9,9 @@ import type { PlantedBug } from './planted.js'
 /** Bugs of `src/node` and of the fence, which only `npm run sim:world` runs. */
 export interface NodeBug extends PlantedBug {
   /** The kind of step that can show it. Seeds are slow, so only those with such a step are searched. */
-  readonly step: WorldStep['kind']
+  readonly step?: WorldStep['kind']
+  /** The seeds of `--swarm` that have these settings are searched instead. */
+  readonly settings?: readonly Setting[]
   /** The step shows it so rarely that the seeds do nothing else. */
   readonly isRepeated?: boolean
   /** The storms that aim at a database, or the seeds of that step's own flag, are searched instead. That needs a SQLite driver. */
@@ -17,6 +21,7 @@ export interface NodeBug extends PlantedBug {
 export const nodeBugs: readonly NodeBug[] = [
   ...databaseBugs.map((bug) => ({ ...bug, step: 'storm' as const, needsDatabase: true })),
   ...livenessBugs.map((bug) => ({ ...bug, step: 'liveness' as const, needsDatabase: true })),
+  ...crossingBugs.map((bug) => ({ ...bug, needsDatabase: true })),
   ...standbyBugs.map((bug) => ({ ...bug, step: 'standby' as const, needsDatabase: true })),
   {
     name: 'a repeated rollback runs again on another node',

@@ -1,11 +1,16 @@
+import { SeededRandom } from '../../../src/base/random.js'
 import type { Random } from '../../../src/base/random.js'
-import type { Step } from '../../campaign/plan.js'
+import { anyOf } from '../../campaign/plan.js'
 import { StepContext } from '../../campaign/step-context.js'
 import type { WorldNodes } from './nodes.js'
 import type { WorldOperator } from './operator.js'
+import type { WorldStep } from './plan.js'
+import { errnos } from './runtime/errnos.js'
+import type { Errno } from './runtime/errnos.js'
 import type { Directory } from './runtime/inodes.js'
 import type { Machine } from './runtime/machine.js'
-import type { WorldSettings } from './settings.js'
+import type { Feature, WorldSettings } from './settings.js'
+import type { Applications } from './workload/applications.js'
 
 /** What lasts from one step of a seed to the next. */
 export interface SeedState {
@@ -17,12 +22,18 @@ export interface SeedState {
   readonly note: (event: string) => void
   /** Records a broken guarantee after which the seed can go on. */
   fail(problem: string): void
+  /** Those that run during all steps; null without the feature `standby`. */
+  readonly applications: Applications | null
   /** Copies of each node's volume from before earlier steps, the oldest first. */
   readonly volumeCopies: Map<string, Directory[]>
 }
 
 /** Thrown when the cluster has lost writes in a way that is documented, and has said so. The seed has passed. */
 export class LossReported extends Error {}
+
+/** Whether a clock has been wrong during these events. */
+export const hasWrongClock = (events: readonly string[]): boolean =>
+  events.some((event) => /^(clock jump|clock step|wrong clock)/.test(event))
 
 /** A step in a world, where machines, disks and links can be manipulated. */
 export class FaultContext extends StepContext {
@@ -32,16 +43,30 @@ export class FaultContext extends StepContext {
   /** For this step alone, so that its choices depend neither on timing nor on earlier steps. */
   readonly random: Random
   readonly #state: SeedState
+  readonly #errnoRandom: Random
 
-  constructor(state: SeedState, step: Step<string>, previousNode: string, random: Random) {
+  constructor(state: SeedState, step: WorldStep, previousNode: string) {
     super(state.operator, step, previousNode)
     this.#state = state
     this.note = state.note
-    this.random = random
+    this.random = new SeededRandom(step.seed)
+    this.#errnoRandom = new SeededRandom(~step.seed)
   }
 
-  get events(): readonly string[] {
-    return this.#state.events
+  /** The error of the next failing disk. */
+  readonly drawErrno = (): Errno => {
+    if (!this.has('any errno')) return 'EIO'
+    const errno = anyOf(this.#errnoRandom, errnos)
+    this.note(`errno: ${errno}`)
+    return errno
+  }
+
+  get hadWrongClock(): boolean {
+    return hasWrongClock(this.#state.events)
+  }
+
+  get applications(): Applications | null {
+    return this.#state.applications
   }
 
   get settings(): WorldSettings {
@@ -54,6 +79,10 @@ export class FaultContext extends StepContext {
 
   get volumeCopies(): readonly Directory[] {
     return this.#state.volumeCopies.get(this.node) ?? []
+  }
+
+  has(feature: Feature): boolean {
+    return this.settings.features.includes(feature)
   }
 
   fail(problem: string): void {

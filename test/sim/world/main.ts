@@ -5,7 +5,6 @@ import path from 'node:path'
 import { parseArgs } from 'node:util'
 import { setFlagsFromString } from 'node:v8'
 
-import { stepKinds } from '../../campaign/step-rules.js'
 import { describeError } from '../../campaign/violation.js'
 import { hasDriver, neededDriver } from '../../sqlite/fixtures/driver.js'
 import { crashPointPlan, procedures } from './crash-points.js'
@@ -13,26 +12,20 @@ import type { ProcedureName } from './crash-points.js'
 import { databaseCases } from './database-cases.js'
 import { sleepEvents } from './faults/tenant-operations.js'
 import { interruptions } from './faults/troubles.js'
-import {
-  drawBackupPlan,
-  drawDatabaseStorm,
-  drawLivenessPlan,
-  drawRepeatedFault,
-  drawSleepPlan,
-  drawStandbyPlan,
-  drawWorldPlan,
-  faultRules,
-  withoutSqlite,
-} from './plan.js'
-import type { FaultKind, WorldPlan } from './plan.js'
+import { drawWorldPlan } from './generator.js'
+import { settingsOf, withoutSqlite } from './plan.js'
+import type { WorldPlan } from './plan.js'
+import { presets, repeated } from './presets.js'
 import { campaignEvents, livenessEvents, Report } from './report.js'
+import { allSettings } from './settings.js'
+import { faultKinds, isFault, ruleOf, worldStepKinds } from './step-table.js'
 import { WorldThread } from './world-thread.js'
 
-const usage = `npm run sim:world -- [--seed N [--journal FILE] | --seeds COUNT [--first-seed N] [--step KIND] [--database] [--first]] [--repeat FAULT | --database-storms | --liveness | --backups | --standby | --sleep] [--one-node] [--no-sqlite] [--jobs N]
+const usage = `npm run sim:world -- [--seed N [--journal FILE] | --seeds COUNT [--first-seed N] [--step KIND]… [--setting NAME]… [--database] [--first] [--pairs]] [--swarm | --repeat FAULT | --database-storms | --liveness | --backups | --standby | --sleep] [--one-node] [--no-sqlite] [--strict] [--jobs N]
        npm run sim:world -- --crash-points [--procedure NAME] [--every N] [--from N] [--to N] [--journal FILE] [--jobs N]`
 
-const seedFlags = ['seed', 'seeds', 'first-seed', 'step', 'repeat'] as const
-const planFamilies = ['database-storms', 'liveness', 'backups', 'standby', 'sleep'] as const
+const seedFlags = ['seed', 'seeds', 'first-seed', 'step', 'setting', 'repeat'] as const
+const presetFlags = ['swarm', 'database-storms', 'liveness', 'backups', 'standby', 'sleep'] as const
 const crashPointFlags = ['procedure', 'from', 'to', 'every'] as const
 
 type Job = (thread: WorldThread) => Promise<void>
@@ -44,7 +37,7 @@ if (process.versions.v8.startsWith('13.')) {
 }
 
 const options = readOptions()
-const report = new Report()
+const report = new Report(options)
 const jobs = (options.hasCrashPoints ? crashPointJobs() : seedJobs()).values()
 await Promise.all(Array.from({ length: options.threadCount }, work))
 process.exitCode = report.finish(options)
@@ -63,32 +56,35 @@ async function work(): Promise<void> {
 
 function seedJobs(): Job[] {
   if (!hasDriver) console.log(`SQLite machines run in memory instead; they need ${neededDriver}`)
-  return options.seeds.map((seed) => async (thread) => {
-    const { repeated, usesSqlite } = options
-    const plan = options.hasOneNode ? { ...planOf(seed), nodeCount: 1 } : planOf(seed)
+  const { preset, repeat, hasOneNode, usesSqlite, isStrict, journalFile } = options
+  const flags = [
+    ...(repeat === undefined ? [] : [`--repeat ${repeat}`]),
+    ...(preset === 'mixed' ? [] : [`--${preset}`]),
+    ...(hasOneNode ? ['--one-node'] : []),
+    ...(usesSqlite ? [] : ['--no-sqlite']),
+    ...(isStrict ? ['--strict'] : []),
+  ]
+  const plans = options.seeds.map(planOf).filter(isSelected)
+  return plans.map((plan) => async (thread) => {
     const result = await thread.run(usesSqlite ? plan : withoutSqlite(plan))
-    if (options.journalFile !== undefined) writeFileSync(options.journalFile, result.journal)
-    const flags = [`--seed ${seed}`]
-    if (repeated !== undefined) flags.push(`--repeat ${repeated}`)
-    if (options.hasDatabaseStorms) flags.push('--database-storms')
-    if (options.checksLiveness) flags.push('--liveness')
-    if (options.checksBackups) flags.push('--backups')
-    if (options.checksStandby) flags.push('--standby')
-    if (options.checksSleep) flags.push('--sleep')
-    if (options.hasOneNode) flags.push('--one-node')
-    if (!usesSqlite) flags.push('--no-sqlite')
-    report.add(`seed ${seed}`, flags.join(' '), result)
+    if (journalFile !== undefined) writeFileSync(journalFile, result.journal)
+    report.add(`seed ${plan.seed}`, [`--seed ${plan.seed}`, ...flags].join(' '), result)
   })
 }
 
 function planOf(seed: number): WorldPlan {
-  const { repeated, hasDatabaseStorms } = options
-  if (options.checksLiveness) return drawLivenessPlan(seed)
-  if (options.checksBackups) return drawBackupPlan(seed)
-  if (options.checksStandby) return drawStandbyPlan(seed)
-  if (options.checksSleep) return drawSleepPlan(seed)
-  if (hasDatabaseStorms) return drawDatabaseStorm(seed)
-  return repeated === undefined ? drawWorldPlan(seed) : drawRepeatedFault(seed, repeated)
+  const { preset, repeat, hasOneNode } = options
+  const choices = repeat === undefined ? presets[preset](seed) : repeated(repeat, seed)
+  return drawWorldPlan(hasOneNode ? [choices, { set: { nodeCount: 1 } }] : choices, seed)
+}
+
+function isSelected(plan: WorldPlan): boolean {
+  const { steps, storage, migration } = plan
+  if (options.needsDatabase && (migration?.storage ?? storage) !== 'database') return false
+  return (
+    options.steps.every((name) => steps.some(({ kind }) => kind === name)) &&
+    options.settings.every((name) => settingsOf(plan).some((each) => each === name))
+  )
 }
 
 /** Each job goes on until its procedure ends without reaching the next file operation. */
@@ -120,11 +116,6 @@ function readOptions() {
   }
 }
 
-function hasDatabase(seed: number): boolean {
-  const { storage, migration } = drawWorldPlan(seed)
-  return (migration?.storage ?? storage) === 'database'
-}
-
 function parseFlags() {
   const [text, flag] = [{ type: 'string' }, { type: 'boolean', default: false }] as const
   return parseArgs({
@@ -138,11 +129,15 @@ function parseFlags() {
       to: text,
       journal: text,
       procedure: text,
-      step: text,
+      step: { ...text, multiple: true },
+      setting: { ...text, multiple: true },
       repeat: text,
       first: flag,
       database: flag,
       'database-storms': flag,
+      swarm: flag,
+      strict: flag,
+      pairs: flag,
       liveness: flag,
       backups: flag,
       standby: flag,
@@ -156,12 +151,18 @@ function parseFlags() {
 
 /** Fewer seeds than these may miss a case by chance. */
 function requiredOf(values: ReturnType<typeof parseFlags>, seedCount: number): readonly string[] {
+  if (values.database || (values.step ?? values.setting ?? values.repeat) !== undefined) return []
+  if (values.swarm) return seedCount >= 300 ? worldStepKinds : []
   if (values['database-storms']) return seedCount >= 7 ? databaseCases : []
   if (values.backups || values.standby || values['one-node']) return []
   if (values.sleep) return seedCount >= 50 ? sleepEvents : []
   if (values.liveness) return seedCount >= 100 ? livenessEvents : []
-  const isFiltered = values.database || (values.step ?? values.repeat) !== undefined
-  return !isFiltered && seedCount >= 300 ? campaignEvents : []
+  return seedCount >= 300 ? campaignEvents : []
+}
+
+function assertAmong(flag: string, given: readonly string[], known: readonly string[]): void {
+  if (given.some((name) => !known.includes(name)))
+    throw new Error(`--${flag} must be one of ${known.join(', ')}`)
 }
 
 function parseOptions() {
@@ -193,38 +194,34 @@ function parseOptions() {
   if (procedureNames.length === 0) throw new Error(`--procedure must be one of ${names.join(', ')}`)
   const first = count('seed', count('first-seed', 1))
   const length = values.seed === undefined ? count('seeds', 10) : 1
-  const { step, repeat } = values
-  if (repeat !== undefined && !(repeat in faultRules)) {
-    throw new Error(`--repeat must be one of ${Object.keys(faultRules).join(', ')}`)
+  const { step = [], setting = [], repeat } = values
+  if (repeat !== undefined && !isFault(repeat)) {
+    throw new Error(`--repeat must be one of ${faultKinds.join(', ')}`)
   }
-  const hasDatabaseStorms = values['database-storms']
-  const [family, otherFamily] = planFamilies.filter((name) => values[name])
-  const isFiltered = values.database || values['crash-points'] || (step ?? repeat) !== undefined
-  if (otherFamily !== undefined)
-    throw new Error(`--${family} cannot be combined with --${otherFamily}`)
-  if (family !== undefined && isFiltered) {
-    throw new Error(
-      `--${family} cannot be combined with --database, --step, --repeat or --crash-points`,
-    )
+  const needs = repeat === undefined ? [] : (ruleOf(repeat).needs ?? [])
+  const lacking = needs.find((name) => ['keys', 'sleep', 'tenants'].includes(name))
+  if (lacking !== undefined) {
+    throw new Error(`${repeat} needs the setting ${lacking}; use --swarm --step ${repeat}`)
   }
-  const kinds: readonly string[] = [...stepKinds, ...Object.keys(faultRules)]
-  if (step !== undefined && !kinds.includes(step)) {
-    throw new Error(`--step must be one of ${kinds.join(', ')}`)
-  }
-  const hasStep = (seed: number): boolean =>
-    step === undefined || drawWorldPlan(seed).steps.some(({ kind }) => kind === step)
+  const [chosen, otherPreset] = presetFlags.filter((name) => values[name])
+  const preset: keyof typeof presets = chosen ?? 'mixed'
+  if (otherPreset !== undefined)
+    throw new Error(`--${preset} cannot be combined with --${otherPreset}`)
+  if (preset !== 'mixed' && (values['crash-points'] || repeat !== undefined))
+    throw new Error(`--${preset} cannot be combined with --repeat or --crash-points`)
+  assertAmong('step', step, worldStepKinds)
+  assertAmong('setting', setting, allSettings)
   return {
-    seeds: Array.from({ length }, (_, offset) => first + offset)
-      .filter(hasStep)
-      .filter((seed) => !values.database || hasDatabase(seed)),
+    seeds: Array.from({ length }, (_, offset) => first + offset),
     required: requiredOf(values, length),
-    hasDatabaseStorms,
-    checksLiveness: values.liveness,
-    checksBackups: values.backups,
-    checksSleep: values.sleep,
-    checksStandby: values.standby,
+    preset,
+    repeat,
+    steps: step,
+    settings: setting,
+    needsDatabase: values.database,
     hasOneNode: values['one-node'],
-    repeated: repeat as FaultKind | undefined,
+    isStrict: values.strict,
+    listsPairs: values.pairs,
     threadCount: count('jobs', availableParallelism()),
     journalFile: values.journal,
     usesSqlite: hasDriver && !values['no-sqlite'],

@@ -1,33 +1,36 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 
-import type { Client } from '../../../src/client.js'
 import type { Journal } from '../../campaign/journal.js'
 import { Operator } from '../../campaign/operator.js'
 import { describeError, eventually, expect, Violation } from '../../campaign/violation.js'
+import type { Workload } from '../../campaign/workload.js'
+import { Costs } from './costs.js'
 import { LateRequests } from './late-requests.js'
 import type { WorldNodes } from './nodes.js'
 import type { Program } from './program.js'
 import { applyRemedy, askWhy } from './remedies.js'
+import type { Feature } from './settings.js'
 import { check } from './workload/checks.js'
 import { TallyClients } from './workload/tally-clients.js'
 import { typedPartition } from './workload/tally.js'
+import { Tenants } from './workload/tenants.js'
 import type { Traffic } from './workload/traffic.js'
 
 interface OperatorOptions {
   readonly seed: number
+  readonly features: readonly Feature[]
   readonly program: Program
   readonly traffic: Traffic
+  /** Records a broken guarantee after which the seed can go on. */
+  readonly fail: (problem: string) => void
   /** Records a remedy. */
   readonly note: (event: string) => void
 }
 
-interface Contents {
-  readonly rows: unknown
-  readonly read: (client: Client) => Promise<unknown>
-}
-
 /** How long the cluster gets to heal by itself, and after each remedy. */
 const patienceMs = 15_000
+/** How long the idle partitions get to close again, when a step has woken them. */
+const restMs = 6_000
 
 /** The campaign's operator, with a typed partition, and with `clustor why` for a cluster that does not heal. */
 export class WorldOperator extends Operator {
@@ -36,20 +39,39 @@ export class WorldOperator extends Operator {
   readonly traffic: Traffic
   readonly typed: TallyClients
   readonly lateRequests = new LateRequests()
-  /** Of partitions that get no more writes. The restored backup must have the same. */
-  readonly finalContents = new Map<string, Contents>()
+  readonly tenants = new Tenants()
+  readonly costs: Costs
   readonly #note: OperatorOptions['note']
+  /** The workloads that an idle step has stopped; null outside such a step. */
+  #resting: Workload[] | null = null
 
   constructor(
     nodes: WorldNodes,
     journal: Journal,
-    { seed, program, traffic, note }: OperatorOptions,
+    { seed, features, program, traffic, note, fail }: OperatorOptions,
   ) {
     super(nodes, journal, seed)
     this.program = program
     this.traffic = traffic
     this.typed = new TallyClients(traffic, program)
+    this.costs = new Costs(this, fail)
+    this.rebalancesItself = features.includes('automatic rebalancing')
     this.#note = note
+  }
+
+  /** The partitions that can sleep while the clients of `default` and of the typed partition go on. */
+  get idlePartitions(): string[] {
+    const names = [...this.live.keys(), ...this.otherPartitions.keys()]
+    return names.filter((name) => name !== 'default' && name !== typedPartition)
+  }
+
+  /** Lets the `idlePartitions` fall asleep. Their clients stay away until the next `verify`. */
+  async becomeIdle(): Promise<void> {
+    this.#resting = [...this.partitions].flatMap(([name, { workload }]) =>
+      name === 'default' ? [] : workload,
+    )
+    await Promise.all(this.#resting.map((workload) => workload.stop()))
+    await this.costs.checkClosing(this.idlePartitions)
   }
 
   async createTypedPartition(): Promise<void> {
@@ -100,8 +122,25 @@ export class WorldOperator extends Operator {
     )
   }
 
-  /** Gives up when `clustor why` repeats a reason whose remedy was applied. */
+  /** The cluster is then also at rest: a step can rely on the placements, and an idle one finds its partitions closed again. */
   override async converge(): Promise<void> {
+    await this.#convergeWithRemedies()
+    if (this.rebalancesItself) await this.#untilBalanced()
+    if (this.#resting !== null) await this.costs.untilClosed(this.idlePartitions, restMs)
+  }
+
+  #untilBalanced(): Promise<void> {
+    return eventually('the automatic rebalance ends', async () => {
+      const { nodes } = this
+      const { steps } = await nodes.ask(nodes.names, ({ cluster }) => cluster.previewRebalance())
+      const move = steps.find(({ kind }) => kind === 'move')
+      expect(move === undefined, `it would still ${JSON.stringify(move)}`)
+      await this.#convergeWithRemedies()
+    })
+  }
+
+  /** Gives up when `clustor why` repeats a reason whose remedy was applied. */
+  async #convergeWithRemedies(): Promise<void> {
     const followed = new Set<string>()
     for (;;) {
       const failure = await this.#convergeAwake(patienceMs).then(() => null, describeError)
@@ -121,6 +160,8 @@ export class WorldOperator extends Operator {
   }
 
   override async verify(): Promise<void> {
+    for (const workload of this.#resting ?? []) workload.resume()
+    this.#resting = null
     await super.verify()
     await this.typed.verify()
     await Promise.all(
@@ -137,7 +178,7 @@ export class WorldOperator extends Operator {
   }
 
   async #convergeAwake(timeoutMs?: number): Promise<void> {
-    using _awake = this.program.keepAwake([...this.otherPartitions.keys()])
+    using _awake = this.program.keepAwake([typedPartition, ...this.idlePartitions])
     await super.converge(timeoutMs)
   }
 

@@ -10,10 +10,9 @@ import { sqliteStoreOf } from '../../../src/sqlite/store.js'
 import { codeOf } from '../../campaign/violation.js'
 import { alterDatabase } from '../../sqlite/fixtures/alter.js'
 import type { WorldPlan } from './plan.js'
-import type { SimulatedProcess } from './runtime/process.js'
+import type { Resources, SimulatedProcess } from './runtime/process.js'
 import { currentWorld } from './runtime/world.js'
 import type { World } from './runtime/world.js'
-import { sleepFlag } from './settings.js'
 import { tenantAfter, tenantMachine } from './workload/tenant.js'
 import { drawDatabase } from './workload/tally-database.js'
 import { editedCode, firstVersion, secondVersion, typedPartition } from './workload/tally.js'
@@ -62,10 +61,12 @@ export class Program {
   readonly #definitions = new WeakMap<Node, Definition>()
   readonly #closing = new WeakSet<Node>()
   readonly #hasSleep: boolean
+  readonly #hasTenants: boolean
   #startCount = 0
 
   constructor(world: World, { storage, migration, walNode, settings }: WorldPlan) {
-    this.#hasSleep = settings.startFlags.includes(sleepFlag)
+    this.#hasSleep = settings.features.includes('sleep')
+    this.#hasTenants = this.#hasSleep || settings.features.includes('tenants')
     this.walNode = walNode
     this.becomesDatabase = (migration?.storage ?? storage) === 'database'
     this.#world = world
@@ -125,6 +126,20 @@ export class Program {
     return [...this.#opened].flatMap(([{ isAlive, machine }, node]) =>
       isAlive && names.includes(machine.name) ? node.status().partitions : [],
     )
+  }
+
+  /** Of the processes of those of these nodes that run. */
+  resourcesOn(names: readonly string[]): Map<string, Resources> {
+    const processes = [...this.#opened.keys()].filter(
+      ({ isAlive, machine }) => isAlive && names.includes(machine.name),
+    )
+    return new Map(processes.map(({ machine, resources }) => [machine.name, resources]))
+  }
+
+  /** Ends the process of a node, unless it has ended or is closing. Its service manager starts it again. */
+  kill(node: Node): void {
+    if (this.#closing.has(node)) return
+    for (const [process, each] of this.#opened) if (each === node) process.end({ kind: 'killed' })
   }
 
   /** Uses these partitions on every node that holds them, so that all their replicas can be examined. */
@@ -205,7 +220,7 @@ export class Program {
       machines: {
         ...machines,
         [typedPartition]: definition,
-        ...(this.#hasSleep && { [tenantMachine]: tenantAfter(this.tenantDeployCount) }),
+        ...(this.#hasTenants && { [tenantMachine]: tenantAfter(this.tenantDeployCount) }),
       },
       ...(this.gates.length > 0 && { gates: [...this.gates] }),
       databaseFormat: this.#formatFor(process.machine.name),

@@ -27,9 +27,6 @@ interface Restored {
   readonly warnings: string
 }
 
-/** Starting a node is expensive, so the typed partition is checked only for so many times. */
-const startedCount = 8
-
 /** Only these warnings excuse a missing write. A key-value entry has no time of its own, and an entry in a gap has no object. */
 const excuses = {
   default: /does not say when they were written|has a gap/,
@@ -41,7 +38,7 @@ export class RestorePoints {
   readonly #random: Random
   readonly #moments: Moment[] = []
   readonly #backups: { readonly partition: string; readonly index: number }[] = []
-  #copyCount = 0
+  #earlierKeys = new Set<string>()
 
   constructor(operator: WorldOperator, random: Random) {
     this.#operator = operator
@@ -65,6 +62,11 @@ export class RestorePoints {
     this.#backups.push({ partition, index })
   }
 
+  /** Earlier steps may have abandoned the histories of the snapshots that the backup has now. */
+  async ignoreEarlierSnapshots(): Promise<void> {
+    this.#earlierKeys = new Set(await this.#keys())
+  }
+
   /** @throws Violation unless the end of the backup has what was acknowledged by that moment. */
   async checkEnd({ version, rowCount }: Moment): Promise<void> {
     const { index } = await this.#restore('default')
@@ -73,8 +75,9 @@ export class RestorePoints {
     check(length >= rowCount, `the backup has ${length} of ${rowCount} acknowledged rows`)
   }
 
-  /** Restores every requested backup, every snapshot and the noted times, at which the clocks were right. @throws Violation */
-  async checkAll(): Promise<void> {
+  /** Restores every requested backup, every snapshot and the noted times, at which the clocks were right.
+   *  @param startedCount starting a node is expensive, so the typed partition is checked only for so many times. @throws Violation */
+  async checkAll(startedCount: number): Promise<void> {
     const { nodes } = this.#operator
     await succeed(nodes, 'backup', 'verify', nodes.backupDir)
     for (const { partition, index } of [...this.#backups, ...(await this.#snapshots())]) {
@@ -115,9 +118,13 @@ export class RestorePoints {
     this.#moments.length = 0
   }
 
+  async #keys(): Promise<readonly string[]> {
+    return (await openArchive(this.#operator.nodes.backupDir)).list('')
+  }
+
   async #snapshots(): Promise<{ partition: string; index: number }[]> {
-    const archive = await openArchive(this.#operator.nodes.backupDir)
-    return (await archive.list('')).flatMap((key) => {
+    const keys = (await this.#keys()).filter((key) => !this.#earlierKeys.has(key))
+    return keys.flatMap((key) => {
       const [, partition, index] = /^\w+\/([a-z]+)\/.*\/(\d+)-\d+\/manifest\.json$/.exec(key) ?? []
       return partition === undefined ? [] : { partition, index: Number(index) }
     })
@@ -149,7 +156,7 @@ export class RestorePoints {
 
   async #restore(partition: string, ...target: readonly string[]): Promise<Restored> {
     const { nodes } = this.#operator
-    const name = `copy${++this.#copyCount}`
+    const name = nodes.nextCopyName()
     const flags = [`--partition=${partition}`, `--to=${nodes.dataDir(name)}`, `--cluster=${name}`]
     const words = ['backup', 'restore', nodes.backupDir, ...flags, ...target, '--json']
     const { code, stdout, stderr } = await nodes.command(...words)

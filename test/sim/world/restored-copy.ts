@@ -8,6 +8,7 @@ import { eventually, expect } from '../../campaign/violation.js'
 import type { WorldOperator } from './operator.js'
 import { checkEqual } from './workload/checks.js'
 import { tally, typedPartition } from './workload/tally.js'
+import { readTenant } from './workload/tenants.js'
 import type { Row } from './workload/tally.js'
 
 const copy = 'restored'
@@ -16,11 +17,19 @@ const settleMs = 2_000
 
 /** @throws Violation */
 export async function compareWithBackup(operator: WorldOperator): Promise<void> {
-  const { nodes, program } = operator
+  const { nodes, program, tenants } = operator
+  using _awake = program.keepAwake([typedPartition])
   await operator.stopClients()
   await sleep(settleMs)
   const rows = await eventually(`${typedPartition} is readable`, () =>
     nodes.ask(nodes.names, readRows),
+  )
+  const tenantRows = await Promise.all(
+    tenants.all.map((tenant) =>
+      eventually(`${tenant.name} is readable`, () =>
+        nodes.ask(nodes.names, (each) => readTenant(each, tenant)),
+      ),
+    ),
   )
   await backUpCluster(operator)
   const { backupDir } = nodes
@@ -46,11 +55,15 @@ export async function compareWithBackup(operator: WorldOperator): Promise<void> 
     program.noiseOn(copy),
     program.noiseOn(nodes.names[0]!),
   )
-  for (const [partition, contents] of operator.finalContents) {
-    const found = await eventually(`the restored ${partition} is readable`, () =>
-      contents.read(client),
+  for (const [at, tenant] of tenants.all.entries()) {
+    const found = await eventually(`the restored ${tenant.name} is readable`, () =>
+      readTenant(client, tenant),
     )
-    checkEqual(`the restored ${partition}`, found, contents.rows)
+    const expected = tenantRows[at]!
+    // A timer that has not fired yet may add a row in either cluster.
+    const isPending = [...tenant.timers].some((id) => !expected.some((row) => row.id === id))
+    const compared = isPending ? found.slice(0, expected.length) : found
+    checkEqual(`the restored ${tenant.name}`, compared, expected)
   }
   for (const partition of operator.live.keys()) {
     // Leases expire in both clusters, but not at the same moment.

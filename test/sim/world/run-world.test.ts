@@ -2,13 +2,15 @@ import './runtime/install.js'
 
 import test from 'ava'
 
-import { drawWorldPlan, withoutSqlite } from './plan.js'
+import { drawWorldPlan } from './generator.js'
+import { withoutSqlite } from './plan.js'
+import { presets } from './presets.js'
 import { runWorld } from './run-world.js'
 import type { WorldResult } from './run-world.js'
 
 /** The first step of a seed. CI runs whole ones. */
 function beginningOf(seed: number): Promise<WorldResult> {
-  const plan = withoutSqlite(drawWorldPlan(seed))
+  const plan = withoutSqlite(drawWorldPlan(presets.mixed(seed), seed))
   return runWorld({ ...plan, steps: plan.steps.slice(0, 1) })
 }
 

@@ -18,7 +18,9 @@ export async function fillDisk({ machine, random }: FaultContext): Promise<void>
   machine.disk.free()
 }
 
-export async function failDisk({ machine, random, variant }: FaultContext): Promise<void> {
+export async function failDisk(step: FaultContext): Promise<void> {
+  const { machine, random, variant } = step
+  machine.disk.errno = step.drawErrno()
   machine.disk.failing = variant === 'reads and writes' ? 'everything' : 'changes'
   await sleep(integerBetween(random, 50, 4_000))
   machine.disk.failing = 'nothing'

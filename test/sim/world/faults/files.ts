@@ -13,7 +13,7 @@ import { Directory } from '../runtime/inodes.js'
 import type { File } from '../runtime/inodes.js'
 import { typedPartition } from '../workload/tally.js'
 
-/** Paths relative to a data directory, and their files. */
+/** Paths relative to a data directory, and their files. Those in `walDir` begin with `../wal`. */
 type Files = ReadonlyMap<string, File>
 
 /** These hold no data. */
@@ -71,8 +71,7 @@ function drawDamage(step: FaultContext): Damage | null {
   const { machine, random, variant, volumeCopies, partition } = step
   const folder = anyOf(random, [partition, partition, partition, '_control', typedPartition])
   const isCandidate = (name: string): boolean =>
-    (!name.includes('/') || name.startsWith(`${folder}/`)) &&
-    (variant === 'remove' || !uncheckedFiles.test(name))
+    concerns(name, folder) && (variant === 'remove' || !uncheckedFiles.test(name))
   const files = new Map([...filesOn(machine.disk.root)].filter(([name]) => isCandidate(name)))
   if (variant === 'remove')
     return { name: drawFile(random, [...files.keys()]), bytes: null, detail: '' }
@@ -97,8 +96,10 @@ function filesOn(volume: Directory): Files {
     [...directory.entries].flatMap(([name, inode]): [string, File][] =>
       inode instanceof Directory ? below(inode, `${parent}${name}/`) : [[parent + name, inode]],
     )
-  const data = volume.entries.get('data')
-  const files = data instanceof Directory ? below(data, '') : []
+  const files = Object.entries({ data: '', wal: '../wal/' }).flatMap(([name, prefix]) => {
+    const directory = volume.entries.get(name)
+    return directory instanceof Directory ? below(directory, prefix) : []
+  })
   return new Map(files.filter(([name]) => !unusedFiles.test(name)))
 }
 
@@ -152,12 +153,15 @@ function flipBit(random: Random, bytes: Buffer): { bytes: Buffer; detail: string
   }
 }
 
-/** A file of the node itself counts for every partition that it holds. */
+/** A file of the node itself concerns every partition that it holds. */
+const concerns = (name: string, partition: string): boolean =>
+  !name.includes('/') || name.startsWith(`${partition}/`) || name.startsWith(`../wal/${partition}-`)
+
 function affectsOnlyCopy({ operator, node }: FaultContext, name: string): boolean {
   const sole = [...operator.live.keys()].filter(
     (partition) => operator.placement(partition).holders.join() === node,
   )
-  return sole.some((partition) => !name.includes('/') || name.startsWith(`${partition}/`))
+  return sole.some((partition) => concerns(name, partition))
 }
 
 /** Changes a file durably, behind the back of its node. */

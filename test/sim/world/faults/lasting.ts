@@ -5,6 +5,7 @@ import { integerBetween, SeededRandom } from '../../../../src/base/random.js'
 import type { Random } from '../../../../src/base/random.js'
 import { anyOf } from '../../../campaign/plan.js'
 import type { Disk } from '../runtime/disk.js'
+import type { Errno } from '../runtime/errnos.js'
 import type { Machine } from '../runtime/machine.js'
 import { kill, linksBetween } from './storm.js'
 import type { Link } from './storm.js'
@@ -13,6 +14,7 @@ export interface Victim {
   readonly machine: Machine
   readonly others: readonly Machine[]
   readonly random: Random
+  readonly drawErrno: () => Errno
 }
 
 /** Ends a fault. */
@@ -24,8 +26,9 @@ export const lastingFaults = {
     disk.fill(anyOf(random, [0, 0, 8_192, 100_000]))
     return () => disk.free()
   },
-  'failing disk': ({ machine, random }) => failCalls(machine.disk, random),
-  'flapping disk': ({ machine, random }) => flap(random, (own) => failCalls(machine.disk, own)),
+  'failing disk': ({ machine, random, drawErrno }) => failCalls(machine.disk, random, drawErrno()),
+  'flapping disk': ({ machine, random, drawErrno }) =>
+    flap(random, (own) => failCalls(machine.disk, own, drawErrno())),
   'hung disk': ({ machine: { disk } }) => disk.hang(),
   'no descriptors': ({ machine }) => {
     machine.hasDescriptors = false
@@ -49,7 +52,8 @@ export const lastingFaults = {
 
 export type LastingFault = keyof typeof lastingFaults
 
-function failCalls(disk: Disk, random: Random): Heal {
+function failCalls(disk: Disk, random: Random, errno: Errno): Heal {
+  disk.errno = errno
   disk.failing = anyOf(random, ['syncs', 'syncs', 'changes', 'everything'] as const)
   return () => (disk.failing = 'nothing')
 }

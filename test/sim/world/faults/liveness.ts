@@ -12,14 +12,12 @@ import { typedPartition } from '../workload/tally.js'
 import { lastingFaults } from './lasting.js'
 import type { Heal, LastingFault } from './lasting.js'
 import { fillWithSmallWrites } from './small-writes.js'
-import { overlapFaults, replacedCopies, untilSwitched } from './storm.js'
+import { overlapFaults, replacedCopies, untilSwitched, wantsPages } from './storm.js'
 
 const peerSilenceMs = 3_000
 /** The longest pause before a stopped replica is opened again. */
 const reopenMsMax = 5_000
 const restartMs = 500
-const failedStart =
-  /ERR_(IO|DISK_FULL|NOT_WRITABLE|TOO_MANY_FILES)|EIO|EMFILE|ENOSPC|disk I\/O|disk is full/
 /** Of the partition that one node cannot open. */
 const brokenPartition = 'broken'
 
@@ -27,12 +25,17 @@ interface Bound {
   readonly ms: number
   /** The bound is renewed for as long as the returned function says that the backlog shrinks. */
   watchBacklog(): () => boolean
+  /** The leader of a partition, as the end of a sentence; empty without one. */
+  describeLeader(partition: string): string
 }
 
 export async function checkLiveness(step: FaultContext): Promise<void> {
   const { operator, nodes, random, note } = step
+  await operator.resumeDrained()
+  await operator.thaw('default')
+  const before = replacedCopies(step)
   const partitions = ['default', ...(await createPartitions(step))]
-  using _manager = manageServices(step)
+  using _manager = nodes.manageServices()
   if (nodes.names.length > 1 && anyOf(random, [true, false, false])) await overlapFaults(step, 9)
   operator.traffic.setPace(1_000)
 
@@ -71,12 +74,11 @@ export async function checkLiveness(step: FaultContext): Promise<void> {
   note('power cut: all nodes')
   for (const name of nodes.names) nodes.machine(name).powerOff()
   await operator.convergeUnaided()
-  const { storage, walNode } = operator.program
-  if (storage === 'database' && walNode === null && anyOf(random, [true, false])) {
+  if (operator.program.storage === 'database' && wantsPages(step) && anyOf(random, [true, false])) {
     await untilSwitched(step)
     await fillWithSmallWrites(step)
   }
-  const [replaced] = replacedCopies(step)
+  const replaced = replacedCopies(step).find((copy) => !before.includes(copy))
   check(replaced === undefined, `a replica was replaced although no disk was damaged: ${replaced}`)
 }
 
@@ -94,15 +96,6 @@ async function createPartition(operator: FaultContext['operator'], name: string)
   operator.otherPartitions.set(name, 'all')
 }
 
-export function manageServices({ nodes }: FaultContext): Disposable {
-  const timer = setInterval(() => {
-    for (const name of nodes.exited) {
-      if (failedStart.test(nodes.exitMessageOf(name))) nodes.launch(name)
-    }
-  }, restartMs)
-  return { [Symbol.dispose]: () => clearInterval(timer) }
-}
-
 export function untilStarted(
   { nodes, operator }: FaultContext,
   names: readonly string[],
@@ -113,11 +106,32 @@ export function untilStarted(
   })
 }
 
-export function inject({ nodes, random, note }: FaultContext, name: string): Heal {
+export function inject({ nodes, random, note, drawErrno }: FaultContext, name: string): Heal {
   const kind = anyOf(random, Object.keys(lastingFaults) as LastingFault[])
   const others = nodes.names.filter((other) => other !== name).map((other) => nodes.machine(other))
   note(`${kind}: ${name}`)
-  return lastingFaults[kind]({ machine: nodes.machine(name), others, random })
+  return lastingFaults[kind]({ machine: nodes.machine(name), others, random, drawErrno })
+}
+
+/** Runs an operation, which may have to wait for the fault to end. */
+export async function duringLastingFault(
+  step: FaultContext,
+  operation: () => Promise<void>,
+): Promise<void> {
+  const { nodes, operator, random } = step
+  const leaders = [step.partition, '_control'].flatMap(
+    (name) => operator.program.leaderOf(name) ?? [],
+  )
+  const victim = anyOf(random, [step.node, ...leaders, anyOf(random, nodes.names)])
+  const disturb = async (): Promise<void> => {
+    await sleep(integerBetween(random, 1, anyOf(random, [20, 300, 2_000])))
+    const heal = inject(step, victim)
+    await sleep(integerBetween(random, 500, 7_000))
+    heal()
+  }
+  using _manager = nodes.manageServices()
+  await Promise.all([operation(), disturb()])
+  await untilStarted(step, nodes.names)
 }
 
 /** Mostly without the leader, so that the core has to elect one. */
@@ -137,6 +151,7 @@ async function breakPartition(step: FaultContext, core: readonly string[]): Prom
   const name = anyOf(random, core)
   const { disk } = nodes.machine(name)
   note(`one partition fails: ${name}`)
+  disk.errno = step.drawErrno()
   disk.failingPrefix = `${nodes.dataDir(name)}/${brokenPartition}`
   const request = {
     partition: brokenPartition,
@@ -216,7 +231,11 @@ async function checkProgress(
 ): Promise<void> {
   const { operator, random } = step
   const timeoutMs = Math.ceil(boundMsOf(step, core))
-  const bound: Bound = { ms: timeoutMs, watchBacklog: () => watchBacklog(step, core) }
+  const bound: Bound = {
+    ms: timeoutMs,
+    watchBacklog: () => watchBacklog(step, core),
+    describeLeader: (partition) => describeLeader(step, partition),
+  }
   const client = await operator.traffic.connect()
   const goals = new Map<string, () => Promise<unknown>>([
     ...partitions.map((name) => [name, () => writeAndRead(client, name, timeoutMs)] as const),
@@ -233,6 +252,12 @@ async function checkProgress(
   } finally {
     await client.close()
   }
+}
+
+function describeLeader({ nodes, operator }: FaultContext, partition: string): string {
+  const leader = operator.program.leaderOf(partition)
+  if (leader === undefined) return ''
+  return `; its leader ${leader} ${nodes.machine(leader).hasDescriptors ? 'runs' : 'has no descriptors'}`
 }
 
 async function writeAndRead(client: Client, partition: string, timeoutMs: number): Promise<void> {
@@ -299,6 +324,9 @@ async function within(
     return 'late'
   }
   const outcome = await Promise.race([repeat(), expire()]).finally(() => ended.abort())
-  check(outcome !== 'late', `no progress within ${bound.ms} ms: ${goal}: ${obstacle}`)
+  check(
+    outcome !== 'late',
+    `no progress within ${bound.ms} ms: ${goal}: ${obstacle}${bound.describeLeader(goal)}`,
+  )
   return performance.now() - startMs
 }

@@ -4,13 +4,18 @@ import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 
 import { integerBetween } from '../../../../src/base/random.js'
-import { createBackup } from '../../../campaign/operations/backups.js'
-import { succeed } from '../../../campaign/operations/commands.js'
-import { createPartition, deletePartition } from '../../../campaign/operations/partitions.js'
+import { backUpCluster, createBackup } from '../../../campaign/operations/backups.js'
+import { numberIn, succeed } from '../../../campaign/operations/commands.js'
+import {
+  createPartition,
+  deletePartition,
+  snapshot,
+} from '../../../campaign/operations/partitions.js'
 import { anyOf } from '../../../campaign/plan.js'
 import { NotApplicable } from '../../../campaign/step-context.js'
 import { eventually, expect, Violation } from '../../../campaign/violation.js'
 import type { FaultContext } from '../fault-context.js'
+import { check } from '../workload/checks.js'
 import { divergingMachines, typedPartition } from '../workload/tally.js'
 
 /** One replica's state diverges, and `clustor rebuild` must replace that replica and no other. */
@@ -112,12 +117,37 @@ export async function rejoin(step: FaultContext): Promise<void> {
   })
 }
 
+/** Prunes the backup beside the running cluster. The log before a new snapshot must go, and the newest state must stay. */
+export async function prune(step: FaultContext): Promise<void> {
+  const { operator, nodes, partition } = step
+  const { workload } = step.livePartition()
+  await operator.thaw(partition)
+  const oldIndex = await createBackup(operator, partition)
+  await workload.write(2)
+  // A later leader uploads its own snapshots.
+  await snapshot(step)
+  await workload.write(2)
+  const acknowledged = (await backUpCluster(operator)).get(partition)!
+  await sleep(integerBetween(step.random, 1_000, 3_000))
+  const retention = anyOf(step.random, ['--keep=1s', '--keep-snapshots=1'])
+  await succeed(nodes, 'backup', 'prune', nodes.backupDir, retention)
+  await succeed(nodes, 'backup', 'verify', nodes.backupDir)
+  const restore = (...flags: readonly string[]): string[] => [
+    ...['backup', 'restore', nodes.backupDir, `--partition=${partition}`, '--json'],
+    ...[`--to=${nodes.dataDir(nodes.nextCopyName())}`, ...flags],
+  ]
+  const index = numberIn(await succeed(nodes, ...restore()), 'index')
+  check(index >= acknowledged, `the pruned backup ends at entry ${index}, before ${acknowledged}`)
+  if (retention !== '--keep-snapshots=1') return
+  const { code } = await nodes.command(...restore(`--index=${oldIndex}`))
+  check(code !== 0, `the pruned backup of ${partition} still has entry ${oldIndex}`)
+}
+
 /** Rolls a partition of the running cluster back to a point in time ("Roll a partition back"). */
 export async function rollBackToTime(step: FaultContext): Promise<void> {
   const { operator, partition } = step
   const { workload } = step.livePartition()
-  if (step.events.some((event) => /^(clock jump|wrong clock)/.test(event)))
-    throw new NotApplicable('--at needs synchronized clocks')
+  if (step.hadWrongClock) throw new NotApplicable('--at needs synchronized clocks')
   await operator.thaw(partition)
   await operator.resumeDrained()
   const keptIndex = await createBackup(operator, partition)

@@ -54,7 +54,9 @@ function assertEven(
   { operator, nodes }: Pick<FaultContext, 'operator' | 'nodes'>,
   extras: readonly string[],
 ): void {
-  const all = [...operator.live.keys(), ...extras].map((name) => operator.placement(name).holders)
+  const all = [...operator.live.keys(), ...operator.otherPartitions.keys()].map(
+    (name) => operator.placement(name).holders,
+  )
   const countOf = (node: string): number => all.filter((holders) => holders.includes(node)).length
   for (const partition of extras) {
     const { holders } = operator.placement(partition)

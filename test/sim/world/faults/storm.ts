@@ -122,13 +122,13 @@ const databaseFaults = {
   },
   // The leader then switches the log, and another fault hits it meanwhile.
   'other format': async ({ step, machine }) => {
-    const { program } = step.operator
-    const restarted = program.walNode ?? machine.name
-    const wantsPages = restarted === program.walNode
-    program.walNode = wantsPages ? null : restarted
+    // An application needs a log of pages.
+    if (step.has('standby')) return
+    const restarted = toggleFormat(step, machine.name)
+    const isToPages = wantsPages(step)
     kill(step.nodes.machine(restarted))
     const isSwitching = ({ logsPages, isAhead }: LogState): boolean =>
-      isAhead && logsPages !== wantsPages
+      isAhead && logsPages !== isToPages
     await sleep(step.settings.electionMs)
     await untilLeader(step, isSwitching, switchMs)
     await inject(step, anyOf(step.random, ['crash', 'split', 'stall', 'full disk', 'snapshot']))
@@ -157,11 +157,11 @@ export async function storm(step: FaultContext): Promise<void> {
   }
   await operator.convergeUnaided()
   if (aimsAtDatabase(step)) await untilSwitched(step)
-  if (aimsAtDatabase(step) && operator.program.walNode === null) await writeOnSmallDisks(step)
+  if (aimsAtDatabase(step) && wantsPages(step)) await writeOnSmallDisks(step)
   const replaced = replacedCopies(step).find((copy) => !before.includes(copy))
   check(replaced === undefined, `a replica was replaced although no disk was damaged: ${replaced}`)
   // This may cost a replica: a copy that is restored without room for both does not survive a crash.
-  if (aimsAtDatabase(step) && operator.program.walNode === null) await fillWithSmallWrites(step)
+  if (aimsAtDatabase(step) && wantsPages(step)) await fillWithSmallWrites(step)
 }
 
 /** A leader that was stalled does not know that it was replaced. Random faults rarely send it a read at that moment. */
@@ -235,10 +235,23 @@ async function untilLeader(
   await sleep(integerBetween(random, 0, 2 * roundTripMs))
 }
 
-export function untilSwitched({ operator: { program }, nodes }: FaultContext): Promise<void> {
-  const wantsPages = program.walNode === null
-  return eventually(`the log carries ${wantsPages ? 'pages' : 'statements'}`, () => {
-    const late = nodes.names.filter((name) => program.logOn(name)?.logsPages !== wantsPages)
+/** Whether no node has the format `wal`. The one that had it may have left the cluster. */
+export const wantsPages = ({ operator: { program }, nodes }: FaultContext): boolean =>
+  program.walNode !== undefined && !nodes.names.some((name) => name === program.walNode)
+
+/** Takes the format `wal` from the node that has it, or else gives it to this one. @returns the node that must restart. */
+export function toggleFormat(step: FaultContext, name: string): string {
+  const { program } = step.operator
+  const holder = step.nodes.names.find((each) => each === program.walNode)
+  program.walNode = holder === undefined ? name : null
+  return holder ?? name
+}
+
+export function untilSwitched(step: FaultContext): Promise<void> {
+  const { operator, nodes } = step
+  const isToPages = wantsPages(step)
+  return eventually(`the log carries ${isToPages ? 'pages' : 'statements'}`, () => {
+    const late = nodes.names.filter((name) => operator.program.logOn(name)?.logsPages !== isToPages)
     expect(late.length === 0, `it does not on ${late.join(', ')}`)
   })
 }

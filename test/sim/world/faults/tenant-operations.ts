@@ -1,11 +1,10 @@
-/** What an operator does to a cluster whose tenants sleep and wake. No fault is injected meanwhile. */
-import { rotateKeyFile } from '../../../../src/wal/key-file.js'
+/** What an operator does to a cluster whose tenants sleep and wake. */
 import { backUpCluster } from '../../../campaign/operations/backups.js'
 import { removeNode } from '../../../campaign/operations/membership.js'
 import { anyOf } from '../../../campaign/plan.js'
 import { eventually, expect } from '../../../campaign/violation.js'
 import type { FaultContext } from '../fault-context.js'
-import { keysFile, keysFlag } from '../settings.js'
+import { activateNewKeys } from './keys.js'
 import { untilStarted } from './liveness.js'
 
 const patiently = { timeoutMs: 20_000 }
@@ -14,7 +13,7 @@ const nodesMax = 5
 
 export const tenantOperations: Readonly<Record<string, (step: FaultContext) => Promise<unknown>>> =
   {
-    'key rotation': rotateKeys,
+    'key rotation': async (step) => step.has('keys') && activateNewKeys(step),
     backup: ({ operator }) => backUpCluster(operator),
     deployment: deploy,
     upgrade,
@@ -31,23 +30,14 @@ export const sleepEvents = [
   'a sleeper is moved:',
 ]
 
-async function rotateKeys({ nodes, settings, note }: FaultContext): Promise<void> {
-  if (!settings.startFlags.includes(keysFlag)) return
-  rotateKeyFile(keysFile)
-  await eventually('the keys are activated', () =>
-    nodes.ask(nodes.names, ({ cluster }) => cluster.activateKeys()),
-  )
-  note('keys are activated: all nodes')
-}
-
 /** The new code has another migration. */
-async function deploy(step: FaultContext): Promise<void> {
+export async function deploy(step: FaultContext): Promise<void> {
   step.operator.program.tenantDeployCount += 1
   await restartInTurn(step)
 }
 
 /** The new version knows another feature gate. */
-async function upgrade(step: FaultContext): Promise<void> {
+export async function upgrade(step: FaultContext): Promise<void> {
   const { nodes, operator, note } = step
   const gate = `upgrade-${operator.program.gates.length}`
   operator.program.gates.push(gate)

@@ -5,12 +5,13 @@ import { integerBetween } from '../../../../src/base/random.js'
 import { backUpCluster } from '../../../campaign/operations/backups.js'
 import { numberIn } from '../../../campaign/operations/commands.js'
 import { anyOf } from '../../../campaign/plan.js'
+import { NotApplicable } from '../../../campaign/step-context.js'
 import { eventually, expect } from '../../../campaign/violation.js'
 import type { FaultContext } from '../fault-context.js'
 import { RestorePoints } from '../restore-points.js'
 import type { Machine } from '../runtime/machine.js'
 import { typedPartition } from '../workload/tally.js'
-import { kill, linksBetween, untilSwitched, whileCut } from './storm.js'
+import { kill, linksBetween, toggleFormat, untilSwitched, whileCut } from './storm.js'
 
 interface Scene {
   readonly step: FaultContext
@@ -90,8 +91,9 @@ export const uploadFaults = {
   'other format': async (scene) => {
     const { step, leader } = scene
     const { program } = step.operator
-    const restarted = program.walNode ?? leader.name
-    program.walNode = program.walNode === null ? restarted : null
+    // An application needs a log of pages.
+    if (step.has('standby')) return
+    const restarted = toggleFormat(step, leader.name)
     await step.nodes.restart(restarted)
     if (program.storage === 'database') await untilSwitched(step)
     await handOver({ ...scene, successor: step.nodes.machine(restarted) })
@@ -113,13 +115,18 @@ export const uploadFaults = {
 
 type UploadFault = keyof typeof uploadFaults
 
-/** Injects each fault once, in a random order, and then steps a clock in both directions. */
+/** Injects each fault once, in a random order, and then steps a clock in both directions. The variant `brief` ends after two faults. */
 export async function disturbUploads(step: FaultContext): Promise<void> {
   const { operator, random } = step
+  const isBrief = step.variant === 'brief'
+  if (step.hadWrongClock) throw new NotApplicable('--at needs synchronized clocks')
+  await operator.resumeDrained()
+  await operator.thaw('default')
   const points = new RestorePoints(operator, random)
+  if (isBrief) await points.ignoreEarlierSnapshots()
   await backUpCluster(operator)
   const kinds = Object.keys(uploadFaults) as UploadFault[]
-  while (kinds.length > 0) {
+  for (let left = isBrief ? 2 : kinds.length; left > 0; left--) {
     const [kind] = kinds.splice(integerBetween(random, 0, kinds.length - 1), 1) as [UploadFault]
     const partition = kind === 'other format' ? typedPartition : anyOf(random, partitions)
     const scene = await sceneOf(step, points, partition)
@@ -127,7 +134,8 @@ export async function disturbUploads(step: FaultContext): Promise<void> {
     await uploadFaults[kind](scene)
     await operator.convergeUnaided()
   }
-  await whenUploaded(step, () => points.checkAll())
+  await whenUploaded(step, () => points.checkAll(isBrief ? 2 : 8))
+  if (isBrief) return
   const sign = anyOf(random, [-1, 1])
   await stepClock(step, points, sign, null)
   await stepClock(step, points, -sign, anyOf(random, ['hand-over', 'kill'] as const))

@@ -1,3 +1,5 @@
+import { errnoOf } from './errnos.js'
+import type { Errno } from './errnos.js'
 import { Directory, File, spaceFor } from './inodes.js'
 import type { Inode } from './inodes.js'
 import { systemError } from './system-error.js'
@@ -16,13 +18,16 @@ export interface NameChange {
   readonly to?: Link
 }
 
-const capacityBytes = 100 * 2 ** 30
+const ampleBytes = 100 * 2 ** 30
 
 /** One volume, with the guarantees of POSIX and no more: bytes are durable after a sync of their file, and names after a sync
  *  of their directory. */
 export class Disk {
   root = new Directory()
-  /** Which calls fail with EIO. */
+  capacityBytes = ampleBytes
+  /** The error of the calls that `failing` and `failingPrefix` select. */
+  errno: Errno = 'EIO'
+  /** Which calls fail. */
   failing: 'nothing' | 'syncs' | 'changes' | 'everything' = 'nothing'
   /** Every call fails for the paths that begin with this. */
   failingPrefix: string | null = null
@@ -49,6 +54,7 @@ export class Disk {
   }
 
   get space(): { readonly freeBytes: number; readonly totalBytes: number } {
+    const { capacityBytes } = this
     const freeBytes = (this.#usableBytes ?? capacityBytes) - this.#usedBytes
     return { freeBytes: Math.max(0, freeBytes), totalBytes: capacityBytes }
   }
@@ -68,7 +74,7 @@ export class Disk {
 
   /** Another program takes all free space but `leftBytes`, until `free`. */
   fill(leftBytes: number): void {
-    this.#usableBytes = this.#usedBytes + leftBytes
+    this.#usableBytes = Math.min(this.capacityBytes, this.#usedBytes + leftBytes)
   }
 
   free(): void {
@@ -117,36 +123,37 @@ export class Disk {
     this.#unsynced = []
   }
 
-  /** Begins a call that only reads. @throws EIO */
+  /** Begins a call that only reads. @throws `errno` */
   beginRead(syscall: string, path: string): void {
     const isBroken = this.failingPrefix !== null && path.startsWith(this.failingPrefix)
     if (isBroken || this.failing === 'everything' || !this.#world.current.isAlive) {
-      throw systemError('EIO', syscall, path)
+      throw this.#failure(syscall, path)
     }
   }
 
-  /** Begins a call that changes something. @throws EIO */
+  /** Begins a call that changes something. @throws `errno` */
   beginChange(syscall: string, path: string): void {
     this.beginRead(syscall, path)
     this.#beforeChange?.(path)
     if (this.failing === 'changes' || !this.#world.current.isAlive) {
-      throw systemError('EIO', syscall, path)
+      throw this.#failure(syscall, path)
     }
     this.#world.record(`${syscall} ${path}`)
   }
 
-  /** @throws EIO */
+  /** @throws `errno` */
   beginSync(path: string, inode: Inode): void {
     if (this.failing !== 'nothing' && this.#world.current.isAlive) {
       if (inode instanceof File) inode.failSync()
-      throw systemError('EIO', 'fsync', path)
+      throw this.#failure('fsync', path)
     }
     this.beginChange('fsync', path)
   }
 
   hasRoomToGrow(fromBytes: number, toBytes: number): boolean {
     const neededBytes = spaceFor(toBytes) - spaceFor(fromBytes)
-    return this.#usableBytes === null || neededBytes <= 0 || neededBytes <= this.space.freeBytes
+    const isAmple = this.#usableBytes === null && this.capacityBytes === ampleBytes
+    return isAmple || neededBytes <= 0 || neededBytes <= this.space.freeBytes
   }
 
   hasRoomToOverwrite(byteCount: number): boolean {
@@ -186,6 +193,11 @@ export class Disk {
     }
     this.root = this.root.afterCrash(this.#world)
     this.#unsynced = []
+  }
+
+  #failure(syscall: string, path: string): Error {
+    const errno = this.#world.current.isAlive ? errnoOf(syscall, this.errno) : 'EIO'
+    return systemError(errno, syscall, path)
   }
 }
 

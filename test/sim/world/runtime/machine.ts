@@ -17,6 +17,8 @@ export class Machine {
   extraCallMs: ((call: string, file: string) => number) | null = null
   /** Whether its processes can open another file. */
   hasDescriptors = true
+  /** How many descriptors a process can have before it cannot open another file. */
+  descriptorsMax = Infinity
   /** False from a power failure until the next process starts. */
   isOn = true
   /** What its processes have written to sockets. */

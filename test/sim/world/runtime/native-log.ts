@@ -25,6 +25,9 @@ if (!existsSync(addonFile))
   throw new Error(`${addonFile} is missing; run node scripts/build-world.mjs`)
 const simulated = createRequire(import.meta.url)(addonFile) as WorldAddon
 
+/** The addon does not report when it closes a file, so an open log counts as its lock, its ledger and a segment. */
+const filesOfLog = ['lock of a log', 'ledger', 'segment']
+
 const offlineCalls = [
   'verifyDirectory',
   'proveDirectory',
@@ -63,6 +66,7 @@ async function delayed(world: World, work: Promise<unknown>): Promise<unknown> {
 function drive(world: World, log: PumpedLog): void {
   const process = world.current
   const close = log.close.bind(log)
+  const release = process.hold(...filesOfLog)
   let state: 'idle' | 'busy' | 'closed' = 'idle'
   const wake = (): void => {
     if (state !== 'idle') return
@@ -79,6 +83,7 @@ function drive(world: World, log: PumpedLog): void {
     if (state === 'closed') return Promise.resolve()
     state = 'closed'
     forgetExit()
+    release()
     return close()
   }
   // The calls of an ended process fail, so this writes nothing.

@@ -92,9 +92,14 @@ export function installFiles(): void {
 
 /** The engine uses descriptors only for key files and databases. An `OpenFile` stands in for the number. */
 function installDescriptors(): void {
-  replaceSync('openSync', open)
+  const releases = new WeakMap<OpenFile, () => void>()
+  replaceSync('openSync', (world, name, flags?: string) => {
+    const file = open(world, name, flags)
+    releases.set(file, world.current.hold(name))
+    return file
+  })
   const descriptorCalls: Record<string, (file: OpenFile, ...rest: never[]) => unknown> = {
-    closeSync: () => undefined,
+    closeSync: (file) => releases.get(file)?.(),
     fdatasync: (file, done: (error: unknown) => void) => {
       const world = currentWorld()!
       inThreadPool(world, syncMs(world), () => file.sync()).then(() => done(null), done)
@@ -153,13 +158,15 @@ export const syncMs = (world: World): number =>
 class FileHandle {
   readonly #world: World
   readonly #file: OpenFile
+  readonly #release: () => void
 
   static readonly open = (world: World, file: string, flags?: string): FileHandle =>
-    new FileHandle(world, open(world, file, flags))
+    new FileHandle(world, open(world, file, flags), world.current.hold(file))
 
-  constructor(world: World, file: OpenFile) {
+  constructor(world: World, file: OpenFile, release: () => void) {
     this.#world = world
     this.#file = file
+    this.#release = release
   }
 
   readonly write = (data: Data): Promise<void> => this.#run(() => append(this.#file, data))
@@ -171,7 +178,7 @@ class FileHandle {
   readonly stat = (): Promise<object> => this.#run(() => statsOf(this.#file.inode))
   readonly sync = (): Promise<void> => this.#run(() => this.#file.sync(), syncMs)
   readonly datasync = this.sync
-  readonly close = (): Promise<void> => this.#run(() => undefined);
+  readonly close = (): Promise<void> => this.#run(this.#release);
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()

@@ -26,7 +26,11 @@ export function installNetwork(): void {
     new Server(world).on('connection', given.at(-1) as (socket: Socket) => void),
   )
   replace(net, 'connect', (world, address: Address, onReady: () => void) => {
-    const socket = new Socket(world.current, world.network.nextPort()).once('connect', onReady)
+    const otherEnd = `to ${address.path ?? address.port}`
+    const socket = new Socket(world.current, world.network.nextPort(), otherEnd).once(
+      'connect',
+      onReady,
+    )
     socket.dial(address)
     return socket
   })
@@ -61,6 +65,11 @@ export class Server extends EventEmitter {
       setImmediate(() => this.emit('error', error))
     }
     return this
+  }
+
+  /** Its port or socket file. */
+  get place(): number | string {
+    return this.#key
   }
 
   unref(): this {
@@ -102,14 +111,16 @@ class Socket extends Duplex {
   readonly #world: World
   readonly #inFlight: Packet[] = []
   readonly #forgetExit: () => void
+  readonly #release: () => void
   #peer: Socket | null = null
   #keepAliveMs: number | null = null
 
-  constructor(process: SimulatedProcess, remotePort: number) {
+  constructor(process: SimulatedProcess, remotePort: number, otherEnd: string) {
     super({ allowHalfOpen: false })
     this.remotePort = remotePort
     this.#process = process
     this.#world = process.machine.world
+    this.#release = process.hold(`connection ${otherEnd}`)
     this.#world.network.sockets.set(this.#reset, process.machine)
     this.#forgetExit = process.onExit(() => {
       this.#world.network.sockets.delete(this.#reset)
@@ -167,6 +178,7 @@ class Socket extends Duplex {
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    this.#release()
     if (this.#process.isAlive) {
       this.#send('end')
       this.#forgetExit()
@@ -188,7 +200,8 @@ class Socket extends Duplex {
   }
 
   #establish(server: Server): void {
-    const accepted = new Socket(server.process, this.remotePort)
+    const otherEnd = `from ${this.#process.machine.name} to ${server.place}`
+    const accepted = new Socket(server.process, this.remotePort, otherEnd)
     accepted.#peer = this
     this.#peer = accepted
     this.#world.scheduler.after(0, server.process, () => server.emit('connection', accepted))

@@ -7,6 +7,14 @@ export type Exit =
   | { readonly kind: 'killed' | 'power-failure' }
   | { readonly kind: 'crashed'; readonly error: unknown }
 
+/** What a process holds. */
+export interface Resources {
+  /** Including those that do not keep it alive, and other events that it waits for. */
+  readonly timerCount: number
+  /** For each descriptor: the path of its file, or the other end of its connection. */
+  readonly descriptors: readonly string[]
+}
+
 /** Long enough for one immediate, and too short for a system call or a packet. */
 const pollMs = 0.015
 
@@ -17,6 +25,7 @@ export class SimulatedProcess {
   readonly startedMs: number
   /** Null while it runs. */
   exit: Exit | null = null
+  readonly #descriptors = new Set<{ readonly target: string }>()
   readonly #cleanups = new Set<() => void>()
   /** The events that became due during a pause; null unless it is paused. */
   #deferred: ScheduledEvent[] | null = null
@@ -31,6 +40,24 @@ export class SimulatedProcess {
 
   get isAlive(): boolean {
     return this.exit === null
+  }
+
+  get resources(): Resources {
+    const descriptors = Array.from(this.#descriptors, ({ target }) => target)
+    return { timerCount: this.machine.world.scheduler.pendingCountOf(this), descriptors }
+  }
+
+  get canOpenFile(): boolean {
+    return this.machine.hasDescriptors && this.#descriptors.size < this.machine.descriptorsMax
+  }
+
+  /** Takes a descriptor for each of these files or connections. @returns what closes them. */
+  hold(...targets: readonly string[]): () => void {
+    const descriptors = targets.map((target) => ({ target }))
+    for (const each of descriptors) this.#descriptors.add(each)
+    return () => {
+      for (const each of descriptors) this.#descriptors.delete(each)
+    }
   }
 
   /** Whether an event that is due may run now. */

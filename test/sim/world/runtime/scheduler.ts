@@ -64,6 +64,10 @@ export class Scheduler {
     )
   }
 
+  pendingCountOf(process: SimulatedProcess): number {
+    return this.#heap.filter((event) => event.process === process && event.run !== null).length
+  }
+
   /** Runs events until `stop`. @param onIdle is called when none is left. */
   start(onIdle: () => void): void {
     const step = (): void => {

@@ -37,10 +37,12 @@ export function connectSimulated(file: string): SqliteConnection {
   const database = withSqliteErrors(() => openDatabase(world, file))
   const connection = connectReal(database.files.realPath)
   database.connectionCount += 1
+  const release = world.current.hold(file)
   const close = connection.close.bind(connection)
   connection.close = () => {
     connection.close = () => undefined
     forgetExit()
+    release()
     close()
     if (--database.connectionCount === 0) database.files.close()
   }
@@ -74,11 +76,13 @@ export function interruptSql(): never {
 /** The page store does its own writing on the simulated disk. */
 function connectPaged(world: World, file: string): SqliteConnection {
   const connection = connectReal(file)
+  const release = world.current.hold(file)
   const close = connection.close.bind(connection)
   const forgetExit = world.current.onExit(() => connection.close())
   connection.close = () => {
     connection.close = () => undefined
     forgetExit()
+    release()
     close()
   }
   connection.exec('PRAGMA page_size = 1024')

@@ -69,7 +69,7 @@ export class OpenFile {
 
 /** @param flags those of `fs.open`, such as `r+` or `wx`. */
 export function open(world: World, path: string, flags = 'r'): OpenFile {
-  if (!world.current.machine.hasDescriptors) throw systemError('EMFILE', 'open', path)
+  if (!world.current.canOpenFile) throw systemError('EMFILE', 'open', path)
   const { disk, link, inode } = resolve(world, path, 'open')
   if (inode === undefined) {
     if (flags.startsWith('r')) throw systemError('ENOENT', 'open', path)

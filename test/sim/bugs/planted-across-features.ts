@@ -1,0 +1,51 @@
+import type { NodeBug } from './planted-in-node.js'
+
+/** Bugs that show only where a setting meets another one, or a kind of step. The seeds of `--swarm` that have both are searched. */
+export const crossingBugs: readonly NodeBug[] = [
+  {
+    name: 'a replica stays stopped after its disk was read-only',
+    settings: ['any errno'],
+    step: 'disk-errors',
+    file: 'node/replicas/stop-causes.js',
+    text: "ERR_READ_ONLY_FILESYSTEM: 'reopen',",
+    replacement: '',
+  },
+  {
+    name: 'a restored log does not reach walDir',
+    settings: ['walDir'],
+    step: 'restore',
+    file: 'node/common/volumes.js',
+    text: 'await copyDurably(directory, stage, parts);',
+    replacement: 'await copyDurably(directory, stage, []);',
+  },
+  {
+    name: 'a rollback of the running cluster reads its backup without the keys',
+    settings: ['keys'],
+    step: 'rollback-at',
+    file: 'node/recovery/rollback.js',
+    text: 'retainLogMs, keys: host.keys,',
+    replacement: 'retainLogMs,',
+  },
+  {
+    name: 'a sleeping partition stays on a node that is replaced',
+    settings: ['sleep', 'tenants'],
+    step: 'replace',
+    file: 'node/sleep/circumstances.js',
+    text: '${partition.routingEpoch} ${members.join()} ',
+    replacement: '',
+  },
+  {
+    name: 'the keys of a sleeping log are not looked for in walDir',
+    settings: ['sleep', 'keys', 'walDir'],
+    file: 'node/partitions/sleeper-keys.js',
+    text: 'current.walVolume ?? directory',
+    replacement: 'directory',
+  },
+  {
+    name: 'an encrypted partition keeps a descriptor each time it falls asleep',
+    settings: ['sleep', 'keys'],
+    file: 'node/partitions/sleeper-keys.js',
+    text: '.finally(() => file.close())',
+    replacement: '',
+  },
+]

@@ -1,0 +1,131 @@
+/** What a cluster may cost once its faults have ended: idle partitions close and stay small, and the nodes leak nothing. */
+import { setTimeout as sleep } from 'node:timers/promises'
+
+import { snapshotIdleMs } from '../../../src/database/statements/steps.js'
+import type { WorldOperator } from './operator.js'
+import type { Resources } from './runtime/process.js'
+import { find } from './runtime/syscalls.js'
+
+/** A leader tries to close its partition at least every ten seconds, and may have to upload and compare it first. */
+const closeMs = 30_000
+const pollMs = 250
+/** For the entries, the snapshots and the pages of a tenant's few writes. */
+const growthBytesMax = 256 * 1024
+/** The longest timeout of a call that the clients may have left behind. A database also waits for their read-only transactions. */
+const callMs = 20_000
+const sampleCount = 30
+/** For each node. A process that has led or served may have a few more than a new one. */
+const spareTimers = 2
+/** A node opens these with their first use, and keeps them: its audit log, one more connection to each database, and one to each
+ *  node's client port. The other end of that one is counted too. */
+const openedOnDemand = /(\/audit\.log|\/state\.db)$|^n\d+: connection /
+
+/** The timers of all nodes together, whose number on each depends on who leads, and the descriptors of each node by their target. */
+type Level = Map<string, number>
+
+export class Costs {
+  readonly #operator: WorldOperator
+  readonly #fail: (problem: string) => void
+  /** Of each tenant, on the node where it was largest when it was first measured. */
+  readonly #firstBytes = new Map<string, number>()
+  /** Partitions that have been reported. A known fault lets the seed go on, and would cost the whole wait again. */
+  readonly #stayOpen = new Set<string>()
+
+  constructor(operator: WorldOperator, fail: (problem: string) => void) {
+    this.#operator = operator
+    this.#fail = fail
+  }
+
+  mustClose(partition: string): boolean {
+    return !this.#stayOpen.has(partition)
+  }
+
+  /** Waits until each of these partitions has been closed on all nodes at some moment. @returns those that have not. */
+  async untilClosed(partitions: readonly string[], timeoutMs: number): Promise<string[]> {
+    const endMs = performance.now() + timeoutMs
+    let open = partitions.filter((name) => this.mustClose(name))
+    while (open.length > 0 && performance.now() < endMs) {
+      await sleep(pollMs)
+      const { program, nodes } = this.#operator
+      const replicas = program.statusesOn(nodes.names)
+      open = open.filter((name) => replicas.some(({ partition }) => partition === name))
+    }
+    return open
+  }
+
+  async checkClosing(partitions: readonly string[]): Promise<void> {
+    for (const name of await this.untilClosed(partitions, closeMs)) {
+      this.#stayOpen.add(name)
+      this.#fail(`the idle ${name} stays open for ${closeMs / 1_000} s`)
+    }
+  }
+
+  /** No replica of a tenant may take more than twice its first size, beside what was written. */
+  checkBytes(): void {
+    const { nodes, tenants, journal } = this.#operator
+    for (const { name } of tenants.all) {
+      const bytes = Math.max(...nodes.names.map((node) => this.#bytesOf(node, name)))
+      const first = this.#firstBytes.get(name) ?? bytes
+      this.#firstBytes.set(name, first)
+      journal.write('costs', `${name} takes ${bytes} bytes`)
+      if (bytes > 2 * first + growthBytesMax)
+        this.#fail(`the idle ${name} takes ${bytes} bytes, and at first took ${first}`)
+    }
+  }
+
+  /** The steps have changed the nodes and partitions, so the level is that of the same cluster after a restart. No client may run.
+   *  @param rest waits until the cluster has converged, and its idle partitions have closed. */
+  async checkLeaks(rest: () => Promise<void>): Promise<void> {
+    const { nodes, journal, program } = this.#operator
+    const lingerMs = program.becomesDatabase ? snapshotIdleMs : callMs
+    await Promise.all([rest(), sleep(lingerMs)])
+    const used = await this.#sample()
+    await Promise.all(nodes.names.map((name) => nodes.restart(name)))
+    await rest()
+    const fresh = await this.#sample()
+    journal.write('costs', `used: ${[...used].join(' ')}\nfresh: ${[...fresh].join(' ')}`)
+    for (const [kind, count] of used) {
+      const spare =
+        kind === 'timers' ? spareTimers * nodes.names.length : Number(openedOnDemand.test(kind))
+      const level = fresh.get(kind) ?? 0
+      if (count > level + spare)
+        this.#fail(`a leak of ${kind}: ${count} are kept, and ${level} after a restart`)
+    }
+  }
+
+  /** The lowest counts over a while: periodic work comes and goes, and a leak stays. */
+  async #sample(): Promise<Level> {
+    const { program, nodes } = this.#operator
+    let lowest: Level | undefined
+    for (let left = sampleCount; left > 0;) {
+      await sleep(100)
+      const all = program.resourcesOn(nodes.names)
+      // A standby may have ended its process.
+      if (all.size < nodes.names.length) continue
+      left -= 1
+      const now = levelOf(all)
+      lowest ??= now
+      for (const [kind, count] of lowest) lowest.set(kind, Math.min(count, now.get(kind) ?? 0))
+    }
+    return lowest!
+  }
+
+  #bytesOf(node: string, partition: string): number {
+    const { nodes } = this.#operator
+    const { world } = nodes.machine(node)
+    return nodes
+      .directoriesOf(node, partition)
+      .reduce((sum, directory) => sum + (find(world, directory)?.usedBytes ?? 0), 0)
+  }
+}
+
+function levelOf(resourcesByNode: ReadonlyMap<string, Resources>): Level {
+  const level: Level = new Map()
+  const add = (kind: string, count: number): Level =>
+    level.set(kind, (level.get(kind) ?? 0) + count)
+  for (const [node, { timerCount, descriptors }] of resourcesByNode) {
+    add('timers', timerCount)
+    for (const target of descriptors) add(`${node}: ${target}`, 1)
+  }
+  return level
+}

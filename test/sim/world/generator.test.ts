@@ -1,0 +1,58 @@
+import './runtime/install.js'
+
+import test from 'ava'
+
+import { drawWorldPlan } from './generator.js'
+import { knownFaultOf } from './known-faults.js'
+import { Pairs } from './pairs.js'
+import { settingsOf } from './plan.js'
+import { presets } from './presets.js'
+import { allSettings } from './settings.js'
+import { isPossibleWith } from './step-table.js'
+
+const plansOf = (preset: (typeof presets)[keyof typeof presets], length: number) =>
+  Array.from({ length }, (_, at) => drawWorldPlan(preset(at + 1), at + 1))
+
+test('the swarm draws only steps that its settings allow', (t) => {
+  const forbidden = plansOf(presets.swarm, 400).flatMap((plan) =>
+    plan.steps.filter(({ kind }) => !isPossibleWith(settingsOf(plan), kind)),
+  )
+
+  t.deepEqual(forbidden, [])
+})
+
+test('the swarm plans every possible pair of a setting and a step', (t) => {
+  const pairs = new Pairs()
+  const plans = plansOf(presets.swarm, 2_000)
+  for (const plan of plans)
+    pairs.add(
+      settingsOf(plan),
+      plan.steps.map(({ kind }) => kind),
+    )
+
+  t.regex(pairs.describeMissing()[0]!, /^not reached: 0 of \d+ pairs of a setting and a step$/)
+  t.deepEqual([...new Set(plans.flatMap(settingsOf))].sort(), allSettings.toSorted())
+})
+
+test('a pair is listed until it is reached in its order, and an impossible one never', (t) => {
+  const pairs = new Pairs()
+  pairs.add(['keys', 'database'], ['join', 'rotate-keys'])
+  const lines = pairs.describeMissing()
+  const missing = (label: string): string[] =>
+    lines.find((line) => line.startsWith(`  ${label}: `))!.split(/: |, /)
+
+  t.false(missing('with keys').includes('join'))
+  t.true(missing('with sleep').includes('join'))
+  t.false(missing('after join').includes('rotate-keys'))
+  t.true(missing('after rotate-keys').includes('join'))
+  t.false(missing('with standby').includes('rebuild'))
+  t.false(missing('after dispute').includes('rebuild'))
+})
+
+test('a known fault excuses only its own problem, and only after its cause', (t) => {
+  const [problem, events] = ['the idle tenant0 stays open for 30 s', ['restore [default]']]
+
+  t.is(knownFaultOf(problem, events), 'a restored tenant never sleeps')
+  t.is(knownFaultOf(problem, ['rollback [default]']), undefined)
+  t.is(knownFaultOf('tenant0 has lost the write or timer 1', events), undefined)
+})

@@ -1,0 +1,102 @@
+/** Partitions that get a call now and then, and the writes that they must keep. */
+import { setTimeout as sleep } from 'node:timers/promises'
+
+import { integerBetween } from '../../../../src/base/random.js'
+import type { Random } from '../../../../src/base/random.js'
+import type { Client } from '../../../../src/client.js'
+import { hasDriver } from '../../../sqlite/fixtures/driver.js'
+import type { Operator } from '../../../campaign/operator.js'
+import { anyOf } from '../../../campaign/plan.js'
+import { eventually } from '../../../campaign/violation.js'
+import { check, ignoreOutage } from './checks.js'
+import { tenantAfter, tenantMachine } from './tenant.js'
+import type { TenantRow } from './tenant.js'
+
+export interface Tenant {
+  readonly name: string
+  readonly isDatabase: boolean
+  /** The ids of the writes that were acknowledged. */
+  readonly writes: Set<number>
+  /** Those of the timers. A read does not have to show them before `lastDueMs`. */
+  readonly timers: Set<number>
+}
+
+const patiently = { timeoutMs: 20_000 }
+const definition = tenantAfter(0)
+
+export class Tenants {
+  readonly all: Tenant[] = []
+  /** When the last timer is due, by the wall clock. */
+  lastDueMs = 0
+  #lastId = 0
+
+  /** Creates them, unless they exist. */
+  async create(operator: Operator, random: Random): Promise<void> {
+    if (this.all.length > 0) return
+    for (const [at, isDatabase] of [hasDriver, hasDriver, false].entries())
+      this.all.push({ name: `tenant${at}`, isDatabase, writes: new Set(), timers: new Set() })
+    // Two placed partitions give a new node something to take.
+    const onEveryNode = anyOf(random, [...this.all, null])?.name
+    for (const { name: partition, isDatabase } of this.all) {
+      const machine = isDatabase ? tenantMachine : 'key-value'
+      const replicas = operator.nodes.names.length < 3 || partition === onEveryNode ? 0 : 3
+      await operator.administer(`create ${partition}`, (cluster, options) =>
+        cluster.createPartition({ partition, machine, replicas, ...options }),
+      )
+      operator.otherPartitions.set(partition, replicas || 'all')
+    }
+  }
+
+  /** The pauses let calls meet partitions that are awake, that are closing, and that sleep. */
+  async callSome(client: Client, random: Random): Promise<void> {
+    const callAfterPause = async (tenant: Tenant): Promise<void> => {
+      await sleep(integerBetween(random, 0, 6_000))
+      const writes = anyOf(random, [true, true, false])
+      await (writes ? this.#write(client, tenant, random) : readTenant(client, tenant)).catch(
+        ignoreOutage,
+      )
+    }
+    await Promise.all(this.all.filter(() => anyOf(random, [true, true, false])).map(callAfterPause))
+  }
+
+  /** @returns its rows. @throws Violation unless they have each acknowledged write once, and with `hasFired` each timer. */
+  async verify(client: Client, tenant: Tenant, hasFired: boolean): Promise<readonly TenantRow[]> {
+    const { name, writes, timers } = tenant
+    const expected = [...writes, ...(hasFired ? timers : [])]
+    const rows = await eventually(`${name} is readable`, () => readTenant(client, tenant))
+    const lost = expected.find((id) => !rows.some((row) => row.id === id))
+    check(lost === undefined, `${name} has lost the write or timer ${lost}`)
+    check(new Set(rows.map(({ id }) => id)).size === rows.length, `${name} has a row twice`)
+    return rows
+  }
+
+  async #write(client: Client, tenant: Tenant, random: Random): Promise<void> {
+    const id = ++this.#lastId
+    if (!tenant.isDatabase) await client.keyValue(tenant.name).put(String(id), '', patiently)
+    else {
+      const { commands } = await client.machine(tenant.name, definition, patiently)
+      const afterMs = anyOf(random, [0, integerBetween(random, 1, 20_000)])
+      const written =
+        afterMs === 0 ? commands.add(id, patiently) : commands.addLater({ id, afterMs }, patiently)
+      await written.finally(() => (this.lastDueMs = Math.max(this.lastDueMs, Date.now() + afterMs)))
+      if (afterMs > 0) return void tenant.timers.add(id)
+    }
+    tenant.writes.add(id)
+    const rows = await readTenant(client, tenant)
+    check(
+      rows.some((row) => row.id === id),
+      `${tenant.name} does not show the write ${id}`,
+    )
+  }
+}
+
+export async function readTenant(
+  client: Client,
+  { name, isDatabase }: Tenant,
+): Promise<readonly TenantRow[]> {
+  if (isDatabase)
+    return (await client.machine(name, definition, patiently)).queries.rows(undefined, patiently)
+  const rows: TenantRow[] = []
+  for await (const { key } of client.keyValue(name).scan()) rows.push({ id: Number(key), atMs: 0 })
+  return rows
+}
