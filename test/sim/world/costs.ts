@@ -56,7 +56,10 @@ export class Costs {
   async checkClosing(partitions: readonly string[]): Promise<void> {
     for (const name of await this.untilClosed(partitions, closeMs)) {
       this.#stayOpen.add(name)
-      this.#fail(`the idle ${name} stays open for ${closeMs / 1_000} s`)
+      const { program, nodes } = this.#operator
+      const replicas = program.statusesOn(nodes.names).filter((each) => each.partition === name)
+      const obstacles = replicas.map(({ keptAwakeBy }) => keptAwakeBy ?? 'nothing').join(', ')
+      this.#fail(`the idle ${name} stays open for ${closeMs / 1_000} s, kept awake by ${obstacles}`)
     }
   }
 

@@ -116,10 +116,13 @@ export class Applications {
   }
 
   async #supervise(name: string): Promise<void> {
-    const { nodes, program } = this.#around.operator
+    const { nodes, program, journal } = this.#around.operator
     while (!this.#isStopping && nodes.names.includes(name)) {
       if (program.runs(name))
-        await this.#on(name, (node) => this.#run(name, node)).catch(ignoreFailure)
+        await this.#on(name, (node) => this.#run(name, node)).catch((error: unknown) => {
+          ignoreFailure(error)
+          journal.write(name, `the application fails: ${describeError(error)}`)
+        })
       const ended = this.#running.get(name)
       this.#running.delete(name)
       if (ended !== undefined) program.kill(ended.node)
@@ -144,8 +147,9 @@ export class Applications {
     if (isCertain()) this.#starts.set(generation, found.at(-1)?.id ?? 0)
     const writing = this.#repeat(name, () => this.#write(name, application))
     const reading = this.#repeat(name, () => this.#read(name, application))
-    if ((await Promise.race([application.ended, writing, reading])) === 'handover')
-      await standby.release('stopped', 1_000)
+    const cause = await Promise.race([application.ended, writing, reading])
+    this.#around.operator.journal.write(name, `the application ends: ${describeError(cause ?? 'its node closes')}`)
+    if (cause === 'handover') await standby.release('stopped', 1_000)
     // A process needs a moment to end, in which its connections go on.
     await sleep(200)
   }
