@@ -7,9 +7,10 @@ import { OpenTransactions } from '../../../../src/database/runtime/open-transact
 import { fenceOf } from '../../../../src/database/standby/fence.js'
 import type { ClustorError, Node } from '../../../../src/index.js'
 import { mountedDatabase } from '../../../../src/node/databases/mounts.js'
+import { PendingPartition } from '../../../../src/node/partitions/pending-partition.js'
 import { applicationsOf } from '../../../../src/node/standby/applications.js'
 import type { Standby } from '../../../../src/node/standby/standby.js'
-import { Replica } from '../../../../src/replica/replica.js'
+import type { Replica } from '../../../../src/replica/replica.js'
 import type { SqlDatabase } from '../../../../src/sqlite.js'
 
 export interface ApplicationSettings {
@@ -45,7 +46,7 @@ export class SimulatedApplication {
     const { partition, failoverMs } = settings
     const database = mountedDatabase(partition, () => {
       const replica = node.partition(partition)
-      return replica instanceof Replica ? (replica as Replica) : undefined
+      return replica instanceof PendingPartition ? undefined : (replica as Replica | undefined)
     })
     let end: (cause: ClustorError | 'handover') => void = () => undefined
     this.ended = new Promise((resolve) => (end = resolve))

@@ -13,7 +13,8 @@ import type { Node } from '../../../../src/index.js'
 import { StorageFault } from '../../../../src/machine/storage/storage.js'
 import { OpenTransactions } from '../../../../src/database/runtime/open-transactions.js'
 import { mountedDatabase } from '../../../../src/node/databases/mounts.js'
-import { Replica } from '../../../../src/replica/replica.js'
+import { PendingPartition } from '../../../../src/node/partitions/pending-partition.js'
+import type { Replica } from '../../../../src/replica/replica.js'
 import type { SqlDatabase } from '../../../../src/sqlite.js'
 import { headAt, insertRow, receiptOf, selectLastRow, updateLatest } from './tally-transaction.js'
 import type { TransactionResult, TransactionStyle } from './tally-transaction.js'
@@ -32,7 +33,7 @@ export class SimulatedMount {
   constructor(node: Node) {
     const database = (this.#database = mountedDatabase(typedPartition, () => {
       const partition = node.partition(typedPartition)
-      return partition instanceof Replica ? (partition as Replica) : undefined
+      return partition instanceof PendingPartition ? undefined : (partition as Replica | undefined)
     }))
     this.#writer = new ThreadWriter({
       database,
