@@ -148,7 +148,10 @@ export class Applications {
     const writing = this.#repeat(name, () => this.#write(name, application))
     const reading = this.#repeat(name, () => this.#read(name, application))
     const cause = await Promise.race([application.ended, writing, reading])
-    this.#around.operator.journal.write(name, `the application ends: ${describeError(cause ?? 'its node closes')}`)
+    this.#around.operator.journal.write(
+      name,
+      `the application ends: ${describeError(cause ?? 'its node closes')}`,
+    )
     if (cause === 'handover') await standby.release('stopped', 1_000)
     // A process needs a moment to end, in which its connections go on.
     await sleep(200)
