@@ -3,8 +3,8 @@ import { test } from '../sim/world/virtual-test.js'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
-import { KeyValueMachine } from '../../src/index.js'
-import type { Node, NodeOptions, Partition } from '../../src/index.js'
+import { KeyValueMachine, Partition } from '../../src/index.js'
+import type { Node, NodeOptions } from '../../src/index.js'
 import { rankReasons } from '../../src/telemetry/ranking.js'
 import { until } from '../../src/testing.js'
 import { quickSleep } from '../cluster/crowd.js'
@@ -130,6 +130,7 @@ test('a program that fetches its handle for each call is ready again without a f
   disk.failing = 'nothing'
 
   t.is(node.partition('default'), handle)
+  t.true(handle instanceof Partition)
   await t.throwsAsync(countKeys(handle))
 
   await written

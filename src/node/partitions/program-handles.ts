@@ -40,6 +40,7 @@ class ReplicaHandle {
   }
 
   static {
+    Object.setPrototypeOf(this.prototype, Replica.prototype)
     const members = Object.getOwnPropertyDescriptors(Replica.prototype) as PropertyDescriptorMap
     for (const [name, member] of Object.entries(members)) {
       if (name === 'constructor') continue
