@@ -82,7 +82,8 @@ function signed({ value }: { readonly value: bigint }): bigint {
   throw new Error(`${value} is too large for an int`)
 }
 
-function durationOf(text: string): unknown {
+/** @throws for a text that is no duration. */
+export function durationOf(text: string): unknown {
   if (text.length <= durationCharactersMax) return parseDuration({ text })
   throw new Error(`a duration has at most ${durationCharactersMax} characters`)
 }

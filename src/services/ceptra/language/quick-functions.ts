@@ -1,4 +1,5 @@
 /** The functions that quick.ts computes itself, for the usual types of their arguments. */
+import { timestampOf } from './quick-times.js'
 
 export interface QuickFunction {
   /** The receiver of a method counts as its first argument. */
@@ -6,7 +7,7 @@ export interface QuickFunction {
   /** Whether the result is an `int` in CEL. It is a safe integer here. */
   readonly isWhole: boolean
   /** Arguments beyond `arity` are 0. @returns null to leave these arguments to the evaluator. */
-  readonly compute: (a: unknown, b: unknown, c: unknown) => number | boolean | null
+  readonly compute: (a: unknown, b: unknown, c: unknown) => number | boolean | Date | null
 }
 
 const ofNumbers = (
@@ -54,6 +55,7 @@ export const quickFunctions: ReadonlyMap<string, QuickFunction> = new Map([
   ['double', ofNumbers(1, (value) => value)],
   ['int', int],
   ['size', size],
+  ['timestamp', { arity: 1, isWhole: false, compute: timestampOf }],
   ['min', ofNumbers(2, (a, b) => Math.min(a, b))],
   ['max', ofNumbers(2, (a, b) => Math.max(a, b))],
   ['clamp', ofNumbers(3, (value, low, high) => Math.min(Math.max(value, low), high))],

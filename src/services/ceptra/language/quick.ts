@@ -1,7 +1,9 @@
 import type { ASTNode } from '@marcbachmann/cel-js'
+import { durationOf } from './cel-library.js'
 import { Metric } from './metric.js'
 import type { QuickFunction } from './quick-functions.js'
 import { asWhole, quickFunctions, quickMethods } from './quick-functions.js'
+import { areTimes, timeArithmetic } from './quick-times.js'
 
 /** Computes an expression without the evaluator of CEL: most conditions compare fields and queries with constants, and are asked for
  *  every event. What is out of the ordinary for an event, such as a text where a number is compared, is left to the
@@ -51,7 +53,7 @@ function compile({ op, args }: ASTNode): Part | null {
     case '[]':
       return field(args)
     case 'call':
-      return call(quickFunctions.get(args[0]), args[1])
+      return args[0] === 'duration' ? duration(args[1]) : call(quickFunctions.get(args[0]), args[1])
     case 'rcall':
       return call(quickMethods.get(args[0]), [args[1], ...args[2]])
     case '!_':
@@ -127,6 +129,17 @@ function call(called: QuickFunction | undefined, nodes: readonly ASTNode[]): Par
   }, isWhole)
 }
 
+/** `duration("5m")` is parsed once. */
+function duration([text, ...rest]: readonly ASTNode[]): Part | null {
+  if (text?.op !== 'value' || typeof text.args !== 'string' || rest.length > 0) return null
+  try {
+    const value = durationOf(text.args)
+    return varying(() => value)
+  } catch {
+    return null
+  }
+}
+
 function negation(node: ASTNode): Part | null {
   const part = compile(node)
   if (part === null || part.constant) return null
@@ -183,7 +196,7 @@ function compute(operator: Operator, a: number, b: number): number | boolean {
   }
 }
 
-/** Two numbers, or two values of one type where they are compared for equality. */
+/** Two numbers, two times, or two values of one type where they are compared for equality. */
 function operation(operator: Operator, nodes: [ASTNode, ASTNode]): Part | null {
   const [left, right] = [compile(nodes[0]), compile(nodes[1])]
   // Whole constants have an arithmetic of their own.
@@ -199,12 +212,18 @@ function operation(operator: Operator, nodes: [ASTNode, ASTNode]): Part | null {
     if (typeof a === 'number' && typeof b === 'number') return compute(operator, a, b)
     if (a === unsure || b === unsure) return unsure
     if (a === undefined || b === undefined) return undefined
+    if (typeof a === 'object' && !isEquality) return onTimes(operator, a, b)
     const isAlike =
       typeof a === 'string'
         ? typeof b === 'string'
         : typeof a === 'boolean' && typeof b === 'boolean'
     return isEquality && isAlike ? (a === b) === (operator === '==') : unsure
   })
+}
+
+function onTimes(operator: Operator, a: unknown, b: unknown): unknown {
+  if (arithmetic.includes(operator)) return timeArithmetic(operator, a, b) ?? unsure
+  return areTimes(a, b) ? compute(operator, Number(a), Number(b)) : unsure
 }
 
 /** A division of whole numbers rounds, and is left to the evaluator. */

@@ -36,6 +36,18 @@ const leaves = [
   'false',
   'null',
 ]
+/** Few random expressions of `leaves` would compute with times. */
+const timeLeaves = [
+  'payload.time',
+  'timestamp(payload.text)',
+  'timestamp(payload.number)',
+  'timestamp("2025-01-01T01:00:00Z")',
+  'duration("1h")',
+  'duration("-1.5ms")',
+  'duration("soon")',
+  'duration(payload.text)',
+  'payload.number',
+]
 const operators = ['==', '!=', '<', '<=', '>', '>=', '+', '-', '*', '/', '&&', '||', '&&', '||']
 
 /** Each `_` is an argument. Only the evaluator computes the last two. */
@@ -43,6 +55,7 @@ const calls = [
   'double(_)',
   'int(_)',
   'size(_)',
+  'timestamp(_)',
   '(_).size()',
   'min(_, _)',
   'max(_, _)',
@@ -62,11 +75,19 @@ function makeExpression(depth: number): string {
   return `(${makeExpression(depth - 1)}) ${pick(operators)} (${makeExpression(depth - 1)})`
 }
 
+function makeTimeExpression(): string {
+  const side = (): string =>
+    pick(timeLeaves) + pick(['', ` + ${pick(timeLeaves)}`, ` - ${pick(timeLeaves)}`])
+  return `${side()} ${pick(['==', '<', '<=', '>', '>=', '*'])} ${side()}`
+}
+
 function makeScope(): object {
   const value = (): unknown =>
     pick([0, -0.5, 5, -3, 2.5, 2 ** 52, 1e300, 'pay', '', '7', '😀', true, false, null, [1], {}])
   const payload: Record<string, unknown> = { deep: { number: value() }, nothing: null, list: [1] }
   for (const name of ['number', 'text', 'flag']) if (random() < 0.9) payload[name] = value()
+  payload['time'] = new Date(pick([1_735_689_600_000, 1_735_693_200_000, 1_735_693_199_999]))
+  if (random() < 0.3) payload['text'] = pick(['2025-01-01T00:00:00Z', '2025-01-01T02:00:00+01:00'])
   const readings = { labels: {}, read: (position: number) => (position === 0 ? 5 : undefined) }
   return {
     payload,
@@ -80,7 +101,7 @@ test('the quick way says what the evaluator of CEL says, or leaves it to it', (t
   const environment = library.clone().registerVariable('w', 'map<string, Metric>')
   let decided = 0
   for (let round = 0; round < 40_000; round++) {
-    const source = makeExpression(3)
+    const source = round % 5 === 0 ? makeTimeExpression() : makeExpression(3)
     let parsed
     try {
       parsed = environment.parse(source)
@@ -101,22 +122,30 @@ test('the quick way says what the evaluator of CEL says, or leaves it to it', (t
     } catch {
       // No value.
     }
-    if (!Object.is(value, expected)) t.true(Object.is(value, expected), about)
+    if (!Object.is(value, expected)) t.deepEqual(value, expected, about)
   }
   t.true(decided > 1000, `${decided} expressions were decided`)
 })
 
 test('a range condition with function calls needs no evaluator', (t) => {
   const environment = library.clone().registerVariable('steps', 'map<string, dyn>')
-  const scope = { payload: { kind: 'paid', v: 250.5 }, steps: { a: { payload: { v: 2 } } } }
+  const scope = {
+    payload: { kind: 'paid', v: 250.5, at: '2025-01-01T00:00:00Z' },
+    steps: { a: { payload: { v: 2 }, time: new Date(0) } },
+  }
   const conditions = [
     'double(payload.v) > 100.0 * double(steps.a.payload.v)',
     'int(payload.v) > int(steps.a.payload.v) * 100',
     'payload.kind.startsWith("pa") && payload.v > max(steps.a.payload.v, size(payload.kind))',
     'payload.v > steps.a.payload.v || payload.kind.matches("^p")',
+    'timestamp(payload.at) > steps.a.time + duration("1h")',
+    'timestamp(payload.at) - steps.a.time > duration("1h")',
   ]
 
   const values = conditions.map((source) => compileQuick(environment.parse(source).ast)?.(scope))
 
-  t.deepEqual(values, [true, true, true, true])
+  t.deepEqual(
+    values,
+    conditions.map(() => true),
+  )
 })
