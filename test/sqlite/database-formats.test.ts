@@ -61,12 +61,18 @@ async function start(t: ExecutionContext, options: TestClusterOptions) {
 test('plain files are converted one at a time, while writes go on', async (t) => {
   const { cluster, on, untilAll, restart } = await start(t, { databaseFormat: 'wal' })
   await untilAll('wal')
+  const isConverting = (name: string): boolean => {
+    try {
+      return machineOn(cluster, name).isConverting
+    } catch {
+      // It is restarting.
+      return false
+    }
+  }
+  const counts = new Set<number>()
+  const watching = setInterval(() => counts.add(cluster.names.filter(isConverting).length), 1)
   await restart({ databaseFormat: 'auto' })
   const { commands, queries } = await on('n1')
-  const counts = new Set<number>()
-  const watching = setInterval(() => {
-    counts.add(cluster.names.filter((name) => machineOn(cluster, name).isConverting).length)
-  }, 1)
 
   let count = 1
   for (const endMs = Date.now() + 10_000; Date.now() < endMs; count++) {
@@ -126,6 +132,25 @@ test('a replica that meets a full disk while it installs a copy goes on once the
 
   const local = async () => (await on('n3')).queries.all(undefined, { consistency: 'local' })
   t.is((await until(local)).length, 11)
+})
+
+test('a replica that cannot open its file after a conversion is reopened', async (t) => {
+  const { cluster, on, pathOf } = await start(t, { databaseFormat: 'wal' })
+  await cluster.stop('n3')
+  const node = await cluster.open('n3', { databaseFormat: 'auto' })
+  await until(() => node.partition('default'))
+  const { file } = machineOn(cluster, 'n3').state
+  let failureCount = 0
+  // The conversion itself must succeed, so only a connection that follows its disconnection fails.
+  isDiskFullFor = (path) => path === pathOf('n3') && file?.bytes === 0 && ++failureCount > 0
+  await until(() => failureCount > 0)
+
+  isDiskFullFor = () => false
+
+  await (await on('n1')).commands.add('later')
+  const local = async () => (await on('n3')).queries.all(undefined, { consistency: 'local' })
+  await until(async () => (await local()).length === 2)
+  t.is(node.partition('default')?.status().databaseFile?.format, 'checksummed')
 })
 
 test('the scrubber finds a flipped bit that nobody reads, and the replica repairs itself', async (t) => {

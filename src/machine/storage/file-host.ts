@@ -76,7 +76,7 @@ export interface FileCare {
   readonly keyEpoch: number
   /** For how long another program's reader has kept checkpoints from ending. */
   readonly blockedMs: number
-  /** The I/O error of a checkpoint, after which the file must be opened again. */
+  /** The error of a checkpoint or of a conversion, after which the file must be opened again. */
   readonly failure: ClustorError | null
   /** Makes each commit reach the file before it returns, as far as the disk allows. */
   writesThrough: boolean

@@ -59,6 +59,8 @@ export class ReplicaFile implements FileCare {
   /** Undefined until the driver has been tried. */
   #driverProblem: string | null | undefined
   #damage: string | null = null
+  /** Why a conversion has left it without an open file. */
+  #conversionFailure: ClustorError | null = null
   #isClosed = false
 
   /** @throws ERR_SNAPSHOT_CORRUPT, ERR_KEY_UNKNOWN_EPOCH, ERR_LOCKED, ERR_DISK_FULL, ERR_IO; what `connect` throws. */
@@ -149,7 +151,7 @@ export class ReplicaFile implements FileCare {
   }
 
   get failure(): ClustorError | null {
-    return this.#paged?.checkpoints.failure ?? null
+    return this.#conversionFailure ?? this.#paged?.checkpoints.failure ?? null
   }
 
   get temporaryBytes(): number {
@@ -351,12 +353,12 @@ export class ReplicaFile implements FileCare {
       await this.open.flush()
       pinned.signal.throwIfAborted()
     }).finally(() => ending.abort())
-    await this.#disconnect(0)
     try {
+      await this.#disconnect(0)
       await cuttingOffReaders(this.path, () => this.#install(incoming))
       this.#reopen()
     } catch (error) {
-      this.#reopen()
+      this.#reopenAfterConversion()
       throw error
     }
   }
@@ -415,6 +417,19 @@ export class ReplicaFile implements FileCare {
     this.#file = namingDamage(this.path, () => this.#identified(this.#openFile()))
     this.format = this.#file.format
     this.#damage = null
+  }
+
+  /** A copy is installed again until it opens. Nothing repeats a conversion without an open file, so its replica has to stop. */
+  #reopenAfterConversion(): void {
+    try {
+      this.#reopen()
+    } catch (cause) {
+      if (this.#isClosed) throw cause
+      const message = `${this.path} could not be opened after its conversion: ${messageOf(cause)}`
+      this.#conversionFailure =
+        cause instanceof ClustorError ? cause : new ClustorError('ERR_IO', message, { cause })
+      throw cause
+    }
   }
 
   #identified(file: DatabaseFile): DatabaseFile {
