@@ -16,9 +16,11 @@ const knownFaults = {
     problem: /^the idle \S+ takes /,
     after: /^(restore \[|force \[|log reencrypt:)/,
   },
-  'a rollback needs 72 MiB on a small disk': {
-    problem: /roll \S+ back: fallocate failed on \S+\/\.restoring-.*ERR_DISK_FULL/,
-    after: /^rollback-at \[/,
+  // For the same reason, a rollback needs 72 MiB, and `clustor log reencrypt` twice that.
+  'a small log cannot be rewritten on a small disk': {
+    problem:
+      /(roll \S+ back: fallocate failed on \S+\/\.restoring-|rewriting the log needs ).*ERR_DISK_FULL/,
+    after: /^(rollback-at|retire-keys \(reencrypted\)) \[/,
   },
   // A new epoch begins a segment, however empty the last one is.
   'each key rotation grows an idle tenant': {
