@@ -57,6 +57,12 @@ const rows: readonly Row[] = [
     'Restores a partition deleted within the last day.',
   ],
   [
+    'post',
+    '/v1/partitions/:partition::mark-tenant',
+    'markTenant',
+    'Lets a partition that an earlier version has restored sleep again.',
+  ],
+  [
     'delete',
     '/v1/partitions/:partition',
     'deletePartition',

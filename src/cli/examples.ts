@@ -60,6 +60,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'partitions move': ['clustor partitions move orders n1 n4'],
   'partitions freeze': ['clustor partitions freeze orders'],
   'partitions thaw': ['clustor partitions thaw orders'],
+  'partitions mark-tenant': ['clustor partitions mark-tenant orders'],
   'partitions undelete': ['clustor partitions undelete orders'],
   'partitions delete': ['clustor partitions delete orders --yes'],
   'override set': [

@@ -96,6 +96,10 @@ export class ClusterClient implements ClusterAdministration {
     return this.#change('undeletePartition', request)
   }
 
+  markTenant(request: Request<'markTenant'>): Promise<void> {
+    return this.#change('markTenant', request)
+  }
+
   deletePartition(request: Request<'deletePartition'>): Promise<void> {
     return this.#change('deletePartition', request)
   }

@@ -289,6 +289,9 @@ export interface ClusterAdministration {
   previewRollback(request: RollbackRequest): Promise<RollbackPreview>
   /** Brings a partition back that was deleted within the last day. @throws ERR_NOT_FOUND */
   undeletePartition(request: { readonly partition: string } & AdministrationOptions): Promise<void>
+  /** Treats a partition like one that was created at run time, so that it can sleep. This is for the tenants of a cluster that 0.7.0 or
+   *  earlier has restored. It applies on each node from its next start. @throws ERR_GATE_CLOSED */
+  markTenant(request: { readonly partition: string } & AdministrationOptions): Promise<void>
   /** Compares the state of a partition's replicas at one index. A replica that does not answer is listed with its problem.
    *  @throws ERR_GATE_CLOSED */
   compareReplicas(
@@ -352,6 +355,7 @@ export const administrationCalls = {
   thawPartition: 'admin',
   deletePartition: 'admin',
   undeletePartition: 'admin',
+  markTenant: 'admin',
   rollBackPartition: 'admin',
   previewRollback: 'admin',
   compareReplicas: 'operator',

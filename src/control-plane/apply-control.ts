@@ -7,6 +7,7 @@ import {
   createPartition,
   deletePartition,
   firstPartition,
+  markTenant,
   movePartition,
   noteHolders,
   replaceMembers,
@@ -82,6 +83,8 @@ function applyChange(state: ControlState, { change, atMs }: ControlCommand): Con
       return deletePartition(state, change, atMs)
     case 'undelete-partition':
       return undeletePartition(state, change, atMs)
+    case 'mark-tenant':
+      return markTenant(state, change)
     case 'move-partition':
       return movePartition(state, change)
     case 'note-holders':

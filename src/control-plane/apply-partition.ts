@@ -2,6 +2,7 @@
 import type { ControlChange, HoldersNote } from './control-command.js'
 import { accept, refuse, unchanged } from './control-outcome.js'
 import type { ControlOutcome } from './control-outcome.js'
+import { isTenant } from './control-state.js'
 import type { ControlPartition, ControlState, DeletedPartition, Holders } from './control-state.js'
 import { loadsOf, partitionIn } from './partition-index.js'
 import { obstacleText, placePartition } from './placement.js'
@@ -40,7 +41,7 @@ export function createPartition(
 
 /** A partition with which a cluster begins is on every node. */
 export const firstPartition = (
-  given: Pick<ControlPartition, 'name' | 'machine' | 'created' | 'founders'>,
+  given: Pick<ControlPartition, 'name' | 'machine' | 'created' | 'founders' | 'isTenant'>,
 ): ControlPartition => ({
   ...given,
   replicas: null,
@@ -82,6 +83,17 @@ export function undeletePartition(
       ? replaceMembers({ ...state, partitions: [back] }, []).partitions
       : []
   return accept(state, { partitions: [...state.partitions, placed], deleted })
+}
+
+export function markTenant(state: ControlState, { name }: ChangeOf<'mark-tenant'>): ControlOutcome {
+  const known = partitionIn(state, name)
+  if (known === undefined) return refuse(state, 'ERR_INVALID_ARGUMENT', noPartition(name))
+  if (isTenant(known)) return unchanged(state)
+  if (known.created === 0) {
+    const message = `partition ${name} is older than its cluster's control plane, so it cannot be a tenant`
+    return refuse(state, 'ERR_INVALID_ARGUMENT', message)
+  }
+  return accept(state, { partitions: withPartition(state, { ...known, isTenant: true }) })
 }
 
 export function movePartition(

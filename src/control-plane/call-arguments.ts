@@ -22,6 +22,7 @@ const argumentTable: Readonly<Record<AdministrationCall, readonly string[]>> = {
   thawPartition: ['partition', 'fenceEpoch?'],
   deletePartition: ['partition'],
   undeletePartition: ['partition'],
+  markTenant: ['partition'],
   previewRollback: ['partition', 'index?', 'atMs?', 'retainLogMs?', 'endsEpoch?'],
   rollBackPartition: ['partition', 'index?', 'atMs?', 'retainLogMs?', 'endsEpoch?'],
   keys: [],

@@ -62,6 +62,7 @@ export type ControlChange =
     }
   | { readonly kind: 'delete-partition'; readonly name: string }
   | { readonly kind: 'undelete-partition'; readonly name: string }
+  | { readonly kind: 'mark-tenant'; readonly name: string }
   /** Another node is to hold the partition in the place of one that does. */
   | {
       readonly kind: 'move-partition'
@@ -88,6 +89,8 @@ export interface FirstPartition {
   readonly machine: string
   /** Absent: a replica on every node. */
   readonly replicas?: number
+  /** It was a tenant in the cluster that this one was restored from. Sent only with the gate `release-0-8` among `gates`. */
+  readonly isTenant?: true
 }
 
 /** Who belongs to one partition. */
@@ -146,6 +149,7 @@ function readChange(value: unknown): ControlChange {
       }
     case 'delete-partition':
     case 'undelete-partition':
+    case 'mark-tenant':
       return { kind, name: readWord(map, 'name') }
     case 'move-partition':
       return {
@@ -199,7 +203,11 @@ const readFounding = (map: Readonly<Record<string, unknown>>): ControlChange => 
 function readFirstPartition(value: unknown): FirstPartition {
   const map = readRecord(value)
   const replicas = readReplicas(map)
-  return { ...readPartition(map), ...(replicas !== null && { replicas }) }
+  return {
+    ...readPartition(map),
+    ...(replicas !== null && { replicas }),
+    ...(map['isTenant'] === true && { isTenant: true }),
+  }
 }
 
 /** A partition, as a node writes it down. One of a version that placed nothing is on every node. @throws ERR_PROTOCOL */
@@ -218,6 +226,7 @@ export function readControlPartition(value: unknown): ControlPartition {
         ? { replicas: founders, index: 0 }
         : readHolders(readRecord(map['holders'])),
     ...(map['isLegacy'] === true && { isLegacy: true }),
+    ...(map['isTenant'] === true && { isTenant: true }),
   }
 }
 

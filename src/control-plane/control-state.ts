@@ -28,7 +28,14 @@ export interface ControlPartition {
   readonly holders: Holders
   /** Set if it existed when an upgrade straight from 0.4.0 or earlier was finalized. */
   readonly isLegacy?: true
+  /** Set, behind the gate `release-0-8`, for a tenant that `created` does not show to be one. Read it with `isTenant`. */
+  readonly isTenant?: true
 }
+
+/** Whether a partition was created at run time, in this cluster or in the one that it was restored from. There may be thousands of
+ *  those, so each starts small, stops its heartbeats while it is idle, and may sleep. */
+export const isTenant = (partition: Pick<ControlPartition, 'created' | 'isTenant'>): boolean =>
+  partition.created > 1 || partition.isTenant === true
 
 /** Who belonged to a partition when its leader told it last. Whoever does keeps its copy, wanted or not. */
 export interface Holders {

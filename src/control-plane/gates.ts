@@ -69,7 +69,8 @@ export const gateTable = {
     'With the option `sleepAfterMs`, nodes agree to close idle partitions, and leave them closed when they start.',
   'incremental-metadata':
     'A node with many partitions writes the changed rows of `node.json` and `anchors.json` apart from the others. A starting node fetches only the anchors that differ from its own.',
-  'release-0-8': 'A backup records the steps of the clock by which it dates its entries.',
+  'release-0-8':
+    'A backup records the steps of the clock by which it dates its entries, and `_control` records which restored partitions are tenants.',
   // Gates open in alphabetical order, and this one must open before `data-origins`.
   'compatibility-marks':
     '`_control` records which partitions come straight from 0.4.0 or earlier, for the option `sqlCompatibility`.',
@@ -101,6 +102,7 @@ export const gateOfChange: Readonly<Record<ControlChange['kind'], Gate | null>> 
   'create-partition': null,
   'delete-partition': null,
   'undelete-partition': 'placement',
+  'mark-tenant': 'release-0-8',
   'move-partition': 'placement',
   'note-holders': 'placement',
   feeds: 'feeds',

@@ -31,6 +31,7 @@ import type { NodeStatus } from '../replica/status/node-status.js'
 import type { PartitionStatus } from '../replica/status/partition-status.js'
 import { Administration } from './observe/administration.js'
 import { CatchUp } from './observe/catch-up.js'
+import { sleepingVoters } from './observe/sleeping-voters.js'
 import { standingOf } from './observe/standing.js'
 import { UnderuseWatch } from './observe/underuse-watch.js'
 import { openCluster } from './open-cluster.js'
@@ -381,6 +382,7 @@ export class NodeParts {
       feeds: this.feeds,
       overrides,
       guard: this.guard,
+      sleepingVoters: () => sleepingVoters(this.host, this.authority.state),
       opening: () => supervisor.opening(),
       repairs: () => this.repairs,
       findingOf: (name) => supervisor.pendingRepair(name)?.finding,

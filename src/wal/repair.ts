@@ -9,7 +9,13 @@ import { readLogSettings, withNativeOptions, type OpenLogOptions } from './log-s
 /** What a log is to become. */
 export type RewriteOptions = Pick<
   OpenLogOptions,
-  'walDirectory' | 'keys' | 'encoding' | 'merkleLeaves' | 'segmentBytes' | 'ledgerCodec'
+  | 'walDirectory'
+  | 'keys'
+  | 'encoding'
+  | 'merkleLeaves'
+  | 'segmentBytes'
+  | 'startSmall'
+  | 'ledgerCodec'
 >
 
 /** What was rewritten. */

@@ -102,7 +102,12 @@ test('a clone has the partitions, roles and gates of the chosen time', async (t)
     ],
   )
   t.false(existsSync(join(to, 'erased')))
-  t.deepEqual(now?.partitions.at(-1), { name: 'orders', machine: 'other', replicas: 1 })
+  t.deepEqual(now?.partitions.at(-1), {
+    name: 'orders',
+    machine: 'other',
+    replicas: 1,
+    isTenant: true,
+  })
   t.deepEqual(now?.rules.roles, await node.cluster.roles())
   t.deepEqual(Object.values(then?.rules.roles ?? {}), ['client'])
   t.true(now?.gates?.includes('control-backups'))

@@ -20,6 +20,7 @@ const changes: readonly (readonly [route: string, path: string, body?: object])[
   ['POST /v1/partitions/{partition}:move', `${orders}:move`],
   ['DELETE /v1/partitions/{partition}', orders],
   ['POST /v1/partitions/{partition}:undelete', `${orders}:undelete`],
+  ['POST /v1/partitions/{partition}:mark-tenant', `${orders}:mark-tenant`],
   ['POST /v1/partitions/{partition}:snapshot', '/v1/partitions/default:snapshot'],
   ['POST /v1/partitions/{partition}:compact', '/v1/partitions/default:compact'],
   ['POST /v1/partitions/{partition}:verify-snapshots', '/v1/partitions/default:verify-snapshots'],

@@ -76,6 +76,7 @@ async function reencrypt(
     output.note(`${directory}: rewriting`)
     const report = await rewriteDirectory(directory, {
       ledgerCodec: 'auto',
+      startSmall: true,
       keys,
       encoding,
       merkleLeaves: merkleLeaves === true,

@@ -34,6 +34,10 @@ export function addPartitions(program: Command, context: CommandContext): void {
   add('undelete <name>', 'restore a partition deleted within the last day').action(
     (name: string, flags: ClientFlags) => undelete(name, flags, context),
   )
+  add(
+    'mark-tenant <names...>',
+    'let partitions that an earlier version has restored sleep again',
+  ).action((names: string[], flags: ClientFlags) => markTenants(names, flags, context))
   addClientFlags(
     partitions
       .command('delete <name>')
@@ -166,6 +170,22 @@ async function undelete(
   await administer(flags, context, async (cluster) => {
     await cluster.undeletePartition({ partition, timeoutMs: flags.timeout })
     return { line: `partition ${partition} is restored`, json: { partition } }
+  })
+}
+
+async function markTenants(
+  partitions: readonly string[],
+  flags: ClientFlags,
+  context: CommandContext,
+): Promise<void> {
+  await administer(flags, context, async (cluster) => {
+    for (const partition of partitions)
+      await cluster.markTenant({ partition, timeoutMs: flags.timeout })
+    const marked =
+      partitions.length === 1
+        ? `${partitions.join()} is a tenant`
+        : `${partitions.length} partitions are tenants`
+    return { line: `${marked}; restart the nodes, one at a time`, json: { partitions } }
   })
 }
 

@@ -5,11 +5,13 @@ const createdSegmentBytes = 16 * 1024 * 1024
 /** Whether a partition is the node's own. */
 export const isInternal = (partition: string): boolean => partition.startsWith('_')
 
-/** The options of a node as they apply to one of its partitions.
- *  @param created the change of `_control` that made it: 1 founded the cluster, 0 is none. */
-export function partitionSettings(options: Options, name: string, created = 0): Options {
+/** The options of a node as they apply to one of its partitions. */
+export function partitionSettings(
+  options: Options,
+  { name, isTenant }: { readonly name: string; readonly isTenant: boolean },
+): Options {
   if (isInternal(name)) return { ...options, ...internal }
-  if (created <= 1) return options
+  if (!isTenant) return options
   // There may be thousands of them, so one costs next to nothing until it is used.
   const quiesceMs = options.leaseMs > 0 ? 0 : options.quiesceCreatedMs
   // Compaction frees only whole segments, and keeps a spare one.

@@ -23,6 +23,7 @@ export function founding(
       name,
       machine: entry.machine ?? machine,
       ...(replicas !== null && { replicas }),
+      ...(entry.isTenant && gates.includes('release-0-8') && { isTenant: true }),
     })) ?? config.partitions.map((name) => ({ name, machine }))
   const change = {
     kind: 'found',

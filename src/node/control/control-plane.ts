@@ -9,7 +9,7 @@ import { vacancyMove } from '../../control-plane/apply-partition.js'
 import type { ControlChange, ControlCommand } from '../../control-plane/control-command.js'
 import { readControlCommand } from '../../control-plane/control-command.js'
 import { fateOf } from '../../control-plane/control-epochs.js'
-import { emptyControlState } from '../../control-plane/control-state.js'
+import { emptyControlState, isTenant } from '../../control-plane/control-state.js'
 import type {
   ClusterRules,
   ControlPartition,
@@ -128,8 +128,15 @@ export class ControlPlane {
         Promise.all([host.logs.save(), members.hold(name, created)]).then(() => undefined),
       isOpen: (name) => host.supervisor.isHandled(name),
       openSlots: host.supervisor.openSlots,
-      open: async ({ name, created, founders, holders }, stateMachine) => {
-        const origin = { name, created, founders, hasChanged: holders.index > 0 }
+      open: async (wanted, stateMachine) => {
+        const { name, created, founders, holders } = wanted
+        const origin = {
+          name,
+          created,
+          founders,
+          isTenant: isTenant(wanted),
+          hasChanged: holders.index > 0,
+        }
         const partition = await host.want({ ...origin, stateMachine, requester: 'cluster' })
         await Promise.allSettled([partition.settled()])
       },
@@ -151,7 +158,7 @@ export class ControlPlane {
     this.#firstOpened = this.#keeper.settled().catch(() => undefined)
     const stateMachine = (): ControlMachine => authority.newMachine(() => this.#follow())
     const founders = members.belonging?.adoption?.voters
-    const origin = { name: controlPartition, created: 0, founders }
+    const origin = { name: controlPartition, created: 0, isTenant: false, founders }
     await (await host.want({ ...origin, stateMachine, requester: 'node' })).settled()
     tasks.every('report the holders of partitions', tendMs, () => this.placement.tellHolders())
     tasks.every('update the control plane', tendMs, () => this.#tend())

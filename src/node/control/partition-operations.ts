@@ -228,6 +228,10 @@ export class PartitionOperations {
     await this.#untilLed(name, options)
   }
 
+  async markTenant({ partition: name, ...options }: Named): Promise<void> {
+    await this.control().decide({ kind: 'mark-tenant', name }, options)
+  }
+
   /** @throws ERR_CONTROL_UNAVAILABLE without one. */
   protected control(): ControlPlane {
     const control = this.#ports.control()

@@ -23,6 +23,8 @@ export interface RestoredPartitionEntry {
   readonly machine: string | null
   /** The number of replicas it gets as nodes join; null for one on every node. */
   readonly replicas: number | null
+  /** Set if it was created at run time. */
+  readonly isTenant?: true
 }
 
 /** The part of the old cluster's `_control` state that carries over to the new cluster. */
@@ -98,5 +100,6 @@ function readEntry(value: unknown): RestoredPartitionEntry {
     name: readWord(map, 'name'),
     machine: map['machine'] === null ? null : readWord(map, 'machine'),
     replicas: map['replicas'] === null ? null : readCount(map['replicas'], 'replicas'),
+    ...(map['isTenant'] === true && { isTenant: true }),
   }
 }

@@ -38,6 +38,7 @@ import { diagnose } from './diagnostics.js'
 import type { DiskSpace } from '../common/disk-space.js'
 import { EventLoopLag } from './event-loop-lag.js'
 import { factsOf } from './facts.js'
+import type { PartitionVoters } from './facts.js'
 import type { Finding } from '../replicas/findings.js'
 import type { NodeRepairs } from '../replicas/repairs.js'
 import { replicaOperations } from '../partitions/client-service.js'
@@ -96,6 +97,8 @@ export interface NodeView
   readonly guard: CallGuard
   /** Partitions whose logs are being recovered. */
   opening(): readonly string[]
+  /** Of the cluster's partitions that may be asleep, and so have no status. */
+  sleepingVoters(): readonly PartitionVoters[]
   /** Partitions whose data come back from the others. */
   repairs(): NodeRepairs
   /** What was found in a replica that is waiting for its new copy, or being refilled. */
@@ -340,6 +343,7 @@ export class Administration {
         (name) => this.#view.whyNotSettled(name),
         control,
         this.#lags,
+        () => this.#view.sleepingVoters(),
       ),
       calls: this.#replicasOf(status.partitions).flatMap(callsOf),
       holders: this.#replicasOf(status.partitions).flatMap(holdersOf),

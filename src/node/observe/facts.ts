@@ -1,3 +1,4 @@
+import type { ReplicaId } from '../../base/ids.js'
 import { databaseFailed } from '../../machine/storage/storage.js'
 import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import type { Facts, LagFacts, LostQuorumFacts, PartitionFacts } from '../../telemetry/facts.js'
@@ -12,12 +13,19 @@ const rejections: readonly string[] = [
   'ERR_VERSION_MISMATCH',
 ]
 
+/** A partition needs a majority of each set. */
+export interface PartitionVoters {
+  readonly partition: string
+  readonly voterSets: readonly (readonly ReplicaId[])[]
+}
+
 /** What a status says of partitions and neighbours. */
 export function factsOf(
   { partitions, peers }: NodeStatus,
   whyNotSettled: (partition: string) => string | null,
   control: PartitionStatus | undefined,
   lags: ReplicaLags,
+  sleeping: () => readonly PartitionVoters[],
 ): Pick<Facts, 'partitions' | 'unreachable' | 'connected' | 'lostQuorums' | 'controlError'> {
   const connected = new Set(peers.flatMap(({ state, node }) => (state === 'connected' ? node : [])))
   const absent = peers.filter(({ state, lastError }) => state !== 'connected' && lastError !== null)
@@ -29,7 +37,10 @@ export function factsOf(
     })),
     controlError: control === undefined ? null : failureOf(control),
     connected: [...connected],
-    lostQuorums: absent.length === 0 ? [] : all.flatMap((each) => lostQuorumOf(each, absent)),
+    lostQuorums:
+      absent.length === 0
+        ? []
+        : [...all.map(votersOf), ...sleeping()].flatMap((each) => lostQuorumOf(each, absent)),
     unreachable: absent.map(({ node, address, lastError }) => ({
       node,
       address,
@@ -44,12 +55,17 @@ function failureOf({ troubles }: PartitionStatus): string | null {
   return /^stopped: (?!ERR_CLOSED:)(.*)/s.exec(troubles[0] ?? '')?.[1] ?? null
 }
 
+/** During a change of members, both sets of voters need a majority. */
+const votersOf = ({ partition, configuration }: PartitionStatus): PartitionVoters => ({
+  partition,
+  voterSets: [configuration.incoming, configuration.outgoing],
+})
+
 function lostQuorumOf(
-  { partition, configuration }: PartitionStatus,
+  { partition, voterSets }: PartitionVoters,
   absent: NodeStatus['peers'],
 ): LostQuorumFacts[] {
-  // During a change of members, both sets of voters need a majority.
-  const lost = [configuration.incoming, configuration.outgoing].flatMap((voters) => {
+  const lost = voterSets.flatMap((voters) => {
     const missing = absent.filter(({ replica }) => voters.includes(replica))
     return 2 * missing.length >= voters.length ? missing.map(({ node }) => node) : []
   })

@@ -30,6 +30,7 @@ import type { HistoryBudget } from './history-budget.js'
 interface PartitionIdentity {
   readonly name: string
   readonly created: number
+  readonly isTenant: boolean
   readonly founders: readonly ReplicaId[]
 }
 
@@ -58,7 +59,7 @@ export interface ReplicaHost {
 
 /** Makes the replica, which takes part in its partition from then on. */
 export function createReplica<Machine extends StateMachine>(
-  { name, created, founders }: PartitionIdentity,
+  { name, created, isTenant, founders }: PartitionIdentity,
   { stored, register, machine, barrier, retain, onStopped }: PartitionParts<Machine>,
   host: ReplicaHost,
 ): Replica<Machine> {
@@ -99,7 +100,7 @@ export function createReplica<Machine extends StateMachine>(
     random: new SeededRandom(randomBytes(4).readUInt32LE()),
     ticks: host.ticks,
     settings: {
-      ...partitionSettings(config.options, name, created),
+      ...partitionSettings(config.options, { name, isTenant }),
       ...retainOptions(retain),
     },
     tenants: new Map(Object.entries(config.tenants)),
@@ -129,7 +130,7 @@ export function createReplica<Machine extends StateMachine>(
 }
 
 function backupOf(
-  { name: partition, created }: Omit<PartitionIdentity, 'founders'>,
+  { name: partition, created }: Pick<PartitionIdentity, 'name' | 'created'>,
   at: PeerRegister,
   { ports, keys }: ReplicaHost,
   confirmLeadership: () => Promise<void>,

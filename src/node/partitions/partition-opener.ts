@@ -69,7 +69,13 @@ export class PartitionOpener {
     const madeEarly = hasLostDirectory ? makeMachine() : undefined
     if (madeEarly !== undefined) await madeEarly
     const request = {
-      ...{ name, created: 0, requester: 'program' as const, ...(retain && { retain }) },
+      ...{
+        name,
+        created: 0,
+        isTenant: false,
+        requester: 'program' as const,
+        ...(retain && { retain }),
+      },
       stateMachine: (context: Parameters<typeof stateMachine>[0]) =>
         unused.pop() ?? stateMachine(context),
     }

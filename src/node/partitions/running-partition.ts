@@ -31,6 +31,7 @@ export interface OpenPartitionOptions {
 
 export interface RunningPartition {
   readonly created: number
+  readonly isTenant: boolean
   readonly log: ReplicaLog
   readonly snapshots: SnapshotStore
   readonly machine: StateMachine
@@ -57,7 +58,7 @@ export async function startPartition(
   { request, log: { register, ...storage }, votesFrom, rebuild, signal, onStopped }: Start,
 ): Promise<RunningPartition> {
   const { ports, stateBudget } = host
-  const [{ name, created }, { log }] = [request, storage]
+  const [{ name, created, isTenant }, { log }] = [request, storage]
   let machine: StateMachine | undefined
   try {
     const { stateMachine, retain } = request
@@ -76,7 +77,7 @@ export async function startPartition(
       restored: opened.restored,
       abstainBefore: votesFrom,
     }
-    const identity = { name, created, founders: foundersOf(ports.members, request) }
+    const identity = { name, created, isTenant, founders: foundersOf(ports.members, request) }
     const parts = { stored, register, machine, barrier, retain, onStopped }
     stateBudget.add(machine)
     const replica = createReplica(identity, parts, host)
@@ -87,7 +88,18 @@ export async function startPartition(
       new PartitionProof(replica, created, register),
     ]
     const { snapshots } = storage
-    return { created, log, snapshots, machine, register, replica, service, proof, barrier }
+    return {
+      created,
+      isTenant,
+      log,
+      snapshots,
+      machine,
+      register,
+      replica,
+      service,
+      proof,
+      barrier,
+    }
   } catch (error) {
     if (machine !== undefined) {
       stateBudget.remove(machine)

@@ -1,6 +1,7 @@
 /** Decides which partitions, gates and rules a restored cluster gets. */
 import { ClustorError } from '../../base/errors.js'
 import { isForgotten } from '../../control-plane/control-epochs.js'
+import { isTenant } from '../../control-plane/control-state.js'
 import type { ControlState } from '../../control-plane/control-state.js'
 import { chooseLine } from '../../snapshot/backup/catalogue.js'
 import type { RestoreTarget } from '../../snapshot/backup/catalogue.js'
@@ -103,7 +104,14 @@ function planPartition(name: string, backup: ClusterBackup, target: ClusterTarge
     chosen ?? described?.machine ?? histories.find((each) => each.machine !== null)?.machine ?? null
   const replicas = described?.replicas ?? null
   const isListed = state === null || described !== undefined || created > 0
-  const partition = { name, created, machine, replicas, isListed }
+  const partition = {
+    name,
+    created,
+    machine,
+    replicas,
+    isListed,
+    ...(isTenant(described ?? { created }) && { isTenant: true as const }),
+  }
   if (!isListed || described !== undefined) return { partition }
   if (machine === null) {
     const warning = `the backup does not name the state machine of ${name}, so it gets the node's first one; to choose another, restore with --machine ${name}=NAME`

@@ -82,7 +82,13 @@ export async function forceReplica(
   const survivor = { ...found, epoch: Math.max(found.epoch, epochBefore) }
   // The files are where they are: whether a sync is worth something there was decided when they were made.
   const asItIs = { unsafeFileSystem: true, ledgerCodec: 'auto' } as const
-  const log = await openReplicaLog({ directory, identity: found, keys, ...asItIs })
+  const log = await openReplicaLog({
+    directory,
+    identity: found,
+    keys,
+    startSmall: true,
+    ...asItIs,
+  })
   try {
     if (hasSleepNote(directory)) await discardSleepNote(directory)
     return await force(log, survivor, lastIndexBefore, usesGate(dataDir, 'fenced-histories'))

@@ -33,7 +33,7 @@ export async function applyLoggedPages(
   if (position === null)
     throw new Error('the file does not say where its last checkpoint is in a log of pages')
   const identity = await inspectSurvivor(directory, { keys })
-  const settings = { directory, identity, keys, unsafeFileSystem: true }
+  const settings = { directory, identity, keys, unsafeFileSystem: true, startSmall: true }
   const log = await openReplicaLog({ ...settings, ledgerCodec: 'auto' })
   try {
     const target = pages.openLog(store)

@@ -83,7 +83,7 @@ async function copyReplica(
   await prepareDataDirectory(directory)
   await copyMachineFiles(survivor.directory, directory)
   // The files were accepted on this file system when they were made.
-  const settings = { keys, unsafeFileSystem: true, ledgerCodec: 'auto' } as const
+  const settings = { keys, unsafeFileSystem: true, ledgerCodec: 'auto', startSmall: true } as const
   const source = await openReplicaLog({
     ...settings,
     directory: survivor.directory,

@@ -256,6 +256,8 @@ async function restoreLog(
     keys,
     startIndex,
     durability: 'group',
+    // A tenant's log stays small. Any other gets segments of its node's size from the next one on.
+    startSmall: true,
     unsafeFileSystem,
     ...(ledgerCodec && { ledgerCodec }),
   })

@@ -82,7 +82,7 @@ export async function restoreCluster(options: RestoreClusterOptions): Promise<Cl
       .filter(
         ({ name, isListed }) => isListed && partitions.some((each) => each.partition === name),
       )
-      .map(({ name, machine, replicas }) => ({ name, machine, replicas }))
+      .map(({ created: _created, isListed: _isListed, ...entry }) => entry)
     const earlier = (before?.partitions ?? []).filter(
       ({ name }) => !names.includes(name) && existsSync(path.join(to, name)),
     )

@@ -41,6 +41,8 @@ export interface ReplicaSpec {
   readonly name: string
   /** Tells partitions apart that had one name at different times; 0 for one that `_control` has not created. */
   readonly created: number
+  /** See `isTenant` of the control state. */
+  readonly isTenant: boolean
   /** The voters before its first entry; by default the founders of the cluster. */
   readonly founders?: readonly ReplicaId[] | undefined
   /** Its members have changed since it was created, so an empty log here is no founder's. */
@@ -141,12 +143,13 @@ const misreadings: readonly ErrorCode[] = ['ERR_IDENTITY_MISMATCH', 'ERR_FORMAT_
 
 async function openFiles(
   { config, members, logs, disk, keys }: EvidenceSources,
-  { name, created }: ReplicaSpec,
+  spec: ReplicaSpec,
   { mayCreate, incarnation }: ExamineOptions,
 ): Promise<PartitionStorage> {
+  const { name, created } = spec
   try {
     return await openStorage({
-      ...storageSettings({ ...config, options: partitionSettings(config.options, name, created) }),
+      ...storageSettings({ ...config, options: partitionSettings(config.options, spec) }),
       spendReserve: () => disk.spendReserve(),
       currentKeys: keys,
       directory: path.join(config.dataDir, name),

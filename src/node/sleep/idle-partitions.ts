@@ -76,9 +76,7 @@ export class IdlePartitions {
     this.#circumstances = circumstances
     this.#channel = new SleepChannel(ports, (from, message) => this.#receive(from, message))
     // The others open their replicas meanwhile, and not only when the first vote is asked for.
-    events.on('waking', (partition, { members }) =>
-      this.#channel.send(members, { kind: 'wake', partition }),
-    )
+    events.on('waking', (partition, { members }) => this.#wakePeers(partition, members))
     events.on('woken', (replica, { checkedMs }, cause) => {
       const isForWork = { usedMs: null, ownWorkUntilMs: performance.now() + ownWorkMs }
       Object.assign(this.#idlenessOf(replica), { checkedMs }, cause !== 'use' && isForWork)
@@ -94,7 +92,8 @@ export class IdlePartitions {
     const { host, authority, config, members } = this.#ports
     const running = host.supervisor.get(status.partition)?.running
     if (running === undefined) return null
-    if (!canSleep(running)) return 'its kind: only databases and stores that were added later sleep'
+    if (!canSleep(running))
+      return 'its kind: only databases and stores that were created at run time sleep'
     if (!authority.mayUse('sleeping-partitions')) return 'an upgrade that is not finalized'
     const idleness = this.#idleness.get(running.replica)
     const obstacle = this.#obstacleOf(running, status)
@@ -161,7 +160,13 @@ export class IdlePartitions {
     if (nowMs < idleness.nextCallMs) return
     idleness.nextCallMs = nowMs + callMs
     const { partition, configuration } = replica.status()
-    this.#channel.send(memberIds(configuration), { kind: 'wake', partition })
+    this.#wakePeers(partition, memberIds(configuration))
+  }
+
+  /** A replica that was down may know only members that have left since. `_control` knows their successors. */
+  #wakePeers(partition: string, members: readonly ReplicaId[]): void {
+    const holders = this.#ports.authority.partition(partition)?.holders.replicas ?? []
+    this.#channel.send([...new Set([...members, ...holders])], { kind: 'wake', partition })
   }
 
   #attempt(running: RunningPartition, idleness: Idleness, nowMs: number): void {

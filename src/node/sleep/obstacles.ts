@@ -33,9 +33,9 @@ type Obstacle<Of> = readonly [phrase: string, holds: (subject: Of, ports: Obstac
 const bytesMax = 128 * 1024 * 1024
 
 /** Only the built-in machines are known to lose nothing when they are closed and opened again. */
-export function canSleep({ created, machine }: RunningPartition): boolean {
+export function canSleep({ isTenant, machine }: RunningPartition): boolean {
   const isStore = machine instanceof KeyValueMachine && machine[reopenable]
-  return created > 1 && (isStore || (machine instanceof TypedMachine && machine.database !== null))
+  return isTenant && (isStore || (machine instanceof TypedMachine && machine.database !== null))
 }
 
 /** The causes that last come first, so that a passing one does not hide them. */

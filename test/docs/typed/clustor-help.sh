@@ -169,6 +169,7 @@ example 'partitions freeze'
 example 'partitions thaw'
 example 'partitions delete'
 example 'partitions undelete'
+example 'partitions mark-tenant'
 example rebalance prints leaders
 example rebalance prints leaders
 example 'nodes replace'
