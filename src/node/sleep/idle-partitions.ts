@@ -1,5 +1,6 @@
 /** Puts idle partitions to sleep. The leader finishes what only an open partition can do, asks the members that it reaches, and closes
  *  with them if all agree (docs/explanation/sleep.md). */
+import { backoffMs } from '../../base/backoff.js'
 import type { ReplicaId } from '../../base/ids.js'
 import { memberIds } from '../../raft/membership.js'
 import type { Replica } from '../../replica/replica.js'
@@ -48,9 +49,7 @@ interface ClosingStep {
 }
 
 const lookMs = 250
-/** The pause between two attempts doubles. */
-const attemptMsMin = 500
-const attemptMsMax = 10_000
+const attemptDelays = { msMin: 500, msMax: 10_000 }
 /** Activations and migrations arrive as calls of a client. */
 const ownWorkMs = 3_000
 /** A replica without a leader calls the others this often. A learner has no other way to wake them. */
@@ -172,8 +171,7 @@ export class IdlePartitions {
   #attempt(running: RunningPartition, idleness: Idleness, nowMs: number): void {
     const { members, isConnected } = this.#ports
     const { replica } = running
-    const pauseMs = Math.min(attemptMsMin * 2 ** idleness.attemptCount++, attemptMsMax)
-    idleness.nextAttemptMs = nowMs + pauseMs
+    idleness.nextAttemptMs = nowMs + backoffMs(attemptDelays, idleness.attemptCount++)
     idleness.poll = null
     // The tasks that act on a change get a moment to begin.
     const before = idleness.circumstances
