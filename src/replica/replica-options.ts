@@ -40,6 +40,8 @@ export interface ReplicaOptions<Machine extends StateMachine> {
   readonly history?: () => PartitionHistory
   /** Hears when the state machine's code makes a snapshot fail, once for each new reason. */
   readonly onSnapshotFailed?: (error: ClustorError) => void
+  /** When its log was created, by the wall clock. The time to the first snapshot counts from then, and not from the opening. */
+  readonly createdMs?: number | undefined
   /** Whether a peer may be waiting until its admission is stored. */
   readonly hasUnsavedPeers?: () => boolean
   /** Why no proposal for the state machine is accepted now; null if they are. */

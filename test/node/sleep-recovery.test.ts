@@ -9,7 +9,7 @@ import '../../src/cli/context.js'
 import '../../src/cli/run.js'
 import { forceRecovery, KeyValueMachine } from '../../src/index.js'
 import type { Node, NodeOptions } from '../../src/index.js'
-import { createKeyFile, KeyRing } from '../../src/log.js'
+import { createKeyFile, KeyRing, rotateKeyFile } from '../../src/log.js'
 import { directoryBytes } from '../../src/node/common/directory-bytes.js'
 import { restoreCluster } from '../../src/snapshot.js'
 import { until } from '../../src/testing.js'
@@ -116,6 +116,39 @@ test('a tenant stays small through log reencrypt and a forced recovery', async (
   t.is(await valueIn(node), 'first')
   await untilAsleep(node)
   t.true((await directoryBytes(`${loneDataDir}/p`)) < smallBytes)
+})
+
+test('key rotations do not double the segments of an idle tenant', async (t) => {
+  const keysFile = '/keys.json'
+  createKeyFile(keysFile)
+  const node = await withTenant(t, { keysFile })
+
+  for (let count = 0; count < 13; count++) {
+    rotateKeyFile(keysFile)
+    await node.cluster.activateKeys()
+    await node.whenOpen('p')
+    await pause(1_000)
+    await untilAsleep(node)
+  }
+
+  // The simulated disk has no holes, so each old segment counts with its first size.
+  t.true((await directoryBytes(`${loneDataDir}/p`)) < smallBytes + 13 * 256 * 1024)
+  t.is(await valueIn(node), 'first')
+})
+
+test('snapshotIntervalMs counts across sleeps', async (t) => {
+  const node = await withTenant(t, { snapshotIntervalMs: 60_000 })
+  const snapshotIndexAfterWrite = async (): Promise<number | undefined> => {
+    await node.keyValue('p').put('key', 'later')
+    await pause(500)
+    return node.partition('p')?.status().snapshots?.index
+  }
+  t.is(await snapshotIndexAfterWrite(), 0)
+  await untilAsleep(node)
+
+  await pause(60_000)
+
+  t.not(await snapshotIndexAfterWrite(), 0)
 })
 
 test('a replica finds its peers after both have moved, and why counts a sleeper without a majority', async (t) => {

@@ -1,4 +1,4 @@
-import { readdirSync, readFileSync } from 'node:fs'
+import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import type { ClustorError, KeyRingKeys, OpenLogOptions } from '../../src/log.js'
@@ -206,4 +206,31 @@ test('what is no key ring is refused', async (t) => {
   const { code } = await refusal(t, { directory, keys: first as unknown as KeyRing })
 
   t.is(code, 'ERR_INVALID_ARGUMENT')
+})
+
+test('a segment that new keys have ended keeps only its entries, and its successor is no larger', async (t) => {
+  const directory = temporaryDirectory(t)
+  const options = { startSmall: true, segmentBytes: 16 * 1024 * 1024 }
+  const log = await open(t, directory, { ...options, keys })
+  await append(log, 1)
+  const rings = [KeyRing.fromBytes(second), KeyRing.fromBytes({ ...second, activeDek: 1 })]
+
+  for (const ring of [...rings, ...rings]) {
+    await log.rotateKeys(ring)
+    await append(log, 1)
+  }
+  await log.close()
+
+  const segments = readdirSync(join(directory, 'wal'))
+    .filter((name) => /^segment-\d+\.log$/.test(name))
+    .map((name) => statSync(join(directory, 'wal', name)))
+  t.deepEqual(
+    segments.map(({ size }) => size),
+    Array(5).fill(256 * 1024),
+  )
+  t.true(segments.slice(0, -1).every(({ blocks }) => blocks * 512 < 64 * 1024))
+  const reopened = await open(t, directory, { ...options, keys: rings[0] })
+  const payloads = []
+  for await (const entry of reopened.read({ from: 1 })) payloads.push(entry.payload)
+  t.deepEqual(payloads, Array(5).fill(payload()))
 })

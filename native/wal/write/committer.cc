@@ -54,7 +54,7 @@ Status Committer::Start(CommitterStart start) {
   end_segment_ = start.end_segment;
   RETURN_IF_ERROR(sealer_.UseKeys(env_, keys_.Get()));
   ledger_.nonces()->ExpectEncryption(tail_.WillEncrypt());
-  spares_.GrowTo(2 * tail_.segment_bytes());
+  spares_.GrowTo(tail_.segment_bytes());
   if (!tail_.HasRoom(0)) {
     // No append waits yet: a first segment of written zeros, which costs every sync into it less.
     spares_.Prepare(&cancelled_);
@@ -179,7 +179,14 @@ Status Committer::EnsureRoom(GroupPlan* plan) {
   const uint64_t block_bytes = BlockBuilder::BytesMax(*plan, tail_.block_alignment(), tail_.form());
   const bool is_due = what == RoomFor::kEntries &&
                       ends_segment_.exchange(false, std::memory_order_relaxed) && !tail_.IsEmpty();
-  if (is_due || !TailHasRoom(block_bytes, what) || !tail_.HasCurrentKeys()) {
+  const bool is_used_up = is_due || !TailHasRoom(block_bytes, what);
+  if (is_used_up || !tail_.HasCurrentKeys()) {
+    if (is_used_up) {
+      spares_.GrowTo(2 * tail_.segment_bytes());
+    } else {
+      // New keys end a segment however empty it is. A file system without holes keeps its space.
+      [[maybe_unused]] const Status released = tail_.ReleaseEnd(0);
+    }
     // The next segment may have another form than the tail, in which the block is longer.
     const SegmentHeader& next = tail_.pattern();
     spares_.Require(kSegmentHeaderBytes + kTrailerPageBytes +
@@ -235,7 +242,7 @@ Status Committer::Rotate(RoomFor what) {
   const bool is_first = !tail_.HasRoom(0);
   const uint64_t sealed = tail_.segment_seq();
   RETURN_IF_ERROR(RotateTail(what, {chain_, end_.last_index + 1, SegmentName::kFinal}));
-  spares_.GrowTo(2 * tail_.segment_bytes());
+  spares_.GrowTo(tail_.segment_bytes());
   catalog_.AddSegment(tail_.header());
   RETURN_IF_ERROR(ProtectTail());
   if (!is_first) indexer_.Add(sealed);

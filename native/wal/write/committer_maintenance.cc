@@ -24,6 +24,7 @@ void Committer::UpdateMaintenance() {
   const uint64_t quarters = spares_.IsSmall(tail_.segment_bytes()) ? 3 : 1;
   const bool wants_spare =
       spares_.Wanted() && tail_.offset() > tail_.segment_bytes() / 4 * quarters;
+  if (wants_spare) spares_.GrowTo(2 * tail_.segment_bytes());
   wants_spare_.store(wants_spare, std::memory_order_relaxed);
   wants_ledger_.store(ledger_.WantsNext(), std::memory_order_relaxed);
   const bool wanted =

@@ -90,6 +90,9 @@ export function createReplica<Machine extends StateMachine>(
     onBackupFailed: (error) => host.ports.onProblem(backupFailed(name, error)),
     onBackupLeftOut: (error) => host.ports.onProblem(error),
     onSnapshotFailed: (error) => host.ports.onProblem(error),
+    // A tenant that sleeps may never be open for a whole `snapshotIntervalMs`.
+    createdMs:
+      isTenant && config.options.sleepAfterMs > 0 ? stored.log.recovered.incarnation : undefined,
     beforeCut: () => register.save(),
     hasUnsavedPeers: () => !register.isSaved,
     disk: host.disk,

@@ -19,7 +19,7 @@ export function createSnapshots<Machine extends StateMachine>(
   if (store === undefined) return null
   const shipper = createShipper(options, { applier, loop, copies: () => snapshots.copies })
   const snapshots: Snapshots = new Snapshots(
-    { store, machine, applier, log, settings, shipper },
+    { store, machine, applier, log, settings, shipper, createdMs: options.createdMs },
     {
       ...ports,
       describeApplied: () => loop.describeApplied(),

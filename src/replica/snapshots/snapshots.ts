@@ -114,6 +114,8 @@ export class Snapshots {
       readonly settings: ReplicaSettings
       /** Null: there is no backup. */
       readonly shipper: BackupShipper | null
+      /** See ReplicaOptions. */
+      readonly createdMs?: number | undefined
     },
     ports: SnapshotPorts,
   ) {
@@ -123,7 +125,7 @@ export class Snapshots {
     this.#log = parts.log
     this.#settings = parts.settings
     this.#ports = ports
-    this.#startMs = parts.store.nowMs()
+    this.#startMs = Math.min(parts.createdMs ?? Infinity, parts.store.nowMs())
     this.#shipper = parts.shipper
     this.copies = new StateCopies(parts.store, {
       stream: (ended) =>
