@@ -115,8 +115,9 @@ for (const [name, remedy] of Object.entries(remedies)) {
     t.deepEqual(await codesOf(node), ['handle-ended'])
     await remedy(parts)
     t.true(await isReady(node))
+    // That does no harm in a program that has the new handle.
     handle.readLocal(() => null)
-    t.false(await isReady(node))
+    t.is(await isReady(node), !name.includes('keyValue'))
   })
 }
 
@@ -164,6 +165,7 @@ test('a replica that cannot be reopened stays in the status, with one reason', a
   await failOnce(() => store.put('b', '2', { timeoutMs: 2_000 }))
 
   t.like(node.status().partitions, [{ partition: 'default', role: 'stopped' }])
+  t.is(node.partition('default')?.status().role, 'stopped')
   t.deepEqual(await codesOf(node), ['partition-stopped'])
   t.regex((await node.why.reasons())[0]!.sentence, /returned the same machine again/)
 })
@@ -178,7 +180,7 @@ test('the status names what keeps a partition awake', async (t) => {
   await store.put('key', 'value')
   await pause(1_000)
   t.is(keptAwakeBy('p'), 'a call within sleepAfterMs')
-  t.regex(keptAwakeBy('default')!, /^its kind/)
+  t.regex(keptAwakeBy('default')!, /^not being a tenant/)
 
   const ending = new AbortController()
   const changes = (await node.whenOpen('p')).subscribe({ signal: ending.signal })

@@ -129,14 +129,9 @@ export class ControlPlane {
       isOpen: (name) => host.supervisor.isHandled(name),
       openSlots: host.supervisor.openSlots,
       open: async (wanted, stateMachine) => {
-        const { name, created, founders, holders } = wanted
-        const origin = {
-          name,
-          created,
-          founders,
-          isTenant: isTenant(wanted),
-          hasChanged: holders.index > 0,
-        }
+        const { name, created, founders } = wanted
+        const hasChanged = (): boolean => (this.#keeper.wishOf(name)?.holders.index ?? 0) > 0
+        const origin = { name, created, founders, isTenant: isTenant(wanted), hasChanged }
         const partition = await host.want({ ...origin, stateMachine, requester: 'cluster' })
         await Promise.allSettled([partition.settled()])
       },
@@ -176,7 +171,8 @@ export class ControlPlane {
     const { members, signal } = this.#ports
     while (members.hasControl && members.version === 0)
       await pause(readyLookMs, undefined, { signal })
-    if (partition === undefined || !this.#keeper.wants(partition)) await this.#following
+    if (partition === undefined || this.#keeper.wishOf(partition) === undefined)
+      await this.#following
     await this.#keeper.settled(partition)
     await this.#ports.host.supervisor.settled(partition)
   }

@@ -70,8 +70,8 @@ export class Keeper {
       this.#begin(name)
   }
 
-  wants(name: string): boolean {
-    return this.#wanted.has(name)
+  wishOf(name: string): ControlPartition | undefined {
+    return this.#wanted.get(name)
   }
 
   /** Resolves when one partition is as wanted, or else all are. @throws why a directory is not. */

@@ -87,7 +87,7 @@ export class PartitionOpener {
       : this.#outlastsGrace()
     if (!(await Promise.race([opened.then(() => false), isLate]))) return opened
     const machine = await (madeEarly ?? makeMachine()).catch(async (error: unknown) => {
-      if (partition.state.kind === 'awaiting-cluster') await partition.close()
+      if (isUnderWay(partition.state)) await partition.close()
       throw error
     })
     if (!isUnderWay(partition.state)) return opened

@@ -98,12 +98,12 @@ export class ProgramHandles {
     })
   }
 
-  /** A program that asks for the handle before each call gets the stopped one until the replica is reopened. It does nothing wrong. */
+  /** A program that has asked for the newest handle does nothing wrong. Until the replica is reopened, that is the stopped one. */
   #noteLateCall(replica: Replica): void {
-    const ending = this.#endings.get(replica)
-    if (ending === undefined) return
-    const state = this.#stateOf(replica.name)
-    const isLatest = state !== undefined && runningOf(state)?.replica === replica
-    if (!isLatest || !ending.isRefetched) this.#dead.set(replica.name, ending.cause)
+    const [ending, state] = [this.#endings.get(replica), this.#stateOf(replica.name)]
+    if (ending === undefined || state === undefined) return
+    const newest = runningOf(state)?.replica ?? replica
+    const hasNewest = newest === replica ? ending.isRefetched : this.#handles.has(newest)
+    if (!hasNewest) this.#dead.set(replica.name, ending.cause)
   }
 }

@@ -291,11 +291,14 @@ export class SupervisedPartition {
     this.#attempt = { ending, done }
   }
 
-  /** The slot is given back when the attempt ends, or waits for other nodes. A first attempt runs in the slot of its requester. */
+  /** The slot is given back when the attempt ends, or waits for other nodes. A first attempt runs in the slot of its requester, and a
+   *  replica that has run needs none, so that slow openings do not prolong its outage. */
   #takeSlot(): Promise<void> {
     const needsSlot = (state: PartitionState): boolean =>
-      state.kind === 'opening' && ['wake', 'retry'].includes(state.cause) && !state.isFencing
-    if (this.#request.requester !== 'cluster' || !needsSlot(this.#state)) return nothingOpen
+      state.kind === 'opening' &&
+      state.caller === 'cluster' &&
+      ['wake', 'retry'].includes(state.cause)
+    if (!needsSlot(this.#state)) return nothingOpen
     return new Promise((onTaken, reject) => {
       const hold = (): Promise<unknown> => {
         onTaken()

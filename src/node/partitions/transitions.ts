@@ -6,6 +6,7 @@
 import { reopenable } from '../../apply/state-machine.js'
 import type { ClustorError } from '../../base/errors.js'
 import { invariant } from '../../base/invariant.js'
+import type { Replica } from '../../replica/replica.js'
 import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import type { Finding } from '../replicas/findings.js'
 import { isTemporary } from '../replicas/stop-causes.js'
@@ -30,13 +31,17 @@ export interface Fault {
 export interface Failure extends Fault {
   /** Since when the node has been reopening the replica in vain; null if it only waits for space, or does not reopen it. */
   readonly sinceMs: number | null
-  /** The status with which the replica stopped; null if none ran before the failure. */
-  readonly last: { readonly status: PartitionStatus; readonly atMs: number } | null
+  /** The replica that has stopped, and its status at that time; null if none ran before the failure. */
+  readonly last: {
+    readonly replica: Replica
+    readonly status: PartitionStatus
+    readonly atMs: number
+  } | null
 }
 
 /** What every state without a running replica holds. */
 interface Unserved {
-  /** The requester, until the partition has run for it or has let it go on. */
+  /** Who waits for the outcome: `openPartition` for a program, and `node.ready()` for the other two. Null once the replica has run. */
   readonly caller: Requester | null
   readonly failure: Failure | null
 }
@@ -96,7 +101,7 @@ export type PartitionEvent<Kind extends keyof Events = keyof Events> = Tagged<Ev
 export type Action =
   /** Report `cluster-found` as soon as that is so. */
   | 'await-cluster'
-  /** Cancel the timer and the attempt, and close the replica. */
+  /** Cancel the timer and the attempt, and close the replica. If that fails, so does the next attempt, or the caller's close. */
   | 'stop'
   /** Begin an attempt, when the files are closed. It ends with `opened` or `failed`. */
   | 'open'
@@ -104,9 +109,10 @@ export type Action =
   | 'retire-machine'
   /** Set the timer for `retry-due`, with a growing delay. */
   | 'schedule-retry'
-  /** Carry out what `decide` says about the failure's finding. That may be a `restart`. */
+  /** Carry out what `decide` says about the failure's finding: a `restart` to examine, rebuild or replace the data, the
+   *  node's end, or nothing. */
   | 'examine'
-  /** Give the failure to `onProblem`. */
+  /** Give a failed attempt to `onProblem`. A replica that stops reports that itself. */
   | 'report'
 
 export type Step = readonly [state: PartitionState, ...actions: Action[]]
@@ -173,7 +179,7 @@ function failWhileRunning({ running }: States['running'], event: Events['failed'
   // A program's own machine may hold state outside of itself, which a replay would change twice.
   const isRefused = fault.recovery === 'reopen' && running.machine[reopenable] !== true
   const recovery = isRefused ? 'stay' : fault.recovery
-  const last = status === undefined ? null : { status, atMs: fault.atMs }
+  const last = status === undefined ? null : { replica: running.replica, status, atMs: fault.atMs }
   const failed = { caller: null, failure: failureOf({ ...fault, recovery }, null, last), running }
   if (fault.finding !== null) return [{ kind: 'stopped', ...failed }, 'examine']
   if (recovery === 'reopen')

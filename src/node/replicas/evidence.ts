@@ -45,8 +45,8 @@ export interface ReplicaSpec {
   readonly isTenant: boolean
   /** The voters before its first entry; by default the founders of the cluster. */
   readonly founders?: readonly ReplicaId[] | undefined
-  /** Its members have changed since it was created, so an empty log here is no founder's. */
-  readonly hasChanged?: boolean | undefined
+  /** Whether its members have changed since it was created, so that an empty log here is no founder's. */
+  readonly hasChanged?: () => boolean
 }
 
 export interface OpenLog extends PartitionStorage {
@@ -88,11 +88,11 @@ export function circumstancesOf(
 
 /** `node.json` knows, unless it is an old copy or from an older version: then `_control` or the peers' anchors may. */
 function hadLog({ logs, members, anchorTable }: EvidenceSources, spec: ReplicaSpec): boolean {
-  const { name, created, hasChanged = false } = spec
+  const { name, created, hasChanged } = spec
   const record = logs.get(name, created)
   if (record !== undefined) return record.isReleased !== true
   const isAnchored = created > 0 && anchorTable.get(members.self, name)?.created === created
-  return isAnchored || (hasChanged && foundersOf(members, spec).includes(members.self))
+  return isAnchored || (hasChanged?.() === true && foundersOf(members, spec).includes(members.self))
 }
 
 /** Opens a log, and compares it with what `node.json` and the peers know of it.

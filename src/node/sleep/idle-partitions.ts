@@ -92,7 +92,9 @@ export class IdlePartitions {
     const running = host.supervisor.get(status.partition)?.running
     if (running === undefined) return null
     if (!canSleep(running))
-      return 'its kind: only databases and stores that were created at run time sleep'
+      return running.isTenant
+        ? 'its kind of state machine'
+        : 'not being a tenant since this node started'
     if (!authority.mayUse('sleeping-partitions')) return 'an upgrade that is not finalized'
     const idleness = this.#idleness.get(running.replica)
     const obstacle = this.#obstacleOf(running, status)
