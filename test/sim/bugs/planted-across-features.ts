@@ -27,12 +27,12 @@ export const crossingBugs: readonly NodeBug[] = [
     replacement: 'retainLogMs,',
   },
   {
-    name: 'a sleeping partition stays on a node that is replaced',
-    settings: ['sleep', 'tenants'],
-    step: 'replace',
-    file: 'node/sleep/circumstances.js',
-    text: '${partition.routingEpoch} ${members.join()} ',
-    replacement: '',
+    name: 'pruning examines an encrypted backup without the keys',
+    settings: ['keys'],
+    step: 'prune',
+    file: 'node/recovery/prune-backup.js',
+    text: 'keys: () => keys,',
+    replacement: 'keys: () => undefined,',
   },
   {
     name: 'the keys of a sleeping log are not looked for in walDir',
