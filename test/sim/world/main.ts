@@ -199,7 +199,7 @@ function parseOptions() {
     throw new Error(`--repeat must be one of ${faultKinds.join(', ')}`)
   }
   const needs = repeat === undefined ? [] : (ruleOf(repeat).needs ?? [])
-  const lacking = needs.find((name) => ['keys', 'sleep', 'tenants'].includes(name))
+  const lacking = needs.find((name) => ['keys', 'sleep', 'tenants', 'database'].includes(name))
   if (lacking !== undefined) {
     throw new Error(`${repeat} needs the setting ${lacking}; use --swarm --step ${repeat}`)
   }

@@ -42,10 +42,12 @@ export const settingsOf = ({ settings, storage }: WorldPlan): Setting[] => [
   storageSettings[storage],
 ]
 
-/** The same plan with its typed machine in memory. */
+/** The same plan with its typed machine in memory, and so without a standby. */
 export function withoutSqlite(plan: WorldPlan): WorldPlan {
+  const features = plan.settings.features.filter((feature) => feature !== 'standby')
   return {
     ...plan,
+    settings: { ...plan.settings, features },
     storage: plan.storage === 'none' ? 'none' : 'memory',
     migration: plan.migration && { ...plan.migration, storage: 'memory' },
   }

@@ -22,11 +22,12 @@ export async function activateNewKeys(step: FaultContext): Promise<number> {
   return activeDek
 }
 
-/** One to three rotations. With the variant `during a fault`, a fault begins at some moment of each activation. */
+/** Several rotations, because what each one costs adds up. With the variant `during a fault`, a fault begins at some moment of each activation. */
 export async function rotateKeys(step: FaultContext): Promise<void> {
   const { nodes, random, variant } = step
   using _manager = nodes.manageServices()
-  for (let left = integerBetween(random, 1, 3); left > 0; left--) {
+  const count = variant === 'calm' ? integerBetween(random, 3, 5) : integerBetween(random, 1, 2)
+  for (let left = count; left > 0; left--) {
     const { activeDek: epoch } = rotateKeyFile(keysFile)
     if (variant === 'during a fault') {
       const attempt = sleep(100).then(() => tryActivation(step))
