@@ -17,13 +17,15 @@ export function timestampOf(text: unknown): Date | null {
   }
 }
 
-/** Adds or subtracts times. @returns null for other operands. */
+/** Adds or subtracts times. @returns null for other operands, and for a difference that has no value. */
 export function timeArithmetic(operator: string, a: unknown, b: unknown): Date | Duration | null {
   if (!(a instanceof Date)) return null
   if (b instanceof Duration && operator === '+') return b.extendTimestamp(a)
   if (operator !== '-') return null
   if (b instanceof Duration) return b.subtractTimestamp(a)
-  return b instanceof Date ? Duration.fromMilliseconds(a.getTime() - b.getTime()) : null
+  // A long duration can move a timestamp beyond the range of a Date. Its time is then NaN, which no Duration can hold.
+  const ms = b instanceof Date ? a.getTime() - b.getTime() : NaN
+  return Number.isNaN(ms) ? null : Duration.fromMilliseconds(ms)
 }
 
 /** Whether two values are both timestamps or both durations. Their order is that of their milliseconds. */

@@ -1,4 +1,5 @@
 import test from 'ava'
+import { Expressions } from '../language/cel.js'
 import { library } from '../language/cel-library.js'
 import { Metric } from '../language/metric.js'
 import { compileQuick, unsure } from '../language/quick.js'
@@ -148,4 +149,15 @@ test('a range condition with function calls needs no evaluator', (t) => {
     values,
     conditions.map(() => true),
   )
+})
+
+test('a difference with a timestamp that is out of range has no value, and does not throw', (t) => {
+  const far = '(timestamp(payload.at) + duration("9999999999h"))'
+  const scope = { payload: { at: '2025-01-01T00:00:00Z' } }
+
+  for (const source of [`${far} - timestamp(payload.at)`, `timestamp(payload.at) - ${far}`]) {
+    const { attempt, evaluate } = new Expressions([]).compile(source)
+    t.throws(() => evaluate(scope))
+    t.is(attempt(scope), undefined)
+  }
 })
