@@ -118,7 +118,7 @@ export class Costs {
     const { world } = nodes.machine(node)
     return nodes
       .directoriesOf(node, partition)
-      .reduce((sum, directory) => sum + (find(world, directory)?.usedBytes ?? 0), 0)
+      .reduce((sum, directory) => sum + (find(world, directory)?.storedBytes ?? 0), 0)
   }
 }
 

@@ -27,6 +27,10 @@ export class Directory {
     return [...this.entries.values()].reduce((sum, { usedBytes }) => sum + usedBytes, blockBytes)
   }
 
+  get storedBytes(): number {
+    return [...this.entries.values()].reduce((sum, inode) => sum + inode.storedBytes, blockBytes)
+  }
+
   /** A durable copy of everything that programs see in it. */
   copy(): Directory {
     return Directory.of([...this.entries].map(([name, inode]) => [name, inode.copy()]))
@@ -58,6 +62,8 @@ export class File {
   #unsynced: UnsyncedWrite[] = []
   /** What the disk has in the sectors that a failed sync has dropped, by their offset. */
   readonly #dropped = new Map<number, Buffer>()
+  /** The numbers of the blocks that were punched, and not written or allocated since. */
+  #holes = new Set<number>()
 
   /** @param bytes its durable content, which it takes over. */
   constructor(bytes: Buffer = Buffer.alloc(0)) {
@@ -71,6 +77,23 @@ export class File {
 
   get usedBytes(): number {
     return spaceFor(this.#size)
+  }
+
+  /** What it would take on a file system with holes. The simulated disk gets no space back from them, as the worst real ones. */
+  get storedBytes(): number {
+    return this.usedBytes - blockBytes * this.#holes.size
+  }
+
+  punchHole(offset: number, byteCount: number): void {
+    this.write(offset, Buffer.alloc(byteCount))
+    const end = Math.floor((offset + byteCount) / blockBytes)
+    for (let block = Math.ceil(offset / blockBytes); block < end; block++) this.#holes.add(block)
+  }
+
+  /** Gives space to the holes in a range. */
+  allocate(start: number, end: number): void {
+    for (const block of this.#holes)
+      if ((block + 1) * blockBytes > start && block * blockBytes < end) this.#holes.delete(block)
   }
 
   /** A copy of at most `byteCount` bytes. */
@@ -88,6 +111,7 @@ export class File {
   write(offset: number, bytes: Uint8Array): void {
     this.#remember(offset, bytes.length)
     const end = offset + bytes.length
+    this.allocate(offset, end)
     const { length } = this.#buffer
     this.#size = Math.max(this.#size, end)
     if (end <= length) {
@@ -104,6 +128,7 @@ export class File {
     if (size < this.#size) {
       this.#remember(size, this.#size - size)
       this.#buffer.subarray(size).fill(0)
+      this.allocate(size, Infinity)
     }
     this.#size = size
   }
@@ -124,6 +149,7 @@ export class File {
   copy(): File {
     const copy = new File(this.read(0, this.#buffer.length))
     copy.#size = copy.#durableSize = this.#size
+    copy.#holes = new Set(this.#holes)
     return copy
   }
 
@@ -146,7 +172,11 @@ export class File {
       written.copy(bytes, 0, 0, intactBytes)
       this.#restoreDropped(bytes)
     }
-    return new File(bytes.subarray(0, world.between(0, 1) < 0.5 ? this.#durableSize : this.#size))
+    const size = world.between(0, 1) < 0.5 ? this.#durableSize : this.#size
+    const left = new File(bytes.subarray(0, size))
+    left.#holes = new Set(this.#holes)
+    left.allocate(size, Infinity)
+    return left
   }
 
   #durableBytes(): Buffer {

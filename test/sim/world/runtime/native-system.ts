@@ -65,6 +65,7 @@ export const nativeSystem = {
   fallocate: syscall((world, descriptor: number, size: number) => {
     const file = fileOf(world, descriptor)
     file.resize(Math.max(size, file.size))
+    if (file.inode instanceof File) file.inode.allocate(0, size)
   }),
   punchHole: syscall((world, descriptor: number, offset: number, byteCount: number) =>
     fileOf(world, descriptor).punchHole(offset, byteCount),

@@ -40,7 +40,7 @@ export class OpenFile {
 
   /** It needs no space. Unlike a real hole, it frees none. */
   punchHole(offset: number, byteCount: number): void {
-    this.#beginChange('fallocate', 0).write(offset, Buffer.alloc(byteCount))
+    this.#beginChange('fallocate', 0).punchHole(offset, byteCount)
   }
 
   resize(size: number): void {
