@@ -50,9 +50,10 @@ test('a pair is listed until it is reached in its order, and an impossible one n
 })
 
 test('a known fault excuses only its own problem, and only after its cause', (t) => {
-  const [problem, events] = ['the idle tenant0 stays open for 30 s', ['restore [default]']]
+  const problem = 'no progress within 9000 ms: tally: no answer; its leader n1 has no descriptors'
+  const events = ['no descriptors: n1']
 
-  t.is(knownFaultOf(problem, events), 'a restored tenant never sleeps')
-  t.is(knownFaultOf(problem, ['rollback [default]']), undefined)
-  t.is(knownFaultOf('tenant0 has lost the write or timer 1', events), undefined)
+  t.is(knownFaultOf(problem, events), 'a leader without descriptors keeps leading')
+  t.is(knownFaultOf(problem, ['hung disk: n1']), undefined)
+  t.is(knownFaultOf(problem.replace('has no descriptors', 'runs'), events), undefined)
 })

@@ -9,23 +9,10 @@ interface KnownFault {
 }
 
 const knownFaults = {
-  // A restore founds its cluster with all partitions, and only those that were created later can sleep.
-  'a restored tenant never sleeps': { problem: /^the idle \S+ stays open/, after: /^restore \[/ },
-  // Offline tools open logs with the default sizes, and so does a node for a partition of the founding.
-  'a restored or rewritten tenant gets a large log': {
-    problem: /^the idle \S+ takes /,
-    after: /^(restore \[|force \[|log reencrypt:)/,
-  },
-  // For the same reason, a rollback needs 72 MiB, and `clustor log reencrypt` twice that.
-  'a small log cannot be rewritten on a small disk': {
-    problem:
-      /(roll \S+ back: fallocate failed on \S+\/\.restoring-|rewriting the log needs ).*ERR_DISK_FULL/,
-    after: /^(rollback-at|retire-keys \(reencrypted\)) \[/,
-  },
-  // A new epoch begins a segment, however empty the last one is.
-  'each key rotation grows an idle tenant': {
-    problem: /^the idle \S+ takes /,
-    after: /^keys are activated:/,
+  // The command begins with small segments, but asks for room for two of the largest size.
+  'a small log cannot be reencrypted on a small disk': {
+    problem: /rewriting the log needs .*ERR_DISK_FULL/,
+    after: /^retire-keys \(reencrypted\) \[/,
   },
   // It hands over only after the others have committed without it. A follower that needs a snapshot cannot get one from it.
   'a leader without descriptors keeps leading': {

@@ -43,9 +43,6 @@ export interface StepRule {
   readonly stopsCoordination?: boolean
 }
 
-/** An offline restore writes logs of the default size, 72 MiB each. */
-const restoresOffline = { needs: ['backup'], excludes: ['small disks'] } as const
-
 const online = { isOnline: true }
 
 /** The operations of the campaign. `step-rules.ts` has their variants and preconditions. */
@@ -68,8 +65,8 @@ const operationRules: Record<StepKind, Omit<StepRule, 'run'>> = {
   'lose-partition': {},
   forget: {},
   backup: { ...online, needs: ['backup'] },
-  restore: { ...restoresOffline, stopsCoordination: true },
-  rollback: { ...restoresOffline, stopsCoordination: true },
+  restore: { needs: ['backup'], stopsCoordination: true },
+  rollback: { needs: ['backup'], stopsCoordination: true },
   force: { stopsCoordination: true },
   freeze: { ...online, stopsCoordination: true },
 }
@@ -91,7 +88,7 @@ const faultRules = {
   repair: { run: repair, ...online, isTroubled: true },
   'set-aside': { run: setAside, isTroubled: true },
   'only-copy-aside': { run: setOnlyCopyAside, excludes: ['automatic rebalancing'] },
-  rejoin: { run: rejoin, ...restoresOffline, isTroubled: true },
+  rejoin: { run: rejoin, needs: ['backup'], isTroubled: true },
   'rollback-at': {
     run: rollBackToTime,
     ...online,
