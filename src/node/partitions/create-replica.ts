@@ -87,9 +87,7 @@ export function createReplica<Machine extends StateMachine>(
     writeTimes: config.backupTo === null ? undefined : new WriteTimes(config.options.backupLagMs),
     verdictIndex: () =>
       machine instanceof TypedMachine ? machine.metadata.dispute.verdictIndex : 0,
-    onBackupFailed: (error) => host.ports.onProblem(backupFailed(name, error)),
-    onBackupLeftOut: (error) => host.ports.onProblem(error),
-    onSnapshotFailed: (error) => host.ports.onProblem(error),
+    ...reportsOf(name, host),
     // A tenant that sleeps may never be open for a whole `snapshotIntervalMs`.
     createdMs:
       isTenant && config.options.sleepAfterMs > 0 ? stored.log.recovered.incarnation : undefined,
@@ -111,9 +109,7 @@ export function createReplica<Machine extends StateMachine>(
     readGate: isInternal(name) ? undefined : host.ports.readGateOf(name),
     connect: (receive, unreachable) => {
       const link = transport.attach({ name, id }, receive, unreachable, register)
-      register.onReadmission((peer) => {
-        link.reopen(peer)
-      })
+      register.onReadmission((peer) => link.reopen(peer))
       return link
     },
     forward: (payload, options) => host.ports.forwarder.client.propose(name, payload, options),
@@ -131,6 +127,18 @@ export function createReplica<Machine extends StateMachine>(
   })
   return replica
 }
+
+const reportsOf = (
+  name: string,
+  { ports: { onProblem } }: ReplicaHost,
+): Record<
+  'onBackupFailed' | 'onBackupLeftOut' | 'onSnapshotFailed',
+  (error: ClustorError) => void
+> => ({
+  onBackupFailed: (error) => onProblem(backupFailed(name, error)),
+  onBackupLeftOut: (error) => onProblem(error),
+  onSnapshotFailed: (error) => onProblem(error),
+})
 
 function backupOf(
   { name: partition, created }: Pick<PartitionIdentity, 'name' | 'created'>,
