@@ -11,6 +11,7 @@ import { defineDatabase } from '../../src/sqlite.js'
 import { TestCluster, until } from '../../src/testing.js'
 import type { TestClusterOptions } from '../../src/testing.js'
 import { connectSimulated } from '../sim/world/runtime/sqlite.js'
+import { currentWorld } from '../sim/world/runtime/world.js'
 import { test as virtualTest } from '../sim/world/virtual-test.js'
 import { testNeeding } from '../support/needs.js'
 import { over, told } from '../support/told.js'
@@ -151,6 +152,27 @@ test('a replica that cannot open its file after a conversion is reopened', async
   const local = async () => (await on('n3')).queries.all(undefined, { consistency: 'local' })
   await until(async () => (await local()).length === 2)
   t.is(node.partition('default')?.status().databaseFile?.format, 'checksummed')
+})
+
+test('a replica whose checkpoint meets a read-only disk is reopened', async (t) => {
+  const { cluster, on } = await start(t, {})
+  await pause(15_000)
+  await (await on('n1')).commands.add('more')
+  // The logs are durable by then, and the checkpoints begin after a second of silence.
+  await pause(800)
+  const { disk } = currentWorld()!.main.machine
+
+  Object.assign(disk, { failing: 'syncs', errno: 'EROFS' })
+  await pause(600)
+  disk.failing = 'nothing'
+
+  await pause(10_000)
+  const compared = await cluster.node('n1').cluster.compareReplicas({ partition: 'default' })
+  t.deepEqual(
+    compared.replicas.map(({ problem }) => problem),
+    [null, null, null],
+  )
+  t.deepEqual(await (await on('n3')).queries.all(), ['the secret', 'more'])
 })
 
 test('the scrubber finds a flipped bit that nobody reads, and the replica repairs itself', async (t) => {

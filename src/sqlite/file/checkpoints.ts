@@ -33,6 +33,8 @@ const restMsMax = 50
 /** In each attempt the addon waits a quarter of a second for the readers of other programs. */
 const readerAttemptsMax = 2
 const retryMs = 2_000
+/** The errors of system calls other than a shortage. The store repeats no checkpoint after them. */
+const poisoningCodes: readonly string[] = ['ERR_IO', 'ERR_READ_ONLY_FILESYSTEM']
 
 export class Checkpoints {
   /** Whether the unfinished checkpoint has met a full disk in its last step. */
@@ -130,7 +132,7 @@ export class Checkpoints {
         this.#retryAtMs = performance.now() + retryMs
         this.lacksSpace = isNoSpaceCode(error.code)
         if (this.lacksSpace) this.#ports.onFullDisk()
-        if (error.code === 'ERR_IO') this.failure ??= error
+        if (poisoningCodes.includes(error.code)) this.failure ??= error
         this.#lookLater()
         throw error
       })
