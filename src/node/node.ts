@@ -267,7 +267,7 @@ export class Node {
   /** An open partition, or undefined, as for one that sleeps. */
   partition(name: string): Partition | undefined {
     const { host } = this.#parts
-    const replica = host.supervisor.latestReplicaOf(name)
+    const replica = host.get(name)
     host.handles.forget(name)
     return replica === undefined ? this.#parts.partition(name) : host.handles.fetch(replica)
   }

@@ -165,7 +165,6 @@ test('a replica that cannot be reopened stays in the status, with one reason', a
   await failOnce(() => store.put('b', '2', { timeoutMs: 2_000 }))
 
   t.like(node.status().partitions, [{ partition: 'default', role: 'stopped' }])
-  t.is(node.partition('default')?.status().role, 'stopped')
   t.deepEqual(await codesOf(node), ['partition-stopped'])
   t.regex((await node.why.reasons())[0]!.sentence, /returned the same machine again/)
 })

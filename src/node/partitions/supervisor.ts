@@ -1,7 +1,7 @@
 /** The state of each partition on this node, in one map. Every report about them is a projection of that map. */
 import { ClustorError } from '../../base/errors.js'
 import { Semaphore } from '../../os/semaphore.js'
-import type { Partition, Replica } from '../../replica/replica.js'
+import type { Partition } from '../../replica/replica.js'
 import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import type { FailedReplicaFacts, ReopeningFacts, RollbackFacts } from '../../telemetry/facts.js'
 import { isRollbackConflict } from '../replicas/fence-peers.js'
@@ -9,7 +9,7 @@ import type { LogRepair, Repair } from '../replicas/repairs.js'
 import type { RunningPartition } from './running-partition.js'
 import { SupervisedPartition } from './supervised-partition.js'
 import type { PartitionRequest, SupervisorPorts } from './supervised-partition.js'
-import { failureIn, hasFailedToOpen, isUnderWay, runningOf } from './transitions.js'
+import { failureIn, hasFailedToOpen, isUnderWay } from './transitions.js'
 import type { PartitionState } from './transitions.js'
 
 /** Why a replica does not serve, as far as waiting will not change that. */
@@ -165,12 +165,6 @@ export class Supervisor {
       const isListed = isLoss || (state.running === undefined && !isRollbackConflict(error))
       return isListed ? { partition: spec.name, error: error.message, isLoss } : []
     })
-  }
-
-  /** What a program gets: a partition's replica, or the one that has stopped if it could not be opened again. */
-  latestReplicaOf(name: string): Replica | undefined {
-    const state = this.#byName.get(name)?.state
-    return state && (hasFailedToOpen(state) ? state.failure.last : runningOf(state))?.replica
   }
 
   /** The last status of each replica that has stopped, and could not be opened again. */

@@ -6,7 +6,6 @@
 import { reopenable } from '../../apply/state-machine.js'
 import type { ClustorError } from '../../base/errors.js'
 import { invariant } from '../../base/invariant.js'
-import type { Replica } from '../../replica/replica.js'
 import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import type { Finding } from '../replicas/findings.js'
 import { isTemporary } from '../replicas/stop-causes.js'
@@ -31,12 +30,8 @@ export interface Fault {
 export interface Failure extends Fault {
   /** Since when the node has been reopening the replica in vain; null if it only waits for space, or does not reopen it. */
   readonly sinceMs: number | null
-  /** The replica that has stopped, and its status at that time; null if none ran before the failure. */
-  readonly last: {
-    readonly replica: Replica
-    readonly status: PartitionStatus
-    readonly atMs: number
-  } | null
+  /** The status with which the replica stopped; null if none ran before the failure. */
+  readonly last: { readonly status: PartitionStatus; readonly atMs: number } | null
 }
 
 /** What every state without a running replica holds. */
@@ -179,7 +174,7 @@ function failWhileRunning({ running }: States['running'], event: Events['failed'
   // A program's own machine may hold state outside of itself, which a replay would change twice.
   const isRefused = fault.recovery === 'reopen' && running.machine[reopenable] !== true
   const recovery = isRefused ? 'stay' : fault.recovery
-  const last = status === undefined ? null : { replica: running.replica, status, atMs: fault.atMs }
+  const last = status === undefined ? null : { status, atMs: fault.atMs }
   const failed = { caller: null, failure: failureOf({ ...fault, recovery }, null, last), running }
   if (fault.finding !== null) return [{ kind: 'stopped', ...failed }, 'examine']
   if (recovery === 'reopen')
