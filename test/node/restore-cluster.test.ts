@@ -263,7 +263,12 @@ test('a backup without _control says that roles are lost, and a damaged one is n
   t.regex(warnings.join(), /roles and certificate revocations are lost/)
   const restored = readRestoredCluster(cluster.to)
   t.is(restored?.gates, null)
-  t.deepEqual(restored?.partitions.at(-1), { name: 'orders', machine: 'key-value', replicas: null })
+  t.deepEqual(restored?.partitions.at(-1), {
+    name: 'orders',
+    machine: 'key-value',
+    replicas: null,
+    isTenant: true,
+  })
 })
 
 test('a partition gets its own state machine without _control, and an older backup says how to choose it', async (t) => {
