@@ -32,9 +32,9 @@ const manifest = JSON.parse(readFileSync(path.join(packageRoot, 'package.json'),
 const targets = manifest.napi.targets.map((triple) => ({ triple, ...parseTriple(triple) }))
 const present = targets.filter((target) => existsSync(binaryOf(target)))
 const missing = targets.filter((target) => !present.includes(target)).map(prebuildOf)
-const products = readdirSync(path.join(packageRoot, 'src/services')).map((name) =>
-  path.join(packageRoot, 'src/services', name),
-)
+const products = readdirSync(path.join(packageRoot, 'src/services'), { withFileTypes: true })
+  .filter((entry) => entry.isDirectory())
+  .map(({ name }) => path.join(packageRoot, 'src/services', name))
 const complaints = [
   ...(present.length === 0 || !partial ? missing.map((file) => `${file} is missing`) : []),
   ...tooLarge(prebuildsOf(from)),
