@@ -7,8 +7,9 @@ import { KeyValueMachine, Partition } from '../../src/index.js'
 import type { Node, NodeOptions } from '../../src/index.js'
 import { rankReasons } from '../../src/telemetry/ranking.js'
 import { until } from '../../src/testing.js'
-import { quickSleep } from '../cluster/crowd.js'
+import { Crowd, quickSleep } from '../cluster/crowd.js'
 import { loneDataDir, openLone } from '../cluster/lone-node.js'
+import { currentWorld } from '../sim/world/runtime/world.js'
 
 const machines = { store: () => new KeyValueMachine() }
 const stateMachine = machines.store
@@ -191,4 +192,26 @@ test('the status names what keeps a partition awake', async (t) => {
   await changes.return()
 
   await until(() => node.status().sleepingCount === 1, { timeoutMs: 60_000 })
+})
+
+test('a node follows the newest state of _control when several share a write of node.json', async (t) => {
+  const crowd = await Crowd.start(t, { machines })
+  const client = await crowd.connect(t, ['n1'])
+  const { cluster } = client
+  for (const partition of ['_control', 'default']) await crowd.lead(partition, 'n1')
+  await cluster.createPartition({ partition: 'p', machine: 'store' })
+  await pause(2_000)
+  const { disk } = currentWorld()!.machine('n2')
+
+  disk.extraSyncMs = 300
+  await cluster.setRole({ name: 'DNS:a.example', role: 'client' })
+  await cluster.setRole({ name: 'DNS:b.example', role: 'client' })
+  // An entry that changes nothing.
+  await cluster.markTenant({ partition: 'p' })
+  await cluster.deletePartition({ partition: 'p' })
+  await pause(5_000)
+  disk.extraSyncMs = 0
+
+  await pause(2_000)
+  t.is(crowd.status('n2', 'p'), undefined)
 })

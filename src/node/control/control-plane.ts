@@ -99,8 +99,10 @@ export class ControlPlane {
   #firstOpened: Promise<void> = Promise.resolve()
   /** Why `node.json` lacks what `_control` said last. */
   #followError: ClustorError | null = null
-  /** The newest state that `node.json` has. */
-  #followed: ControlState | null = null
+  /** The states are numbered as they arrive. Those that share a write of `node.json` may hear of its end in any order. */
+  #arrivedCount = 0
+  /** The number of the newest state that `node.json` has. */
+  #writtenNumber = 0
   #wasLeaving = false
   #emptying = Promise.resolve()
 
@@ -255,13 +257,14 @@ export class ControlPlane {
     if (state === null) return
     this.#followError = null
     obey(state)
+    const number = ++this.#arrivedCount
     this.#following = this.#firstOpened
       .then(() => members.follow(state))
-      .then(() => (this.#followed = state))
+      .then(() => (this.#writtenNumber = Math.max(this.#writtenNumber, number)))
       .then(
         () => {
           // Of the states that have shared a write, only the last one matters.
-          if (this.#followed !== state) return
+          if (this.#writtenNumber !== number) return
           // An open partition serves clients, among them those whose revocation is still to be replayed.
           if (members.knowsRules) this.#keeper.want(this.#heldHere(state))
         },
