@@ -50,7 +50,7 @@ export async function createServices(parts: ServiceParts, replica: Replica): Pro
   const signingKey = await unwrapSigningKey(replica, master, founding)
   const gate = new Callers({ config, keys, metrics, node: replica.node, founding })
   peers.token = gate.trustNodes(signingKey)
-  const tenants = new Tenants(replica.log.state, master)
+  const tenants = new Tenants(replica.log, master)
   const notary = new Notary(replica.log, signingKey, tenants)
   const index = new EventIndex(replica.log, tenants, config.storage.data_dir)
   const databases = new Databases({ config, tenants, members, log: replica.log, index, logger })

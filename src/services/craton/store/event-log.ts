@@ -142,9 +142,15 @@ export class EventLog implements StateMachine, Log {
   /** @throws unavailable while a snapshot replaces the records and the state, and after `close`; log_damaged if the state is. */
   requireReadable(): void {
     if (this.state.damage !== null) throw this.state.damage
-    if (!this.#isInstalling && !this.#isClosed) return
-    const activity = this.#isClosed ? 'stopping' : 'receiving the log'
-    throw new CratonError('unavailable', `this node is ${activity}; ask another one`)
+    if (this.#isClosed)
+      throw new CratonError('unavailable', 'this node is stopping; ask another one')
+    this.requireInstalled()
+  }
+
+  /** While a snapshot is installed, a key that the state lacks may exist. @throws unavailable meanwhile. */
+  requireInstalled(fields: Readonly<Record<string, unknown>> = {}): void {
+    if (!this.#isInstalling) return
+    throw new CratonError('unavailable', 'this node is receiving the log; ask another one', fields)
   }
 
   /** @throws what `requireReadable` does. */

@@ -5,7 +5,7 @@ import type { Caller, RouteAccess } from './callers.js'
 
 /** Lets a caller at a tenant, which it names by number or name. Only who may see a tenant learns whether it is there.
  *  @param call names a refusal in the audit log.
- *  @returns its number. @throws unauthenticated, forbidden, wrong_region, not_found. */
+ *  @returns its number. @throws unauthenticated, forbidden, wrong_region, not_found, unavailable. */
 export function admitToTenant(
   services: Services,
   caller: Caller,
@@ -13,9 +13,10 @@ export function admitToTenant(
   name: string,
   call = 'a PostgreSQL connection',
 ): number {
-  const { config, tenants, gate } = services
+  const { config, tenants, gate, replica } = services
   gate.authorize(caller, needed, call)
   refuseForeignTenant(config, name)
+  replica.log.requireInstalled({ outcome: 'not-applied' })
   if (!mayUseTenant(services, caller, name)) {
     throw gate.refuse(caller, needed, call, `${caller.name} has nothing to do with tenant ${name}`)
   }

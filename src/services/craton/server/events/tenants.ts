@@ -3,6 +3,9 @@ import type { State, Tenant } from '../../core/state.js'
 import { isTenantErased, keys as stateKeys, readTenant, readTenantIds } from '../../core/state.js'
 import type { MasterKey } from '../../keys/master-key.js'
 import { TenantKeys } from '../../keys/tenant-keys.js'
+import type { EventLog } from '../../store/event-log.js'
+
+type Log = Pick<EventLog, 'state' | 'requireInstalled'>
 
 /** Records a tenant's creation, and in tenant 1 also the erasure of others. */
 export const tenantStream = '$tenants'
@@ -14,14 +17,16 @@ export const tenantErased = (id: number): CratonError =>
 
 /** The tenants of the cluster, with their keys once they are needed. */
 export class Tenants {
+  readonly #log: Log
   readonly #state: State
   readonly #master: MasterKey
   /** By what they were asked for. A tenant's id and name never change. */
   readonly #found = new Map<string, Tenant>()
   readonly #keys = new Map<number, Promise<TenantKeys>>()
 
-  constructor(state: State, master: MasterKey) {
-    this.#state = state
+  constructor(log: Log, master: MasterKey) {
+    this.#log = log
+    this.#state = log.state
     this.#master = master
   }
 
@@ -39,10 +44,11 @@ export class Tenants {
     return readTenantIds(this.#state).map((id) => this.get(id))
   }
 
-  /** @throws not_found, erased. */
+  /** @throws not_found, erased, unavailable. */
   get(id: number): Tenant {
     const tenant = readTenant(this.#state, id)
     if (tenant === null) {
+      this.#log.requireInstalled()
       if (isTenantErased(this.#state, id)) throw tenantErased(id)
       throw new CratonError(
         'not_found',
@@ -52,10 +58,11 @@ export class Tenants {
     return tenant
   }
 
-  /** By number or name, as a client of PostgreSQL names a database. @throws not_found, erased. */
+  /** By number or name, as a client of PostgreSQL names a database. @throws not_found, erased, unavailable. */
   find(name: string): Tenant {
     const found = this.lookUp(name)
     if (found !== undefined) return found
+    this.#log.requireInstalled()
     if (isTenantErased(this.#state, Number(name))) throw tenantErased(Number(name))
     const known = this.list()
       .slice(0, 10)

@@ -10,9 +10,10 @@ import { readBody } from './request-body.js'
 export function tenantRoutes(services: Services): (app: FastifyInstance) => Promise<void> {
   const { erasures, tenants, writer } = services
   return async (app) => {
-    app.get('/v1/tenants', () => ({
-      tenants: tenants.list().map(({ id, name }) => ({ id, name })),
-    }))
+    app.get('/v1/tenants', () => {
+      services.replica.log.requireInstalled()
+      return { tenants: tenants.list().map(({ id, name }) => ({ id, name })) }
+    })
     app.post('/v1/tenants', { config: { leader: true } }, async (request, reply) => {
       const { id, name } = readBody(request)
       if (

@@ -210,11 +210,12 @@ export class Databases {
   /** A recovery leaves the databases of tenants that the backup lacks, and of nodes that the cluster goes on without. */
   async #dropAbandoned(): Promise<void> {
     const { config, log, members } = this.#parts
-    await this.backend.dropAbandoned(({ nodeId, tenant }) =>
-      nodeId === members.self.id
+    await this.backend.dropAbandoned(({ nodeId, tenant }) => {
+      log.requireInstalled()
+      return nodeId === members.self.id
         ? readTenant(log.state, tenant) !== null
-        : members.others.some(({ id }) => id === nodeId),
-    )
+        : members.others.some(({ id }) => id === nodeId)
+    })
     const former = describeFormerServers(config.storage.data_dir, this.backend.place)
     if (former.length > 0) throw new CratonError('unavailable', former.join('; '))
   }

@@ -102,3 +102,35 @@ test('the erasure of a tenant spares one that has the same id in another history
 
   t.is((await shop.read({ stream: 'ann' })).length, 1)
 })
+
+test('a node that installs a snapshot says so, and does not deny its tenants', async (t) => {
+  const node = await LocalNode.start(t)
+  const shop = await createShop(t, node)
+  const { log } = node.services.replica
+  await log.flush()
+  const at = { index: log.durableIndex() }
+  const chunks: Uint8Array[] = []
+  for await (const chunk of log.snapshot(at)) chunks.push(chunk)
+  let resume = (): void => undefined
+  const resumed = new Promise<void>((resolve) => (resume = resolve))
+  const slowly = async function* (): AsyncGenerator<Uint8Array> {
+    yield* chunks.slice(0, 1)
+    await resumed
+    yield* chunks.slice(1)
+  }
+
+  const installed = log.restore(slowly(), at)
+  await until(() => !node.services.tenants.has(7))
+  const answers = await Promise.all(
+    ['/v1/tenants', '/v1/tenants/shop/events'].map((path) => fetch(node.endpoint + path)),
+  )
+  const appended = shop.append({ events })
+  resume()
+  await installed
+
+  for (const answer of answers) {
+    t.is(answer.status, 503)
+    t.regex(await answer.text(), /receiving the log/)
+  }
+  await t.notThrowsAsync(appended)
+})
