@@ -37,10 +37,12 @@ test('a command that fails after it has changed every row twice leaves them as t
   const before = await valueOf(allRows)
 
   // The second statement may fail halfway, so SQLite keeps a statement journal for it.
-  const failing = exec(`UPDATE large SET body = body || 'x';
-    UPDATE large SET body = body || 'y', id = iif(id = (SELECT max(id) FROM large), 1, id)`)
+  const failing = `UPDATE large SET body = body || 'x';
+    UPDATE large SET body = body || 'y', id = iif(id = (SELECT max(id) FROM large), 1, id)`
 
-  await t.throwsAsync(failing, { message: /UNIQUE/ })
+  for (let count = 0; count === 0 || (count < 50 && !watch.hasSpilled); count++)
+    await t.throwsAsync(exec(failing), { message: /UNIQUE/ })
+
   t.is(await valueOf(allRows), before)
   t.deepEqual(await watch.stop(), { readable: [], hasSpilled: true })
 })
