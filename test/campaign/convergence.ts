@@ -18,6 +18,8 @@ export interface Placement {
   readonly holders: readonly string[]
   /** Every holder has applied the entries up to this one. */
   readonly appliedIndex: number
+  /** Rises with each move. */
+  readonly routingEpoch: number
 }
 
 type Replica = PartitionStatus & { readonly node: string }
@@ -40,13 +42,16 @@ export function converge(nodes: Nodes, goal: Goal): Promise<Map<string, Placemen
       const appliedIndex = Math.min(...own.map((each) => each.appliedIndex))
       expect(appliedIndex >= targets.get(name)!, `a replica of ${name} lags: ${summary(own)}`)
       const holders = own.map(({ node }) => node)
-      placements.set(name, { leader: leader.node, holders, appliedIndex })
+      placements.set(name, { leader: leader.node, holders, appliedIndex, routingEpoch: 0 })
     }
     const stray = replicas.find(({ partition }) => !wanted.has(partition))
     expect(stray === undefined, `${stray?.node} still serves ${stray?.partition}`)
     await nodes.ask([placements.get('_control')!.leader], async ({ cluster }) => {
       checkNodeList(await cluster.nodes(), nodes, goal)
-      checkPartitionList(await cluster.partitions(), placements)
+      const rows = await cluster.partitions()
+      checkPartitionList(rows, placements)
+      for (const { partition, routingEpoch } of rows)
+        placements.set(partition, { ...placements.get(partition)!, routingEpoch })
     })
     return placements
   }

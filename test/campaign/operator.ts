@@ -4,7 +4,7 @@ import type { Placement } from './convergence.js'
 import type { Journal } from './journal.js'
 import type { Nodes } from './nodes.js'
 import type { Replicas } from './step-rules.js'
-import { codeOf, deadlineMs, describeError, eventually } from './violation.js'
+import { codeOf, deadlineMs, describeError, eventually, expect } from './violation.js'
 import { Workload } from './workload.js'
 
 /** What the operator expects of a partition. */
@@ -49,7 +49,8 @@ export class Operator {
 
   /** Where a partition was when the cluster last converged. */
   placement(partition: string): Placement {
-    return this.#placements.get(partition) ?? { leader: '', holders: [], appliedIndex: 0 }
+    const none = { leader: '', holders: [], appliedIndex: 0, routingEpoch: 0 }
+    return this.#placements.get(partition) ?? none
   }
 
   /** Expects an empty partition under this name, and makes sure that clients use it. */
@@ -144,10 +145,29 @@ export class Operator {
     record.isFrozen = false
   }
 
-  async move(partition: string, from: string, to: string): Promise<void> {
-    await this.administer(`move ${partition} from ${from} to ${to}`, (cluster, options) =>
-      cluster.movePartition({ partition, from, to, ...options }),
+  /** Automatic rebalancing may move the partition first, so that the call is refused, or move it on afterwards.
+   *  @returns the routing epoch of the requested placement; null if such a move has intervened. */
+  async move(partition: string, from: string, to: string): Promise<number | null> {
+    const what = `move ${partition} from ${from} to ${to}`
+    const knownEpoch = this.placement(partition).routingEpoch
+    let isAccepted = false
+    await this.administer(
+      what,
+      async (cluster, options) => {
+        await cluster.movePartition({ partition, from, to, ...options })
+        isAccepted = true
+      },
+      this.rebalancesItself ? 'ERR_PLACEMENT_REFUSED' : undefined,
     )
+    if (!this.rebalancesItself) return knownEpoch + 1
+    return eventually(`${what} shows in the placement`, async () => {
+      const rows = await this.nodes.ask(this.nodes.responsive, ({ cluster }) => cluster.partitions())
+      const { nodes, routingEpoch } = rows.find((row) => row.partition === partition)!
+      if (isAccepted && nodes.includes(to) && !nodes.includes(from)) return routingEpoch
+      const isOvertaken = routingEpoch > knownEpoch + Number(isAccepted)
+      expect(isOvertaken, `it is on ${nodes.join()}, and nothing else has moved it`)
+      return null
+    })
   }
 
   /** Moves away the partitions that have their only copy on a node. */

@@ -41,9 +41,12 @@ export async function move(step: StepContext): Promise<void> {
     ? [node, step.choose(outsiders)]
     : [step.choose(holders), node]
   await operator.resumeDrained()
-  await step.disturbed(() => operator.move(partition, from, to))
+  let epoch: number | null = null
+  await step.disturbed(async () => {
+    epoch = await operator.move(partition, from, to)
+  })
   await operator.converge()
-  if (operator.rebalancesItself) return
+  if (operator.rebalancesItself && operator.placement(partition).routingEpoch !== epoch) return
   if (step.holders.includes(from) || !step.holders.includes(to)) {
     throw new Violation(`${partition} is on ${step.holders.join()} after a move ${from} to ${to}`)
   }

@@ -35,6 +35,14 @@ export const crossingBugs: readonly NodeBug[] = [
     replacement: 'keys: () => undefined,',
   },
   {
+    name: 'a rebalance ignores the partitions that sleep',
+    settings: ['sleep'],
+    step: 'rebalance',
+    file: 'node/control/balance-survey.js',
+    text: 'of host.sleepers.notes())',
+    replacement: 'of [])',
+  },
+  {
     name: 'the keys of a sleeping log are not looked for in walDir',
     settings: ['sleep', 'keys', 'walDir'],
     file: 'node/partitions/sleeper-keys.js',

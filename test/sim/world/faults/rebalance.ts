@@ -6,7 +6,8 @@ import { eventually, expect } from '../../../campaign/violation.js'
 import type { FaultContext } from '../fault-context.js'
 
 /** Runs are cut short at random and begun again on any node. In the end a further plan must be empty. */
-export async function rebalance({ operator, nodes, node, random }: FaultContext): Promise<void> {
+export async function rebalance(step: FaultContext): Promise<void> {
+  const { operator, nodes, node, random } = step
   if (nodes.names.length < 2) throw new NotApplicable('there is only one node')
   await operator.resumeDrained()
   const prefix = `extra${integerBetween(random, 0, 999_999)}`
@@ -27,11 +28,14 @@ export async function rebalance({ operator, nodes, node, random }: FaultContext)
   // Not through `administer`, whose requests are repeated later and must then change nothing.
   const run = (timeoutMs: number): Promise<unknown> =>
     nodes.ask([anyOf(random, nodes.names)], ({ cluster }) => cluster.rebalance({ timeoutMs }))
+  if (step.has('sleep')) await operator.costs.checkClosing(extras)
   const shortRuns = Array.from({ length: integerBetween(random, 0, 2) }, () =>
     run(integerBetween(random, 50, 2_000)).catch(() => undefined),
   )
   await Promise.all(shortRuns)
   await eventually('the cluster is balanced', async () => {
+    // A move or a check of convergence opens them, and a rebalance must also move partitions that sleep.
+    if (step.has('sleep')) await operator.costs.checkClosing(extras)
     await run(20_000)
     await operator.converge()
     const plan = await nodes.ask(nodes.names, ({ cluster }) => cluster.previewRebalance())
