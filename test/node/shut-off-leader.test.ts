@@ -199,19 +199,21 @@ test('a leader with a slow disk keeps committing although it cannot reach a heal
   t.like(crowd.status('n1', 'p'), { role: 'leader', term })
 })
 
-test('a leader is replaced if its hung disk holds back the snapshot for a voter', async (t) => {
-  const crowd = await start(t, { logKeepBytes: 0 })
-  await until(() => crowd.status('n3', 'p')!.appliedIndex === crowd.status('n1', 'p')!.lastIndex)
-  const { lastIndex } = crowd.status('n3', 'p')!
-  crowd.kill('n3')
-  await until(async () => {
-    await put(crowd, 'other')
-    await crowd.on('n1', (node) => node.partition('p')!.snapshot())
-    return crowd.status('n1', 'p')!.firstIndex > lastIndex + 1
+for (const fault of ['a hung disk', 'no descriptors'] as const) {
+  test(`a leader with ${fault} is replaced if it holds back the snapshot for a voter`, async (t) => {
+    const crowd = await start(t, { logKeepBytes: 0 })
+    await until(() => crowd.status('n3', 'p')!.appliedIndex === crowd.status('n1', 'p')!.lastIndex)
+    const { lastIndex } = crowd.status('n3', 'p')!
+    crowd.kill('n3')
+    await until(async () => {
+      await put(crowd, 'other')
+      await crowd.on('n1', (node) => node.partition('p')!.snapshot())
+      return crowd.status('n1', 'p')!.firstIndex > lastIndex + 1
+    })
+    await stall(t, crowd, fault)
+
+    await crowd.open('n3')
+
+    await assertReplaced(t, crowd)
   })
-  await stall(t, crowd, 'a hung disk')
-
-  await crowd.open('n3')
-
-  await assertReplaced(t, crowd)
-})
+}

@@ -17,7 +17,7 @@ function hangLeader() {
   leader.settle = () => leader.takeReadies()
   const executor = { durableIndex: core.lastIndex } as ReadyExecutor
   const sender = { waitsForDisk: false, cannotRead: false }
-  const watch = new HungDisk({ core, executor, sender, settings })
+  const watch = new HungDisk({ core, fullDisk: { error: null }, executor, sender, settings })
   const append = (): void => {
     leader.propose(40)
     three.settle()
@@ -57,7 +57,7 @@ for (const commits of [false, true]) {
     const { core } = leader
     const executor = { durableIndex: Infinity } as ReadyExecutor
     const sender = { waitsForDisk: false, cannotRead: true }
-    const watch = new HungDisk({ core, executor, sender, settings })
+    const watch = new HungDisk({ core, fullDisk: { error: null }, executor, sender, settings })
 
     for (const nowMs of [0, 1, syncStallMs, syncStallMs + 1]) {
       t.is(core.status().role, 'leader')
@@ -86,7 +86,7 @@ function staysWith(
   core.status = () => ({ ...status, progress, ...change(status) })
   const executor = { durableIndex: core.lastIndex, isDiskFull } as ReadyExecutor
   const sender = { waitsForDisk: false, cannotRead: false }
-  const watch = new HungDisk({ core, executor, sender, settings })
+  const watch = new HungDisk({ core, fullDisk: { error: null }, executor, sender, settings })
   leader.propose(40)
   for (const nowMs of [0, 1, syncStallMs + 1]) watch.look(nowMs, false)
   return core.leadingTerm !== null

@@ -5,12 +5,14 @@ import type { Core } from '../../raft/core.js'
 import { jointVoteResult } from '../../raft/quorum.js'
 import type { ReplicaSettings } from '../settings.js'
 import { successorWithRoom } from './full-disk.js'
+import type { FullDisk } from './full-disk.js'
 import type { MessageSender } from './message-sender.js'
 import type { ReadyExecutor } from './ready-executor.js'
 
 interface HungDiskParts {
   readonly core: Core
   readonly executor: ReadyExecutor
+  readonly fullDisk: Pick<FullDisk, 'error'>
   readonly sender: Pick<MessageSender, 'waitsForDisk' | 'cannotRead'>
   readonly settings: Pick<ReplicaSettings, 'syncStallMs' | 'tickMs'>
 }
@@ -56,7 +58,7 @@ export class HungDisk {
   }
 
   #lookAtWrites(nowMs: number, isAppending: boolean): void {
-    const { core, executor, sender, settings } = this.#parts
+    const { core, executor, fullDisk, sender, settings } = this.#parts
     const { durableIndex } = executor
     const { lastIndex } = core
     const isWaiting = core.leadingTerm !== null && lastIndex > durableIndex
@@ -69,11 +71,10 @@ export class HungDisk {
     if (nowMs - this.#waitsSinceMs < settings.syncStallMs) return
     const status = core.status()
     const successor = successorWithRoom(status, durableIndex)
-    // A full disk can still be read, so its snapshot arrives.
+    // A full disk can still be read, so its snapshot arrives. Without descriptors, it cannot be opened.
+    const canRead = executor.isDiskFull && fullDisk.error?.code !== 'ERR_TOO_MANY_FILES'
     const holdsBackSnapshot =
-      status.commitIndex <= durableIndex &&
-      !executor.isDiskFull &&
-      status.progress.some(awaitsSnapshot)
+      status.commitIndex <= durableIndex && !canRead && status.progress.some(awaitsSnapshot)
     const cannotSend = sender.waitsForDisk || holdsBackSnapshot
     if (cannotSend && othersAreMajority(status)) core.surrenderLeadership()
     else if (successor !== noReplica) core.transferLeadership(successor)

@@ -139,7 +139,7 @@ export class ReplicaLoop {
     })
     const disk = { core: this.#core, executor: this.#executor, settings }
     this.#fullDisk = new FullDisk({ ...disk, proposals: this.proposals })
-    this.#hungDisk = new HungDisk({ ...disk, sender: this.#sender })
+    this.#hungDisk = new HungDisk({ ...disk, fullDisk: this.#fullDisk, sender: this.#sender })
     this.#heartbeatPause = new HeartbeatPause({ ...disk, hasUnsavedPeers: parts.hasUnsavedPeers })
     this.#stuckLeader = new StuckLeader(disk)
     this.#readRounds = new ReadRounds({
