@@ -148,6 +148,7 @@ test('a node that restarts before it has joined is invited again', async (t) => 
 
 test('the table is not trusted again when a node that moved loses its disk', async (t) => {
   const cluster = await OperatedCluster.found(t)
+  const { members = {} } = cluster.options('n1')
   const addressOfN3 = (): string | undefined =>
     cluster
       .node('n1')
@@ -162,6 +163,11 @@ test('the table is not trusted again when a node that moved loses its disk', asy
   cluster.wipe('n3')
   await cluster.run('n3')
   await cluster.untilVoters('default', 3)
+
+  t.is(addressOfN3(), cluster.listenOf('n3'))
+
+  await cluster.stop('n1')
+  await cluster.run('n1', undefined, { members })
 
   t.is(addressOfN3(), cluster.listenOf('n3'))
 })

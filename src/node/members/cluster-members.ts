@@ -94,6 +94,8 @@ export class ClusterMembers {
     this.#file = new NodeFileWriter(volume)
     this.#record = { ...record, held: Object.assign(this.#held, record.held) }
     this.#own = new OwnAddresses(config, record.addresses?.at(-1))
+    for (const { name, listen } of config.members)
+      if (record.outdatedAddresses?.includes(listen) === true) this.#left.set(name, [listen])
   }
 
   /** How this process has started. */
@@ -233,6 +235,17 @@ export class ClusterMembers {
     if (this.#reachable(member).listen !== before) this.#changed()
   }
 
+  /** Stores which addresses in the table their nodes have left. After a restart, a node that has lost its disk would not say so again. */
+  async keepOutdatedAddresses(): Promise<void> {
+    const { belonging, outdatedAddresses: kept = [] } = this.#record
+    const outdatedAddresses = this.#config.members
+      .filter(({ name, listen }) => this.#left.get(name)?.includes(listen) === true)
+      .map(({ listen }) => listen)
+    const mayStore = belonging?.gates.includes('release-0-8') === true
+    if (mayStore && outdatedAddresses.join() !== kept.join())
+      await this.update({ outdatedAddresses })
+  }
+
   announcementOf(replica: ReplicaId): Announcement | undefined {
     return this.#announced.get(replica)
   }
@@ -260,7 +273,9 @@ export class ClusterMembers {
   }
 
   /** Changes fields of `node.json`; undefined removes one. Resolves when that is durable. */
-  update(fields: Pick<NodeRecord, 'addresses' | 'isContested'>): Promise<void> {
+  update(
+    fields: Pick<NodeRecord, 'addresses' | 'outdatedAddresses' | 'isContested'>,
+  ): Promise<void> {
     this.#record = { ...this.#record, ...fields }
     return this.#write()
   }

@@ -84,6 +84,8 @@ export interface NodeRecord {
   readonly logs?: Readonly<Record<string, LogRecord>>
   /** The peer addresses that this node has advertised, the newest last. */
   readonly addresses?: readonly string[]
+  /** The peer addresses in the `members` table that their nodes have left. */
+  readonly outdatedAddresses?: readonly string[]
   /** The node's former cluster has dialled it; the next start listens for that cluster before it serves. */
   readonly isContested?: true | undefined
 }
@@ -165,6 +167,9 @@ function parse(file: string): NodeRecord {
       ...(map['rules'] === undefined ? {} : { rules: readRules(map['rules']) }),
       ...(map['logs'] !== undefined && { logs: readLogs(map['logs']) }),
       ...(map['addresses'] !== undefined && { addresses: readWords(map, 'addresses') }),
+      ...(map['outdatedAddresses'] !== undefined && {
+        outdatedAddresses: readWords(map, 'outdatedAddresses'),
+      }),
       ...(map['isContested'] === true && { isContested: true }),
     }
   } catch (cause) {

@@ -174,6 +174,7 @@ export class PeerDiscovery {
   #noteAddress(member: KnownMember, at: Announcement): void {
     const { members, onProblem } = this.#ports
     members.noteAnnouncement(member.replica, at)
+    members.keepOutdatedAddresses().catch(onProblem)
     // Without `_control` nobody else records the move.
     if (members.hasControl || !at.former.includes(member.listen)) return
     members.learn({ ...member, listen: at.listen, clientListen: at.clientListen }).catch(onProblem)
