@@ -205,6 +205,37 @@ TEST(Rewrite, WithoutRoomForACopyIsRefusedAndNamesTheBytes) {
   CHECK_EQ(EncodingOf(*log.env, log.SegmentPath(1)), kEncodingBinary);
 }
 
+// W13
+TEST(Rewrite, OfALogThatStartsSmallNeedsRoomInProportionToIt) {
+  class SizedDisk final : public EnvWrapper {
+   public:
+    SizedDisk(Env* base, uint64_t bytes) : EnvWrapper(base), bytes_(bytes) {}
+    StatusOr<uint64_t> FreeBytes(const std::string&) override { return bytes_; }
+
+   private:
+    const uint64_t bytes_;
+  };
+  LogOptions options = Json();
+  options.segment_bytes_max = 64 << 20;
+  options.ledger_bytes_max = 4 << 20;
+  options.segment_bytes_first = 256 << 10;
+  for (const int entries : {5, 300}) {
+    LogFixture log;
+    Fill(&log, entries);
+    log.Close();
+    LogFixture probe;
+    probe.env = log.env->Copy();
+    CHECK_OK(RewriteDirectory(probe.env.get(), options).status());
+    uint64_t taken = 0;
+    for (const std::string& name : WalFiles(*probe.env)) taken += probe.env->Bytes(name).size();
+    SizedDisk tight(log.env.get(), taken - 1);
+    SizedDisk enough(log.env.get(), 4 * taken);
+
+    CHECK_EQ(RewriteDirectory(&tight, options).status().code(), StatusCode::kDiskFull);
+    CHECK_OK(RewriteDirectory(&enough, options).status());
+  }
+}
+
 // W13: whatever call fails, the log is there, and a second attempt succeeds.
 TEST(Rewrite, SurvivesEveryFailingCall) {
   LogFixture filled;

@@ -12,6 +12,7 @@
 #include "wal/recover/rewrite_flip.h"
 #include "wal/recover/scan.h"
 #include "wal/store/identity.h"
+#include "wal/store/ledger_codec.h"
 #include "wal/store/segment_index.h"
 
 namespace clustor {
@@ -33,9 +34,31 @@ StoredForm FormOf(const LogOptions& options) {
 // How much room the new segments take.
 struct Room {
   uint64_t segments = 1;
+  uint64_t blocks = 0;
+  uint64_t grown_bytes = 0;             // Of the segments before the last, if they start small.
+  uint64_t last_bytes = 0;              // The length of the last one.
   uint64_t used = kSegmentHeaderBytes;  // Of the last one.
   uint64_t block_bytes_max = 0;
 };
+
+// A segment more for the spare.
+uint64_t SegmentsBytes(const Room& room, const LogOptions& options) {
+  const uint64_t full = options.segment_bytes_max;
+  if (options.segment_bytes_first == 0) return (room.segments + 1) * full;
+  return room.grown_bytes + room.last_bytes + std::min(2 * room.last_bytes, full);
+}
+
+// A ledger more: one is switched for the next, which is twice as long while they start small.
+uint64_t LedgersBytes(const Room& room, const LogOptions& options) {
+  const uint64_t full = options.ledger_bytes_max;
+  if (options.segment_bytes_first == 0) return 2 * full;
+  // Two records for each block. Reserving the nonces of a segment ends two pages.
+  const uint64_t records = room.blocks * 2 * LedgerSlotBytes(options.ledger_codec) +
+                           room.segments * 2 * kSegmentHeaderBytes;
+  uint64_t bytes = options.segment_bytes_first / 4;
+  while (bytes < std::min(records, full)) bytes *= 2;
+  return std::min(bytes, full) + std::min(2 * bytes, full);
+}
 
 class Rewriter {
  public:
@@ -191,16 +214,26 @@ Status Rewriter::Measure(const BlockView& block) {
                   BlockOverheadBytesMax(form),
               options_.block_alignment);
   room_.block_bytes_max = std::max(room_.block_bytes_max, bytes);
+  ++room_.blocks;
   // The last page of a sealed segment is its trailer's.
-  if (room_.used + bytes + kSegmentHeaderBytes > options_.segment_bytes_max) {
+  if (room_.used + bytes + kSegmentHeaderBytes > room_.last_bytes) {
     ++room_.segments;
     room_.used = kSegmentHeaderBytes;
+    room_.grown_bytes += room_.last_bytes;
+    // As SpareStore::GrowTo. CheckRoom raises the full length if a block needs more.
+    const uint64_t least = bytes + 3 * kSegmentHeaderBytes;
+    do {
+      room_.last_bytes *= 2;
+    } while (room_.last_bytes < least);
+    room_.last_bytes = std::min(room_.last_bytes, std::max(options_.segment_bytes_max, least));
   }
   room_.used += bytes;
   return Status::Ok();
 }
 
 Status Rewriter::CheckRoom() {
+  const uint64_t first = options_.segment_bytes_first;
+  room_.last_bytes = std::min(first == 0 ? UINT64_MAX : first, options_.segment_bytes_max);
   RETURN_IF_ERROR(VisitBlocks(&Rewriter::Measure));
   // Room for the trailer of a segment, and for what the overhead of a block leaves open.
   const uint64_t least = AlignUp(
@@ -212,9 +245,8 @@ Status Rewriter::CheckRoom() {
   }
   const StatusOr<uint64_t> free_bytes = env_->FreeBytes(paths_.wal);
   if (!free_bytes.ok()) return free_bytes.status();
-  // A segment more for the spare, and a ledger more: one is switched for the next.
-  const uint64_t needed = (room_.segments + 1) * options_.segment_bytes_max +
-                          2 * options_.ledger_bytes_max + options_.headroom_bytes;
+  const uint64_t needed =
+      SegmentsBytes(room_, options_) + LedgersBytes(room_, options_) + options_.headroom_bytes;
   if (needed <= *free_bytes) return Status::Ok();
   StatusDetails details;
   details.path = paths_.wal;

@@ -9,11 +9,6 @@ interface KnownFault {
 }
 
 const knownFaults = {
-  // The command begins with small segments, but asks for room for two of the largest size.
-  'a small log cannot be reencrypted on a small disk': {
-    problem: /rewriting the log needs .*ERR_DISK_FULL/,
-    after: /^retire-keys \(reencrypted\) \[/,
-  },
   // It hands over only after the others have committed without it. A follower that needs a snapshot cannot get one from it.
   'a leader without descriptors keeps leading': {
     problem: /^no progress within .*; its leader \w+ has no descriptors$/,
