@@ -3,7 +3,6 @@ import type { ClusterFacts } from '../console/facts.js'
 import type { RollbackRequest } from '../control-plane/administration.js'
 import type { ClusterRules } from '../control-plane/control-state.js'
 import { readWords } from '../control-plane/known-member.js'
-import { Semaphore } from '../os/semaphore.js'
 import type { Replica } from '../replica/replica.js'
 import type { PeerCalls } from './common/peer-calls.js'
 import { Adoption } from './control/adoption.js'
@@ -31,6 +30,7 @@ import { Comparisons } from './recovery/comparisons.js'
 import { rebuildHandlers } from './recovery/rebuild.js'
 import { Rollbacks } from './recovery/rollback.js'
 import { CopyGuard } from './replicas/copy-guard.js'
+import { PacedQuestions } from './replicas/paced-questions.js'
 import { UnusedCopies } from './replicas/unused-copies.js'
 
 export interface ClusterPorts extends Foundation, PeerNetwork {
@@ -56,8 +56,6 @@ export interface ClusterParts {
 
 /** Time for an election. */
 const confirmTimeoutMs = 3_000
-/** Each question may wake a partition, and hundreds that wake together elect no leader in that time. */
-const confirmingMax = 8
 
 export function openCluster(given: ClusterPorts): ClusterParts {
   const { config, members, authority, membership, host, calls, machines, signal } = given
@@ -131,15 +129,17 @@ function openCopies(
     authority,
     host,
     leaderCalls,
+    signal,
   }: ClusterPorts & { readonly leaderCalls: LeaderCalls },
   sleeping: SleepingPartitions,
 ): UnusedCopies {
-  const confirming = new Semaphore(host.sleepers.isEnabled ? confirmingMax : Infinity)
+  const paced = new PacedQuestions({ isOpen: (name) => host.get(name) !== undefined, signal })
+  const confirm = (partition: string): ReturnType<LeaderCalls['run']> =>
+    leaderCalls.run(partition, { call: 'confirm' }, confirmTimeoutMs)
   const guard = new CopyGuard({
     clusterId: () => members.clusterId,
     state: () => authority.currentState,
-    confirm: (partition) =>
-      confirming.run(() => leaderCalls.run(partition, { call: 'confirm' }, confirmTimeoutMs)),
+    confirm: host.sleepers.isEnabled ? (name) => paced.ask(name, () => confirm(name)) : confirm,
     keys: () => host.keys,
   })
   const isRepairing = (name: string): boolean => host.supervisor.pendingRepair(name) !== undefined

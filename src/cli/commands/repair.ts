@@ -31,6 +31,11 @@ interface Report {
   readonly aside: readonly { readonly directory: string; readonly bytes: number }[]
 }
 
+const forgetTimeoutMs = 24 * 60 * 60 * 1000
+const slowForgetMs = 10_000
+/** Of one node; more are summed up. */
+const asideLinesMax = 20
+
 /** `clustor repair`: what nodes do about damaged data by themselves, and the same by hand. */
 export function addRepair(program: Command, context: CommandContext): void {
   const command = program
@@ -39,9 +44,11 @@ export function addRepair(program: Command, context: CommandContext): void {
     .argument('[node]', "replace this node's replica of --partition with a copy from the others")
     .option('--wait', 'show progress until all repairs are done')
     .option('--forget', 'delete the files that repairs set aside, on every node')
-  addClientFlags(command, context).action((node: string | undefined, flags: RepairFlags) =>
-    repair(node, flags, context),
-  )
+  addClientFlags(command, context).action((node: string | undefined, flags: RepairFlags) => {
+    // A node wakes each sleeping partition for its question. The client still gives up on one that goes silent.
+    const isOpenEnded = flags.forget && command.getOptionValueSource('timeout') === 'default'
+    return repair(node, isOpenEnded ? { ...flags, timeout: forgetTimeoutMs } : flags, context)
+  })
 }
 
 async function repair(
@@ -57,7 +64,8 @@ async function repair(
     node === undefined
       ? { operation: flags.forget ? 'forget-damaged' : 'repairs' }
       : { operation: 'repair', node, partition }
-  const first = await askEachNode<Report>(operation, { ...flags, partition: null }, context)
+  const asked = askEachNode<Report>(operation, { ...flags, partition: null }, context)
+  const first = await (flags.forget && !flags.json ? explainIfSlow(asked, context) : asked)
   const answers = flags.wait
     ? await withProgress(untilDone(first, flags, context), flags, context)
     : first
@@ -67,6 +75,13 @@ async function repair(
   if (node === undefined || isFound) return
   context.exitCode = exitCodes.failed
   context.output.note(`none of the endpoints is node ${node}`)
+}
+
+function explainIfSlow<Result>(work: Promise<Result>, { output }: CommandContext): Promise<Result> {
+  const note =
+    'still comparing the copies with their partitions, which takes minutes for thousands of sleeping ones; the nodes go on if you stop this command'
+  const timer = setTimeout(() => output.note(note), slowForgetMs)
+  return work.finally(() => clearTimeout(timer))
 }
 
 const lookMs = 250
@@ -116,10 +131,12 @@ function print(
   else if (!forget && reports.length > 0)
     output.line('no corruption was found since the nodes started')
   for (const { node, aside } of reports) {
-    for (const { directory, bytes } of aside) {
-      const what = forget ? 'removed' : 'set aside'
+    const what = forget ? 'removed' : 'set aside'
+    for (const { directory, bytes } of aside.slice(0, asideLinesMax))
       output.line(`${node}: ${formatSize(bytes)} ${what}: ${directory}`)
-    }
+    const rest = aside.slice(asideLinesMax)
+    const size = formatSize(rest.reduce((sum, { bytes }) => sum + bytes, 0))
+    if (rest.length > 0) output.line(`${node}: ${size} ${what} in ${rest.length} more directories`)
   }
 }
 

@@ -1,8 +1,10 @@
 /** What a node keeps in `damaged-<ms>/` and `trash/`, and its deletion. */
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
+import { singleFlight } from '../../base/single-flight.js'
 import { readablePaths } from '../../os/pinned-paths.js'
+import { Semaphore } from '../../os/semaphore.js'
 import { directoryBytes } from '../common/directory-bytes.js'
 import { withVolumes } from '../common/volumes.js'
 import { listAside, listCopiesIn, removeCopies, Trash } from './copies.js'
@@ -37,6 +39,8 @@ type Judge = (copy: UnusedCopy) => Promise<string | null>
 const freshMs = 2_000
 /** Asking a leader wakes an idle partition, so a copy that was not needed is evaluated less often. */
 const redundantMs = 30_000
+/** Directories that are worked on at a time. Each takes descriptors, and threads that the logs need too. */
+const asidesMax = 16
 
 /** Lists and deletes them. Nothing goes without the guard's consent. */
 export class UnusedCopies {
@@ -65,30 +69,44 @@ export class UnusedCopies {
 
   /** What stands in `damaged-<ms>/`. */
   async damagedFiles(): Promise<readonly DamagedFiles[]> {
-    return (await this.#damagedFiles()).map(shown)
+    return (await forEachAside(this.#ports.dataDir, measure)).map(shown)
   }
 
-  async #damagedFiles(): Promise<readonly DamagedFiles[]> {
-    const found = (await listAside(this.#ports.dataDir)).map(async (directory) => {
-      const sizes = await Promise.all((await withVolumes(directory)).map(directoryBytes))
-      return { directory, bytes: sizes.reduce((sum, bytes) => sum + bytes) }
+  /** Removes every `damaged-<ms>/` that is not needed, each as soon as that is known. It can take minutes, so a caller that repeats
+   *  its request joins the run in progress. @returns what was removed. @throws ERR_BUSY naming what was kept. */
+  readonly forget = singleFlight(async (): Promise<readonly DamagedFiles[]> => {
+    const removed: DamagedFiles[] = []
+    const judge = this.#judgeForDeletion()
+    const needed = await forEachAside(this.#ports.dataDir, async (aside) => {
+      const copies = await this.#neededIn(aside, judge)
+      if (copies.length === 0) removed.push(await this.#remove(aside))
+      return copies
     })
-    return await Promise.all(found)
-  }
-
-  /** Removes every `damaged-<ms>/` that is not needed. @returns what that was. @throws ERR_BUSY naming what was kept. */
-  async forget(): Promise<readonly DamagedFiles[]> {
-    const found = await this.#damagedFiles()
-    const judge: Judge = (copy) => this.#ports.guard.whyNeeded(copy)
-    const needed = await Promise.all(found.map(({ directory }) => this.#neededIn(directory, judge)))
-    const removed = found.filter((_, at) => needed[at]?.length === 0)
-    for (const { directory } of removed) await removeCopies(directory)
-    this.#kept = this.#kept.filter(
-      (each) => !removed.some(({ directory }) => each.directory.startsWith(directory)),
-    )
     const [first, ...others] = needed.flat()
     if (first !== undefined) throw stillNeeded(first, others.length, removed.length)
-    return removed.map(shown)
+    return removed.sort((a, b) => a.directory.localeCompare(b.directory)).map(shown)
+  })
+
+  async #remove(aside: string): Promise<DamagedFiles> {
+    const files = await measure(aside)
+    await removeCopies(aside)
+    this.#kept = this.#kept.filter(({ directory }) => dirname(directory) !== aside)
+    return files
+  }
+
+  /** Among thousands of wakes a few are late, and one kept copy keeps the directory of a whole node. So a copy gets a second
+   *  question if others have been confirmed since its first one began: then the cluster works. */
+  #judgeForDeletion(): Judge {
+    const { guard, findAsleep } = this.#ports
+    let confirmedCount = 0
+    return async (copy) => {
+      const countBefore = confirmedCount
+      let why = await guard.whyNeeded(copy)
+      if (why !== null && findAsleep !== null && confirmedCount > countBefore)
+        why = await guard.whyNeeded(copy)
+      if (why === null) confirmedCount += 1
+      return why
+    }
   }
 
   /** Removes what has been in the trash for more than a day and is not needed. */
@@ -154,6 +172,23 @@ export class UnusedCopies {
     })
     return (await Promise.all(copies)).flat()
   }
+}
+
+/** A repair sets each partition aside in a directory of its own, so there may be thousands. It ends when all the work has.
+ *  @returns the results in the order of the directories. @throws the first failure. */
+async function forEachAside<Result>(
+  dataDir: string,
+  work: (aside: string) => Promise<Result>,
+): Promise<Result[]> {
+  const slots = new Semaphore(asidesMax)
+  const results = (await listAside(dataDir)).map((aside) => slots.run(() => work(aside)))
+  await Promise.allSettled(results)
+  return Promise.all(results)
+}
+
+async function measure(directory: string): Promise<DamagedFiles> {
+  const sizes = await Promise.all((await withVolumes(directory)).map(directoryBytes))
+  return { directory, bytes: sizes.reduce((sum, bytes) => sum + bytes) }
 }
 
 const shown = <Copy extends { readonly directory: string }>(copy: Copy): Copy => ({
