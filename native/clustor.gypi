@@ -44,6 +44,7 @@
       'native/wal/write/block_sealer.cc',
       'native/wal/write/committer.cc',
       'native/wal/write/committer_stats.cc',
+      'native/wal/write/committer_trim.cc',
       'native/wal/write/durable_writer.cc',
       'native/wal/write/group_plan.cc',
       'native/wal/write/sync_companion.cc',

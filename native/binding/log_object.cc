@@ -170,6 +170,7 @@ Napi::Function LogObject::Class(Napi::Env env, std::vector<PropertyDescriptor> m
                      InstanceMethod<&LogObject::CommitThrough>("commitThrough"),
                      InstanceMethod<&LogObject::Read>("read"),
                      InstanceMethod<&LogObject::TruncatePrefix>("truncatePrefix"),
+                     InstanceMethod<&LogObject::TrimOnClose>("trimOnClose"),
                      InstanceMethod<&LogObject::ReleaseUnused>("releaseUnused"),
                      InstanceMethod<&LogObject::Prove>("prove"),
                      InstanceMethod<&LogObject::MerkleRoot>("merkleRoot"),
@@ -491,6 +492,11 @@ Napi::Value LogObject::Economize(const Napi::CallbackInfo& info) {
     return Throw(info.Env(), ArgumentError("economize(keptFreeBytes)"));
   }
   handle_->log().Economize(kept_free_bytes);
+  return info.Env().Undefined();
+}
+
+Napi::Value LogObject::TrimOnClose(const Napi::CallbackInfo& info) {
+  handle_->log().TrimOnClose();
   return info.Env().Undefined();
 }
 

@@ -50,6 +50,7 @@ class LogObject final : public Napi::ObjectWrap<LogObject> {
   Napi::Value Stats(const Napi::CallbackInfo& info);
   Napi::Value SetStrict(const Napi::CallbackInfo& info);
   Napi::Value Economize(const Napi::CallbackInfo& info);
+  Napi::Value TrimOnClose(const Napi::CallbackInfo& info);
   Napi::Value EndSegment(const Napi::CallbackInfo& info);
   Napi::Value SyncTimes(const Napi::CallbackInfo& info);
   Napi::Value Failures(const Napi::CallbackInfo& info);

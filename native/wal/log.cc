@@ -72,6 +72,7 @@ class Log::Impl {
   void Economize(std::optional<uint64_t> kept_free_bytes) {
     committer_->Economize(kept_free_bytes);
   }
+  void TrimOnClose() { trims_on_close_.store(true, std::memory_order_relaxed); }
   void EndSegment() { committer_->EndSegment(); }
   const WriteQueue& queue() const { return *committer_->queue(); }
   LogStats Stats() const { return committer_->Stats(); }
@@ -101,6 +102,7 @@ class Log::Impl {
   uint64_t opened_ms_ = 0;
 
   std::atomic<bool> open_{false};  // Release when opened or closed, acquire where it is checked.
+  std::atomic<bool> trims_on_close_{false};  // Relaxed: a hint.
   // Held while closing, and by calls that write or remove files: those must end before the
   // directory is unlocked. Before every other lock.
   Mutex close_mutex_;
@@ -320,6 +322,7 @@ Status Log::Impl::Close() {
     // The pool lets go of the log before this thread commits what is left.
     while (committer_->Step()) {
     }
+    if (trims_on_close_.load(std::memory_order_relaxed)) committer_->Trim();
     committer_->Finish();
     open_.store(false, std::memory_order_release);
     reader_->Close();
@@ -411,6 +414,8 @@ Status Log::GiveUp(const std::vector<NonceRange>& ranges) { return impl_->GiveUp
 LogStats Log::Stats() const { return impl_->Stats(); }
 
 void Log::Economize(std::optional<uint64_t> kept_free_bytes) { impl_->Economize(kept_free_bytes); }
+
+void Log::TrimOnClose() { impl_->TrimOnClose(); }
 
 void Log::EndSegment() { impl_->EndSegment(); }
 

@@ -137,6 +137,9 @@ class Log {
   // For a disk that is short of space: removes the spares, and makes short segments as long as they
   // leave so many bytes free. An empty value ends that. REQUIRES: the log has not been closed.
   void Economize(std::optional<uint64_t> kept_free_bytes);
+  // Close then leaves a log that starts small with little more than its blocks: see
+  // wal/write/committer_trim.cc. REQUIRES: the log has not been closed.
+  void TrimOnClose();
   // The next write with entries begins a new segment if there is space for one, so that a prefix
   // truncation can remove the present tail. REQUIRES: the log has not been closed.
   void EndSegment();

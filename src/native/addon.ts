@@ -181,6 +181,8 @@ export interface NativeLog {
   syncTimes(numbers: Float64Array): void
   /** See Log::Economize (native/wal/log.h). */
   economize(keptFreeBytes: number | null): void
+  /** See Log::TrimOnClose. */
+  trimOnClose(): void
   /** See Log::EndSegment. */
   endSegment(): void
   /** See Log::ReleaseUnused. */
@@ -384,7 +386,7 @@ export interface NativeAddon {
 }
 
 /** Must equal kInterfaceVersion of native/binding/addon.cc. */
-const interfaceVersion = 18
+const interfaceVersion = 19
 
 let loaded: NativeAddon | null = null
 

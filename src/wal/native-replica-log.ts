@@ -144,6 +144,10 @@ class NativeReplicaLog implements ReplicaLog {
     if (!this.#driver.closed) this.#driver.native.economize(keptFreeBytes)
   }
 
+  trimOnClose(): void {
+    if (!this.#driver.closed) this.#driver.native.trimOnClose()
+  }
+
   endSegment(): void {
     if (!this.#driver.closed) this.#driver.native.endSegment()
   }

@@ -101,6 +101,10 @@ export class RenewableLog implements ReplicaLog {
     this.#log.economize?.(keptFreeBytes)
   }
 
+  trimOnClose(): void {
+    this.#log.trimOnClose?.()
+  }
+
   endSegment(): void {
     this.#log.endSegment?.()
   }

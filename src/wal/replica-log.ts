@@ -104,6 +104,9 @@ export interface ReplicaLog {
    *  Null ends that. */
   economize?(keptFreeBytes: number | null): void
 
+  /** Closing then gives the log's preallocated space back, except for what an election and a small write take. */
+  trimOnClose?(): void
+
   /** The next entries begin a new segment if there is space for one, so that the present one can be removed. */
   endSegment?(): void
 

@@ -35,14 +35,15 @@ Ledger::Ledger(Env* env, LogPaths paths, const LogOptions& options)
       codec_(options.ledger_codec),
       slot_bytes_(LedgerSlotBytes(options.ledger_codec)),
       bytes_max_(options.ledger_bytes_max),
+      bytes_first_(options.segment_bytes_first == 0
+                       ? bytes_max_
+                       : std::min(options.segment_bytes_first / 4, bytes_max_)),
       settings_{options.ledger, options.durability},
       entry_tag_(options.ledger == LedgerSetting::kInline ? LedgerTag::kEntryInline
                                                           : LedgerTag::kEntryOrdered),
       prefix_{options.start.segment, options.start.index},
       nonces_(options.ledger == LedgerSetting::kInline ? kNoncesAheadInline : kNoncesAhead),
-      next_bytes_(options.segment_bytes_first == 0
-                      ? bytes_max_
-                      : std::min(options.segment_bytes_first / 4, bytes_max_)) {}
+      next_bytes_(bytes_first_) {}
 
 void Ledger::NoteFileBytes(uint64_t file_bytes) {
   file_bytes_ = file_bytes;
@@ -352,11 +353,20 @@ Status Ledger::EnsureNext(Length length) {
 
 Status Ledger::Shorten() {
   if (file_bytes_ <= kEconomyFileBytes) return Status::Ok();
+  return SwitchToLength(std::min(kEconomyFileBytes, bytes_max_));
+}
+
+Status Ledger::Trim() {
+  if (file_bytes_ <= bytes_first_ && offset_ <= file_bytes_ / 2) return Status::Ok();
+  return SwitchToLength(bytes_first_);
+}
+
+Status Ledger::SwitchToLength(uint64_t bytes) {
   {
     const MutexLock lock(&next_mutex_);
     // The next file is as long as this one. Switch makes it anew.
     next_.reset();
-    next_bytes_ = std::min(kEconomyFileBytes, bytes_max_);
+    next_bytes_ = bytes;
     next_state_.store(kTaken, std::memory_order_relaxed);
   }
   return Switch();

@@ -90,6 +90,8 @@ class Ledger {
   Status EnsureNext(Length length) EXCLUDES(next_mutex_);
   // Replaces a long file by a short one, to free its space. Later files double in length again.
   Status Shorten() EXCLUDES(next_mutex_);
+  // Replaces a file that has grown, or that wants a next one, by one of the first length.
+  Status Trim() EXCLUDES(next_mutex_);
   // While it is on, new files are short. Any thread.
   void Economize(bool is_on) { economizes_.store(is_on, std::memory_order_relaxed); }
   // Atomically replaces the ledger by one whose log begins at `prefix` and ends with the proven
@@ -119,6 +121,7 @@ class Ledger {
   uint64_t ReserveBytes() const;
   Status EnsureRoomLeaving(uint64_t rest);
   bool HasRoomFor(uint64_t records, uint64_t rest) const;
+  Status SwitchToLength(uint64_t bytes) EXCLUDES(next_mutex_);
   Status Switch() EXCLUDES(next_mutex_);
   void NoteFileBytes(uint64_t file_bytes);
   Status WriteAdded();
@@ -136,6 +139,7 @@ class Ledger {
   const LedgerCodec codec_;
   const size_t slot_bytes_;
   const uint64_t bytes_max_;
+  const uint64_t bytes_first_;
   const LedgerSettings settings_;
   const LedgerTag entry_tag_;  // Of entry records in front of block records.
 

@@ -38,6 +38,7 @@ Committer::Committer(DirectoryGuard* env, LogPaths paths, const LogOptions& opti
       durability_(options.durability),
       plan_limits_(PlanLimitsOf(options, pattern)),
       stall_ns_(uint64_t{options.sync_stall_ms} * 1'000'000),
+      starts_small_(options.segment_bytes_first != 0),
       sink_(sink),
       keys_(options.keys),
       spares_(env, paths, SpareLimitsOf(options), {pattern.cipher, pattern.dek_epoch}),
@@ -55,6 +56,7 @@ Status Committer::Start(CommitterStart start) {
   RETURN_IF_ERROR(sealer_.UseKeys(env_, keys_.Get()));
   ledger_.nonces()->ExpectEncryption(tail_.WillEncrypt());
   spares_.GrowTo(tail_.segment_bytes());
+  DetectTrim();
   if (!tail_.HasRoom(0)) {
     // No append waits yet: a first segment of written zeros, which costs every sync into it less.
     spares_.Prepare(&cancelled_);
@@ -65,7 +67,7 @@ Status Committer::Start(CommitterStart start) {
     ledger_.nonces()->LeaveSegment(tail_.segment_seq(), start.next_counter);
   }
   RETURN_IF_ERROR(ReserveAhead());
-  spares_.MakeHeadroom();
+  if (!is_trimmed_.load(std::memory_order_relaxed)) spares_.MakeHeadroom();
   NoteState();
   UpdateMaintenance();
   return Status::Ok();
@@ -196,6 +198,7 @@ Status Committer::EnsureRoom(GroupPlan* plan) {
         rotated.IsShortage() && is_due && TailHasRoom(block_bytes, what) && tail_.HasCurrentKeys();
     if (!rotated.ok() && !may_stay) return rotated;
   }
+  if (!is_trimmed_.load(std::memory_order_relaxed)) tail_.FillAhead(block_bytes);
   if (tail_.IsEmpty() && !plan->metadata) RepeatMetadata(plan);
   if (sealer_.is_on()) RETURN_IF_ERROR(EnsureNonces(*plan, what));
   // The first block of a segment repeats the hard state, so that older segments can go.
@@ -238,10 +241,15 @@ bool Committer::TailHasRoom(uint64_t block_bytes, RoomFor what) const {
   return tail_.HasRoom(block_bytes + std::min(kTailReserveBytesMax, tail_.segment_bytes() / 8));
 }
 
+bool Committer::HasRoomWithoutSuccessor(uint64_t bytes) const {
+  return !tail_.is_headroom() && tail_.HasRoom(bytes + kTailReserveBytesMax);
+}
+
 Status Committer::Rotate(RoomFor what) {
   const bool is_first = !tail_.HasRoom(0);
   const uint64_t sealed = tail_.segment_seq();
   RETURN_IF_ERROR(RotateTail(what, {chain_, end_.last_index + 1, SegmentName::kFinal}));
+  is_trimmed_.store(false, std::memory_order_relaxed);
   spares_.GrowTo(tail_.segment_bytes());
   catalog_.AddSegment(tail_.header());
   RETURN_IF_ERROR(ProtectTail());

@@ -69,6 +69,8 @@ class Committer final : public CommitTask {
   Status TruncatePrefix(uint64_t before, uint64_t keep_from_segment) EXCLUDES(commit_mutex_);
   // See Log::ReleaseUnused.
   Status ReleaseUnused(uint64_t kept_bytes) EXCLUDES(commit_mutex_);
+  // See Log::TrimOnClose. REQUIRES: no write and no maintenance follows.
+  void Trim() EXCLUDES(commit_mutex_);
   // From now on every write fails with this. False when the log is quarantined already.
   bool Quarantine(Status why) EXCLUDES(commit_mutex_);
   void CountScrubbed(uint64_t bytes) EXCLUDES(stats_mutex_);
@@ -105,6 +107,9 @@ class Committer final : public CommitTask {
   Status Confirm() REQUIRES(commit_mutex_);
   Status RecordPrefix(const LogPrefix& prefix) REQUIRES(commit_mutex_);
   Status ShortenLedger() REQUIRES(commit_mutex_);
+  bool HasRoomWithoutSuccessor(uint64_t bytes) const REQUIRES(commit_mutex_);
+  void DetectTrim() REQUIRES(commit_mutex_);
+  bool MayPreallocate();
   Status PoisonUnlessShortage(Status status) REQUIRES(commit_mutex_);
   bool TailHasRoom(uint64_t block_bytes, RoomFor what) const REQUIRES(commit_mutex_);
   Status Rotate(RoomFor what) REQUIRES(commit_mutex_);
@@ -128,6 +133,7 @@ class Committer final : public CommitTask {
   std::atomic<Durability> durability_;                // Constant but for SetDurability.
   PlanLimits plan_limits_ GUARDED_BY(commit_mutex_);  // Constant but for SetKeys.
   const uint64_t stall_ns_;
+  const bool starts_small_;
   CompletionSink* const sink_;
 
   // Synchronize themselves.
@@ -164,6 +170,7 @@ class Committer final : public CommitTask {
   std::atomic<bool> wants_spare_{false};        // Relaxed, as wants_maintenance_ orders it.
   std::atomic<bool> wants_ledger_{false};       // Likewise.
   std::atomic<bool> ends_segment_{false};       // Relaxed: a hint to rotate early.
+  std::atomic<bool> is_trimmed_{false};         // Relaxed: a hint not to preallocate.
   std::atomic<bool> cancelled_{false};          // Relaxed: a hint to stop early.
 
   mutable Mutex stats_mutex_;

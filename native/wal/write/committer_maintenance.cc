@@ -36,9 +36,11 @@ void Committer::UpdateMaintenance() {
 bool Committer::RunMaintenanceStep() {
   if (maintenance_due_ns() != 0) ConfirmDueBy(env_->MonotonicNs());
   if (!wants_maintenance_.exchange(false, std::memory_order_acq_rel)) return false;
-  if (wants_spare_.load(std::memory_order_relaxed)) spares_.Prepare(&cancelled_);
-  if (wants_ledger_.load(std::memory_order_relaxed)) ledger_.PrepareNext(&cancelled_);
-  if (spares_.WantsHeadroom()) spares_.MakeHeadroom();
+  if (MayPreallocate()) {
+    if (wants_spare_.load(std::memory_order_relaxed)) spares_.Prepare(&cancelled_);
+    if (wants_ledger_.load(std::memory_order_relaxed)) ledger_.PrepareNext(&cancelled_);
+    if (spares_.WantsHeadroom()) spares_.MakeHeadroom();
+  }
   // What appends wait for comes first; one at a time, so that a close need not wait for many.
   if (indexer_.Step() && indexer_.HasWork() && !cancelled_.load(std::memory_order_relaxed)) {
     wants_maintenance_.store(true, std::memory_order_release);

@@ -38,7 +38,7 @@ void Committer::NoteState() {
   stats_.tail_segment = tail_.segment_seq();
   stats_.tail_offset = tail_.offset();
   const bool takes_entries = tail_.HasRoom(0) && !tail_.is_headroom();
-  stats_.tail_free_bytes = takes_entries ? tail_.header().blocks_end() - tail_.offset() : 0;
+  stats_.tail_free_bytes = takes_entries ? tail_.AllocatedRoomBytes() : 0;
   stats_.ledger_bytes = ledger_.used_bytes();
   stats_.ledger_switches = ledger_.switches();
   stats_.ledger_syncs += writer_.confirms() - stats_.confirms;

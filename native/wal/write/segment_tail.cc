@@ -1,5 +1,6 @@
 #include "wal/write/segment_tail.h"
 
+#include <algorithm>
 #include <array>
 #include <utility>
 
@@ -17,6 +18,7 @@ namespace {
 constexpr uint64_t kStepBytes = 2 << 20;
 // Steps end where pages do: none is written twice.
 constexpr uint64_t kPageBytes = 4096;
+constexpr uint64_t kFillBytes = 256 << 10;
 
 // Completes the block and writes it at `offset`. A large block goes in steps, and the device works
 // at one while the next is copied and the checksum made. On failure any part may have been written.
@@ -42,6 +44,7 @@ void SegmentTail::Adopt(std::unique_ptr<File> file, const SegmentHeader& header,
   file_ = std::move(file);
   header_ = header;
   offset_ = offset;
+  hole_offset_.reset();
   mac_.reset();
   sealed_ = false;
 }
@@ -132,6 +135,26 @@ Status SegmentTail::ReleaseEnd(uint64_t kept_bytes) {
   const uint64_t from = AlignUp(offset_ + kept_bytes, kPageBytes);
   if (file_ == nullptr || from >= header_.blocks_end()) return Status::Ok();
   return file_->Deallocate(from, header_.blocks_end() - from);
+}
+
+void SegmentTail::ExpectHole(uint64_t kept_bytes) { hole_offset_ = offset_ + kept_bytes; }
+
+void SegmentTail::Fill(uint64_t bytes) {
+  // Never the page of a durable block.
+  const uint64_t from = AlignUp(offset_, kPageBytes);
+  const uint64_t to = std::min(AlignUp(offset_ + bytes, kPageBytes), header_.blocks_end());
+  const Status written = WriteZeros(file_.get(), from, to);
+  if (written.ok() && hole_offset_) hole_offset_ = std::max(*hole_offset_, to);
+}
+
+void SegmentTail::FillAhead(uint64_t block_bytes) {
+  // A long block allocates enough by itself.
+  if (block_bytes < kFillBytes && block_bytes > AllocatedRoomBytes()) Fill(kFillBytes);
+}
+
+uint64_t SegmentTail::AllocatedRoomBytes() const {
+  const uint64_t end = std::min(hole_offset_.value_or(UINT64_MAX), header_.blocks_end());
+  return end - std::min(end, offset_);
 }
 
 Status SegmentTail::Rollback(uint64_t block_bytes) {

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <span>
 #include <utility>
 
@@ -70,6 +71,16 @@ class SegmentTail {
   // Gives the unused end back to the file system, except for its first bytes. Blocks may still be
   // written there, and then need free space.
   Status ReleaseEnd(uint64_t kept_bytes);
+  // An earlier process may have called ReleaseEnd with so many bytes.
+  void ExpectHole(uint64_t kept_bytes);
+  // Writes zeros over so many of the next bytes, which may be a hole. A failure is left to the
+  // blocks to meet again.
+  void Fill(uint64_t bytes);
+  // The same for a block that would reach the hole, and for many more: a sync costs more when it
+  // has to allocate.
+  void FillAhead(uint64_t block_bytes);
+  // What blocks can take without any free space.
+  uint64_t AllocatedRoomBytes() const;
 
   const SegmentHeader& header() const { return header_; }
   // What new segments are made by.
@@ -98,6 +109,7 @@ class SegmentTail {
   std::unique_ptr<File> file_;
   SegmentHeader header_;
   uint64_t offset_ = 0;
+  std::optional<uint64_t> hole_offset_;
   std::unique_ptr<SegmentMac> mac_;
   bool sealed_ = false;  // The trailer is written, or half written: no block may follow.
 };

@@ -15,6 +15,7 @@ import type { AnchorRow } from '../members/anchors.js'
 import type { LogRepair } from '../replicas/repairs.js'
 import { readSleepNote, writeSleepNote } from '../replicas/sleep-note.js'
 import type { SleepNote } from '../replicas/sleep-note.js'
+import { trimForSleep } from '../replicas/sleeping-log.js'
 import type { PartitionHostPorts } from './host-ports.js'
 import { assertHasKeys, findLogKeys, findNeededKeys, retiresKeys } from './sleeper-keys.js'
 import type { NeededKeys } from './sleeper-keys.js'
@@ -27,7 +28,7 @@ import { typedMachineOf } from './typed-replica.js'
 
 interface SleeperPorts extends Pick<
   PartitionHostPorts,
-  'config' | 'members' | 'events' | 'onProblem' | 'mayUse'
+  'config' | 'members' | 'events' | 'onProblem' | 'mayUse' | 'volumes'
 > {
   readonly supervisor: Supervisor
   readonly keys: () => KeyRing | undefined
@@ -131,6 +132,7 @@ export class Sleepers {
     const [{ replica, snapshots }, ring] = [partition.state.running, this.#ports.keys()]
     const fileEpoch = typedMachineOf(replica)?.state.file?.keyEpoch ?? 0
     const sleeper = new Sleeper({ ...note, logKeys: {}, stateKeys: {} })
+    trimForSleep(partition.state.running.log, this.#ports.volumes.logs)
     replica.fail(new ClustorError('ERR_CLOSED', `partition ${name} has fallen asleep`))
     partition.sleep(sleeper)
     const complete = async (): Promise<void> => {
