@@ -41,7 +41,7 @@ export async function move(step: StepContext): Promise<void> {
     ? [node, step.choose(outsiders)]
     : [step.choose(holders), node]
   await operator.resumeDrained()
-  let epoch: number | null = null
+  let epoch = null as number | null
   await step.disturbed(async () => {
     epoch = await operator.move(partition, from, to)
   })
