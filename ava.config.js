@@ -14,5 +14,6 @@ export default {
     '!dist/test/packaging/**',
     '!dist/test/runtimes/**',
   ],
+  environmentVariables: { CHECK_CLUSTOR_BYTES: '1' },
   timeout: '2m',
 }

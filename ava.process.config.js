@@ -9,5 +9,6 @@ export default {
   ],
   workerThreads: false,
   serial: true,
+  environmentVariables: { CHECK_CLUSTOR_BYTES: '1' },
   timeout: '10m',
 }

@@ -51,7 +51,7 @@ export const rooms = {
     imports: ['base', 'config'],
     importsTypes: ['raft'],
     // The entry kinds and the layout of a frame are tables of numbers, not behaviour.
-    importsFiles: ['src/raft/entry-range.ts', 'src/wal/frames.ts'],
+    importsFiles: ['src/raft/entry-range.ts', 'src/wal/frames.ts', 'src/os/lent-bytes.ts'],
     packages: ['msgpackr'],
   },
   telemetry: {
@@ -76,11 +76,12 @@ export const rooms = {
     pure: false,
     imports: ['base', 'options', 'config', 'raft', 'flow', 'wal', 'snapshot', 'transport', 'apply'],
     importsTypes: ['native'],
-    importsFiles: ['src/os/free-space.ts'],
+    importsFiles: ['src/os/free-space.ts', 'src/os/lent-bytes.ts'],
   },
   'key-value': {
     pure: false,
     imports: ['base', 'options', 'native', 'apply', 'transport'],
+    importsFiles: ['src/os/lent-bytes.ts'],
     packages: ['msgpackr'],
   },
   machine: {

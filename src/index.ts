@@ -2,7 +2,7 @@
 export { ClustorError, errorCodes, type ErrorCode, type Outcome } from './base/errors.js'
 export type { LogIndex, ReplicaId, Term } from './base/ids.js'
 export type { SessionStamp } from './apply/command.js'
-export { reopenable, syncState } from './apply/state-machine.js'
+export { borrowsPayloads, reopenable, syncState } from './apply/state-machine.js'
 export type { HeldLock, WithLockOptions } from './client/cluster-lock.js'
 export { KeyValueMachine } from './key-value/machine.js'
 export type {

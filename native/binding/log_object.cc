@@ -365,8 +365,8 @@ Napi::Value LogObject::Read(const Napi::CallbackInfo& info) {
     return Throw(env, ArgumentError("read(firstIndex, lastIndex, bytesMax)"));
   }
   const uint64_t entry_count = *last_index < *first_index ? 0 : *last_index - *first_index + 1;
-  const auto buffer =
-      std::make_shared<ReadBuffer>(env, handle_->log().EstimateReadBytes(entry_count, *bytes_max));
+  const uint64_t expected_bytes = handle_->log().EstimateReadBytes(entry_count, *bytes_max);
+  const auto buffer = std::make_shared<ReadBuffer>(env, expected_bytes, info[3]);
   return AsyncTask<FrameRead>::Run(
       env, "clustor.read",
       [handle = handle_, first = *first_index, last = *last_index, max = *bytes_max,

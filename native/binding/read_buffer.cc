@@ -14,12 +14,22 @@ constexpr uint64_t kReadBufferBytesMax = 16 << 20;
 
 }  // namespace
 
-ReadBuffer::ReadBuffer(Napi::Env env, uint64_t expected_bytes) {
+ReadBuffer::ReadBuffer(Napi::Env env, uint64_t expected_bytes, const Napi::Value& allocate) {
   if (expected_bytes < kReadBufferBytesMin || expected_bytes > kReadBufferBytesMax) return;
-  const auto bytes = static_cast<size_t>(expected_bytes);
+  auto bytes = static_cast<size_t>(expected_bytes);
   void* data = nullptr;
   napi_value buffer = nullptr;
-  if (napi_create_buffer(env, bytes, &data, &buffer) != napi_ok) return;
+  if (allocate.IsFunction()) {
+    const napi_value count = Napi::Number::New(env, static_cast<double>(bytes));
+    if (napi_call_function(env, env.Undefined(), allocate, 1, &count, &buffer) != napi_ok) {
+      // Without a buffer, the read allocates for itself and reports its own failure.
+      napi_get_and_clear_last_exception(env, &buffer);
+      return;
+    }
+    if (napi_get_buffer_info(env, buffer, &data, &bytes) != napi_ok) return;
+  } else if (napi_create_buffer(env, bytes, &data, &buffer) != napi_ok) {
+    return;
+  }
   buffer_ = Napi::Persistent(Napi::Object(env, buffer));
   if (!buffer_.IsEmpty()) memory_ = {static_cast<std::byte*>(data), bytes};
 }

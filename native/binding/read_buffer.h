@@ -1,5 +1,5 @@
 // ReadBuffer: a JavaScript buffer that a read fills on its own thread, which saves the event loop a
-// copy. That is safe because no JavaScript can reach the buffer before the read has ended.
+// copy. That is safe because no JavaScript uses the buffer before the read has ended.
 #pragma once
 
 #include <cstddef>
@@ -14,8 +14,9 @@ namespace clustor {
 // Created and destroyed on the JavaScript thread.
 class ReadBuffer {
  public:
-  // Allocates nothing if so few bytes are expected that a copy is cheaper.
-  ReadBuffer(Napi::Env env, uint64_t expected_bytes);
+  // Allocates nothing if so few bytes are expected that a copy is cheaper. If `allocate` is a
+  // function, it is asked for the buffer.
+  ReadBuffer(Napi::Env env, uint64_t expected_bytes, const Napi::Value& allocate);
 
   // For Log::Read. Valid while this object lives.
   std::span<std::byte> memory() const { return memory_; }

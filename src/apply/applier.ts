@@ -2,6 +2,7 @@ import { ClustorError, messageOf } from '../base/errors.js'
 import type { LogIndex, Term } from '../base/ids.js'
 import { asIndex, asTerm } from '../base/ids.js'
 import { assertNever, invariant } from '../base/invariant.js'
+import { assertOwned, drop, hold, surrender } from '../os/lent-bytes.js'
 import { entryKinds } from '../raft/entry-range.js'
 import type { EntryRange, EntryRun } from '../raft/entry-range.js'
 import type { MembershipChangeResult } from '../raft/membership-change.js'
@@ -19,7 +20,7 @@ import { GroupBuffer } from './groups.js'
 import type { ArrangedBatch } from './groups.js'
 import { isThenable } from './machine-output.js'
 import type { PackedEntries } from './packed-batch.js'
-import { ApplyDeferred, ApplyPaused, packedApplyOf } from './packed-methods.js'
+import { ApplyDeferred, ApplyPaused, borrows, packedApplyOf } from './packed-methods.js'
 import { Refused } from './refusal.js'
 import { AnswerRun, resultGone, SessionTable } from './sessions.js'
 import type { Answer, Evaluation } from './sessions.js'
@@ -149,12 +150,18 @@ export class Applier {
       firstIndex: range.firstIndex,
       appliedIndex: this.#seenIndex,
     })
+    assertOwned(batch.bytes)
     this.#busy = true
     const arranged = this.#groups?.arrange(batch) ?? null
     const plan = arranged === null ? this.#plan(batch) : this.#planEach(arranged)
     const results = plan.entries.count === 0 ? [] : this.#runMachine(plan, range, retry)
     if (results instanceof Promise) {
-      return results.then((settled) => this.#finish(settled, plan, range, settler))
+      const { bytes } = plan.entries
+      hold(bytes)
+      return results.then((settled) => {
+        drop(bytes)
+        this.#finish(settled, plan, range, settler)
+      })
     }
     this.#finish(results, plan, range, settler)
     return undefined
@@ -266,6 +273,7 @@ export class Applier {
     retry: RetryApply | undefined,
   ): BatchResults | Promise<BatchResults> {
     const { entries, packedResults } = plan
+    assertOwned(entries.bytes)
     const applyPacked = packedApplyOf(this.#machine)
     if (applyPacked === undefined) return this.#runListed(entries, range)
     try {
@@ -282,6 +290,7 @@ export class Applier {
   }
 
   #runListed(entries: PackedEntries, range: EntryRange): BatchResults | Promise<BatchResults> {
+    if (!borrows(this.#machine, 'apply')) surrender(entries.bytes)
     const batch = new TrackedBatch()
     for (let at = 0; at < entries.count; at++) batch[at] = entries.at(at)
     const fail = (error: unknown): never => {

@@ -8,6 +8,7 @@
  *  parts may be larger than memory, so the machine gets each at once, and must keep it from having any effect. */
 import { asIndex } from '../base/ids.js'
 import type { LogIndex, Term } from '../base/ids.js'
+import { drop, hold, lendJoined } from '../os/lent-bytes.js'
 import { entryKinds } from '../raft/entry-range.js'
 import type { EntryKind } from '../raft/entry-range.js'
 import { framePrefixBytes } from '../wal/frames.js'
@@ -44,14 +45,14 @@ export class GroupBuffer {
 
   clear(): void {
     this.#open = null
-    this.#held = nothingHeld
+    this.#keep(nothingHeld)
   }
 
   /** @returns null if the batch can be applied as it is. */
   arrange(batch: EntryBatch): ArrangedBatch | null {
     if (this.#open === null && hasWholeGroups(batch)) return null
     const start = this.#held.bytes.length
-    const bytes = start === 0 ? batch.bytes : Buffer.concat([this.#held.bytes, batch.bytes])
+    const bytes = start === 0 ? batch.bytes : lendJoined([this.#held.bytes, batch.bytes])
     const entries: PlacedEntry[] = []
     const waiting = [...this.#held.entries]
     for (const entry of placedEntries(batch, start)) {
@@ -75,8 +76,14 @@ export class GroupBuffer {
         list.push(entry)
       }
     }
-    this.#held = copyOf(bytes, waiting)
+    this.#keep(waiting.length === 0 ? nothingHeld : copyOf(bytes, waiting))
     return { bytes, entries }
+  }
+
+  #keep(held: ArrangedBatch): void {
+    hold(held.bytes)
+    drop(this.#held.bytes)
+    this.#held = held
   }
 }
 
@@ -129,7 +136,7 @@ function copyOf(bytes: Uint8Array, entries: readonly PlacedEntry[]): ArrangedBat
   )
   let end = 0
   return {
-    bytes: Buffer.concat(frames),
+    bytes: lendJoined(frames),
     entries: entries.map((entry) => ({
       ...entry,
       offset: (end += entry.frameBytes) - entry.frameBytes,

@@ -1,8 +1,10 @@
 /** The forms of `apply` and `admit` that work in place. They belong to the methods, not to the machine: a subclass or wrapper that
  *  replaces a method has none, so its own method is called. */
 import { ClustorError } from '../base/errors.js'
+import { lendJoined } from '../os/lent-bytes.js'
 import { BatchPlan } from './batch-plan.js'
 import type { PackedEntries, PackedResults } from './packed-batch.js'
+import { borrowsPayloads } from './state-machine.js'
 import type { CommittedBatch, StateMachine, StateRoom } from './state-machine.js'
 
 /** Adds one result for each entry, in order. It must not keep either argument. */
@@ -40,12 +42,17 @@ export const packedApplyOf = (machine: StateMachine): PackedApply | undefined =>
 export const packedAdmitOf = (machine: StateMachine): PackedAdmit | undefined =>
   admitForms.get(methodOf(machine, 'admit'))
 
+/** Whether a method keeps no view of its payloads, so that they may be lent (os/lent-bytes.ts). */
+export const borrows = (machine: StateMachine, method: 'apply' | 'admit'): boolean =>
+  machine[borrowsPayloads] === true ||
+  (method === 'apply' ? applyForms : admitForms).has(methodOf(machine, method))
+
 /** `StateMachine.apply` in terms of its packed form. */
 export function applyAsPacked(
   batch: CommittedBatch,
   apply: (entries: PackedEntries, results: PackedResults) => void,
 ): Uint8Array[] {
-  const plan = BatchPlan.begin(Buffer.concat(batch.map(({ payload }) => payload)), batch.length)
+  const plan = BatchPlan.begin(lendJoined(batch.map(({ payload }) => payload)), batch.length)
   const { entries, packedResults: results } = plan
   let end = 0
   for (const { index, term, payload } of batch)

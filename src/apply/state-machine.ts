@@ -39,6 +39,9 @@ export const syncState: unique symbol = Symbol.for('clustor.syncState')
 /** The key with which a machine asks to be replaced after a disk error, so that its replica returns without a restart. */
 export const reopenable: unique symbol = Symbol.for('clustor.reopenable')
 
+/** The key with which a machine promises to keep no view of a payload, so that the memory of large writes is used again. */
+export const borrowsPayloads: unique symbol = Symbol.for('clustor.borrowsPayloads')
+
 /** The key of a method of clustor's own machines. It estimates by how many bytes a proposal would grow the state, and changes nothing. */
 export const growthOf = Symbol('growth of a proposal')
 
@@ -55,6 +58,9 @@ export interface StateMachine {
   /** Whether the node opens the replica again when an I/O error has stopped it. It then closes this machine, and calls the factory,
    *  which must return a new one. `node.whenOpen` gives the new replica. Default: it stays stopped until the node restarts. */
   readonly [reopenable]?: boolean
+  /** Whether a payload needs to be valid only until `admit` has returned, or `apply` has ended. The machine must then copy what it
+   *  keeps, and what it returns inside an object. Large writes become much cheaper. Default: payloads stay valid for ever. */
+  readonly [borrowsPayloads]?: boolean
   /** Looks at a proposal on the leader, before it gets its place in the log. Throw a ClustorError to refuse it: no machine sees
    *  it, and its proposer hears the error. This is the place for what cannot be decoded, and for what depends on this process,
    *  such as its memory or its clock. What it lets through must not make `apply` throw, on no replica. */

@@ -8,6 +8,8 @@ export class ByteRanges {
   readonly bytes: Uint8Array
   readonly starts: number[] = []
   readonly ends: number[] = []
+  /** Set by a receiver that has copied what it needs. Otherwise `bytes` must stay valid for ever. */
+  isConsumed = false
   #words: DataView | null = null
 
   constructor(bytes: Uint8Array) {

@@ -16,6 +16,7 @@ import type { AnyDefinition, MachineAccess, MachineHandle } from '../machine/han
 import { inactive } from '../machine/metadata/machine-code.js'
 import type { Activation } from '../machine/metadata/machine-code.js'
 import { rulesOf } from '../machine/storage/rules.js'
+import { lendJoined, lentBytesMin } from '../os/lent-bytes.js'
 import type { PlainNodeStatus, PlainPartitionStatus } from '../replica/status/node-status.js'
 import type { CallOptions, ProposalOptions, QueryOptions } from '../transport/wire/call-options.js'
 import {
@@ -215,7 +216,9 @@ export class Client {
     options: ProposalOptions = {},
   ): Promise<Proposed> {
     warnUnknown('propose', options, proposalKeys, harmfulInProposals)
-    return this.#propose(partition, Buffer.from(payloadBytes(payload, 'payload')), options)
+    const bytes = payloadBytes(payload, 'payload')
+    const copy = bytes.length < lentBytesMin ? Buffer.from(bytes) : lendJoined([bytes])
+    return this.#propose(partition, copy, options)
   }
 
   /** Asks a partition's state machine, through its `query`. The bytes are copied before the call returns.

@@ -2,6 +2,7 @@ import { Backoff } from '../base/backoff.js'
 import { ClustorError, effects } from '../base/errors.js'
 import { asIndex } from '../base/ids.js'
 import type { LogIndex } from '../base/ids.js'
+import { drop, hold, lentBytesMin } from '../os/lent-bytes.js'
 import type { CallOptions } from '../transport/wire/call-options.js'
 import {
   decodeHistory,
@@ -83,7 +84,7 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
     return this.#head < this.#queue.length
   }
 
-  /** Proposes a payload, which must not change until the promise is settled. Client.propose says what comes of it.
+  /** Proposes a payload, which must not change until the promise is settled. A lent one is held until it is answered. Client.propose says what comes of it.
    *  @param decode makes the value of the promise; without it that is a `Proposed`. */
   propose<Result = Proposed>(
     payload: Uint8Array,
@@ -101,6 +102,7 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
     proposal.calledMs = deadlineMs - waitMs
     if (signal !== undefined) this.#watch(proposal, signal)
     this.#queue.push(proposal)
+    if (payload.length >= lentBytesMin) hold(payload)
     this.#queuedBytes += payload.length
     if (deadlineMs < this.#earliestDeadlineMs) this.#earliestDeadlineMs = deadlineMs
     this.#pump()
@@ -118,6 +120,8 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
     this.#admission.answered(proposal.payload.length, proposal.calledMs)
     this.#queuedBytes -= proposal.payload.length
     while (this.#head < this.#next && this.#queue[this.#head]?.isAnswered === true) {
+      const { payload } = this.#queue[this.#head] as Proposal
+      if (payload.length >= lentBytesMin) drop(payload)
       this.#queue[this.#head++] = undefined
       this.#headSequence += 1
     }

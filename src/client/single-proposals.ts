@@ -1,3 +1,4 @@
+import { drop, hold } from '../os/lent-bytes.js'
 import type { CallOptions } from '../transport/wire/call-options.js'
 import { writePropose } from '../transport/wire/client-codec.js'
 import type { ClientContext } from './context.js'
@@ -39,6 +40,7 @@ export class SingleProposals {
       isOnce: true,
       write: (writer, tag) => writePropose(writer, tag, null, payload),
     }
+    hold(payload)
     this.#backlog.entries += 1
     this.#backlog.bytes += payload.length
     try {
@@ -46,6 +48,7 @@ export class SingleProposals {
       this.#admission.answered(payload.length, calledMs)
       return { index: answered.index, result: answered.payload }
     } finally {
+      drop(payload)
       this.#backlog.entries -= 1
       this.#backlog.bytes -= payload.length
     }

@@ -1,3 +1,4 @@
+import { assertOwned, drop, hold, lendJoined } from '../os/lent-bytes.js'
 import type { ChangeFields } from './extended-queries.js'
 
 /** version f64, key length u16, value length i32; then the key in UTF-16 and the value. It never leaves the process;
@@ -15,6 +16,12 @@ const changeOverheadBytes = 64
 /** What a change counts as in the limits of the change log. */
 export const changeBytes = (key: string, value: Uint8Array | null): number =>
   changeOverheadBytes + 2 * key.length + (value === null ? 0 : value.length)
+
+function heldCopyOf(value: Uint8Array): Uint8Array {
+  const copy = lendJoined([value])
+  hold(copy)
+  return copy
+}
 
 /** The decoded heads of a chunk's changes. */
 interface ChunkIndex {
@@ -60,11 +67,16 @@ export class ChangeChunk {
       view.setUint16(start + headBytes + 2 * at, key.charCodeAt(at), true)
     }
     if (copied !== null) this.buffer.set(copied, valueAt)
-    if (isLarge) (this.#large ??= new Map()).set(start, new Uint8Array(value))
+    if (isLarge) (this.#large ??= new Map()).set(start, heldCopyOf(value))
     this.end = end
     this.bytes += changeBytes(key, value)
     this.lastVersion = version
     return true
+  }
+
+  /** Returns the memory of the large values. The chunk is not read again. */
+  release(): void {
+    this.#large?.forEach(drop)
   }
 
   /** Decodes the changes that were added since the last call. */
@@ -81,12 +93,13 @@ export class ChangeChunk {
     return index
   }
 
-  /** A change by its position in the index. Its value is valid until the buffer is used again. */
+  /** A change by its position in the index. Its value is valid until the chunk is released. */
   changeAt(position: number): ChangeFields {
     const { keys, versions, offsets } = this.index()
     const [start = 0, end = 0] = [offsets[position], offsets[position + 1]]
     const length = this.#view.getInt32(start + 10, true)
     const value = length >= 0 ? this.buffer.subarray(end - length, end) : this.#large?.get(start)
+    if (length < 0 && value !== undefined) assertOwned(value)
     return [keys[position] ?? '', versions[position] ?? 0, value ?? null]
   }
 }

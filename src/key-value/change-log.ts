@@ -66,6 +66,7 @@ export class ChangeLog {
       const oldest = this.#chunks.shift()
       if (oldest === undefined) return
       this.#sealedBytes -= oldest.bytes
+      oldest.release()
       this.#compactedVersion = oldest.lastVersion
       const isWanted = oldest.buffer.length === chunkBytesMax && this.#spares.length < sparesMax
       if (isWanted) this.#spares.push(oldest.buffer)

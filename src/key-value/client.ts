@@ -9,7 +9,14 @@ import type { ProposalOptions, QueryOptions } from '../transport/wire/call-optio
 import { proposeDecoded } from '../transport/wire/decode-result.js'
 import { checkedLeaseId, checkedTtl, hasCode, runCommand } from './calls.js'
 import type { PartitionCalls } from './calls.js'
-import { assertKey, decodeAnswer, decodeResultAt, encodeCommand, encodeQuery } from './codec.js'
+import {
+  assertKey,
+  decodeAnswer,
+  decodeResultAt,
+  encodeCommand,
+  encodeQuery,
+  lendPut,
+} from './codec.js'
 import type { KeyRange, KeyValueCommand, KeyValueResult, KeyValueRow } from './codec.js'
 import { Election } from './election.js'
 import type { LeaseName } from './extended-commands.js'
@@ -69,7 +76,7 @@ export class KeyValueClient {
     try {
       if (options !== noOptions) checkPutOptions('put', options)
       if (expires(options)) return this.#putExpiring({ key, value }, null, options)
-      const payload = encodeCommand({ kind: 'put', key, value: bytesOf(value) })
+      const payload = lendPut(key, bytesOf(value))
       return proposeDecoded(this.#calls, payload, options, decodeResultAt)
     } catch (error) {
       return rejection(error)

@@ -5,6 +5,7 @@ import { Packr } from 'msgpackr'
 import { allocateBytes, viewOf } from '../base/bytes.js'
 import { ClustorError } from '../base/errors.js'
 import { checkedPosition, invalidArgument, isBytes } from '../base/values.js'
+import { lend, lentBytesMin } from '../os/lent-bytes.js'
 import { readPlain } from './plain-reader.js'
 import {
   binaryBytes,
@@ -115,6 +116,13 @@ export function encodeCommand(command: KeyValueCommand): Uint8Array {
         command.value,
       ])
   }
+}
+
+/** `encodeCommand` of a put, in lent memory if it is large. */
+export function lendPut(key: string, value: Uint8Array): Uint8Array {
+  assertKey(key)
+  assertValue(value)
+  return encodeKeyed(tags.put, key, value, value.length < lentBytesMin ? allocateBytes : lend)
 }
 
 /** Whether `bytes[start, end)` is a valid put in its usual form, with an ASCII key of at most 255 bytes. It allocates nothing. False
@@ -250,10 +258,15 @@ export function decodeAnswer(bytes: Uint8Array): KeyValueAnswer {
 }
 
 /** `[tag, key, value]`, or `[tag, key]` without a value. */
-function encodeKeyed(tag: number, key: string, value: Uint8Array | null): Uint8Array {
+function encodeKeyed(
+  tag: number,
+  key: string,
+  value: Uint8Array | null,
+  allocate = allocateBytes,
+): Uint8Array {
   const keyBytes = utf8Bytes(key)
   const valueBytes = value === null ? 0 : binaryBytes(value.length)
-  const bytes = allocateBytes(2 + textBytes(keyBytes) + valueBytes)
+  const bytes = allocate(2 + textBytes(keyBytes) + valueBytes)
   bytes[0] = fixedArray + (value === null ? 2 : 3)
   bytes[1] = tag
   const offset = writeText(bytes, 2, key, keyBytes)

@@ -164,7 +164,13 @@ export interface NativeLog {
   submitReset(startIndex: number, metadata?: NativeMetadata): number
   /** A copy of the frames of a submitted write; null once it has completed. */
   queuedFrames(sequence: number): Uint8Array | null
-  read(firstIndex: number, lastIndex: number, bytesMax: number): Promise<NativeFrameRead>
+  /** @param allocate is called at most once, before this returns, for the memory that a thread then fills. */
+  read(
+    firstIndex: number,
+    lastIndex: number,
+    bytesMax: number,
+    allocate?: (byteCount: number) => Buffer,
+  ): Promise<NativeFrameRead>
   truncatePrefix(before: number): Promise<void>
   /** Null ends encryption and sealing of new segments. */
   setKeys(keys: NativeKeys | null): Promise<void>

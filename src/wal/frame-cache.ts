@@ -1,5 +1,6 @@
 import { invariant } from '../base/invariant.js'
 import type { LogIndex } from '../base/ids.js'
+import { drop, hold, lendJoined } from '../os/lent-bytes.js'
 import { countWithin, entryCount, joinBatches, sliceBatch } from './frames.js'
 import type { FrameBatch } from './replica-log.js'
 
@@ -10,10 +11,17 @@ const batchOverheadBytes = 256
  *  where they hold their memory until a full collection. */
 const keptBytes = 2 * 1024 * 1024
 
+/** Frames of this size are worth a call of their own, so they are not copied to join their neighbours. */
+const unjoinedBytesMin = 128 * 1024
+
+interface CachedBatch extends FrameBatch {
+  readonly memoryBytes: number
+}
+
 /** The newest frames of a log, in one contiguous piece, bounded in bytes; the oldest go first. */
 export class FrameCache {
   readonly #bytesMax: number
-  readonly #batches: FrameBatch[] = []
+  readonly #batches: CachedBatch[] = []
   /** The batches before this position have been evicted; the array is compacted when half of it is. */
   #head = 0
   #bytes = 0
@@ -30,8 +38,7 @@ export class FrameCache {
   push(batch: FrameBatch): void {
     const last = this.#batches.at(-1)
     if (last !== undefined && last.range.lastIndex + 1 !== batch.range.firstIndex) this.clear()
-    this.#batches.push(owned(batch))
-    this.#bytes += cost(batch)
+    this.#add(batch)
     while (this.#bytes > this.#bytesMax && this.#head < this.#batches.length) this.#evict()
     this.#compact()
   }
@@ -53,26 +60,24 @@ export class FrameCache {
     for (let batch = this.#batches.at(-1); batch !== undefined; batch = this.#batches.at(-1)) {
       if (batch.range.lastIndex < index || this.#batches.length === this.#head) return
       this.#batches.pop()
-      this.#bytes -= cost(batch)
+      this.#forget(batch)
       if (batch.range.firstIndex < index) {
-        const kept = sliceBatch(batch, batch.range.firstIndex, index - batch.range.firstIndex)
-        this.#batches.push(kept)
-        this.#bytes += cost(kept)
+        this.#add(sliceBatch(batch, batch.range.firstIndex, index - batch.range.firstIndex))
       }
     }
   }
 
   clear(): void {
+    for (const batch of this.#batches.slice(this.#head)) this.#forget(batch)
     this.#batches.length = 0
     this.#head = 0
-    this.#bytes = 0
   }
 
   has(index: LogIndex): boolean {
     return this.#find(index) >= 0
   }
 
-  /** As many of firstIndex..lastIndex as are here, at most bytesMax but at least one entry; null without firstIndex. */
+  /** Entries from firstIndex on, up to lastIndex and bytesMax but at least one; null without firstIndex. Their bytes may be lent. */
   get(firstIndex: LogIndex, lastIndex: LogIndex, bytesMax: number): FrameBatch | null {
     let position = this.#find(firstIndex)
     if (position < 0) return null
@@ -88,11 +93,11 @@ export class FrameCache {
       const offset = next - batch.range.firstIndex
       const wanted = Math.min(lastIndex, batch.range.lastIndex) - next + 1
       const { count, bytes } = countWithin(batch.range.byteLengths, offset, wanted, bytesLeft)
-      if (parts.length > 0 && bytes > bytesLeft) break
+      if (parts.length > 0 && (bytes > bytesLeft || bytes >= unjoinedBytesMin)) break
       parts.push(sliceBatch(batch, next, count))
       next = (next + count) as LogIndex
       bytesLeft -= bytes
-      if (count < wanted || bytesLeft <= 0) break
+      if (count < wanted || bytesLeft <= 0 || bytes >= unjoinedBytesMin) break
     }
     return joinBatches(parts)
   }
@@ -112,10 +117,22 @@ export class FrameCache {
     return -1
   }
 
+  #add(batch: FrameBatch): void {
+    const kept = owned(batch)
+    hold(kept.bytes)
+    this.#batches.push(kept)
+    this.#bytes += cost(kept)
+  }
+
+  #forget(batch: CachedBatch): void {
+    this.#bytes -= cost(batch)
+    drop(batch.bytes)
+  }
+
   #evict(): void {
     const batch = this.#batches[this.#head]
     invariant(batch !== undefined && entryCount(batch.range) > 0, 'W2', { head: this.#head })
-    this.#bytes -= cost(batch)
+    this.#forget(batch)
     this.#batches[this.#head] = tombstone
     this.#head += 1
   }
@@ -127,10 +144,11 @@ export class FrameCache {
   }
 }
 
-const cost = (batch: FrameBatch): number => batch.bytes.length + batchOverheadBytes
+/** A batch keeps all of its buffer. The size is noted, because a program may transfer the buffer of a payload. */
+const cost = ({ memoryBytes }: CachedBatch): number => memoryBytes + batchOverheadBytes
 
 /** Stands where an evicted batch was, so that its bytes can be collected. */
-const tombstone: FrameBatch = {
+const tombstone: CachedBatch = {
   range: {
     firstIndex: 0 as LogIndex,
     lastIndex: 0 as LogIndex,
@@ -138,10 +156,12 @@ const tombstone: FrameBatch = {
     byteLengths: new Uint32Array(0),
   },
   bytes: new Uint8Array(0),
+  memoryBytes: 0,
 }
 
 /** A view into a far larger buffer (a socket's chunk) would keep all of it alive: such bytes are copied. */
-function owned(batch: FrameBatch): FrameBatch {
-  if (batch.bytes.buffer.byteLength <= 2 * batch.bytes.length + batchOverheadBytes) return batch
-  return { range: batch.range, bytes: new Uint8Array(batch.bytes) }
+function owned({ range, bytes: given }: FrameBatch): CachedBatch {
+  const isTight = given.buffer.byteLength <= 2 * given.length + batchOverheadBytes
+  const bytes = isTight ? given : lendJoined([given])
+  return { range, bytes, memoryBytes: bytes.buffer.byteLength }
 }

@@ -3,6 +3,7 @@ import { readUint32, readUint64 } from '../base/integers.js'
 import { invariant } from '../base/invariant.js'
 import { asIndex, asTerm } from '../base/ids.js'
 import type { LogIndex, Term } from '../base/ids.js'
+import { isLent, lendJoined, partOf } from '../os/lent-bytes.js'
 import type { EntryKind, EntryRange, EntryRun } from '../raft/entry-range.js'
 import type { BlankFrames, FrameBatch } from './replica-log.js'
 
@@ -107,11 +108,11 @@ export function sliceBatch(batch: FrameBatch, firstIndex: LogIndex, count: numbe
   const lastIndex = (firstIndex + count - 1) as LogIndex
   return {
     range: { firstIndex, lastIndex, runs: sliceRuns(range.runs, position, count), byteLengths },
-    bytes: batch.bytes.subarray(start, start + sum(byteLengths)),
+    bytes: partOf(batch.bytes, start, start + sum(byteLengths)),
   }
 }
 
-/** Neighbouring batches as one; copies unless there is only one. */
+/** Neighbouring batches as one; copies unless there is only one. The copy is lent if one of them is. */
 export function joinBatches(batches: readonly FrameBatch[]): FrameBatch {
   const first = batches[0]
   const last = batches.at(-1)
@@ -121,6 +122,7 @@ export function joinBatches(batches: readonly FrameBatch[]): FrameBatch {
   for (const { range } of batches) {
     byteLengths.set(range.byteLengths, range.firstIndex - first.range.firstIndex)
   }
+  const parts = batches.map((batch) => batch.bytes)
   return {
     range: {
       firstIndex: first.range.firstIndex,
@@ -128,7 +130,7 @@ export function joinBatches(batches: readonly FrameBatch[]): FrameBatch {
       runs: joinRuns(batches.flatMap((batch) => batch.range.runs)),
       byteLengths,
     },
-    bytes: Buffer.concat(batches.map((batch) => batch.bytes)),
+    bytes: parts.some(isLent) ? lendJoined(parts) : Buffer.concat(parts),
   }
 }
 

@@ -1,5 +1,6 @@
 import { ClustorError } from '../base/errors.js'
 import { toClustorError } from '../native/native-error.js'
+import { drop, hold, holdDuring } from '../os/lent-bytes.js'
 import { flatten } from './flatten.js'
 import { PayloadCursor } from './frames.js'
 import type { ReadOptions } from './log-arguments.js'
@@ -81,14 +82,20 @@ export class HistoryReader {
       this.#hasPrefix = true
       // Many callers take only the first batch, so reading ahead begins with the second.
       if (++batchCount > 1) this.#startNextRead()
-      yield batch
+      hold(batch.bytes)
+      try {
+        yield batch
+      } finally {
+        drop(batch.bytes)
+      }
     }
   }
 
   #nextRequest(): BatchRequest {
     const { follow = false, batchBytesMax = readChunkBytes } = this.#options
     const lastIndex = Math.min(this.#lastIndex, follow ? this.#ports.driver.durableIndex : Infinity)
-    return { firstIndex: this.#nextIndex, lastIndex, bytesMax: batchBytesMax }
+    const ownership = this.#options.borrowsPayloads === true ? 'borrow' : 'keep'
+    return { firstIndex: this.#nextIndex, lastIndex, bytesMax: batchBytesMax, ownership }
   }
 
   #startNextRead(): void {
@@ -118,7 +125,7 @@ export class HistoryReader {
       if (await this.#wasDropped(request.lastIndex)) return null
       throw error
     }
-    return (await this.#wasDropped(batch.range.lastIndex)) ? null : batch
+    return (await holdDuring(batch.bytes, this.#wasDropped(batch.range.lastIndex))) ? null : batch
   }
 
   async #wasDropped(index: number): Promise<boolean> {

@@ -28,6 +28,8 @@ export interface ReadOptions {
   readonly follow?: boolean | undefined
   /** The most bytes to read at once, counting 33 more for each entry. A larger entry is read alone. Default: 1 MiB. */
   readonly batchBytesMax?: number | undefined
+  /** Lets the log use the memory of a payload again once the reader is asked for its next item, or ended. Copy what you keep. */
+  readonly borrowsPayloads?: boolean | undefined
   /** Ends the reader with ERR_ABORTED, while it waits or before its next batch. */
   readonly signal?: AbortSignal | undefined
 }
@@ -71,6 +73,7 @@ const readKeys = keysOf<ReadOptions>({
   queued: 0,
   follow: 0,
   batchBytesMax: 0,
+  borrowsPayloads: 0,
   signal: 0,
 })
 const resetKeys = keysOf<ResetOptions>({ startIndex: 0, previousTerm: 0, values: 0 })
@@ -174,6 +177,7 @@ export function checkReadOptions(call: string, options: ReadOptions): void {
   checkIndex('from', from)
   checkIndex('to', to)
   unlessForeign(call, 'queued', queued, aBoolean)
+  unlessForeign(call, 'borrowsPayloads', options.borrowsPayloads, aBoolean)
   checkBoolean('follow', follow)
   checkedPositive('batchBytesMax', batchBytesMax)
   checkSignal(signal)

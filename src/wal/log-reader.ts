@@ -1,3 +1,4 @@
+import { drop, hold, lend, partOf } from '../os/lent-bytes.js'
 import type { LogDriver } from './log-driver.js'
 import type { BatchRequest } from './read-ahead.js'
 import { toEntryRange } from './recovered.js'
@@ -16,7 +17,7 @@ export interface LogBytes extends Uint8Array {
 export interface LogEntry {
   /** The entry's position in the log, as `append` returned it. */
   readonly index: number
-  /** A view into the batch that was read, whose memory the log does not reuse; keeping it keeps the batch. */
+  /** A view into the batch that was read, whose memory the log does not reuse without `borrowsPayloads`; keeping it keeps the batch. */
   readonly payload: LogBytes
   /** The `type` of its append; absent if that was 0. */
   readonly type?: number
@@ -25,10 +26,20 @@ export interface LogEntry {
 /** Reads durable frames from disk, verified. The promise rejects with the package's errors. */
 export async function readBatch(
   driver: LogDriver,
-  { firstIndex, lastIndex, bytesMax }: BatchRequest,
+  { firstIndex, lastIndex, bytesMax, ownership }: BatchRequest,
 ): Promise<FrameBatch> {
-  const read = await driver.ask((native) => native.read(firstIndex, lastIndex, bytesMax))
+  const lent: Buffer[] = []
+  const lendRoom = (byteCount: number): Buffer => {
+    const room = lend(byteCount)
+    hold(room)
+    lent.push(room)
+    return room
+  }
+  const allocate = ownership === 'borrow' ? lendRoom : undefined
+  const read = await driver.ask((native) => native.read(firstIndex, lastIndex, bytesMax, allocate))
+  // Only a result proves that the addon's thread has stopped writing. After a failure the room is left to the garbage collector.
+  lent.forEach(drop)
   const { bytes, frameBytes } = read
-  const frames = frameBytes === bytes.length ? bytes : bytes.subarray(0, frameBytes)
+  const frames = frameBytes === bytes.length ? bytes : partOf(bytes, 0, frameBytes)
   return { range: toEntryRange(read), bytes: frames }
 }

@@ -5,6 +5,8 @@ import { loadAddon } from '../native/addon.js'
 import { readSyncTimes } from '../native/log-stats.js'
 import type { TimeCount } from '../native/log-stats.js'
 import { toClustorError } from '../native/native-error.js'
+import type { Ownership } from '../os/lent-bytes.js'
+import { assertOwned } from '../os/lent-bytes.js'
 import type { EntryKind } from '../raft/entry-range.js'
 import { lendHardState, lendLengths } from './addon-arguments.js'
 import { FrameCache } from './frame-cache.js'
@@ -80,6 +82,7 @@ class NativeReplicaLog implements ReplicaLog {
     for (let at = 0; at < count; at++) {
       this.#checkPayload((byteLengths[at] ?? 0) - frameOverheadBytes, at)
     }
+    assertOwned(bytes)
     loadAddon().sealFrames(bytes, lendLengths(byteLengths), term, firstIndex, kind)
     const lastIndex = asIndex(firstIndex + count - 1)
     const runs = [{ term, kind, count }]
@@ -115,8 +118,13 @@ class NativeReplicaLog implements ReplicaLog {
     this.#cache.release(firstNeeded)
   }
 
-  async read(firstIndex: LogIndex, lastIndex: LogIndex, bytesMax: number): Promise<FrameBatch> {
-    return await this.#reader.read({ firstIndex, lastIndex, bytesMax })
+  async read(
+    firstIndex: LogIndex,
+    lastIndex: LogIndex,
+    bytesMax: number,
+    ownership?: Ownership,
+  ): Promise<FrameBatch> {
+    return await this.#reader.read({ firstIndex, lastIndex, bytesMax, ownership })
   }
 
   async truncatePrefix(before: LogIndex): Promise<void> {
@@ -222,6 +230,7 @@ class NativeReplicaLog implements ReplicaLog {
 
   #submit(persisted: PersistedWrite): void {
     const { hardState, truncateFrom, frames } = persisted.write
+    if (frames !== undefined) assertOwned(frames.bytes)
     const sequence = this.#driver.native.submit(
       hardState === undefined ? null : lendHardState(hardState),
       truncateFrom ?? 0,

@@ -94,9 +94,9 @@ export class QueuedReader {
 
   /** Ends early if a truncation reaches into them. The caller then continues with the replacements. */
   async *#durableBatches(): AsyncGenerator<TermEntry[], void, undefined> {
-    const { batchBytesMax, signal } = this.#options
+    const { batchBytesMax, borrowsPayloads, signal } = this.#options
     const to = Math.min(this.#lastIndex, this.#ports.driver.durableIndex)
-    const options = { from: this.#nextIndex, to, batchBytesMax, signal }
+    const options = { from: this.#nextIndex, to, batchBytesMax, borrowsPayloads, signal }
     const batches = new HistoryReader(this.#ports, options).batches()
     try {
       for (;;) {

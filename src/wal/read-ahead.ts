@@ -1,3 +1,5 @@
+import { drop, hold, surrender } from '../os/lent-bytes.js'
+import type { Ownership } from '../os/lent-bytes.js'
 import type { FrameBatch } from './replica-log.js'
 
 /** Entries to read: as many as fit into `bytesMax`, and at least one. */
@@ -5,10 +7,12 @@ export interface BatchRequest {
   readonly firstIndex: number
   readonly lastIndex: number
   readonly bytesMax: number
+  /** Default: `keep`. */
+  readonly ownership?: Ownership | undefined
 }
 
 interface StartedRead extends BatchRequest {
-  /** Null if the read failed. Whoever needs the batch reads again, and gets the error of that moment. */
+  /** Its bytes are held. Null if the read failed. Whoever needs the batch reads again, and gets the error of that moment. */
   readonly batch: Promise<FrameBatch | null>
 }
 
@@ -31,20 +35,34 @@ export class ReadAhead {
 
   /** Starts a read that is expected next. Beyond `batchesMax`, the oldest one is dropped. */
   start(request: BatchRequest): void {
-    if (this.#started.length === this.#batchesMax) this.#started.shift()
-    this.#started.push({ ...request, batch: this.#fetch(request).catch(() => null) })
+    if (this.#started.length === this.#batchesMax) this.#started.splice(0, 1).forEach(abandon)
+    this.#started.push({ ...request, batch: this.#fetch(request).then(held, () => null) })
   }
 
   /** Returns a batch that was read ahead if it fits the request, and otherwise reads one. */
   async read(request: BatchRequest): Promise<FrameBatch> {
     const position = this.#started.findIndex((started) => fits(started, request))
     const batch = position < 0 ? null : await this.#started.splice(position, 1)[0]?.batch
-    return batch ?? (await this.#fetch(request))
+    if (batch === null || batch === undefined) return await this.#fetch(request)
+    drop(batch.bytes)
+    // It may have been read ahead for another caller.
+    if (request.ownership !== 'borrow') surrender(batch.bytes)
+    return batch
   }
 
   discard(): void {
-    this.#started.length = 0
+    this.#started.splice(0).forEach(abandon)
   }
+}
+
+function held(batch: FrameBatch): FrameBatch {
+  hold(batch.bytes)
+  return batch
+}
+
+function abandon({ batch }: StartedRead): void {
+  // eslint-disable-next-line @typescript-eslint/no-floating-promises -- It is never rejected.
+  batch.then((read) => read && drop(read.bytes))
 }
 
 const fits = (started: BatchRequest, request: BatchRequest): boolean =>

@@ -1,5 +1,6 @@
 import type { ClustorError } from '../base/errors.js'
 import type { LogIndex, Term } from '../base/ids.js'
+import type { Ownership } from '../os/lent-bytes.js'
 import type { EntryKind } from '../raft/entry-range.js'
 import type { HardState } from '../raft/ready.js'
 import type { KeyRing } from './key-ring.js'
@@ -72,9 +73,14 @@ export class RenewableLog implements ReplicaLog {
     if (this.#renewing === null) this.#log.releaseCached(firstNeeded)
   }
 
-  async read(firstIndex: LogIndex, lastIndex: LogIndex, bytesMax: number): Promise<FrameBatch> {
+  async read(
+    firstIndex: LogIndex,
+    lastIndex: LogIndex,
+    bytesMax: number,
+    ownership?: Ownership,
+  ): Promise<FrameBatch> {
     await this.#renewing
-    return await this.#log.read(firstIndex, lastIndex, bytesMax)
+    return await this.#log.read(firstIndex, lastIndex, bytesMax, ownership)
   }
 
   async truncatePrefix(before: LogIndex): Promise<void> {

@@ -1,6 +1,7 @@
 import type { ClustorError } from '../base/errors.js'
 import type { LogIndex, Term } from '../base/ids.js'
 import type { TimeCount } from '../native/log-stats.js'
+import type { Ownership } from '../os/lent-bytes.js'
 import type { EntryKind, EntryRange } from '../raft/entry-range.js'
 import type { RecoveredEntries } from '../raft/core-options.js'
 import type { HardState } from '../raft/ready.js'
@@ -70,14 +71,14 @@ export interface ReplicaLog {
   /** A view of the payload of the position-th entry; walking a batch forwards costs O(1) per entry. */
   payload(batch: FrameBatch, position: number): Uint8Array
 
-  /** Queues a write at once; the frames are readable through `cached` from then on.
+  /** Queues a write at once; the frames are readable through `cached` from then on. Lent ones must be held until `done`.
    *  `done` runs on a later turn, after segment and ledger are synced, in call order.
    *  Errors: ERR_DISK_FULL fails this write and all queued behind it, later ones may succeed; ERR_LOG_POISONED fails
    *  all writes from then on; ERR_CLOSED after `close`. */
   persist(write: LogWrite, done: (error: ClustorError | null) => void): void
 
-  /** Recent frames from memory, as many of firstIndex..lastIndex as are there in one piece from firstIndex on, at
-   *  most bytesMax bytes but at least one entry; null when firstIndex is not in memory. */
+  /** Recent frames from memory, from firstIndex on and up to lastIndex, at most bytesMax bytes but at least one entry; null when
+   *  firstIndex is not in memory. Their bytes may be lent. */
   cached(firstIndex: LogIndex, lastIndex: LogIndex, bytesMax: number): FrameBatch | null
 
   /** Lets go of cached frames before an index, apart from the newest 2 MiB. The index is asked for only when more is cached. */
@@ -86,7 +87,12 @@ export interface ReplicaLog {
   /** Frames from disk, verified, as many of firstIndex..lastIndex as fit bytesMax, at least one entry.
    *  @throws ERR_INDEX_COMPACTED below the first index; ERR_INDEX_OUT_OF_RANGE above the durable index;
    *  ERR_LOG_CORRUPT when durable bytes do not verify. */
-  read(firstIndex: LogIndex, lastIndex: LogIndex, bytesMax: number): Promise<FrameBatch>
+  read(
+    firstIndex: LogIndex,
+    lastIndex: LogIndex,
+    bytesMax: number,
+    ownership?: Ownership,
+  ): Promise<FrameBatch>
 
   /** Lets go of entries below `before`; whole segments are removed, so `firstIndex` may stay lower. */
   truncatePrefix(before: LogIndex): Promise<void>

@@ -3,6 +3,7 @@ import path from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 
 import type { Client, ClientOptions } from '../../src/client.js'
+import { checkLentBytes } from '../../src/os/lent-bytes.js'
 import { TestProcess } from '../../src/testing.js'
 import type { Ended } from '../../src/testing.js'
 import { freeAddresses } from '../../src/testing/loopback.js'
@@ -49,6 +50,8 @@ const startFlags = [
   '--backup-lag-ms=1s',
   '--shutdown-timeout-ms=1s',
 ]
+
+checkLentBytes()
 
 const ownEnv = Object.fromEntries(
   Object.entries(process.env).filter(([name]) => !name.startsWith('CLUSTOR_')),

@@ -22,6 +22,7 @@ import type { PeerMessage } from '../../src/transport/wire/message-codec.js'
 import { SnapshotStore } from '../../src/snapshot/snapshot-store.js'
 import { RenewableLog } from '../../src/wal/renewable-log.js'
 import type { ReplicaLog } from '../../src/wal/replica-log.js'
+import { copied, lendingTo } from '../support/lent-frames.js'
 import { emptyContents } from '../support/log-contents.js'
 import { MemoryFiles } from '../support/memory-files.js'
 import { MemoryLog } from '../support/memory-log.js'
@@ -356,14 +357,15 @@ export class SimulatedCluster {
         },
       },
       connect: (receive, unreachable) => {
-        node.receive = receive
+        const lending = lendingTo(receive)
+        node.receive = lending
         node.unreachable = unreachable
         return {
           send: (message) => {
-            this.#send(message)
+            this.#send(copied(message))
           },
           detach: () => {
-            if (node.receive === receive) node.receive = () => undefined
+            if (node.receive === lending) node.receive = () => undefined
           },
         }
       },

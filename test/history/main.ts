@@ -5,9 +5,12 @@ import path from 'node:path'
 import { parseArgs } from 'node:util'
 
 import { diskTmpdir } from '../../src/os/disk-tmpdir.js'
+import { checkLentBytes } from '../../src/os/lent-bytes.js'
 import { isNemesis } from './nemesis.js'
 import { networkNames } from '../cluster/network/network.js'
 import { runHistory } from './run-history.js'
+
+checkLentBytes()
 
 const { values } = parseArgs({
   options: {

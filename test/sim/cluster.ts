@@ -2,6 +2,7 @@ import { ClustorError } from '../../src/base/errors.js'
 import { asReplica } from '../../src/base/ids.js'
 import type { ReplicaId } from '../../src/base/ids.js'
 import { SeededRandom, integerBetween } from '../../src/base/random.js'
+import { checkLentBytes } from '../../src/os/lent-bytes.js'
 import { isJoint, memberIds } from '../../src/raft/membership.js'
 import type { Message } from '../../src/raft/messages.js'
 import type { Replica } from '../../src/replica/replica.js'
@@ -216,6 +217,8 @@ export class Cluster {
     }
   }
 }
+
+checkLentBytes()
 
 /** When a simulation begins. */
 const epochMs = 1_784_000_000_000

@@ -8,6 +8,7 @@ import type { PartitionStatus } from '../../src/replica/status/partition-status.
 import type { ReplicaSettings } from '../../src/replica/settings.js'
 import type { PieceSource } from '../../src/transport/peer/pull.js'
 import type { PeerMessage } from '../../src/transport/wire/message-codec.js'
+import { copied, lendingTo } from '../support/lent-frames.js'
 import { SimulatedClock, stepMs } from './clock.js'
 import type { Disk } from './disk.js'
 import { WatchedMachine } from './watched-machine.js'
@@ -121,10 +122,10 @@ export class SimulatedNode {
         },
       },
       connect: (receive) => {
-        this.#receive = receive
+        this.#receive = lendingTo(receive)
         return {
           send: (message) => {
-            if (life === this.life) this.#send(message)
+            if (life === this.life) this.#send(copied(message))
           },
           detach: () => {
             if (life === this.life) this.#receive = () => undefined

@@ -4,6 +4,7 @@ import type { LogIndex, Term } from '../../src/base/ids.js'
 import type { TimeCount } from '../../src/native/log-stats.js'
 import type { EntryKind } from '../../src/raft/entry-range.js'
 import type { HardState } from '../../src/raft/ready.js'
+import type { Ownership } from '../../src/os/lent-bytes.js'
 import { sliceBatch } from '../../src/wal/frames.js'
 import type { KeyRing } from '../../src/wal/key-ring.js'
 import type { LogListener } from '../../src/wal/log-driver.js'
@@ -219,8 +220,13 @@ export class WatchedLog implements ReplicaLog {
     return this.#log.cached(firstIndex, lastIndex, bytesMax)
   }
 
-  read(firstIndex: LogIndex, lastIndex: LogIndex, bytesMax: number): Promise<FrameBatch> {
-    return this.#log.read(firstIndex, lastIndex, bytesMax)
+  read(
+    firstIndex: LogIndex,
+    lastIndex: LogIndex,
+    bytesMax: number,
+    ownership?: Ownership,
+  ): Promise<FrameBatch> {
+    return this.#log.read(firstIndex, lastIndex, bytesMax, ownership)
   }
 
   /** Whole segments go, so that fewer entries may be gone than somebody let go of. */

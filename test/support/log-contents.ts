@@ -1,5 +1,6 @@
 import { asIndex, asTerm, noReplica, type LogIndex, type Term } from '../../src/base/ids.js'
 import { invariant } from '../../src/base/invariant.js'
+import { isLent } from '../../src/os/lent-bytes.js'
 import type { HardState } from '../../src/raft/ready.js'
 import { sliceBatch } from '../../src/wal/frames.js'
 import type { FrameBatch, LogWrite } from '../../src/wal/replica-log.js'
@@ -48,12 +49,13 @@ export function applyWrite(
   invariant(commitIndex <= lastIndexOf(contents), 'R3', { commitIndex })
 }
 
-/** One batch for each entry. */
+/** One batch for each entry. Lent bytes are copied, as a disk does. */
 export function entriesOf(frames: FrameBatch): FrameBatch[] {
   const { firstIndex, lastIndex } = frames.range
+  const kept = isLent(frames.bytes) ? { ...frames, bytes: Buffer.from(frames.bytes) } : frames
   const entries: FrameBatch[] = []
   for (let index = firstIndex; index <= lastIndex; index++) {
-    entries.push(sliceBatch(frames, asIndex(index), 1))
+    entries.push(sliceBatch(kept, asIndex(index), 1))
   }
   return entries
 }

@@ -10,6 +10,7 @@ import type {
   PeerAdmission,
 } from '../../src/transport/peer/transport.js'
 import { decodeFrames } from './frame-codec.js'
+import { copied } from './lent-frames.js'
 
 /** A node with a transport on a port of loopback, and what it heard. */
 export interface TestNode {
@@ -51,7 +52,7 @@ export async function startNode(
   const unreachable: number[] = []
   const link = transport.attach(
     testPartition,
-    (message) => received.push(message),
+    (message) => received.push(copied(message)),
     (peer) => unreachable.push(peer),
     openAdmission,
   )

@@ -197,6 +197,14 @@ export function timeOf(payload: Uint8Array): number {
 
 export const seedOf = (payload: Uint8Array): Uint8Array => payload.subarray(seedOffset, headerBytes)
 
+/** A copy of the seed, as signed little-endian words. */
+export const seedWordsOf = (payload: Uint8Array): number[] => [
+  readUint32(payload, seedOffset) | 0,
+  readUint32(payload, seedOffset + 4) | 0,
+  readUint32(payload, seedOffset + 8) | 0,
+  readUint32(payload, seedOffset + 12) | 0,
+]
+
 /** @throws ERR_INVALID_ARGUMENT for an input that cannot be encoded. */
 export const encodeQuery = (name: string, input: unknown): Uint8Array =>
   packTokens(writeInput([name], name, input))

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 
 import type { CommittedEntry } from '../../apply/state-machine.js'
-import { seedOf } from '../entries/entries.js'
+import { seedWordsOf } from '../entries/entries.js'
 
 /** When a timer fires. Give either `afterMs` or `atMs`. */
 export interface ScheduleOptions {
@@ -37,7 +37,8 @@ type Effects = Pick<CommandContext, 'schedule' | 'cancel' | 'emit'>
 export class EntryContext implements CommandContext {
   readonly now: number
   readonly index: number
-  readonly #payload: Uint8Array
+  // The seed is copied, because a command may keep its context, and the payload is only lent. Small integers cost no allocation.
+  readonly #seed: readonly number[]
   readonly #effects: Effects | null
   #draws = 0
 
@@ -45,7 +46,7 @@ export class EntryContext implements CommandContext {
     this.#effects = effects
     this.now = now
     this.index = index
-    this.#payload = payload
+    this.#seed = seedWordsOf(payload)
   }
 
   get random(): () => number {
@@ -82,6 +83,8 @@ export class EntryContext implements CommandContext {
   }
 
   #draw(): Buffer {
-    return createHash('sha256').update(seedOf(this.#payload)).update(`${this.#draws++}`).digest()
+    const seed = Buffer.alloc(4 * this.#seed.length)
+    this.#seed.forEach((word, at) => seed.writeInt32LE(word, 4 * at))
+    return createHash('sha256').update(seed).update(`${this.#draws++}`).digest()
   }
 }

@@ -127,7 +127,7 @@ export class ApplyPump {
         return
       }
       const next = asIndex(applier.seenIndex + 1)
-      const batch = this.#parts.source.recent(next, this.#lastIndex, budget)
+      const batch = this.#parts.source.borrowRecent(next, this.#lastIndex, budget)
       if (batch === null) this.#start(this.#readAndApply(next))
       else if (!this.#passesMark(batch)) this.#apply(batch)
       budget -= batch?.bytes.length ?? 0
@@ -254,7 +254,7 @@ export class ApplyPump {
 
   async #readAndApply(next: LogIndex): Promise<void> {
     try {
-      const batch = await this.#parts.source.read(next, this.#lastIndex, this.#roundBytes)
+      const batch = await this.#parts.source.read(next, this.#lastIndex, this.#roundBytes, 'borrow')
       if (!this.#stopped && !this.#superseded && !this.#passesMark(batch)) await this.#feed(batch)
     } catch (error) {
       if (!this.#superseded) throw error

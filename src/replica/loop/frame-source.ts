@@ -3,6 +3,8 @@ import { createHash } from 'node:crypto'
 import { ClustorError } from '../../base/errors.js'
 import type { LogIndex } from '../../base/ids.js'
 import { asIndex } from '../../base/ids.js'
+import type { Ownership } from '../../os/lent-bytes.js'
+import { surrender } from '../../os/lent-bytes.js'
 import type { Core } from '../../raft/core.js'
 import type { FrameBatch, ReplicaLog } from '../../wal/replica-log.js'
 import type { ReadyExecutor } from './ready-executor.js'
@@ -21,6 +23,13 @@ export class FrameSource {
 
   /** Frames from memory, at least one entry and at most bytesMax bytes; null when only the disk has them. */
   recent(firstIndex: LogIndex, lastIndex: LogIndex, bytesMax: number): FrameBatch | null {
+    const batch = this.borrowRecent(firstIndex, lastIndex, bytesMax)
+    if (batch !== null) surrender(batch.bytes)
+    return batch
+  }
+
+  /** As `recent`, but the bytes may be lent (os/lent-bytes.ts). */
+  borrowRecent(firstIndex: LogIndex, lastIndex: LogIndex, bytesMax: number): FrameBatch | null {
     return (
       this.#log.cached(firstIndex, lastIndex, bytesMax) ??
       this.#executor.refusedFrames(firstIndex, lastIndex, bytesMax)
@@ -30,16 +39,21 @@ export class FrameSource {
   /** Frames from disk, at least one entry; waits until the first of them is durable. What a truncation under way has replaced
    *  is not given out any more, although the disk still shows it.
    *  @throws ERR_INDEX_COMPACTED, ERR_LOG_CORRUPT; ERR_CLOSED when the replica stops first. */
-  async read(firstIndex: LogIndex, lastIndex: LogIndex, bytesMax: number): Promise<FrameBatch> {
+  async read(
+    firstIndex: LogIndex,
+    lastIndex: LogIndex,
+    bytesMax: number,
+    ownership?: Ownership,
+  ): Promise<FrameBatch> {
     await this.whenDurable(firstIndex)
     const lastReadable = Math.min(lastIndex, this.#executor.readableIndex)
-    return await this.#log.read(firstIndex, asIndex(lastReadable), bytesMax)
+    return await this.#log.read(firstIndex, asIndex(lastReadable), bytesMax, ownership)
   }
 
   /** What tells an entry from another one at its index; null when a snapshot has replaced it. @throws as `read`. */
   async digest(index: LogIndex): Promise<string | null> {
     try {
-      const batch = this.recent(index, index, 1) ?? (await this.read(index, index, 1))
+      const batch = this.borrowRecent(index, index, 1) ?? (await this.read(index, index, 1))
       const hash = createHash('sha256').update(`${batch.range.runs[0]?.term} `)
       return hash.update(this.#log.payload(batch, 0)).digest('base64url')
     } catch (error) {

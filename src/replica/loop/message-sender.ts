@@ -1,9 +1,12 @@
 import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId, Term } from '../../base/ids.js'
 import { asIndex } from '../../base/ids.js'
+import { InvariantError } from '../../base/invariant.js'
+import { assertOwned, drop, hold, lendJoined } from '../../os/lent-bytes.js'
 import type { EntryRange } from '../../raft/entry-range.js'
 import type { AppendEntries, Message } from '../../raft/messages.js'
 import type { PeerMessage } from '../../transport/wire/message-codec.js'
+import { joinBatches } from '../../wal/frames.js'
 import type { FrameBatch } from '../../wal/replica-log.js'
 import type { FrameSource } from './frame-source.js'
 
@@ -59,6 +62,8 @@ export class MessageSender {
 
   /** The frames that were persisted in this turn: most appends carry exactly those. */
   offerLatest(batch: FrameBatch | null): void {
+    if (batch !== null) hold(batch.bytes)
+    if (this.#latest !== null) drop(this.#latest.bytes)
     this.#latest = batch
   }
 
@@ -96,11 +101,28 @@ export class MessageSender {
     const batch =
       latest?.firstIndex === firstIndex && latest.lastIndex === lastIndex
         ? this.#latest
-        : this.#source.recent(firstIndex, lastIndex, Number.MAX_SAFE_INTEGER)
-    if (batch?.range.lastIndex !== lastIndex) return false
-    this.#latest = batch
-    this.#ports.transmit({ message, frames: batch.bytes })
+        : this.#recent(entries)
+    if (batch === null) return false
+    this.offerLatest(batch)
+    this.#transmit(message, batch.bytes)
     return true
+  }
+
+  /** Null unless all of the entries are in memory. */
+  #recent({ firstIndex, lastIndex }: EntryRange): FrameBatch | null {
+    const parts: FrameBatch[] = []
+    for (let next = firstIndex; next <= lastIndex;) {
+      const part = this.#source.borrowRecent(next, lastIndex, Number.MAX_SAFE_INTEGER)
+      if (part === null) return null
+      parts.push(part)
+      next = asIndex(part.range.lastIndex + 1)
+    }
+    return joinBatches(parts)
+  }
+
+  #transmit(message: AppendEntries, frames: Uint8Array): void {
+    assertOwned(frames)
+    this.#ports.transmit({ message, frames })
   }
 
   #wait(waiting: AppendEntries[], message: AppendEntries): void {
@@ -129,10 +151,11 @@ export class MessageSender {
       // The read took a while: what is not this leadership's own is not sent any more.
       if (this.#ports.leadingTerm() !== message.term) this.#waiting.delete(message.to)
       else {
-        this.#ports.transmit({ message, frames: bytes })
+        this.#transmit(message, bytes)
         this.#sendWaiting(message.to)
       }
     } catch (error) {
+      if (error instanceof InvariantError) throw error
       const isCompacted = error instanceof ClustorError && error.code === 'ERR_INDEX_COMPACTED'
       this.#failedReadTerm = isCompacted ? null : message.term
       this.#giveUp(message.to)
@@ -145,12 +168,14 @@ export class MessageSender {
     const parts: Uint8Array[] = []
     for (let next = firstIndex; next <= lastIndex;) {
       const batch =
-        this.#source.recent(next, lastIndex, bytesMax) ??
-        (await this.#source.read(next, lastIndex, bytesMax))
+        this.#source.borrowRecent(next, lastIndex, bytesMax) ??
+        (await this.#source.read(next, lastIndex, bytesMax, 'borrow'))
+      hold(batch.bytes)
       parts.push(batch.bytes)
       next = asIndex(batch.range.lastIndex + 1)
     }
-    return parts.length === 1 && parts[0] !== undefined ? parts[0] : Buffer.concat(parts)
+    parts.forEach(drop)
+    return parts.length === 1 && parts[0] !== undefined ? parts[0] : lendJoined(parts)
   }
 
   #sendWaiting(replica: ReplicaId): void {

@@ -17,6 +17,7 @@ import type { ClustorError } from '../../base/errors.js'
 import type { LogIndex, ReplicaId, Term } from '../../base/ids.js'
 import { asIndex } from '../../base/ids.js'
 import { invariant } from '../../base/invariant.js'
+import { drop, hold } from '../../os/lent-bytes.js'
 import type { Message } from '../../raft/messages.js'
 import type { Acknowledgement, HardState, Ready } from '../../raft/ready.js'
 import { countWithin, sliceBatch } from '../../wal/frames.js'
@@ -185,6 +186,7 @@ export class ReadyExecutor {
       submittedMs: 0,
     }
     this.#pending.push(pending)
+    if (write.frames !== undefined) hold(write.frames.bytes)
     if (!this.#full) this.#submit(pending)
   }
 
@@ -245,6 +247,7 @@ export class ReadyExecutor {
   #complete(done: PendingWrite): void {
     invariant(this.#pending.shift() === done, 'P3', { pending: this.#pending.length })
     this.#noteDurable(done.write)
+    if (done.write.frames !== undefined) drop(done.write.frames.bytes)
     if (done.acknowledgement !== undefined) this.#ports.acknowledge(done.acknowledgement)
     if (done.messages.length > 0) {
       const diskMs = this.#ports.nowMs() - done.submittedMs

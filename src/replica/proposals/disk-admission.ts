@@ -5,6 +5,7 @@ import type { Command, SessionStamp } from '../../apply/command.js'
 import { viewOf } from '../../base/bytes.js'
 import type { ClustorError } from '../../base/errors.js'
 import { readUint32 } from '../../base/integers.js'
+import { drop, hold } from '../../os/lent-bytes.js'
 import { entryKinds } from '../../raft/entry-range.js'
 import { framePrefixBytes, frameTrailerBytes } from '../../wal/frames.js'
 import { asClustorError } from '../stop-errors.js'
@@ -131,6 +132,7 @@ export class DiskAdmission {
       this.#parts.wake()
     }
     this.#held = held
+    hold(held.batch.bytes)
     this.#space
       .claim(logBytesOf(held.batch), growthBytes)
       .then(decide, (error: unknown) => decide(asClustorError(error)))
@@ -141,6 +143,7 @@ export class DiskAdmission {
     const { queue, ticks } = this.#parts
     if (refusal === undefined) return null
     this.#held = null
+    drop(batch.bytes)
     if (refusal === null) {
       if (isUniform) for (const stamp of stampsOf(batch)) this.#refused.accept(stamp)
       return batch

@@ -2,6 +2,7 @@ import { continuedFlag, flagsOffset, partFlag, writeEnvelope } from '../../apply
 import type { Parts } from '../../apply/execution.js'
 import type { Term } from '../../base/ids.js'
 import { writeUint32 } from '../../base/integers.js'
+import { drop, hold, lend } from '../../os/lent-bytes.js'
 import { entryKinds } from '../../raft/entry-range.js'
 import { frameOverheadBytes, framePrefixBytes } from '../../wal/frames.js'
 import { executedLimitBytes, proposalLimits } from '../settings.js'
@@ -77,11 +78,15 @@ export class ExecutedEntries {
 
   /** @param firstIndex that the batch will have. @throws as `Parts.next`. */
   nextBatch(firstIndex: number): ExecutedBatch {
-    return (this.#batch ??= this.#build(firstIndex))
+    if (this.#batch !== null) return this.#batch
+    this.#batch = this.#build(firstIndex)
+    hold(this.#batch.bytes)
+    return this.#batch
   }
 
   appended(): void {
     this.hasBegun = true
+    if (this.#batch !== null) drop(this.#batch.bytes)
     this.#batch = null
   }
 
@@ -123,7 +128,7 @@ function batchOf(
     byteCount += byteLengths[at] = frameBytesOf(entry)
     if (entry.isProposal) proposalCount += 1
   })
-  const bytes = Buffer.allocUnsafeSlow(byteCount)
+  const bytes = lend(byteCount)
   let offset = 0
   entries.forEach((entry, at) => {
     const { envelope, payload } = entry

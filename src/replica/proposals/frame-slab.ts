@@ -1,12 +1,12 @@
-import { allocateBytes, wordsOf } from '../../base/bytes.js'
+import { wordsOf } from '../../base/bytes.js'
 import { readUint32, writeUint32 } from '../../base/integers.js'
+import { assertOwned, drop, hold, lend } from '../../os/lent-bytes.js'
 import { frameOverheadBytes, framePrefixBytes } from '../../wal/frames.js'
 import type { BlankFrames } from '../../wal/replica-log.js'
 
 const slabBytesMin = 1024
 const slabBytesMax = 1024 * 1024
 const noBytes = Buffer.alloc(0)
-const noWords = wordsOf(noBytes)
 
 /** Consecutive frames of a slab. */
 export interface SlabRun {
@@ -20,7 +20,9 @@ export interface SlabRun {
  *  so that a run becomes part of a batch with one copy. */
 export class FrameSlab {
   bytes: Buffer = noBytes
-  words = noWords
+  words = wordsOf(noBytes)
+  /** Earlier slabs in which proposals may still wait, oldest first. */
+  readonly #retired: Buffer[] = []
   #end = 0
   #isUsed = false
 
@@ -29,9 +31,7 @@ export class FrameSlab {
     const neededBytes = payloadBytesMax + frameOverheadBytes
     if (this.#end + neededBytes > this.bytes.length) {
       const grownBytes = Math.min(slabBytesMax, Math.max(slabBytesMin, 2 * this.bytes.length))
-      this.bytes = allocateBytes(Math.max(neededBytes, grownBytes))
-      this.words = wordsOf(this.bytes)
-      this.#end = 0
+      this.#replace(lend(Math.max(neededBytes, grownBytes)))
     }
     this.#isUsed = true
     return this.#end + framePrefixBytes
@@ -52,19 +52,32 @@ export class FrameSlab {
 
   /** Gives the memory up if nothing was reserved since the last call. */
   releaseIfIdle(): void {
-    if (!this.#isUsed) [this.bytes, this.words, this.#end] = [noBytes, noWords, 0]
+    if (!this.#isUsed && this.bytes !== noBytes) this.#replace(noBytes)
     this.#isUsed = false
+  }
+
+  /** Returns the earlier slabs before that of the oldest waiting run; all of them without one. */
+  releaseBefore(oldest: SlabRun | undefined): void {
+    const retired = this.#retired
+    while (retired.length > 0 && retired[0] !== oldest?.frames) drop(retired.shift() as Buffer)
+  }
+
+  #replace(bytes: Buffer): void {
+    hold(bytes)
+    if (this.bytes !== noBytes) this.#retired.push(this.bytes)
+    this.bytes = bytes
+    this.words = wordsOf(bytes)
+    this.#end = 0
   }
 }
 
-/** Copies runs into one buffer. @param count and byteCount are those of all runs. */
+/** Copies runs into one lent buffer. @param count and byteCount are those of all runs. */
 export function gatherFrames(
   runs: readonly SlabRun[],
   count: number,
   byteCount: number,
 ): BlankFrames {
-  // Not from Node's shared pool: the bytes live on in the cache and would hold foreign ones.
-  const bytes = Buffer.allocUnsafeSlow(byteCount)
+  const bytes = lend(byteCount)
   const byteLengths = new Uint32Array(count)
   let offset = 0
   for (let at = 0; at < runs.length;) {
@@ -73,6 +86,7 @@ export function gatherFrames(
     for (let run = runs[at]; run?.frames === frames && run.start === end; run = runs[++at]) {
       end += run.frameBytes
     }
+    if (frames !== null) assertOwned(frames)
     offset += frames?.copy(bytes, offset, start, end) ?? 0
   }
   for (let position = 0, at = 0; position < count; position++) {

@@ -8,6 +8,7 @@ import type { Outcome } from '../../base/errors.js'
 import { Fifo } from '../../base/fifo.js'
 import { asIndex, asTerm } from '../../base/ids.js'
 import type { LogIndex, Term } from '../../base/ids.js'
+import { assertOwned } from '../../os/lent-bytes.js'
 import { entryKinds } from '../../raft/entry-range.js'
 import type { EntryKind } from '../../raft/entry-range.js'
 import { frameOverheadBytes, framePrefixBytes, frameTrailerBytes } from '../../wal/frames.js'
@@ -240,6 +241,7 @@ export class ProposalQueue implements Settler {
   /** With `takeNext`, it takes the place of `takeBatch` in a queue where each proposal has a call of its own. */
   nextPayload(): Uint8Array {
     const { frames, start, frameBytes } = this.#waiting.peek() as ProposalRun
+    assertOwned(frames as Buffer)
     return viewOf(
       frames as Buffer,
       start + framePrefixBytes,
@@ -286,6 +288,7 @@ export class ProposalQueue implements Settler {
       this.#inFlight.push(proposal)
     }
     this.#taken = later
+    this.#releaseSlabs()
   }
 
   /** What got done since the last call. */
@@ -344,6 +347,7 @@ export class ProposalQueue implements Settler {
   /** Fails what is past its deadline. */
   expire(nowMs: number): void {
     this.slab.releaseIfIdle()
+    this.#releaseSlabs()
     for (const proposal of this.#waiting) {
       if (proposal.deadlineMs <= nowMs) this.#reject(proposal, timedOut('not-applied'))
     }
@@ -381,6 +385,10 @@ export class ProposalQueue implements Settler {
   /** Answers those in flight with an error; their entries stay in the log and may still be applied. */
   failInFlight(error: () => ClustorError): void {
     for (const proposal of this.#inFlight) this.#reject(proposal, error())
+  }
+
+  #releaseSlabs(): void {
+    this.slab.releaseBefore(this.#taken[0] ?? this.#waiting.peek())
   }
 
   #admits(frameBytes: number): boolean {

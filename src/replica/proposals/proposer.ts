@@ -3,7 +3,7 @@ import type { Applier } from '../../apply/applier.js'
 import { envelopeBytesOf, writeEnvelope } from '../../apply/command.js'
 import type { SessionStamp } from '../../apply/command.js'
 import { frozen } from '../../apply/fence.js'
-import { packedAdmitOf } from '../../apply/packed-methods.js'
+import { borrows, packedAdmitOf } from '../../apply/packed-methods.js'
 import type { PackedAdmit } from '../../apply/packed-methods.js'
 import { encodeRefusal } from '../../apply/refusal.js'
 import {
@@ -20,6 +20,7 @@ import { assertHistory } from '../../base/history.js'
 import { invalidArgument, payloadBytes } from '../../base/values.js'
 import type { Payload } from '../../base/values.js'
 import { warnUnknown } from '../../options/check.js'
+import { assertOwned, surrender } from '../../os/lent-bytes.js'
 import { entryKinds } from '../../raft/entry-range.js'
 import type { EntryKind } from '../../raft/entry-range.js'
 import { harmfulInProposals } from '../../transport/wire/call-options.js'
@@ -98,6 +99,7 @@ export class Proposer {
   proposeBatch(payloads: ByteRanges, options: ProposeOptions, waiter: ProposalWaiter): void {
     const { session = null, history, tenant = null } = options
     assertHistory(this.#options, history)
+    assertOwned(payloads.bytes)
     // Only the leader asks its machine: a follower refuses every proposal.
     const isLeader = this.#loop.role === 'leader'
     const offer: Offer = {
@@ -116,6 +118,7 @@ export class Proposer {
       if (error !== null) waiter.reject(this.#loop.proposals.refused(error), position)
       if (offer.stamp !== null) offer.stamp.sequence += 1
     }
+    payloads.isConsumed = true
     this.#loop.wake()
   }
 
@@ -207,6 +210,7 @@ export class Proposer {
     const { bytes, starts, ends } = payloads
     if (admitsPacked?.(bytes, starts[position] ?? 0, ends[position] ?? 0, room) === true)
       return null
+    if (!borrows(machine, 'admit')) surrender(bytes)
     return admissionError(machine, payloads.at(position), room)
   }
 

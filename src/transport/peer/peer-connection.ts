@@ -65,6 +65,10 @@ const channelsMax = 65_536
 /** Enough for the first votes and probes of a peer; what is dropped, Raft sends again. */
 const heldBodiesMax = 16
 
+/** The frequent messages. They are decoded at once, and only the frames of an append stay a view. */
+const isBorrowed = (type: number): boolean =>
+  type >= frameTypes.appendEntries && type <= frameTypes.heartbeatResponse
+
 /** One connection to a peer after its handshake; carries messages of all partitions in both directions. */
 export class PeerConnection {
   readonly socket: FramedSocket
@@ -88,6 +92,7 @@ export class PeerConnection {
     this.#owner = owner
     socket.open({
       onBody: (body) => this.#onBody(body),
+      borrows: isBorrowed,
       onClose: (error) => {
         this.#closed = true
         owner.connectionClosed(this, error)

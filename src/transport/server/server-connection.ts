@@ -3,6 +3,7 @@ import { historyChanged } from '../../base/history.js'
 import type { PartitionHistory } from '../../base/history.js'
 import type { LogIndex } from '../../base/ids.js'
 import type { OptionsOf } from '../../config/options.js'
+import { surrender } from '../../os/lent-bytes.js'
 import {
   encodeHistory,
   asksForProgress,
@@ -109,6 +110,7 @@ export class ServerConnection {
     socket.open({
       takeBody: (bytes, start, end) => connection.#takeBatched(bytes, start, end),
       onBody: (body) => connection.#onBody(body),
+      borrows: (type) => type === frameTypes.propose,
       onRead: () => connection.#endBatch(),
       onClose: (error) => {
         for (const subscription of connection.#subscriptions.values()) subscription.cancel()
@@ -202,6 +204,8 @@ export class ServerConnection {
     const partition = this.#partition(channel, replies)
     if (consistency !== null) partition?.query(payloads.views(), consistency, replies)
     else partition?.propose(payloads, stamp, replies, this.#channelOf(channel).from)
+    // They may be waiting for their session, or for a partition that is asleep.
+    if (!payloads.isConsumed) surrender(payloads.bytes)
   }
 
   #onOpenSession(body: Buffer): void {

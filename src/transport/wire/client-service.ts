@@ -84,7 +84,7 @@ export interface Proposer {
 }
 
 /** One partition as clients see it. Calls come in the order in which a client sent them. Payloads are views of receive buffers;
- *  they stay valid for as long as they are held. Calls report failures to the reply and do not throw. */
+ *  they stay valid for as long as they are referenced, unless the call sets `isConsumed`. Calls report failures to the reply and do not throw. */
 export interface PartitionService {
   /** The kind of its state machine; null when that does not tell. */
   readonly machine: string | null

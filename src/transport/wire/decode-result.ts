@@ -1,5 +1,6 @@
 /** Lets a caller decode the result of a proposal in the receive buffer, which saves a view and a second promise for each. */
 import { viewOf } from '../../base/bytes.js'
+import { surrender } from '../../os/lent-bytes.js'
 
 /** Makes the caller's value from the result `bytes[start, end)`. What it throws rejects the call. */
 export type DecodeResult<Result> = (bytes: Buffer, start: number, end: number) => Result
@@ -22,7 +23,7 @@ export interface Decoding<Options> {
   ) => Promise<Result>
 }
 
-/** Proposes a payload, and resolves with its decoded result. */
+/** Proposes a payload, which may be lent, and resolves with its decoded result. */
 export function proposeDecoded<Options, Result>(
   calls: Proposing<Options> & Decoding<Options>,
   payload: Uint8Array,
@@ -31,6 +32,8 @@ export function proposeDecoded<Options, Result>(
 ): Promise<Result> {
   const inPlace = calls[proposeDecoding]
   if (inPlace !== undefined) return inPlace(payload, options, decode)
+  // These calls may be a program's own.
+  surrender(payload)
   return decodeLater(calls.propose(payload, options), decode)
 }
 

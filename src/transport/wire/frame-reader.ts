@@ -1,6 +1,7 @@
 import { viewOf } from '../../base/bytes.js'
 import { ClustorError } from '../../base/errors.js'
 import { readUint32 } from '../../base/integers.js'
+import { drop, hold, isLent, lend, partOf, surrender } from '../../os/lent-bytes.js'
 import { lengthPrefixBytes } from './frame-types.js'
 
 /** A body that is not there yet gets this much memory ahead of its bytes, or `growth` times what has arrived. */
@@ -11,11 +12,16 @@ const growth = 17
 /** Is offered the body `bytes[start, end)` before a view is made of it. @returns whether it has taken it. */
 export type TakeBody = (bytes: Buffer, start: number, end: number) => boolean
 
+/** Whether bodies of a type may be lent (os/lent-bytes.ts). */
+export type BorrowsBody = (type: number) => boolean
+
 /** Cuts a byte stream into frames. A body that lies within one chunk is handed out as a view of it; one that spans chunks is
  *  copied into memory that grows with what has arrived, so that a length alone costs its sender nothing and us nothing.
  *  docs/reference/protocol.md, "Frames". */
 export class FrameReader {
   takeBody: TakeBody | undefined
+  /** Without it no body is lent, and no chunk may be. */
+  borrows: BorrowsBody | undefined
   readonly #onBody: (body: Buffer) => void
   #bodyBytesMax: number
   readonly #prefix = Buffer.alloc(lengthPrefixBytes)
@@ -25,11 +31,11 @@ export class FrameReader {
   #partialBodyBytes = 0
   #partialBytes = 0
   /** What came after `pause`. */
-  #held: Buffer | null = null
+  readonly #held: Buffer[] = []
   #paused = false
   #stopped = false
 
-  /** @param onBody gets each body, at least one byte; valid for as long as it is referenced. */
+  /** @param onBody gets each body, at least one byte; valid for as long as it is referenced, unless it is borrowed. */
   constructor(bodyBytesMax: number, onBody: (body: Buffer) => void) {
     this.#bodyBytesMax = bodyBytesMax
     this.#onBody = onBody
@@ -44,12 +50,17 @@ export class FrameReader {
    *  @throws ERR_FRAME_TOO_LARGE for a body over the limit, before memory is taken; ERR_PROTOCOL for an empty one; and
    *  whatever onBody throws. The reader is useless afterwards. */
   push(chunk: Buffer): void {
-    if (this.#stopped) return
-    if (this.#paused) {
-      this.#held = this.#held === null ? chunk : Buffer.concat([this.#held, chunk])
-      return
+    const isLentChunk = this.borrows !== undefined && isLent(chunk)
+    let offset = 0
+    while (offset < chunk.length && !this.#stopped) {
+      if (this.#paused) {
+        hold(chunk)
+        this.#held.push(partOf(chunk, offset, chunk.length))
+        return
+      }
+      if (this.#partial !== null) offset = this.#fill(chunk, offset)
+      else offset = this.#startBody(chunk, offset, isLentChunk)
     }
-    this.#consume(chunk)
   }
 
   get isPaused(): boolean {
@@ -64,30 +75,20 @@ export class FrameReader {
   /** Goes on with what is held. @throws as push. */
   resume(): void {
     this.#paused = false
-    const held = this.#held
-    this.#held = null
-    if (held !== null && !this.#stopped) this.#consume(held)
+    for (const chunk of this.#held.splice(0)) {
+      drop(chunk)
+      this.push(chunk)
+    }
   }
 
   /** Drops everything that comes. */
   stop(): void {
     this.#stopped = true
-    this.#held = null
+    this.#held.length = 0
     this.#partial = null
   }
 
-  #consume(chunk: Buffer): void {
-    let offset = 0
-    while (offset < chunk.length && !this.#stopped) {
-      if (this.#paused) {
-        this.#held = chunk.subarray(offset)
-        return
-      }
-      offset = this.#partial === null ? this.#startBody(chunk, offset) : this.#fill(chunk, offset)
-    }
-  }
-
-  #startBody(chunk: Buffer, offset: number): number {
+  #startBody(chunk: Buffer, offset: number, isLentChunk: boolean): number {
     let start = offset
     let bodyBytes: number
     if (this.#prefixBytes === 0 && chunk.length - offset >= lengthPrefixBytes) {
@@ -103,11 +104,11 @@ export class FrameReader {
     }
     this.#assertBodyBytes(bodyBytes)
     if (chunk.length - start >= bodyBytes) {
-      this.#handOut(chunk, start, start + bodyBytes)
+      this.#handOut(chunk, start, start + bodyBytes, isLentChunk)
       return start + bodyBytes
     }
     const eagerBytes = Math.max(eagerBytesMax, (chunk.length - start) * growth)
-    this.#partial = Buffer.allocUnsafeSlow(Math.min(bodyBytes, eagerBytes))
+    this.#partial = this.#allocate(Math.min(bodyBytes, eagerBytes))
     this.#partialBodyBytes = bodyBytes
     this.#partialBytes = 0
     return start
@@ -119,21 +120,33 @@ export class FrameReader {
     this.#partialBytes += chunk.copy(partial, this.#partialBytes, offset, end)
     if (this.#partialBytes === this.#partialBodyBytes) {
       this.#partial = null
-      this.#handOut(partial, 0, partial.length)
+      drop(partial)
+      this.#handOut(partial, 0, partial.length, isLent(partial))
     }
     return end
   }
 
-  #handOut(bytes: Buffer, start: number, end: number): void {
-    if (this.takeBody?.(bytes, start, end) !== true) this.#onBody(viewOf(bytes, start, end))
+  #handOut(bytes: Buffer, start: number, end: number, areLent: boolean): void {
+    if (areLent && this.borrows?.(bytes[start] ?? 0) !== true) surrender(bytes)
+    if (this.takeBody?.(bytes, start, end) === true) return
+    this.#onBody(areLent ? partOf(bytes, start, end) : viewOf(bytes, start, end))
+  }
+
+  /** Memory for a body that spans chunks. */
+  #allocate(byteCount: number): Buffer {
+    if (this.borrows === undefined) return Buffer.allocUnsafeSlow(byteCount)
+    const bytes = lend(byteCount)
+    hold(bytes)
+    return bytes
   }
 
   #grown(neededBytes: number): Buffer {
     let partial = this.#partial ?? Buffer.allocUnsafeSlow(0)
     if (neededBytes > partial.length) {
       const bytes = Math.min(this.#partialBodyBytes, Math.max(neededBytes, partial.length * growth))
-      const larger = Buffer.allocUnsafeSlow(bytes)
+      const larger = this.#allocate(bytes)
       partial.copy(larger, 0, 0, this.#partialBytes)
+      drop(partial)
       partial = larger
     }
     this.#partial = partial

@@ -1,5 +1,6 @@
 import { placeBytes, viewOf } from '../../base/bytes.js'
 import { writeUint32 } from '../../base/integers.js'
+import { assertOwned, drop, hold, isLent, lentBytesMin, surrender } from '../../os/lent-bytes.js'
 import { inMicrotask } from './microtask.js'
 import { lengthPrefixBytes } from './frame-types.js'
 
@@ -15,7 +16,7 @@ const copiedBlockBytesMax = 16 * 1024
 /** Where the bytes go: a socket, as far as it is needed. */
 export interface ByteSink {
   readonly writableLength: number
-  write(bytes: Uint8Array): boolean
+  write(bytes: Uint8Array, written?: (error?: Error | null) => void): boolean
   cork(): void
   uncork(): void
 }
@@ -28,6 +29,8 @@ export class FrameWriter {
   #slabStart = 0
   #slabEnd = 0
   #segments: Uint8Array[] = []
+  /** The lent ones among them. Each is held until the sink has written it. */
+  #lent: Uint8Array[] = []
   #segmentBytes = 0
   #scheduled = false
   #ended = false
@@ -59,9 +62,12 @@ export class FrameWriter {
     return this.#slab
   }
 
-  /** Adds bytes to the body begun last. They must not change until they are sent. */
+  /** Adds bytes to the body begun last. They must not change until they are sent; lent ones are held for that long. */
   block(bytes: Uint8Array): void {
-    if (bytes.length <= copiedBlockBytesMax) {
+    // Tests lend a few bytes, and must reach the same code with them.
+    const isHeld = bytes.length > 4 * lentBytesMin && isLent(bytes)
+    if (bytes.length <= copiedBlockBytesMax && !isHeld) {
+      if (bytes.length >= lentBytesMin) assertOwned(bytes)
       this.#makeRoom(bytes.length)
       placeBytes(this.#slab, this.#slabEnd, bytes)
       this.#slabEnd += bytes.length
@@ -69,6 +75,9 @@ export class FrameWriter {
     }
     this.#seal()
     this.#push(bytes)
+    if (!isHeld) return
+    hold(bytes)
+    this.#lent.push(bytes)
   }
 
   /** Queues a whole body. */
@@ -84,14 +93,25 @@ export class FrameWriter {
     const segments = this.#segments
     this.#segments = []
     this.#segmentBytes = 0
-    if (segments.length === 0 || this.#ended) return
-    if (segments.length === 1) {
-      this.#sink.write(segments[0] as Uint8Array)
+    const written = this.#lent.length === 0 ? undefined : this.#takeLent()
+    const last = segments.pop()
+    if (last === undefined || this.#ended) return
+    if (segments.length === 0) {
+      this.#sink.write(last, written)
       return
     }
     this.#sink.cork()
     for (const segment of segments) this.#sink.write(segment)
+    this.#sink.write(last, written)
     this.#sink.uncork()
+  }
+
+  /** @returns the callback of their write. After an error the system may still refer to them, so they are never used again. */
+  #takeLent(): (error?: Error | null) => void {
+    const lent = this.#lent
+    this.#lent = []
+    lent.forEach(assertOwned)
+    return (error) => lent.forEach(error ? surrender : drop)
   }
 
   /** Drops what is gathered and everything that follows. */

@@ -1,11 +1,12 @@
 import type net from 'node:net'
 
 import { ClustorError } from '../../base/errors.js'
+import { adopt } from '../../os/lent-bytes.js'
 import { untrustedNode } from '../../security/admission.js'
 import { decodeError, encodeError } from './control-codec.js'
 import { bodyBytesMax, controlBytesMax, frameTypes } from './frame-types.js'
 import { FrameReader } from './frame-reader.js'
-import type { TakeBody } from './frame-reader.js'
+import type { BorrowsBody, TakeBody } from './frame-reader.js'
 import { FrameWriter } from './frame-writer.js'
 import type { Timer, Timers } from '../../base/timers.js'
 
@@ -25,6 +26,8 @@ export interface FramedSocketUser {
   onBody(body: Buffer): void
   /** Comes before `onBody` once the handshake is over, for the frames that are too frequent to make a view of each. */
   readonly takeBody?: TakeBody
+  /** Counts once the handshake is over. Other bodies stay valid for ever. */
+  readonly borrows?: BorrowsBody
   /** Bytes were read, whether or not they completed a body, and no more bodies follow in this call. */
   onRead?(): void
   /** The connection is over; nothing follows. */
@@ -86,6 +89,7 @@ export class FramedSocket {
   open(user: FramedSocketUser, bytesMax = bodyBytesMax): void {
     this.#user = user
     this.#reader.takeBody = user.takeBody
+    this.#reader.borrows = user.borrows
     this.#reader.setBodyBytesMax(Math.min(bytesMax, bodyBytesMax))
   }
 
@@ -183,7 +187,11 @@ export class FramedSocket {
     if (chunks.length === 0) return
     this.#gathered = []
     this.#read(() => {
-      for (const chunk of chunks) this.#reader.push(chunk)
+      for (const chunk of chunks) {
+        // Node.js allocates a buffer for each read, and has no public way to reuse one on an accepted socket.
+        if (this.#reader.borrows !== undefined) adopt(chunk)
+        this.#reader.push(chunk)
+      }
     })
   }
 

@@ -1,9 +1,9 @@
 /** Raft messages by hand, fixed layout: docs/reference/peer-protocol.md. */
-import { viewOf } from '../../base/bytes.js'
 import { ClustorError } from '../../base/errors.js'
 import type { LogIndex, ReplicaId, Term } from '../../base/ids.js'
 import { writeUint64 } from '../../base/integers.js'
 import { assertNever } from '../../base/invariant.js'
+import { partOf } from '../../os/lent-bytes.js'
 import type { EntryRange } from '../../raft/entry-range.js'
 import {
   configurationBytes,
@@ -19,7 +19,7 @@ import { assertBodyBytes, assertBodyBytesMin, readPosition } from './integers.js
 export interface PeerMessage {
   readonly message: Message
   /** The frames of `message.entries`, back to back, exactly as in the log; null for a message without entries.
-   *  Received ones were verified; they may be a view of a larger receive buffer. Read-only by contract. */
+   *  Received ones were verified; they may be a view of a larger receive buffer, and lent (os/lent-bytes.ts). Read-only by contract. */
   readonly frames: Uint8Array | null
 }
 
@@ -253,7 +253,7 @@ function readAppend(
   const prevIndex = readIndex(body, 12)
   const prevTerm = readTerm(body, 20)
   const commitIndex = readIndex(body, 28)
-  const frames = body.length === headBytes ? null : viewOf(body, headBytes, body.length)
+  const frames = body.length === headBytes ? null : partOf(body, headBytes, body.length)
   const entries = frames === null ? null : decodeFrames(frames)
   if (entries !== null) assertFollows(entries, prevIndex, term)
   return {

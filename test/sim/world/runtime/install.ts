@@ -4,6 +4,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import v8 from 'node:v8'
 import zlib from 'node:zlib'
 
+import { checkLentBytes } from '../../../../src/os/lent-bytes.js'
 import { installNativeLog } from './native-log.js'
 import { installNetwork } from './node-net.js'
 import { installFiles } from './node-fs.js'
@@ -22,6 +23,7 @@ replace(process, 'geteuid', () => 1_000)
 replace(v8, 'getHeapStatistics', () => ({ used_heap_size: 0, heap_size_limit: 2 ** 32 }))
 replace(process.memoryUsage, 'rss', () => 0)
 syncBuiltinESMExports()
+checkLentBytes()
 
 function installRandomness(): void {
   replace(Math, 'random', (world) => world.between(0, 1))

@@ -241,6 +241,7 @@ class Socket extends Duplex {
   #receive(packet: Packet): void {
     if (this.destroyed) return
     if (packet === 'reset') this.destroy(systemError('ECONNRESET', 'read', ''))
-    else this.push(packet === 'end' ? null : packet)
+    // As in Node.js, each chunk has memory of its own, which its reader may free.
+    else this.push(packet === 'end' ? null : Buffer.from(new Uint8Array(packet).buffer))
   }
 }
