@@ -40,6 +40,8 @@ export class Subscription implements PendingRequest, RouteUser {
   readonly #entries = new Fifo<SubscriptionEntry>()
   readonly #context: ClientContext
   readonly #toIndex: number
+  /** The addresses of the nodes whose replica has stopped since the last entry. */
+  readonly #faultyNodes = new Set<string>()
   #nextIndex: LogIndex
   /** The history that #nextIndex belongs to; null while it is not known. */
   #history: PartitionHistory | null
@@ -117,6 +119,7 @@ export class Subscription implements PendingRequest, RouteUser {
     this.#entries.push(history === null ? entry : { index, term, payload, history })
     this.#bufferedBytes += creditOf(entry)
     this.#nextIndex = asIndex(entry.index + 1)
+    this.#faultyNodes.clear()
     this.#route.confirm()
     this.#notify()
   }
@@ -128,8 +131,13 @@ export class Subscription implements PendingRequest, RouteUser {
   failed(error: ClustorError): void {
     const connection = this.#connection
     this.#connection = null
+    // Endpoints are tried in turn, so a second fault at one node means that no other has served the subscription.
+    const isNewFault =
+      error.effect === 'fault' && connection !== null && !this.#faultyNodes.has(connection.address)
+    if (isNewFault) this.#faultyNodes.add(connection.address)
+    const mayGoOn = error.retryable || error.code === 'ERR_CLOSED' || isNewFault
     // A node sends ERR_NO_LEADER only after the other endpoints have been tried.
-    if (error.code === 'ERR_NO_LEADER' || (!error.retryable && error.code !== 'ERR_CLOSED')) {
+    if (error.code === 'ERR_NO_LEADER' || !mayGoOn) {
       this.end(error)
     } else if (connection !== null) {
       this.#route.leave(connection, error)

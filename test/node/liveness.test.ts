@@ -98,6 +98,28 @@ const counter = defineMachine({
   commands: { add: (state) => ++state.count },
 })
 
+test('a subscription leaves a replica whose disk fails, and reports that if it has no other', async (t) => {
+  const nodes = await found(t)
+  const leader = await nodes.leader()
+  const faulty = three.find((name) => name !== leader)!
+  const lastIndexFrom = (names: readonly string[], to: number) =>
+    nodes.ask(names, async (client) => {
+      let last = 0
+      for await (const { index } of client.subscribe('default', { to })) last = index
+      return last
+    })
+  const { version } = await put(nodes, [leader], 5_000)
+  const moving = lastIndexFrom([faulty, leader], version + 50)
+  const staying = t.throwsAsync(lastIndexFrom([faulty], version + 50))
+  await pause(500)
+
+  Object.assign(machineOf(faulty).disk, { errno: 'EROFS', failing: 'changes' })
+  for (let count = 0; count < 50; count++) await put(nodes, [leader], 5_000)
+
+  t.true((await moving) > version)
+  t.like(await staying, { effect: 'fault' })
+})
+
 test('the handles of a lone node work again after a failed sync, which is reported', async (t) => {
   const registry = new Registry()
   const machines = { store: () => new KeyValueMachine(), counter }
