@@ -30,7 +30,7 @@ const tenant = defineDatabase({
   queries: { count: (db) => db.prepare<number>('SELECT count(*) FROM items').pluck().get() },
 })
 
-const bytesOf = (path: string): number => find(currentWorld()!, path)!.storedBytes
+const bytesOf = (path: string): number => find(currentWorld()!, path)!.usedBytes
 const hasHeadroom = (node: string, partition = 'p'): boolean =>
   existsSync(`/machines/${node}/data/${partition}/wal/headroom.log`)
 

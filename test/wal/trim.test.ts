@@ -89,7 +89,7 @@ test('a log whose segment is nearly full keeps its spare and its headroom', asyn
 test('a trimmed log preallocates again, unless the disk is short of space', async (t) => {
   const machine = currentWorld()!.machine('m')
   const segmentBytes = (): number =>
-    find(currentWorld()!, `/machines/m/log/wal/${filesOn(machine).at(-1)}`)!.storedBytes
+    find(currentWorld()!, `/machines/m/log/wal/${filesOn(machine).at(-1)}`)!.usedBytes
   await run(machine, () => append(machine, ['first']))
   await run(machine, () => trim(machine))
   const trimmedBytes = segmentBytes()

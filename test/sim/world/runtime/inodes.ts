@@ -27,10 +27,6 @@ export class Directory {
     return [...this.entries.values()].reduce((sum, { usedBytes }) => sum + usedBytes, blockBytes)
   }
 
-  get storedBytes(): number {
-    return [...this.entries.values()].reduce((sum, inode) => sum + inode.storedBytes, blockBytes)
-  }
-
   /** A durable copy of everything that programs see in it. */
   copy(): Directory {
     return Directory.of([...this.entries].map(([name, inode]) => [name, inode.copy()]))
@@ -76,24 +72,27 @@ export class File {
   }
 
   get usedBytes(): number {
-    return spaceFor(this.#size)
+    return spaceFor(this.#size) - blockBytes * this.#holes.size
   }
 
-  /** What it would take on a file system with holes. The simulated disk gets no space back from them, as the worst real ones. */
-  get storedBytes(): number {
-    return this.usedBytes - blockBytes * this.#holes.size
-  }
-
+  /** Zeroes a range, and frees the blocks that lie wholly in it. The size stays. */
   punchHole(offset: number, byteCount: number): void {
-    this.write(offset, Buffer.alloc(byteCount))
-    const end = Math.floor((offset + byteCount) / blockBytes)
-    for (let block = Math.ceil(offset / blockBytes); block < end; block++) this.#holes.add(block)
+    const end = Math.min(offset + byteCount, this.#size)
+    if (end <= offset) return
+    this.#remember(offset, end - offset)
+    this.#buffer.subarray(offset, end).fill(0)
+    for (let block = Math.ceil(offset / blockBytes); (block + 1) * blockBytes <= end; block++)
+      this.#holes.add(block)
+  }
+
+  /** The space that `allocate` takes. */
+  holeBytesIn(start: number, end: number): number {
+    return blockBytes * this.#holesIn(start, end).length
   }
 
   /** Gives space to the holes in a range. */
   allocate(start: number, end: number): void {
-    for (const block of this.#holes)
-      if ((block + 1) * blockBytes > start && block * blockBytes < end) this.#holes.delete(block)
+    for (const block of this.#holesIn(start, end)) this.#holes.delete(block)
   }
 
   /** A copy of at most `byteCount` bytes. */
@@ -174,9 +173,18 @@ export class File {
     }
     const size = world.between(0, 1) < 0.5 ? this.#durableSize : this.#size
     const left = new File(bytes.subarray(0, size))
-    left.#holes = new Set(this.#holes)
+    // A hole that was not synced may have its old bytes again.
+    const isEmpty = (block: number): boolean =>
+      isZero(bytes.subarray(block * blockBytes, (block + 1) * blockBytes))
+    left.#holes = new Set([...this.#holes].filter(isEmpty))
     left.allocate(size, Infinity)
     return left
+  }
+
+  #holesIn(start: number, end: number): number[] {
+    return [...this.#holes].filter(
+      (block) => (block + 1) * blockBytes > start && block * blockBytes < end,
+    )
   }
 
   #durableBytes(): Buffer {

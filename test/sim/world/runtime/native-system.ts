@@ -62,11 +62,9 @@ export const nativeSystem = {
     fileOf(world, descriptor).write(offset, bytes),
   ),
   fdatasync: syscall((world, descriptor: number) => fileOf(world, descriptor).sync()),
-  fallocate: syscall((world, descriptor: number, size: number) => {
-    const file = fileOf(world, descriptor)
-    file.resize(Math.max(size, file.size))
-    if (file.inode instanceof File) file.inode.allocate(0, size)
-  }),
+  fallocate: syscall((world, descriptor: number, size: number) =>
+    fileOf(world, descriptor).allocate(size),
+  ),
   punchHole: syscall((world, descriptor: number, offset: number, byteCount: number) =>
     fileOf(world, descriptor).punchHole(offset, byteCount),
   ),

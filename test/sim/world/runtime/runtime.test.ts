@@ -11,6 +11,7 @@ import test from 'ava'
 import { replaceFile, syncDirectory } from '../../../../src/os/replace-file.js'
 import { dialSocket, startListening } from '../../../../src/transport/sockets.js'
 import { temporaryDirectory } from '../../../support/temporary-directory.js'
+import { open } from './syscalls.js'
 import { World } from './world.js'
 
 const forever = (): Promise<number> => new Promise(() => undefined)
@@ -168,3 +169,20 @@ test.serial('an unhandled rejection ends its own process and no other', async (t
 
   t.deepEqual(exits, ['crashed', 'exited'])
 })
+
+test.serial('a hole frees its blocks, and a write into it needs space again', (t) =>
+  World.run(1, async (world) => {
+    const { disk } = world.machine('a')
+    await fs.writeFile(file, Buffer.alloc(5 * 4_096, 1))
+    const opened = open(world, file, 'r+')
+    disk.fill(0)
+
+    opened.punchHole(100, 3 * 4_096)
+
+    t.is(disk.space.freeBytes, 2 * 4_096)
+    disk.fill(0)
+    t.throws(() => opened.write(4_096, Buffer.of(1)), { code: 'ENOSPC' })
+    t.throws(() => opened.allocate(opened.size), { code: 'ENOSPC' })
+    t.notThrows(() => opened.write(100, Buffer.of(1)))
+  }),
+)

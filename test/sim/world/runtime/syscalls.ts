@@ -32,19 +32,25 @@ export class OpenFile {
   }
 
   write(offset: number, bytes: Uint8Array): void {
-    const file = this.#beginChange('write', offset + bytes.length)
+    const file = this.#beginChange('write', offset, offset + bytes.length)
     if (!this.#disk.hasRoomToOverwrite(bytes.length))
       throw systemError('ENOSPC', 'write', this.#path)
     file.write(offset, bytes)
   }
 
-  /** It needs no space. Unlike a real hole, it frees none. */
+  /** Gives space to the first bytes of the file, which grows if it is shorter. */
+  allocate(size: number): void {
+    const file = this.#beginChange('ftruncate', 0, size)
+    file.resize(Math.max(size, file.size))
+    file.allocate(0, size)
+  }
+
   punchHole(offset: number, byteCount: number): void {
-    this.#beginChange('fallocate', 0).punchHole(offset, byteCount)
+    this.#beginChange('fallocate', 0, 0).punchHole(offset, byteCount)
   }
 
   resize(size: number): void {
-    this.#beginChange('ftruncate', size).resize(size)
+    this.#beginChange('ftruncate', Infinity, size).resize(size)
   }
 
   sync(): void {
@@ -54,9 +60,11 @@ export class OpenFile {
     else this.#disk.syncDirectory(inode)
   }
 
-  #beginChange(syscall: string, size: number): File {
+  /** The change needs space for the holes from `start` to `end`, and for a file that reaches `end`. */
+  #beginChange(syscall: string, start: number, end: number): File {
     const file = this.#file(syscall)
     this.#disk.beginChange(syscall, this.#path)
+    const size = Math.max(file.size, end) + file.holeBytesIn(start, end)
     if (this.#disk.hasRoomToGrow(file.size, size)) return file
     throw systemError('ENOSPC', syscall, this.#path)
   }
