@@ -1,5 +1,6 @@
 /** Waits until the cluster is in the state that the operator has asked for. */
 import type { NodeRow, PartitionRow } from '../../src/client.js'
+import { votersMax } from '../../src/control-plane/wanted-members.js'
 import type { PartitionStatus } from '../../src/replica/status/partition-status.js'
 import type { Nodes } from './nodes.js'
 import type { Replicas } from './step-rules.js'
@@ -77,7 +78,9 @@ function checkGroup(name: string, replicas: readonly Replica[], count: number): 
   for (const { node, leader, configuration, abstains } of replicas) {
     const { incoming, outgoing, learners } = configuration
     check(leader === leaders[0]!.node, `has a replica on ${node} that does not follow its leader`)
-    const isFinal = sorted(incoming) === ids && outgoing.length + learners.length === 0
+    const hasAll = sorted([...incoming, ...learners]) === ids
+    const isFinal =
+      hasAll && incoming.length === Math.min(count, votersMax) && outgoing.length === 0
     check(isFinal && !abstains, `has not finished a membership change on ${node}`)
   }
   return leaders[0]!

@@ -2,7 +2,7 @@
 import { integerBetween, SeededRandom } from '../../src/base/random.js'
 import type { Random } from '../../src/base/random.js'
 import { initialShape, stepKinds, stepRules } from './step-rules.js'
-import type { Shape, StepKind } from './step-rules.js'
+import type { initialPartitions, Shape, StepKind } from './step-rules.js'
 
 /** A kill or pause of one node that starts just before an operation. */
 export interface Disturbance {
@@ -33,16 +33,18 @@ export interface Plan {
 }
 
 /** Steps come in runs of two or more on the same node and partition.
- *  @param kinds the operations to draw from. One of them must be possible in any state. */
+ *  @param kinds the operations to draw from. One of them must be possible in any state.
+ *  @param start replaces the three or four nodes, or the partitions, with which a plan begins. */
 export function drawPlan(
   seed: number,
   stepCount: number,
   kinds: readonly StepKind[] = stepKinds,
+  start: { readonly nodeCount?: number; readonly partitions?: typeof initialPartitions } = {},
 ): Plan {
   const random = new SeededRandom(seed)
   const founding = anyOf(random, ['table', 'join'] as const)
-  const nodeCount = integerBetween(random, 3, 4)
-  const shape = initialShape(nodeCount)
+  const nodeCount = start.nodeCount ?? integerBetween(random, 3, 4)
+  const shape = initialShape(nodeCount, start.partitions)
   const steps: Step[] = []
   while (steps.length < stepCount) steps.push(...drawRun(random, shape, kinds))
   return { seed, founding, nodeCount, steps: steps.slice(0, stepCount) }

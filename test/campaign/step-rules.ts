@@ -55,9 +55,9 @@ export const initialPartitions: Readonly<Record<string, Replicas>> = {
   stock: 3,
 }
 
-export function initialShape(nodeCount: number): Shape {
+export function initialShape(nodeCount: number, existing = initialPartitions): Shape {
   const partitions: Shape['partitions'] = new Map([['extra', { state: 'absent', replicas: 1 }]])
-  for (const [name, replicas] of Object.entries(initialPartitions)) {
+  for (const [name, replicas] of Object.entries(existing)) {
     partitions.set(name, { state: 'live', replicas })
   }
   return { nodeCount, partitions }
@@ -78,7 +78,7 @@ export const stepRules: Readonly<Record<StepKind, StepRule>> = {
     undisturbedVariant: 'node down',
     related: ['remove', 'move', 'lose-disk', 'kill', 'rollback'],
     isDisturbable: true,
-    isPossible: ({ nodeCount }) => nodeCount === 3,
+    isPossible: ({ nodeCount }) => nodeCount <= 3,
     apply: (shape) => (shape.nodeCount += 1),
   },
   replace: {
@@ -91,8 +91,8 @@ export const stepRules: Readonly<Record<StepKind, StepRule>> = {
     variants: ['running', 'dead'],
     related: ['join', 'undelete', 'lose-disk', 'move'],
     isDisturbable: true,
-    isPossible: ({ nodeCount }) => nodeCount === 4,
-    apply: shrink,
+    isPossible: ({ nodeCount }) => nodeCount >= 4,
+    apply: (shape) => (shape.nodeCount -= 1),
   },
   drain: { related: ['remove', 'replace', 'kill', 'readdress', 'lose-disk'], isDisturbable: true },
   readdress: {

@@ -4,7 +4,7 @@ import type { NodeBug } from './planted-in-node.js'
 export const crossingBugs: readonly NodeBug[] = [
   {
     name: 'a replica stays stopped after its disk was read-only',
-    settings: ['any errno'],
+    settings: [],
     step: 'disk-errors',
     file: 'node/replicas/stop-causes.js',
     text: "ERR_READ_ONLY_FILESYSTEM: 'reopen',",

@@ -77,15 +77,21 @@ export class Costs {
   }
 
   /** The steps have changed the nodes and partitions, so the level is that of the same cluster after a restart. No client may run.
-   *  @param rest waits until the cluster has converged, and its idle partitions have closed. */
-  async checkLeaks(rest: () => Promise<void>): Promise<void> {
+   *  @param rest waits until the cluster has converged, and its idle partitions have closed.
+   *  @param databases these must close too, once the read-only transactions that the clients have abandoned have expired. */
+  async checkLeaks(rest: () => Promise<void>, databases: readonly string[]): Promise<void> {
     const { nodes, journal, program } = this.#operator
     const lingerMs = program.becomesDatabase ? snapshotIdleMs : callMs
     await Promise.all([rest(), sleep(lingerMs)])
+    await this.checkClosing(databases)
     const used = await this.#sample()
     await Promise.all(nodes.names.map((name) => nodes.restart(name)))
     await rest()
+    await this.checkClosing(databases)
     const fresh = await this.#sample()
+    // A restart may bring another format, for whose conversion each database closes its file once.
+    for (const [kind, count] of await this.#sample())
+      if (kind.endsWith('/state.db') && (fresh.get(kind) ?? 0) === 0) fresh.set(kind, count)
     journal.write('costs', `used: ${[...used].join(' ')}\nfresh: ${[...fresh].join(' ')}`)
     for (const [kind, count] of used) {
       const spare =
@@ -118,7 +124,7 @@ export class Costs {
     const { world } = nodes.machine(node)
     return nodes
       .directoriesOf(node, partition)
-      .reduce((sum, directory) => sum + (find(world, directory)?.storedBytes ?? 0), 0)
+      .reduce((sum, directory) => sum + (find(world, directory)?.usedBytes ?? 0), 0)
   }
 }
 

@@ -31,10 +31,6 @@ export interface SeedState {
 /** Thrown when the cluster has lost writes in a way that is documented, and has said so. The seed has passed. */
 export class LossReported extends Error {}
 
-/** Whether a clock has been wrong during these events. */
-export const hasWrongClock = (events: readonly string[]): boolean =>
-  events.some((event) => /^(clock jump|clock step|wrong clock)/.test(event))
-
 /** A step in a world, where machines, disks and links can be manipulated. */
 export class FaultContext extends StepContext {
   declare readonly operator: WorldOperator
@@ -55,14 +51,13 @@ export class FaultContext extends StepContext {
 
   /** The error of the next failing disk. */
   readonly drawErrno = (): Errno => {
-    if (!this.has('any errno')) return 'EIO'
     const errno = anyOf(this.#errnoRandom, errnos)
     this.note(`errno: ${errno}`)
     return errno
   }
 
   get hadWrongClock(): boolean {
-    return hasWrongClock(this.#state.events)
+    return this.#state.events.some((event) => /^(clock jump|clock step|wrong clock)/.test(event))
   }
 
   get applications(): Applications | null {

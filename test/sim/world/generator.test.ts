@@ -6,30 +6,29 @@ import { drawWorldPlan } from './generator.js'
 import { knownFaultOf } from './known-faults.js'
 import { Pairs } from './pairs.js'
 import { settingsOf } from './plan.js'
-import { presets } from './presets.js'
+import { presets, swarmPeriod } from './presets.js'
 import { allSettings } from './settings.js'
 import { isPossibleWith } from './step-table.js'
 
-const plansOf = (preset: (typeof presets)[keyof typeof presets], length: number) =>
-  Array.from({ length }, (_, at) => drawWorldPlan(preset(at + 1), at + 1))
+const seeds = Array.from({ length: swarmPeriod }, (_, at) => 1_234 + at)
+const plans = seeds.map((seed) => drawWorldPlan(presets.swarm(seed), seed))
 
 test('the swarm draws only steps that its settings allow', (t) => {
-  const forbidden = plansOf(presets.swarm, 400).flatMap((plan) =>
+  const forbidden = plans.flatMap((plan) =>
     plan.steps.filter(({ kind }) => !isPossibleWith(settingsOf(plan), kind)),
   )
 
   t.deepEqual(forbidden, [])
 })
 
-test('the swarm plans every possible pair of a setting and a step', (t) => {
+test('the first steps of 400 consecutive swarm seeds have every pair with a setting', (t) => {
   const pairs = new Pairs()
-  const plans = plansOf(presets.swarm, 2_000)
-  for (const plan of plans)
-    pairs.add(
-      settingsOf(plan),
-      plan.steps.map(({ kind }) => kind),
-    )
+  for (const plan of plans) {
+    const [first, second] = plan.steps.map(({ kind }) => kind)
+    pairs.add(settingsOf(plan), second === 'undelete' ? [first!, second] : [first!])
+  }
 
+  t.true(swarmPeriod <= 400)
   t.regex(pairs.describeMissing()[0]!, /^not reached: 0 of \d+ pairs of a setting and a step$/)
   t.deepEqual([...new Set(plans.flatMap(settingsOf))].sort(), allSettings.toSorted())
 })

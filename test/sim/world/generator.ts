@@ -2,15 +2,22 @@
 import { integerBetween, SeededRandom } from '../../../src/base/random.js'
 import type { Random } from '../../../src/base/random.js'
 import { anyOf, drawPlan } from '../../campaign/plan.js'
+import type { Plan } from '../../campaign/plan.js'
 import { initialPartitions, stepKinds, stepRules } from '../../campaign/step-rules.js'
 import type { StepKind } from '../../campaign/step-rules.js'
 import { troubleKinds } from './faults/troubles.js'
 import type { Trouble } from './faults/troubles.js'
 import { settingsOf } from './plan.js'
 import type { WorldPlan, WorldStep } from './plan.js'
-import { commonFlags, defaultElectionMs, featureFlags, timerFlags } from './settings.js'
-import type { Feature, WorldSettings } from './settings.js'
-import { isPossibleWith, ruleOf } from './step-table.js'
+import {
+  commonFlags,
+  defaultElectionMs,
+  featureFlags,
+  sizeSettings,
+  timerFlags,
+} from './settings.js'
+import type { Feature, Setting, WorldSettings } from './settings.js'
+import { faultKinds, isPossibleWith, ruleOf } from './step-table.js'
 import type { FaultKind, WorldStepKind } from './step-table.js'
 import { typedPartition } from './workload/tally.js'
 
@@ -29,6 +36,9 @@ export type Preset =
   /** Appends a step. The fields that are not given are drawn. */
   | { readonly step: FaultKind; readonly given?: Partial<Pick<WorldStep, 'partition' | 'variant'>> }
   | { readonly mix: Mix }
+  | { readonly swarm: Swarm }
+  /** Draws a part again and again, until the plan has these settings and allows this kind of step. */
+  | { readonly redraw: Preset; readonly until: readonly Setting[]; readonly allows: WorldStepKind }
   | { readonly draw: 'founding trouble' | 'step of the migration' }
 
 /** Operations of the campaign, which also draws the nodes and their founding, with faults at random positions between them. */
@@ -38,8 +48,15 @@ interface Mix {
   readonly stepCount: number
   /** One that is listed twice is drawn twice as often. */
   readonly faults: readonly FaultKind[]
-  /** Swarm testing: the seed uses a random half of the kinds that its settings allow, which makes rare combinations likelier. */
-  readonly isSwarm?: boolean
+}
+
+/** Swarm testing: the seed uses a random half of the kinds that its settings allow, which makes rare combinations likelier. */
+interface Swarm {
+  /** The kind of the first step. If that needs a deleted partition, it is the second. */
+  readonly first: WorldStepKind
+  readonly stepCount: number
+  /** How many of the steps are operations of the campaign is drawn from these. */
+  readonly operationCounts: readonly number[]
 }
 
 export function drawWorldPlan(preset: Preset, seed: number): WorldPlan {
@@ -83,6 +100,15 @@ function apply(plan: WorldPlan, preset: Preset, random: Random): WorldPlan {
     return { ...plan, steps: [...plan.steps, step] }
   }
   if ('mix' in preset) return drawMix(plan, preset.mix, random)
+  if ('swarm' in preset) return drawSwarm(plan, preset.swarm, random)
+  if ('redraw' in preset) {
+    for (;;) {
+      const drawn = apply(plan, preset.redraw, random)
+      const settings = settingsOf(drawn)
+      const hasAll = preset.until.every((each) => settings.includes(each))
+      if (hasAll && isPossibleWith(settings, preset.allows)) return drawn
+    }
+  }
   if (preset.draw === 'founding trouble') return { ...plan, foundingTrouble: drawTrouble(random) }
   const step = integerBetween(random, 0, plan.steps.length - 1)
   return { ...plan, migration: plan.migration && { ...plan.migration, step } }
@@ -98,15 +124,16 @@ function withSettings(
 }
 
 function drawMix(plan: WorldPlan, mix: Mix, random: Random): WorldPlan {
-  const { campaignSeed, operationCount, stepCount, isSwarm = false } = mix
-  const select = <Kind extends WorldStepKind>(kinds: readonly Kind[]): readonly Kind[] => {
-    if (!isSwarm) return kinds
-    const possible = kinds.filter((kind) => isPossibleWith(settingsOf(plan), kind))
-    return possible.filter(() => anyOf(random, [true, false]))
-  }
-  const operations = withPrerequisites(select(stepKinds))
-  const faults = select(mix.faults)
-  const { nodeCount, founding, ...campaign } = drawPlan(campaignSeed, operationCount, operations)
+  const campaign = drawPlan(mix.campaignSeed, mix.operationCount)
+  return { ...withFaults(plan, campaign, mix, random), partitions: initialPartitions }
+}
+
+function withFaults(
+  plan: WorldPlan,
+  { nodeCount, founding, ...campaign }: Plan,
+  { stepCount, faults }: Pick<Mix, 'stepCount' | 'faults'>,
+  random: Random,
+): WorldPlan {
   const steps: WorldStep[] = campaign.steps.map((step) => ({
     ...step,
     trouble: drawTrouble(random),
@@ -116,8 +143,48 @@ function drawMix(plan: WorldPlan, mix: Mix, random: Random): WorldPlan {
     const kind = faults.length === 1 ? faults[0]! : anyOf(random, faults)
     steps.splice(integerBetween(random, 0, steps.length), 0, drawFault(random, kind))
   }
-  const mixed = { ...plan, nodeCount, founding, partitions: initialPartitions, steps }
-  return isSwarm ? adaptToFeatures(mixed, random) : mixed
+  return { ...plan, nodeCount, founding, steps }
+}
+
+function drawSwarm(plan: WorldPlan, swarm: Swarm, random: Random): WorldPlan {
+  const { first, stepCount, operationCounts } = swarm
+  const settings = settingsOf(plan)
+  const select = <Kind extends WorldStepKind>(kinds: readonly Kind[]): readonly Kind[] =>
+    kinds.filter(
+      (kind) => kind === first || (isPossibleWith(settings, kind) && anyOf(random, [true, false])),
+    )
+  const partitions = partitionsFor(settings)
+  const start = {
+    partitions,
+    ...(sizeSettings.has(plan.nodeCount) && { nodeCount: plan.nodeCount }),
+  }
+  for (;;) {
+    const [operations, faults] = [withPrerequisites(select(stepKinds)), select(faultKinds)]
+    const campaign = drawPlan(
+      random.nextUint32(),
+      anyOf(random, operationCounts),
+      operations,
+      start,
+    )
+    const mixed = withFaults({ ...plan, partitions }, campaign, { stepCount, faults }, random)
+    const steps = mixed.steps.map((step) => adaptToSettings(step, settings, random))
+    if (!beginsWith(steps, first)) continue
+    // The first step must find the storage for which it was drawn.
+    const step = integerBetween(random, 1, steps.length - 1)
+    return { ...mixed, steps, migration: plan.migration && { ...plan.migration, step } }
+  }
+}
+
+function beginsWith([one, two]: readonly WorldStep[], kind: WorldStepKind): boolean {
+  if (kind === 'undelete') return one?.kind === 'delete' && two?.kind === kind
+  return one?.kind === kind && (ruleOf(kind).appliesAtFirst?.(one) ?? true)
+}
+
+function partitionsFor(settings: readonly Setting[]): WorldPlan['partitions'] {
+  if (settings.includes('one node')) return { ...initialPartitions, stock: 1 }
+  // A rebalancer could put the only copy of a partition on the node whose disk a step is about to lose.
+  if (settings.includes('automatic rebalancing')) return { ...initialPartitions, orders: 3 }
+  return initialPartitions
 }
 
 /** The campaign needs an operation that is possible in any state, and `undelete` needs a deletion. */
@@ -130,22 +197,20 @@ function withPrerequisites(kinds: readonly StepKind[]): StepKind[] {
   ]
 }
 
-/** Aims the steps at what the features offer, and lets operations meet lasting faults. */
-function adaptToFeatures(plan: WorldPlan, random: Random): WorldPlan {
-  const { features } = plan.settings
-  // A rebalancer could put the only copy of a partition on the node whose disk a step is about to lose.
-  const needsCopies = features.includes('automatic rebalancing')
-  const adapt = (step: WorldStep): WorldStep => ({
+/** Aims a step at what the settings offer, and lets an operation meet a lasting fault. */
+function adaptToSettings(step: WorldStep, settings: readonly Setting[], random: Random): WorldStep {
+  const { takesTyped, isOnline, variantOfOneNode = step.variant } = ruleOf(step.kind)
+  const needsCopies = settings.includes('automatic rebalancing')
+  return {
     ...step,
-    isIdle: features.includes('sleep') && anyOf(random, [true, true, true, false]),
-    ...(ruleOf(step.kind).takesTyped === true &&
-      anyOf(random, [true, false]) && { partition: typedPartition }),
-    ...(ruleOf(step.kind).isOnline === true &&
+    isIdle: settings.includes('sleep') && anyOf(random, [true, true, true, false]),
+    ...(takesTyped === true && anyOf(random, [true, false]) && { partition: typedPartition }),
+    ...(isOnline === true &&
       anyOf(random, [true, false]) && { hasLastingFault: true, trouble: null }),
     ...(needsCopies && step.variant === '1 replica' && { variant: '3 replicas' }),
-  })
-  const partitions = needsCopies ? { ...plan.partitions, orders: 3 as const } : plan.partitions
-  return { ...plan, partitions, steps: plan.steps.map(adapt) }
+    // A disturbance stops another node than the one that the step restarts.
+    ...(settings.includes('one node') && { variant: variantOfOneNode, disturbance: null }),
+  }
 }
 
 function drawTrouble(random: Random): Trouble | null {

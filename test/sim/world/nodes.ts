@@ -2,6 +2,7 @@ import { existsSync, readFileSync } from 'node:fs'
 
 import type { Ended } from '../../../src/testing.js'
 import { Nodes } from '../../campaign/nodes.js'
+import { Disk } from './runtime/disk.js'
 import { errnos } from './runtime/errnos.js'
 import type { Machine } from './runtime/machine.js'
 import { currentWorld } from './runtime/world.js'
@@ -33,7 +34,9 @@ export class WorldNodes extends Nodes {
   }
 
   machine(name: string): Machine {
-    return currentWorld()!.machine(name)
+    const machine = currentWorld()!.machine(name)
+    if (this.#features.includes('walDir')) machine.logDisk ??= new Disk(machine.world, machine.disk)
+    return machine
   }
 
   override dataDir(name: string): string {
@@ -56,7 +59,8 @@ export class WorldNodes extends Nodes {
 
   override launch(name: string): void {
     const machine = this.machine(name)
-    if (this.#features.includes('small disks')) machine.disk.capacityBytes = smallDiskBytes
+    if (this.#features.includes('small disks'))
+      for (const disk of machine.disks) disk.capacityBytes = smallDiskBytes
     if (this.#features.includes('few descriptors')) machine.descriptorsMax = fewDescriptors
     super.launch(name)
   }

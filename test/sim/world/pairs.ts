@@ -1,19 +1,8 @@
 /** Which combinations a range of seeds has reached. Only steps that ran count, and not those that were planned or not applicable. */
-import { allSettings, featureFlags, storageSettings } from './settings.js'
-import type { Feature, Setting } from './settings.js'
+import { allSettings, possibleSettings } from './settings.js'
+import type { Setting } from './settings.js'
 import { isPossibleWith, worldStepKinds } from './step-table.js'
 import type { WorldStepKind } from './step-table.js'
-
-const features = Object.keys(featureFlags) as Feature[]
-const storages = Object.values(storageSettings)
-
-/** Every combination of settings that a seed can have. A standby needs a database. */
-const worlds: readonly (readonly Setting[])[] = features
-  .reduce<Setting[][]>(
-    (sets, feature) => sets.flatMap((set) => [set, [...set, feature]]),
-    storages.map((storage) => [storage]),
-  )
-  .filter((set) => !set.includes('standby') || set.includes('database'))
 
 export class Pairs {
   readonly #reached = new Set<string>()
@@ -30,11 +19,11 @@ export class Pairs {
   describeMissing(): string[] {
     const withSettings = allSettings.map((setting): Row => [
       `with ${setting}`,
-      worlds.filter((world) => world.includes(setting)),
+      possibleSettings.filter((world) => world.includes(setting)),
     ])
     const afterSteps = worldStepKinds.map((kind): Row => [
       `after ${kind}`,
-      worlds.filter((world) => isPossibleWith(world, kind)),
+      possibleSettings.filter((world) => isPossibleWith(world, kind)),
     ])
     return [
       ...this.#describe('a setting and a step', withSettings),

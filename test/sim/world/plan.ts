@@ -2,7 +2,7 @@
 import type { Plan, Step } from '../../campaign/plan.js'
 import type { initialPartitions } from '../../campaign/step-rules.js'
 import type { Trouble } from './faults/troubles.js'
-import { storageSettings } from './settings.js'
+import { sizeSettings, storageSettings } from './settings.js'
 import type { Setting, WorldSettings } from './settings.js'
 import type { WorldStepKind } from './step-table.js'
 import type { TallyStorage } from './workload/tally.js'
@@ -37,10 +37,10 @@ export interface WorldPlan extends Pick<Plan, 'seed' | 'nodeCount'> {
 }
 
 /** The settings with which a plan begins. */
-export const settingsOf = ({ settings, storage }: WorldPlan): Setting[] => [
-  ...settings.features,
-  storageSettings[storage],
-]
+export function settingsOf({ settings, storage, nodeCount }: WorldPlan): Setting[] {
+  const size = sizeSettings.get(nodeCount)
+  return [...settings.features, storageSettings[storage], ...(size === undefined ? [] : [size])]
+}
 
 /** The same plan with its typed machine in memory, and so without a standby. */
 export function withoutSqlite(plan: WorldPlan): WorldPlan {

@@ -4,9 +4,9 @@
 import { initialPartitions } from '../../campaign/step-rules.js'
 import type { Preset } from './generator.js'
 import type { WorldPlan } from './plan.js'
-import { defaultElectionMs } from './settings.js'
-import type { Feature } from './settings.js'
-import { faultKinds } from './step-table.js'
+import { defaultElectionMs, possibleSettings } from './settings.js'
+import type { Feature, Setting } from './settings.js'
+import { isPossibleWith, worldStepKinds } from './step-table.js'
 import type { FaultKind } from './step-table.js'
 import { typedPartition } from './workload/tally.js'
 import type { TallyStorage } from './workload/tally.js'
@@ -86,14 +86,14 @@ const timers = (choices: readonly number[], rest: (electionMs: number) => Preset
   oneOf(...choices.map((electionMs) => [{ electionMs }, rest(electionMs)]))
 
 /** Every setting is independent of the others, except that a standby needs a database and that leases exclude sleep. */
-const swarm = (seed: number): Preset => [
+const swarmSettings: Preset = [
+  values('nodeCount', 1, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 5),
   oneOf(feature('backup'), feature('backup'), feature('backup'), nothing),
   oneOf(feature('tenants'), feature('tenants'), nothing),
   oneIn(3, feature('automatic rebalancing')),
   oneIn(3, feature('walDir')),
   oneIn(4, feature('small disks')),
   oneIn(3, feature('few descriptors')),
-  feature('any errno'),
   oneOf(...[plain, inMemory, onSqlite, databases].map((choices) => oneOf(...choices)), [
     oneOf(...databases),
     feature('standby'),
@@ -103,15 +103,37 @@ const swarm = (seed: number): Preset => [
     oneOf([feature('sleep'), flags('', quiescence)], rarelyLease(electionMs)),
   ),
   delays(8),
-  oneOf(
-    ...[1, 2, 2, 3, 3].map((operationCount) => ({
-      mix: { campaignSeed: seed, operationCount, stepCount: 5, faults: faultKinds, isSwarm: true },
-    })),
-  ),
-  { draw: 'step of the migration' },
   values('slowStartPercent', 0, 0, 10),
   { set: { walNode: null, checksCosts: true } },
 ]
+
+/** Each setting is in one row, whose settings do not exclude each other. */
+const rounds: readonly (readonly Setting[])[] = [
+  ['plain machine', 'backup'],
+  ['memory machine', 'tenants', 'small disks'],
+  ['SQLite machine', 'keys'],
+  ['database', 'walDir'],
+  ['standby', 'few descriptors'],
+  ['sleep', 'automatic rebalancing'],
+  ['one node'],
+  ['five nodes'],
+]
+
+/** So many consecutive seeds of the swarm have every possible pair of a setting and a step. */
+export const swarmPeriod = rounds.length * worldStepKinds.length
+
+/** Chance alone would miss some pairs. So the seeds take each kind of first step in turn, and with it each row of `rounds`. */
+function swarm(seed: number): Preset {
+  const first = worldStepKinds[seed % worldStepKinds.length]!
+  const round = rounds[Math.floor(seed / worldStepKinds.length) % rounds.length]!
+  const until = round.filter((setting) =>
+    possibleSettings.some((all) => all.includes(setting) && isPossibleWith(all, first)),
+  )
+  return [
+    { redraw: swarmSettings, until, allows: first },
+    { swarm: { first, stepCount: 5, operationCounts: [1, 2, 2, 3, 3] } },
+  ]
+}
 
 /** A storm, and then another one or a dispute. */
 const twoStorms = oneOf(

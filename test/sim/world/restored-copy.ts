@@ -61,7 +61,7 @@ export async function compareWithBackup(operator: WorldOperator): Promise<void> 
     )
     const expected = tenantRows[at]!
     // A timer that has not fired yet may add a row in either cluster.
-    const isPending = [...tenant.timers].some((id) => !expected.some((row) => row.id === id))
+    const isPending = [...tenant.timers.keys()].some((id) => !expected.some((row) => row.id === id))
     const compared = isPending ? found.slice(0, expected.length) : found
     checkEqual(`the restored ${tenant.name}`, compared, expected)
   }

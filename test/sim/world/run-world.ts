@@ -14,9 +14,10 @@ import { diagnose, endEarlierStates } from '../../campaign/run-seed.js'
 import { NotApplicable } from '../../campaign/step-context.js'
 import { describeError } from '../../campaign/violation.js'
 import { CoordinationRounds } from './coordination.js'
-import { FaultContext, hasWrongClock, LossReported } from './fault-context.js'
+import { FaultContext, LossReported } from './fault-context.js'
 import type { SeedState } from './fault-context.js'
 import { configureJoin } from './faults/disks.js'
+import { volumeOf } from './faults/files.js'
 import { duringLastingFault } from './faults/liveness.js'
 import { troubled } from './faults/troubles.js'
 import { foundCluster } from './founding.js'
@@ -254,14 +255,15 @@ class Run implements SeedState {
     const { costs, tenants, program } = operator
     this.note('costs are checked')
     await operator.stopClients()
-    const isTypedIdle = program.storage === 'database' && !this.#has('standby')
-    const idle = [...operator.idlePartitions, ...(isTypedIdle ? [typedPartition] : [])]
-    await costs.checkLeaks(async () => {
+    const isTypedIdle =
+      this.#has('sleep') && program.storage === 'database' && !this.#has('standby')
+    const rest = async (): Promise<void> => {
       await operator.converge()
       await sleep(Math.max(0, tenants.lastDueMs - Date.now()))
-      if (this.#has('sleep')) await costs.checkClosing(idle)
-    })
-    await this.#verifyFeatures(!hasWrongClock(this.events))
+      if (this.#has('sleep')) await costs.checkClosing(operator.idlePartitions)
+    }
+    await costs.checkLeaks(rest, isTypedIdle ? [typedPartition] : [])
+    await this.#verifyFeatures(true)
   }
 
   async #deployDuring(step: WorldStep, perform: () => Promise<void>): Promise<void> {
@@ -326,7 +328,7 @@ class Run implements SeedState {
 
   #copyVolumes(): void {
     for (const name of this.operator.nodes.names) {
-      const copy = this.#world.machine(name).disk.root.copy()
+      const copy = volumeOf(this.#world.machine(name)).copy()
       this.volumeCopies.set(name, [...(this.volumeCopies.get(name) ?? []), copy])
     }
   }

@@ -14,19 +14,17 @@ export const featureFlags = {
   standby: [],
   /** Two databases and a key-value store that get a call now and then. */
   tenants: [],
-  /** A directory beside the data directory, on the same disk. */
+  /** The logs are on a second disk. */
   walDir: [],
   /** See `smallDiskBytes`. */
   'small disks': [],
   /** See `fewDescriptors`. */
   'few descriptors': [],
-  /** A failing disk returns any error that the call can return, and not only EIO. */
-  'any errno': [],
 } as const satisfies Record<string, readonly string[]>
 
 export type Feature = keyof typeof featureFlags
 
-/** The capacity of a node's disk with the feature `small disks`. */
+/** The capacity of each disk of a node with the feature `small disks`. */
 export const smallDiskBytes = 48 * 2 ** 20
 /** The limit of a node's process with the feature `few descriptors`. It suffices to open all partitions at once. */
 export const fewDescriptors = 80
@@ -39,13 +37,36 @@ export const storageSettings = {
   database: 'database',
 } as const satisfies Record<TallyStorage, string>
 
+/** By the number of nodes with which a cluster begins. The usual three or four have no name. */
+export const sizeSettings = new Map<number, 'one node' | 'five nodes'>([
+  [1, 'one node'],
+  [5, 'five nodes'],
+])
+
 /** What a step can need or exclude. */
-export type Setting = Feature | (typeof storageSettings)[TallyStorage]
+export type Setting = Feature | (typeof storageSettings)[TallyStorage] | 'one node' | 'five nodes'
 
 export const allSettings: readonly Setting[] = [
   ...(Object.keys(featureFlags) as Feature[]),
   ...Object.values(storageSettings),
+  ...sizeSettings.values(),
 ]
+
+const either = (sets: readonly Setting[][], choices: readonly Setting[]): Setting[][] =>
+  sets.flatMap((set) => [set, ...choices.map((choice) => [...set, choice])])
+
+/** Every combination of settings that a seed can have. A standby needs a database. */
+export const possibleSettings: readonly (readonly Setting[])[] = (
+  Object.keys(featureFlags) as Feature[]
+)
+  .reduce(
+    (sets, feature) => either(sets, [feature]),
+    either(
+      Object.values(storageSettings).map((storage) => [storage]),
+      [...sizeSettings.values()],
+    ),
+  )
+  .filter((set) => !set.includes('standby') || set.includes('database'))
 
 export interface WorldSettings {
   readonly features: readonly Feature[]

@@ -2,28 +2,58 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 
 import { integerBetween } from '../../../../src/base/random.js'
+import type { Random } from '../../../../src/base/random.js'
 import { anyOf } from '../../../campaign/plan.js'
 import { LossReported } from '../fault-context.js'
 import type { FaultContext } from '../fault-context.js'
 import { askWhy } from '../remedies.js'
+import type { Disk } from '../runtime/disk.js'
+import type { Errno } from '../runtime/errnos.js'
+import type { Machine } from '../runtime/machine.js'
 
 /** Nodes exchange their anchors, and store durability proofs, every ten seconds. */
 const anchorMs = 10_000
 
-/** Another program fills the disk for a while. Some disks then refuse overwrites too. */
+/** What a fault hits: the only disk of a machine, or either or both of its two. */
+export const drawDisks = ({ disk, logDisk, disks }: Machine, random: Random): readonly Disk[] =>
+  logDisk === null ? disks : anyOf(random, [[disk], [logDisk], disks])
+
+/** Another program fills disks. Some then refuse overwrites too. @returns what frees them. */
+export function takeSpace(machine: Machine, random: Random): () => void {
+  const disks = drawDisks(machine, random)
+  for (const disk of disks) {
+    disk.copiesOnWrite = anyOf(random, [false, false, true])
+    disk.fill(anyOf(random, [0, 0, 8_192, 100_000]))
+  }
+  return () => {
+    for (const disk of disks) disk.free()
+  }
+}
+
+/** @returns what ends the failure. */
+export function failCalls(
+  disks: readonly Disk[],
+  calls: Disk['failing'],
+  errno: Errno,
+): () => void {
+  for (const disk of disks) Object.assign(disk, { errno, failing: calls })
+  return () => {
+    for (const disk of disks) disk.failing = 'nothing'
+  }
+}
+
 export async function fillDisk({ machine, random }: FaultContext): Promise<void> {
-  machine.disk.copiesOnWrite = anyOf(random, [false, false, true])
-  machine.disk.fill(anyOf(random, [0, 0, 8_192, 100_000]))
+  const free = takeSpace(machine, random)
   await sleep(integerBetween(random, 2_000, 12_000))
-  machine.disk.free()
+  free()
 }
 
 export async function failDisk(step: FaultContext): Promise<void> {
   const { machine, random, variant } = step
-  machine.disk.errno = step.drawErrno()
-  machine.disk.failing = variant === 'reads and writes' ? 'everything' : 'changes'
+  const calls = variant === 'reads and writes' ? 'everything' : 'changes'
+  const heal = failCalls(drawDisks(machine, random), calls, step.drawErrno())
   await sleep(integerBetween(random, 50, 4_000))
-  machine.disk.failing = 'nothing'
+  heal()
 }
 
 /** The power fails in the middle of a change of the node's disk. The machines come back by themselves. */
@@ -37,7 +67,7 @@ export async function failPower({ nodes, machine, random, variant }: FaultContex
   machine.disk.cancelInterruption()
 }
 
-/** The node's volume goes back to a copy that was taken while it ran (docs/explanation/proofs.md).
+/** The node's volume, or one of its two, goes back to a copy that was taken while it ran (docs/explanation/proofs.md).
  *
  *  - `old`: the peers have newer anchors, so nothing may be lost.
  *  - `recent`: they may have none yet.
@@ -46,10 +76,10 @@ export async function restoreVolume(step: FaultContext): Promise<void> {
   const { nodes, node, machine, random, variant } = step
   await step.makeDispensable()
   const rollBack = async (stop: () => Promise<unknown>): Promise<void> => {
-    const copy = machine.disk.root.copy()
+    const copies = drawDisks(machine, random).map((disk) => ({ disk, copy: disk.root.copy() }))
     await sleep(variant === 'recent' ? integerBetween(random, 200, 5_000) : anchorMs + 2_000)
     await stop()
-    machine.disk.restore(copy)
+    for (const { disk, copy } of copies) disk.restore(copy)
   }
   if (variant !== 'peers down') {
     await rollBack(() => nodes.stop(node, 'SIGKILL'))

@@ -11,6 +11,7 @@ import { describeError } from '../../../campaign/violation.js'
 import type { FaultContext } from '../fault-context.js'
 import { Directory } from '../runtime/inodes.js'
 import type { File } from '../runtime/inodes.js'
+import type { Machine } from '../runtime/machine.js'
 import { typedPartition } from '../workload/tally.js'
 
 /** Paths relative to a data directory, and their files. Those in `walDir` begin with `../wal`. */
@@ -72,7 +73,7 @@ function drawDamage(step: FaultContext): Damage | null {
   const folder = anyOf(random, [partition, partition, partition, '_control', typedPartition])
   const isCandidate = (name: string): boolean =>
     concerns(name, folder) && (variant === 'remove' || !uncheckedFiles.test(name))
-  const files = new Map([...filesOn(machine.disk.root)].filter(([name]) => isCandidate(name)))
+  const files = new Map([...filesOn(volumeOf(machine))].filter(([name]) => isCandidate(name)))
   if (variant === 'remove')
     return { name: drawFile(random, [...files.keys()]), bytes: null, detail: '' }
   if (variant === 'flip') {
@@ -90,6 +91,10 @@ function drawDamage(step: FaultContext): Damage | null {
   const name = drawFile(random, changed)
   return { name, bytes: earlier.get(name)!.read(), detail: '' }
 }
+
+/** The directories of a machine, on whichever disk. */
+export const volumeOf = ({ disk, logDisk }: Machine): Directory =>
+  logDisk === null ? disk.root : Directory.of([...disk.root.entries, ['wal', logDisk.root]])
 
 function filesOn(volume: Directory): Files {
   const below = (directory: Directory, parent: string): [string, File][] =>
@@ -157,7 +162,8 @@ function flipBit(random: Random, bytes: Buffer): { bytes: Buffer; detail: string
 const concerns = (name: string, partition: string): boolean =>
   !name.includes('/') || name.startsWith(`${partition}/`) || name.startsWith(`../wal/${partition}-`)
 
-function affectsOnlyCopy({ operator, node }: FaultContext, name: string): boolean {
+function affectsOnlyCopy({ operator, nodes, node }: FaultContext, name: string): boolean {
+  if (nodes.names.length === 1) return true
   const sole = [...operator.live.keys()].filter(
     (partition) => operator.placement(partition).holders.join() === node,
   )
@@ -168,5 +174,5 @@ function affectsOnlyCopy({ operator, node }: FaultContext, name: string): boolea
 function put({ machine }: FaultContext, file: string, bytes: Buffer | null): void {
   if (bytes === null) rmSync(file)
   else writeFileSync(file, bytes)
-  machine.disk.restore(machine.disk.root)
+  for (const disk of machine.disks) disk.restore(disk.root)
 }

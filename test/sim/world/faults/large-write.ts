@@ -5,6 +5,7 @@ import { eventually, expect } from '../../../campaign/violation.js'
 import type { FaultContext } from '../fault-context.js'
 import { noteReached } from '../reached.js'
 import { check } from '../workload/checks.js'
+import { drawDisks } from './disks.js'
 
 /** A smaller write does not count as large, and a larger one only costs time. */
 const writeBytes = 1_100_000
@@ -21,7 +22,8 @@ export async function writeOnSmallDisks({
   const victim = anyOf(random, [null, anyOf(random, machines)])
   note(`large write: ${percent} % of the free space`)
   for (const machine of machines)
-    if (machine !== roomy) machine.disk.fill(Math.floor((100 * writeBytes) / percent))
+    for (const disk of machine === roomy ? [] : drawDisks(machine, random))
+      disk.fill(Math.floor((100 * writeBytes) / percent))
   victim?.disk.interruptAfter(integerBetween(random, 1, 1_500), () => victim.powerOff())
 
   const ballast = await operator.typed.writeBallast(writeBytes)
@@ -41,7 +43,7 @@ export async function writeOnSmallDisks({
   noteReached('large write')
 
   victim?.disk.cancelInterruption()
-  for (const { disk } of machines) disk.free()
+  for (const disk of machines.flatMap(({ disks }) => disks)) disk.free()
   for (const name of nodes.names)
     if (/ENOSPC|disk is full/.test(nodes.exitMessageOf(name))) await nodes.restart(name)
   await operator.convergeUnaided()

@@ -4,9 +4,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { integerBetween, SeededRandom } from '../../../../src/base/random.js'
 import type { Random } from '../../../../src/base/random.js'
 import { anyOf } from '../../../campaign/plan.js'
-import type { Disk } from '../runtime/disk.js'
 import type { Errno } from '../runtime/errnos.js'
 import type { Machine } from '../runtime/machine.js'
+import { drawDisks, failCalls, takeSpace } from './disks.js'
 import { kill, linksBetween } from './storm.js'
 import type { Link } from './storm.js'
 
@@ -21,15 +21,16 @@ export interface Victim {
 export type Heal = () => void
 
 export const lastingFaults = {
-  'no space': ({ machine: { disk }, random }) => {
-    disk.copiesOnWrite = anyOf(random, [false, false, true])
-    disk.fill(anyOf(random, [0, 0, 8_192, 100_000]))
-    return () => disk.free()
-  },
-  'failing disk': ({ machine, random, drawErrno }) => failCalls(machine.disk, random, drawErrno()),
+  'no space': ({ machine, random }) => takeSpace(machine, random),
+  'failing disk': ({ machine, random, drawErrno }) => failDisks(machine, random, drawErrno()),
   'flapping disk': ({ machine, random, drawErrno }) =>
-    flap(random, (own) => failCalls(machine.disk, own, drawErrno())),
-  'hung disk': ({ machine: { disk } }) => disk.hang(),
+    flap(random, (own) => failDisks(machine, own, drawErrno())),
+  'hung disk': ({ machine, random }) => {
+    const ends = drawDisks(machine, random).map((disk) => disk.hang())
+    return () => {
+      for (const end of ends) end()
+    }
+  },
   'no descriptors': ({ machine }) => {
     machine.hasDescriptors = false
     return () => (machine.hasDescriptors = true)
@@ -52,10 +53,9 @@ export const lastingFaults = {
 
 export type LastingFault = keyof typeof lastingFaults
 
-function failCalls(disk: Disk, random: Random, errno: Errno): Heal {
-  disk.errno = errno
-  disk.failing = anyOf(random, ['syncs', 'syncs', 'changes', 'everything'] as const)
-  return () => (disk.failing = 'nothing')
+function failDisks(machine: Machine, random: Random, errno: Errno): Heal {
+  const calls = anyOf(random, ['syncs', 'syncs', 'changes', 'everything'] as const)
+  return failCalls(drawDisks(machine, random), calls, errno)
 }
 
 function pause({ processes }: Machine): Heal {

@@ -45,10 +45,9 @@ export async function sleepAndWake(step: FaultContext): Promise<void> {
   await checkTimers(step, client)
 }
 
-/** Without a call, every timer fires, and all replicas close. A timer that was set by a wrong clock may be due in an hour. */
+/** Without a call, every timer fires when it is due, and all replicas close. */
 async function checkTimers(step: FaultContext, client: Client): Promise<void> {
   const { tenants, costs } = step.operator
-  if (step.hadWrongClock) return
   await sleep(Math.max(0, tenants.lastDueMs - Date.now()))
   const sleepers = tenants.all.filter(({ name }) => costs.mustClose(name))
   await eventually('all tenants sleep', () => {
@@ -56,7 +55,9 @@ async function checkTimers(step: FaultContext, client: Client): Promise<void> {
   })
   const sleptMs = Date.now()
   for (const tenant of sleepers) {
-    const late = (await tenants.verify(client, tenant, true)).find(({ atMs }) => atMs > sleptMs)
+    const rows = await tenants.verify(client, tenant, true)
+    // After a clock was ahead, the time of a partition may be in the future.
+    const late = rows.find(({ atMs }) => atMs > sleptMs && atMs <= Date.now())
     check(late === undefined, `the timer ${late?.id} of ${tenant.name} has waited for a call`)
   }
 }
@@ -73,8 +74,8 @@ async function duringFault(step: FaultContext, client: Client): Promise<void> {
   await untilStarted(step, step.nodes.names)
 }
 
-/** Every member has everything, and no timer is left. */
-function assertAsleep({ nodes }: FaultContext, partition: string): void {
+/** Every member has everything, and no timer is left, unless a wrong clock has set it for later. */
+function assertAsleep({ nodes, hadWrongClock }: FaultContext, partition: string): void {
   const noteOn = (node: string): SleepNote[] => {
     try {
       const file = `${nodes.dataDir(node)}/${partition}/asleep.json`
@@ -88,5 +89,6 @@ function assertAsleep({ nodes }: FaultContext, partition: string): void {
   expect(notes.length === first?.members.length, `${partition} sleeps on ${notes.length} nodes`)
   const indexes = notes.map(({ anchor }) => anchor.index)
   expect(new Set(indexes).size === 1, `${partition} sleeps at the entries ${indexes.join()}`)
-  expect(first.timerMs === null, `${partition} has a timer that is overdue`)
+  const isPending = hadWrongClock && first.timerMs !== null && first.timerMs > Date.now()
+  expect(first.timerMs === null || isPending, `${partition} has a timer that is overdue`)
 }

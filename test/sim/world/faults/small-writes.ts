@@ -18,7 +18,10 @@ export async function fillWithSmallWrites(step: FaultContext): Promise<void> {
   const deleted = await storeRow(step)
   const copiesOnWrite = anyOf(random, [false, true])
   note(`small writes fill the disks${copiesOnWrite ? ', which copy on write' : ''}`)
-  for (const { disk } of machines) {
+  // A full log alone refuses no write for good, because compaction frees it.
+  const isLogFull = step.has('walDir') && anyOf(random, [false, true])
+  const disks = machines.flatMap((machine) => (isLogFull ? machine.disks : machine.disk))
+  for (const disk of disks) {
     disk.copiesOnWrite = copiesOnWrite
     disk.fill(integerBetween(random, 0, 1_500_000))
   }
@@ -29,13 +32,13 @@ export async function fillWithSmallWrites(step: FaultContext): Promise<void> {
   if (anyOf(random, [false, true])) {
     note('power cut: all nodes, with no byte free')
     for (const machine of machines) machine.powerOff()
-    for (const { disk } of machines) disk.fill(0)
+    for (const disk of disks) disk.fill(0)
     await typed.checkBallast(deleted)
   }
   await typed.deleteBallast(deleted)
   await typed.checkProgress()
 
-  for (const { disk } of machines) disk.free()
+  for (const disk of disks) disk.free()
   await operator.convergeUnaided()
   for (const ballast of written) await typed.checkBallast(ballast)
 }

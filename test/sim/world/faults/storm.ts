@@ -11,6 +11,7 @@ import { noteReached } from '../reached.js'
 import type { Machine } from '../runtime/machine.js'
 import { check } from '../workload/checks.js'
 import { typedPartition } from '../workload/tally.js'
+import { drawDisks } from './disks.js'
 import { writeOnSmallDisks } from './large-write.js'
 import { fillWithSmallWrites } from './small-writes.js'
 
@@ -105,9 +106,10 @@ export const stormFaults = {
 /** A storm that aims at the database has these too. */
 const databaseFaults = {
   'full disk': async ({ step, machine, hold }) => {
-    machine.disk.fill(anyOf(step.random, [0, 8_192, 100_000]))
+    const disks = drawDisks(machine, step.random)
+    for (const disk of disks) disk.fill(anyOf(step.random, [0, 8_192, 100_000]))
     await hold()
-    machine.disk.free()
+    for (const disk of disks) disk.free()
     await sleep(exitMs)
     if (/ENOSPC|disk is full/.test(step.nodes.exitMessageOf(machine.name)))
       await step.nodes.restart(machine.name)

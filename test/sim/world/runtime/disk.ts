@@ -40,6 +40,7 @@ export class Disk {
   /** How much longer than usual a sync may take. */
   extraSyncMs = 0
   readonly #world: World
+  readonly #first: Disk
   #unsynced: NameChange[] = []
   /** Null unless it hangs. */
   #waitingCalls: (() => void)[] | null = null
@@ -49,8 +50,10 @@ export class Disk {
   /** These have no name, and take space until their process closes them or ends. */
   #temporaryFiles: { readonly inode: Inode; readonly process: World['current'] }[] = []
 
-  constructor(world: World) {
+  /** @param first the first disk of the same machine, whose `interruptAfter` counts the changes of this one too. */
+  constructor(world: World, first?: Disk) {
     this.#world = world
+    this.#first = first ?? this
   }
 
   get space(): { readonly freeBytes: number; readonly totalBytes: number } {
@@ -134,7 +137,7 @@ export class Disk {
   /** Begins a call that changes something. @throws `errno` */
   beginChange(syscall: string, path: string): void {
     this.beginRead(syscall, path)
-    this.#beforeChange?.(path)
+    this.#first.#beforeChange?.(path)
     if (this.failing === 'changes' || !this.#world.current.isAlive) {
       throw this.#failure(syscall, path)
     }

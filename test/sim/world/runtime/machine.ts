@@ -3,11 +3,13 @@ import { lastTimer } from './exit.js'
 import { SimulatedProcess } from './process.js'
 import type { World } from './world.js'
 
-/** A computer with one disk and a wall clock. */
+/** A computer with one or two disks and a wall clock. */
 export class Machine {
   readonly world: World
   readonly name: string
   readonly disk: Disk
+  /** A second disk, which is mounted at `wal` on the first. */
+  logDisk: Disk | null = null
   readonly processes = new Set<SimulatedProcess>()
   /** How far its wall clock is ahead. */
   clockOffsetMs = 0
@@ -30,6 +32,10 @@ export class Machine {
     this.disk = new Disk(world)
   }
 
+  get disks(): readonly Disk[] {
+    return this.logDisk === null ? [this.disk] : [this.disk, this.logDisk]
+  }
+
   /** Starts a process, which exits with the code that `main` returns once its last timer has ended.
    *  @param delayMs how long the program takes to load. */
   spawn(main: () => Promise<number>, delayMs = 0): SimulatedProcess {
@@ -44,10 +50,10 @@ export class Machine {
     return process
   }
 
-  /** Ends every process. What the disk had not synced may be lost or torn. */
+  /** Ends every process. What the disks had not synced may be lost or torn. */
   powerOff(): void {
     this.isOn = false
     for (const process of this.processes) process.end({ kind: 'power-failure' })
-    this.disk.crash()
+    for (const disk of this.disks) disk.crash()
   }
 }

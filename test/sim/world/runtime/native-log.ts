@@ -65,13 +65,14 @@ async function delayed(world: World, work: Promise<unknown>): Promise<unknown> {
 /** Commits what is submitted after the time that a sync takes, and releases the log when its process ends. */
 function drive(world: World, log: PumpedLog): void {
   const process = world.current
+  const disk = process.machine.logDisk ?? process.machine.disk
   const close = log.close.bind(log)
   const release = process.hold(...filesOfLog)
   let state: 'idle' | 'busy' | 'closed' = 'idle'
   const wake = (): void => {
     if (state !== 'idle') return
     state = 'busy'
-    world.scheduler.after(syncMs(world), process, () => process.machine.disk.whenResponsive(commit))
+    world.scheduler.after(syncMs(world), process, () => disk.whenResponsive(commit))
   }
   const commit = (): void => {
     if (state === 'closed') return

@@ -84,6 +84,8 @@ export class World {
     }
     const machine = names[0] === 'machines' ? this.#machines.get(names[1] ?? '') : undefined
     if (machine === undefined) return { disk: this.main.machine.disk, names }
+    if (machine.logDisk !== null && names[2] === 'wal')
+      return { disk: machine.logDisk, names: names.slice(3) }
     return { disk: machine.disk, names: names.slice(2) }
   }
 

@@ -1,7 +1,7 @@
 import { inspect, isDeepStrictEqual } from 'node:util'
 
 import { ClustorError } from '../../../../src/base/errors.js'
-import { Violation } from '../../../campaign/violation.js'
+import { codeOf, Violation } from '../../../campaign/violation.js'
 
 export function check(condition: boolean, problem: string): asserts condition {
   if (!condition) throw new Violation(problem)
@@ -19,7 +19,6 @@ const outageCodes = [
   'ERR_HISTORY_CHANGED',
   'ERR_IO',
   'ERR_LOG_POISONED',
-  'ERR_READ_ONLY_FILESYSTEM',
   'ERR_SESSION_EXPIRED',
   'ERR_TOO_LARGE',
 ]
@@ -28,6 +27,11 @@ const outageCodes = [
 export function ignoreOutage(error: unknown): undefined {
   if (error instanceof ClustorError && (error.retryable || outageCodes.includes(error.code))) return
   throw error
+}
+
+/** The same for a call on a node's own handle, which has no other node to turn to when its replica stops. */
+export function ignoreOutageOfNode(error: unknown): undefined {
+  if (codeOf(error) !== 'ERR_READ_ONLY_FILESYSTEM') ignoreOutage(error)
 }
 
 const format = (value: unknown): string =>

@@ -79,6 +79,8 @@ async function checkSubscription(
       values.add(value)
     }
   } catch (error) {
-    if (codeOf(error) !== 'ERR_INDEX_COMPACTED') throw error
+    // It ends with the error of a stopped replica if no other node serves it.
+    if (!['ERR_INDEX_COMPACTED', 'ERR_READ_ONLY_FILESYSTEM'].includes(codeOf(error) ?? ''))
+      throw error
   }
 }

@@ -9,7 +9,7 @@ import { codeOf, describeError, eventually, expect } from '../../../campaign/vio
 import { wasNotApplied } from '../../../history/recorder.js'
 import { noteReached } from '../reached.js'
 import type { Program } from '../program.js'
-import { check, checkEqual, ignoreOutage } from './checks.js'
+import { check, checkEqual, ignoreOutage, ignoreOutageOfNode } from './checks.js'
 import { TallyModel } from './tally-model.js'
 import type { Call } from './tally-model.js'
 import {
@@ -233,7 +233,7 @@ export class TallyClients {
         program.withHandle(name, (handle) => run(partitionOfHandle(handle)))
       const count = anyOf(traffic.random, [1, 1, 2, 4])
       await Promise.all([
-        this.#checkRead(() => program.withHandle(name, read)).catch(ignoreOutage),
+        this.#checkRead(() => program.withHandle(name, read)).catch(ignoreOutageOfNode),
         ...Array.from({ length: count }, () => this.#transact(place)),
         ...(program.logOn(name)?.logsPages === true && traffic.chance(40)
           ? [this.#useMount(name)]

@@ -24,8 +24,14 @@ export const tenantAfter = (deployCount: number) =>
     commands: {
       add: (db, id: number, { now }) =>
         db.prepare('INSERT INTO rows VALUES (?, ?)').run(id, now).changes,
-      addLater: (_db, { id, afterMs }: { id: number; afterMs: number }, { schedule }): void => {
+      /** @returns when the timer is due. */
+      addLater: (
+        _db,
+        { id, afterMs }: { id: number; afterMs: number },
+        { schedule, now },
+      ): number => {
         schedule('add', id, { afterMs })
+        return now + afterMs
       },
     },
     queries: { rows: (db) => db.prepare<TenantRow>('SELECT id, atMs FROM rows').all() },

@@ -17,16 +17,18 @@ export interface Tenant {
   readonly isDatabase: boolean
   /** The ids of the writes that were acknowledged. */
   readonly writes: Set<number>
-  /** Those of the timers. A read does not have to show them before `lastDueMs`. */
-  readonly timers: Set<number>
+  /** When each acknowledged timer is due, by its id. */
+  readonly timers: Map<number, number>
 }
 
 const patiently = { timeoutMs: 20_000 }
+/** A timer that is due later was set after a clock had been an hour ahead. No check waits for it. */
+const timerMsMax = 120_000
 const definition = tenantAfter(0)
 
 export class Tenants {
   readonly all: Tenant[] = []
-  /** When the last timer is due, by the wall clock. */
+  /** When the last timer is due, by the wall clock, of those within `timerMsMax`. */
   lastDueMs = 0
   #lastId = 0
 
@@ -34,7 +36,7 @@ export class Tenants {
   async create(operator: Operator, random: Random): Promise<void> {
     if (this.all.length > 0) return
     for (const [at, isDatabase] of [hasDriver, hasDriver, false].entries())
-      this.all.push({ name: `tenant${at}`, isDatabase, writes: new Set(), timers: new Set() })
+      this.all.push({ name: `tenant${at}`, isDatabase, writes: new Set(), timers: new Map() })
     // Two placed partitions give a new node something to take.
     const onEveryNode = anyOf(random, [...this.all, null])?.name
     for (const { name: partition, isDatabase } of this.all) {
@@ -59,15 +61,22 @@ export class Tenants {
     await Promise.all(this.all.filter(() => anyOf(random, [true, true, false])).map(callAfterPause))
   }
 
-  /** @returns its rows. @throws Violation unless they have each acknowledged write once, and with `hasFired` each timer. */
+  /** @returns its rows. @throws Violation unless they have each acknowledged write once, and with `hasFired` each timer up to `lastDueMs`. */
   async verify(client: Client, tenant: Tenant, hasFired: boolean): Promise<readonly TenantRow[]> {
     const { name, writes, timers } = tenant
-    const expected = [...writes, ...(hasFired ? timers : [])]
+    const due = [...timers].flatMap(([id, dueMs]) =>
+      hasFired && dueMs <= this.lastDueMs ? id : [],
+    )
+    const expected = [...writes, ...due]
     const rows = await eventually(`${name} is readable`, () => readTenant(client, tenant))
     const lost = expected.find((id) => !rows.some((row) => row.id === id))
     check(lost === undefined, `${name} has lost the write or timer ${lost}`)
     check(new Set(rows.map(({ id }) => id)).size === rows.length, `${name} has a row twice`)
     return rows
+  }
+
+  #noteTimer(dueMs: number): void {
+    if (dueMs <= Date.now() + timerMsMax) this.lastDueMs = Math.max(this.lastDueMs, dueMs)
   }
 
   async #write(client: Client, tenant: Tenant, random: Random): Promise<void> {
@@ -76,10 +85,16 @@ export class Tenants {
     else {
       const { commands } = await client.machine(tenant.name, definition, patiently)
       const afterMs = anyOf(random, [0, integerBetween(random, 1, 20_000)])
-      const written =
-        afterMs === 0 ? commands.add(id, patiently) : commands.addLater({ id, afterMs }, patiently)
-      await written.finally(() => (this.lastDueMs = Math.max(this.lastDueMs, Date.now() + afterMs)))
-      if (afterMs > 0) return void tenant.timers.add(id)
+      if (afterMs > 0) {
+        // A call that fails may have set its timer.
+        const dueMs = await commands
+          .addLater({ id, afterMs }, patiently)
+          .finally(() => this.#noteTimer(Date.now() + afterMs))
+        this.#noteTimer(dueMs)
+        tenant.timers.set(id, dueMs)
+        return
+      }
+      await commands.add(id, patiently)
     }
     tenant.writes.add(id)
     const rows = await readTenant(client, tenant)
