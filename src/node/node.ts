@@ -288,9 +288,10 @@ export class Node {
     const replicas = this.#parts.host.all()
     const deadline = new UploadDeadline(shutdownTimeoutMs)
     const uploads = replicas.map((replica) => replica.drainBackup(deadline))
+    const owed = this.#parts.sleep?.owed.drain(deadline)
     await handOver(replicas, shutdownTimeoutMs)
     await this.#parts.typed.transactions.finish(endMs - performance.now())
-    await Promise.all(uploads)
+    await Promise.all([...uploads, owed])
     deadline.suspend()
   }
 

@@ -46,8 +46,8 @@ import { PeerCalls } from './common/peer-calls.js'
 import { ClientListeners } from './serve/client-listeners.js'
 import { listenForPeers } from './serve/listen-for-peers.js'
 import { nodeService } from './serve/node-service.js'
-import type { IdlePartitions } from './sleep/idle-partitions.js'
 import { openSleep } from './sleep/open-sleep.js'
+import type { Sleep } from './sleep/open-sleep.js'
 import type { NodeRepairs } from './replicas/repairs.js'
 import type { AdminOptions } from '../admin/listener.js'
 import { keysOf, warnUnknown } from '../options/check.js'
@@ -120,8 +120,8 @@ export class NodeParts {
   readonly typed: TypedPartitions
   readonly opener: PartitionOpener
   readonly administration: Administration
+  readonly sleep: Sleep | null
   readonly #anchors: AnchorExchange
-  readonly #sleep: IdlePartitions | null
   /** Ends later than the tasks: a halted node still asks its peers for `clustor why`, and a closing one sends its anchors. */
   readonly #peerCalls = new AbortController()
   #clients: ClientListeners | null = null
@@ -181,7 +181,7 @@ export class NodeParts {
     const mounted = (): ReadonlySet<string> => this.typed.mounts.partitions
     const cluster = (this.cluster = openCluster({ ...ports, membership, host, facts, mounted }))
     this.typed = new TypedPartitions({ ...ports, ...cluster, host, forwarder })
-    this.#sleep = openSleep({
+    this.sleep = openSleep({
       ...ports,
       ...cluster,
       host,
@@ -300,7 +300,7 @@ export class NodeParts {
   }
 
   #withSleep(status: PartitionStatus): PartitionStatus {
-    const keptAwakeBy = this.#sleep?.keptAwakeBy(status) ?? null
+    const keptAwakeBy = this.sleep?.idle.keptAwakeBy(status) ?? null
     return keptAwakeBy === null ? status : { ...status, keptAwakeBy }
   }
 
@@ -357,6 +357,7 @@ export class NodeParts {
         ...standingOf(this.membership, this.authority, reconciler, members),
         keptCopies: tasks.signal.aborted ? [] : copies.kept(),
         ...this.host.facts(),
+        owedWork: this.sleep?.owed.facts() ?? [],
         failingTasks: tasks.failing(),
         catchingUp: catchUp.facts(),
         machineProblems: this.typed.problems(),

@@ -190,6 +190,19 @@ export interface IntactCopyFacts {
   readonly unheard: readonly string[]
 }
 
+/** Work that only an open partition can do, and that an eviction may leave undone. */
+export type Duty =
+  'upload' | 'proof' | 'migration' | 'timer' | 'members' | 'replication' | 'rewrite'
+
+/** The closed partitions of a node that owe one duty. */
+export interface OwedWorkFacts {
+  readonly duty: Duty
+  readonly count: number
+  /** The one that has owed it for longest, and for how long. */
+  readonly partition: string
+  readonly ageMs: number
+}
+
 /** What a node knows of data that it has stopped serving. */
 export interface CopyFacts {
   /** Why the node has stopped all its partitions, with the remedy. */
@@ -197,6 +210,7 @@ export interface CopyFacts {
   /** The error that has stopped this node's replica of `_control`. */
   readonly controlError?: string | null
   readonly failedReplicas?: readonly FailedReplicaFacts[]
+  readonly owedWork?: readonly OwedWorkFacts[]
   readonly deadHandles?: readonly DeadHandleFacts[]
   readonly reopenings?: readonly ReopeningFacts[]
   /** How often replicas have stopped or could not be opened, by error code. */

@@ -5,6 +5,7 @@ import { callReasons } from './call-reasons.js'
 import { certificateReasons } from './certificate-reasons.js'
 import { controlReasons } from './control-reasons.js'
 import { copyReasons } from './copy-reasons.js'
+import { sleepReasons } from './sleep-reasons.js'
 import { divergenceReasons } from './divergence-reasons.js'
 import { diskReasons } from './disk-reasons.js'
 import { eventReasons, harmfulDelayMs } from './event-reasons.js'
@@ -50,6 +51,7 @@ export const reasonTable = {
   ...mountReasons,
   ...applicationReasons,
   ...copyReasons,
+  ...sleepReasons,
   ...divergenceReasons,
   ...nodeReasons,
   starting: row({

@@ -204,7 +204,7 @@ function fullestOf(uses: readonly ResourceUse[]): ResourceUse[] {
 
 /** @param shown the partitions that have metrics of their own. */
 export function watchedSamples(
-  { resources = [], progress = [], differences = [], partitions }: Facts,
+  { resources = [], progress = [], differences = [], owedWork = [], partitions }: Facts,
   shown: readonly { readonly partition: string }[],
 ): Samples {
   const each = (valueOf: (use: ResourceUse) => number | null): Sample[] =>
@@ -213,7 +213,10 @@ export function watchedSamples(
       return value === null ? [] : { labels: { resource: use.resource }, value }
     })
   const names = new Set(shown.map(({ partition }) => partition))
-  const backups = progress.filter(({ activity }) => activity === 'backup')
+  const backups = [
+    ...progress.filter(({ activity }) => activity === 'backup'),
+    ...owedWork.filter(({ duty }) => duty === 'upload'),
+  ]
   const backupAgeMs = backups.reduce((oldest, { ageMs }) => Math.max(oldest, ageMs), 0)
   return {
     clustor_resource_used: each(({ used }) => used),

@@ -8,7 +8,7 @@ import { KeyValueMachine } from '../../src/key-value/machine.js'
 import { Keeper } from '../../src/node/control/keeper.js'
 import { Trash } from '../../src/node/replicas/copies.js'
 import type { HeldPartitions } from '../../src/node/members/node-file.js'
-import { Semaphore } from '../../src/os/semaphore.js'
+import { OpenSlots } from '../../src/node/partitions/open-slots.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
 const orders = (created: number) => [
@@ -49,7 +49,7 @@ class Directory {
       held: () => this.#held,
       hold: (name, created) => step(() => (this.#held = holding(this.#held, name, created))),
       isOpen: () => isOpen,
-      openSlots: new Semaphore(16),
+      openSlots: new OpenSlots({ roomFor: () => Infinity }),
       open: ({ created }) => step(() => this.#open(created)).then(() => (isOpen = true)),
       close: () => step(() => (isOpen = false)),
       onProblem: () => undefined,
@@ -121,7 +121,7 @@ test('a partition waits neither for one that hangs nor for one that fails', asyn
     held: () => held,
     hold: (name, created) => Promise.resolve(void (held = holding(held, name, created))),
     isOpen: (name) => opened.has(name),
-    openSlots: new Semaphore(16),
+    openSlots: new OpenSlots({ roomFor: () => Infinity }),
     open: ({ name }) => {
       if (name === 'hangs') return new Promise(() => undefined)
       if (name === 'fails') return Promise.reject(new Error('the disk says no'))

@@ -183,6 +183,10 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
     { deadHandles: [{ partition: 'orders', cause: 'a sync failed' }] },
     'The program on n1 calls a handle of orders whose replica has ended: a sync failed.',
   ],
+  'work-owed': [
+    { owedWork: [{ duty: 'upload', count: 23, partition: 'orders', ageMs: 90_000 }] },
+    'n1 has 23 closed partitions with an upload to the backup undone; orders has waited for 90 s.',
+  ],
   'replica-reopened': [
     {
       reopenings: [

@@ -234,13 +234,17 @@ export class Database implements DatabasePart, StatementLogHost, PageHost, Switc
     return steps.length === 0 && refusal === null
   }
 
-  /** Whether it can serve, and has no transaction, import or long work that closing it would end. */
-  get isAtRest(): boolean {
+  /** Whether closing it would end a transaction or long work. */
+  get hasOpenWork(): boolean {
     const { transactions, statements, writer, longWork } = this
     const openCount =
       transactions.size + statements.snapshots.count + (writer?.queue.waitingCount ?? 0)
-    if (openCount > 0 || this.granter.isGranted || longWork.progress !== null) return false
-    return this.isActive && !longWork.isTrying && this.unavailableError === null
+    return openCount > 0 || this.granter.isGranted || longWork.progress !== null
+  }
+
+  /** Whether it can serve, and waits for no migration or import. */
+  get isSettled(): boolean {
+    return this.isActive && !this.longWork.isTrying && this.unavailableError === null
   }
 
   /** Why this node's commands and queries cannot run. */

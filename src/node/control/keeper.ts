@@ -4,8 +4,8 @@ import { lockMachine } from '../../client/cluster-lock.js'
 import type { ControlPartition } from '../../control-plane/control-state.js'
 import { differenceOf } from '../../control-plane/partition-index.js'
 import { KeyValueMachine } from '../../key-value/machine.js'
-import type { Semaphore } from '../../os/semaphore.js'
 import type { HeldPartitions } from '../members/node-file.js'
+import type { OpenSlots } from '../partitions/open-slots.js'
 import type { Creation, Trash } from '../replicas/copies.js'
 import { Reopening } from '../replicas/reopening.js'
 import { mayPass } from '../replicas/stop-causes.js'
@@ -24,7 +24,7 @@ export interface KeeperPorts {
   /** Whether the supervisor needs no request for the partition: it is open or asleep, or a timer will open it. */
   readonly isOpen: (name: string) => boolean
   /** Limits the partitions that are opened at the same time. */
-  readonly openSlots: Semaphore
+  readonly openSlots: Pick<OpenSlots, 'run'>
   /** Hands a partition to the supervisor, and resolves after its first attempt. The supervisor reports a failure, and retries. */
   readonly open: (partition: ControlPartition, machine: MachineFactory) => Promise<unknown>
   readonly close: (name: string) => Promise<void>
@@ -131,7 +131,7 @@ export class Keeper {
     const machine = machines[partition.machine] ?? builtInMachines[partition.machine]
     if (machine === undefined) throw unknownMachine(partition, machines)
     await this.#ports.hold(partition.name, partition.created)
-    await openSlots.run(async () => {
+    await openSlots.run('always', async () => {
       if (this.#isClosed) return
       await trash.restore(partition)
       if (!isOpen(partition.name)) await open(partition, machine)

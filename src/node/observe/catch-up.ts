@@ -44,10 +44,11 @@ export class CatchUp {
     ports.host.sleepers.events.on('asleep', (name) => this.#asleep(name))
   }
 
-  /** A sleeper counts only if it is found to need a new copy before the node has caught up. */
+  /** A sleeper counts only if it is found to need a new copy, or has not been opened, before the node has caught up. */
   #asleep(name: string): void {
     const isAtStart = this.#isStarting || this.#waiting.size > 0
-    if (isAtStart && this.#ports.host.supervisor.get(name)?.distrust)
+    const partition = this.#ports.host.supervisor.get(name)
+    if (isAtStart && (partition?.distrust || partition?.sleeper?.note === null))
       this.#waiting.set(name, { isEmptied: true, hasEntries: false })
   }
 
@@ -85,7 +86,9 @@ export class CatchUp {
     return [...this.#waiting].flatMap(([partition, progress]) => {
       const status = host.get(partition)?.status()
       if (status === undefined) {
-        return repaired.has(partition) ? { partition, lag: 'it is waiting for a new copy' } : []
+        if (repaired.has(partition)) return { partition, lag: 'it is waiting for a new copy' }
+        const isDeferred = host.supervisor.get(partition)?.sleeper?.note === null
+        return isDeferred ? { partition, lag: 'it is waiting for descriptors' } : []
       }
       // Other reasons cover an intact replica that cannot catch up, and a new partition that has yet to elect a leader.
       const isCutOff = status.leader === null || status.role === 'stopped'

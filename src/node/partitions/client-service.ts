@@ -47,6 +47,7 @@ export class ReplicaService implements PartitionService {
   readonly #statusOf: (replica: Replica) => PartitionStatus
   #knownSqlServices: SqlServices | undefined
   #isUsed = false
+  #usedMs = -Infinity
   #operationCount = 0
   #operatedMs = -Infinity
 
@@ -73,7 +74,13 @@ export class ReplicaService implements PartitionService {
 
   /** A program has made a call. An operator's calls do not count. */
   noteUse(): void {
+    if (!this.#isUsed) this.#usedMs = performance.now()
     this.#isUsed = true
+  }
+
+  /** The monotonic time of the first call since the last `takeUse` that had one. Reading the clock for each call would slow writes. */
+  get usedMs(): number {
+    return this.#usedMs
   }
 
   /** Whether `noteUse` was called since the last time. */

@@ -23,10 +23,12 @@ import { discardSleepNote, hasSleepNote } from '../replicas/sleep-note.js'
 import { anchorOf } from './anchor-of.js'
 import type { ReplicaHost } from './create-replica.js'
 import { DatabaseHost } from './database-host.js'
+import { DescriptorBudget } from './descriptor-budget.js'
 import { HistoryBudget } from './history-budget.js'
 import type { PartitionHostPorts } from './host-ports.js'
 import { internalService } from './internal-service.js'
 import { machineResources } from './key-value-host.js'
+import { OpenSlots } from './open-slots.js'
 import { ProgramHandles } from './program-handles.js'
 import type { RunningPartition } from './running-partition.js'
 import { Sleepers } from './sleepers.js'
@@ -42,6 +44,7 @@ export class PartitionHost {
   readonly logs: KnownLogs
   readonly supervisor: Supervisor
   readonly sleepers: Sleepers
+  readonly budget: DescriptorBudget
   readonly handles = new ProgramHandles((name) => this.supervisor.get(name)?.state)
   readonly #ports: PartitionHostPorts
   readonly #shared: ReplicaHost
@@ -66,20 +69,23 @@ export class PartitionHost {
       historyBudget,
       databases: new DatabaseHost(ports),
     }
+    const budget = (this.budget = new DescriptorBudget(() => evictsReplicas(ports)))
     const supervisor = (this.supervisor = new Supervisor({
       ...ports,
       logs: this.logs,
       disk,
       keys,
       host: this.#shared,
+      openSlots: new OpenSlots(budget),
       onOldDirectory: (name) => this.#distrustOthers(name),
-      onOpened: (replica) => {
+      onOpened: (partition, replica) => {
+        this.sleepers.noteOpened(partition)
         events.emit('opened', replica)
         this.#notifyWaiting()
       },
       onEnded: (replica, cause) => this.handles.noteEnded(replica, cause),
     }))
-    this.sleepers = new Sleepers({ ...ports, keys, supervisor })
+    this.sleepers = new Sleepers({ ...ports, keys, supervisor, budget })
     // Whoever waits for a partition that turns out to sleep has to wake it.
     this.sleepers.events.on('asleep', () => this.#notifyWaiting())
     tasks.every('trim its watch history', trimMs, () =>
@@ -190,7 +196,8 @@ export class PartitionHost {
    *  @throws ERR_CLOSED; ERR_INVALID_ARGUMENT when it is open already. */
   async want(request: PartitionRequest): Promise<SupervisedPartition> {
     const partition = this.supervisor.partitionFor(request)
-    if (request.requester === 'cluster' && (await this.sleepers.resume(partition))) return partition
+    if (request.requester === 'cluster' && (await this.sleepers.resume(partition, request)))
+      return partition
     this.supervisor.assertMayOpen(request.name)
     partition.want(request)
     return partition
@@ -320,4 +327,10 @@ export class PartitionHost {
     this.#waiting = []
     for (const notify of waiting) notify()
   }
+}
+
+/** With `leaseMs`, or without quiescence, no partition sleeps. */
+function evictsReplicas({ config: { options }, mayUse }: PartitionHostPorts): boolean {
+  const canSleep = options.sleepAfterMs > 0 && options.leaseMs === 0 && options.quiesceCreatedMs > 0
+  return canSleep && mayUse('sleeping-partitions') && mayUse('release-0-8')
 }

@@ -1,9 +1,12 @@
 /** Starts and stops the state machine and the replica on an open log. */
 import path from 'node:path'
 
+import { reopenable } from '../../apply/state-machine.js'
 import type { MachineFactory, StateMachine } from '../../apply/state-machine.js'
 import type { ClustorError } from '../../base/errors.js'
 import type { LogIndex } from '../../base/ids.js'
+import { KeyValueMachine } from '../../key-value/machine.js'
+import { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import type { Replica } from '../../replica/replica.js'
 import type { SnapshotStore } from '../../snapshot/snapshot-store.js'
 import type { ReplicaLog } from '../../wal/replica-log.js'
@@ -41,6 +44,12 @@ export interface RunningPartition {
   readonly proof: PartitionProof
   /** Null unless the replica was opened with a pending rollback. */
   readonly barrier: WriteBarrier | null
+}
+
+/** Only the built-in machines are known to lose nothing when they are closed and opened again. */
+export function canSleep({ isTenant, machine }: RunningPartition): boolean {
+  const isStore = machine instanceof KeyValueMachine && machine[reopenable]
+  return isTenant && (isStore || (machine instanceof TypedMachine && machine.database !== null))
 }
 
 interface Start {

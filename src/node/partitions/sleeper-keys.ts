@@ -38,8 +38,25 @@ export async function findNeededKeys(
   return { logKeys: await findLogKeys(directory, ring), stateKeys: await pickPrints(ring, names) }
 }
 
-export const findLogKeys = async (directory: string, ring: KeyRing): Promise<KeyPrints> =>
+const findLogKeys = async (directory: string, ring: KeyRing): Promise<KeyPrints> =>
   pickPrints(ring, await keysOfLog(directory))
+
+/** Checks a closed replica before a key is retired. @param note null if it has not been opened since the node started.
+ *  @throws ERR_BUSY without a note; as `assertHasKeys`. */
+export async function assertReadableWith(
+  directory: string,
+  note: NeededKeys | null,
+  rings: { readonly current: KeyRing; readonly next: KeyRing },
+): Promise<void> {
+  if (note === null) {
+    const partition = path.basename(directory)
+    const message = `partition ${partition} has not been opened since this node started, so the keys that it needs are unknown; try again later. The keys in use were not changed`
+    throw new ClustorError('ERR_BUSY', message, { fields: { partition } })
+  }
+  // `clustor log reencrypt` may have given the log keys that its note lacks.
+  const logKeys = await findLogKeys(directory, rings.current).catch(() => note.logKeys)
+  await assertHasKeys(directory, { ...note, logKeys }, rings.next)
+}
 
 /** Whether the next ring lacks or replaces a key of the current one. */
 export async function retiresKeys(current: KeyRing, next: KeyRing): Promise<boolean> {

@@ -7,8 +7,12 @@ export type WakeCause = 'use' | 'work' | 'peer'
 export interface Wake {
   readonly sinceMs: number
   cause: WakeCause
+  /** Whether another replica is awake. Otherwise this one wakes the others, and campaigns. */
+  isForPeer: boolean
+  /** The peer for which it waits its turn has closed again. */
+  isCancelled: boolean
   /** Resolves when the attempt to open the replica has ended. It never rejects. */
-  readonly opened: Promise<void>
+  opened: Promise<void>
 }
 
 /** A wake that takes longer is shown as a replica that is being opened. */
@@ -16,13 +20,17 @@ const hiddenMs = 5_000
 
 /** What a node keeps of a partition that sleeps, or is being woken. */
 export class Sleeper {
-  note: SleepNote
+  /** Null if the node has had no room to open it since its start. */
+  note: SleepNote | null
+  /** The kind of its state machine, as clients name it. */
+  readonly machine: string | null
   /** Holds the calls that wait for the wake. */
   service: SleepingService | null = null
   wake: Wake | null = null
 
-  constructor(note: SleepNote) {
+  constructor(note: SleepNote | null, machine: string | null) {
     this.note = note
+    this.machine = machine
   }
 
   /** Whether reports treat it as asleep: the moment without a leader that begins each wake is no problem. */

@@ -6,6 +6,7 @@ import { EventEmitter } from 'node:events'
 import path from 'node:path'
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises'
 
+import type { MachineFactory } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
 import { invariant } from '../../base/invariant.js'
 import type { Replica } from '../../replica/replica.js'
@@ -14,15 +15,17 @@ import type { KeyRing } from '../../wal/key-ring.js'
 import type { AnchorRow } from '../members/anchors.js'
 import type { LogRepair } from '../replicas/repairs.js'
 import { readSleepNote, writeSleepNote } from '../replicas/sleep-note.js'
-import type { SleepNote } from '../replicas/sleep-note.js'
+import type { Owed, SleepNote } from '../replicas/sleep-note.js'
 import { trimForSleep } from '../replicas/sleeping-log.js'
+import type { DescriptorBudget } from './descriptor-budget.js'
 import type { PartitionHostPorts } from './host-ports.js'
-import { assertHasKeys, findLogKeys, findNeededKeys, retiresKeys } from './sleeper-keys.js'
+import { canSleep } from './running-partition.js'
+import { assertHasKeys, assertReadableWith, findNeededKeys, retiresKeys } from './sleeper-keys.js'
 import type { NeededKeys } from './sleeper-keys.js'
 import { Sleeper } from './sleeper.js'
 import type { Wake, WakeCause } from './sleeper.js'
 import { SleepingService } from './sleeping-service.js'
-import type { SupervisedPartition } from './supervised-partition.js'
+import type { PartitionRequest, SupervisedPartition } from './supervised-partition.js'
 import type { Supervisor } from './supervisor.js'
 import { typedMachineOf } from './typed-replica.js'
 
@@ -31,6 +34,7 @@ interface SleeperPorts extends Pick<
   'config' | 'members' | 'events' | 'onProblem' | 'mayUse' | 'volumes'
 > {
   readonly supervisor: Supervisor
+  readonly budget: DescriptorBudget
   readonly keys: () => KeyRing | undefined
 }
 
@@ -42,13 +46,13 @@ const openWaitMs = 2_000
 const wakingMax = 256
 /** Notes that are written again at one time. */
 const rewritesMax = 16
-const revealPollMs = 10
+const pollMs = 10
 
 export class Sleepers {
   readonly events = new EventEmitter<{
     /** This node has begun a wake of its own accord. */
-    waking: [name: string, note: SleepNote]
-    woken: [replica: Replica, note: SleepNote, cause: WakeCause]
+    waking: [name: string]
+    woken: [replica: Replica, note: SleepNote | null, cause: WakeCause]
     asleep: [name: string]
   }>()
   readonly #ports: SleeperPorts
@@ -59,6 +63,10 @@ export class Sleepers {
   #inheritedDistrust: string | undefined
   /** Those whose note could not be written. */
   readonly #unwritten = new Set<SupervisedPartition>()
+  /** An index of those whose note has had work undone. */
+  readonly #owing = new Set<SupervisedPartition>()
+  /** What the tenants of each factory are; null if they cannot sleep. Only a machine that was made can tell. */
+  readonly #kinds = new Map<MachineFactory, { readonly machine: string | null } | null>()
   #wakingCount = 0
 
   constructor(ports: SleeperPorts) {
@@ -74,14 +82,36 @@ export class Sleepers {
   notes(): [name: string, note: SleepNote][] {
     const notes: [string, SleepNote][] = []
     for (const { spec, sleeper } of this.#ports.supervisor.all())
-      if (sleeper !== null) notes.push([spec.name, sleeper.note])
+      if (sleeper?.note) notes.push([spec.name, sleeper.note])
     return notes
   }
 
-  /** The note of a replica that sleeps, and is not being woken. */
+  /** The evicted replicas that have left work undone, until they run again. */
+  owing(): [name: string, owed: Owed][] {
+    const found: [string, Owed][] = []
+    for (const partition of this.#owing) {
+      const owed = partition.sleeper?.note?.owed
+      if (owed === undefined) this.#owing.delete(partition)
+      else found.push([partition.spec.name, owed])
+    }
+    return found
+  }
+
+  /** Whether it sleeps, and is not being woken. */
+  isAsleep(name: string): boolean {
+    return this.#ports.supervisor.get(name)?.sleeper?.wake === null
+  }
+
+  /** The note of a replica that is closed. */
   noteOf(name: string): SleepNote | undefined {
     const partition = this.#ports.supervisor.get(name)
-    return partition?.state.kind === 'asleep' ? partition.sleeper?.note : undefined
+    return (partition?.state.kind === 'asleep' ? partition.sleeper?.note : null) ?? undefined
+  }
+
+  /** Whether this node has just begun a wake for a call or for its own work. */
+  isWakingForItself(name: string): boolean {
+    const sleeper = this.#ports.supervisor.get(name)?.sleeper
+    return (sleeper?.wake?.cause ?? 'peer') !== 'peer' && sleeper?.seemsAsleep === true
   }
 
   /** See Sleeper.seemsAsleep. */
@@ -97,15 +127,15 @@ export class Sleepers {
       .map(([partition, { created, anchor }]) => ({ replica, partition, created, ...anchor }))
   }
 
-  /** Leaves a replica closed that slept when the node last ran. One whose keys are missing is opened, and so reports that at once.
-   *  @returns whether it sleeps. */
-  async resume(partition: SupervisedPartition): Promise<boolean> {
-    const { name, created } = partition.spec
+  /** Leaves a replica closed that slept when the node last ran, or for which there is no room. One whose keys are missing is opened,
+   *  and so reports that at once. @returns whether it sleeps. */
+  async resume(partition: SupervisedPartition, request: PartitionRequest): Promise<boolean> {
+    const { name, created } = request
     const isInherited = this.#inherited.get(name) === created
     this.#inherited.delete(name)
     const directory = this.#directoryOf(name)
     const note = isInherited ? readSleepNote(directory) : null
-    if (note?.created !== created) return false
+    if (note?.created !== created) return this.#defer(partition, request, isInherited)
     if (note.distrust !== undefined) partition.distrust = dueRepair(name, note.distrust)
     if (!this.isEnabled || !this.#ports.mayUse('sleeping-partitions')) return false
     const hasKeys = await assertHasKeys(directory, note, this.#ports.keys()).then(
@@ -115,13 +145,20 @@ export class Sleepers {
     // A program may have opened it meanwhile.
     if (this.#ports.supervisor.get(name) !== undefined) return false
     if (hasKeys) {
-      partition.sleep(new Sleeper(note))
-      this.events.emit('asleep', name)
+      this.#kinds.set(request.stateMachine, { machine: note.machine })
+      this.#sleep(partition, new Sleeper(note, note.machine))
     }
     if (this.#inheritedDistrust !== undefined) this.distrust(partition, this.#inheritedDistrust)
     // Thousands of synchronous reads must not block the event loop.
     await nextTurn()
     return hasKeys
+  }
+
+  /** To be called when a replica has begun to run. */
+  noteOpened({ running, spec }: SupervisedPartition): void {
+    if (running?.isTenant !== true) return
+    const { machine } = running.service
+    this.#kinds.set(spec.stateMachine, canSleep(running) ? { machine } : null)
   }
 
   /** Closes a running replica until it is needed. It stops at once, so that the note stays true. If its files cannot be closed, it is
@@ -131,23 +168,23 @@ export class Sleepers {
     invariant(partition?.state.kind === 'running' && partition.sleeper === null, 'P7', { name })
     const [{ replica, snapshots }, ring] = [partition.state.running, this.#ports.keys()]
     const fileEpoch = typedMachineOf(replica)?.state.file?.keyEpoch ?? 0
-    const sleeper = new Sleeper({ ...note, logKeys: {}, stateKeys: {} })
+    const sleeper = new Sleeper({ ...note, logKeys: {}, stateKeys: {} }, note.machine)
     trimForSleep(partition.state.running.log, this.#ports.volumes.logs)
     replica.fail(new ClustorError('ERR_CLOSED', `partition ${name} has fallen asleep`))
-    partition.sleep(sleeper)
     const complete = async (): Promise<void> => {
       this.#ports.events.emit('closed', name)
+      this.#ports.supervisor.openSlots.noteClosed()
       const keys = await findNeededKeys(this.#directoryOf(name), ring, { snapshots, fileEpoch })
-      sleeper.note = { ...sleeper.note, ...keys }
+      sleeper.note = { ...note, ...sleeper.note, ...keys }
       // Without the file, the next start opens the replica.
       await this.#writeNote(partition, sleeper).catch(() => undefined)
     }
+    this.#unwritten.delete(partition)
+    this.#sleep(partition, sleeper)
     partition.whileAsleep(complete, (error) => {
       this.#ports.onProblem(asClustorError(error))
       if (partition.sleeper === sleeper) this.#ensureWake(partition, sleeper, 'work')
     })
-    this.#unwritten.delete(partition)
-    this.events.emit('asleep', name)
   }
 
   /** @returns undefined unless the partition sleeps or is being woken. Otherwise a promise, which never rejects, for the end of the
@@ -164,11 +201,17 @@ export class Sleepers {
     if (partition?.sleeper) this.#ensureWake(partition, partition.sleeper, cause)
   }
 
+  /** The replica for which a wake waits its turn has closed again. */
+  cancelPeerWake(name: string): void {
+    const wake = this.#ports.supervisor.get(name)?.sleeper?.wake
+    if (wake?.cause === 'peer') wake.isCancelled = true
+  }
+
   /** Wakes a partition for an operator, and resolves when reports include it again, or it is overdue. */
   async reveal(name: string): Promise<void> {
     using _awake = this.pin(name)
     this.beginWake(name, 'work')
-    while (this.seemsAsleep(name)) await pause(revealPollMs)
+    while (this.seemsAsleep(name)) await pause(pollMs)
   }
 
   /** Keeps a partition from falling asleep, on all its nodes. It does not wake it. @param holder completes "kept awake by …". */
@@ -192,11 +235,12 @@ export class Sleepers {
   serviceOf(partition: SupervisedPartition): SleepingService | null {
     const { sleeper, spec } = partition
     if (sleeper === null) return null
-    const { created, anchor, machine } = sleeper.note
+    const [{ note, machine }, { members }] = [sleeper, this.#ports]
     return (sleeper.service ??= new SleepingService({
       partition: spec.name,
       machine,
-      history: () => ({ clusterId: this.#ports.members.clusterId, created, epoch: anchor.epoch }),
+      history: () =>
+        note && { clusterId: members.clusterId, created: note.created, epoch: note.anchor.epoch },
       wake: (isUse) => {
         if (sleeper.wake === null && this.#wakingCount >= wakingMax) return tooManyWaking(spec.name)
         this.#ensureWake(partition, sleeper, isUse ? 'use' : 'work')
@@ -211,7 +255,7 @@ export class Sleepers {
     if (sleeper === null || state.kind === 'running' || partition.distrust !== null) return
     partition.distrust = dueRepair(spec.name, why)
     if (state.kind !== 'asleep') return
-    sleeper.note = { ...sleeper.note, distrust: why }
+    sleeper.note &&= { ...sleeper.note, distrust: why }
     partition.whileAsleep(
       () => this.#writeNote(partition, sleeper),
       (error) => this.#ports.onProblem(asClustorError(error)),
@@ -225,7 +269,7 @@ export class Sleepers {
     for (const each of this.#ports.supervisor.all()) if (!each.isRepaired) this.distrust(each, why)
   }
 
-  /** @throws as `assertHasKeys`, for the first sleeper that these keys would make unreadable. */
+  /** @throws as `assertReadableWith`, for the first sleeper that these keys would make unreadable. */
   async assertReadableWith(ring: KeyRing): Promise<void> {
     const { supervisor, keys } = this.#ports
     const current = keys()
@@ -233,10 +277,7 @@ export class Sleepers {
     for (const { spec, sleeper, closed } of [...supervisor.all()]) {
       if (sleeper === null) continue
       await Promise.allSettled([closed])
-      const [directory, { note }] = [this.#directoryOf(spec.name), sleeper]
-      // `clustor log reencrypt` may have given the log keys that its note lacks.
-      const logKeys = await findLogKeys(directory, current).catch(() => note.logKeys)
-      await assertHasKeys(directory, { ...note, logKeys }, ring)
+      await assertReadableWith(this.#directoryOf(spec.name), sleeper.note, { current, next: ring })
     }
   }
 
@@ -262,9 +303,36 @@ export class Sleepers {
     }
   }
 
+  /** Leaves a tenant without a note closed while the node has no room for it, as after a restore. The patrol opens it in turn. */
+  async #defer(
+    partition: SupervisedPartition,
+    { name, isTenant, stateMachine }: PartitionRequest,
+    isInherited: boolean,
+  ): Promise<boolean> {
+    const { budget, supervisor } = this.#ports
+    const hasRoom = (): boolean => budget.roomFor('work') > supervisor.openingCount
+    if (!isTenant || supervisor.get(name) !== undefined) return false
+    // The first tenants that open show whether their kind can sleep.
+    const endMs = performance.now() + openWaitMs
+    const isUnknown = (): boolean => !this.#kinds.has(stateMachine) && supervisor.openingCount > 0
+    while (isUnknown() && !hasRoom() && performance.now() < endMs) await pause(pollMs)
+    const kind = this.#kinds.get(stateMachine)
+    if (!kind || hasRoom() || supervisor.get(name) !== undefined) return false
+    this.#sleep(partition, new Sleeper(null, kind.machine))
+    if (isInherited && this.#inheritedDistrust !== undefined)
+      this.distrust(partition, this.#inheritedDistrust)
+    return true
+  }
+
+  #sleep(partition: SupervisedPartition, sleeper: Sleeper): void {
+    partition.sleep(sleeper)
+    if (sleeper.note?.owed !== undefined) this.#owing.add(partition)
+    this.events.emit('asleep', partition.spec.name)
+  }
+
   async #writeNote(partition: SupervisedPartition, { note }: Sleeper): Promise<void> {
     try {
-      await writeSleepNote(this.#directoryOf(partition.spec.name), note)
+      if (note !== null) await writeSleepNote(this.#directoryOf(partition.spec.name), note)
     } catch (error) {
       this.#unwritten.add(partition)
       throw error
@@ -273,41 +341,61 @@ export class Sleepers {
 
   /** Begins the wake, unless it is under way. */
   #ensureWake(partition: SupervisedPartition, sleeper: Sleeper, cause: WakeCause): Wake {
-    if (sleeper.wake !== null) {
-      if (cause === 'use') sleeper.wake.cause = cause
-      return sleeper.wake
+    const known = sleeper.wake
+    if (known !== null) {
+      known.isCancelled = false
+      if (cause === 'use' || known.cause === 'peer') known.cause = cause
+      if (cause !== 'peer') return known
+      known.isForPeer = true
+      this.#ports.supervisor.openSlots.promote(known)
+      return known
     }
-    const refuseCalls = (): void => {
-      if (partition.sleeper === sleeper) this.serviceOf(partition)?.release(null)
-    }
-    const open = async (): Promise<void> => {
-      if (this.#ports.supervisor.isClosed) return
-      const timer = setTimeout(refuseCalls, openWaitMs).unref()
-      partition.wake()
-      // The supervisor reports a failure, and retries.
-      await Promise.allSettled([partition.settled()])
-      clearTimeout(timer)
-      if (cause !== 'peer') partition.running?.replica.campaign()
-    }
-    const wake: Wake = { sinceMs: performance.now(), cause, opened: open() }
+    const [sinceMs, isForPeer] = [performance.now(), cause === 'peer']
+    const wake: Wake = { sinceMs, cause, isForPeer, isCancelled: false, opened: partition.closed }
     sleeper.wake = wake
     this.#wakingCount += 1
-    if (cause !== 'peer') this.events.emit('waking', partition.spec.name, sleeper.note)
+    wake.opened = this.#open(partition, sleeper, wake)
     wake.opened.then(() => this.#endWake(partition, sleeper, wake)).catch(this.#ports.onProblem)
     return wake
   }
 
+  async #open(partition: SupervisedPartition, sleeper: Sleeper, wake: Wake): Promise<void> {
+    const { supervisor } = this.#ports
+    const refuseCalls = (): void => {
+      if (partition.sleeper === sleeper) this.serviceOf(partition)?.release(null)
+    }
+    const attempt = async (): Promise<void> => {
+      if (supervisor.isClosed || partition.sleeper !== sleeper) return
+      if (wake.isCancelled) {
+        // The next call begins another wake, and must not get the refusals of this one.
+        Object.assign(sleeper, { wake: null, service: null })
+        this.events.emit('asleep', partition.spec.name)
+        return
+      }
+      const { isForPeer } = wake
+      if (!isForPeer) this.events.emit('waking', partition.spec.name)
+      partition.wake()
+      // The supervisor reports a failure, and retries.
+      await Promise.allSettled([partition.settled()])
+      if (!isForPeer) partition.running?.replica.campaign()
+    }
+    const timer = setTimeout(refuseCalls, openWaitMs).unref()
+    await Promise.allSettled([partition.closed])
+    await supervisor.openSlots.run(wake.isForPeer ? 'peer' : 'call', attempt, wake)
+    clearTimeout(timer)
+  }
+
   /** Even a stale read should not show less than it did before the sleep. */
   async #endWake(partition: SupervisedPartition, sleeper: Sleeper, wake: Wake): Promise<void> {
-    const { running } = partition
-    const { anchor } = sleeper.note
-    if (running !== undefined) await untilLed(running.replica, anchor.index)
+    const [{ running }, anchor] = [partition, sleeper.note?.anchor]
+    if (running !== undefined) await untilLed(running.replica, anchor?.index ?? 0)
     this.#wakingCount -= 1
-    if (partition.sleeper !== sleeper) return
+    if (partition.sleeper !== sleeper || sleeper.wake !== wake) return
     partition.sleeper = null
     // The calls were admitted for the history of the note.
     const isServing =
-      running?.replica.isStopped === false && running.register.epoch === anchor.epoch
+      running?.replica.isStopped === false &&
+      running.register.epoch === (anchor ?? running.register).epoch
     if (isServing) this.events.emit('woken', running.replica, sleeper.note, wake.cause)
     sleeper.service?.release(isServing ? running.service : null)
   }

@@ -15,7 +15,8 @@ interface HeldCall {
 interface SleepingParts {
   readonly partition: string
   readonly machine: string | null
-  readonly history: () => PartitionHistory
+  /** Null if only the open replica can tell. */
+  readonly history: () => PartitionHistory | null
   /** @param isUse false for an operator's call. @returns why the partition is not woken now; null if it is. */
   readonly wake: (isUse: boolean) => ClustorError | null
 }
@@ -41,13 +42,14 @@ export class SleepingService implements PartitionService {
     for (const call of held) this.#pass(call)
   }
 
-  history(): PartitionHistory {
+  history(): PartitionHistory | null {
     return this.#parts.history()
   }
 
   /** Only a replica that has heard its leader knows whose history is the older one. */
   historyRefusal(expected: PartitionHistory): ClustorError | null {
-    if (!areDifferentHistories(expected, this.history())) return null
+    const own = this.history()
+    if (own !== null && !areDifferentHistories(expected, own)) return null
     return this.#parts.wake(false) ?? this.#notOpen()
   }
 

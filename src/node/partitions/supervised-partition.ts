@@ -1,7 +1,6 @@
 /** One partition on its node. This class reports events to `transitions.ts`, and carries out the actions that it returns. */
 import { ClustorError, messageOf } from '../../base/errors.js'
 import type { LogIndex } from '../../base/ids.js'
-import type { Semaphore } from '../../os/semaphore.js'
 import type { Partition, Replica } from '../../replica/replica.js'
 import { unlessAborted } from '../../replica/snapshots/unless-aborted.js'
 import { asClustorError } from '../../replica/stop-errors.js'
@@ -17,6 +16,7 @@ import type { Attempt, OpenerPorts } from '../replicas/replica-opener.js'
 import { retire } from '../replicas/retired-machines.js'
 import { findingOf, recoveryOf } from '../replicas/stop-causes.js'
 import type { ReplicaHost } from './create-replica.js'
+import type { OpenSlots } from './open-slots.js'
 import { startPartition, stopPartition } from './running-partition.js'
 import type { OpenPartitionOptions, RunningPartition } from './running-partition.js'
 import type { Sleeper } from './sleeper.js'
@@ -34,11 +34,11 @@ export interface SupervisorPorts extends OpenerPorts {
   readonly found: Promise<void>
   readonly host: ReplicaHost
   /** Limits the attempts for the cluster's partitions. */
-  readonly openSlots: Semaphore
+  readonly openSlots: OpenSlots
   readonly halt: (reason: ClustorError) => void
   /** Is called after each event, before the actions. */
   readonly onState: (partition: SupervisedPartition) => void
-  readonly onOpened: (replica: Partition) => void
+  readonly onOpened: (partition: SupervisedPartition, replica: Partition) => void
   /** A replica has stopped, or is being replaced. */
   readonly onEnded: (replica: Replica, cause: string) => void
   readonly onFault: (error: ClustorError) => void
@@ -73,7 +73,7 @@ export class SupervisedPartition {
     this.#ports = ports
   }
 
-  get spec(): ReplicaSpec {
+  get spec(): PartitionRequest {
     return this.#request
   }
 
@@ -291,20 +291,18 @@ export class SupervisedPartition {
     this.#attempt = { ending, done }
   }
 
-  /** The slot is given back when the attempt ends, or waits for other nodes. A first attempt runs in the slot of its requester, and a
-   *  replica that has run needs none, so that slow openings do not prolong its outage. */
+  /** The slot is given back when the attempt ends, or waits for other nodes. A first attempt and a wake run in the slot of
+   *  their requester, and a replica that has run needs none, so that slow openings do not prolong its outage. */
   #takeSlot(): Promise<void> {
     const needsSlot = (state: PartitionState): boolean =>
-      state.kind === 'opening' &&
-      state.caller === 'cluster' &&
-      ['wake', 'retry'].includes(state.cause)
+      state.kind === 'opening' && state.caller === 'cluster' && state.cause === 'retry'
     if (!needsSlot(this.#state)) return nothingOpen
     return new Promise((onTaken, reject) => {
       const hold = (): Promise<unknown> => {
         onTaken()
         return this.#when((state) => !needsSlot(state))
       }
-      this.#ports.openSlots.run(hold).catch(reject)
+      this.#ports.openSlots.run(this.spec.isTenant ? 'call' : 'always', hold).catch(reject)
     })
   }
 
@@ -338,7 +336,7 @@ export class SupervisedPartition {
     this.#dispatch({ kind: 'opened', running })
     if ((this.#reopening?.recent ?? null) !== null) running.replica.deferCampaigns(probationMs)
     opener.noteRunning(running.replica)
-    onOpened(running.replica)
+    onOpened(this, running.replica)
     if (early.error !== undefined && !signal.aborted) this.#noteStopped(running, early.error)
     // Opening may have found a fault of its own, and replaced the log already.
     if (distrust === null || this.repair !== null) return

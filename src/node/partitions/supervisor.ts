@@ -1,11 +1,11 @@
 /** The state of each partition on this node, in one map. Every report about them is a projection of that map. */
 import { ClustorError } from '../../base/errors.js'
-import { Semaphore } from '../../os/semaphore.js'
 import type { Partition } from '../../replica/replica.js'
 import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import type { FailedReplicaFacts, ReopeningFacts, RollbackFacts } from '../../telemetry/facts.js'
 import { isRollbackConflict } from '../replicas/fence-peers.js'
 import type { LogRepair, Repair } from '../replicas/repairs.js'
+import type { OpenSlots } from './open-slots.js'
 import type { RunningPartition } from './running-partition.js'
 import { SupervisedPartition } from './supervised-partition.js'
 import type { PartitionRequest, SupervisorPorts } from './supervised-partition.js'
@@ -23,22 +23,20 @@ export interface Outage {
   hasten(): void
 }
 
-/** Partitions of the cluster that are opened at the same time: each waits for the disk most of the time. */
-const openingMax = 16
-
 export class Supervisor {
-  readonly openSlots = new Semaphore(openingMax)
+  readonly openSlots: OpenSlots
   readonly #ports: SupervisorPorts
   readonly #byName = new Map<string, SupervisedPartition>()
   /** An index of those that are not asleep, so that periodic tasks pass over thousands of sleepers. */
   readonly #awake = new Set<SupervisedPartition>()
+  readonly #opening = new Set<SupervisedPartition>()
   readonly #failureCounts = new Map<string, number>()
   #isClosed = false
 
-  constructor(ports: Omit<SupervisorPorts, 'openSlots' | 'onState' | 'onFault'>) {
+  constructor(ports: Omit<SupervisorPorts, 'onState' | 'onFault'>) {
+    this.openSlots = ports.openSlots
     this.#ports = {
       ...ports,
-      openSlots: this.openSlots,
       onState: (partition) => this.#index(partition),
       onFault: ({ code }) =>
         this.#failureCounts.set(code, (this.#failureCounts.get(code) ?? 0) + 1),
@@ -97,6 +95,11 @@ export class Supervisor {
 
   awake(): SupervisedPartition[] {
     return [...this.#awake]
+  }
+
+  /** Of those that wait for the cluster or open their files, and so are about to take descriptors. */
+  get openingCount(): number {
+    return this.#opening.size
   }
 
   /** Including those that are being woken. */
@@ -232,6 +235,8 @@ export class Supervisor {
     else if (this.#byName.get(spec.name) === partition) this.#byName.delete(spec.name)
     if (state.kind === 'absent' || state.kind === 'asleep') this.#awake.delete(partition)
     else this.#awake.add(partition)
+    if (state.kind === 'awaiting-cluster' || state.kind === 'opening') this.#opening.add(partition)
+    else this.#opening.delete(partition)
   }
 }
 

@@ -7,10 +7,20 @@ import path from 'node:path'
 import type { ReplicaId } from '../../base/ids.js'
 import { parseCheckedJson, toCheckedJson } from '../../os/checked-json.js'
 import { replaceFile, syncDirectory } from '../../os/replace-file.js'
+import type { Duty } from '../../telemetry/facts.js'
 import type { Anchor } from '../members/anchors.js'
 
 /** By the name of a key, such as `data key 2`, a hash that tells it from other keys. */
 export type KeyPrints = Readonly<Record<string, string>>
+
+export type { Duty }
+
+/** What an evicted replica has left undone. */
+export interface Owed {
+  readonly duties: readonly Duty[]
+  /** When it was first closed with work undone, by the wall clock. */
+  readonly sinceMs: number
+}
 
 export interface SleepNote {
   readonly created: number
@@ -39,6 +49,8 @@ export interface SleepNote {
   readonly stateKeys: KeyPrints
   /** Why it must get a new copy from the other nodes as soon as it is open. */
   readonly distrust?: string
+  /** Written only behind the gate `release-0-8`. */
+  readonly owed?: Owed
 }
 
 const format = 1

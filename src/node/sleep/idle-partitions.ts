@@ -1,23 +1,35 @@
 /** Puts idle partitions to sleep. The leader finishes what only an open partition can do, asks the members that it reaches, and closes
  *  with them if all agree (docs/explanation/sleep.md). */
 import { backoffMs } from '../../base/backoff.js'
+import type { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import { memberIds } from '../../raft/membership.js'
 import type { Replica } from '../../replica/replica.js'
 import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import type { TaskGroup } from '../common/task-group.js'
+import { canSleep } from '../partitions/running-partition.js'
 import type { RunningPartition } from '../partitions/running-partition.js'
 import { typedMachineOf } from '../partitions/typed-replica.js'
+import type { Duty, SleepNote } from '../replicas/sleep-note.js'
 import type { CircumstancePorts, Circumstances } from './circumstances.js'
-import { canSleep, obstacleInFiles, obstacleOf } from './obstacles.js'
+import { storingSteps } from './closing-steps.js'
+import type { ClosingStep } from './closing-steps.js'
+import { evictionVerdictOf, obstacleInFiles, obstacleOf } from './obstacles.js'
 import type { ObstaclePorts } from './obstacles.js'
-import { SleepChannel } from './sleep-messages.js'
-import type { Position, SleepChannelPorts, SleepMessage } from './sleep-messages.js'
+import type { Patrol } from './patrol.js'
+import type { Position, SleepChannel, SleepChannelPorts, SleepMessage } from './sleep-messages.js'
 
 export interface IdlePorts
   extends Omit<CircumstancePorts, 'host'>, SleepChannelPorts, ObstaclePorts {
   readonly tasks: TaskGroup
   readonly isConnected: (replica: ReplicaId) => boolean
+  readonly onProblem: (error: ClustorError) => void
+}
+
+interface IdleParts {
+  readonly circumstances: Circumstances
+  readonly channel: SleepChannel
+  readonly patrol: Pick<Patrol, 'enqueue' | 'isVisiting'>
 }
 
 /** What is known of one open replica. Its times are monotonic, except `checkedMs`. */
@@ -28,6 +40,8 @@ interface Idleness {
   ownWorkUntilMs: number
   /** See SleepNote. */
   checkedMs: number
+  /** With which it last slept. */
+  note: SleepNote | null
   /** Those of the last attempt. */
   circumstances: string | null
   nextAttemptMs: number
@@ -38,14 +52,6 @@ interface Idleness {
   /** The question that the leader has asked last, and who has not agreed yet. */
   poll: { readonly position: Position; readonly missing: Set<ReplicaId> } | null
   nextCallMs: number
-}
-
-/** Work that only an open partition can do. */
-interface ClosingStep {
-  /** Completes "kept awake by …". */
-  readonly phrase: string
-  readonly isDue: boolean
-  readonly run: () => Promise<unknown>
 }
 
 const lookMs = 250
@@ -66,19 +72,23 @@ export class IdlePartitions {
   readonly #ports: IdlePorts
   readonly #circumstances: Circumstances
   readonly #channel: SleepChannel
+  readonly #patrol: IdleParts['patrol']
   readonly #idleness = new WeakMap<Replica, Idleness>()
   #preparingCount = 0
 
-  constructor(ports: IdlePorts, circumstances: Circumstances) {
+  constructor(ports: IdlePorts, { circumstances, channel, patrol }: IdleParts) {
     const { events } = ports.host.sleepers
     this.#ports = ports
     this.#circumstances = circumstances
-    this.#channel = new SleepChannel(ports, (from, message) => this.#receive(from, message))
+    this.#channel = channel
+    this.#patrol = patrol
+    channel.listen((from, message) => this.#receive(from, message))
     // The others open their replicas meanwhile, and not only when the first vote is asked for.
-    events.on('waking', (partition, { members }) => this.#wakePeers(partition, members))
-    events.on('woken', (replica, { checkedMs }, cause) => {
+    events.on('waking', (partition) => this.wakePeers(partition))
+    events.on('woken', (replica, note, cause) => {
       const isForWork = { usedMs: null, ownWorkUntilMs: performance.now() + ownWorkMs }
-      Object.assign(this.#idlenessOf(replica), { checkedMs }, cause !== 'use' && isForWork)
+      const noted = { note, checkedMs: note?.checkedMs ?? 0 }
+      Object.assign(this.#idlenessOf(replica), noted, cause !== 'use' && isForWork)
     })
   }
 
@@ -114,6 +124,25 @@ export class IdlePartitions {
     return running.replica.activity.rests ? null : 'messages between its replicas'
   }
 
+  /** A replica that was down may know only members that have left since. `_control` knows their successors.
+   *  @param canWait nobody waits for the partition, so a node without room may wake it in turn. */
+  wakePeers(partition: string, canWait = false): void {
+    const { authority, host } = this.#ports
+    const { running, sleeper } = host.supervisor.get(partition) ?? {}
+    const members = running ? memberIds(running.replica.status().configuration) : []
+    const holders = authority.holdersOf(partition).map(({ replica }) => replica)
+    const all = new Set([...members, ...(sleeper?.note?.members ?? []), ...holders])
+    this.#channel.send([...all], { kind: 'wake', partition, ...(canWait && { canWait }) })
+  }
+
+  /** Closes a replica that is evicted. Work that its circumstances call for may not have begun, so its note keeps the earlier ones. */
+  close(running: RunningPartition, duties: readonly Duty[]): void {
+    const { note, checkedMs } = this.#idlenessOf(running.replica)
+    const owed = duties.length > 0 && { duties, sinceMs: note?.owed?.sinceMs ?? Date.now() }
+    const circumstances = note?.circumstances ?? ''
+    this.#sleep(running, { checkedMs, circumstances, ...(owed && { owed }) })
+  }
+
   #look(): void {
     const { host, authority } = this.#ports
     if (!authority.mayUse('sleeping-partitions')) return
@@ -123,7 +152,7 @@ export class IdlePartitions {
       const { replica } = running
       const idleness = this.#update(running, nowMs)
       if (replica.isStopped) continue
-      if (!replica.subscriptions.hasLeader) this.#callPeers(replica, idleness, nowMs)
+      if (!replica.subscriptions.hasLeader) this.#callPeers(running, idleness, nowMs)
       const isDue = nowMs >= idleness.nextAttemptMs && this.#isUnused(idleness, nowMs)
       if (isDue && replica.activity.leads && replica.activity.rests) due.push([running, idleness])
     }
@@ -147,6 +176,7 @@ export class IdlePartitions {
     const idleness = this.#idleness.get(replica) ?? {
       ...{ usedMs: nowMs, ownWorkUntilMs: 0, checkedMs: 0, isPreparing: false, poll: null },
       ...{ nextAttemptMs: 0, attemptCount: 0, nextCallMs: nowMs + callMs, obstacleInFiles: null },
+      note: null,
       circumstances: this.#circumstances.of(replica.name),
     }
     this.#idleness.set(replica, idleness)
@@ -157,17 +187,17 @@ export class IdlePartitions {
     return usedMs === null || nowMs - usedMs >= this.#ports.config.options.sleepAfterMs
   }
 
-  #callPeers(replica: Replica, idleness: Idleness, nowMs: number): void {
+  #callPeers(running: RunningPartition, idleness: Idleness, nowMs: number): void {
     if (nowMs < idleness.nextCallMs) return
     idleness.nextCallMs = nowMs + callMs
-    const { partition, configuration } = replica.status()
-    this.#wakePeers(partition, memberIds(configuration))
-  }
-
-  /** A replica that was down may know only members that have left since. `_control` knows their successors. */
-  #wakePeers(partition: string, members: readonly ReplicaId[]): void {
-    const holders = this.#ports.authority.partition(partition)?.holders.replicas ?? []
-    this.#channel.send([...new Set([...members, ...holders])], { kind: 'wake', partition })
+    const { replica, service } = running
+    const subject = { ...running, status: replica.status(), horizonMs: 0 }
+    const canWait =
+      this.#ports.host.budget.isEnabled &&
+      nowMs >= service.usedMs + 2 * callMs &&
+      !this.#patrol.isVisiting(replica.name) &&
+      evictionVerdictOf(subject, this.#ports) !== 'needed'
+    this.wakePeers(replica.name, canWait)
   }
 
   #attempt(running: RunningPartition, idleness: Idleness, nowMs: number): void {
@@ -206,16 +236,19 @@ export class IdlePartitions {
     if (role !== 'leader' || !quiesced || !this.#agrees(running, poll.position)) return
     const message = { kind: 'sleep', partition, ...poll.position, checkedMs } as const
     this.#channel.send(memberIds(configuration), message)
-    this.#sleep(running, checkedMs)
+    this.#sleep(running, { checkedMs })
   }
 
   #receive(from: ReplicaId, message: SleepMessage): void {
     const { host } = this.#ports
     const { partition } = message
     if (message.kind === 'wake') {
-      host.sleepers.beginWake(partition, 'peer')
+      const hasRoom = (): boolean => host.budget.roomFor('work') > host.supervisor.openSlots.demand
+      if (message.canWait !== true || hasRoom()) host.sleepers.beginWake(partition, 'peer')
+      else this.#patrol.enqueue(partition)
       return
     }
+    if (!('term' in message)) return
     const running = host.supervisor.getAwake(partition)?.running
     if (running === undefined || running.replica.isStopped || !canSleep(running)) return
     if (message.kind === 'agree') {
@@ -227,7 +260,7 @@ export class IdlePartitions {
     }
     // If the leader closes anyway, that wakes this replica, and its campaign or its call wakes the others.
     if (!this.#agrees(running, message)) return
-    if (message.kind === 'sleep') this.#sleep(running, message.checkedMs)
+    if (message.kind === 'sleep') this.#sleep(running, { checkedMs: message.checkedMs })
     else this.#channel.send([from], { ...message, kind: 'agree' })
   }
 
@@ -259,11 +292,11 @@ export class IdlePartitions {
 
   /** The periodic tasks would do these too, but only if the partition stayed open until their turn. */
   #stepsLeft(
-    { replica, proof }: RunningPartition,
+    running: RunningPartition,
     idleness: Idleness,
     status: PartitionStatus,
   ): ClosingStep[] {
-    const { config, comparisons, reconciler } = this.#ports
+    const [{ config, comparisons }, { replica }] = [this.#ports, running]
     const { logBytes = 0, pausedFor = null } = status.snapshots ?? {}
     const isLong = logBytes > replayedBytesMax && pausedFor === null
     const snapshot = {
@@ -281,19 +314,8 @@ export class IdlePartitions {
         idleness.checkedMs = Date.now()
       },
     }
-    const proofs = reconciler.control?.proofs
-    // These two also run when they are not due yet, because the steps before them can make them so.
-    const upload: ClosingStep = {
-      phrase: 'entries that are not in the backup',
-      isDue: !replica.snapshots.isBackedUp,
-      run: () => (replica.snapshots.isBackedUp ? Promise.resolve() : replica.snapshots.backUp()),
-    }
-    const proving: ClosingStep = {
-      phrase: 'a durability proof that is not stored yet',
-      isDue: proofs?.isOwed(proof) === true,
-      run: () => proofs?.proveNow(proof) ?? Promise.resolve(),
-    }
-    return [...(comparison.isDue ? [comparison] : []), ...snapshots, upload, proving]
+    const storing = storingSteps(running, this.#ports)
+    return [...(comparison.isDue ? [comparison] : []), ...snapshots, ...storing]
   }
 
   #prepare(steps: readonly ClosingStep[], idleness: Idleness): void {
@@ -315,7 +337,10 @@ export class IdlePartitions {
     run().then(end, end)
   }
 
-  #sleep(running: RunningPartition, checkedMs: number): void {
+  #sleep(
+    running: RunningPartition,
+    work: Pick<SleepNote, 'checkedMs' | 'owed'> & { readonly circumstances?: string },
+  ): void {
     const { replica, created, log, register, service } = running
     const { anchor, configuration, fence, log: files, snapshots } = replica.status()
     const typed = typedMachineOf(replica)
@@ -331,8 +356,8 @@ export class IdlePartitions {
       fileBytes: typed?.state.file?.bytes ?? 0,
       version: typed?.activation.version ?? 0,
       timerMs: dueMs === Infinity ? null : dueMs,
-      checkedMs,
       circumstances: this.#circumstances.of(replica.name) ?? '',
+      ...work,
     })
   }
 }

@@ -4,12 +4,20 @@ import type { PeerCallName, PeerCalls } from '../common/peer-calls.js'
 import { controlPartition } from '../control/control-plane.js'
 import { BackupAudit } from './backup-audit.js'
 import { Circumstances } from './circumstances.js'
+import { Eviction } from './eviction.js'
 import { IdlePartitions, replayedBytesMax } from './idle-partitions.js'
 import type { IdlePorts } from './idle-partitions.js'
+import { OwedWork } from './owed-work.js'
 import { Patrol } from './patrol.js'
 import type { PatrolPorts } from './patrol.js'
+import { SleepChannel } from './sleep-messages.js'
 
-interface SleepPorts extends IdlePorts, Omit<PatrolPorts, 'sleepers'> {
+export interface Sleep {
+  readonly idle: Pick<IdlePartitions, 'keptAwakeBy'>
+  readonly owed: OwedWork
+}
+
+interface SleepPorts extends IdlePorts, Omit<PatrolPorts, 'host'> {
   readonly calls: PeerCalls
   readonly archive: Archive | null
 }
@@ -20,7 +28,7 @@ const passiveCalls: readonly unknown[] = ['machine-offer', 'end-override'] satis
 const controlLookMs = 1_000
 
 /** Starts what the option `sleepAfterMs` needs. Without it, a node has no further task and answers nothing about sleep. */
-export function openSleep(ports: SleepPorts): IdlePartitions | null {
+export function openSleep(ports: SleepPorts): Sleep | null {
   const { sleepers } = ports.host
   if (!sleepers.isEnabled || ports.machines === undefined) return null
   ports.calls.surround(async (request, answer): Promise<ControlMap> => {
@@ -31,14 +39,15 @@ export function openSleep(ports: SleepPorts): IdlePartitions | null {
     return await answer()
   })
   const circumstances = new Circumstances(ports)
-  const idle = new IdlePartitions(ports, circumstances)
-  idle.start()
-  const patrol = new Patrol({ ...ports, sleepers }, circumstances)
-  patrol.start()
+  const channel = new SleepChannel(ports)
+  const patrol = new Patrol(ports, circumstances)
+  const idle = new IdlePartitions(ports, { circumstances, channel, patrol })
+  const eviction = new Eviction(ports, { channel, idle, patrol })
+  for (const part of [idle, patrol, eviction]) part.start()
   ports.tasks.every('take snapshots of _control', controlLookMs, () => snapshotControl(ports))
   const { archive } = ports
   if (archive !== null) new BackupAudit({ ...ports, archive }, patrol).start()
-  return idle
+  return { idle, owed: new OwedWork(ports, eviction, patrol) }
 }
 
 /** A start opens no sleeper, so replaying their creations would be much of its work. */

@@ -17,7 +17,10 @@ export interface Position {
 }
 
 export type SleepMessage = { readonly partition: string } & (
-  | { readonly kind: 'wake' }
+  | { readonly kind: 'wake'; readonly canWait?: true }
+  | { readonly kind: 'evict'; readonly idleMs: number }
+  | { readonly kind: 'needed' | 'unused' }
+  | { readonly kind: 'evicted'; readonly created: number }
   | ({ readonly kind: 'ask' | 'agree' } & Position)
   | ({ readonly kind: 'sleep'; readonly checkedMs: number } & Position)
 )
@@ -27,21 +30,26 @@ export interface SleepChannelPorts {
   readonly channel: (name: string, listener: ChannelListener) => NodeChannel
 }
 
+type Listener = (from: ReplicaId, message: SleepMessage) => void
+
 export class SleepChannel {
   readonly #members: ClusterMembers
   readonly #channel: NodeChannel
+  readonly #listeners: Listener[] = []
 
-  constructor(
-    { members, channel }: SleepChannelPorts,
-    receive: (from: ReplicaId, message: SleepMessage) => void,
-  ) {
+  constructor({ members, channel }: SleepChannelPorts) {
     this.#members = members
     this.#channel = channel('_sleep', {
       receive: (node, payload) => {
         const [from, message] = [members.peers.find((peer) => peer.node === node), decode(payload)]
-        if (from !== undefined && message !== null) receive(from.replica, message)
+        if (from === undefined || message === null) return
+        for (const listener of this.#listeners) listener(from.replica, message)
       },
     })
+  }
+
+  listen(listener: Listener): void {
+    this.#listeners.push(listener)
   }
 
   /** @param to this node may be among them. */
@@ -56,7 +64,10 @@ export class SleepChannel {
 function decode(payload: Buffer): SleepMessage | null {
   const map = decodeControl(payload, 0)
   const [kind, partition] = [readText(map, 'kind'), readText(map, 'partition')]
-  if (kind === 'wake') return { kind, partition }
+  if (kind === 'wake') return { kind, partition, ...(map['canWait'] === true && { canWait: true }) }
+  if (kind === 'evict') return { kind, partition, idleMs: readInteger(map, 'idleMs') }
+  if (kind === 'needed' || kind === 'unused') return { kind, partition }
+  if (kind === 'evicted') return { kind, partition, created: readInteger(map, 'created') }
   if (kind !== 'ask' && kind !== 'agree' && kind !== 'sleep') return null
   const at = {
     partition,

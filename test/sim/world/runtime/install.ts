@@ -8,6 +8,7 @@ import { checkLentBytes } from '../../../../src/os/lent-bytes.js'
 import { installNativeLog } from './native-log.js'
 import { installNetwork } from './node-net.js'
 import { installFiles } from './node-fs.js'
+import { installProc } from './proc.js'
 import { inThreadPool, replace } from './replace.js'
 import { installTime } from './time.js'
 
@@ -16,11 +17,15 @@ installRandomness()
 installCompression()
 installNetwork()
 installFiles()
+installProc()
 installNativeLog()
 // Root makes extra file calls, and a seed must give the same run for every user.
 replace(process, 'geteuid', () => 1_000)
 // All simulated processes share the real heap, whose use no seed determines.
-replace(v8, 'getHeapStatistics', () => ({ used_heap_size: 0, heap_size_limit: 2 ** 32 }))
+replace(v8, 'getHeapStatistics', ({ current }) => ({
+  used_heap_size: current.machine.heapShare * 2 ** 32,
+  heap_size_limit: 2 ** 32,
+}))
 replace(process.memoryUsage, 'rss', () => 0)
 syncBuiltinESMExports()
 checkLentBytes()

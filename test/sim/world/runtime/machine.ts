@@ -21,6 +21,8 @@ export class Machine {
   hasDescriptors = true
   /** How many descriptors a process can have before it cannot open another file. */
   descriptorsMax = Infinity
+  /** How much of its JavaScript heap each process seems to use. */
+  heapShare = 0
   /** False from a power failure until the next process starts. */
   isOn = true
   /** What its processes have written to sockets. */

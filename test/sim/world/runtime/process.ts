@@ -47,6 +47,10 @@ export class SimulatedProcess {
     return { timerCount: this.machine.world.scheduler.pendingCountOf(this), descriptors }
   }
 
+  get descriptorCount(): number {
+    return this.#descriptors.size
+  }
+
   get canOpenFile(): boolean {
     return this.machine.hasDescriptors && this.#descriptors.size < this.machine.descriptorsMax
   }

@@ -1,0 +1,104 @@
+/** docs/explanation/sleep.md, "Eviction": which tenants a node closes, and that calls succeed meanwhile. */
+import { test } from '../sim/world/virtual-test.js'
+import { setTimeout as pause } from 'node:timers/promises'
+
+import { KeyValueMachine } from '../../src/index.js'
+import { three } from '../cluster/crowd.js'
+import { openLone } from '../cluster/lone-node.js'
+import { currentWorld } from '../sim/world/runtime/world.js'
+import { CrowdedTenants } from './fixtures/crowded-tenants.js'
+
+const neverIdle = { sleepAfterMs: 3_600_000 }
+
+test('a report reads all tenants, and the recently used ones stay open', async (t) => {
+  const tenants = await CrowdedTenants.start(t, neverIdle)
+  await pause(60_000)
+
+  t.deepEqual(await tenants.rowCounts(), new Set([1]))
+
+  for (const node of three) {
+    const open = tenants.openOn(node)
+    t.true(tenants.names.slice(-3).every((name) => open.includes(name)))
+    t.false(open.includes('t0'))
+  }
+  t.deepEqual(tenants.crowd.problems, [])
+})
+
+test('each node gets calls for all tenants at once, in another order', async (t) => {
+  const tenants = await CrowdedTenants.start(t, neverIdle)
+  const { names } = tenants
+  const timeoutMs = 30_000
+
+  await Promise.all(
+    three.flatMap((node, at) =>
+      [...names.slice(6 * at), ...names.slice(0, 6 * at)].map((name) =>
+        tenants.call(name, ({ commands }) => commands.add('', { timeoutMs }), { node, timeoutMs }),
+      ),
+    ),
+  )
+
+  t.deepEqual(await tenants.rowCounts(), new Set([4]))
+  t.deepEqual(tenants.shortages, [])
+})
+
+test('a tenant that a caller on another node needs is not evicted', async (t) => {
+  const tenants = await CrowdedTenants.start(t, neverIdle)
+  const { crowd } = tenants
+  await pause(60_000)
+  const replicas = () => ['t0', 't1'].flatMap((name) => three.map((on) => crowd.status(on, name)))
+  const ending = new AbortController()
+  t.teardown(() => ending.abort())
+  const subscribed = await crowd.on('n2', (node) => node.whenOpen('t0'))
+  const follow = async (): Promise<void> => {
+    for await (const _ of subscribed.subscribe({ signal: ending.signal }));
+  }
+  crowd.on('n2', follow).catch(() => undefined)
+  const readLocally = () =>
+    tenants.call('t1', ({ queries }) => queries.times(undefined, { consistency: 'local' }), {
+      node: 'n3',
+    })
+  await readLocally()
+  await pause(2_000)
+  const terms = replicas().map((status) => status!.term)
+
+  for (const name of [...tenants.names.slice(2), ...tenants.names.slice(2)]) {
+    await tenants.call(name, ({ queries }) => queries.times())
+    await readLocally()
+    await pause(200)
+  }
+
+  t.deepEqual(
+    replicas().map((status) => status?.term),
+    terms,
+  )
+})
+
+test('calls succeed while a member does not answer', async (t) => {
+  const tenants = await CrowdedTenants.start(t, neverIdle)
+
+  tenants.crowd.process('n3').pause()
+  await pause(5_000)
+  await tenants.write()
+  tenants.crowd.process('n3').resume()
+
+  t.deepEqual(await tenants.rowCounts('n3'), new Set([2]))
+  t.deepEqual(tenants.shortages, [])
+})
+
+test('a node near its limit of memory closes unused tenants, and keeps the others', async (t) => {
+  const machines = { store: () => new KeyValueMachine() }
+  const { node } = await openLone(t, { machines, ...neverIdle })
+  await node.ready()
+  for (const partition of ['used', 'unused'])
+    await node.cluster.createPartition({ partition, machine: 'store' })
+  const useFor = async (seconds: number): Promise<string[]> => {
+    for (let count = 0; count < seconds; count++)
+      await Promise.all([node.keyValue('used').put('key', 'value'), pause(1_000)])
+    return node.status().partitions.map(({ partition }) => partition)
+  }
+  t.deepEqual(await useFor(20), ['default', 'used', 'unused'])
+
+  currentWorld()!.current.machine.heapShare = 0.8
+
+  t.deepEqual(await useFor(5), ['default', 'used'])
+})
