@@ -244,6 +244,21 @@ test('health checks do not wake it for the files that a repair has set aside', a
   t.is((await crowd.on('n3', (node) => node.repairs.forget())).length, 1)
 })
 
+test('the only copy of a sleeping partition is not given up for a repair', async (t) => {
+  const crowd = await Crowd.start(t, { machines, ...quickSleep })
+  await crowd.on('n1', async (node) => {
+    await node.cluster.createPartition({ partition: 'p', machine: 'store', replicas: 1 })
+    await node.keyValue('p').put('key', 'value')
+  })
+  const holder = crowd.names.find((name) => crowd.status(name, 'p') !== undefined)!
+  await until(() => crowd.node(holder).status().sleepingCount === 1, patiently)
+
+  const replaced = crowd.on(holder, async ({ repairs }) => repairs.replace('p'))
+
+  await t.throwsAsync(replaced, { code: 'ERR_NOT_FOUND', message: /no reachable majority/ })
+  t.is(String((await crowd.on('n1', (node) => node.keyValue('p').get('key')))?.value), 'value')
+})
+
 test('a forced recovery discards the note', async (t) => {
   const { crowd } = await start(t)
   await crowd.stop('n1')

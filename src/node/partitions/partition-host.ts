@@ -209,7 +209,8 @@ export class PartitionHost {
       fields: { isRequested: true },
     })
     const partition = this.supervisor.get(name)
-    if (partition?.sleeper && partition.running === undefined) {
+    const voters = partition?.sleeper?.note?.voters
+    if (voters && partition.running === undefined && partition.isDispensable(voters)) {
       this.sleepers.distrust(partition, error.message)
       this.sleepers.beginWake(name, 'work')
       return
@@ -219,9 +220,9 @@ export class PartitionHost {
       partition.replace({ log: 'distrusted', error })
       return
     }
-    if (partition?.report({ log: 'distrusted', error }) === 'replace') return
+    if (partition?.report({ log: 'distrusted', error, voters }) === 'replace') return
     const message =
-      this.get(name) === undefined
+      this.get(name) === undefined && voters === undefined
         ? `this node runs no partition ${name}`
         : `the data cannot be restored from other nodes: without this one ${name} has no reachable majority`
     throw new ClustorError('ERR_NOT_FOUND', message, { fields: { partition: name } })

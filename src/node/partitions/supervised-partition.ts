@@ -1,11 +1,12 @@
 /** One partition on its node. This class reports events to `transitions.ts`, and carries out the actions that it returns. */
 import { ClustorError, messageOf } from '../../base/errors.js'
-import type { LogIndex } from '../../base/ids.js'
+import type { LogIndex, ReplicaId } from '../../base/ids.js'
 import type { Partition, Replica } from '../../replica/replica.js'
 import { unlessAborted } from '../../replica/snapshots/unless-aborted.js'
 import { asClustorError } from '../../replica/stop-errors.js'
 import { withDiskCode } from '../../snapshot/disk-error.js'
 import type { ReplicaAction } from '../replicas/decide.js'
+import { circumstancesOf } from '../replicas/evidence.js'
 import type { OpenLog, ReplicaSpec } from '../replicas/evidence.js'
 import { abandoned } from '../replicas/findings.js'
 import type { Finding } from '../replicas/findings.js'
@@ -146,6 +147,11 @@ export class SupervisedPartition {
     if (action === 'replace')
       this.replace({ ...finding, end: { commitIndex, lastIndex, lastTerm } })
     return action
+  }
+
+  /** Whether the other nodes can give it a new copy. @param voters of its closed log. */
+  isDispensable(voters: readonly ReplicaId[]): boolean {
+    return circumstancesOf(this.#ports, this.spec, undefined, voters).isDispensable
   }
 
   /** Gives up a log whose epoch a rollback ends, also if the replica does not run. @returns false if nothing was changed. */
@@ -341,7 +347,8 @@ export class SupervisedPartition {
     // Opening may have found a fault of its own, and replaced the log already.
     if (distrust === null || this.repair !== null) return
     const error = new ClustorError('ERR_LOG_ROLLED_BACK', distrust.damage)
-    this.report({ log: 'distrusted', error })
+    // The replica has not replayed its changes of members yet.
+    this.report({ log: 'distrusted', error, voters: this.sleeper?.note?.voters })
   }
 
   #noteStopped({ replica }: RunningPartition, error: ClustorError): void {
