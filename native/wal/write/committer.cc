@@ -24,7 +24,10 @@ SpareLimits SpareLimitsOf(const LogOptions& options) {
 }
 
 // What writes with entries leave of a tail that has no successor.
-constexpr uint64_t kTailReserveBytesMax = 64 << 10;
+uint64_t TailReserveBytes(const SegmentTail& tail) {
+  return std::min<uint64_t>(64 << 10, tail.segment_bytes() / 8);
+}
+
 // Of a write that gives up files for its space. A reset makes the headroom again each time.
 constexpr int kAttemptsMax = 4;
 
@@ -238,11 +241,11 @@ bool Committer::TailHasRoom(uint64_t block_bytes, RoomFor what) const {
   if (what == RoomFor::kState) return tail_.HasRoom(block_bytes);
   if (tail_.is_headroom()) return false;
   if (tail_.IsEmpty() || spares_.HasSuccessor()) return tail_.HasRoom(block_bytes);
-  return tail_.HasRoom(block_bytes + std::min(kTailReserveBytesMax, tail_.segment_bytes() / 8));
+  return tail_.HasRoom(block_bytes + TailReserveBytes(tail_));
 }
 
 bool Committer::HasRoomWithoutSuccessor(uint64_t bytes) const {
-  return !tail_.is_headroom() && tail_.HasRoom(bytes + kTailReserveBytesMax);
+  return !tail_.is_headroom() && tail_.HasRoom(bytes + TailReserveBytes(tail_));
 }
 
 Status Committer::Rotate(RoomFor what) {
