@@ -29,6 +29,8 @@ export const rooms = {
   snapshot: {
     pure: false,
     imports: ['base', 'options', 'config', 'os', 'wal'],
+    // The calls to a backup directory run on the addon's threads.
+    importsFiles: ['src/native/addon.ts'],
     packages: ['canonicalize', '@aws-sdk/client-s3'],
   },
   security: {

@@ -1,5 +1,6 @@
 // The addon: what src/native/addon.ts declares as `NativeAddon`.
 #include "binding/driver_functions.h"
+#include "binding/file_calls.h"
 #include "binding/frame_functions.h"
 #include "binding/inspect_functions.h"
 #include "binding/log_object.h"
@@ -17,7 +18,7 @@ namespace clustor {
 namespace {
 
 // Counted up when a function of the addon changes; the loader compares it with its own.
-constexpr int kInterfaceVersion = 19;
+constexpr int kInterfaceVersion = 20;
 
 // Only glibc has this function, and only glibc keeps much freed memory.
 void TrimMemory(const Napi::CallbackInfo&) {
@@ -40,6 +41,7 @@ Napi::Object Initialize(Napi::Env env, Napi::Object exports) {
               Napi::Function::New<&RewriteDirectoryJs>(env, "rewriteDirectory"));
   exports.Set("salvageDirectory",
               Napi::Function::New<&SalvageDirectoryJs>(env, "salvageDirectory"));
+  exports.Set("callFiles", Napi::Function::New<&CallFilesJs>(env, "callFiles"));
   exports.Set("runRawBench", Napi::Function::New<&RunRawBenchJs>(env, "runRawBench"));
   exports.Set("trimMemory", Napi::Function::New<&TrimMemory>(env, "trimMemory"));
   exports.Set("RowTable", RowTableObject::Class(env));

@@ -84,6 +84,12 @@ enum class OpenMode : uint8_t {
   kTruncate,   // Made, or emptied; read and write.
 };
 
+// The names in a directory, in no order. Links and special files are left out.
+struct DirectoryEntries {
+  std::vector<std::string> files;
+  std::vector<std::string> directories;
+};
+
 class Env {
  public:
   virtual ~Env() = default;
@@ -127,6 +133,16 @@ class Env {
   // Fills the span with bytes that nobody can foretell. Errors: kIo when the system has none to
   // give.
   virtual Status RandomBytes(std::span<std::byte> into) = 0;
+  // These three are for backup directories, and only the Env of the operating system has them.
+  virtual StatusOr<DirectoryEntries> ListEntries(const std::string& path) {
+    return Status::FromErrno(ENOSYS, "opendir", path);
+  }
+  virtual StatusOr<uint64_t> FileBytes(const std::string& path) {
+    return Status::FromErrno(ENOSYS, "stat", path);
+  }
+  virtual Status RemoveEmptyDirectory(const std::string& path) {
+    return Status::FromErrno(ENOSYS, "rmdir", path);
+  }
   // Monotonic, for durations and queues.
   virtual uint64_t MonotonicNs() = 0;
   // Wall clock, milliseconds since 1970: only ever a label in the ledger.

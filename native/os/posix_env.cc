@@ -281,6 +281,31 @@ uint64_t ClockNs(clockid_t clock) {
   return static_cast<uint64_t>(now.tv_sec) * 1'000'000'000ull + static_cast<uint64_t>(now.tv_nsec);
 }
 
+template <typename Visit>
+Status VisitEntries(const std::string& path, Visit visit) {
+  DIR* directory = opendir(path.c_str());
+  if (directory == nullptr) return Status::FromErrno(errno, "opendir", path);
+  errno = 0;
+  while (const dirent* entry = readdir(directory)) {
+    const std::string name = entry->d_name;
+    if (name != "." && name != "..") visit(*entry);
+    errno = 0;
+  }
+  const int failure = errno;
+  closedir(directory);
+  return failure == 0 ? Status::Ok() : Status::FromErrno(failure, "readdir", path);
+}
+
+// For file systems whose directories do not tell, such as NFS.
+int TypeOf(const std::string& path) {
+  char target;
+  if (readlink(path.c_str(), &target, 1) >= 0) return DT_LNK;
+  struct stat info;
+  // An entry that cannot be examined must not vanish from a listing: reading it then fails.
+  if (StatPath(path, &info) != 0) return errno == ENOENT ? DT_UNKNOWN : DT_DIR;
+  return S_ISREG(info.st_mode) ? DT_REG : S_ISDIR(info.st_mode) ? DT_DIR : DT_UNKNOWN;
+}
+
 class PosixEnvImpl final : public Env {
  public:
   StatusOr<std::unique_ptr<File>> OpenFile(const std::string& path, OpenMode mode) override {
@@ -332,19 +357,32 @@ class PosixEnvImpl final : public Env {
   }
 
   StatusOr<std::vector<std::string>> ListDirectory(const std::string& path) override {
-    DIR* directory = opendir(path.c_str());
-    if (directory == nullptr) return Status::FromErrno(errno, "opendir", path);
     std::vector<std::string> names;
-    errno = 0;
-    while (const dirent* entry = readdir(directory)) {
-      const std::string name = entry->d_name;
-      if (name != "." && name != "..") names.push_back(name);
-    }
-    const int failure = errno;
-    closedir(directory);
-    if (failure != 0) return Status::FromErrno(failure, "readdir", path);
+    RETURN_IF_ERROR(
+        VisitEntries(path, [&](const dirent& entry) { names.push_back(entry.d_name); }));
     std::sort(names.begin(), names.end());
     return names;
+  }
+
+  StatusOr<DirectoryEntries> ListEntries(const std::string& path) override {
+    DirectoryEntries entries;
+    RETURN_IF_ERROR(VisitEntries(path, [&](const dirent& entry) {
+      const int type =
+          entry.d_type == DT_UNKNOWN ? TypeOf(path + "/" + entry.d_name) : entry.d_type;
+      if (type == DT_REG) entries.files.push_back(entry.d_name);
+      if (type == DT_DIR) entries.directories.push_back(entry.d_name);
+    }));
+    return entries;
+  }
+
+  StatusOr<uint64_t> FileBytes(const std::string& path) override {
+    struct stat info;
+    if (StatPath(path, &info) != 0) return Status::FromErrno(errno, "stat", path);
+    return static_cast<uint64_t>(info.st_size);
+  }
+
+  Status RemoveEmptyDirectory(const std::string& path) override {
+    return rmdir(path.c_str()) == 0 ? Status::Ok() : Status::FromErrno(errno, "rmdir", path);
   }
 
   Status SyncDirectory(const std::string& path) override {

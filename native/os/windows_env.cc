@@ -225,6 +225,21 @@ bool IsDirectory(const std::string& path) {
   return attributes != INVALID_FILE_ATTRIBUTES && (attributes & FILE_ATTRIBUTE_DIRECTORY) != 0;
 }
 
+template <typename Visit>
+Status VisitEntries(const std::string& path, Visit visit) {
+  WIN32_FIND_DATAW found;
+  const HANDLE search = FindFirstFileW(WidePath(path + "/*").c_str(), &found);
+  if (search == INVALID_HANDLE_VALUE) return LastError("FindFirstFileW", path);
+  do {
+    const std::string name = NarrowPath(found.cFileName);
+    if (name != "." && name != "..") visit(name, found.dwFileAttributes);
+  } while (FindNextFileW(search, &found));
+  const bool complete = GetLastError() == ERROR_NO_MORE_FILES;
+  const Status ended = LastError("FindNextFileW", path);
+  FindClose(search);
+  return complete ? Status::Ok() : ended;
+}
+
 class WindowsEnv final : public Env {
  public:
   StatusOr<std::unique_ptr<File>> OpenFile(const std::string& path, OpenMode mode) override {
@@ -284,20 +299,34 @@ class WindowsEnv final : public Env {
   }
 
   StatusOr<std::vector<std::string>> ListDirectory(const std::string& path) override {
-    WIN32_FIND_DATAW found;
-    const HANDLE search = FindFirstFileW(WidePath(path + "/*").c_str(), &found);
-    if (search == INVALID_HANDLE_VALUE) return LastError("FindFirstFileW", path);
     std::vector<std::string> names;
-    do {
-      const std::string name = NarrowPath(found.cFileName);
-      if (name != "." && name != "..") names.push_back(name);
-    } while (FindNextFileW(search, &found));
-    const bool complete = GetLastError() == ERROR_NO_MORE_FILES;
-    const Status ended = LastError("FindNextFileW", path);
-    FindClose(search);
-    if (!complete) return ended;
+    RETURN_IF_ERROR(
+        VisitEntries(path, [&](const std::string& name, DWORD) { names.push_back(name); }));
     std::sort(names.begin(), names.end());
     return names;
+  }
+
+  StatusOr<DirectoryEntries> ListEntries(const std::string& path) override {
+    DirectoryEntries entries;
+    RETURN_IF_ERROR(VisitEntries(path, [&](const std::string& name, DWORD attributes) {
+      if ((attributes & FILE_ATTRIBUTE_REPARSE_POINT) != 0) return;
+      const bool is_directory = (attributes & FILE_ATTRIBUTE_DIRECTORY) != 0;
+      (is_directory ? entries.directories : entries.files).push_back(name);
+    }));
+    return entries;
+  }
+
+  StatusOr<uint64_t> FileBytes(const std::string& path) override {
+    WIN32_FILE_ATTRIBUTE_DATA info;
+    if (!GetFileAttributesExW(WidePath(path).c_str(), GetFileExInfoStandard, &info)) {
+      return LastError("GetFileAttributesExW", path);
+    }
+    return (uint64_t{info.nFileSizeHigh} << 32) | info.nFileSizeLow;
+  }
+
+  Status RemoveEmptyDirectory(const std::string& path) override {
+    if (RemoveDirectoryW(WidePath(path).c_str())) return Status::Ok();
+    return LastError("RemoveDirectoryW", path);
   }
 
   // NTFS keeps names in its journal, in order; renames are written through. What is left is to

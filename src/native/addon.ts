@@ -331,6 +331,25 @@ export interface RawBenchOptions {
   readonly operations: number
 }
 
+/** By the name of a file call. Each takes one path, unless it says otherwise. */
+export interface FileCallResults {
+  /** Creates or replaces a file with the bytes, and syncs them. */
+  readonly write: unknown
+  readonly read: Buffer
+  /** Names, in no order. Links and special files are left out. */
+  readonly list: { readonly files: readonly string[]; readonly directories: readonly string[] }
+  /** The bytes of any number of files; -1 for one that cannot be measured. */
+  readonly measure: ArrayLike<number>
+  /** Also those above it that are missing, each durable in its parent. */
+  readonly makeDirectories: unknown
+  /** From the first path to the second. */
+  readonly rename: unknown
+  readonly syncDirectory: unknown
+  readonly remove: unknown
+  /** Fails unless it is empty. */
+  readonly removeDirectory: unknown
+}
+
 /** The functions of the addon (native/binding/addon.cc). All throw and reject with plain errors that carry a code;
  *  `toClustorError` makes ours of them. */
 export interface NativeAddon {
@@ -385,6 +404,12 @@ export interface NativeAddon {
     keys: NativeKeys | null,
     fromWalDirectory: string,
   ): Promise<NativeSalvageReport>
+  /** Runs one file call on a thread of its own (native/binding/file_calls.h). It keeps the process alive until `release`. */
+  callFiles<Name extends keyof FileCallResults>(
+    name: Name,
+    paths: readonly string[],
+    bytes?: Uint8Array,
+  ): { readonly result: Promise<FileCallResults[Name]>; readonly release: () => void }
   /** Latency of each operation in nanoseconds, in order. */
   runRawBench(options: RawBenchOptions): Promise<Float64Array>
   /** Returns the whole process's freed memory to the system. */
@@ -392,7 +417,7 @@ export interface NativeAddon {
 }
 
 /** Must equal kInterfaceVersion of native/binding/addon.cc. */
-const interfaceVersion = 19
+const interfaceVersion = 20
 
 let loaded: NativeAddon | null = null
 

@@ -36,10 +36,14 @@ async function writeAndRename(path: string, text: string, mode: number): Promise
 }
 
 /** Renames. Windows refuses while a reader or a virus scanner has one of the files open, so there it is retried for two seconds. */
-export async function renameWhenFree(from: string, to: string): Promise<void> {
+export async function renameWhenFree(
+  from: string,
+  to: string,
+  move: (from: string, to: string) => Promise<unknown> = rename,
+): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     try {
-      await rename(from, to)
+      await move(from, to)
       return
     } catch (error) {
       if (!isRefusedByWindows(error) || attempt === renameAttemptsMax) throw error

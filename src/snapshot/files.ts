@@ -65,7 +65,7 @@ async function writeAndSync(
   }
 }
 
-async function unlessMissing<Value>(work: Promise<Value>, otherwise: Value): Promise<Value> {
+export async function unlessMissing<Value>(work: Promise<Value>, otherwise: Value): Promise<Value> {
   try {
     return await work
   } catch (error) {

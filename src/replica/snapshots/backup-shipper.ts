@@ -25,8 +25,9 @@ import { AppliedTimes } from './applied-times.js'
 import type { ReplicaPosition } from './applied-times.js'
 import { assertLeader, BaseUploader } from './base-uploader.js'
 import type { BaseParts } from './base-uploader.js'
-import { LastUploads } from './last-uploads.js'
+import { LastUploads, leftOut } from './last-uploads.js'
 import type { LastUploadPorts } from './last-uploads.js'
+import { answerMsMax } from './upload-deadline.js'
 import type { UploadDeadline } from './upload-deadline.js'
 import type { WriteTimes } from './write-times.js'
 
@@ -41,7 +42,7 @@ export interface BackupParts
   read(firstIndex: LogIndex, lastIndex: LogIndex, bytesMax: number): Promise<FrameBatch>
   /** Hears of a failure, once until a round succeeds or fails with another code. */
   onFailed(error: ClustorError): void
-  /** Hears of the entries that a drained replica could not upload before it closed. */
+  /** Hears of the entries that a replica could not upload before it closed. */
   onLeftOut(error: ClustorError): void
 }
 
@@ -85,6 +86,7 @@ export class BackupShipper {
   /** The last entry without which the backup is not whole; null when it is. */
   #wholeAt: LogIndex | null = null
   #shipping: Promise<void> | null = null
+  #shippingSinceMs = 0
   #progress: Progress | null = null
   #nextMs = 0
   /** The term of the last applied entry when the last round began. */
@@ -212,11 +214,23 @@ export class BackupShipper {
   }
 
   async close(): Promise<void> {
-    if (this.#lastUploads !== null) await this.#lastUploads.finish()
+    if (this.#lastUploads === null) this.#reportOverdueRound()
+    else await this.#lastUploads.finish()
     this.#closing.abort(new ClustorError('ERR_CLOSED', 'the partition was closed'))
     const ended = Promise.allSettled([this.#shipping]).then(() => this.#base.close())
-    // A call to a directory cannot be aborted, and the deadline of the drain has passed over it.
+    // An aborted call to a directory is awaited for a moment, and the deadline of the drain has passed over it.
     if (this.#lastUploads?.hasFailed !== true) await ended
+  }
+
+  /** A close without a drain uploads nothing. But a backup that hangs has reported no failure either, and may be far behind. */
+  #reportOverdueRound(): void {
+    const waitedMs = Math.round(performance.now() - this.#shippingSinceMs)
+    const [shipped, lastIndex] = [this.#shippedIndex, this.#parts.appliedIndex()]
+    if (this.#shipping === null || waitedMs < answerMsMax || (shipped ?? 0) >= lastIndex) return
+    const cause = new ClustorError('ERR_TIMEOUT', `an upload has not ended after ${waitedMs} ms`)
+    const { partition } = this.#parts.backup.owner
+    const range = { partition, knownIndex: shipped, lastIndex }
+    this.#parts.onLeftOut(leftOut('the replica has closed', range, cause))
   }
 
   /** A leader that drains finishes its upload after it has handed over, because its successor may be stopping too. */
@@ -258,6 +272,7 @@ export class BackupShipper {
   }
 
   #run(work: () => Promise<void>): Promise<void> {
+    this.#shippingSinceMs = performance.now()
     this.#shipping = work()
       .then(
         () => {

@@ -62,15 +62,9 @@ export class LastUploads {
   async finish(): Promise<void> {
     const failure = await this.#upload()
     if (failure === null) return
-    const { partition } = this.#ports
-    const lastIndex = this.#ports.appliedIndex()
-    const missing =
-      this.#knownIndex === null
-        ? `may lack entries up to ${lastIndex}`
-        : `lacks entries ${this.#knownIndex + 1} to ${lastIndex}`
-    const message = `the node has stopped, and the backup of partition ${partition} ${missing}: ${failure.message}. Keep the data directory; the next leader uploads them`
-    const details = { cause: failure, fields: { partition, lastIndex } }
-    this.#ports.onLeftOut(new ClustorError('ERR_BACKUP_INCOMPLETE', message, details))
+    const [{ partition }, lastIndex] = [this.#ports, this.#ports.appliedIndex()]
+    const range = { partition, knownIndex: this.#knownIndex, lastIndex }
+    this.#ports.onLeftOut(leftOut('the node has stopped', range, failure))
   }
 
   /** A node that stops right after its start has applied nothing yet, so it would leave the partition out. */
@@ -95,4 +89,26 @@ export class LastUploads {
     this.#knownIndex = this.#ports.shippedIndex() ?? this.#knownIndex
     return this.#knownIndex ?? 0
   }
+}
+
+interface LeftOutRange {
+  readonly partition: string
+  /** The last entry in the backup; null if that is not known. */
+  readonly knownIndex: number | null
+  readonly lastIndex: number
+}
+
+/** @param event begins the message. */
+export function leftOut(
+  event: string,
+  { partition, knownIndex, lastIndex }: LeftOutRange,
+  cause: ClustorError,
+): ClustorError {
+  const missing =
+    knownIndex === null
+      ? `may lack entries up to ${lastIndex}`
+      : `lacks entries ${knownIndex + 1} to ${lastIndex}`
+  const message = `${event}, and the backup of partition ${partition} ${missing}: ${cause.message}. Keep the data directory; the next leader uploads them`
+  const details = { cause, fields: { partition, lastIndex } }
+  return new ClustorError('ERR_BACKUP_INCOMPLETE', message, details)
 }

@@ -5,7 +5,7 @@ import { ClustorError } from '../../base/errors.js'
 import { asClustorError } from '../stop-errors.js'
 
 /** An archive that has answered nothing for this long is unreachable. It leaves a margin, so that a stop is delayed by under two seconds. */
-const answerMsMax = 1_800
+export const answerMsMax = 1_800
 
 export class UploadDeadline {
   /** By the monotonic clock. */

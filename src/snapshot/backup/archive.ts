@@ -1,12 +1,7 @@
 /** Where backups are kept: a directory, or a bucket of an S3-compatible server. Keys are paths with slashes. */
-import { randomUUID } from 'node:crypto'
-import { readdir, rm, rmdir, stat } from 'node:fs/promises'
-import { dirname, join } from 'node:path'
-
 import { ClustorError } from '../../base/errors.js'
-import { makeDirectories } from '../../os/replace-file.js'
-import { diskFiles } from '../files.js'
 import { bucketRemedy, openBucket } from './bucket-archive.js'
+import { DirectoryArchive } from './directory-archive.js'
 
 /** Objects by key. An object is there as a whole or not at all. Every call may fail with ERR_BACKUP_UNAVAILABLE. */
 export interface Archive {
@@ -58,78 +53,3 @@ function unavailable(given: string, cause: unknown): ClustorError {
 /** The error is shown to observers, and stored in incidents. The endpoint may be percent-encoded. */
 const withoutCredentials = (place: string): string =>
   place.replace(/(?<=:\/\/)[^/?]*@|(?<=%2F%2F)[^&]*(?:@|%40)/gi, '')
-
-/** Files that are measured at the same time. */
-const statsMax = 64
-
-class DirectoryArchive implements Archive {
-  readonly #root: string
-
-  constructor(root: string) {
-    this.#root = root
-  }
-
-  async put(key: string, bytes: Uint8Array): Promise<void> {
-    const path = join(this.#root, key)
-    await makeDirectories(dirname(path))
-    // An old leader and a new one may write the same object.
-    const part = `${path}.${randomUUID()}.part`
-    try {
-      await diskFiles.write(part, bytes)
-    } catch (error) {
-      await rm(part, { force: true })
-      throw error
-    }
-    await diskFiles.move(part, path)
-  }
-
-  get(key: string): Promise<Buffer | null> {
-    return diskFiles.read(join(this.#root, key))
-  }
-
-  async list(
-    prefix: string,
-    _signal?: AbortSignal,
-    onSize?: (key: string, bytes: number) => void,
-  ): Promise<readonly string[]> {
-    const below = await this.#keysBelow(prefix.slice(0, prefix.lastIndexOf('/') + 1))
-    const keys = below.filter((key) => key.startsWith(prefix)).sort()
-    const measure = async (key: string): Promise<void> => {
-      // A concurrent prune may have removed it.
-      const found = await stat(join(this.#root, key)).catch(() => null)
-      if (found !== null) onSize?.(key, found.size)
-    }
-    for (let at = 0; onSize !== undefined && at < keys.length; at += statsMax)
-      await Promise.all(keys.slice(at, at + statsMax).map(measure))
-    return keys
-  }
-
-  async remove(key: string): Promise<void> {
-    await rm(join(this.#root, key), { force: true })
-    for (let parent = dirname(key); parent !== '.'; parent = dirname(parent)) {
-      try {
-        await rmdir(join(this.#root, parent))
-      } catch {
-        // The directory still holds other objects.
-        return
-      }
-    }
-  }
-
-  /** A recursive `readdir` fails as a whole when a concurrent prune removes one of the directories. */
-  async #keysBelow(directory: string): Promise<string[]> {
-    const found = await readdir(join(this.#root, directory), { withFileTypes: true }).catch(
-      (error: unknown) => {
-        if ((error as NodeJS.ErrnoException).code === 'ENOENT') return []
-        throw error
-      },
-    )
-    const keys: string[][] = []
-    for (const entry of found) {
-      const key = directory + entry.name
-      if (entry.isDirectory()) keys.push(await this.#keysBelow(`${key}/`))
-      else if (entry.isFile() && !key.endsWith('.part')) keys.push([key])
-    }
-    return keys.flat()
-  }
-}

@@ -5,6 +5,7 @@ import { createRequire } from 'node:module'
 import { loadAddon } from '../../../../src/native/addon.js'
 import type { NativeAddon, NativeLog } from '../../../../src/native/addon.js'
 import { packageRoot } from '../../../../src/native/package-files.js'
+import { callOnPool } from '../../../../src/snapshot/backup/file-calls.js'
 import type { PumpedLog } from '../../../support/simulated-machine.js'
 import { installNativePages } from './native-pages.js'
 import { nativeSystem } from './native-system.js'
@@ -41,6 +42,10 @@ export function installNativeLog(): void {
   installNativePages(simulated, addonFile)
   const addon = loadAddon()
   replace(addon, 'openProgress', () => simulated.openProgress())
+  replace(addon, 'callFiles', (_, ...given: Parameters<typeof callOnPool>) => ({
+    result: callOnPool(...given),
+    release: () => undefined,
+  }))
   for (const name of offlineCalls) {
     replace(addon, name, (world, ...given: unknown[]) =>
       delayed(world, (simulated[name] as Call)(...given)),
