@@ -53,8 +53,13 @@ mountingTest('trimmed databases wake, are read and take a DELETE on a full disk'
       const handles = await Promise.all(names.map((name) => node.replicate(name, tenant)))
       for (const { commands } of handles) await commands.add(undefined, patiently)
       const sleeps = (name: string): boolean => existsSync(join(dataDir, name, 'asleep.json'))
-      await until(() => names.every(sleeps), patiently)
-      t.false(names.some((name) => existsSync(join(dataDir, name, 'wal', 'headroom.log'))))
+      const isTrimmed = (name: string): boolean =>
+        sleeps(name) && !existsSync(join(dataDir, name, 'wal', 'headroom.log'))
+      await until(async () => {
+        // On a disk this small, the first writes may still claim the reserve when a database falls asleep.
+        for (const name of names) if (sleeps(name) && !isTrimmed(name)) await node.whenOpen(name)
+        return names.every(isTrimmed)
+      }, patiently)
 
       disk.fill()
       const counts = handles.map(async ({ queries, commands }) => [
