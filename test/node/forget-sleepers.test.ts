@@ -67,6 +67,18 @@ test('it keeps few partitions awake at a time', async (t) => {
   t.true(openCountMax > 0 && openCountMax <= 32, `${openCountMax} were open`)
 })
 
+test('a stall that outlasts every question in progress keeps no copy', async (t) => {
+  const crowd = await start(t, 20, 500)
+  const forgotten = crowd.on('n3', ({ repairs }) => repairs.forget())
+  await until(() => asides().length < 20)
+
+  for (const name of ['n1', 'n2']) crowd.process(name).pause()
+  await pause(4_500)
+  for (const name of ['n1', 'n2']) crowd.process(name).resume()
+
+  t.is((await forgotten).length, 20)
+})
+
 test('without a majority every copy stays', async (t) => {
   const crowd = await start(t, 3)
   for (const name of ['n1', 'n2']) crowd.kill(name)

@@ -95,16 +95,14 @@ export class UnusedCopies {
   }
 
   /** Among thousands of wakes a few are late, and one kept copy keeps the directory of a whole node. So a copy gets a second
-   *  question if others have been confirmed since its first one began: then the cluster works. */
+   *  question once any other has been confirmed: then the cluster works. */
   #judgeForDeletion(): Judge {
     const { guard, findAsleep } = this.#ports
-    let confirmedCount = 0
+    let isAnyConfirmed = false
     return async (copy) => {
-      const countBefore = confirmedCount
       let why = await guard.whyNeeded(copy)
-      if (why !== null && findAsleep !== null && confirmedCount > countBefore)
-        why = await guard.whyNeeded(copy)
-      if (why === null) confirmedCount += 1
+      if (why !== null && findAsleep !== null && isAnyConfirmed) why = await guard.whyNeeded(copy)
+      isAnyConfirmed ||= why === null
       return why
     }
   }
