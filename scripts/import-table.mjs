@@ -167,6 +167,8 @@ export const rooms = {
     pure: false,
     imports: ['base', 'options', 'config', 'os', 'machine', 'database', 'client', 'node'],
     importsTypes: ['apply'],
+    // checkMachine treats a raw machine as a replica does.
+    importsFiles: ['src/apply/machine-output.ts', 'src/apply/state-machine.ts'],
   },
   cli: {
     pure: false,

@@ -1,6 +1,7 @@
 /** `clustor/testing`: clusters and processes for the tests of a program that is built on clustor. Works with any test runner. */
 export { checkMachine } from './testing/check-machine.js'
 export type { CheckedMachine } from './testing/check-machine.js'
+export type { CheckedRawMachine } from './testing/check-raw-machine.js'
 export { freePortRange, freePorts } from './testing/free-ports.js'
 export { ProcessCluster } from './testing/process-cluster.js'
 export type {

@@ -6,11 +6,11 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { inspect, isDeepStrictEqual } from 'node:util'
 
 import { databaseOf } from '../database/runtime/database.js'
-import type { SnapshotMoment } from '../apply/state-machine.js'
-import { ClustorError, messageOf } from '../base/errors.js'
+import type { MachineFactory, SnapshotMoment } from '../apply/state-machine.js'
+import type { ClustorError } from '../base/errors.js'
 import { asIndex, asTerm } from '../base/ids.js'
 import { invalidArgument } from '../base/values.js'
-import { checkedCode } from '../machine/definition.js'
+import { checkedCode, codeOf } from '../machine/definition.js'
 import {
   decodeEntry,
   decodeQuery,
@@ -32,6 +32,9 @@ import type { FileHost } from '../machine/storage/file-host.js'
 import { loneHost } from '../machine/storage/lone-host.js'
 import { writeValue } from '../machine/codec/value-writer.js'
 import { watchAmbientInput, withoutAmbientInput } from './ambient-input.js'
+import { checkRawMachine } from './check-raw-machine.js'
+import type { CheckedRawMachine } from './check-raw-machine.js'
+import { CheckSteps } from './check-steps.js'
 import { executeAlone } from './execute-alone.js'
 import { encodeTask } from '../database/tasks/task-entry.js'
 
@@ -51,16 +54,29 @@ export interface CheckedMachine<
  *  - the machine does not read the clock or `Math.random`, unless it is a database, whose commands run only once;
  *  - a query, and a command that throws, leave the state unchanged.
  *  @throws (by rejection) ERR_MACHINE_CHECK naming the call, even if the scenario has caught it; what the scenario throws. */
-export async function checkMachine<Definition extends AnyDefinition>(
+export function checkMachine<Definition extends AnyDefinition>(
   definition: Definition,
   scenario: (machine: CheckedMachine<Definition>) => unknown,
+): Promise<void>
+/** Runs a scenario on two replicas of a raw state machine, and checks after every call that they give the same result and have the same
+ *  state. If the machine has `borrowsPayloads`, the payloads of one are overwritten after `admit` and `apply`. */
+export function checkMachine(
+  factory: MachineFactory,
+  scenario: (machine: CheckedRawMachine) => unknown,
+): Promise<void>
+export async function checkMachine(
+  definition: AnyDefinition | MachineFactory,
+  scenario: (machine: never) => unknown,
 ): Promise<void> {
-  const code = checkedCode(definition)
   if (typeof scenario !== 'function') throw invalidArgument('scenario', scenario, 'a function')
+  const run = scenario as (machine: unknown) => unknown
+  if (typeof definition === 'function' && codeOf(definition) === undefined)
+    return checkRawMachine(definition, run)
+  const code = checkedCode(definition)
   const replicas = new Replicas(code)
   try {
     await replicas.activate(code, 'initial')
-    await scenario(handleOf(code, replicas))
+    await run(handleOf(code, replicas))
   } finally {
     await replicas.finish()
   }
@@ -99,8 +115,7 @@ class Replicas {
   #machineCount = 0
   #nowMs = Date.UTC(2000, 0)
   #index = 0
-  #queue: Promise<unknown> = Promise.resolve()
-  #failure: ClustorError | null = null
+  readonly #steps = new CheckSteps()
 
   constructor(code: MachineCode) {
     this.#machines = [this.#create(code), this.#create(code), this.#create(code)]
@@ -112,12 +127,12 @@ class Replicas {
     }
     const nowMs = (this.#nowMs += durationMs)
     // The next call, or the end of the scenario, reports a failure.
-    this.#step('a timer', () => this.#fireTimers(nowMs)).catch(() => undefined)
+    this.#steps.run('a timer', () => this.#fireTimers(nowMs)).catch(() => undefined)
   }
 
   activate(code: MachineCode, what: string): Promise<unknown> {
     const nowMs = this.#nowMs
-    return this.#step(what, async () => {
+    return this.#steps.run(what, async () => {
       const [first, second, third] = this.#machines
       this.#machines = [
         await this.#replace(first, code),
@@ -139,7 +154,7 @@ class Replicas {
   command(payload: Uint8Array): Promise<Uint8Array> {
     const nowMs = this.#nowMs
     const { name, input } = decodeEntry(payload, {}) as CommandCall
-    return this.#step(`command ${describeCall(name, input)}`, async () => {
+    return this.#steps.run(`command ${describeCall(name, input)}`, async () => {
       const before = stateBytes(this.#machines[0])
       const reply = await this.#apply(payload, nowMs)
       const failure = failureOf(reply)
@@ -158,11 +173,11 @@ class Replicas {
     const { name, input } = decodeQuery(request)
     if (name === null && (input as EngineQuery | null)?.kind === 'wait') {
       await pause(pollMs)
-      return this.#step('a feed', () =>
+      return this.#steps.run('a feed', () =>
         this.#lookForChange(input as EngineQuery & { kind: 'wait' }),
       )
     }
-    return this.#step(`query ${describeCall(name ?? 'version', input)}`, () => {
+    return this.#steps.run(`query ${describeCall(name ?? 'version', input)}`, () => {
       const [machine, , restored] = this.#machines
       const ask = (asked: TypedMachine): Uint8Array => asked.query(request) as Uint8Array
       const before = stateBytes(machine)
@@ -178,13 +193,11 @@ class Replicas {
     })
   }
 
-  async finish(): Promise<void> {
-    await this.#queue
-    for (const machine of this.#machines) await machine.close()
-    if (this.#directory !== null) rmSync(this.#directory, { recursive: true, force: true })
-    const failure = this.#failure
-    this.#failure ??= new ClustorError('ERR_CLOSED', 'the scenario of checkMachine has ended')
-    if (failure !== null) throw failure
+  finish(): Promise<void> {
+    return this.#steps.finish(async () => {
+      for (const machine of this.#machines) await machine.close()
+      if (this.#directory !== null) rmSync(this.#directory, { recursive: true, force: true })
+    })
   }
 
   #lookForChange({ of }: { readonly of: 'state' | 'events' }): Uint8Array {
@@ -253,23 +266,6 @@ class Replicas {
     // As on a node, the log of a database carries pages.
     this.#host ??= loneHost((_current, kind) => (kind === 'database' ? 'checksummed' : 'wal'))
     return new TypedMachine(code, machineContext('checked', { directory, host: this.#host }))
-  }
-
-  /** One at a time, in call order. After a failure the replicas are of no use. */
-  #step<Value>(what: string, run: () => Value | Promise<Value>): Promise<Value> {
-    const done = this.#queue.then(async () => {
-      if (this.#failure !== null) throw this.#failure
-      try {
-        return await run()
-      } catch (cause) {
-        this.#failure = new ClustorError('ERR_MACHINE_CHECK', `${what}: ${messageOf(cause)}`, {
-          cause,
-        })
-        throw this.#failure
-      }
-    })
-    this.#queue = done.catch(() => undefined)
-    return done
   }
 }
 
