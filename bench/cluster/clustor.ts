@@ -1,12 +1,16 @@
 import { rm } from 'node:fs/promises'
+import { join } from 'node:path'
 import type { KeyValueClient } from '../../src/client.js'
 import { Client } from '../../src/client.js'
 import type { TlsSettings } from '../../src/security.js'
 import type { NodeAddresses } from '../../src/cli/dev/dev-cluster.js'
 import { DevCluster } from '../../src/cli/dev/dev-cluster.js'
 import { waitForLeader } from '../../src/cli/cluster-view.js'
+import { countingFlag } from './collections.js'
 import { measureLoad } from './measure-load.js'
 import type { LoadedSystem, LoadSample, LoadShape } from './systems.js'
+
+export const defaultKeyCount = 10_000
 
 const partition = 'default'
 /** Concurrent puts that store the keys before the first get. */
@@ -29,6 +33,8 @@ export interface ClustorPlan {
   readonly keyCount?: number
 }
 
+const collectionsFileOf = ({ directory }: ClustorPlan): string => join(directory, 'collections')
+
 /** Three node processes on loopback, loaded from this process through `clustor/client`. */
 export class ClustorSystem implements LoadedSystem {
   readonly name: string
@@ -44,7 +50,7 @@ export class ClustorSystem implements LoadedSystem {
     this.#plan = plan
     this.name = plan.name ?? 'clustor'
     this.#keys = Array.from(
-      { length: plan.keyCount ?? 10_000 },
+      { length: plan.keyCount ?? defaultKeyCount },
       (_, position) => `k${String(position).padStart(8, '0')}`,
     )
   }
@@ -57,6 +63,7 @@ export class ClustorSystem implements LoadedSystem {
       directory: plan.directory,
       addresses: plan.addresses,
       nodeFlags: plan.nodeFlags,
+      execArgv: [countingFlag(collectionsFileOf(plan))],
       ephemeral: true,
       onLine: (name, line) => lines.push(`${name}: ${line}`),
       onExit: (name, how) => {
@@ -99,7 +106,8 @@ export class ClustorSystem implements LoadedSystem {
       if (store === undefined || key === undefined) throw new Error('no connection or no key')
       return isGet ? store.get(key) : store.put(key, value)
     }
-    return measureLoad(shape, request, this.pids, signal)
+    const servers = { pids: this.pids, collectionsFile: collectionsFileOf(this.#plan) }
+    return measureLoad(shape, request, servers, signal)
   }
 
   /** So many connections to the cluster, those of earlier loads among them. */

@@ -4,7 +4,7 @@ import { ClustorError } from '../../src/base/errors.js'
 import type { CommandContext } from '../../src/cli/context.js'
 import type { EncryptionFlags } from '../../src/cli/encryption-flags.js'
 import { addEncryptionFlags, withKeys } from '../../src/cli/encryption-flags.js'
-import { readPositive, readPositives } from '../../src/cli/flags.js'
+import { readBytes, readPositive, readPositives } from '../../src/cli/flags.js'
 import type { Options } from '../../src/config/options.js'
 import { optionTable } from '../../src/config/options.js'
 import { valueBytesMax } from '../../src/key-value/codec.js'
@@ -27,6 +27,8 @@ interface ClusterFlags extends BenchFlags, EncryptionFlags {
   readonly connections: number
   readonly durability: Options['durability']
   readonly tls?: true
+  readonly borrow?: true
+  readonly hostHeap?: number
   readonly against?: readonly (typeof baselineNames)[number][]
 }
 
@@ -52,6 +54,8 @@ export function addBenchCluster(bench: Command, context: CommandContext): void {
         .default(optionTable.durability.default),
     )
     .option('--tls', 'use mutual TLS with throwaway certificates')
+    .option('--borrow', 'give the state machine of --load propose borrowsPayloads')
+    .option('--host-heap <size>', 'objects that the program of an embedded node keeps', readBytes)
     .addOption(listOption('--against <systems>', 'also measure in each round', baselineNames))
   addEncryptionFlags(addBenchFlags(command, 5)).action(async (flags: ClusterFlags) => {
     await checkFlags(flags)
@@ -69,6 +73,7 @@ export function addBenchCluster(bench: Command, context: CommandContext): void {
         warmUpSeconds: flags.warmUp,
         connections: flags.connections,
         node: { durability, ledger, keysFile, tls: flags.tls === true },
+        host: { borrowsPayloads: flags.borrow === true, heapBytes: flags.hostHeap ?? 0 },
         against: flags.against ?? [],
       }),
     )
@@ -80,6 +85,12 @@ export function addBenchCluster(bench: Command, context: CommandContext): void {
 async function checkFlags({ against = [], load, ...flags }: ClusterFlags): Promise<void> {
   if (flags.payload > valueBytesMax && !load.every(isEmbedded)) {
     throw invalid(`--payload ${flags.payload} exceeds the largest value, ${valueBytesMax} bytes`)
+  }
+  if (flags.borrow === true && !load.includes('propose')) {
+    throw invalid('--borrow needs --load propose; the other machines always borrow')
+  }
+  if (flags.hostHeap !== undefined && !load.some(isEmbedded)) {
+    throw invalid('--host-heap needs --load propose or command, whose nodes are embedded')
   }
   if (against.includes('plain') && (flags.tls ?? flags.aead ?? flags.keys) === undefined) {
     throw invalid('--against plain needs --tls, --aead or --keys; otherwise both systems are equal')

@@ -7,7 +7,8 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import type { NodeAddresses } from '../../src/cli/dev/dev-cluster.js'
 import type { NodeOptions } from '../../src/index.js'
-import type { MemberReply, MemberRequest } from './embedded-member.js'
+import { countingFlag } from './collections.js'
+import type { HostSettings, MemberReply, MemberRequest } from './embedded-member.js'
 import { killChildren } from './processes.js'
 import type { LoadedSystem, LoadSample, LoadShape } from './systems.js'
 
@@ -20,23 +21,29 @@ export interface EmbeddedPlan {
   readonly directory: string
   readonly addresses: readonly NodeAddresses[]
   readonly options: Partial<NodeOptions>
+  readonly host: HostSettings
 }
+
+const collectionsFileIn = (directory: string): string => join(directory, 'collections')
 
 /** Three processes that embed a node. The load is `partition.propose` or a typed command, called in the leader's process. */
 export class EmbeddedSystem implements LoadedSystem {
   readonly name: string
   readonly #directory: string
+  readonly #host: HostSettings
   readonly #children: readonly ChildProcess[]
 
-  private constructor({ name, directory }: EmbeddedPlan, children: readonly ChildProcess[]) {
+  private constructor({ name, directory, host }: EmbeddedPlan, children: readonly ChildProcess[]) {
     this.name = name
     this.#directory = directory
+    this.#host = host
     this.#children = children
   }
 
   static async start(plan: EmbeddedPlan, signal: AbortSignal): Promise<EmbeddedSystem> {
     const children = plan.addresses.map((own) =>
-      fork(memberFile, [JSON.stringify(optionsOf(own, plan))], {
+      fork(memberFile, [JSON.stringify(optionsOf(own, plan)), JSON.stringify(plan.host)], {
+        execArgv: [...process.execArgv, countingFlag(collectionsFileIn(plan.directory))],
         stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
       }),
     )
@@ -55,15 +62,19 @@ export class EmbeddedSystem implements LoadedSystem {
   }
 
   loaderOf({ load }: LoadShape): string {
-    return load === 'command' ? 'a typed command' : 'partition.propose'
+    if (load === 'command') return 'a typed command'
+    return this.#host.borrowsPayloads
+      ? 'partition.propose with borrowsPayloads'
+      : 'partition.propose'
   }
 
   async load(shape: LoadShape, signal: AbortSignal): Promise<LoadSample> {
+    const servers = { pids: this.pids, collectionsFile: collectionsFileIn(this.#directory) }
     const deadline = performance.now() + leaderTimeoutMs
     while (performance.now() < deadline) {
       for (const child of this.#children) {
         if (!child.connected) throw exited(child)
-        child.send({ shape, pids: this.pids } satisfies MemberRequest)
+        child.send({ shape, servers } satisfies MemberRequest)
         const { sample } = await nextReply(child, signal)
         if (sample !== null) return sample
       }

@@ -84,9 +84,10 @@ export class EtcdSystem implements LoadedSystem {
     const put = putRequest(shape.payloadBytes)
     if (shape.load === 'get') await connection.call(put)
     const request = shape.load === 'get' ? getRequest() : put
+    const servers = { pids: this.pids, collectionsFile: null }
     return await (this.loaderOf(shape) === 'h2load'
       ? this.#runH2load(shape, request, signal)
-      : measureLoad(shape, () => connection.call(request), this.pids, signal))
+      : measureLoad(shape, () => connection.call(request), servers, signal))
   }
 
   async stop(): Promise<void> {
@@ -129,6 +130,7 @@ export class EtcdSystem implements LoadedSystem {
       // Both the count of calls and the CPU time include the warm-up.
       serverCpuUs: (cpuSeconds * 1e6) / Math.max(1, calls),
       serverBytes: residentBytesOf(this.pids),
+      megabytesPerSecond: (succeeded * shape.payloadBytes) / seconds / 1e6,
     }
   }
 

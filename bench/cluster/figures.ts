@@ -30,6 +30,9 @@ export interface ClusterFigures extends LoadPoint {
   readonly p999Us: Spread
   readonly serverCpuUs: Spread
   readonly serverBytes: Spread
+  readonly megabytesPerSecond: Spread
+  readonly fullCollectionsPerGib?: Spread
+  readonly loopDelayMaxUs?: Spread
   readonly failed: number
   /** CPU cores that everything else on the machine used meanwhile. */
   readonly otherCores: Spread
@@ -84,9 +87,10 @@ export function summarize(samples: readonly Sample[]): {
 const isRawTwin = (typed: LoadPoint, { load, clients, rate }: LoadPoint): boolean =>
   typed.load === 'command' && load === 'propose' && clients === typed.clients && rate === typed.rate
 
-function figuresOf({ system, loader, point }: Sample, samples: readonly Sample[]): ClusterFigures {
+function figuresOf(first: Sample, samples: readonly Sample[]): ClusterFigures {
+  const { system, loader, point } = first
   const of = (figure: keyof LoadSample | 'otherCores'): Spread =>
-    spread(samples.map((sample) => sample[figure]))
+    spread(samples.map((sample) => sample[figure] ?? 0))
   const puts = { putsPerSecond: of('operationsPerSecond'), serverCpuUsPerPut: of('serverCpuUs') }
   return {
     system,
@@ -98,6 +102,9 @@ function figuresOf({ system, loader, point }: Sample, samples: readonly Sample[]
     p999Us: of('p999Us'),
     serverCpuUs: of('serverCpuUs'),
     serverBytes: of('serverBytes'),
+    megabytesPerSecond: of('megabytesPerSecond'),
+    ...('fullCollectionsPerGib' in first && { fullCollectionsPerGib: of('fullCollectionsPerGib') }),
+    ...('loopDelayMaxUs' in first && { loopDelayMaxUs: of('loopDelayMaxUs') }),
     failed: samples.reduce((total, sample) => total + sample.failed, 0),
     otherCores: of('otherCores'),
     ...(point.load === 'put' ? puts : {}),
@@ -109,7 +116,9 @@ function ratioOf(
   own: readonly Sample[],
   other: readonly Sample[],
 ): ClusterRatio {
-  const ratio = (figure: keyof LoadSample): number =>
+  const ratio = (
+    figure: Exclude<keyof LoadSample, 'fullCollectionsPerGib' | 'loopDelayMaxUs'>,
+  ): number =>
     median(
       own.flatMap((sample) => {
         const pair = other.find(({ round }) => round === sample.round)

@@ -15,11 +15,18 @@ const otherCoresMax = 0.3
 
 /** The report for people: what was measured where, then figures with units, then ratios. */
 export function formatReport(report: ClusterReport): { notes: string[]; tables: ReportTable[] } {
-  const { payloadBytes, rounds, seconds, nodeFlags, tls } = report.settings
+  const { payloadBytes, rounds, seconds, nodeFlags, tls, keyCount, host } = report.settings
   const notes = [
     formatMachine(report.machine),
     `three processes on loopback${tls ? ' with mutual TLS' : ''}, values of ${payloadBytes} B, ${rounds} rounds of alternating slices of ${seconds} s, ` +
       `node flags: ${nodeFlags.join(' ') || 'none'}`,
+    ...(keyCount === 1 ? ['Every system writes one key.'] : []),
+    ...(host.borrowsPayloads ? ['The state machine of `propose` has borrowsPayloads.'] : []),
+    ...(host.heapBytes > 0
+      ? [
+          `The program of each embedded node keeps ${(host.heapBytes / 1e6).toFixed(0)} MB of objects.`,
+        ]
+      : []),
     ...(report.figures.some(({ otherCores }) => otherCores.median > otherCoresMax)
       ? [
           `Other processes used more than ${otherCoresMax} cores: expect better figures when they do not.`,
@@ -35,6 +42,7 @@ export function formatReport(report: ClusterReport): { notes: string[]; tables: 
 }
 
 function figuresTable(figures: readonly ClusterFigures[]): ReportTable {
+  const hasDelays = figures.some(({ loopDelayMaxUs }) => loopDelayMaxUs !== undefined)
   return {
     title: 'median (min..max) over the rounds',
     head: [
@@ -49,6 +57,9 @@ function figuresTable(figures: readonly ClusterFigures[]): ReportTable {
       'RSS MiB',
       'failed',
       'other cores',
+      'MB/s',
+      'full GCs/GiB',
+      ...(hasDelays ? ['longest loop delay ms'] : []),
     ],
     rows: figures.map((row) => [
       row.system,
@@ -61,6 +72,9 @@ function figuresTable(figures: readonly ClusterFigures[]): ReportTable {
       (row.serverBytes.median / 2 ** 20).toFixed(0),
       String(row.failed),
       row.otherCores.median.toFixed(2),
+      row.megabytesPerSecond.median.toFixed(1),
+      row.fullCollectionsPerGib?.median.toFixed(0) ?? '',
+      ...(hasDelays ? [row.loopDelayMaxUs ? range(row.loopDelayMaxUs, milliseconds) : ''] : []),
     ]),
   }
 }

@@ -2,6 +2,8 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { RunContext } from '../flags.js'
 import { makeWorkDirectory } from '../work-directory.js'
+import { defaultKeyCount } from './clustor.js'
+import type { HostSettings } from './embedded-member.js'
 import type { ClusterFigures, ClusterRatio, LoadPoint, Sample } from './figures.js'
 import { summarize } from './figures.js'
 import { OthersMeter } from './processes.js'
@@ -10,7 +12,7 @@ import { describeMachine } from './machine.js'
 import type { NodeSettings, SystemName } from './start-system.js'
 import { flagsOf, startSystem } from './start-system.js'
 import type { LoadedSystem, LoadName } from './systems.js'
-import { isEmbedded, isForEtcd } from './systems.js'
+import { isEmbedded, isForEtcd, largeValueBytesMin } from './systems.js'
 
 /** What to measure. */
 export interface ClusterBench extends RunContext {
@@ -26,6 +28,7 @@ export interface ClusterBench extends RunContext {
   readonly warmUpSeconds: number
   readonly connections: number
   readonly node: NodeSettings
+  readonly host: HostSettings
   readonly against: readonly Exclude<SystemName, 'clustor'>[]
 }
 
@@ -42,6 +45,8 @@ export interface ClusterReport {
     readonly connections: number
     readonly nodeFlags: readonly string[]
     readonly tls: boolean
+    readonly keyCount: number
+    readonly host: HostSettings
   }
   readonly figures: readonly ClusterFigures[]
   readonly ratios: readonly ClusterRatio[]
@@ -63,18 +68,29 @@ export async function benchCluster(bench: ClusterBench): Promise<ClusterReport> 
       ...(await measureInSlices(remote, directory, bench)),
       ...(await measureInSlices(steady.filter(isEmbedded), directory, bench)),
     ]
-    const { payloadBytes, rounds, seconds, warmUpSeconds, connections, node } = bench
+    const { payloadBytes, rounds, seconds, warmUpSeconds, connections, node, host } = bench
     const load = { payloadBytes, rounds, seconds, warmUpSeconds, connections }
     return {
       benchmark: 'cluster',
       machine: describeMachine(directory),
-      settings: { nodes: 3, ...load, nodeFlags: flagsOf(node), tls: node.tls },
+      settings: {
+        nodes: 3,
+        ...load,
+        nodeFlags: flagsOf(node),
+        tls: node.tls,
+        keyCount: keyCountOf(bench),
+        host,
+      },
       ...summarize(samples),
     }
   } finally {
     await rm(directory, { recursive: true, force: true })
   }
 }
+
+/** h2load repeats one request, so etcd has one key. With large values, more keys would burden clustor alone with snapshots. */
+const keyCountOf = ({ against, payloadBytes }: ClusterBench): number =>
+  against.includes('etcd') && payloadBytes >= largeValueBytesMin ? 1 : defaultKeyCount
 
 const systemsFor = (load: LoadName, { against }: ClusterBench): SystemName[] =>
   [...new Set<SystemName>(['clustor', ...against])].filter(
@@ -142,10 +158,11 @@ function start(
   name: SystemName,
   load: LoadName,
   parent: string,
-  { node, connections, signal }: ClusterBench,
+  bench: ClusterBench,
 ): Promise<LoadedSystem> {
-  const directory = join(parent, name)
-  return startSystem({ name, embedded: isEmbedded(load), directory, node, connections }, signal)
+  const { node, host, connections, signal } = bench
+  const own = { name, embedded: isEmbedded(load), directory: join(parent, name) }
+  return startSystem({ ...own, node, host, connections, keyCount: keyCountOf(bench) }, signal)
 }
 
 /** Code that runs once for each entry is compiled soonest under many clients, and code that runs once for each batch under one. */

@@ -5,6 +5,7 @@ import type { NodeAddresses } from '../../src/cli/dev/dev-cluster.js'
 import type { Options } from '../../src/config/options.js'
 import { createAuthority, filesIn, issueCertificate } from '../../src/security.js'
 import { ClustorSystem } from './clustor.js'
+import type { HostSettings } from './embedded-member.js'
 import { EmbeddedSystem } from './embedded.js'
 import { EtcdSystem } from './etcd.js'
 import type { LoadedSystem } from './systems.js'
@@ -31,7 +32,9 @@ export interface SystemPlan {
   readonly embedded: boolean
   readonly directory: string
   readonly node: NodeSettings
+  readonly host: HostSettings
   readonly connections: number
+  readonly keyCount: number
 }
 
 const variants = {
@@ -45,7 +48,7 @@ const sharedName = 'spiffe://mesh/node/any'
 
 /** Starts three server processes. */
 export async function startSystem(plan: SystemPlan, signal: AbortSignal): Promise<LoadedSystem> {
-  const { name, directory, connections } = plan
+  const { name, directory, host, connections, keyCount } = plan
   if (name === 'etcd') return EtcdSystem.start(directory, await freePorts(6), signal)
   const node = { ...plan.node, ...variants[name] }
   const identity = node.tls ? await issueIdentity(directory) : null
@@ -57,11 +60,12 @@ export async function startSystem(plan: SystemPlan, signal: AbortSignal): Promis
       ...(keysFile === null ? {} : { keysFile }),
       ...(tls === null ? {} : { tls }),
     }
-    return EmbeddedSystem.start({ ...common, options: { durability, ledger, ...security } }, signal)
+    const options = { durability, ledger, ...security }
+    return EmbeddedSystem.start({ ...common, options, host }, signal)
   }
   const tlsFlags = identity === null ? [] : [`--identity=${identity}`, `--tls-nodes=${sharedName}`]
   const nodeFlags = [...flagsOf(node), ...tlsFlags]
-  const client = { connections, ...(tls === null ? {} : { identity: tls }) }
+  const client = { connections, keyCount, ...(tls === null ? {} : { identity: tls }) }
   return ClustorSystem.start({ ...common, nodeFlags, ...client }, signal)
 }
 

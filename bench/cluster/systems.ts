@@ -10,6 +10,9 @@ export const isEmbedded = (load: LoadName): boolean => load === 'propose' || loa
 /** The generator for etcd repeats one prepared request, so it cannot make new keys. */
 export const isForEtcd = (load: LoadName): boolean => !isEmbedded(load) && load !== 'insert'
 
+/** From this size on, the number of keys decides how much state a system has to keep. */
+export const largeValueBytesMin = 4096
+
 /** The load `first` ends after so many puts of one client. */
 export const firstPutsCount = 1_000
 
@@ -39,6 +42,19 @@ export interface LoadSample {
   readonly serverCpuUs: number
   /** Resident memory of all server processes together. */
   readonly serverBytes: number
+  /** Payload bytes of the operations, in millions. */
+  readonly megabytesPerSecond: number
+  /** Of V8 in an average node, for each GiB of payloads. Absent for etcd. */
+  readonly fullCollectionsPerGib?: number
+  /** The longest delay of the leader's event loop. Only with a host's heap. */
+  readonly loopDelayMaxUs?: number
+}
+
+/** The processes that a measurement watches. */
+export interface Servers {
+  readonly pids: readonly number[]
+  /** See collections.ts; null if they do not count. */
+  readonly collectionsFile: string | null
 }
 
 /** Three running server processes and what loads them. */

@@ -14,6 +14,7 @@ interface ReadFlags extends BenchFlags {
   readonly load: readonly ReadLoad[]
   readonly against: readonly ReadPeerName[]
   readonly baseline?: string
+  readonly borrow?: true
   readonly slice: number
 }
 
@@ -32,6 +33,7 @@ export function addBenchRead(bench: Command, context: CommandContext): void {
     .option('--entries <count>', 'entries in each store', readPositive, 32_768)
     .option('--against <names>', peers, readPeers, [])
     .option('--baseline <checkout>', 'also measure the log of another built checkout')
+    .option('--borrow', 'also measure a log that is read with borrowsPayloads')
     .option('--slice <duration>', 'measured time of a load in each round', readDuration, 500)
   addRunFlags(command, 3).action(async (flags: ReadFlags) => {
     const report = await benchRead({
@@ -41,6 +43,7 @@ export function addBenchRead(bench: Command, context: CommandContext): void {
       loads: flags.load,
       against: flags.against,
       baseline: flags.baseline ?? null,
+      borrows: flags.borrow === true,
       rounds: flags.rounds,
       sliceMs: flags.slice,
       peerCache: defaultPeerCache(context.environment),

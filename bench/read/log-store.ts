@@ -11,6 +11,13 @@ export interface LogModule {
   readonly KeyRing: typeof KeyRing
 }
 
+interface LogStoreSettings {
+  readonly directory: string
+  readonly hasKeys: boolean
+  /** Whether its replays have `borrowsPayloads`. */
+  readonly borrows: boolean
+}
+
 /** Loads the log of another built checkout. @throws ERR_INVALID_ARGUMENT */
 export async function loadBaseline(checkout: string): Promise<LogModule> {
   const path = join(resolve(checkout), 'dist', 'src', 'log.js')
@@ -25,7 +32,7 @@ export async function loadBaseline(checkout: string): Promise<LogModule> {
 /** Fills a log by concurrent appends, which make large blocks, and opens it again. */
 export async function openLogStore(
   { DurableLog, KeyRing }: LogModule,
-  { directory, hasKeys }: { readonly directory: string; readonly hasKeys: boolean },
+  { directory, hasKeys, borrows }: LogStoreSettings,
   groups: EntryGroups,
 ): Promise<ReadStore> {
   const ring = { dek: { 1: randomBytes(32) }, mac: { 1: randomBytes(32) } }
@@ -42,15 +49,15 @@ export async function openLogStore(
   const { log } = await DurableLog.open(options)
   // The scrubber would add to the bytes read, and evict the files from the page cache.
   log.pauseScrub()
-  return storeOf(log)
+  return storeOf(log, borrows ? { borrowsPayloads: true } : {})
 }
 
-const storeOf = (log: DurableLog): ReadStore => ({
+const storeOf = (log: DurableLog, options: { readonly borrowsPayloads?: true }): ReadStore => ({
   replay: async (visit) => {
-    for await (const { payload } of log.read()) if (!visit(payload)) return
+    for await (const { payload } of log.read(options)) if (!visit(payload)) return
   },
   replayInSmallBatches: async (visit) => {
-    for await (const batch of log.readBatches({ batchBytesMax: smallBatchBytes })) {
+    for await (const batch of log.readBatches({ ...options, batchBytesMax: smallBatchBytes })) {
       if (!batch.every(({ payload }) => visit(payload))) return
     }
   },

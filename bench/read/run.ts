@@ -19,6 +19,8 @@ export interface ReadBench extends RunContext, DataSet {
   readonly against: readonly ReadPeerName[]
   /** Another built checkout, whose log is measured as well. */
   readonly baseline: string | null
+  /** Also measures a log that is read with `borrowsPayloads`. */
+  readonly borrows?: boolean
   readonly rounds: number
   /** Measured time of a slice. */
   readonly sliceMs: number
@@ -71,11 +73,16 @@ async function openersOf(bench: ReadBench): Promise<Map<string, StoreOpener>> {
   const addLogs = (name: string, module: LogModule): void => {
     for (const hasKeys of [false, true]) {
       openers.set(hasKeys ? `${name}-keys` : name, (directory, groups) =>
-        openLogStore(module, { directory, hasKeys }, groups),
+        openLogStore(module, { directory, hasKeys, borrows: false }, groups),
       )
     }
   }
   addLogs('clustor', { DurableLog, KeyRing })
+  if (bench.borrows === true) {
+    openers.set('clustor-borrow', (directory, groups) =>
+      openLogStore({ DurableLog, KeyRing }, { directory, hasKeys: false, borrows: true }, groups),
+    )
+  }
   if (bench.baseline !== null) addLogs('baseline', await loadBaseline(bench.baseline))
   const modules = await loadPeers(bench.against, bench.peerCache, bench.onProgress, bench.signal)
   for (const name of bench.against) {

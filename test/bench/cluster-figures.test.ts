@@ -6,7 +6,7 @@ const point: LoadPoint = { load: 'put', clients: 4, rate: null }
 
 const sampleOf = (system: string, round: number, operationsPerSecond: number): Sample => ({
   ...{ system, loader: '', point, round, operationsPerSecond, failed: 0, otherCores: 0 },
-  ...{ p50Us: 1, p99Us: 1, p999Us: 1, serverCpuUs: 1, serverBytes: 1 },
+  ...{ p50Us: 1, p99Us: 1, p999Us: 1, serverCpuUs: 1, serverBytes: 1, megabytesPerSecond: 1 },
 })
 
 test('ratios compare slices of one round, and both ledger modes are compared with etcd', (t) => {

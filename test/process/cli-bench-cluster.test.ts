@@ -27,7 +27,24 @@ test('bench cluster measures every load with TLS and encryption, and node defaul
   t.deepEqual(readdirSync(directory), [])
 })
 
+test('bench cluster reports the volume and the collections of large writes in a host', async (t) => {
+  const { code, stdout, stderr } = await clustor([
+    ...brief,
+    ...['--load=propose', '--clients=4', '--payload=64KiB', '--borrow', '--host-heap=30MB'],
+    `--dir=${temporaryDirectory(t)}`,
+  ])
+
+  t.is(code, 0, stderr)
+  const [row] = (JSON.parse(stdout) as ClusterReport).figures
+  const megabytes = ((row?.operationsPerSecond.median ?? NaN) * 65_536) / 1e6
+  t.true(Math.abs((row?.megabytesPerSecond.median ?? NaN) - megabytes) < 1e-6)
+  t.is(row?.loader, 'partition.propose with borrowsPayloads')
+  t.true(row?.fullCollectionsPerGib !== undefined && row.loopDelayMaxUs !== undefined)
+})
+
 const refusals = [
+  [['--borrow'], 'needs --load propose'],
+  [['--host-heap=1GB'], 'needs --load propose or command'],
   [['--load=scan'], '"scan" is not one of put, insert, get, propose'],
   [['--against=plain'], 'needs --tls, --aead or --keys'],
   [['--against=etcd', '--load=propose'], 'etcd is measured with no other load'],

@@ -11,6 +11,8 @@ export interface DevClusterPlan {
   readonly addresses: readonly NodeAddresses[]
   /** Flags for every node, such as `--durability=group`. */
   readonly nodeFlags: readonly string[]
+  /** Flags for Node.js itself. */
+  readonly execArgv?: readonly string[]
   /** True when the data of an orphaned node is to go with it. */
   readonly ephemeral: boolean
   /** A line that a node printed on standard error. */
@@ -75,6 +77,7 @@ export class DevCluster extends LocalCluster {
 function argsOf({ name, adminListen }: NodeAddresses, plan: DevClusterPlan): string[] {
   const members = plan.addresses.map((each) => `${each.name}=${each.listen}/${each.clientListen}`)
   return [
+    ...(plan.execArgv ?? []),
     commandPath,
     'start',
     `--cluster=${plan.cluster}`,
