@@ -1,10 +1,12 @@
 // A replicated counter: `node state-machine.mjs [DATA_DIR [PORT CLIENT_PORT]]`.
 // One node is enough to see it work; node.mjs shows three.
-import { Node } from 'clustor'
+import { borrowsPayloads, Node } from 'clustor'
 
 /** Adds what is proposed. Every replica applies the same bytes in the same order, so all of them have the same total. */
 class Counter {
-  total = 0
+  total = 0;
+  /** It keeps no payload, so the node may reuse their memory. */
+  [borrowsPayloads] = true
 
   /** Committed entries in order; one result per entry goes back to whoever proposed it. */
   apply(batch) {

@@ -2,6 +2,7 @@
  *  replaces a method has none, so its own method is called. */
 import { ClustorError } from '../base/errors.js'
 import { lendJoined } from '../os/lent-bytes.js'
+import type { Ownership } from '../os/lent-bytes.js'
 import { BatchPlan } from './batch-plan.js'
 import type { PackedEntries, PackedResults } from './packed-batch.js'
 import { borrowsPayloads } from './state-machine.js'
@@ -25,7 +26,12 @@ export type PackedAdmit = (
 const applyForms = new WeakMap<object, PackedApply>()
 const admitForms = new WeakMap<object, PackedAdmit>()
 
-const methodOf = (machine: StateMachine, name: 'apply' | 'admit'): object =>
+/** The methods for snapshots that keep no chunk, and give none out twice. */
+const chunkMethods = new WeakSet<object>()
+
+type ChunkMethod = 'snapshot' | 'restore'
+
+const methodOf = (machine: StateMachine, name: 'apply' | 'admit' | ChunkMethod): object =>
   Reflect.get(machine, name) as object
 
 export function definePackedMethods<Machine extends StateMachine>(
@@ -46,6 +52,14 @@ export const packedAdmitOf = (machine: StateMachine): PackedAdmit | undefined =>
 export const borrows = (machine: StateMachine, method: 'apply' | 'admit'): boolean =>
   machine[borrowsPayloads] === true ||
   (method === 'apply' ? applyForms : admitForms).has(methodOf(machine, method))
+
+/** Declares that `restore` may get lent chunks, or that those of `snapshot` may be freed once they are copied. */
+export function defineChunkMethods(prototype: StateMachine, names: readonly ChunkMethod[]): void {
+  for (const name of names) chunkMethods.add(methodOf(prototype, name))
+}
+
+export const chunkOwnershipOf = (machine: StateMachine, name: ChunkMethod): Ownership =>
+  chunkMethods.has(methodOf(machine, name)) ? 'borrow' : 'keep'
 
 /** `StateMachine.apply` in terms of its packed form. */
 export function applyAsPacked(

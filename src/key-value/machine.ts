@@ -1,5 +1,5 @@
 import type { PackedEntries, PackedResults } from '../apply/packed-batch.js'
-import { applyAsPacked, definePackedMethods } from '../apply/packed-methods.js'
+import { applyAsPacked, defineChunkMethods, definePackedMethods } from '../apply/packed-methods.js'
 import { growthOf, reopenable } from '../apply/state-machine.js'
 import type {
   CommittedBatch,
@@ -50,6 +50,7 @@ export class KeyValueMachine implements StateMachine {
       admit: (bytes, start, end, { bytesLeft }) =>
         putFits(end - start, bytesLeft) && isPlainPut(bytes, start, end),
     })
+    defineChunkMethods(this.prototype, ['snapshot', 'restore'])
   }
 
   /** True, except for a subclass, which is the program's own machine. */

@@ -11,6 +11,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { ClustorError } from '../base/errors.js'
 import { readUint64, writeUint64 } from '../base/integers.js'
 import { isPosition } from '../base/values.js'
+import { drop, hold, lendJoined, partOf } from '../os/lent-bytes.js'
 import { packArray, unpackArray } from './codec.js'
 import { rowHeadBytes } from './rows.js'
 import type { Rows } from './rows.js'
@@ -95,13 +96,16 @@ class SnapshotReader {
   }
 
   add(chunk: Uint8Array): void {
-    const bytes = Buffer.concat([this.#rest, chunk])
+    const bytes = lendJoined([this.#rest, chunk])
     let offset = this.#hasVersion || bytes.length === 0 ? 0 : this.#readVersion(bytes)
     for (let taken = 1; taken > 0; offset += taken) taken = this.#readItem(bytes.subarray(offset))
-    this.#rest = Buffer.from(bytes.subarray(offset))
+    drop(this.#rest)
+    this.#rest = partOf(bytes, offset, bytes.length)
+    hold(this.#rest)
   }
 
   end(): void {
+    drop(this.#rest)
     if (!this.#hasEnded) throw malformed('it ends early')
     if (this.#rest.length > 0) throw malformed('bytes follow its end')
   }

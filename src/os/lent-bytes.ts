@@ -58,6 +58,13 @@ export function lend(byteCount: number): Buffer {
   return bytes
 }
 
+/** `lend` and `hold`. */
+export function lendHeld(byteCount: number): Buffer {
+  const bytes = lend(byteCount)
+  hold(bytes)
+  return bytes
+}
+
 /** A lent copy of the parts, back to back. */
 export function lendJoined(parts: readonly Uint8Array[]): Buffer {
   const bytes = lend(parts.reduce((sum, { length }) => sum + length, 0))
@@ -71,9 +78,9 @@ export function lendJoined(parts: readonly Uint8Array[]): Buffer {
 }
 
 /** Treats a buffer that Node.js has just allocated as lent. It is freed when it is returned. The caller must be its only owner. */
-export function adopt(bytes: Buffer): void {
+export function adopt(bytes: Uint8Array): void {
   if (bytes.length < lentBytesMin || !(canFree || isChecking) || roundBytes > spareBytesMax) return
-  if (bytes.length === bytes.buffer.byteLength) begin(bytes, bytes, free)
+  if (bytes.length === bytes.buffer.byteLength) begin(bytes, viewOf(bytes, 0, bytes.length), free)
 }
 
 /** `viewOf`, for a view that `assertOwned` will be asked about. */
@@ -104,11 +111,14 @@ export function drop(bytes: Uint8Array): void {
   if (--loan.holdCount === 0) makeDue(loan)
 }
 
-/** Holds bytes until a promise has settled. */
-export async function holdDuring<Value>(bytes: Uint8Array, work: Promise<Value>): Promise<Value> {
+/** Holds bytes until the work has ended. */
+export async function holdDuring<Value>(
+  bytes: Uint8Array,
+  work: () => Promise<Value>,
+): Promise<Value> {
   hold(bytes)
   try {
-    return await work
+    return await work()
   } finally {
     drop(bytes)
   }
@@ -127,7 +137,7 @@ function currentLoanOf(bytes: Uint8Array): Loan | undefined {
   return loan.memory === null ? undefined : loan
 }
 
-function begin(bytes: Buffer, memory: Buffer, dispose: Loan['dispose']): void {
+function begin(bytes: Uint8Array, memory: Buffer, dispose: Loan['dispose']): void {
   const loan = { memory, dispose, holdCount: 0, dueRound: 0, isReturned: false }
   loans.set(bytes, loan).set(memory.buffer, loan)
   roundBytes += memory.length

@@ -1,6 +1,7 @@
 /** Where a replica goes on after a start: at its newest snapshot, and the log behind it. */
 import type { ApplierStart } from '../apply/applier.js'
 import { durableIndexOf } from '../apply/machine-output.js'
+import { chunkOwnershipOf } from '../apply/packed-methods.js'
 import { SessionTable } from '../apply/sessions.js'
 import type { SessionRecord } from '../apply/sessions.js'
 import { SkippedIndexes } from '../apply/skipped-indexes.js'
@@ -28,7 +29,7 @@ export interface RestoredSnapshot {
 export async function restoreMachine(
   machine: StateMachine,
   snapshot: StoredSnapshot,
-  chunks: AsyncIterable<Uint8Array> = snapshot.machineState(),
+  chunks: AsyncIterable<Uint8Array> = snapshot.machineChunks(chunkOwnershipOf(machine, 'restore')),
 ): Promise<RestoredSnapshot> {
   const { index, term } = snapshot
   const state = decodeReplicaState(await snapshot.replicaState())

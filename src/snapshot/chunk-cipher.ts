@@ -1,6 +1,7 @@
 import { createCipheriv, createDecipheriv, createHash } from 'node:crypto'
 import type { KeyObject } from 'node:crypto'
 
+import { adopt, isLent, lendJoined } from '../os/lent-bytes.js'
 import { corrupt, toHex } from './manifest.js'
 import type { ManifestChunk } from './manifest.js'
 
@@ -8,7 +9,8 @@ const tagBytes = 16
 
 /** Encrypts and opens the chunks of one snapshot, or leaves them as they are when it has no key.
  *
- *  The key belongs to the snapshot alone, so the number of a chunk is its nonce; the length is bound by the digest. */
+ *  The key belongs to the snapshot alone, so the number of a chunk is its nonce; the length is bound by the digest. The result for lent
+ *  bytes is lent too. */
 export class ChunkCipher {
   readonly #key: KeyObject | null
 
@@ -19,7 +21,11 @@ export class ChunkCipher {
   seal(position: number, plain: Uint8Array): Uint8Array {
     if (this.#key === null) return plain
     const cipher = createCipheriv('aes-256-gcm', this.#key, nonceOf(position))
-    return Buffer.concat([cipher.update(plain), cipher.final(), cipher.getAuthTag()])
+    const encrypted = cipher.update(plain)
+    const parts = [encrypted, cipher.final(), cipher.getAuthTag()]
+    if (!isLent(plain)) return Buffer.concat(parts)
+    adopt(encrypted)
+    return lendJoined(parts)
   }
 
   /** @throws ERR_SNAPSHOT_CORRUPT when these are not the bytes that the manifest names. */
@@ -38,6 +44,7 @@ export class ChunkCipher {
     const decipher = createDecipheriv('aes-256-gcm', this.#key, nonceOf(position))
     decipher.setAuthTag(stored.subarray(-tagBytes))
     const plain = decipher.update(stored.subarray(0, -tagBytes))
+    if (isLent(stored)) adopt(plain)
     try {
       decipher.final()
       return plain

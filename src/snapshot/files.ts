@@ -3,11 +3,13 @@
 import { mkdir, open, readdir, readFile, rm } from 'node:fs/promises'
 import { dirname } from 'node:path'
 
+import { adopt } from '../os/lent-bytes.js'
+import type { Ownership } from '../os/lent-bytes.js'
 import { makeDirectories, renameWhenFree, replaceFile, syncDirectory } from '../os/replace-file.js'
 
 export interface Files {
   /** Null when there is no such file. */
-  read(path: string): Promise<Buffer | null>
+  read(path: string, ownership?: Ownership): Promise<Buffer | null>
   /** Names in a directory, sorted; empty when there is none. */
   list(path: string): Promise<readonly string[]>
   /** Makes a directory, in one that is there; one that exists stays. */
@@ -26,7 +28,11 @@ export interface Files {
 }
 
 export const diskFiles: Files = {
-  read: (path) => unlessMissing(readFile(path), null),
+  async read(path, ownership) {
+    const bytes = await unlessMissing(readFile(path), null)
+    if (bytes !== null && ownership === 'borrow') adopt(bytes)
+    return bytes
+  },
   list: async (path) => (await unlessMissing(readdir(path), [])).sort(),
   async makeDirectory(path) {
     // With the option `recursive`, Node.js reports a full disk as ENOENT.

@@ -1,6 +1,7 @@
 /** `incoming/<content hash>`: the verified chunks of a transfer. They survive restarts, so a transfer goes on where it broke off. */
 import { join } from 'node:path'
 
+import { holdDuring } from '../os/lent-bytes.js'
 import type { KeyRing } from '../wal/key-ring.js'
 import type { Files } from './files.js'
 import type { SnapshotManifest } from './manifest.js'
@@ -67,9 +68,10 @@ export class IncomingSnapshot {
 
   /** Keeps a chunk as it came. @throws ERR_SNAPSHOT_CORRUPT when it is another one. */
   async put(position: number, stored: Uint8Array): Promise<void> {
-    const plain = this.snapshot.checkChunk(position, stored)
-    await this.#files.write(join(this.snapshot.directory, chunkFile(position)), stored)
-    if (this.#missing.delete(position)) this.#missingBytes -= plain.length
+    const { length } = this.snapshot.checkChunk(position, stored)
+    const path = join(this.snapshot.directory, chunkFile(position))
+    await holdDuring(stored, () => this.#files.write(path, stored))
+    if (this.#missing.delete(position)) this.#missingBytes -= length
   }
 
   /** All of it is here: the names of its files are durable, too, from here on. */
@@ -81,7 +83,7 @@ export class IncomingSnapshot {
 
 const isWhole = async (snapshot: StoredSnapshot, position: number): Promise<boolean> => {
   try {
-    await snapshot.verifiedChunk(position)
+    await snapshot.borrowChunk(position)
     return true
   } catch {
     return false

@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 
+import { drop, holdDuring, lendHeld, partOf } from '../os/lent-bytes.js'
 import { ChunkCipher, digestOf } from './chunk-cipher.js'
 import type { Files } from './files.js'
 import { sealManifest, toHex } from './manifest.js'
@@ -127,19 +128,21 @@ class ChunkWriter {
       digest: digestOf(plain),
     })
     this.#offset += plain.length
-    return this.#files.write(join(this.#directory, chunkFile(position)), sealed)
+    const path = join(this.#directory, chunkFile(position))
+    return holdDuring(sealed, () => this.#files.write(path, sealed))
   }
 }
 
-/** The same bytes in pieces of chunkBytes. What a piece holds is copied: a source may use its memory again. */
+/** The same bytes in lent pieces of chunkBytes. What a piece holds is copied: a source may use its memory again. */
 export async function* inChunks(source: Bytes): AsyncGenerator<Uint8Array, void, undefined> {
-  let chunk = Buffer.allocUnsafe(smallPartBytes)
+  let chunk = lendHeld(smallPartBytes)
   let filled = 0
   for await (const bytes of source) {
     if (chunk.length < chunkBytes && filled + bytes.length > chunk.length) {
       const start = chunk.subarray(0, filled)
-      chunk = Buffer.allocUnsafe(chunkBytes)
+      chunk = lendHeld(chunkBytes)
       chunk.set(start)
+      drop(start)
     }
     for (let taken = 0; taken < bytes.length;) {
       const count = Math.min(chunkBytes - filled, bytes.length - taken)
@@ -147,12 +150,14 @@ export async function* inChunks(source: Bytes): AsyncGenerator<Uint8Array, void,
       taken += count
       filled += count
       if (filled < chunkBytes) continue
+      drop(chunk)
       yield chunk
-      chunk = Buffer.allocUnsafe(chunkBytes)
+      chunk = lendHeld(chunkBytes)
       filled = 0
     }
   }
-  if (filled > 0) yield chunk.subarray(0, filled)
+  drop(chunk)
+  if (filled > 0) yield partOf(chunk, 0, filled)
 }
 
 /** UUID version 7 (RFC 9562): ids sort by the time at which they were made. */

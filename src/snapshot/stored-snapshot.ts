@@ -3,6 +3,8 @@ import { join } from 'node:path'
 import { ClustorError } from '../base/errors.js'
 import { asIndex, asTerm } from '../base/ids.js'
 import type { LogIndex, Term } from '../base/ids.js'
+import { drop, hold } from '../os/lent-bytes.js'
+import type { Ownership } from '../os/lent-bytes.js'
 import type { KeyRing } from '../wal/key-ring.js'
 import { ChunkCipher } from './chunk-cipher.js'
 import type { Files } from './files.js'
@@ -84,19 +86,24 @@ export class StoredSnapshot {
   /** What only the replica knows beside its log. @throws as `chunks`. */
   async replicaState(): Promise<Buffer> {
     const chunks: Uint8Array[] = []
-    for await (const chunk of this.#chunks(0, this.#replicaChunkCount)) chunks.push(chunk)
+    for await (const chunk of this.#chunks(0, this.#replicaChunkCount, 'keep')) chunks.push(chunk)
     return Buffer.concat(chunks)
   }
 
   /** What the state machine gave. @throws (while iterating) ERR_SNAPSHOT_CORRUPT; what the file system says. */
   machineState(): AsyncGenerator<Uint8Array, void, undefined> {
-    return this.#chunks(this.#replicaChunkCount, this.manifest.chunks.length)
+    return this.machineChunks('keep')
   }
 
-  /** @internal As `machineState`, but deletes each chunk that it has read. */
-  async *consumeMachineState(): AsyncGenerator<Uint8Array, void, undefined> {
+  /** @internal As `machineState`. A borrowed chunk is valid until the next one is asked for. */
+  machineChunks(ownership: Ownership): AsyncGenerator<Uint8Array, void, undefined> {
+    return this.#chunks(this.#replicaChunkCount, this.manifest.chunks.length, ownership)
+  }
+
+  /** @internal As `machineChunks`, but deletes each chunk that it has read. */
+  async *consumeMachineState(ownership: Ownership): AsyncGenerator<Uint8Array, void, undefined> {
     let position = this.#replicaChunkCount
-    for await (const chunk of this.machineState()) {
+    for await (const chunk of this.machineChunks(ownership)) {
       await this.#files.remove(join(this.directory, chunkFile(position++)))
       yield chunk
     }
@@ -107,7 +114,7 @@ export class StoredSnapshot {
     const unread = this.manifest.chunks.keys()
     const readOn = async (): Promise<void> => {
       for (const position of unread) {
-        const plain = this.checkChunk(position, await this.storedChunk(position))
+        const plain = this.checkChunk(position, await this.#read(position, 'borrow'))
         onRead?.(plain.length)
       }
     }
@@ -115,15 +122,20 @@ export class StoredSnapshot {
   }
 
   /** A chunk as it is stored, for a peer that pulls it: encrypted if the snapshot is. */
-  async storedChunk(position: number): Promise<Buffer> {
-    const bytes = await this.#files.read(join(this.directory, chunkFile(position)))
-    if (bytes === null) throw this.#missing(position)
-    return bytes
+  storedChunk(position: number): Promise<Buffer> {
+    return this.#read(position, 'keep')
   }
 
   /** The same for those who pass it on. @throws ERR_SNAPSHOT_CORRUPT when it has rotted. */
   async verifiedChunk(position: number): Promise<Buffer> {
     const stored = await this.storedChunk(position)
+    this.checkChunk(position, stored)
+    return stored
+  }
+
+  /** @internal As `verifiedChunk`, but the bytes may be lent. */
+  async borrowChunk(position: number): Promise<Buffer> {
+    const stored = await this.#read(position, 'borrow')
     this.checkChunk(position, stored)
     return stored
   }
@@ -139,9 +151,23 @@ export class StoredSnapshot {
     return Number(markerOf(this.manifest, markers.replicaChunks) ?? 0)
   }
 
-  async *#chunks(from: number, end: number): AsyncGenerator<Uint8Array, void, undefined> {
+  async #read(position: number, ownership: Ownership): Promise<Buffer> {
+    const bytes = await this.#files.read(join(this.directory, chunkFile(position)), ownership)
+    if (bytes === null) throw this.#missing(position)
+    return bytes
+  }
+
+  async *#chunks(
+    from: number,
+    end: number,
+    ownership: Ownership,
+  ): AsyncGenerator<Uint8Array, void, undefined> {
     for (let position = from; position < end; position++) {
-      yield this.checkChunk(position, await this.storedChunk(position))
+      const plain = this.checkChunk(position, await this.#read(position, ownership))
+      hold(plain)
+      yield plain
+      // Not after a failure, when a write may still refer to it.
+      drop(plain)
     }
   }
 

@@ -125,7 +125,8 @@ export class HistoryReader {
       if (await this.#wasDropped(request.lastIndex)) return null
       throw error
     }
-    return (await holdDuring(batch.bytes, this.#wasDropped(batch.range.lastIndex))) ? null : batch
+    const wasDropped = await holdDuring(batch.bytes, () => this.#wasDropped(batch.range.lastIndex))
+    return wasDropped ? null : batch
   }
 
   async #wasDropped(index: number): Promise<boolean> {

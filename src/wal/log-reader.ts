@@ -1,4 +1,4 @@
-import { drop, hold, lend, partOf } from '../os/lent-bytes.js'
+import { drop, lendHeld, partOf } from '../os/lent-bytes.js'
 import type { LogDriver } from './log-driver.js'
 import type { BatchRequest } from './read-ahead.js'
 import { toEntryRange } from './recovered.js'
@@ -30,8 +30,7 @@ export async function readBatch(
 ): Promise<FrameBatch> {
   const lent: Buffer[] = []
   const lendRoom = (byteCount: number): Buffer => {
-    const room = lend(byteCount)
-    hold(room)
+    const room = lendHeld(byteCount)
     lent.push(room)
     return room
   }

@@ -19,7 +19,7 @@ test('chunks hold the bytes of their source, however it is cut', async (t) => {
     )
 
     const chunks: Uint8Array[] = []
-    for await (const chunk of inChunks(pieces)) chunks.push(chunk)
+    for await (const chunk of inChunks(pieces)) chunks.push(Buffer.from(chunk))
 
     t.true(Buffer.concat(chunks).equals(Buffer.concat(pieces)), `pieces of ${sizes.join()}`)
     t.true(chunks.slice(0, -1).every(({ length }) => length === chunkBytes))

@@ -6,7 +6,7 @@ import { encodeFailure, encodeRejection, encodeResult } from '../../machine/code
 import { packTokens } from '../../machine/codec/tokens.js'
 import { writeValue } from '../../machine/codec/value-writer.js'
 import { withWholeSeed } from '../../machine/entries/caller-time.js'
-import { callBytes } from '../../machine/entries/entries.js'
+import { callBytes, headerBytes } from '../../machine/entries/entries.js'
 import type { CommandEntry } from '../../machine/entries/entries.js'
 import {
   digestOfCall,
@@ -192,7 +192,7 @@ export class CallRunner {
     const seeded = {
       index: proposal.index,
       term: proposal.term,
-      payload: withWholeSeed(proposal.payload),
+      payload: withWholeSeed(proposal.payload.subarray(0, headerBytes)),
     }
     return (write, observer) => {
       const pendingTimers = (): ReturnType<typeof timerTotals> => timerTotals(write)

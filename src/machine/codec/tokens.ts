@@ -3,7 +3,7 @@
  *  MessagePack alone would change values silently: it has no -0, no Set and no shared references, and its decoders rename the key
  *  `__proto__`. A flat list also needs no recursion, and can be cut anywhere, which lets a snapshot yield to the event loop. */
 import { allocateBytes, isBuffer, viewOf } from '../../base/bytes.js'
-import { decodePlain, encodePlain } from '../../transport/wire/control-codec.js'
+import { decodePlain, encodePlain, encodePlainToCopy } from '../../transport/wire/control-codec.js'
 import { packShortList, unpackShortList } from './short-lists.js'
 
 /** A scalar that stands for itself, a piece of bytes, or a marker: `[tag]` or `[tag, argument]`. */
@@ -48,8 +48,8 @@ export const isReference = (token: Token): boolean =>
 export function packTokens(tokens: readonly Token[], start = 0): Buffer {
   const short = packShortList(tokens, start)
   if (short !== null) return short
-  const list = encodePlain(tokens)
-  return start === 0 ? list : Buffer.concat([allocateBytes(start), list])
+  if (start === 0) return encodePlain(tokens)
+  return Buffer.concat([allocateBytes(start), encodePlainToCopy(tokens)])
 }
 
 /** @throws ERR_PROTOCOL or a TypeError when `bytes[start, end)` are not a list in plain MessagePack. */

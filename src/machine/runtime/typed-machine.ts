@@ -1,7 +1,11 @@
 import { executeProposals } from '../../apply/execution.js'
 import type { Execution } from '../../apply/execution.js'
 import type { PackedEntries, PackedResults } from '../../apply/packed-batch.js'
-import { applyAsPacked, definePackedMethods } from '../../apply/packed-methods.js'
+import {
+  applyAsPacked,
+  defineChunkMethods,
+  definePackedMethods,
+} from '../../apply/packed-methods.js'
 import { flushState, pinState, stageState } from '../../apply/pinned-state.js'
 import type { PinnedState } from '../../apply/pinned-state.js'
 import { timeCall } from '../../apply/call-table.js'
@@ -104,6 +108,7 @@ export class TypedMachine implements StateMachine {
         machine.#applyPacked(entries, results, { mayPause: true }),
       admit: (bytes, start, end, room) => room.bytesLeft > 0 && looksLikeCommand(bytes, start, end),
     })
+    defineChunkMethods(this.prototype, ['restore'])
   }
 
   /** @throws ERR_APPLY_FAULT when the data on disk needs another version; as `MachineState`. */

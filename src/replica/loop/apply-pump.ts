@@ -127,7 +127,7 @@ export class ApplyPump {
         return
       }
       const next = asIndex(applier.seenIndex + 1)
-      const batch = this.#parts.source.borrowRecent(next, this.#lastIndex, budget)
+      const batch = this.#parts.source.recent(next, this.#lastIndex, budget, 'borrow')
       if (batch === null) this.#start(this.#readAndApply(next))
       else if (!this.#passesMark(batch)) this.#apply(batch)
       budget -= batch?.bytes.length ?? 0

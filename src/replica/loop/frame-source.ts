@@ -22,18 +22,17 @@ export class FrameSource {
   }
 
   /** Frames from memory, at least one entry and at most bytesMax bytes; null when only the disk has them. */
-  recent(firstIndex: LogIndex, lastIndex: LogIndex, bytesMax: number): FrameBatch | null {
-    const batch = this.borrowRecent(firstIndex, lastIndex, bytesMax)
-    if (batch !== null) surrender(batch.bytes)
-    return batch
-  }
-
-  /** As `recent`, but the bytes may be lent (os/lent-bytes.ts). */
-  borrowRecent(firstIndex: LogIndex, lastIndex: LogIndex, bytesMax: number): FrameBatch | null {
-    return (
+  recent(
+    firstIndex: LogIndex,
+    lastIndex: LogIndex,
+    bytesMax: number,
+    ownership: Ownership = 'keep',
+  ): FrameBatch | null {
+    const batch =
       this.#log.cached(firstIndex, lastIndex, bytesMax) ??
       this.#executor.refusedFrames(firstIndex, lastIndex, bytesMax)
-    )
+    if (batch !== null && ownership === 'keep') surrender(batch.bytes)
+    return batch
   }
 
   /** Frames from disk, at least one entry; waits until the first of them is durable. What a truncation under way has replaced
@@ -53,7 +52,7 @@ export class FrameSource {
   /** What tells an entry from another one at its index; null when a snapshot has replaced it. @throws as `read`. */
   async digest(index: LogIndex): Promise<string | null> {
     try {
-      const batch = this.borrowRecent(index, index, 1) ?? (await this.read(index, index, 1))
+      const batch = this.recent(index, index, 1, 'borrow') ?? (await this.read(index, index, 1))
       const hash = createHash('sha256').update(`${batch.range.runs[0]?.term} `)
       return hash.update(this.#log.payload(batch, 0)).digest('base64url')
     } catch (error) {

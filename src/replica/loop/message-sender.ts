@@ -112,7 +112,7 @@ export class MessageSender {
   #recent({ firstIndex, lastIndex }: EntryRange): FrameBatch | null {
     const parts: FrameBatch[] = []
     for (let next = firstIndex; next <= lastIndex;) {
-      const part = this.#source.borrowRecent(next, lastIndex, Number.MAX_SAFE_INTEGER)
+      const part = this.#source.recent(next, lastIndex, Number.MAX_SAFE_INTEGER, 'borrow')
       if (part === null) return null
       parts.push(part)
       next = asIndex(part.range.lastIndex + 1)
@@ -168,7 +168,7 @@ export class MessageSender {
     const parts: Uint8Array[] = []
     for (let next = firstIndex; next <= lastIndex;) {
       const batch =
-        this.#source.borrowRecent(next, lastIndex, bytesMax) ??
+        this.#source.recent(next, lastIndex, bytesMax, 'borrow') ??
         (await this.#source.read(next, lastIndex, bytesMax, 'borrow'))
       hold(batch.bytes)
       parts.push(batch.bytes)

@@ -1,10 +1,13 @@
 /** The state machine's part of a snapshot. */
 import { durableIndexOf, snapshotChunks } from '../../apply/machine-output.js'
+import { chunkOwnershipOf } from '../../apply/packed-methods.js'
 import { stageState } from '../../apply/pinned-state.js'
 import type { Pinning } from '../../apply/pinned-state.js'
 import { syncState } from '../../apply/state-machine.js'
 import type { SnapshotMoment, StateMachine } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
+import { adopt } from '../../os/lent-bytes.js'
+import type { Ownership } from '../../os/lent-bytes.js'
 
 /** @throws ERR_SNAPSHOT_UNSUPPORTED, ERR_SNAPSHOT_UNAVAILABLE */
 export function assertCapturable(machine: StateMachine, at: SnapshotMoment): void {
@@ -28,18 +31,21 @@ export async function captureMachine(
     return null
   }
   const chunks = snapshotChunks(machine.snapshot?.(at))
-  return rest(await chunks.next(), chunks, onPiece)
+  return rest(await chunks.next(), chunks, onPiece, chunkOwnershipOf(machine, 'snapshot'))
 }
 
 async function* rest(
   first: IteratorResult<Uint8Array, unknown>,
   chunks: AsyncIterator<Uint8Array>,
   onPiece: (bytes: number) => void,
+  ownership: Ownership,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   try {
     for (let next = first; next.done !== true; next = await chunks.next()) {
       onPiece(next.value.length)
       yield next.value
+      // It has been copied.
+      if (ownership === 'borrow') adopt(next.value)
     }
   } finally {
     await chunks.return?.()

@@ -1,5 +1,6 @@
 import { ClustorError, errorCodes, isNoSpaceCode } from '../../base/errors.js'
 import type { LogIndex, ReplicaId } from '../../base/ids.js'
+import { holdDuring } from '../../os/lent-bytes.js'
 import { memberIds } from '../../raft/membership.js'
 import type { InstallSnapshot } from '../../raft/messages.js'
 import { withDiskCode } from '../../snapshot/disk-error.js'
@@ -215,8 +216,8 @@ async function fetch(
   try {
     for (let next = missing.shift(); next !== undefined; next = missing.shift()) {
       const bytes = await source.piece(next + 1)
-      await writing
-      writing = incoming.put(next, bytes).then(() => source.release?.(bytes))
+      await holdDuring(bytes, () => writing)
+      writing = incoming.put(next, bytes)
       writing.catch(() => undefined)
     }
   } finally {
@@ -236,7 +237,7 @@ export function piecesOf(
       const part = manifestPiece(manifest, position)
       if (part !== null) return part
       try {
-        return await snapshot.verifiedChunk(position - 1)
+        return await snapshot.borrowChunk(position - 1)
       } catch (error) {
         const { code } = asClustorError(error)
         if (code === 'ERR_ABORTED') throw unavailable(`of entry ${snapshot.index} any more`)

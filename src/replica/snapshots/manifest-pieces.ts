@@ -20,8 +20,9 @@ export async function fetchManifest(
   source: PieceSource,
   from: ReplicaId,
 ): Promise<SnapshotManifest> {
-  const parts = [await source.piece(0)]
-  while (parts.at(-1)?.length === pieceBytesMax)
-    parts.push(await source.piece(laterParts + parts.length))
+  const copyOf = async (position: number): Promise<Buffer> =>
+    Buffer.from(await source.piece(position))
+  const parts = [await copyOf(0)]
+  while (parts.at(-1)?.length === pieceBytesMax) parts.push(await copyOf(laterParts + parts.length))
   return parseManifest(Buffer.concat(parts), `the manifest of replica ${from}`)
 }

@@ -1,4 +1,5 @@
 import { durableIndexOf } from '../../apply/machine-output.js'
+import { chunkOwnershipOf } from '../../apply/packed-methods.js'
 import { pinState } from '../../apply/pinned-state.js'
 import { syncState } from '../../apply/state-machine.js'
 import type { StateMachine } from '../../apply/state-machine.js'
@@ -24,7 +25,10 @@ export async function restoreReceived(
     return restoreMachine(machine, snapshot)
   const { index, directory, bytes } = snapshot
   const hasRoom = (await freeBytesAt(directory)) >= headroom * bytes
-  const chunks = hasRoom ? snapshot.machineState() : snapshot.consumeMachineState()
+  const ownership = chunkOwnershipOf(machine, 'restore')
+  const chunks = hasRoom
+    ? snapshot.machineChunks(ownership)
+    : snapshot.consumeMachineState(ownership)
   const restored = await restoreMachine(machine, snapshot, chunks)
   if (!hasRoom) store.noteDamage(snapshot)
   try {

@@ -32,7 +32,7 @@ export class SnapshotScrub {
     const position = this.#position++
     try {
       if (position === 0) await this.#store.find(newest.name)
-      await newest.verifiedChunk(position)
+      await newest.borrowChunk(position)
     } catch (error) {
       if (asClustorError(error).code === 'ERR_SNAPSHOT_CORRUPT') this.#store.noteDamage(newest)
     }

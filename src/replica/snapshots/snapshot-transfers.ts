@@ -1,6 +1,7 @@
 import { messageOf } from '../../base/errors.js'
 import type { LogIndex, ReplicaId } from '../../base/ids.js'
 import { asIndex } from '../../base/ids.js'
+import { holdDuring } from '../../os/lent-bytes.js'
 import type { CoreStatus } from '../../raft/core-status.js'
 import type { InstallSnapshot } from '../../raft/messages.js'
 import type { SnapshotStore } from '../../snapshot/snapshot-store.js'
@@ -159,7 +160,7 @@ export class SnapshotTransfers {
         this.#offers.progressed(to, this.#nowMs)
         hold.untilMs = this.#nowMs + this.#stallMs
         const bytes = await this.#watchRead(pieces.piece(position))
-        await this.rate.take(bytes.length)
+        await holdDuring(bytes, () => this.rate.take(bytes.length))
         hasSentAll ||= position === found.manifest.chunks.length
         return bytes
       },

@@ -5,6 +5,8 @@ import { assertHistory, historyChanged } from '../../base/history.js'
 import type { PartitionHistory } from '../../base/history.js'
 import type { LogIndex, Term } from '../../base/ids.js'
 import { asIndex, asTerm } from '../../base/ids.js'
+import { drop, hold } from '../../os/lent-bytes.js'
+import type { Ownership } from '../../os/lent-bytes.js'
 import { entryKinds } from '../../raft/entry-range.js'
 import type { FrameBatch, ReplicaLog } from '../../wal/replica-log.js'
 import { startsWithAbandoned } from './abandoned-indexes.js'
@@ -54,6 +56,8 @@ export interface ChangeStart {
   /** The history that `from` belongs to, if the subscriber knows it. */
   readonly history: PartitionHistory | null
   readonly signal: AbortSignal | undefined
+  /** Borrowed payloads are valid until the next page is asked for. */
+  readonly ownership: Ownership
   /** Why the subscriber should stop waiting for entries here; null while it may wait. */
   readonly stalled: () => ClustorError | null
 }
@@ -76,7 +80,7 @@ export async function* changes(
  *  @param pace is awaited before a page is decoded, so that many subscribers do not all work in one turn of the event loop. */
 export async function* changePages(
   feed: ChangeFeed,
-  { from, to, wantsProgress, history, signal, stalled }: ChangeStart,
+  { from, to, wantsProgress, history, signal, ownership, stalled }: ChangeStart,
   pace?: () => Promise<void>,
 ): AsyncGenerator<readonly Change[], void, undefined> {
   const wake = (): void => {
@@ -98,8 +102,9 @@ export async function* changePages(
       }
       const skipped = feed.skipped()
       const batch =
-        feed.source.recent(next, appliedIndex, pageBytesMax) ??
-        (await feed.source.read(next, appliedIndex, pageBytesMax))
+        feed.source.recent(next, appliedIndex, pageBytesMax, ownership) ??
+        (await feed.source.read(next, appliedIndex, pageBytesMax, ownership))
+      hold(batch.bytes)
       await pace?.()
       // Frames in memory outlive a compaction, but the record of which ones were retries does not.
       if (next < skipped.knownFrom) throw compacted(next, feed.log)
@@ -109,6 +114,7 @@ export async function* changePages(
       if (wantsProgress && page.at(-1)?.index !== lastIndex)
         page.push({ index: lastIndex, term: asTerm(0), payload: noPayload })
       if (page.length > 0) yield page
+      drop(batch.bytes)
       next = asIndex(lastIndex + 1)
     }
   } finally {

@@ -86,17 +86,18 @@ export class Subscriptions {
     const dueMs = ticks.nowMs() + leaderTimeoutMs
     return this.#pages(
       options,
+      'keep',
       () => (ticks.nowMs() < dueMs ? null : this.#noLeader(leaderTimeoutMs)),
       pace,
     )
   }
 
-  /** For a subscriber that can try another node. @param pace see `changePages`. */
+  /** For a subscriber that can try another node. Its payloads are borrowed. @param pace see `changePages`. */
   remote(
     options: PageOptions,
     pace?: () => Promise<void>,
   ): AsyncGenerator<readonly Change[], void, undefined> {
-    return this.#pages(options, () => this.remoteRefusal(), pace)
+    return this.#pages(options, 'borrow', () => this.remoteRefusal(), pace)
   }
 
   /** ERR_NO_LEADER if a remote subscriber should not wait here; otherwise null. */
@@ -107,6 +108,7 @@ export class Subscriptions {
 
   #pages(
     { from = 0, to, wantsProgress = false, history, signal }: PageOptions,
+    ownership: ChangeStart['ownership'],
     stalled: () => ClustorError | null,
     pace?: () => Promise<void>,
   ): AsyncGenerator<readonly Change[], void, undefined> {
@@ -117,6 +119,7 @@ export class Subscriptions {
       wantsProgress,
       history: history === undefined ? null : checkedHistory(history),
       signal,
+      ownership,
       stalled,
     }
     return changePages(this.#feed, start, pace)

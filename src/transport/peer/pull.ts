@@ -4,6 +4,7 @@ import type tls from 'node:tls'
 
 import { ClustorError } from '../../base/errors.js'
 import type { Timer, Timers } from '../../base/timers.js'
+import { partOf } from '../../os/lent-bytes.js'
 import { asClustorError } from '../wire/control-codec.js'
 import type { ControlMap } from '../wire/control-codec.js'
 import { bodyBytesMax, frameTypes } from '../wire/frame-types.js'
@@ -15,10 +16,8 @@ import { dialSocket, parseAddress } from '../sockets.js'
 
 /** Gives pieces by their numbers, in any order, several at a time. */
 export interface PieceSource {
-  /** @throws (by rejection) why there is no such piece; the connection ends with it. */
+  /** The bytes may be lent (os/lent-bytes.ts). @throws (by rejection) why there is no such piece; the connection ends with it. */
   piece(position: number): Promise<Uint8Array>
-  /** The bytes of a piece are not read again. */
-  release?(piece: Uint8Array): void
   /** Called when no further piece will be requested. */
   close(): void
 }
@@ -89,10 +88,11 @@ class PulledPieces implements PieceSource {
     this.#options = options
     this.#watch = this.#watchSender()
     socket.open({
+      borrows: (type) => type === frameTypes.piece,
       onBody: (body) => {
         assertBodyBytesMin(body, headBytes)
         const position = body.readUInt32LE(4)
-        this.#waiting.get(position)?.resolve(body.subarray(headBytes))
+        this.#waiting.get(position)?.resolve(partOf(body, headBytes, body.length))
         this.#waiting.delete(position)
         this.#stalledMs = 0
       },
@@ -111,13 +111,6 @@ class PulledPieces implements PieceSource {
       this.#waiting.set(position, { resolve, reject })
       writeHead(this.#socket, { type: frameTypes.pull, position }, 0)
     })
-  }
-
-  /** A piece that has waited for a disk is in V8's old generation, which is collected only after 64 MiB of buffers. Moved to a new
-   *  object, its memory goes with the next minor collection. */
-  release({ buffer, length }: Uint8Array): void {
-    const isAlone = buffer.byteLength === headBytes + length
-    if (isAlone) structuredClone(buffer, { transfer: [buffer as ArrayBuffer] })
   }
 
   close(): void {

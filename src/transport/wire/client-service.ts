@@ -98,7 +98,7 @@ export interface PartitionService {
   /** @param owner who alone may use it. */
   openSession(reply: Reply, owner?: string | null): void
   /** Applied proposals from an index on, in order, page by page, without end; `signal` aborts when the client has gone.
-   *  The next page is asked for when this one is on its way to the client.
+   *  The next page is asked for when this one is on its way to the client. Its payloads are valid until then.
    *  @param pace is awaited before work on a page.
    *  @throws (by rejection) ERR_INDEX_COMPACTED when entries from there on are gone; ERR_HISTORY_CHANGED; ERR_NO_LEADER. */
   subscribe(

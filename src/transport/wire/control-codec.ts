@@ -1,4 +1,4 @@
-import { Packr } from 'msgpackr'
+import { Packr, RESET_BUFFER_MODE } from 'msgpackr'
 
 import { ClustorError, errorCodes, withoutTrace, messageOf } from '../../base/errors.js'
 import type { ErrorCode, Outcome } from '../../base/errors.js'
@@ -13,6 +13,9 @@ const packr = new Packr({ useRecords: false, variableMapSize: true, encodeUndefi
 
 /** MessagePack of plain data. */
 export const encodePlain = (value: unknown): Buffer => packr.pack(value)
+
+/** The same in the encoder's own memory, which its next call overwrites. */
+export const encodePlainToCopy = (value: unknown): Buffer => packr.pack(value, RESET_BUFFER_MODE)
 
 /** Reads MessagePack from another process: plain types only, at most controlBytesMax bytes unless told otherwise.
  *  @throws ERR_PROTOCOL when it is anything else; ERR_FRAME_TOO_LARGE when it is longer. */

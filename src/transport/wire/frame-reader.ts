@@ -1,7 +1,7 @@
 import { viewOf } from '../../base/bytes.js'
 import { ClustorError } from '../../base/errors.js'
 import { readUint32 } from '../../base/integers.js'
-import { drop, hold, isLent, lend, partOf, surrender } from '../../os/lent-bytes.js'
+import { drop, hold, isLent, lendHeld, partOf, surrender } from '../../os/lent-bytes.js'
 import { lengthPrefixBytes } from './frame-types.js'
 
 /** A body that is not there yet gets this much memory ahead of its bytes, or `growth` times what has arrived. */
@@ -134,10 +134,7 @@ export class FrameReader {
 
   /** Memory for a body that spans chunks. */
   #allocate(byteCount: number): Buffer {
-    if (this.borrows === undefined) return Buffer.allocUnsafeSlow(byteCount)
-    const bytes = lend(byteCount)
-    hold(bytes)
-    return bytes
+    return this.borrows === undefined ? Buffer.allocUnsafeSlow(byteCount) : lendHeld(byteCount)
   }
 
   #grown(neededBytes: number): Buffer {
