@@ -3,6 +3,7 @@ import type { Setting } from '../world/settings.js'
 import { crossingBugs } from './planted-across-features.js'
 import { livenessBugs } from './planted-against-liveness.js'
 import { databaseBugs } from './planted-in-database.js'
+import { loanBugs } from './planted-in-loans.js'
 import { standbyBugs } from './planted-in-standby.js'
 import type { PlantedBug } from './planted.js'
 
@@ -22,6 +23,7 @@ export const nodeBugs: readonly NodeBug[] = [
   ...databaseBugs.map((bug) => ({ ...bug, step: 'storm' as const, needsDatabase: true })),
   ...livenessBugs.map((bug) => ({ ...bug, step: 'liveness' as const, needsDatabase: true })),
   ...crossingBugs.map((bug) => ({ ...bug, needsDatabase: true })),
+  ...loanBugs.map((bug) => ({ ...bug, settings: [] })),
   ...standbyBugs.map((bug) => ({ ...bug, step: 'standby' as const, needsDatabase: true })),
   {
     name: 'a repeated rollback runs again on another node',
