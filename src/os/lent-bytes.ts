@@ -79,8 +79,15 @@ export function lendJoined(parts: readonly Uint8Array[]): Buffer {
 
 /** Treats a buffer that Node.js has just allocated as lent. It is freed when it is returned. The caller must be its only owner. */
 export function adopt(bytes: Uint8Array): void {
-  if (bytes.length < lentBytesMin || !(canFree || isChecking) || roundBytes > spareBytesMax) return
-  if (bytes.length === bytes.buffer.byteLength) begin(bytes, viewOf(bytes, 0, bytes.length), free)
+  if (isWorthFreeing(bytes) && roundBytes <= spareBytesMax)
+    begin(bytes, viewOf(bytes, 0, bytes.length), free)
+}
+
+/** Frees such a buffer at once. Nothing may refer to it. */
+export function discard(bytes: Uint8Array): void {
+  if (!isWorthFreeing(bytes)) return
+  if (isChecking) bytes.fill(overwrittenByte)
+  free(bytes)
 }
 
 /** `viewOf`, for a view that `assertOwned` will be asked about. */
@@ -129,6 +136,11 @@ export function surrender(bytes: Uint8Array): void {
   const loan = currentLoanOf(bytes)
   if (loan !== undefined) loan.memory = null
 }
+
+const isWorthFreeing = (bytes: Uint8Array): boolean =>
+  bytes.length >= lentBytesMin &&
+  (canFree || isChecking) &&
+  bytes.length === bytes.buffer.byteLength
 
 function currentLoanOf(bytes: Uint8Array): Loan | undefined {
   const loan = loans.get(bytes) ?? loans.get(bytes.buffer)

@@ -8,8 +8,7 @@ import { FramedSocket } from '../../src/transport/wire/framed-socket.js'
 import { systemTimers } from '../../src/os/timers.js'
 
 /** A socket that records how many bodies each read delivers. */
-function recorded() {
-  const raw = new PassThrough()
+function recorded(raw = new PassThrough()) {
   const reads: number[] = []
   let count = 0
   new FramedSocket(raw as unknown as net.Socket, systemTimers, {
@@ -51,3 +50,9 @@ for (const event of ['end', 'error']) {
     t.deepEqual(reads, [64])
   })
 }
+
+test('under TLS a full record is delivered with those that follow it, up to the same limit', (t) => {
+  const { raw, reads } = recorded(Object.assign(new PassThrough(), { encrypted: true }))
+  for (const count of [16, 3, ...Array<number>(16).fill(16)]) raw.emit('data', frames(count))
+  t.deepEqual(reads, [19, 256])
+})

@@ -6,7 +6,7 @@ import type { Pinning } from '../../apply/pinned-state.js'
 import { syncState } from '../../apply/state-machine.js'
 import type { SnapshotMoment, StateMachine } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
-import { adopt } from '../../os/lent-bytes.js'
+import { discard } from '../../os/lent-bytes.js'
 import type { Ownership } from '../../os/lent-bytes.js'
 
 /** @throws ERR_SNAPSHOT_UNSUPPORTED, ERR_SNAPSHOT_UNAVAILABLE */
@@ -45,7 +45,7 @@ async function* rest(
       onPiece(next.value.length)
       yield next.value
       // It has been copied.
-      if (ownership === 'borrow') adopt(next.value)
+      if (ownership === 'borrow') discard(next.value)
     }
   } finally {
     await chunks.return?.()

@@ -1,7 +1,16 @@
 import { viewOf } from '../../base/bytes.js'
 import { ClustorError } from '../../base/errors.js'
 import { readUint32 } from '../../base/integers.js'
-import { drop, hold, isLent, lendHeld, partOf, surrender } from '../../os/lent-bytes.js'
+import {
+  adopt,
+  discard,
+  drop,
+  hold,
+  isLent,
+  lendHeld,
+  partOf,
+  surrender,
+} from '../../os/lent-bytes.js'
 import { lengthPrefixBytes } from './frame-types.js'
 
 /** A body that is not there yet gets this much memory ahead of its bytes, or `growth` times what has arrived. */
@@ -63,6 +72,19 @@ export class FrameReader {
     }
   }
 
+  /** As `push`, for a chunk to which nothing else refers. Node.js allocates one for each read, and has no public way to reuse it on an
+   *  accepted socket, so it is freed as soon as possible. */
+  pushOwn(chunk: Buffer): void {
+    if (this.borrows === undefined) this.push(chunk)
+    else if (this.#isOnlyCopied(chunk)) {
+      this.push(chunk)
+      discard(chunk)
+    } else {
+      adopt(chunk)
+      this.push(chunk)
+    }
+  }
+
   get isPaused(): boolean {
     return this.#paused
   }
@@ -86,6 +108,12 @@ export class FrameReader {
     this.#stopped = true
     this.#held.length = 0
     this.#partial = null
+  }
+
+  /** Whether all of a chunk belongs to the body that is under way, which spares it the cost of a loan. */
+  #isOnlyCopied(chunk: Buffer): boolean {
+    if (this.#partial === null || this.#paused) return false
+    return chunk.length <= this.#partialBodyBytes - this.#partialBytes
   }
 
   #startBody(chunk: Buffer, offset: number, isLentChunk: boolean): number {

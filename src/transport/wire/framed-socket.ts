@@ -1,7 +1,6 @@
 import type net from 'node:net'
 
 import { ClustorError } from '../../base/errors.js'
-import { adopt } from '../../os/lent-bytes.js'
 import { untrustedNode } from '../../security/admission.js'
 import { decodeError, encodeError } from './control-codec.js'
 import { bodyBytesMax, controlBytesMax, frameTypes } from './frame-types.js'
@@ -16,7 +15,9 @@ const lingerMs = 1_000
 const lifeSignMs = 150
 /** The most that Node.js reads from a socket at once. */
 const readBytesMax = 64 * 1024
-const gatheredChunksMax = 4
+/** The same under TLS: one record. */
+const recordBytesMax = 16 * 1024
+const gatheredBytesMax = 256 * 1024
 /** A silent connection is looked at this many times before it counts as lost; from half of them on it is asked. */
 export const silentChecksMax = 4
 
@@ -42,6 +43,7 @@ export class FramedSocket {
   readonly #socket: net.Socket
   readonly #timers: Timers
   readonly #reader: FrameReader
+  readonly #fullReadBytes: number
   #user: FramedSocketUser
   #gathered: Buffer[] = []
   #lifeSign: Timer | null = null
@@ -54,6 +56,7 @@ export class FramedSocket {
   constructor(socket: net.Socket, timers: Timers, user: FramedSocketUser) {
     this.#socket = socket
     this.#timers = timers
+    this.#fullReadBytes = 'encrypted' in socket ? recordBytesMax : readBytesMax
     this.#user = user
     this.writer = new FrameWriter(socket, { reusesMemory: true })
     this.#reader = new FrameReader(controlBytesMax, (body) => this.#dispatch(body))
@@ -177,7 +180,8 @@ export class FramedSocket {
     this.#heard = true
     this.#receivedBytes += chunk.length
     const count = this.#gathered.push(chunk)
-    if (chunk.length < readBytesMax || count >= gatheredChunksMax) this.#deliver()
+    if (chunk.length < this.#fullReadBytes || count * this.#fullReadBytes >= gatheredBytesMax)
+      this.#deliver()
     else if (count === 1) setImmediate(() => this.#deliver())
   }
 
@@ -187,11 +191,7 @@ export class FramedSocket {
     if (chunks.length === 0) return
     this.#gathered = []
     this.#read(() => {
-      for (const chunk of chunks) {
-        // Node.js allocates a buffer for each read, and has no public way to reuse one on an accepted socket.
-        if (this.#reader.borrows !== undefined) adopt(chunk)
-        this.#reader.push(chunk)
-      }
+      for (const chunk of chunks) this.#reader.pushOwn(chunk)
     })
   }
 
