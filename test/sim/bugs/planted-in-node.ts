@@ -23,7 +23,7 @@ export const nodeBugs: readonly NodeBug[] = [
   ...databaseBugs.map((bug) => ({ ...bug, step: 'storm' as const, needsDatabase: true })),
   ...livenessBugs.map((bug) => ({ ...bug, step: 'liveness' as const, needsDatabase: true })),
   ...crossingBugs.map((bug) => ({ ...bug, needsDatabase: true })),
-  ...loanBugs.map((bug) => ({ ...bug, settings: [] })),
+  ...loanBugs.map((bug) => ({ ...bug, step: 'storm' as const })),
   ...standbyBugs.map((bug) => ({ ...bug, step: 'standby' as const, needsDatabase: true })),
   {
     name: 'a repeated rollback runs again on another node',
