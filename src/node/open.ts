@@ -87,7 +87,7 @@ async function openOn(
   })
   // Peers call only in later turns of the event loop, when `parts` exists.
   const transport = await listenForPeers(config, members, {
-    onCall: (request) => calls.answer(request),
+    onCall: (request, assertAwaited) => calls.answer(request, assertAwaited),
     onWanted: (name) => parts.host.sleepers.wake(name, 'peer'),
     onPull: (request) => parts.host.serveSnapshot(request),
     introduce: () => parts.membership.contact.introduce(),
@@ -131,7 +131,7 @@ export class NodeParts {
   constructor(base: Foundation, transport: TcpPeerTransport, calls: PeerCalls) {
     const { config, members, keys, tasks, logger, onProblem } = base
     const { signal } = this.#peerCalls
-    const network = connectPeers(config.cluster, { ...base, transport, calls, signal })
+    const network = connectPeers({ ...base, transport, calls, signal })
     const events: PartitionEvents = new EventEmitter()
     const authority = new Authority(members, () => this.administration.incidents)
     const ports = { ...base, ...network, transport, calls, events, authority }

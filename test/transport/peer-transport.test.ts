@@ -516,6 +516,54 @@ test('a node answers the calls of others, and a refusal keeps its code and field
   await closeAll(one)
 })
 
+test('calls between peers share their connection, and a bad one fails alone', async (t) => {
+  const onCall = ({ bytes }: ControlMap): Promise<ControlMap> =>
+    typeof bytes === 'number'
+      ? Promise.resolve({ text: 'x'.repeat(bytes) })
+      : Promise.reject(new ClustorError('ERR_BUSY', 'not now', { fields: { bytes: 'none' } }))
+  const [one, two] = [await startNode(1), await startNode(2, { onCall })]
+  join(one, two)
+  await until(() => [one, two].every(bothWaysUp))
+  const call = (request: ControlMap) =>
+    one.transport.call(two.transport.address, request, { timeoutMs: 30_000 })
+  const receivedBytes = () => one.transport.status()[0]!.receivedBytes
+  const before = receivedBytes()
+
+  const answers = await Promise.all([1, 50_000, 3].map((bytes) => call({ bytes })))
+
+  t.deepEqual(
+    answers.map(({ text }) => String(text).length),
+    [1, 50_000, 3],
+  )
+  t.true(receivedBytes() > before + 50_000)
+  t.like(await t.throwsAsync(call({})), { code: 'ERR_BUSY', fields: { bytes: 'none' } })
+  await t.throwsAsync(call({ bytes: 100_000 }), { code: 'ERR_FRAME_TOO_LARGE' })
+  await t.throwsAsync(call({ text: 'x'.repeat(100_000) }), { code: 'ERR_FRAME_TOO_LARGE' })
+  t.true([one, two].every(bothWaysUp))
+  await closeAll(one, two)
+})
+
+test('a call that its caller has given up is not run, and one ends with its connection', async (t) => {
+  const asked: unknown[] = []
+  const onCall = ({ name }: ControlMap): Promise<ControlMap> => new Promise(() => asked.push(name))
+  const [one, two] = [await startNode(1), await startNode(2, { onCall })]
+  join(one, two)
+  await until(() => [one, two].every(bothWaysUp))
+  const call = (name: string, signal?: AbortSignal) =>
+    one.transport.call(two.transport.address, { name }, { timeoutMs: 30_000, signal })
+  const ending = new AbortController()
+
+  const givenUp = t.throwsAsync(call('given up', ending.signal), { message: 'too late' })
+  ending.abort(new Error('too late'))
+  const lost = t.throwsAsync(call('awaited'), { code: 'ERR_CONNECTION_LOST' })
+  await until(() => asked.length > 0)
+  await two.transport.close()
+
+  await Promise.all([givenUp, lost])
+  t.deepEqual(asked, ['awaited'])
+  await closeAll(one)
+})
+
 test('a connection whose channel numbers are used up is replaced', async (t) => {
   const [one, two] = await twoNodes()
   const ignore = (): void => undefined

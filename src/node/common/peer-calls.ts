@@ -56,12 +56,17 @@ export class PeerCalls {
     this.#surround = surround
   }
 
-  /** @throws ERR_CLUSTER_MISMATCH; (rejects) ERR_PROTOCOL for an unknown call. */
-  answer(request: ControlMap): Promise<ControlMap> {
+  /** @param assertAwaited see CallHandler. @throws ERR_CLUSTER_MISMATCH; (rejects) ERR_PROTOCOL for an unknown call. */
+  answer(request: ControlMap, assertAwaited?: () => void): Promise<ControlMap> {
     const { call } = request
     if (!discoveryCalls.includes(call)) this.#assertOwnCluster(request)
     const row = this.#table.get(call)
-    if (row?.isActive() === true) return this.#surround(request, () => row.handle(request))
+    if (row?.isActive() === true) {
+      return this.#surround(request, () => {
+        assertAwaited?.()
+        return row.handle(request)
+      })
+    }
     return Promise.reject(
       new ClustorError('ERR_PROTOCOL', `unknown peer call ${JSON.stringify(call)}`),
     )

@@ -2,9 +2,6 @@ import { setMaxListeners } from 'node:events'
 
 import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
-import { systemTimers } from '../../os/timers.js'
-import type { Credentials } from '../../security/credentials.js'
-import { callPeer } from '../../transport/peer/peer-call.js'
 import type { TcpPeerTransport } from '../../transport/peer/peer-transport.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { PeerCalls } from '../common/peer-calls.js'
@@ -26,22 +23,17 @@ const callTimeoutMs = 1_000
 
 /** Also keeps the transport's identity and peers in step with the members.
  *  @param ports.signal ends every call, in progress or later, with its reason. */
-export function connectPeers(
-  cluster: string,
-  {
-    members,
-    transport,
-    credentials,
-    calls,
-    signal,
-  }: {
-    readonly members: ClusterMembers
-    readonly transport: TcpPeerTransport
-    readonly credentials: Credentials | undefined
-    readonly calls: PeerCalls
-    readonly signal: AbortSignal
-  },
-): PeerNetwork {
+export function connectPeers({
+  members,
+  transport,
+  calls,
+  signal,
+}: {
+  readonly members: ClusterMembers
+  readonly transport: TcpPeerTransport
+  readonly calls: PeerCalls
+  readonly signal: AbortSignal
+}): PeerNetwork {
   setMaxListeners(0, signal)
   members.onChange(() => {
     if (transport.replica !== members.self) transport.identify(members.self)
@@ -50,14 +42,8 @@ export function connectPeers(
   const network: PeerNetwork = {
     call: (address, request, timeoutMs = callTimeoutMs) => {
       const { clusterId } = members
-      const options = {
-        cluster,
-        timers: systemTimers,
-        timeoutMs,
-        signal,
-        secure: credentials?.dialOptions(),
-      }
-      return callPeer(address, clusterId === null ? request : { ...request, clusterId }, options)
+      const whole = clusterId === null ? request : { ...request, clusterId }
+      return transport.call(address, whole, { timeoutMs, signal })
     },
     callReplica: async (id, request, timeoutMs) => {
       if (id === members.self) return calls.answer(request)

@@ -1,4 +1,5 @@
-/** One question from a node to another, and its answer, on a connection of their own: docs/reference/peer-protocol.md, "Calls". */
+/** One question from a node to another, and its answer, on a connection of their own. That is the way to a node that is no
+ *  connected peer, or is older: docs/reference/peer-protocol.md, "Calls". */
 import type tls from 'node:tls'
 
 import { ClustorError } from '../../base/errors.js'
@@ -17,16 +18,20 @@ import {
 } from '../wire/handshake.js'
 import { dialSocket, parseAddress, withResolvedAddress } from '../sockets.js'
 
-/** Answers the calls of other nodes. What it throws reaches the caller with its code and fields. */
-export type CallHandler = (request: ControlMap) => Promise<ControlMap>
+/** Answers the calls of other nodes. What it throws reaches the caller with its code and fields.
+ *  @param assertAwaited throws once the caller has given up. A handler that has had to wait calls it before it acts. */
+export type CallHandler = (request: ControlMap, assertAwaited: () => void) => Promise<ControlMap>
 
-/** How to call. */
-export interface CallPeerOptions {
-  readonly cluster: string
-  readonly timers: Timers
+export interface CallLimits {
   readonly timeoutMs: number
   /** Ends the call, which then rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined
+}
+
+/** How to call. */
+export interface CallPeerOptions extends CallLimits {
+  readonly cluster: string
+  readonly timers: Timers
   readonly secure?: tls.ConnectionOptions | undefined
 }
 
@@ -71,13 +76,21 @@ export function callPeer(
       isConnected = true
       raw.setKeepAlive(true, keepAliveMs)
     })
-    const deadline = timers.after(timeoutMs, () => {
-      const message = `${address} did not answer within ${timeoutMs} ms`
-      const fields = { isConnected }
-      socket.close(new ClustorError('ERR_TIMEOUT', message, { outcome: 'unknown', fields }))
-    })
+    const deadline = timers.after(timeoutMs, () =>
+      socket.close(callTimedOut(address, timeoutMs, isConnected)),
+    )
   })
 }
+
+export const callTimedOut = (
+  address: string,
+  timeoutMs: number,
+  isConnected: boolean,
+): ClustorError =>
+  new ClustorError('ERR_TIMEOUT', `${address} did not answer within ${timeoutMs} ms`, {
+    outcome: 'unknown',
+    fields: { isConnected },
+  })
 
 /** Answers a call, and leaves the end of the connection to the caller. */
 export function answerCall(
@@ -85,7 +98,10 @@ export function answerCall(
   body: Buffer,
   { cluster, node, handler }: { cluster: string; node: string; handler: CallHandler },
 ): void {
-  handler(readRequest(body, 'call', cluster)).then(
+  const assertAwaited = (): void => {
+    if (socket.closed) throw new ClustorError('ERR_TIMEOUT', 'the caller no longer waits')
+  }
+  handler(readRequest(body, 'call', cluster), assertAwaited).then(
     (answer) => {
       if (!socket.closed) startAnswer(socket, body, { cluster, node, answer })
     },
@@ -106,7 +122,8 @@ export function startAnswer(socket: FramedSocket, body: Buffer, welcome: Control
   socket.writer.frame(encodeGreeting('welcome', { protocol, ...welcome }))
 }
 
-function readMap(map: ControlMap, key: string): ControlMap {
+/** @throws ERR_PROTOCOL */
+export function readMap(map: ControlMap, key: string): ControlMap {
   const value = map[key]
   if (typeof value === 'object' && value !== null && !Array.isArray(value)) {
     return value as ControlMap

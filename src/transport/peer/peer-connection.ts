@@ -16,6 +16,8 @@ import type { DecodeFrames, MessageRoute } from '../wire/message-codec.js'
 import { messageBodyBytes, readMessage, writeMessage } from '../wire/message-codec.js'
 import type { Timers } from '../../base/timers.js'
 import type { PeerMessage } from '../wire/message-codec.js'
+import { ConnectionCalls } from './connection-calls.js'
+import type { CallHandler } from './peer-call.js'
 import type { ChannelGreeting, PartitionKey, PeerAdmission } from './transport.js'
 
 /** A partition of this process, as connections see it. */
@@ -37,6 +39,7 @@ export interface ConnectionOwner {
   peerRefused(error: ClustorError): void
   messageReceived(): void
   datagramReceived(body: Buffer): void
+  readonly onCall: CallHandler
   /** Frames of an append did not verify. */
   framesCorrupt(): void
   connectionClosed(connection: PeerConnection, error: ClustorError): void
@@ -52,6 +55,7 @@ export interface ConnectionOptions {
   /** Pause before a refused channel is opened again. */
   readonly channelRetryMs: number
   readonly takesDatagrams: boolean
+  readonly takesCalls: boolean
 }
 
 /** The way of a partition through a connection. */
@@ -74,6 +78,7 @@ export class PeerConnection {
   readonly socket: FramedSocket
   readonly #owner: ConnectionOwner
   readonly #options: ConnectionOptions
+  readonly #calls: ConnectionCalls
   readonly #sendChannels = new Map<AttachedPartition, SendChannel>()
   /** By channel number. A number is used once, because a late refusal must not reach another partition. */
   readonly #partitionsSent = new Map<number, AttachedPartition>()
@@ -90,14 +95,21 @@ export class PeerConnection {
     this.socket = socket
     this.#options = options
     this.#owner = owner
+    this.#calls = new ConnectionCalls(socket.writer, options.timers, owner.onCall)
     socket.open({
       onBody: (body) => this.#onBody(body),
       borrows: isBorrowed,
       onClose: (error) => {
         this.#closed = true
+        this.#calls.close(error)
         owner.connectionClosed(this, error)
       },
     })
+  }
+
+  /** Null if the peer is too old to take calls here. */
+  get calls(): Pick<ConnectionCalls, 'call'> | null {
+    return this.#options.takesCalls ? this.#calls : null
   }
 
   /** Queues a message.
@@ -182,6 +194,12 @@ export class PeerConnection {
         return
       case frameTypes.datagram:
         this.#owner.datagramReceived(body)
+        return
+      case frameTypes.call:
+      case frameTypes.callAnswer:
+      case frameTypes.callError:
+      case frameTypes.callCancelled:
+        this.#calls.receive(body)
         return
       default:
         this.#onMessage(body)

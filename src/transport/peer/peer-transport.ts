@@ -18,8 +18,8 @@ import { readText } from '../wire/control-codec.js'
 import type { ControlMap } from '../wire/control-codec.js'
 import type { DecodeFrames } from '../wire/message-codec.js'
 import { Peer } from './peer.js'
-import { answerCall } from './peer-call.js'
-import type { CallHandler } from './peer-call.js'
+import { answerCall, callPeer } from './peer-call.js'
+import type { CallHandler, CallLimits } from './peer-call.js'
 import type { PeerContext } from './peer.js'
 import { openPull, servePull } from './pull.js'
 import type { PieceSource, PullHandler } from './pull.js'
@@ -55,7 +55,7 @@ export interface PeerTransportOptions extends PeerIdentity {
   readonly credentials?: Credentials | undefined
   /** Hears of refusals and lost connections, in both directions, once until the kind changes. */
   readonly onProblem?: (error: ClustorError) => void
-  /** Answers the calls of other nodes (`callPeer`); absent: they are refused. */
+  /** Answers the calls of other nodes (`call`); absent: they are refused. */
   readonly onCall?: CallHandler
   /** Finds what other nodes pull (`pull`); absent: they are refused. */
   readonly onPull?: PullHandler
@@ -71,6 +71,8 @@ export interface PeerTransportOptions extends PeerIdentity {
 
 /** One per peer, calls, snapshots, and connections that wait for their handshake or are about to be replaced. */
 const connectionsMax = 512
+/** A call that may take longer gets a connection of its own, which outlasts a pause of the other node. */
+const sharedCallMsMax = 30_000
 
 /** Connections to the other nodes over TCP: docs/reference/peer-protocol.md. */
 export class TcpPeerTransport implements PeerTransport {
@@ -146,6 +148,7 @@ export class TcpPeerTransport implements PeerTransport {
       random: options.random,
       decodeFrames: options.decodeFrames,
       partitions: this.#partitions,
+      onCall: this.#onCall,
       onWanted: options.onWanted ?? (() => undefined),
       datagrams: this.datagrams,
       introduce: options.introduce ?? (() => ({})),
@@ -229,6 +232,19 @@ export class TcpPeerTransport implements PeerTransport {
       reopen: (replica) => this.#peers.get(replica)?.reopen(attached),
       detach: () => this.#detach(attached),
     }
+  }
+
+  /** Asks the node that listens for its peers at an address, over the lasting connection to it if there is one.
+   *  @throws as `callPeer`. */
+  call(address: string, request: ControlMap, limits: CallLimits): Promise<ControlMap> {
+    const shared = limits.timeoutMs <= sharedCallMsMax ? this.#peers.values() : []
+    for (const peer of shared) {
+      const calls = peer.callsAt(address)
+      if (calls !== null) return calls.call(address, request, limits)
+    }
+    const { credentials, timers, identity } = this.#context
+    const secure = credentials?.dialOptions()
+    return callPeer(address, request, { ...limits, cluster: identity.cluster, timers, secure })
   }
 
   /** Opens a connection of its own to a peer, to pull something large from it.

@@ -7,10 +7,11 @@ import type { ControlMap } from '../wire/control-codec.js'
 import type { Datagrams } from './datagrams.js'
 import { connectionLost, FramedSocket } from '../wire/framed-socket.js'
 import { GracePeriod } from './grace-period.js'
-import { checkPeerWelcome, peerHello, takesDatagrams } from '../wire/handshake.js'
+import { checkPeerWelcome, peerHello, takesCalls, takesDatagrams } from '../wire/handshake.js'
 import type { PeerConfig, PeerIdentity } from '../wire/handshake.js'
 import { hostLookup } from '../host-lookup.js'
 import type { DecodeFrames } from '../wire/message-codec.js'
+import type { CallHandler } from './peer-call.js'
 import { PeerConnection } from './peer-connection.js'
 import type { AttachedPartition } from './peer-connection.js'
 import { endWhenRevoked } from '../admit.js'
@@ -30,6 +31,7 @@ export interface PeerContext {
   readonly partitions: ReadonlyMap<string, AttachedPartition>
   /** See PeerTransportOptions. */
   readonly onWanted: (partition: string) => Promise<void> | undefined
+  readonly onCall: CallHandler
   readonly datagrams: Datagrams
   /** Further keys of this node's hello. */
   readonly introduce: () => ControlMap
@@ -47,6 +49,8 @@ export class Peer {
   #outgoing: PeerConnection | null = null
   #incoming: PeerConnection | null = null
   #active: PeerConnection | null = null
+  /** Where `#outgoing` was dialed. The peer may have moved since. */
+  #dialedAddress = ''
   #dialing: FramedSocket | null = null
   #retry: Timer | null = null
   #closed = false
@@ -116,6 +120,11 @@ export class Peer {
     }
   }
 
+  /** The calls of the connection that this node has dialed to that address; null without one. */
+  callsAt(address: string): PeerConnection['calls'] {
+    return this.#dialedAddress === address ? (this.#outgoing?.calls ?? null) : null
+  }
+
   sendDatagram(body: Buffer): boolean {
     return this.#active?.sendDatagram(body) ?? false
   }
@@ -177,6 +186,7 @@ export class Peer {
 
   #dial(): void {
     this.#retry = null
+    this.#dialedAddress = this.#config.address
     const { identity, timers, options, credentials } = this.#context
     const secure = credentials?.dialOptions(this.#config.node)
     const raw = dialSocket(parseAddress(this.#config.address), secure, () => {
@@ -232,9 +242,11 @@ export class Peer {
         sendQueueBytesMax,
         channelRetryMs: reconnectMsMin,
         takesDatagrams: takesDatagrams(greeting),
+        takesCalls: takesCalls(greeting),
       },
       {
         findPartition: (name) => partitions.get(name),
+        onCall: this.#context.onCall,
         partitionWanted: this.#context.onWanted,
         channelRefused: (partition, error) => {
           partition.admission.refused?.(error)

@@ -8,6 +8,10 @@ export const frameTypes = {
   ping: 0x06,
   pong: 0x07,
   datagram: 0x08,
+  call: 0x09,
+  callAnswer: 0x0a,
+  callError: 0x0b,
+  callCancelled: 0x0c,
 
   preVote: 0x10,
   preVoteResponse: 0x11,

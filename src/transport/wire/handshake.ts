@@ -96,6 +96,7 @@ export function peerHello(identity: PeerIdentity, peer: PeerConfig, more: Contro
     to: peer.replica,
     toNode: peer.node,
     datagrams: true,
+    calls: true,
   })
 }
 
@@ -127,6 +128,7 @@ export function acceptPeer<Peer extends PeerConfig>(
     ...identity,
     protocol: chosenVersion(hello),
     datagrams: true,
+    calls: true,
   })
   return { peer, welcome }
 }
@@ -145,6 +147,10 @@ export function checkPeerWelcome(body: Buffer, identity: PeerIdentity, peer: Pee
 /** Whether the peer that sent this hello or welcome knows datagrams. One that does not would end the connection. */
 export const takesDatagrams = (greeting: Buffer): boolean =>
   decodeControl(greeting, 1)['datagrams'] === true
+
+/** The same for calls on its connections. */
+export const takesCalls = (greeting: Buffer): boolean =>
+  decodeControl(greeting, 1)['calls'] === true
 
 function readGreeting(body: Buffer, type: number): ControlMap {
   if (body[0] !== type) {
