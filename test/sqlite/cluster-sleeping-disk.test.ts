@@ -1,6 +1,7 @@
 /** Trimmed logs on a file system with real holes. sleeping-disk.test.ts has the rest. */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import type { ExecutionContext } from 'ava'
 
 import { KeyRing, Node } from '../../src/index.js'
 import { defineDatabase } from '../../src/sqlite.js'
@@ -8,7 +9,11 @@ import { until } from '../../src/testing.js'
 import { withDirectory } from '../cluster/command.js'
 import { SmallDisk } from '../cluster/small-disk.js'
 import { mountingTest } from '../support/mounting.js'
-import { connect } from './fixtures/driver.js'
+import { testNeeding } from '../support/needs.js'
+import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
+
+const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
+  testNeeding(neededDriver, hasDriver, title, body, mountingTest)
 
 const patiently = { timeoutMs: 120_000 }
 /** Their headrooms would take more than the reserve. */
@@ -43,7 +48,7 @@ const openNode = (dataDir: string): Promise<Node> =>
     onProblem: () => undefined,
   })
 
-mountingTest('trimmed databases wake, are read and take a DELETE on a full disk', (t) =>
+test('trimmed databases wake, are read and take a DELETE on a full disk', (t) =>
   withDirectory(async (directory) => {
     const disk = SmallDisk.mount(join(directory, 'disk'))
     if (disk === null) throw new Error('the disk was not mounted')
@@ -73,5 +78,4 @@ mountingTest('trimmed databases wake, are read and take a DELETE on a full disk'
       await node.close()
       disk.unmount()
     }
-  }),
-)
+  }))
