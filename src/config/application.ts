@@ -9,19 +9,30 @@ export interface ApplicationSettings {
   readonly standby: boolean
   /** For how long the active application may be silent before a standby takes over. */
   readonly failoverMs: number
+  /** For how long the active application's event loop may be blocked before its process is ended; 0 for no limit. */
+  readonly blockedMsMax: number
 }
 
 const failoverLimitsMs = { min: 500, usual: 5_000, max: 60 * 60_000 }
+/** The application reports twice a second that it runs. */
+const blockedMsMin = 2_000
 
 export const applicationSettingNames: readonly string[] = [
   'main',
   'standby',
   'failoverMs',
+  'blockedMsMax',
 ] satisfies (keyof ApplicationSettings)[]
 
 /** Separates them from the settings of the node. @throws ERR_INVALID_ARGUMENT */
 export function splitApplicationSettings(
-  { main, standby = false, failoverMs, ...settings }: Readonly<Record<string, unknown>>,
+  {
+    main,
+    standby = false,
+    failoverMs,
+    blockedMsMax = 0,
+    ...settings
+  }: Readonly<Record<string, unknown>>,
   source: (name: string) => string,
 ): { readonly application: ApplicationSettings; readonly settings: Record<string, unknown> } {
   if (typeof standby !== 'boolean')
@@ -30,6 +41,7 @@ export function splitApplicationSettings(
     main: readMain(main, source('main')),
     standby,
     failoverMs: readFailoverMs(failoverMs, source('failoverMs')),
+    blockedMsMax: readBlockedMsMax(blockedMsMax, standby, source('blockedMsMax')),
   }
   return { application, settings }
 }
@@ -39,6 +51,19 @@ function readFailoverMs(value: unknown, source: string): number {
   const durationMs = typeof value === 'string' ? parseDuration(value) : (value ?? usual)
   if (typeof durationMs === 'number' && durationMs >= min && durationMs <= max) return durationMs
   throw invalid('failoverMs', source, 'must be a duration from "500ms" to "1h", such as "5s"')
+}
+
+function readBlockedMsMax(value: unknown, standby: boolean, source: string): number {
+  const durationMs = typeof value === 'string' ? parseDuration(value) : value
+  if (durationMs === 0) return 0
+  if (typeof durationMs !== 'number' || !(durationMs >= blockedMsMin))
+    throw invalid(
+      'blockedMsMax',
+      source,
+      'must be 0, or a duration of at least "2s", such as "1min"',
+    )
+  if (!standby) throw invalid('blockedMsMax', source, 'needs standby = true')
+  return durationMs
 }
 
 function readMain(value: unknown, source: string): string | null {

@@ -448,6 +448,11 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     if ((this.status().snapshots?.index ?? 0) > 0) this.#loop.compactBefore(2 as LogIndex)
   }
 
+  /** Why the log or the machine takes nothing; null while both do. */
+  get diskError(): ClustorError | null {
+    return this.#loop.diskError
+  }
+
   /** Why the state machine waits with committed entries; null while it does not. */
   get applyError(): ClustorError | null {
     return this.#loop.applyError

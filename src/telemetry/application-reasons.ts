@@ -33,6 +33,8 @@ const where =
   ({ applications = [] }) =>
     applications.filter(holds).map((evidence) => ({ subject: evidence.partition, evidence }))
 
+const blockedMsMin = 10_000
+
 const common = { check: null, errors: [] } as const
 
 export const applicationReasons = {
@@ -45,6 +47,16 @@ export const applicationReasons = {
     sentence: ({ partition, crashCount, status }) =>
       `The application of ${partition} has crashed ${crashCount} times in a row, last on ${String(status?.ended ? status.node : status?.previous)}, so each takeover waits up to 16 s`,
     help: "Read the application's log on that node, and deploy a fix or the previous version. Each crash also stops a node; `clustor start` runs one without its application.",
+  }),
+  'application-blocked': row<ApplicationFacts>({
+    ...common,
+    rank: 'outage',
+    meaning:
+      'The event loop of the active application with `standby` has not turned for 10 s. Its waits for a mount do not count.',
+    find: where(({ blockedMs }) => blockedMs >= blockedMsMin),
+    sentence: ({ partition, blockedMs }, node) =>
+      `The application of ${partition} on ${node} has been blocked for ${Math.floor(blockedMs / 1_000)} s, so it serves nothing, and no standby takes over`,
+    help: 'Unless it is only starting or busy, move it to a standby with `clustor handover NODE`, or restart it. With `blockedMsMax`, such an application is ended automatically.',
   }),
   'application-inactive': row<ApplicationFacts>({
     ...common,

@@ -38,7 +38,10 @@ function holderSentence(holder: HolderFacts, node: string): string {
   ].join('; ')
 }
 
-/** The node sees the errors that a mount's application gets, but not whether it expects them. */
+/** The node sees the errors that a mount's application gets, but not whether it expects them. A migrator provokes one once. */
+const isFailing = ({ fault, errorCount }: CallFacts): boolean =>
+  fault !== null && (fault.isOfMount !== true || errorCount >= streakMin)
+
 const mountFaultRemedy =
   'The application may expect this error: some migrators provoke one to find out what the schema has. If the application works, nothing needs to be done, and `clustor why` stops reporting it after a minute. Otherwise look for this error in its log.'
 
@@ -60,10 +63,10 @@ export const callReasons = {
   'call-failing': row<CallFacts>({
     rank: ({ fault }) => ((fault?.streak ?? 0) >= streakMin ? 'degraded' : 'note'),
     meaning:
-      'A command, query, timer, or statement of a library or a mount had a SQL error other than a constraint violation within the last minute, or was interrupted. It is a note unless three calls in a row failed, and always for a mount, whose application may expect the error.',
+      'A command, query, timer, or statement of a library or a mount had a SQL error other than a constraint violation within the last minute, or was interrupted. It is a note unless three calls in a row failed, and always for a mount, whose application may expect the error and whose statement must have failed three times.',
     check: null,
     errors: [],
-    find: ({ calls = [] }) => calls.filter(({ fault }) => fault !== null).map(withSubject),
+    find: ({ calls = [] }) => calls.filter(isFailing).map(withSubject),
     sentence: ({ kind, name, partition, errorCount, count, fault }, node) =>
       `The ${kind} ${name} of partition ${partition} has failed in ${errorCount} of ${count} calls on ${node}, most recently with: ${fault?.message}`,
     help: 'Deploy code that matches the schema, or correct the statement. `clustor sql run PARTITION "SELECT sql FROM sqlite_schema"` shows the schema.',

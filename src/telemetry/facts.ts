@@ -457,6 +457,8 @@ export interface ApplicationFacts {
   /** Whether the application of `status` has been heard within `failoverMs`. */
   readonly isRunning: boolean
   readonly isActiveHere: boolean
+  /** For how long this node's application has been blocked, without its waits for a mount. */
+  readonly blockedMs: number
   /** Whether the cluster has other nodes, but none of them waits. */
   readonly lacksStandby: boolean
   /** 0 once an application has outlasted its start. */

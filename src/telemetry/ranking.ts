@@ -107,7 +107,14 @@ const shortages: Readonly<Partial<Record<string, readonly string[]>>> = {
   heap: ['event-loop-lag', 'slow-writes'],
   memory: ['event-loop-lag', 'slow-writes'],
   inodes: ['disk-full', 'snapshot-failed', 'transfer-failed', 'task-failing', ...outcomes],
-  descriptors: ['disk-full', 'snapshot-failed', 'backup-failed', 'task-failing', ...absences],
+  descriptors: [
+    'disk-full',
+    'snapshot-failed',
+    'backup-failed',
+    'task-failing',
+    'state-machine-behind',
+    ...absences,
+  ],
 }
 
 const exhausted: Rule = (cause, other) =>
@@ -147,6 +154,10 @@ const explains: Readonly<Partial<Record<string, Rule>>> = {
   'application-active': repeats,
   'application-crashing': (cause, other) =>
     repeats(cause, other) || isOneOf(other, 'application-inactive', 'application-active', absences),
+  'application-blocked': (cause, other) =>
+    other.subject === cause.subject &&
+    (other.code === 'application-active' ||
+      (other.code === 'transaction-open' && onSameNode(cause, other))),
   'application-inactive': repeats,
   frozen: (cause, other) => other.subject === cause.subject && stopsWrites(other),
   'state-locked': (cause, other) =>

@@ -75,6 +75,24 @@ test('one application runs, through a pause, a handover and an uncaught exceptio
   t.is(cluster.process(waiting).child.signalCode, 'SIGTERM')
 })
 
+test('with blockedMsMax, a standby replaces an application that blocks within a transaction', async (t) => {
+  const { cluster, start, whenBegun } = await prepare(t, ['n1', 'n2', 'n3'])
+  // Without a stored release, no standby would begin within the test.
+  const settings = { standby: true, failoverMs: '1h', blockedMsMax: '15s' }
+  const options = { shutdownTimeoutMs: 60_000 }
+  for (const name of cluster.names) cluster.configure(name, { ...settings, options })
+  cluster.names.forEach(start)
+  const first = await whenBegun(cluster.names)
+
+  cluster.process(first).child.send(`db.exec("BEGIN; INSERT INTO runs VALUES ('lost')")
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)`)
+
+  const second = await whenBegun(cluster.names.filter((name) => name !== first))
+  t.is(await cluster.process(first).exited(), 75)
+  t.regex(cluster.stderrOf(first), /event loop has been blocked for 15000 ms/)
+  t.regex(cluster.process(second).stdout, new RegExp(`runs: ${first},${second}\n`))
+})
+
 test('an open transaction keeps the lock that it has taken over, and a rollback returns it', async (t) => {
   const { cluster, start, configOf } = await prepare(t, ['n1'])
   const app = start('n1')

@@ -15,7 +15,13 @@ const sumsOf = (name: string, given: Partial<NativeStatementSums>): NativeStatem
   ...{ readWaitMs: 0, writeWaitMs: 0, fault: '', violation: '', ...given },
 })
 
-const parts = { node: 'n2', partition: 'shop', staleMs: 0, timeoutMs: 15_000 }
+const parts = {
+  node: 'n2',
+  partition: 'shop',
+  staleMs: 0,
+  timeoutMs: 15_000,
+  hasLeader: () => true,
+}
 
 test('a script has one short name without values', (t) => {
   const names = {
@@ -80,6 +86,15 @@ test('the note has the share of the last ten seconds, the worst statement and it
   t.regex(writes!.help!, /one transaction/)
   t.is(pass(7, 0), null)
   t.regex(pass(1, 15_000, sumsOf('SELECT', { readWaitMs: 15_000 }))!.sentence, /for 100 %/)
+})
+
+test('the note does not advise staleMs on a node that has just been cut off', (t) => {
+  const activity = new MountActivity({ ...parts, hasLeader: () => false }, 0)
+
+  const statements = [sumsOf('SQL', { count: 25, longestMs: 300, readWaitMs: 5_000 })]
+  activity.add({ statements, waitMs: 5_000 }, undefined, 5_000)
+
+  t.regex(activity.note()!.help!, /n2 is cut off from the leader/)
 })
 
 test('the note blames neither staleMs nor small transactions for calls that have stalled', (t) => {

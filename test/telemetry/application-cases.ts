@@ -15,6 +15,7 @@ const quiet: ApplicationFacts = {
   },
   isRunning: false,
   isActiveHere: false,
+  blockedMs: 9_750,
   lacksStandby: false,
   crashCount: 0,
   overdue: null,
@@ -30,6 +31,10 @@ export const applicationCases: Record<keyof typeof applicationReasons, Case> = {
   'application-crashing': caseOf(
     { crashCount: 3 },
     'The application of shop has crashed 3 times in a row, last on n3, so each takeover waits up to 16 s.',
+  ),
+  'application-blocked': caseOf(
+    { blockedMs: 45_250 },
+    'The application of shop on n1 has been blocked for 45 s, so it serves nothing, and no standby takes over.',
   ),
   'application-inactive': caseOf(
     { overdue: { obstacle: 'shop is frozen' } },

@@ -504,8 +504,9 @@ test('a log that waits for a file descriptor does not blame the disk', (t) => {
 test("an error of a mount's statement is not taken for a defect of the application", (t) => {
   const [call] = cases['call-failing'][0].calls!
   const fault = { message: 'no such table: migrations', streak: 0 }
-  const calls = [{ ...call!, fault: { ...fault, isOfMount: true as const } }]
+  const calls = [{ ...call!, errorCount: 3, fault: { ...fault, isOfMount: true as const } }]
 
+  t.deepEqual(explain({ ...fine, calls: [{ ...calls[0]!, errorCount: 2 }] }), [])
   t.regex(helpOf('call-failing', { calls }), /^The application may expect this error/)
   t.regex(helpOf('call-failing', { calls: [{ ...call!, fault }] }), /^Deploy code/)
 })

@@ -17,6 +17,8 @@ export interface ThreadData extends StartConfig {
   readonly phase: Int32Array
   /** The node's thread raises it each second, because a standby waits without a time limit. */
   readonly pulse: Int32Array
+  /** With `standby`, the application's thread raises it while its event loop turns. */
+  readonly turn: Int32Array
   /** The URL of thread.ts. */
   readonly script: string
 }

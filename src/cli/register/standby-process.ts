@@ -1,12 +1,14 @@
 /** What `standby` does to the process, from the node's thread: it holds the application back, and ends it when another is to run. */
-import type { ApplicationEnding, ClustorError, Node, NodeRun } from '../../index.js'
+import { ClustorError } from '../../base/errors.js'
+import type { ApplicationEnding, Node, NodeRun } from '../../index.js'
 import { loadAddon } from '../../native/addon.js'
-import { standbyMountOf } from '../../node/databases/mounts.js'
+import { abandonTransactions, isWaitedFor, standbyMountOf } from '../../node/databases/mounts.js'
 import type { Mount } from '../../node/databases/mounts.js'
 import { applicationsOf } from '../../node/standby/applications.js'
+import { BlockedWatch } from '../../node/standby/blocked-watch.js'
 import type { Standby } from '../../node/standby/standby.js'
 import { note, noteError } from './shared.js'
-import type { StartConfig } from './shared.js'
+import type { ThreadData } from './shared.js'
 
 /** EX_TEMPFAIL of sysexits.h. It is not 0, so that every service manager starts the process again. */
 const replacedExitCode = 75
@@ -21,11 +23,12 @@ export class StandbyProcess {
   readonly overstayed: Promise<void>
   /** Set once the process must end with an error, whatever the application's thread does. */
   exitCode: number | null = null
-  readonly #config: StartConfig
+  readonly #config: ThreadData
   #standby: Standby | null = null
+  #blocked: BlockedWatch | null = null
   #onOverstay: () => void = () => undefined
 
-  constructor(config: StartConfig) {
+  constructor(config: ThreadData) {
     this.#config = config
     this.overstayed = new Promise((resolve) => (this.#onOverstay = resolve))
   }
@@ -34,7 +37,8 @@ export class StandbyProcess {
   async wait(node: Node, mounts: readonly Mount[], run: NodeRun): Promise<boolean> {
     const standby = applicationsOf(node).standBy(mounts.map(standbyMountOf), {
       failoverMs: this.#config.failoverMs,
-      onDeposed: (error) => this.#depose(error, run),
+      blockedMs: () => this.#blocked?.blockedMs ?? 0,
+      onDeposed: (error) => this.#end(error, run, deposedMs),
       onHandover: (successor) => this.#handOver(successor),
     })
     this.#standby = standby
@@ -50,9 +54,29 @@ export class StandbyProcess {
     return isActive
   }
 
+  /** Call it when the application begins. */
+  watch(mounts: readonly Mount[], run: NodeRun): void {
+    const { turn, blockedMsMax } = this.#config
+    this.#blocked = new BlockedWatch({
+      hasTurned: () => Atomics.exchange(turn, 0, 0) === 1,
+      isWaiting: () => mounts.some(isWaitedFor),
+      blockedMsMax,
+      onOverdue: (blockedMs) => {
+        mounts.forEach(abandonTransactions)
+        const message = `the application is ended, because its event loop has been blocked for ${blockedMs} ms (blockedMsMax)`
+        // A standby begins sooner if the release is stored before the process ends.
+        this.#end(new ClustorError('ERR_DEPOSED', message), run, this.#releaseMs + deposedMs)
+      },
+    })
+  }
+
   async release(how: ApplicationEnding): Promise<void> {
-    const { shutdownTimeoutMs } = this.#config.node.options
-    await this.#standby?.release(how, Math.max(releaseMsMin, shutdownTimeoutMs / 2))
+    this.#blocked?.close()
+    await this.#standby?.release(how, this.#releaseMs)
+  }
+
+  get #releaseMs(): number {
+    return Math.max(releaseMsMin, this.#config.node.options.shutdownTimeoutMs / 2)
   }
 
   #waitingNote({ nodeId }: Node): string {
@@ -61,10 +85,10 @@ export class StandbyProcess {
     return `${waits}. If this script is a migrator, stop it, and name it in CLUSTOR_MIGRATOR`
   }
 
-  #depose(error: ClustorError, run: NodeRun): void {
+  #end(error: ClustorError, run: NodeRun, withinMs: number): void {
     noteError(error)
     this.exitCode = replacedExitCode
-    setTimeout(() => loadAddon().mounts.endProcess(replacedExitCode), deposedMs)
+    setTimeout(() => loadAddon().mounts.endProcess(replacedExitCode), withinMs)
     const fail = (): void => run.fail(error)
     this.release('crashed').then(fail, fail)
   }

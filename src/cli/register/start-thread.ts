@@ -6,6 +6,7 @@ import { Worker } from 'node:worker_threads'
 import { ClustorError } from '../../base/errors.js'
 import { loadAddon } from '../../native/addon.js'
 import { registerThreadScript } from '../../native/package-files.js'
+import { turnReportMs } from '../../node/standby/blocked-watch.js'
 import { yarnRemedy } from '../../os/yarn.js'
 import { note, noteError, phases, startLockWaitMs } from './shared.js'
 import type { StartConfig, ThreadData, ThreadMessage } from './shared.js'
@@ -29,7 +30,7 @@ import(script).catch((error) => {
 
 /** Blocks until the application may begin, or ends the process. @throws ERR_TIMEOUT; ERR_INVALID_ARGUMENT if the installation is incomplete. */
 export function startNodeThread(config: StartConfig): void {
-  const [phase, pulse] = [sharedNumber(), sharedNumber()]
+  const [phase, pulse, turn] = [sharedNumber(), sharedNumber(), sharedNumber()]
   const worker = new Worker(loader, {
     eval: true,
     name: 'clustor',
@@ -37,6 +38,7 @@ export function startNodeThread(config: StartConfig): void {
       ...config,
       phase,
       pulse,
+      turn,
       script: registerThreadScript().href,
     } satisfies ThreadData,
     // The application's loaders and preloaded modules are not for this thread.
@@ -64,6 +66,7 @@ export function startNodeThread(config: StartConfig): void {
   standBy(phase, pulse)
   // The thread has printed its error.
   if (Atomics.load(phase, 0) === phases.ended) process.exit(1)
+  if (config.standby) setInterval(() => Atomics.store(turn, 0, 1), turnReportMs).unref()
   subscribe('tracing:net.server.listen:asyncStart', () => send('listening'))
   afterExitListeners((exitCode) => {
     const { drainDelayMs, shutdownTimeoutMs } = config.node.options

@@ -111,7 +111,9 @@ async function start(node: Node, run: NodeRun): Promise<void> {
   const begin = async (): Promise<void> => {
     if (!(await activation)) return
     await offerAfter(current, Promise.resolve())
-    if (!native.hasStopSignal()) enter(phases.mounted)
+    if (native.hasStopSignal()) return
+    standby.watch(current, run)
+    enter(phases.mounted)
   }
   current.forEach(withhold)
   begin().catch((error: unknown) => run.fail(error))

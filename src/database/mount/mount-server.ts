@@ -55,6 +55,7 @@ export class MountServer {
   readonly #writers = new Map<number, ThreadWriter>()
   readonly #closing = new AbortController()
   #isUsed = false
+  #waitingCount = 0
 
   /** @throws ERR_LOCKED if the path is mounted already. */
   constructor(database: MountedDatabase, settings: ServerSettings) {
@@ -69,6 +70,11 @@ export class MountServer {
     this.#mount = mount
     this.#database = database
     this.#settings = settings
+  }
+
+  /** Whether a connection waits for an answer. */
+  get isWaitedFor(): boolean {
+    return this.#waitingCount > 0
   }
 
   close(): void {
@@ -114,7 +120,14 @@ export class MountServer {
         changesSchema,
         deadline: new Deadline(leftMs, this.#closing.signal),
       }
-      this.#serve(request).catch((error: unknown) => this.#fail(request, error))
+      this.#waitingCount += 1
+      this.#serve(request).then(
+        () => (this.#waitingCount -= 1),
+        (error: unknown) => {
+          this.#waitingCount -= 1
+          this.#fail(request, error)
+        },
+      )
     }
   }
 

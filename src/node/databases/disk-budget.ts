@@ -220,7 +220,10 @@ export class DiskBudget {
   problems(): MachineProblemFacts[] {
     return this.#accounts
       .running()
-      .filter(isStuck)
+      .filter(
+        (account) =>
+          lacksSpaceForPages(account) || (hasFullLog(account) && !lacksDescriptors(account)),
+      )
       .map((account) => ({
         partition: account.replica.name,
         kind: 'lacks-space',
@@ -502,6 +505,10 @@ const hasFullLog = ({ replica }: Account): boolean => replica.snapshots.isLogFul
 
 const lacksSpaceForPages = (account: Account): boolean =>
   account.replica.applyError?.code === 'ERR_DISK_FULL' || account.file.lacksSpace
+
+/** A log waits for a descriptor as it does for space. */
+const lacksDescriptors = ({ replica }: Account): boolean =>
+  replica.diskError?.code === 'ERR_TOO_MANY_FILES'
 
 const isStuck = (account: Account): boolean => hasFullLog(account) || lacksSpaceForPages(account)
 

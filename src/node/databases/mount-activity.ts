@@ -9,6 +9,7 @@ interface ActivityParts {
   readonly partition: string
   readonly staleMs: number
   readonly timeoutMs: number
+  readonly hasLeader: () => boolean
 }
 
 /** The sums of the time between two collections. */
@@ -62,7 +63,8 @@ export class MountActivity {
     const percent = Math.round(100 * Math.min(1, share))
     const each = (waitMsOf(waits) / Math.max(1, waits.count)).toFixed(1)
     const cause = isReading ? 'linearizable reads' : 'the write lock and commits'
-    const hasStalled = waits.stalledMs > waitMsOf(waits) / 2
+    // The call that waits for a leader is not among the sums yet.
+    const hasStalled = waits.stalledMs > waitMsOf(waits) / 2 || !this.#parts.hasLeader()
     const usualRemedy = isReading ? this.#readRemedy() : writeRemedy
     return {
       code: 'mount-blocking',

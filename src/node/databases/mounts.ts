@@ -47,6 +47,10 @@ const partsOf = new WeakMap<Mount, MountParts>()
 export const abandonTransactions = (mount: Mount): void =>
   partsOf.get(mount)?.server.abandonTransactions()
 
+/** Whether a connection waits for a read, the write lock or a commit. */
+export const isWaitedFor = (mount: Mount): boolean =>
+  partsOf.get(mount)?.server.isWaitedFor === true
+
 /** Adds a note to `why` that describes a passing state, and so is not logged. @param find returns null while there is nothing to say. */
 export function addPassingNote(mount: Mount, find: () => MountNote | null): Disposable {
   const notes = partsOf.get(mount)?.site.passingNotes
@@ -155,8 +159,10 @@ export class Mounts {
     closing.throwIfAborted()
     const isEmpty = (): boolean | null => this.#isEmpty(partition)
     const localDatabases = settings.localDatabases.map((each) => resolve(each))
+    const hasLeader = (): boolean =>
+      this.#ports.replica(partition)?.subscriptions.hasLeader === true
     const activity = new MountActivity(
-      { node: this.#ports.config.nodeId, partition, staleMs, timeoutMs },
+      { node: this.#ports.config.nodeId, partition, staleMs, timeoutMs, hasLeader },
       performance.now(),
     )
     const site = new MountSite({

@@ -68,6 +68,10 @@ export class ClientProbes {
 
   async #probe(target: Probed): Promise<void> {
     const error = await this.#ports.probe(target.address)
+    if (isOwnShortage(error)) {
+      target.dueMs = performance.now() + intervalMs
+      return
+    }
     const hasAnswered = error === null || refusals.includes(error.code)
     if (hasAnswered) this.#reached.add(target.node)
     target.failureCount = hasAnswered ? 0 : target.failureCount + 1
@@ -75,4 +79,11 @@ export class ClientProbes {
     if (hasAnswered || target.failureCount >= failureCountMin)
       target.dueMs = performance.now() + intervalMs
   }
+}
+
+/** A node without descriptors has sent nothing, and so has learned nothing about its target. */
+function isOwnShortage(error: unknown): boolean {
+  if (!(error instanceof Error)) return false
+  const { code, cause } = error as NodeJS.ErrnoException
+  return code === 'EMFILE' || code === 'ENFILE' || isOwnShortage(cause)
 }

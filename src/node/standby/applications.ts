@@ -130,6 +130,7 @@ export class Applications {
         status,
         isRunning,
         isActiveHere: partition === own && this.isActive,
+        blockedMs: partition === own ? (this.#own?.blockedMs ?? 0) : 0,
         lacksStandby: this.#ports.hasPeers() && nodesAs('standby').length === 0,
         crashCount: hasSettled ? 0 : (status?.crashCount ?? 0),
         overdue:

@@ -22,6 +22,8 @@ import { isSameFence, Vacancy } from './vacancy.js'
 
 export interface StandbySettings {
   readonly failoverMs: number
+  /** See BlockedWatch. Absent for an application that runs in the node's thread. */
+  readonly blockedMs?: () => number
   /** Each is called at most once. Afterwards the process must end. */
   readonly onDeposed: (error: ClustorError) => void
   readonly onHandover: (successor: string) => void
@@ -80,6 +82,10 @@ export class Standby {
   /** Whether a proxy should send requests to this application. */
   get isActive(): boolean {
     return this.#held.length > 0 && this.#held.every(({ isConfirmed }) => isConfirmed)
+  }
+
+  get blockedMs(): number {
+    return this.#settings.blockedMs?.() ?? 0
   }
 
   /** Null unless it waits although no application is active, for longer than a failover takes. */
